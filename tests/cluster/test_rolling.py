@@ -8,7 +8,6 @@ import glob
 import os
 import random
 import re
-import signal
 import time
 import unittest
 
@@ -128,10 +127,10 @@ class Rolling(unittest.TestCase):
         """A program that was silent while the next level began stops when it hears of it, and says why."""
         node = self.cluster.queriers[1]  # A sender would wait for a suspended distributor.
         self.restart([node], False)
-        node.process.send_signal(signal.SIGSTOP)
+        node.suspend()
         self.cluster.cli("set", "format_after=0s")
         self.await_level(4)
-        node.process.send_signal(signal.SIGCONT)
+        node.resume()
         self.assertEqual(node.process.wait(120), 1, node.log())
         self.assertIn("format level 4", node.log())
         self.restart([node], True, kill=True)

@@ -100,7 +100,10 @@ class Node(Tidemark):
         self.name, self.role, self.rpc = name, role, rpc
 
     def suspend(self):
+        """Stops the process, and waits until all its threads have stopped. They go on answering for a moment after the signal was sent."""
         self.process.send_signal(signal.SIGSTOP)
+        if self.process.returncode is None:
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)

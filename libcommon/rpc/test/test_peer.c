@@ -92,6 +92,24 @@ static void end_process(struct process *process)
     process->pid = 0;
 }
 
+/* Stops a process, and waits until all its threads have stopped. They go on answering for a moment
+ * after kill() has returned. */
+static void suspend(const struct process *process)
+{
+    int status;
+
+    assert_int_equal(kill(process->pid, SIGSTOP), 0);
+    assert_int_equal(waitpid(process->pid, &status, WUNTRACED), process->pid);
+    assert_true(WIFSTOPPED(status));
+}
+
+/* Lets the server go on after a test, so that the next test does not fail with it. */
+static int resume_server(void **state)
+{
+    (void)state;
+    return kill(server.pid, SIGCONT);
+}
+
 static int start(void **state)
 {
     char address[64];
@@ -202,8 +220,8 @@ static void test_peer__a_stopped_server_is_noticed_and_found_again(void **state)
     (void)state;
     until_it_answers_ms();
     open_both(streams, 0);
+    suspend(&server);
     before = tide_clock_mono_ms();
-    kill(server.pid, SIGSTOP);
     rig_client_open(&streams[2], &rig, "/test.Rig/Echoes", 0); /* Nobody gives it a ticket. */
     for (int i = 0; i < 3; i++) {
         rig_client_wait_closed(&streams[i]);
@@ -229,7 +247,7 @@ static void test_peer__a_stopped_client_is_noticed(void **state)
     pthread_mutex_lock(&rig.gate.lock);
     while (rig.sink_open == 0)
         rig_gate_wait(&rig.gate);
-    kill(client.pid, SIGSTOP);
+    suspend(&client);
     before = tide_clock_mono_ms();
     while (rig.sink_open > 0)
         rig_gate_wait(&rig.gate);
@@ -265,7 +283,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_peer__idle_streams_stay),
-        cmocka_unit_test(test_peer__a_stopped_server_is_noticed_and_found_again),
+        cmocka_unit_test_teardown(test_peer__a_stopped_server_is_noticed_and_found_again,
+                                  resume_server),
         cmocka_unit_test(test_peer__a_stopped_client_is_noticed),
         cmocka_unit_test(test_peer__a_killed_server_is_noticed_at_once),
     };
