@@ -337,21 +337,23 @@ static void residuals_make(const int64_t *x, size_t count, bool delta, uint64_t 
 
 void tide__integers_plan(const int64_t *x, size_t count, bool is_bits, struct tide__integers *best)
 {
-    struct tide__integers other = {
-        .first = x[0], .multiplier = multiplier_of(x, count, is_bits), .delta = true};
+    /* Not initialised, because clearing them takes longer than planning a short chunk. */
+    int64_t deltas[TIDE_VALUES_MAX];
+    struct tide__minis delta_plans;
 
-    *best = other;
-    best->delta = false;
-    for (int i = 0; i < 2; i++) {
-        struct tide__integers *one = i == 0 ? best : &other;
-
-        residuals_make(x, count, one->delta, one->multiplier, one->residuals);
-        tide__minis_plan(one->residuals, count - 1, &one->plans);
-        one->bytes = tide__varint_bytes(tide__zigzag(one->first)) + one->plans.bytes +
-                     (one->multiplier > 1 ? tide__varint_bytes(one->multiplier) : 0);
+    best->first = x[0];
+    best->multiplier = multiplier_of(x, count, is_bits);
+    residuals_make(x, count, false, best->multiplier, best->residuals);
+    tide__minis_plan(best->residuals, count - 1, &best->plans);
+    residuals_make(x, count, true, best->multiplier, deltas);
+    tide__minis_plan(deltas, count - 1, &delta_plans);
+    best->delta = delta_plans.bytes < best->plans.bytes;
+    if (best->delta) {
+        memcpy(best->residuals, deltas, (count - 1) * sizeof(*deltas));
+        best->plans = delta_plans;
     }
-    if (other.bytes < best->bytes)
-        *best = other;
+    best->bytes = tide__varint_bytes(tide__zigzag(best->first)) + best->plans.bytes +
+                  (best->multiplier > 1 ? tide__varint_bytes(best->multiplier) : 0);
 }
 
 void tide__integers_write(const struct tide__integers *x, size_t count, struct tide_buf *out)
