@@ -184,7 +184,7 @@ static enum tide_err make_blocks_of(struct writer *w, const struct tenant *tenan
 {
     const int64_t cut_ms = w->work->making->cut_ms;
     const struct tide_select select = {
-        .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = cut_ms - 1};
+        .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = cut_ms - 1, .any_order = true};
     struct tide_head_extent all;
     struct tide_series_set *set;
     enum tide_err err = tide_head_select(tenant->head, &select, NULL, &set);

@@ -183,6 +183,13 @@ static enum tide_err part_labels(struct tide_series_set *set, size_t i, struct t
     return part->of->ops->labels(part->of, part->numbers[i], arena, out);
 }
 
+static struct tide_slice part_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    const struct part *part = (const struct part *)set;
+
+    return part->of->ops->label(part->of, part->numbers[i], name);
+}
+
 static enum tide_err part_read(struct tide_series_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
@@ -193,7 +200,8 @@ static enum tide_err part_read(struct tide_series_set *set, size_t first, size_t
                : part->of->ops->read(part->of, part->numbers[first], 1, mint_ms, maxt_ms, batch);
 }
 
-static const struct tide_series_set_ops part_ops = {.labels = part_labels, .read = part_read};
+static const struct tide_series_set_ops part_ops = {
+    .labels = part_labels, .label = part_label, .read = part_read};
 
 /* ---- Sending ---- */
 

@@ -6,45 +6,120 @@
 
 #include <stdlib.h>
 
-struct ordered {
-    size_t number; /* Index in the set. */
+/* Number of series whose targets are looked up in one call. */
+#define LOOKUP_SERIES 256u
+
+/* Consecutive series of the set that have the same target. */
+struct run {
     struct tide_slice job, instance;
+    size_t first, count;
+};
+
+struct series {
+    size_t number; /* Index in the set. */
     struct tide_labels labels;
 };
 
-static int compare(const void *a, const void *b)
-{
-    const struct ordered *left = a;
-    const struct ordered *right = b;
-    int order = tide_slice_cmp(left->job, right->job);
+struct adding {
+    struct tide_block_builder *builder;
+    struct tide_series_set *set;
+    const struct tide_block_set_options *options;
+    struct run *runs;
+    size_t run_count, run_capacity;
+    struct tide_arena *arena; /* Holds the series of one target, with their labels. */
+    struct tide_batch batch;
+};
 
-    if (order == 0)
-        order = tide_slice_cmp(left->instance, right->instance);
-    return order != 0 ? order : tide_labels_cmp(left->labels, right->labels);
+static int compare_targets(const void *a, const void *b)
+{
+    const struct run *left = a, *right = b;
+    const int order = tide_slice_cmp(left->job, right->job);
+
+    return order != 0 ? order : tide_slice_cmp(left->instance, right->instance);
 }
 
-static enum tide_err order_set(struct tide_series_set *set, struct tide_arena *arena,
-                               struct ordered **out)
+static int compare_series(const void *a, const void *b)
 {
-    struct ordered *series = tide_mem_array(set->count, sizeof(*series));
-    enum tide_err err = series == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    return tide_labels_cmp(((const struct series *)a)->labels, ((const struct series *)b)->labels);
+}
 
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        err = set->ops->labels(set, i, arena, &series[i].labels);
+static bool same_target(const struct run *a, const struct run *b)
+{
+    return tide_slice_eq(a->instance, b->instance) && tide_slice_eq(a->job, b->job);
+}
+
+/* Divides the set into runs, and sorts these by target. */
+static enum tide_err find_runs(struct adding *a)
+{
+    struct tide_slice jobs[LOOKUP_SERIES], instances[LOOKUP_SERIES];
+
+    for (size_t i = 0; i < a->set->count; i++) {
+        const size_t at = i % LOOKUP_SERIES, left = a->set->count - i;
+        struct run run;
+        enum tide_err err;
+
+        if (at == 0) {
+            const size_t count = left < LOOKUP_SERIES ? left : LOOKUP_SERIES;
+
+            tide_series_label_values(a->set, i, count, TIDE_SLICE("job"), jobs);
+            tide_series_label_values(a->set, i, count, TIDE_SLICE("instance"), instances);
+        }
+        run = (struct run){jobs[at], instances[at], .first = i, .count = 1};
+        if (a->run_count > 0 && same_target(&a->runs[a->run_count - 1], &run)) {
+            a->runs[a->run_count - 1].count++;
+            continue;
+        }
+        err = tide_mem_grow((void **)&a->runs, &a->run_capacity, a->run_count + 1, sizeof(run));
         if (err != TIDE_OK)
-            break;
-        series[i].number = i;
-        series[i].job = tide_labels_get(series[i].labels, TIDE_SLICE("job"));
-        series[i].instance = tide_labels_get(series[i].labels, TIDE_SLICE("instance"));
+            return err;
+        a->runs[a->run_count++] = run;
     }
-    if (err != TIDE_OK) {
-        tide_mem_free(series);
-        return err;
-    }
-    if (set->count > 0)
-        qsort(series, set->count, sizeof(*series), compare);
-    *out = series;
+    if (a->run_count > 0)
+        qsort(a->runs, a->run_count, sizeof(*a->runs), compare_targets);
     return TIDE_OK;
+}
+
+static enum tide_err add_series(struct adding *a, const struct series *series,
+                                struct tide_diag *diag)
+{
+    const struct tide_block_set_options *options = a->options;
+    enum tide_err err;
+
+    if (options->stop != NULL && atomic_load_explicit(options->stop, memory_order_relaxed))
+        return TIDE_ERR_CANCELED;
+    err = a->set->ops->read(a->set, series->number, 1, options->min_ms, options->max_ms, &a->batch);
+    if (err == TIDE_OK)
+        err = tide_block_builder_series(
+            a->builder,
+            tide_labels_identity(options->tenant, series->labels, options->identity_seed),
+            series->labels, diag);
+    return err == TIDE_OK ? tide_block_builder_add(a->builder, &a->batch.series[0], diag) : err;
+}
+
+/* Adds the count series of one target, sorted by labels. They are in the runs from `run` on. The
+ * labels of a target fit into the processor's cache, unlike those of the whole set. */
+static enum tide_err add_target(struct adding *a, const struct run *run, size_t count,
+                                struct tide_diag *diag)
+{
+    struct series *series;
+    enum tide_err err = TIDE_OK;
+
+    tide_arena_reset(a->arena);
+    series = tide_arena_new_array(a->arena, count, sizeof(*series));
+    if (series == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t n = 0; n < count; run++) {
+        for (size_t i = run->first; i < run->first + run->count; i++, n++) {
+            series[n].number = i;
+            err = a->set->ops->labels(a->set, i, a->arena, &series[n].labels);
+            if (err != TIDE_OK)
+                return err;
+        }
+    }
+    qsort(series, count, sizeof(*series), compare_series);
+    for (size_t n = 0; n < count && err == TIDE_OK; n++)
+        err = add_series(a, &series[n], diag);
+    return err;
 }
 
 enum tide_err tide_block_builder_add_set(struct tide_block_builder *builder,
@@ -52,30 +127,24 @@ enum tide_err tide_block_builder_add_set(struct tide_block_builder *builder,
                                          const struct tide_block_set_options *options,
                                          struct tide_diag *diag)
 {
-    struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
-    struct tide_arena *arena = tide_arena_new(0);
-    struct ordered *series = NULL;
-    enum tide_err err = batch.arena == NULL || arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct adding a = {.builder = builder,
+                       .set = set,
+                       .options = options,
+                       .arena = tide_arena_new(0),
+                       .batch = {.arena = tide_arena_new(0), .keeps = true}};
+    enum tide_err err =
+        a.arena == NULL || a.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : find_runs(&a);
 
-    if (err == TIDE_OK)
-        err = order_set(set, arena, &series);
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        if (options->stop != NULL && atomic_load_explicit(options->stop, memory_order_relaxed))
-            err = TIDE_ERR_CANCELED;
-        if (err == TIDE_OK)
-            err =
-                set->ops->read(set, series[i].number, 1, options->min_ms, options->max_ms, &batch);
-        if (err == TIDE_OK)
-            err = tide_block_builder_series(
-                builder,
-                tide_labels_identity(options->tenant, series[i].labels, options->identity_seed),
-                series[i].labels, diag);
-        if (err == TIDE_OK)
-            err = tide_block_builder_add(builder, &batch.series[0], diag);
+    for (size_t first = 0, end; err == TIDE_OK && first < a.run_count; first = end) {
+        size_t count = 0;
+
+        for (end = first; end < a.run_count && same_target(&a.runs[first], &a.runs[end]); end++)
+            count += a.runs[end].count;
+        err = add_target(&a, &a.runs[first], count, diag);
     }
-    tide_batch_end(&batch);
-    tide_mem_free(series);
-    tide_arena_free(arena);
-    tide_arena_free(batch.arena);
+    tide_batch_end(&a.batch);
+    tide_mem_free(a.runs);
+    tide_arena_free(a.arena);
+    tide_arena_free(a.batch.arena);
     return err;
 }

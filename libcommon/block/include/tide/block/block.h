@@ -66,8 +66,9 @@ struct tide_block_set_options {
     /* Once this is set, the call fails with TIDE_ERR_CANCELED. May be NULL. */
     const _Atomic bool *stop;
 };
-/* Adds all series of a set, in the order that gives the smallest file. Returns the errors of the
- * set and of the functions above. */
+/* Adds all series of a set, in the order that gives the smallest file. The file does not depend on
+ * the order of the set, but it is built fastest if the series of a scrape target are neighbours.
+ * Returns the errors of the set and of the functions above. */
 TIDE_CHECK_RESULT enum tide_err
 tide_block_builder_add_set(struct tide_block_builder *builder, struct tide_series_set *set,
                            const struct tide_block_set_options *options, struct tide_diag *diag);

@@ -1,0 +1,128 @@
+#include "tide/block/block.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+/* More series than the builder looks up in one call. Series n belongs to target n / METRICS. */
+#define TARGETS 20u
+#define METRICS 30u
+#define SERIES (TARGETS * METRICS)
+
+/* The labels of a series. The first target has no job and no instance. The order of the numbers is
+ * that of job, instance and name. */
+struct texts {
+    char name[8], instance[8], job[8];
+};
+
+/* A set whose series i is series number i * step % SERIES. The builder must read the series
+ * in the order of their numbers. */
+struct stepping_set {
+    struct tide_series_set set;
+    size_t step, reads;
+    struct texts texts[SERIES];
+    struct tide_series_samples samples;
+};
+
+static struct stepping_set *stepping(struct tide_series_set *set)
+{
+    return (struct stepping_set *)set;
+}
+
+static size_t number_of(struct tide_series_set *set, size_t i)
+{
+    return i * stepping(set)->step % SERIES;
+}
+
+static struct tide_labels labels_in(struct tide_series_set *set, size_t i,
+                                    struct tide_label pairs[3])
+{
+    const size_t number = number_of(set, i);
+    const struct texts *texts = &stepping(set)->texts[number];
+
+    pairs[0] = (struct tide_label){TIDE_SLICE(TIDE_LABEL_METRIC), tide_slice_str(texts->name)};
+    pairs[1] = (struct tide_label){TIDE_SLICE("instance"), tide_slice_str(texts->instance)};
+    pairs[2] = (struct tide_label){TIDE_SLICE("job"), tide_slice_str(texts->job)};
+    return (struct tide_labels){pairs, number < METRICS ? 1 : 3};
+}
+
+static enum tide_err stepping_labels(struct tide_series_set *set, size_t i,
+                                     struct tide_arena *arena, struct tide_labels *out)
+{
+    *out = labels_in(set, i, tide_arena_new_array(arena, 3, sizeof(struct tide_label)));
+    return TIDE_OK;
+}
+
+static struct tide_slice stepping_label(struct tide_series_set *set, size_t i,
+                                        struct tide_slice name)
+{
+    struct tide_label pairs[3];
+
+    return tide_labels_get(labels_in(set, i, pairs), name);
+}
+
+static enum tide_err stepping_read(struct tide_series_set *set, size_t first, size_t count,
+                                   int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+{
+    static const int64_t time_ms = 1000;
+    static const double value = 1;
+    struct stepping_set *s = stepping(set);
+
+    assert_int_equal(count, 1);
+    assert_true(mint_ms <= time_ms && time_ms <= maxt_ms);
+    assert_int_equal(number_of(set, first), s->reads++);
+    s->samples = (struct tide_series_samples){.times_ms = &time_ms, .values = &value, .count = 1};
+    batch->series = &s->samples;
+    batch->count = 1;
+    return TIDE_OK;
+}
+
+static void build(size_t step)
+{
+    static const struct tide_series_set_ops ops = {
+        .labels = stepping_labels, .label = stepping_label, .read = stepping_read};
+    static struct stepping_set s = {.set = {&ops, SERIES}};
+    const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"), .slice_ms = 5000};
+    const struct tide_block_set_options all = {
+        .tenant = TIDE_SLICE("t"), .min_ms = INT64_MIN, .max_ms = INT64_MAX};
+    struct tide_block_builder *builder;
+    struct tide_block_info info;
+    char path[64];
+
+    s.step = step;
+    s.reads = 0;
+    for (unsigned n = 0; n < SERIES; n++) {
+        snprintf(s.texts[n].name, sizeof(s.texts[n].name), "m%02u", n % METRICS);
+        snprintf(s.texts[n].instance, sizeof(s.texts[n].instance), "i%u", n / METRICS % 4);
+        snprintf(s.texts[n].job, sizeof(s.texts[n].job), "j%u", n / METRICS / 4);
+    }
+    snprintf(path, sizeof(path), "/tmp/tide-build-set-test-%ld", (long)getpid());
+    assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
+    assert_int_equal(tide_block_builder_add_set(builder, &s.set, &all, NULL), TIDE_OK);
+    assert_int_equal(tide_block_builder_finish(builder, &info, NULL), TIDE_OK);
+    unlink(path);
+    assert_int_equal(s.reads, SERIES);
+    assert_int_equal(info.series, SERIES);
+}
+
+static void test_build_set__sorts_by_target_whatever_the_order_of_the_set(void **state)
+{
+    /* In order, backwards, some series of each target in turn, and scattered. */
+    static const size_t steps[] = {1, SERIES - 1, 7, 271};
+
+    (void)state;
+    for (size_t k = 0; k < sizeof(steps) / sizeof(steps[0]); k++)
+        build(steps[k]);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_build_set__sorts_by_target_whatever_the_order_of_the_set),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
