@@ -426,7 +426,7 @@ static void prefetch_by_record(const struct tide_head *head, uint32_t ref)
     if (r->count > 0 && (r->open.owner & TIDE__TIMED) == 0)
         __builtin_prefetch(head->columns.items[r->column], 1);
     if ((r->open.owner & TIDE__LATE) != 0)
-        tide__late_prefetch(&head->late, ref);
+        tide__late_prefetch(tide__late_at(&head->late, ref));
 }
 
 static void prefetch_record(const struct tide_head *head, uint32_t ref)
@@ -436,7 +436,7 @@ static void prefetch_record(const struct tide_head *head, uint32_t ref)
     if (r != NULL) {
         __builtin_prefetch(r, 1);
         if (head->late.count > 0)
-            tide__late_prefetch_slot(&head->late, ref);
+            __builtin_prefetch(tide__late_at(&head->late, ref), 1);
     }
 }
 

@@ -8,8 +8,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 struct frozen_slab {
     uint8_t *memory; /* Read only. */
     int64_t start_ms;
@@ -26,13 +24,11 @@ struct frozen_column {
     uint32_t number; /* Number in the file plus 1, or 0 if it has not been written yet. */
 };
 
-/* Late samples of one series. */
+/* Late samples of one series: the next items of frozen->late_samples and frozen->late_chunks. */
 struct frozen_late {
     uint32_t ref;
     uint32_t count;
-    struct tide_sample *samples; /* Copies of the samples that are not in chunks. */
-    size_t chunk_count;
-    struct tide__late_chunk **chunks; /* A copy of the array. The chunks are read in place. */
+    uint32_t chunk_count;
 };
 
 /* Histograms of one series. */
@@ -63,7 +59,9 @@ struct tide_head_frozen {
     struct frozen_column *columns;
     struct frozen_late *late; /* Sorted by reference. */
     size_t late_count;
-    struct frozen_histograms *histograms; /* Sorted by reference. */
+    struct tide_sample *late_samples;      /* Copies of the samples that are not in chunks. */
+    struct tide__late_chunk **late_chunks; /* The chunks are read in place. */
+    struct frozen_histograms *histograms;  /* Sorted by reference. */
     size_t histogram_count;
     struct frozen_starts *starts; /* Sorted by reference. */
     size_t start_count;
@@ -113,42 +111,33 @@ static enum tide_err copy_tables(const struct tide_head *head, struct tide_head_
     return TIDE_OK;
 }
 
-static int compare_late(const void *a, const void *b)
-{
-    uint32_t x = ((const struct frozen_late *)a)->ref, y = ((const struct frozen_late *)b)->ref;
-
-    return (x > y) - (x < y);
-}
-
 static enum tide_err copy_late(const struct tide__late_table *table,
                                struct tide_head_frozen *frozen)
 {
+    const struct tide__late *late;
+    size_t samples = 0, chunks = 0;
+
+    for (late = tide__late_from(table, 0); late != NULL;
+         late = tide__late_from(table, late->ref + 1))
+        samples += late->count;
     frozen->late = tide_mem_array(table->count, sizeof(*frozen->late));
-    if (frozen->late == NULL)
+    frozen->late_samples = tide_mem_array(samples, sizeof(*frozen->late_samples));
+    frozen->late_chunks = tide_mem_array(table->chunks, sizeof(struct tide__late_chunk *));
+    if (frozen->late == NULL || frozen->late_samples == NULL || frozen->late_chunks == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < table->slot_count; i++) {
-        const struct tide__late *late = table->slots[i];
+    samples = 0;
+    for (late = tide__late_from(table, 0); late != NULL;
+         late = tide__late_from(table, late->ref + 1)) {
         struct tide__late_place place = {0, 0};
         const struct tide_sample *sample;
-        struct frozen_late *copy;
 
-        if (late == NULL)
-            continue;
-        copy = &frozen->late[frozen->late_count++];
-        copy->ref = late->ref;
-        copy->samples = tide_mem_array(late->count, sizeof(*copy->samples));
-        copy->chunks = tide_mem_array(late->chunk_count, sizeof(struct tide__late_chunk *));
-        if (copy->samples == NULL || copy->chunks == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        copy->chunk_count = late->chunk_count;
+        frozen->late[frozen->late_count++] =
+            (struct frozen_late){late->ref, late->count, late->chunk_count};
         while ((sample = tide__late_next(late, &place)) != NULL)
-            copy->samples[copy->count++] = *sample;
-        if (late->chunk_count > 0)
-            memcpy(copy->chunks, late->chunks,
-                   late->chunk_count * sizeof(struct tide__late_chunk *));
+            frozen->late_samples[samples++] = *sample;
+        for (uint32_t k = 0; k < late->chunk_count; k++)
+            frozen->late_chunks[chunks++] = late->chunks[k];
     }
-    if (frozen->late_count > 0)
-        qsort(frozen->late, frozen->late_count, sizeof(*frozen->late), compare_late);
     return TIDE_OK;
 }
 
@@ -209,10 +198,8 @@ static void frozen_destroy(struct tide_head_frozen *frozen)
     tide_pages_deinit(&frozen->records);
     tide_segments_deinit(&frozen->segments);
     tide_pages_deinit(&frozen->clocks);
-    for (size_t i = 0; i < frozen->late_count; i++) {
-        tide_mem_free(frozen->late[i].samples);
-        tide_mem_free(frozen->late[i].chunks);
-    }
+    tide_mem_free(frozen->late_samples);
+    tide_mem_free(frozen->late_chunks);
     tide_mem_free(frozen->late);
     for (size_t i = 0; i < frozen->histogram_count; i++) {
         tide_mem_free(frozen->histograms[i].chunks);
@@ -472,6 +459,8 @@ static enum tide_err write_records(struct output *out)
 static enum tide_err write_late(struct output *out)
 {
     const struct tide_head_frozen *frozen = out->frozen;
+    const struct tide_sample *sample = frozen->late_samples;
+    struct tide__late_chunk *const *chunks = frozen->late_chunks;
     struct tide_buf *buf = &out->series; /* Free for reuse by now. */
     uint32_t next = 0;
 
@@ -482,14 +471,14 @@ static enum tide_err write_late(struct output *out)
         tide_buf_uvarint(buf, late->ref - next);
         next = late->ref + 1;
         tide_buf_uvarint(buf, late->count);
-        for (uint32_t k = 0; k < late->count; k++) {
-            tide_buf_varint(buf, late->samples[k].ts_ms - last_ms);
-            tide_buf_u64(buf, late->samples[k].bits);
-            last_ms = late->samples[k].ts_ms;
+        for (uint32_t k = 0; k < late->count; k++, sample++) {
+            tide_buf_varint(buf, sample->ts_ms - last_ms);
+            tide_buf_u64(buf, sample->bits);
+            last_ms = sample->ts_ms;
         }
         tide_buf_uvarint(buf, late->chunk_count);
         for (size_t k = 0; k < late->chunk_count; k++) {
-            const struct tide__late_chunk *chunk = late->chunks[k];
+            const struct tide__late_chunk *chunk = *chunks++;
 
             tide_buf_varint(buf, partition_number(out, chunk->start_ms));
             tide_buf_uvarint(buf, chunk->first);

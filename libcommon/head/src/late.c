@@ -5,7 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-#define PREFETCH_SLOTS ((size_t)6)
+#define PREFETCH_AHEAD 8u
 
 /* The result of looking for a timestamp: a value, or the gap between two samples around it. */
 struct lookup {
@@ -171,7 +171,7 @@ static enum tide_err remove_chunks(struct tide_head *head, struct tide__late *la
     }
     memmove(&late->chunks[low], &late->chunks[high],
             (late->chunk_count - high) * sizeof(struct tide__late_chunk *));
-    late->chunk_count -= high - low;
+    late->chunk_count -= (uint32_t)(high - low);
     return TIDE_OK;
 }
 
@@ -322,8 +322,9 @@ static enum tide_err insert(struct tide_head *head, struct tide__late *late, int
     enum tide_err err =
         tide__late_insert(&head->late, late, (struct tide_sample){.ts_ms = ts_ms, .bits = bits});
 
-    if (err == TIDE_OK)
-        err = compress(head, late, start_ms, TIDE__LATE_RUN_MAX, &count);
+    if (err != TIDE_OK || late->count < TIDE__LATE_RUN_MIN)
+        return err;
+    err = compress(head, late, start_ms, TIDE__LATE_RUN_MAX, &count);
     if (err != TIDE_OK || count > 1)
         return err;
     /* This is the first sample of its partition, so a backfill has probably finished the partition
@@ -360,7 +361,7 @@ enum tide_err tide__late_append(struct tide_head *head, uint32_t ref, struct tid
     enum tide_err err = TIDE_OK;
 
     if (r->open.owner & TIDE__LATE) {
-        late = tide__late_find(&head->late, ref);
+        late = tide__late_at(&head->late, ref);
         TIDE_ASSERT(late != NULL);
         err = look_up_late(head, late, ts_ms, &lookup);
     }
@@ -398,65 +399,43 @@ static enum tide_err truncate_one(struct tide_head *head, struct tide__late *lat
     return remove_chunks(head, late, 0, chunks);
 }
 
+/* Removes an entry that has no samples left. */
+static void remove_entry(struct tide_head *head, struct tide__late *late)
+{
+    tide__record(&head->records, late->ref)->open.owner &= (uint8_t)~TIDE__LATE;
+    tide__late_remove(&head->late, late);
+}
+
 enum tide_err tide__late_clear(struct tide_head *head, uint32_t ref)
 {
-    struct tide__late *late = tide__late_find(&head->late, ref);
+    struct tide__late *late = tide__late_at(&head->late, ref);
     enum tide_err err = truncate_one(head, late, INT64_MAX);
 
     if (err != TIDE_OK)
         return err;
-    tide__record(&head->records, ref)->open.owner &= (uint8_t)~TIDE__LATE;
-    tide__late_remove(&head->late, late);
+    remove_entry(head, late);
     return TIDE_OK;
-}
-
-/* Returns the entry in a slot; NULL if there is none, or no such slot. */
-static const struct tide__late *entry_at(const struct tide__late_table *table, size_t slot)
-{
-    return slot < table->slot_count ? table->slots[slot] : NULL;
-}
-
-/* Prefetches the entries after slot i, then their arrays, then their first samples. Readers wait
- * while late samples are dropped, and most of that time would pass in cache misses. */
-static void prefetch_after(const struct tide__late_table *table, size_t i)
-{
-    const struct tide__late *late = entry_at(table, i + 3 * PREFETCH_SLOTS);
-
-    if (late != NULL)
-        __builtin_prefetch(late);
-    late = entry_at(table, i + 2 * PREFETCH_SLOTS);
-    if (late != NULL) {
-        __builtin_prefetch(late->leaves);
-        __builtin_prefetch(late->chunks);
-    }
-    late = entry_at(table, i + PREFETCH_SLOTS);
-    if (late != NULL && late->leaf_count > 0)
-        __builtin_prefetch(late->leaves[0]);
 }
 
 enum tide_err tide__late_truncate(struct tide_head *head, int64_t cut_ms)
 {
     struct tide__late_table *table = &head->late;
+    struct tide__late *late;
 
-    for (size_t i = 0; i < table->slot_count; i++) {
-        prefetch_after(table, i);
-        if (table->slots[i] != NULL) {
-            enum tide_err err = truncate_one(head, table->slots[i], cut_ms);
+    for (uint32_t ref = 0; (late = tide__late_from(table, ref)) != NULL; ref++) {
+        const struct tide__late *later = tide__late_at(table, late->ref + PREFETCH_AHEAD);
+        enum tide_err err;
 
-            if (err != TIDE_OK)
-                return err;
-        }
+        /* Readers wait meanwhile, and most of that time would pass in cache misses. */
+        if (later != NULL)
+            tide__late_prefetch(later);
+        ref = late->ref;
+        err = truncate_one(head, late, cut_ms);
+        if (err != TIDE_OK)
+            return err;
+        if (late->chunk_count == 0 && late->count == 0)
+            remove_entry(head, late);
     }
-    for (size_t i = 0; i < table->slot_count; i++)
-        /* Removing an entry may move another one into its slot, so check the slot again. */
-        while (table->slots[i] != NULL && table->slots[i]->chunk_count == 0 &&
-               table->slots[i]->count == 0) {
-            struct tide__record *r = tide__record(&head->records, table->slots[i]->ref);
-
-            TIDE_ASSERT(r != NULL);
-            r->open.owner &= (uint8_t)~TIDE__LATE;
-            tide__late_remove(table, table->slots[i]);
-        }
     return TIDE_OK;
 }
 
@@ -476,7 +455,7 @@ enum tide_err tide__sample_there(struct tide_head *head, uint32_t ref, const str
         return TIDE_OK;
     }
     if (r->open.owner & TIDE__LATE)
-        err = look_up_late(head, tide__late_find(&head->late, ref), ts_ms, &lookup);
+        err = look_up_late(head, tide__late_at(&head->late, ref), ts_ms, &lookup);
     if (err == TIDE_OK && !lookup.found)
         err = look_up(head, r, ts_ms, &lookup);
     *there = lookup.found;

@@ -26,37 +26,50 @@ struct tide__late_chunk {
     uint8_t data[]; /* A timed stream, followed by TIDE_CHUNK_PAD bytes. */
 };
 
+/* The late samples of one series. Entries never move. */
 struct tide__late {
-    uint32_t ref;
-    uint32_t count; /* Number of samples in the leaves. */
+    /* NULL if the entry is not in use. Most series have one leaf at most. Then this points to
+     * only_leaf, which saves an allocation, and a cache miss for each sample. */
     struct tide__late_leaf **leaves;
-    size_t leaf_count;
-    size_t leaf_capacity;
+    struct tide__late_leaf *only_leaf;
     struct tide__late_chunk **chunks; /* Sorted by partition, then by first. */
-    size_t chunk_count;
-    size_t chunk_capacity;
     /* The series has no samples between these two times (both excluded), apart from late ones. This
      * saves most searches during a backfill. */
     int64_t gap_low_ms;
     int64_t gap_high_ms;
+    uint32_t ref;
+    uint32_t count; /* Number of samples in the leaves. */
+    uint32_t leaf_count, leaf_capacity;
+    uint32_t chunk_count, chunk_capacity;
 };
+_Static_assert(sizeof(struct tide__late) == 64, "an entry is one cache line");
 
-/* A zeroed table is empty. */
+/* Entries in a page of the table. */
+#define TIDE__LATE_PAGE 32u
+
+/* Indexed by reference, in pages, so that series that are sent together are neighbours in memory. A
+ * zeroed table is empty. */
 struct tide__late_table {
-    struct tide__late **slots; /* Hash table by reference. */
-    size_t slot_count;
-    size_t count;
+    struct tide__late **pages;
+    size_t page_count;
+    size_t count; /* Number of entries in use. */
     uint64_t bytes;
     uint64_t samples;
     uint64_t chunks;
     int64_t last_ms; /* No sample is later than this, or than 1970. */
 };
 
-struct tide__late *tide__late_find(const struct tide__late_table *table, uint32_t ref);
-/* Prefetch what tide__late_find() reads: first the slot, and some time later the entry of a series
- * that has one. */
-void tide__late_prefetch_slot(const struct tide__late_table *table, uint32_t ref);
-void tide__late_prefetch(const struct tide__late_table *table, uint32_t ref);
+/* Returns the place of a series' entry, which may not be in use. NULL if its page is missing. */
+static inline struct tide__late *tide__late_at(const struct tide__late_table *table, uint32_t ref)
+{
+    const size_t page = ref / TIDE__LATE_PAGE;
+
+    return page >= table->page_count || table->pages[page] == NULL
+               ? NULL
+               : &table->pages[page][ref % TIDE__LATE_PAGE];
+}
+/* Returns the entry with the lowest reference from ref on, or NULL if there is none. */
+struct tide__late *tide__late_from(const struct tide__late_table *table, uint32_t ref);
 /* Gets the entry of a series, and creates it if necessary. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__late_get(struct tide__late_table *table, uint32_t ref,
                                                struct tide__late **out);
@@ -94,6 +107,8 @@ const struct tide_sample *tide__late_next(const struct tide__late *late,
 const struct tide_sample *tide__late_before(const struct tide__late *late, int64_t ts_ms);
 /* Returns the number of samples between two times, both included. */
 uint32_t tide__late_count_between(const struct tide__late *late, int64_t min_ms, int64_t max_ms);
+/* Prefetches what is read first when a sample is looked up or inserted. */
+void tide__late_prefetch(const struct tide__late *late);
 /* Inserts a sample. Its timestamp must be new. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__late_insert(struct tide__late_table *table,
                                                   struct tide__late *late,

@@ -104,15 +104,47 @@ uint32_t tide__late_count_between(const struct tide__late *late, int64_t min_ms,
     return count - from.at;
 }
 
+void tide__late_prefetch(const struct tide__late *late)
+{
+    const struct tide__late_leaf *leaf;
+
+    if (late->leaf_count != 1)
+        return;
+    leaf = late->leaves[0];
+    __builtin_prefetch(leaf, 1);
+    __builtin_prefetch(&leaf->samples[late->count / 2], 1);
+    __builtin_prefetch(&leaf->samples[late->count], 1);
+}
+
 /* ---- Changing ---- */
+
+/* Makes room in the array of leaves for one more. */
+static enum tide_err leaves_grow(struct tide__late *late)
+{
+    const bool had_one = late->leaves == &late->only_leaf;
+    struct tide__late_leaf **leaves = had_one ? NULL : late->leaves;
+    size_t capacity = late->leaf_capacity;
+    enum tide_err err;
+
+    if (late->leaf_count < capacity)
+        return TIDE_OK;
+    err =
+        tide_mem_grow((void **)&leaves, &capacity, capacity + 1, sizeof(struct tide__late_leaf *));
+    if (err != TIDE_OK)
+        return err;
+    if (had_one)
+        leaves[0] = late->only_leaf;
+    late->leaves = leaves;
+    late->leaf_capacity = (uint32_t)capacity;
+    return TIDE_OK;
+}
 
 /* Inserts an empty leaf at index. */
 static enum tide_err leaf_add(struct tide__late_table *table, struct tide__late *late, size_t index,
                               uint32_t capacity)
 {
     struct tide__late_leaf *leaf;
-    enum tide_err err = tide_mem_grow((void **)&late->leaves, &late->leaf_capacity,
-                                      late->leaf_count + 1, sizeof(struct tide__late_leaf *));
+    enum tide_err err = leaves_grow(late);
 
     if (err != TIDE_OK)
         return err;
@@ -222,5 +254,5 @@ void tide__late_take(struct tide__late_table *table, struct tide__late *late, in
     if (kept < end)
         memmove(&late->leaves[kept], &late->leaves[end],
                 (late->leaf_count - end) * sizeof(struct tide__late_leaf *));
-    late->leaf_count -= end - kept;
+    late->leaf_count -= (uint32_t)(end - kept);
 }

@@ -1,114 +1,76 @@
 #include "late_private.h"
 
+#include "starts_private.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
 #include <stdlib.h>
 
-#define SLOTS_MIN 8u
+#define PAGE_BYTES (TIDE__LATE_PAGE * sizeof(struct tide__late))
 
-static size_t slot_of(const struct tide__late_table *table, uint32_t ref)
+struct tide__late *tide__late_from(const struct tide__late_table *table, uint32_t ref)
 {
-    return (size_t)(ref * 0x9e3779b97f4a7c15u >> 32) & (table->slot_count - 1);
-}
+    uint32_t i = ref % TIDE__LATE_PAGE;
 
-static size_t probe(const struct tide__late_table *table, uint32_t ref)
-{
-    size_t slot = slot_of(table, ref);
-
-    while (table->slots[slot] != NULL && table->slots[slot]->ref != ref)
-        slot = (slot + 1) & (table->slot_count - 1);
-    return slot;
-}
-
-struct tide__late *tide__late_find(const struct tide__late_table *table, uint32_t ref)
-{
-    return table->slot_count == 0 ? NULL : table->slots[probe(table, ref)];
-}
-
-void tide__late_prefetch_slot(const struct tide__late_table *table, uint32_t ref)
-{
-    if (table->slot_count > 0)
-        __builtin_prefetch(&table->slots[slot_of(table, ref)]);
-}
-
-void tide__late_prefetch(const struct tide__late_table *table, uint32_t ref)
-{
-    const struct tide__late *late = table->slots[slot_of(table, ref)];
-
-    if (late == NULL)
-        return;
-    __builtin_prefetch(late);
-    /* The entry has more than one cache line. */
-    __builtin_prefetch((const uint8_t *)(late + 1) - 1);
-}
-
-static enum tide_err grow(struct tide__late_table *table)
-{
-    size_t old_count = table->slot_count;
-    struct tide__late **old = table->slots;
-    size_t count = old_count == 0 ? SLOTS_MIN : old_count * 2;
-    struct tide__late **slots = tide_mem_new_table(count * sizeof(struct tide__late *));
-
-    if (slots == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    table->slots = slots;
-    table->slot_count = count;
-    table->bytes += (count - old_count) * sizeof(struct tide__late *);
-    for (size_t i = 0; i < old_count; i++)
-        if (old[i] != NULL)
-            slots[probe(table, old[i]->ref)] = old[i];
-    tide_mem_free(old);
-    return TIDE_OK;
+    for (size_t page = ref / TIDE__LATE_PAGE; page < table->page_count; page++, i = 0)
+        for (; table->pages[page] != NULL && i < TIDE__LATE_PAGE; i++)
+            if (table->pages[page][i].leaves != NULL)
+                return &table->pages[page][i];
+    return NULL;
 }
 
 enum tide_err tide__late_get(struct tide__late_table *table, uint32_t ref, struct tide__late **out)
 {
-    struct tide__late *late = tide__late_find(table, ref);
+    const size_t page = ref / TIDE__LATE_PAGE;
+    struct tide__late *late;
 
-    if (late == NULL) {
-        if (table->count * 4 >= table->slot_count * 3) {
-            enum tide_err err = grow(table);
+    if (page >= table->page_count) {
+        enum tide_err err =
+            tide__pages_grow((void **)&table->pages, &table->page_count, &table->bytes, page);
 
-            if (err != TIDE_OK)
-                return err;
-        }
-        late = tide_mem_new(sizeof(*late));
-        if (late == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        late->ref = ref;
-        table->slots[probe(table, ref)] = late;
-        table->count++;
-        table->bytes += sizeof(*late);
+        if (err != TIDE_OK)
+            return err;
     }
-    *out = late;
+    if (table->pages[page] == NULL) {
+        table->pages[page] = tide_mem_new(PAGE_BYTES);
+        if (table->pages[page] == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        table->bytes += PAGE_BYTES;
+    }
+    *out = late = &table->pages[page][ref % TIDE__LATE_PAGE];
+    if (late->leaves == NULL) {
+        *late = (struct tide__late){.leaves = &late->only_leaf, .leaf_capacity = 1, .ref = ref};
+        table->count++;
+    }
     return TIDE_OK;
+}
+
+static void free_arrays(struct tide__late *late)
+{
+    if (late->leaves != &late->only_leaf)
+        tide_mem_free(late->leaves);
+    tide_mem_free(late->chunks);
 }
 
 void tide__late_remove(struct tide__late_table *table, struct tide__late *late)
 {
-    size_t mask = table->slot_count - 1, hole = probe(table, late->ref);
+    struct tide__late **page = &table->pages[late->ref / TIDE__LATE_PAGE];
 
     TIDE_ASSERT(late->chunk_count == 0 && late->leaf_count == 0);
-    table->slots[hole] = NULL;
-    /* Move back entries that had been displaced by this one. */
-    for (size_t i = (hole + 1) & mask; table->slots[i] != NULL; i = (i + 1) & mask) {
-        size_t home = slot_of(table, table->slots[i]->ref);
-
-        if (((i - home) & mask) >= ((i - hole) & mask)) {
-            table->slots[hole] = table->slots[i];
-            table->slots[i] = NULL;
-            hole = i;
-        }
-    }
+    free_arrays(late);
+    late->leaves = NULL;
     table->count--;
+    /* Entries are usually removed in rising order, so the last one is most likely in use. */
+    for (size_t i = TIDE__LATE_PAGE; i-- > 0;)
+        if ((*page)[i].leaves != NULL)
+            return;
+    tide_mem_free(*page);
+    *page = NULL;
+    table->bytes -= PAGE_BYTES;
     if (table->count == 0)
-        table->last_ms = 0;
-    table->bytes -= sizeof(*late);
-    tide_mem_free(late->leaves);
-    tide_mem_free(late->chunks);
-    tide_mem_free(late);
+        tide__late_deinit(table);
 }
 
 size_t tide__late_chunk_at(const struct tide__late *late, int64_t start_ms)
@@ -169,11 +131,13 @@ void tide__late_reach(struct tide__late_table *table, int64_t ts_ms)
 enum tide_err tide__late_add_chunk(struct tide__late_table *table, struct tide__late *late,
                                    struct tide__late_chunk *chunk)
 {
-    enum tide_err err = tide_mem_grow((void **)&late->chunks, &late->chunk_capacity,
-                                      late->chunk_count + 1, sizeof(struct tide__late_chunk *));
+    size_t capacity = late->chunk_capacity;
+    enum tide_err err = tide_mem_grow((void **)&late->chunks, &capacity, late->chunk_count + 1,
+                                      sizeof(struct tide__late_chunk *));
 
     if (err != TIDE_OK)
         return err;
+    late->chunk_capacity = (uint32_t)capacity;
     late->chunks[late->chunk_count++] = chunk;
     tide__late_reach(table, chunk->start_ms + chunk->last);
     table->chunks++;
@@ -200,19 +164,16 @@ void tide__late_sort(struct tide_sample *samples, size_t count)
 
 void tide__late_deinit(struct tide__late_table *table)
 {
-    for (size_t i = 0; i < table->slot_count; i++) {
-        struct tide__late *late = table->slots[i];
-
-        if (late == NULL)
-            continue;
+    for (struct tide__late *late = tide__late_from(table, 0); late != NULL;
+         late = tide__late_from(table, late->ref + 1)) {
         for (size_t k = 0; k < late->chunk_count; k++)
             tide_mem_free(late->chunks[k]);
         for (size_t k = 0; k < late->leaf_count; k++)
             tide_mem_free(late->leaves[k]);
-        tide_mem_free(late->leaves);
-        tide_mem_free(late->chunks);
-        tide_mem_free(late);
+        free_arrays(late);
     }
-    tide_mem_free(table->slots);
+    for (size_t page = 0; page < table->page_count; page++)
+        tide_mem_free(table->pages[page]);
+    tide_mem_free(table->pages);
     *table = (struct tide__late_table){0};
 }
