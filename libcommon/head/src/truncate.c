@@ -34,6 +34,40 @@ static enum tide_err drop_sealed(struct tide_head *head, int64_t cut_ms)
     return err;
 }
 
+/* Returns whether a series has samples from cut_ms on. Its older histograms are dropped by now. */
+static bool stays(const struct tide_head *head, const struct tide__record *r, int64_t cut_ms)
+{
+    return (r->open.owner & TIDE__HISTOGRAMS) != 0 ||
+           (r->count > 0 && tide__open_start_ms(head, r) >= cut_ms);
+}
+
+/* Replaces the index by an empty one if no series stays, as after an import. Removing the series
+ * one by one would take longer than it took to add them. */
+static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms)
+{
+    struct tide_index *old, *empty;
+    enum tide_err err;
+
+    if (tide__index_series(head) == 0)
+        return TIDE_OK;
+    for (uint32_t ref = 0; ref < head->records.count; ref++) {
+        const struct tide__record *r = tide__record(&head->records, ref);
+
+        if (r != NULL && stays(head, r, cut_ms))
+            return TIDE_OK;
+    }
+    old = tide__head_index(head);
+    err = tide_index_new_after(old, &empty);
+    if (err != TIDE_OK)
+        return err;
+    tide__head_lock_write(head);
+    atomic_store(&head->index, empty);
+    tide__index_changed(head);
+    tide__head_unlock(head);
+    tide_index_free(old); /* Readers that use it keep it until they are done. */
+    return TIDE_OK;
+}
+
 /* Drops open chunks before cut_ms together with their series: all other chunks of these series are
  * older still. Stops after SLICE_REMOVED series. Returns the next reference to check. */
 static uint32_t drop_open(struct tide_head *head, uint32_t first, uint32_t end, int64_t cut_ms)
@@ -158,6 +192,8 @@ enum tide_err tide_head_truncate(struct tide_head *head, int64_t before_ms)
     tide__head_unlock(head);
     if (err == TIDE_OK)
         err = drop_sealed(head, cut_ms);
+    if (err == TIDE_OK)
+        err = drop_index(head, cut_ms);
     for (uint32_t ref = 0; ref < head->records.count && err == TIDE_OK;) {
         uint32_t end =
             head->records.count - ref < SLICE_SERIES ? head->records.count : ref + SLICE_SERIES;

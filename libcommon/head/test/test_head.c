@@ -307,6 +307,45 @@ static void test_truncate__gives_the_memory_back(void **state)
     tide_head_free(head);
 }
 
+/* Every seventh series has late samples, and every other one of these also has older ones. */
+static void test_truncate__frees_late_samples_and_labels_of_an_import(void **state)
+{
+    const uint32_t series = 1000;
+    struct tide_head *head = new_head();
+    struct tide_head_stats stats;
+    struct tide_head_extent extent;
+    struct tide_series_set *set;
+    struct tide_slice name;
+
+    (void)state;
+    for (uint32_t i = 0; i < series; i++) {
+        append(head, add_series(head, i, 0), START_MS + 1000, 1);
+        if (i % 7 == 0)
+            append(head, i, i % 2 == 0 ? START_MS : START_MS - 1, 2);
+    }
+    assert_int_equal(tide_head_truncate(head, START_MS), TIDE_OK);
+    for (uint32_t i = 0; i < series; i++) {
+        tide_head_extent(head, i, &extent);
+        assert_int_equal(extent.samples, i % 14 == 0 ? 2 : 1);
+    }
+    set = select_all(head, NULL);
+    assert_int_equal(set->count, series);
+    name = set->ops->label(set, 0, TIDE_SLICE(TIDE_LABEL_METRIC));
+    assert_int_equal(tide_head_truncate(head, START_MS + 7200000), TIDE_OK);
+    tide_head_stats(head, &stats);
+    assert_int_equal(stats.series, 0);
+    assert_int_equal(stats.bytes_late, 0);
+    assert_in_range(stats.bytes_labels, 0, 1024);
+    /* A reader that selected the series earlier can still read their labels. */
+    assert_true(tide_slice_eq(set->ops->label(set, 0, TIDE_SLICE(TIDE_LABEL_METRIC)), name));
+    set->ops->free(set);
+    assert_int_equal(add_series(head, 0, 0), series);
+    set = select_all(head, NULL);
+    assert_int_equal(set->count, 0); /* The new series has no samples. */
+    set->ops->free(set);
+    tide_head_free(head);
+}
+
 /* Waves of short-lived series beside one that stays: memory follows what lives. */
 static void test_repack__gives_back_labels_of_removed_series(void **state)
 {
@@ -761,6 +800,7 @@ int main(void)
         cmocka_unit_test(test_append__ends_alternation_of_short_chunks),
         cmocka_unit_test(test_append__backfills_in_little_time_and_memory),
         cmocka_unit_test(test_truncate__gives_the_memory_back),
+        cmocka_unit_test(test_truncate__frees_late_samples_and_labels_of_an_import),
         cmocka_unit_test(test_repack__gives_back_labels_of_removed_series),
         cmocka_unit_test(test_repack__gives_back_open_chunks_of_removed_series),
         cmocka_unit_test(test_truncate__uses_numbers_of_slabs_again),

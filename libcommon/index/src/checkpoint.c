@@ -519,3 +519,20 @@ enum tide_err tide_index_pack(const struct tide_index *index, struct tide_index 
     tide_buf_deinit(&buf);
     return err;
 }
+
+enum tide_err tide_index_new_after(const struct tide_index *index, struct tide_index **out)
+{
+    struct tide_index *empty = NULL;
+    enum tide_err err = tide_index_new(&empty);
+
+    if (err == TIDE_OK)
+        err = skip_refs(empty, 0, index->ref_count);
+    if (err != TIDE_OK) {
+        tide_index_free(empty);
+        return err;
+    }
+    empty->symbols.seed = index->symbols.seed;
+    empty->ref_count = index->ref_count;
+    *out = empty;
+    return TIDE_OK;
+}

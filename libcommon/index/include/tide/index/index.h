@@ -64,6 +64,10 @@ bool tide_index_is_sparse(const struct tide_index *index);
  * the old one keep that alive. Takes about 1 us per series. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_pack(const struct tide_index *index,
                                                 struct tide_index **out);
+/* [shared] Creates an index without series that gives out none of the references of `index` again.
+ * It is like a packed copy after all series were removed. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_index_new_after(const struct tide_index *index,
+                                                     struct tide_index **out);
 /* [shared] Returns whether nothing has been removed, so that a packed copy has the same ids. */
 bool tide_index_is_packed(const struct tide_index *index);
 
