@@ -6,11 +6,10 @@
 
 /* Samples appended before the lock is released for readers: about a millisecond. */
 #define SLICE_SAMPLES 16384u
-/* How many samples ahead records are prefetched. A cache miss takes 100 ns, appending a sample
- * about 20. */
-#define PREFETCH_AHEAD 12u
-/* The same for what is found by the record of a series: its column and its late samples. */
-#define PREFETCH_NEXT_AHEAD 6u
+/* Samples whose memory is prefetched together. It fits into the first level of the cache. */
+#define GROUP_SAMPLES 128u
+/* Samples that are appended in the time of a cache miss. */
+#define MISS_SAMPLES 12u
 
 /* Returns a hash of the labels job and instance, which identify a scrape target, or 0 if one of
  * them is missing. If two targets have the same hash, they share columns, which only costs
@@ -415,30 +414,71 @@ enum tide_err tide__head_reject(struct tide_head_rejects *rejects, size_t index,
     return err;
 }
 
-/* With many shards, each has only a few series of a scrape target, so one sample in six needs
- * another column. */
-static void prefetch_by_record(const struct tide_head *head, uint32_t ref)
-{
-    const struct tide__record *r = tide__record(&head->records, ref);
+/* ---- Prefetching ---- */
 
-    if (r == NULL)
-        return;
-    if (r->count > 0 && (r->open.owner & TIDE__TIMED) == 0)
-        __builtin_prefetch(head->columns.items[r->column], 1);
-    if ((r->open.owner & TIDE__LATE) != 0)
-        tide__late_prefetch(tide__late_at(&head->late, ref));
+/* The next segments of the open chunks that a group of samples will seal. */
+struct chains {
+    uint32_t ids[GROUP_SAMPLES];
+    size_t count;
+};
+
+static bool follows_column(const struct tide__record *r)
+{
+    return r->count > 0 && (r->open.owner & TIDE__TIMED) == 0;
 }
 
-static void prefetch_record(const struct tide_head *head, uint32_t ref)
+/* Prefetches the next segment of each chain. A chunk may have been sealed meanwhile. Its segments
+ * are then free or in another chain, which only makes the prefetch useless. */
+static void chains_step(const struct tide_head *head, struct chains *chains)
 {
-    const struct tide__record *r = tide__record(&head->records, ref);
+    size_t left = 0;
 
-    if (r != NULL) {
-        __builtin_prefetch(r, 1);
-        if (head->late.count > 0)
-            __builtin_prefetch(tide__late_at(&head->late, ref), 1);
+    for (size_t i = 0; i < chains->count; i++) {
+        const uint32_t next = tide_segment_at(&head->segments, chains->ids[i])->next;
+
+        if (next != 0) {
+            __builtin_prefetch(tide_segment_at(&head->segments, next));
+            chains->ids[left++] = next;
+        }
     }
+    chains->count = left;
 }
+
+/* Gets the records of a group of samples, and prefetches what appending them will read. All of that
+ * has left the cache since the last scrape, and each address is known only after the read before
+ * it. So each pass does one step for all samples, and their cache misses overlap. */
+static void prefetch_group(const struct tide_head *head, const uint32_t *refs, size_t count,
+                           struct tide__record **records, struct chains *chains)
+{
+    chains->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        records[i] = tide__record(&head->records, refs[i]);
+        __builtin_prefetch(records[i], 1);
+        if (head->late.count > 0)
+            __builtin_prefetch(tide__late_at(&head->late, refs[i]), 1);
+    }
+    if (head->segments.free != 0)
+        __builtin_prefetch(tide_segment_at(&head->segments, head->segments.free), 1);
+    for (size_t i = 0; i < count; i++) {
+        const struct tide__record *r = records[i];
+
+        if (r == NULL)
+            continue;
+        if (follows_column(r))
+            __builtin_prefetch(&head->columns.items[r->column]);
+        if ((r->open.owner & TIDE__LATE) != 0)
+            tide__late_prefetch(tide__late_at(&head->late, refs[i]));
+        if (r->count == r->cut && r->open.newest != 0) {
+            __builtin_prefetch(tide_segment_at(&head->segments, r->open.newest));
+            chains->ids[chains->count++] = r->open.newest;
+        }
+    }
+    for (size_t i = 0; i < count; i++)
+        if (records[i] != NULL && follows_column(records[i]))
+            __builtin_prefetch(head->columns.items[records[i]->column], 1);
+}
+
+/* ---- Appending many samples ---- */
 
 /* Checks the rare reasons to refuse a sample: its series is unknown, its timestamp is out of range,
  * or the series has a histogram at that time. *why is TIDE_OK if there is no such reason. */
@@ -489,21 +529,24 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
                                   struct tide_head_rejects *rejects)
 {
     const int64_t oldest_ms = span->oldest_ms, newest_ms = span->newest_ms;
+    struct tide__record *records[GROUP_SAMPLES];
+    struct chains chains;
     struct noted noted = {0, 0};
     enum tide_err err = TIDE_OK;
 
-    /* A push has a hundred samples if there are many shards, so the first ones matter, too. */
-    for (size_t i = first; i < end && i < first + PREFETCH_AHEAD; i++)
-        prefetch_record(head, refs[i]);
+    chains.count = 0;
     for (size_t i = first; i < end && err == TIDE_OK; i++) {
-        struct tide__record *r = tide__record(&head->records, refs[i]);
+        const size_t at = (i - first) % GROUP_SAMPLES;
+        struct tide__record *r;
         enum tide__outcome outcome;
         enum tide_err why;
 
-        if (i + PREFETCH_AHEAD < end)
-            prefetch_record(head, refs[i + PREFETCH_AHEAD]);
-        if (i + PREFETCH_NEXT_AHEAD < end)
-            prefetch_by_record(head, refs[i + PREFETCH_NEXT_AHEAD]);
+        if (at == 0)
+            prefetch_group(head, refs + i, end - i < GROUP_SAMPLES ? end - i : GROUP_SAMPLES,
+                           records, &chains);
+        if (at % MISS_SAMPLES == 0)
+            chains_step(head, &chains);
+        r = records[at];
         if (r == NULL || (r->open.owner & (TIDE__LIVE | TIDE__HISTOGRAMS)) != TIDE__LIVE ||
             times_ms[i] < oldest_ms || times_ms[i] > newest_ms) {
             err = check_odd(head, refs[i], r, times_ms[i], span, &why);
