@@ -9,6 +9,8 @@ from processes import cpu_s, load
 
 INTERVAL_S = 15
 REPEATS = 5
+TURN_SCRAPES = 15
+TURN_SETTLE_S = 0.5  # Followers apply the last entries meanwhile.
 
 
 def query_ms(node, query, at_s):
@@ -67,20 +69,21 @@ def measure_ratio(options, new_cluster):
 
 
 def measure_shards(options, new_cluster):
-    """Compares the CPU time that known series take in clusters with 4 and with options.shards shards."""
-    costs = {4: [], options.shards: []}
-    for _ in range(options.rounds):
-        for shards, figures in costs.items():
-            with new_cluster(replication=3, shards=shards) as cluster:
-                cluster.wait_settled()
-                now_ms = int(time.time() * 1000)
-                load(options, cluster.distributors[0], options.series, 1, "--start-ms", str(now_ms - 2 * options.scrapes * INTERVAL_S * 1000))
-                nodes = list(cluster.nodes.values())
-                before = sum(map(cpu_s, nodes))
-                told = load(options, cluster.distributors[0], options.series, options.scrapes,
-                            "--start-ms", str(now_ms - options.scrapes * INTERVAL_S * 1000))
-                time.sleep(SETTLE_S)
-                figures.append((sum(map(cpu_s, nodes)) - before) / told["samples_acked"] * 1e6)
-    medians = {shards: statistics.median(figures) for shards, figures in costs.items()}
-    return {**{"cpu_s_per_m_samples_%d_shards" % shards: median for shards, median in medians.items()},
-            "ratio_shards": statistics.median(many / few for few, many in zip(costs[4], costs[options.shards]))}
+    """Compares the CPU time that known series take in clusters with 4 and with options.shards shards. Both run at the same time, and
+    take turns with a few scrapes, because the speed of a machine varies by more than their difference."""
+    turns = options.rounds * max(options.scrapes // TURN_SCRAPES, 1)
+    start = ("--start-ms", str(int(time.time() * 1000) - (turns * TURN_SCRAPES + 1) * INTERVAL_S * 1000))
+    with new_cluster(replication=3, shards=4) as few, new_cluster(replication=3) as many:
+        spent_s = {few: 0, many: 0}
+        for cluster in spent_s:
+            cluster.wait_settled()
+            load(options, cluster.distributors[0], options.series, 1, *start)
+        for turn in range(turns):
+            for cluster in spent_s:
+                spent_s[cluster] -= sum(map(cpu_s, cluster.nodes.values()))
+                load(options, cluster.distributors[0], options.series, TURN_SCRAPES, *start, "--before", str(1 + turn * TURN_SCRAPES))
+                time.sleep(TURN_SETTLE_S)
+                spent_s[cluster] += sum(map(cpu_s, cluster.nodes.values()))
+    million = options.series * turns * TURN_SCRAPES / 1e6
+    return {"cpu_s_per_m_samples_4_shards": spent_s[few] / million, "cpu_s_per_m_samples_%d_shards" % options.shards: spent_s[many] / million,
+            "ratio_shards": spent_s[many] / spent_s[few]}

@@ -46,6 +46,20 @@ def measure(options, tidemark, order):
                 "labels_per_series": round(found / options.series, 2), "peak_rss_mib": memory_peak_bytes(node) >> 20}
 
 
+def compare_orders(options, tidemark):
+    """Measures the orders in turns, because the speed of a machine varies. Prints the medians, and those of the ratios to new samples."""
+    orders = ["new"] + [order for order in options.order or PARTS if order != "new"]
+    rounds = [{order: measure(options, tidemark, order) for order in orders} for _ in range(options.rounds)]
+    for order in orders:
+        figures = {name: round(statistics.median(one[order][name] for one in rounds), 3) for name in rounds[0][order]}
+        for prefix in ("", "merged_"):
+            name = prefix + "cpu_s_per_m_samples"
+            ratios = sorted(one[order][name] / one["new"][name] for one in rounds)
+            figures[prefix + "ratio"] = round(statistics.median(ratios), 2)
+            figures[prefix + "ratio_range"] = [round(ratios[0], 2), round(ratios[-1], 2)]
+        print(json.dumps({"order": order, **figures}))
+
+
 def ask(node, seconds, times):
     """Queries recent samples again and again, and adds the seconds that each query took to its list."""
     end = time.monotonic() + seconds
@@ -95,7 +109,8 @@ def main():
     parser.add_argument("--scrapes", type=int, default=15)
     parser.add_argument("--interval", type=int, default=15, help="seconds between two scrapes")
     parser.add_argument("--at-once", type=int, default=1, help="scrapes of a series in one request")
-    parser.add_argument("--order", action="append", choices=sorted(PARTS), help="only this order; may be repeated")
+    parser.add_argument("--order", action="append", choices=sorted(PARTS), help="only this order beside new samples; may be repeated")
+    parser.add_argument("--rounds", type=int, default=3, help="how often each order is measured")
     parser.add_argument("--queries", action="store_true", help="measure how much slower queries are while old samples arrive")
     parser.add_argument("--turns", type=int, default=TURNS, help="how often old samples arrive and pause beside the queries")
     parser.add_argument("--rate", type=int, default=1000000, help="old samples per second beside the queries")
@@ -108,8 +123,7 @@ def main():
     if options.queries:
         print(json.dumps(compare_queries(options, Tidemark)))
         return
-    for order in options.order or PARTS:
-        print(json.dumps({"order": order, **measure(options, Tidemark, order)}), flush=True)
+    compare_orders(options, Tidemark)
 
 
 if __name__ == "__main__":
