@@ -335,22 +335,49 @@ static void residuals_make(const int64_t *x, size_t count, bool delta, uint64_t 
     }
 }
 
+/* Returns a size that the mini-blocks of v cannot go below, or 0 if v falls anywhere. At most half
+ * of the values become patches, so all are packed with at least the width of the closest half. A
+ * sparse plan packs only those above the lowest, but with the whole width. */
+static size_t rising_bytes_min(const int64_t *v, size_t count)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 1; i < count; i++)
+        if (v[i] < v[i - 1])
+            return 0;
+    for (size_t at = 0; at < count; at += TIDE__MINI) {
+        const size_t n = count - at < TIDE__MINI ? count - at : TIDE__MINI;
+        size_t first, at_low = 1, packed_bits, sparse_bits;
+
+        while (at_low < n && v[at + at_low] == v[at])
+            at_low++;
+        packed_bits = n * width_of(closest(v + at, n, n / 2, &first));
+        sparse_bits = (n - at_low) * width_of(distance(v[at], v[at + n - 1]));
+        bytes += 2 + (packed_bits < sparse_bits ? packed_bits : sparse_bits) / 8;
+    }
+    return bytes;
+}
+
 void tide__integers_plan(const int64_t *x, size_t count, bool is_bits, struct tide__integers *best)
 {
     /* Not initialised, because clearing them takes longer than planning a short chunk. */
-    int64_t deltas[TIDE_VALUES_MAX];
-    struct tide__minis delta_plans;
+    int64_t offsets[TIDE_VALUES_MAX];
+    struct tide__minis offset_plans;
 
     best->first = x[0];
     best->multiplier = multiplier_of(x, count, is_bits);
-    residuals_make(x, count, false, best->multiplier, best->residuals);
+    best->delta = true;
+    residuals_make(x, count, true, best->multiplier, best->residuals);
     tide__minis_plan(best->residuals, count - 1, &best->plans);
-    residuals_make(x, count, true, best->multiplier, deltas);
-    tide__minis_plan(deltas, count - 1, &delta_plans);
-    best->delta = delta_plans.bytes < best->plans.bytes;
-    if (best->delta) {
-        memcpy(best->residuals, deltas, (count - 1) * sizeof(*deltas));
-        best->plans = delta_plans;
+    residuals_make(x, count, false, best->multiplier, offsets);
+    /* For most counters this saves the second plan. */
+    if (rising_bytes_min(offsets, count - 1) <= best->plans.bytes) {
+        tide__minis_plan(offsets, count - 1, &offset_plans);
+        best->delta = best->plans.bytes < offset_plans.bytes;
+    }
+    if (!best->delta) {
+        memcpy(best->residuals, offsets, (count - 1) * sizeof(*offsets));
+        best->plans = offset_plans;
     }
     best->bytes = tide__varint_bytes(tide__zigzag(best->first)) + best->plans.bytes +
                   (best->multiplier > 1 ? tide__varint_bytes(best->multiplier) : 0);
