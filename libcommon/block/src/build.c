@@ -87,6 +87,16 @@ enum tide_err tide_block_builder_new(const struct tide_block_builder_options *op
 
 /* ---- Series ---- */
 
+void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_hash128 identity,
+                                   struct tide_labels labels)
+{
+    b->labels = labels;
+    b->identity = identity;
+    b->begun = true;
+    b->has_ref = false;
+    b->last_ms = INT64_MIN;
+}
+
 enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tide_hash128 identity,
                                         struct tide_labels labels, struct tide_diag *diag)
 {
@@ -104,11 +114,7 @@ enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tid
             (pairs[i].value.ptr == NULL && pairs[i].value.len > 0))
             return TIDE_ERR_NO_MEMORY;
     }
-    b->labels = (struct tide_labels){pairs, labels.count};
-    b->identity = identity;
-    b->begun = true;
-    b->has_ref = false;
-    b->last_ms = INT64_MIN;
+    tide__builder_series_borrowed(b, identity, (struct tide_labels){pairs, labels.count});
     return TIDE_OK;
 }
 

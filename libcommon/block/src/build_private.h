@@ -29,6 +29,11 @@ struct tide__page_build {
     struct tide__known_column known[TIDE__COLUMNS_KNOWN];
 };
 
+/* Works like tide_block_builder_series(), but borrows the labels until the last samples of the
+ * series have been added. */
+void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_hash128 identity,
+                                   struct tide_labels labels);
+
 void tide__page_build_deinit(struct tide__page_build *page);
 bool tide__page_build_full(const struct tide__page_build *page);
 bool tide__page_build_empty(const struct tide__page_build *page);

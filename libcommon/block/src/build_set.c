@@ -1,6 +1,6 @@
 /* Adds a set of series to a block, sorted so that the file gets small: series of the same target
  * share timestamps, and those of the same metric have similar values. */
-#include "tide/block/block.h"
+#include "build_private.h"
 
 #include "tide/base/mem.h"
 
@@ -88,12 +88,12 @@ static enum tide_err add_series(struct adding *a, const struct series *series,
     if (options->stop != NULL && atomic_load_explicit(options->stop, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
     err = a->set->ops->read(a->set, series->number, 1, options->min_ms, options->max_ms, &a->batch);
-    if (err == TIDE_OK)
-        err = tide_block_builder_series(
-            a->builder,
-            tide_labels_identity(options->tenant, series->labels, options->identity_seed),
-            series->labels, diag);
-    return err == TIDE_OK ? tide_block_builder_add(a->builder, &a->batch.series[0], diag) : err;
+    if (err != TIDE_OK)
+        return err;
+    tide__builder_series_borrowed(
+        a->builder, tide_labels_identity(options->tenant, series->labels, options->identity_seed),
+        series->labels);
+    return tide_block_builder_add(a->builder, &a->batch.series[0], diag);
 }
 
 /* Adds the count series of one target, sorted by labels. They are in the runs from `run` on. The

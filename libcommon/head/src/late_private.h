@@ -107,7 +107,7 @@ const struct tide_sample *tide__late_next(const struct tide__late *late,
 const struct tide_sample *tide__late_before(const struct tide__late *late, int64_t ts_ms);
 /* Returns the number of samples between two times, both included. */
 uint32_t tide__late_count_between(const struct tide__late *late, int64_t min_ms, int64_t max_ms);
-/* Prefetches what is read first when a sample is looked up or inserted. */
+/* Prefetches the samples of a series that has only one leaf. */
 void tide__late_prefetch(const struct tide__late *late);
 /* Inserts a sample. Its timestamp must be new. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__late_insert(struct tide__late_table *table,

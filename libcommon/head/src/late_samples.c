@@ -9,6 +9,7 @@
  * because allocators round sizes up. */
 #define LEAF_MAX 63u
 #define LEAF_MIN 3u
+#define CACHE_LINE_BYTES 64u
 
 struct tide__late_leaf {
     uint32_t count, capacity;
@@ -41,8 +42,10 @@ static uint32_t index_of(const struct tide__late_leaf *leaf, int64_t ts_ms)
 {
     uint32_t low = 0, high = leaf->count;
 
-    /* The common case of a backfill in order. */
-    if (high > 0 && leaf->samples[high - 1].ts_ms < ts_ms)
+    /* The common cases: a backfill in order, and the bounds of a partition. */
+    if (high == 0 || leaf->samples[0].ts_ms >= ts_ms)
+        return 0;
+    if (leaf->samples[high - 1].ts_ms < ts_ms)
         return high;
     TIDE_SEARCH(low, high, mid, leaf->samples[mid].ts_ms < ts_ms);
     return low;
@@ -111,9 +114,8 @@ void tide__late_prefetch(const struct tide__late *late)
     if (late->leaf_count != 1)
         return;
     leaf = late->leaves[0];
-    __builtin_prefetch(leaf, 1);
-    __builtin_prefetch(&leaf->samples[late->count / 2], 1);
-    __builtin_prefetch(&leaf->samples[late->count], 1);
+    for (size_t at = 0; at < leaf_bytes(late->count + 1); at += CACHE_LINE_BYTES)
+        __builtin_prefetch((const uint8_t *)leaf + at, 1);
 }
 
 /* ---- Changing ---- */
