@@ -81,13 +81,11 @@ static const char *read_point(struct tide_slice *rest, uint64_t *bits, int64_t *
                               bool *has_time)
 {
     const struct tide_slice value = cut_word(rest);
-    double number;
 
     if (value.len == 0)
         return "the value is missing";
-    if (!tide_number_parse(value, &number))
-        return "the value is not a number";
-    *bits = isnan(number) ? TIDE_NAN_BITS : tide_value_bits(number);
+    if (!tide__read_number(value, bits))
+        return "the value is not a number of type float64";
     *has_time = rest->len > 0 && rest->ptr[0] != '#';
     if (*has_time && !read_time(cut_word(rest), ts_ms))
         return "the timestamp is not a number, or out of range";
@@ -195,6 +193,8 @@ enum tide_err tide_exposition_next(struct tide_exposition *in, struct tide_expos
                                    const char **why)
 {
     *out = (struct tide_exposition_item){.is_metadata = false};
+    if (in->line == 0)
+        tide__skip_bom(&in->rest);
     while (in->rest.len > 0) {
         struct tide_slice rest = in->rest;
         struct tide_slice line = tide_slice_trim(tide__cut_line(&rest));

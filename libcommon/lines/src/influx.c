@@ -4,8 +4,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 
-#include <math.h>
-
 #define NS_PER_MS 1000000
 
 /* ---- Lines ---- */
@@ -55,7 +53,6 @@ static bool read_value(struct tide_slice text, uint64_t *bits, bool *is_number)
 {
     static const char *const words[] = {"f", "F", "false", "False", "FALSE",
                                         "t", "T", "true",  "True",  "TRUE"};
-    double number;
 
     *is_number = text.len > 0 && text.ptr[0] != '"';
     if (!*is_number)
@@ -70,10 +67,7 @@ static bool read_value(struct tide_slice text, uint64_t *bits, bool *is_number)
         if (!is_integer(text))
             return false;
     }
-    if (!tide_number_parse(text, &number))
-        return false;
-    *bits = isnan(number) ? TIDE_NAN_BITS : tide_value_bits(number);
-    return true;
+    return tide__read_number(text, bits);
 }
 
 /* Reads the fields of a point and the blank after them. Returns what is wrong, or NULL. */
@@ -162,6 +156,8 @@ static uint32_t line_ends(struct tide_slice text)
 
 enum tide_err tide_influx_next(struct tide_influx *in, const char **why)
 {
+    if (in->line == 0)
+        tide__skip_bom(&in->rest);
     while (in->rest.len > 0) {
         struct tide_slice after = in->rest, text = in->rest;
         const struct tide_slice line = tide_slice_trim(tide__cut_line(&after));

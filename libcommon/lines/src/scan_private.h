@@ -2,7 +2,11 @@
 #ifndef TIDE_LINES_SCAN_PRIVATE_H
 #define TIDE_LINES_SCAN_PRIVATE_H
 
+#include "tide/base/number.h"
 #include "tide/base/slice.h"
+#include "tide/model/sample.h"
+
+#include <math.h>
 
 static inline struct tide_slice tide__from(struct tide_slice s, size_t at)
 {
@@ -34,6 +38,26 @@ static inline struct tide_slice tide__cut_line(struct tide_slice *rest)
 static inline bool tide__is_blank(uint8_t c)
 {
     return c == ' ' || c == '\t';
+}
+
+/* Cuts off the byte order mark with which some programs of Windows begin a file. */
+static inline void tide__skip_bom(struct tide_slice *rest)
+{
+    if (tide_slice_starts(*rest, TIDE_SLICE("\xef\xbb\xbf")))
+        *rest = tide__from(*rest, 3);
+}
+
+/* Reads the value of a sample. Returns false if the text is not a number, or too large for a
+ * float64, as in Prometheus and InfluxDB. */
+static inline bool tide__read_number(struct tide_slice text, uint64_t *bits)
+{
+    double number;
+
+    if (!tide_number_parse(text, &number))
+        return false;
+    *bits = isnan(number) ? TIDE_NAN_BITS : tide_value_bits(number);
+    /* Infinity is meant only if it is written as a word, which ends with a letter. */
+    return !isinf(number) || text.ptr[text.len - 1] > '9';
 }
 
 /* Says that a series has more labels than there is room for. */

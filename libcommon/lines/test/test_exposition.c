@@ -74,7 +74,11 @@ static void test_exposition__samples(void **state)
     (void)state;
     expect("up 1\r\n\n  up\t2  1700000000123 \nx{} NaN\n", "up 1\nup 2 @1700000000123\nx nan\n");
     expect("x {b=\"2\", a = \"1\",} +Inf", "x{a=\"1\", b=\"2\"} inf\n");
-    expect("x{a=\"}\\\"\\\\\\n\\t\"} 0x", "line 1: the value is not a number\n");
+    expect("x{a=\"}\\\"\\\\\\n\\t\"} 0x", "line 1: the value is not a number of type float64\n");
+    expect("x -1e400\nx -Infinity\nx 1e-400",
+           "line 1: the value is not a number of type float64\nx -inf\nx 0\n");
+    expect("\xef\xbb\xbfup 1", "up 1\n");
+    expect("\xef\xbb\xbf# TYPE up gauge\nup 1", "up is a gauge, , \nup 1\n");
     expect("x{a=\"}\\\"\\\\\\n\\t\"} 1", "x{a=\"}\\\"\\\\\\n\\\\t\"} 1\n");
     expect("{\"a.b\", \"c d\"=\"e\", f=\"\"} 1", "{\"a.b\", \"c d\"=\"e\"} 1\n");
     expect("{a=\"b\", __name__=\"x\"} 1", "x{a=\"b\"} 1\n");

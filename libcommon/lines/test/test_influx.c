@@ -102,6 +102,9 @@ static void test_influx__bad_lines_are_named(void **state)
         "line 10: a field has no name, or no =\nline 11: a field has no name, or no =\n"
         "line 12: the value of a field is neither a number nor a boolean nor a text in quotation "
         "marks\na_v 2\n");
+    expect(1, "\xef\xbb\xbfm v=1\nm v=1e400",
+           "m_v 1\nline 2: the value of a field is neither a number nor a boolean nor a text in "
+           "quotation marks\n");
     expect(1, "a,b v=1\n,b=c v=1\na,b=1,b=2 v=1\na,b= v=1",
            "<a tag has no name, or no => 1\n<there is no measurement> 1\n<a label is repeated> 1\n"
            "a_v 1\n");
