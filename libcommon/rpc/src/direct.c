@@ -77,6 +77,11 @@ static void take_end(struct tide__direct *stream, struct tide_slice bytes)
          detail);
 }
 
+static bool is_probe(const struct tide__direct *stream)
+{
+    return stream->channel != NULL && stream->handler->message == NULL;
+}
+
 static void take_frame(struct tide__direct *stream, uint8_t kind, struct tide_slice bytes)
 {
     struct tide_buf message = {0};
@@ -86,7 +91,9 @@ static void take_frame(struct tide__direct *stream, uint8_t kind, struct tide_sl
         stream->answered = true;
         pthread_mutex_unlock(&stream->lock);
     }
-    if (kind == TIDE__FRAME_END) {
+    if (is_probe(stream)) {
+        fail(stream, TIDE_OK, "");
+    } else if (kind == TIDE__FRAME_END) {
         take_end(stream, bytes);
     } else if (kind == TIDE__FRAME_MESSAGE) {
         tide_buf_slice(&message, bytes);
@@ -297,8 +304,10 @@ static void tell_closed(struct tide__direct *stream)
         atomic_store_explicit(&way->blocked_ms,
                               now_ms + (now_ms < stream->deadline_ms ? REFUSED_MS : BLOCKED_MS),
                               memory_order_relaxed);
-        tide_log(TIDE_LOG_INFO, "rpc", "streams to a node go over gRPC, which takes more CPU time",
-                 "host=%s why=%s", way->host, stream->detail);
+        if (!is_probe(stream))
+            tide_log(TIDE_LOG_INFO, "rpc",
+                     "streams to a node go over gRPC, which takes more CPU time", "host=%s why=%s",
+                     way->host, stream->detail);
     }
     if (stream->handler != NULL)
         stream->handler->closed(stream->context, stream->err, stream->detail);

@@ -10,6 +10,8 @@
  * refused it, which usually lasts longer. */
 #define PAUSE_MS 100
 #define PAUSE_REFUSED_MS 1000
+/* Shortest time between two attempts to replace a stream over gRPC by a direct one. */
+#define PROBE_MS 10000
 /* The same error of the same node is logged again only after this time. */
 #define TELL_MS 30000
 
@@ -71,6 +73,41 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
 static const struct tide_rpc_stream_handler handler = {
     .message = on_message, .drained = on_drained, .closed = on_closed};
 
+/* ---- Back to a direct stream ---- */
+
+static void on_probed(void *context, enum tide_err err, const char *detail)
+{
+    struct tide_rpc_link *link = context;
+    pthread_mutex_t *lock = link->lock;
+
+    (void)detail;
+    pthread_mutex_lock(lock);
+    link->probe = NULL;
+    if (err == TIDE_OK && !link->direct) {
+        tide_log(TIDE_LOG_INFO, "rpc",
+                 "a node can be reached directly again, replacing the stream over gRPC",
+                 "node=%u method=%s", link->node, link->owner->method);
+        tide_rpc_link_cancel(link);
+    }
+    pthread_cond_signal(&link->closed);
+    pthread_mutex_unlock(lock); /* The link may be gone now. */
+}
+
+/* Tries a direct stream beside the one over gRPC. A server that was halted or busy at the wrong
+ * moment looks like one behind a firewall, and a stream over gRPC may last for months. */
+static void probe(struct tide_rpc_link *link)
+{
+    static const struct tide_rpc_stream_handler probing = {.closed = on_probed};
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    if (link->probe != NULL || now_ms < link->probe_ms || !tide__direct_may(link->channel))
+        return;
+    link->probe_ms = now_ms + PROBE_MS;
+    if (tide__direct_open(link->channel, link->owner->method, &probing, link, NULL, &link->probe) !=
+        TIDE_OK)
+        link->probe = NULL;
+}
+
 /* ---- For the owner ---- */
 
 void tide_rpc_link_init(struct tide_rpc_link *link, const struct tide_rpc_link_owner *owner,
@@ -86,7 +123,9 @@ void tide_rpc_link_init(struct tide_rpc_link *link, const struct tide_rpc_link_o
 void tide_rpc_link_deinit(struct tide_rpc_link *link)
 {
     tide_rpc_link_cancel(link);
-    while (link->stream != NULL)
+    if (link->probe != NULL)
+        tide_rpc_stream_cancel(link->probe);
+    while (link->stream != NULL || link->probe != NULL)
         pthread_cond_wait(&link->closed, link->lock);
     pthread_cond_destroy(&link->closed);
 }
@@ -106,8 +145,11 @@ bool tide_rpc_link_open(struct tide_rpc_link *link)
     struct tide_buf hello = {0};
     int64_t now_ms;
 
-    if (link->stream != NULL)
+    if (link->stream != NULL) {
+        if (link->owner->direct && !link->direct)
+            probe(link);
         return true;
+    }
     now_ms = tide_clock_mono_ms();
     if (now_ms < link->retry_ms)
         return false;

@@ -213,7 +213,8 @@ void tide__direct_door_free(struct tide__direct_door *door);
 bool tide__direct_may(struct tide_rpc_channel *channel);
 /* Opens a direct stream, and takes ownership of `first`, its first message. If the server cannot be
  * reached directly, closed() gets TIDE_ERR_UNSUPPORTED, and tide__direct_may() returns false for a
- * while. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
+ * while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK as soon as
+ * the server has answered. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
 TIDE_CHECK_RESULT enum tide_err tide__direct_open(struct tide_rpc_channel *channel,
                                                   const char *method,
                                                   const struct tide_rpc_stream_handler *handler,

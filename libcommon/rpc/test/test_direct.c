@@ -153,7 +153,7 @@ static struct tide_rpc_channel *open_link(void *context, struct tide_buf *hello)
     struct owner *owner = context;
 
     owner->opened++;
-    owner->said = false;
+    owner->said = owner->answered = false;
     tide_buf_str(hello, "hello");
     return owner->channel;
 }
@@ -216,6 +216,44 @@ static void test_direct__a_link_uses_gRPC_if_it_must(void **state)
     assert_true(atomic_load(&tide__direct_way(rig.channel)->blocked_ms) <=
                 tide_clock_mono_ms() + 10000);
     assert_int_equal(streams_needed(&rig, "/test.Rig/OnlyCalls"), 1);
+    rig_stop(&rig);
+}
+
+/* The server was halted just when the link opened a direct stream. */
+static void test_direct__a_link_comes_back_from_gRPC(void **state)
+{
+    const struct tide_rpc_link_owner kind = {.method = "/test.Rig/Echoes",
+                                             .direct = true,
+                                             .open = open_link,
+                                             .next = next,
+                                             .message = take};
+    struct owner owner = {0};
+    struct tide_rpc_link link = {0};
+    struct rig rig;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    owner.channel = rig.channel;
+    atomic_store(&tide__direct_way(rig.channel)->blocked_ms, INT64_MAX);
+    rig_gate_init(&owner.gate);
+    pthread_mutex_lock(&owner.gate.lock);
+    tide_rpc_link_init(&link, &kind, &owner, &owner.gate.lock, 0);
+    for (int pauses = 0; !(owner.answered && link.direct); pauses++) {
+        assert_in_range(pauses, 0, 60000);
+        (void)tide_rpc_link_open(&link);
+        if (!link.direct) {
+            link.probe_ms = 0; /* A busy machine may let a probe fail. */
+            if (owner.answered)
+                atomic_store(&tide__direct_way(rig.channel)->blocked_ms, 0);
+        }
+        pthread_mutex_unlock(&owner.gate.lock);
+        rig_sleep_ms(1);
+        pthread_mutex_lock(&owner.gate.lock);
+    }
+    assert_true(owner.opened >= 2);
+    tide_rpc_link_deinit(&link);
+    pthread_mutex_unlock(&owner.gate.lock);
+    rig_gate_deinit(&owner.gate);
     rig_stop(&rig);
 }
 
@@ -371,6 +409,7 @@ int main(void)
         cmocka_unit_test(test_direct__the_method_decides_who_gets_a_ticket),
         cmocka_unit_test(test_direct__a_link_uses_gRPC_if_it_must),
         cmocka_unit_test(test_direct__a_link_uses_gRPC_if_the_server_lets_nobody_in),
+        cmocka_unit_test(test_direct__a_link_comes_back_from_gRPC),
         cmocka_unit_test(test_direct__a_taken_port_means_gRPC),
         cmocka_unit_test(test_direct__a_ping_that_waits_refuses_no_message),
         cmocka_unit_test(test_direct__what_was_not_read_is_a_sign_of_life),

@@ -37,6 +37,8 @@ struct tide_rpc_link {
     struct tide_rpc_stream *stream;   /* NULL: none is open. */
     struct tide_rpc_channel *channel; /* The connection of the last stream. */
     bool direct;                      /* The stream has a connection of its own. */
+    struct tide_rpc_stream *probe;    /* Tries whether it could have one. NULL: not at present. */
+    int64_t probe_ms;                 /* No probe begins before this monotonic time. */
     bool busy;                        /* A message is being sent. */
     int64_t retry_ms;                 /* No stream is opened before this monotonic time. */
     int64_t told_ms;                  /* Monotonic time when a lost stream was last logged. */
@@ -49,7 +51,8 @@ void tide_rpc_link_init(struct tide_rpc_link *link, const struct tide_rpc_link_o
 /* Ends the stream and waits until it is closed. The lock is released while waiting. */
 void tide_rpc_link_deinit(struct tide_rpc_link *link);
 /* Returns whether a stream is open. Opens one if there is none, but only after a short pause since
- * the last one ended. */
+ * the last one ended. If a stream that may be direct goes over gRPC, this tries the direct way now
+ * and then, and ends the stream when that works. */
 bool tide_rpc_link_open(struct tide_rpc_link *link);
 /* Sends the next message, unless one is being sent or no stream is open. */
 void tide_rpc_link_flush(struct tide_rpc_link *link);
