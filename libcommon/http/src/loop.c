@@ -12,11 +12,24 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+/* Intervals in which timeouts are checked: while a request is in progress, and otherwise. */
 #define TICK_MS 100
+#define QUIET_TICK_MS 1000
 /* Number of connections accepted before existing ones get their turn. */
 #define ACCEPTS_AT_ONCE 64
 /* Refused connections are logged at most once in this time. */
 #define TELL_MS 60000
+
+/* Sets the interval of the ticks. Returns false, and leaves the old one, if there is no memory. */
+static bool tick_each(struct tide__http_loop *loop, int interval_ms)
+{
+    const struct timeval interval = {interval_ms / 1000, interval_ms % 1000 * 1000L};
+
+    if (loop->tick_ms != interval_ms && event_add(loop->ticks, &interval) != 0)
+        return false;
+    loop->tick_ms = interval_ms;
+    return true;
+}
 
 /* ---- Rings ---- */
 
@@ -40,6 +53,8 @@ void tide__http_loop_enter(struct tide__http_conn *conn, enum tide__http_phase p
     ring->prev = link;
     conn->phase = phase;
     conn->since_ms = tide_clock_mono_ms();
+    if (phase != TIDE__HTTP_IDLE)
+        (void)tick_each(conn->loop, TICK_MS);
 }
 
 /* ---- New clients ---- */
@@ -121,6 +136,7 @@ static void on_client(evutil_socket_t listener, short what, void *context)
                 /* Otherwise the event would fire all the time. The next tick adds it again. */
                 event_del(loop->accepts);
                 loop->accepting = false;
+                (void)tick_each(loop, TICK_MS);
             }
             return;
         }
@@ -177,8 +193,9 @@ static void on_tick(evutil_socket_t fd, short what, void *context)
         loop->accepting = event_add(loop->accepts, NULL) == 0;
     cut_idle(loop, now_ms);
     check_all(&loop->busy, now_ms);
-    if (loop == &server->loops[0])
-        tide__http_pool_expire(server);
+    tide__http_pool_expire(server);
+    if (loop->accepting && loop->busy.next == &loop->busy)
+        (void)tick_each(loop, QUIET_TICK_MS);
 }
 
 /* ---- Signals from handlers ---- */
@@ -326,8 +343,6 @@ static bool open_pipe(int fds[2])
 
 enum tide_err tide__http_loop_start(struct tide__http_loop *loop, struct tide_http_server *server)
 {
-    const struct timeval tick = {.tv_usec = TICK_MS * 1000L};
-
     loop->server = server;
     ring_init(&loop->idle);
     ring_init(&loop->busy);
@@ -341,7 +356,7 @@ enum tide_err tide__http_loop_start(struct tide__http_loop *loop, struct tide_ht
     loop->ticks = event_new(loop->base, -1, EV_PERSIST, on_tick, loop);
     if (loop->accepts == NULL || loop->wakes == NULL || loop->ticks == NULL ||
         event_add(loop->accepts, NULL) != 0 || event_add(loop->wakes, NULL) != 0 ||
-        event_add(loop->ticks, &tick) != 0)
+        !tick_each(loop, TICK_MS))
         return TIDE_ERR_NO_MEMORY;
     loop->accepting = true;
     if (pthread_create(&loop->thread, NULL, loop_main, loop) != 0)

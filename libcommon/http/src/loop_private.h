@@ -69,6 +69,7 @@ struct tide__http_loop {
     pthread_t thread;
     bool runs;
     bool accepting;
+    int tick_ms; /* The present interval of ticks. */
     uint8_t *scratch;
     struct tide__http_link idle; /* Ring of connections in phase IDLE, the oldest first. */
     struct tide__http_link busy; /* Ring of all other connections. */

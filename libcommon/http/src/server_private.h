@@ -333,7 +333,7 @@ bool tide__http_pool_push(struct tide__http_pool *pool, struct tide_http_exchang
 TIDE_CHECK_RESULT bool tide__http_pool_stall(void);
 /* Call this after tide__http_pool_stall() has returned true, when the thread continues. */
 void tide__http_pool_go_on(void);
-/* Answers queries that have waited too long for a thread. */
+/* Answers queries that have waited too long for a thread. Threads: any. */
 void tide__http_pool_expire(struct tide_http_server *server);
 /* Waits for the threads to end. The queue must be empty. */
 void tide__http_pool_stop(struct tide__http_pool *pool);
