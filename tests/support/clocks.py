@@ -15,6 +15,8 @@ class Clock:
     """Processes with the environment clock.env use this clock. clock.move(YEAR) sets it a year ahead."""
 
     def __init__(self, library=LIBRARY):
+        if not os.path.exists(library):  # The loader would only warn, and the clock would not move.
+            raise FileNotFoundError("%s is missing: run scripts/build.sh" % library)
         self.file = tempfile.NamedTemporaryFile(prefix="tidemark-test-clock-")
         self.env = {"LD_PRELOAD": os.path.abspath(library), "MOVED_CLOCK": self.file.name}
         self.move(0)
