@@ -455,7 +455,7 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
         records[i] = tide__record(&head->records, refs[i]);
         __builtin_prefetch(records[i], 1);
         if (head->late.count > 0)
-            __builtin_prefetch(tide__late_at(&head->late, refs[i]), 1);
+            __builtin_prefetch(tide__late_slot(&head->late, refs[i]));
     }
     if (head->segments.free != 0)
         __builtin_prefetch(tide_segment_at(&head->segments, head->segments.free), 1);
@@ -467,15 +467,20 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
         if (follows_column(r))
             __builtin_prefetch(&head->columns.items[r->column]);
         if ((r->open.owner & TIDE__LATE) != 0)
-            tide__late_prefetch(tide__late_at(&head->late, refs[i]));
+            __builtin_prefetch(tide__late_find(&head->late, refs[i]), 1);
         if (r->count == r->cut && r->open.newest != 0) {
             __builtin_prefetch(tide_segment_at(&head->segments, r->open.newest));
             chains->ids[chains->count++] = r->open.newest;
         }
     }
-    for (size_t i = 0; i < count; i++)
-        if (records[i] != NULL && follows_column(records[i]))
-            __builtin_prefetch(head->columns.items[records[i]->column], 1);
+    for (size_t i = 0; i < count; i++) {
+        const struct tide__record *r = records[i];
+
+        if (r != NULL && follows_column(r))
+            __builtin_prefetch(head->columns.items[r->column], 1);
+        if (r != NULL && (r->open.owner & TIDE__LATE) != 0)
+            tide__late_prefetch(tide__late_find(&head->late, refs[i]));
+    }
 }
 
 /* ---- Appending many samples ---- */

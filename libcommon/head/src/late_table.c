@@ -8,68 +8,106 @@
 
 #include <stdlib.h>
 
-#define PAGE_BYTES (TIDE__LATE_PAGE * sizeof(struct tide__late))
+#define PAGE_CAPACITY_MIN 3u
+
+static size_t page_bytes(uint32_t capacity)
+{
+    return sizeof(struct tide__late_page) + capacity * sizeof(struct tide__late *);
+}
 
 struct tide__late *tide__late_from(const struct tide__late_table *table, uint32_t ref)
 {
     uint32_t i = ref % TIDE__LATE_PAGE;
 
-    for (size_t page = ref / TIDE__LATE_PAGE; page < table->page_count; page++, i = 0)
-        for (; table->pages[page] != NULL && i < TIDE__LATE_PAGE; i++)
-            if (table->pages[page][i].leaves != NULL)
-                return &table->pages[page][i];
+    for (size_t number = ref / TIDE__LATE_PAGE; number < table->page_count; number++, i = 0) {
+        const struct tide__late_page *page = table->pages[number];
+
+        for (; page != NULL && i < page->capacity; i++)
+            if (page->entries[i] != NULL)
+                return page->entries[i];
+    }
     return NULL;
 }
 
-enum tide_err tide__late_get(struct tide__late_table *table, uint32_t ref, struct tide__late **out)
+/* Gives the table a slot for this reference. */
+static enum tide_err add_slot(struct tide__late_table *table, uint32_t ref)
 {
-    const size_t page = ref / TIDE__LATE_PAGE;
-    struct tide__late *late;
+    const size_t number = ref / TIDE__LATE_PAGE;
+    struct tide__late_page *page;
+    uint32_t had, capacity = PAGE_CAPACITY_MIN;
 
-    if (page >= table->page_count) {
+    if (number >= table->page_count) {
         enum tide_err err =
-            tide__pages_grow((void **)&table->pages, &table->page_count, &table->bytes, page);
+            tide__pages_grow((void **)&table->pages, &table->page_count, &table->bytes, number);
 
         if (err != TIDE_OK)
             return err;
     }
-    if (table->pages[page] == NULL) {
-        table->pages[page] = tide_mem_new(PAGE_BYTES);
-        if (table->pages[page] == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        table->bytes += PAGE_BYTES;
-    }
-    *out = late = &table->pages[page][ref % TIDE__LATE_PAGE];
-    if (late->leaves == NULL) {
-        *late = (struct tide__late){.leaves = &late->only_leaf, .leaf_capacity = 1, .ref = ref};
-        table->count++;
-    }
+    had = table->pages[number] == NULL ? 0 : table->pages[number]->capacity;
+    while (capacity <= ref % TIDE__LATE_PAGE)
+        capacity = capacity * 2 + 1; /* With the header, the size is a power of two. */
+    capacity = capacity < TIDE__LATE_PAGE ? capacity : TIDE__LATE_PAGE;
+    page = tide_mem_realloc(table->pages[number], page_bytes(capacity));
+    if (page == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (had == 0)
+        page->used = 0;
+    page->capacity = capacity;
+    memset(&page->entries[had], 0, (capacity - had) * sizeof(struct tide__late *));
+    table->bytes += page_bytes(capacity) - (had == 0 ? 0 : page_bytes(had));
+    table->pages[number] = page;
     return TIDE_OK;
 }
 
-static void free_arrays(struct tide__late *late)
+enum tide_err tide__late_get(struct tide__late_table *table, uint32_t ref, struct tide__late **out)
 {
+    struct tide__late *late = tide__late_find(table, ref);
+    struct tide__late_page *page;
+
+    if (late == NULL) {
+        late = tide_mem_alloc(sizeof(*late));
+        if (late == NULL ||
+            (tide__late_slot(table, ref) == NULL && add_slot(table, ref) != TIDE_OK)) {
+            tide_mem_free(late);
+            return TIDE_ERR_NO_MEMORY;
+        }
+        *late = (struct tide__late){.leaves = &late->only_leaf, .leaf_capacity = 1, .ref = ref};
+        page = table->pages[ref / TIDE__LATE_PAGE];
+        page->entries[ref % TIDE__LATE_PAGE] = late;
+        page->used++;
+        table->count++;
+        table->bytes += sizeof(*late);
+    }
+    *out = late;
+    return TIDE_OK;
+}
+
+static void entry_free(struct tide__late *late)
+{
+    for (size_t k = 0; k < late->chunk_count; k++)
+        tide_mem_free(late->chunks[k]);
+    for (size_t k = 0; k < late->leaf_count; k++)
+        tide_mem_free(late->leaves[k]);
     if (late->leaves != &late->only_leaf)
         tide_mem_free(late->leaves);
     tide_mem_free(late->chunks);
+    tide_mem_free(late);
 }
 
 void tide__late_remove(struct tide__late_table *table, struct tide__late *late)
 {
-    struct tide__late **page = &table->pages[late->ref / TIDE__LATE_PAGE];
+    struct tide__late_page **page = &table->pages[late->ref / TIDE__LATE_PAGE];
 
     TIDE_ASSERT(late->chunk_count == 0 && late->leaf_count == 0);
-    free_arrays(late);
-    late->leaves = NULL;
-    table->count--;
-    /* Entries are usually removed in rising order, so the last one is most likely in use. */
-    for (size_t i = TIDE__LATE_PAGE; i-- > 0;)
-        if ((*page)[i].leaves != NULL)
-            return;
-    tide_mem_free(*page);
-    *page = NULL;
-    table->bytes -= PAGE_BYTES;
-    if (table->count == 0)
+    (*page)->entries[late->ref % TIDE__LATE_PAGE] = NULL;
+    entry_free(late);
+    table->bytes -= sizeof(*late);
+    if (--(*page)->used == 0) {
+        table->bytes -= page_bytes((*page)->capacity);
+        tide_mem_free(*page);
+        *page = NULL;
+    }
+    if (--table->count == 0)
         tide__late_deinit(table);
 }
 
@@ -164,16 +202,14 @@ void tide__late_sort(struct tide_sample *samples, size_t count)
 
 void tide__late_deinit(struct tide__late_table *table)
 {
-    for (struct tide__late *late = tide__late_from(table, 0); late != NULL;
-         late = tide__late_from(table, late->ref + 1)) {
-        for (size_t k = 0; k < late->chunk_count; k++)
-            tide_mem_free(late->chunks[k]);
-        for (size_t k = 0; k < late->leaf_count; k++)
-            tide_mem_free(late->leaves[k]);
-        free_arrays(late);
+    for (size_t number = 0; number < table->page_count; number++) {
+        struct tide__late_page *page = table->pages[number];
+
+        for (uint32_t i = 0; page != NULL && i < page->capacity; i++)
+            if (page->entries[i] != NULL)
+                entry_free(page->entries[i]);
+        tide_mem_free(page);
     }
-    for (size_t page = 0; page < table->page_count; page++)
-        tide_mem_free(table->pages[page]);
     tide_mem_free(table->pages);
     *table = (struct tide__late_table){0};
 }

@@ -307,6 +307,24 @@ static void test_truncate__gives_the_memory_back(void **state)
     tide_head_free(head);
 }
 
+static void test_append__keeps_few_late_samples_in_little_memory(void **state)
+{
+    struct tide_head *head = new_head();
+    struct tide_head_stats stats;
+
+    (void)state;
+    for (uint32_t i = 0; i < 5000; i++) {
+        append(head, add_series(head, i, 0), START_MS + 1000, 1);
+        if (i % 32 != 0)
+            continue;
+        append(head, i, START_MS, 2);
+        tide_head_stats(head, &stats);
+        /* 128 bytes for each sample, and 8 for each series, in arrays that double. */
+        assert_in_range(stats.bytes_late, 1, 128 + (i / 32 + 1) * 128 + i * 16);
+    }
+    tide_head_free(head);
+}
+
 /* Every seventh series has late samples, and every other one of these also has older ones. */
 static void test_truncate__frees_late_samples_and_labels_of_an_import(void **state)
 {
@@ -799,6 +817,7 @@ int main(void)
         cmocka_unit_test(test_append__gives_each_sender_of_a_target_its_own_column),
         cmocka_unit_test(test_append__ends_alternation_of_short_chunks),
         cmocka_unit_test(test_append__backfills_in_little_time_and_memory),
+        cmocka_unit_test(test_append__keeps_few_late_samples_in_little_memory),
         cmocka_unit_test(test_truncate__gives_the_memory_back),
         cmocka_unit_test(test_truncate__frees_late_samples_and_labels_of_an_import),
         cmocka_unit_test(test_repack__gives_back_labels_of_removed_series),
