@@ -84,7 +84,8 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
         *rest = tide__from(*rest, name_len + 1);
         value = tide__cut(rest, value_len(*rest));
         if (!read_value(value, &field.bits, &is_number))
-            return "the value of a field is neither a number nor a boolean nor a text in quotation "
+            return "the value of a field is neither a float64 nor a boolean nor a text in "
+                   "quotation "
                    "marks";
         if (is_number) {
             *err = tide_mem_grow((void **)&in->fields, &in->field_capacity, in->field_count + 1,

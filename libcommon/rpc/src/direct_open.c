@@ -108,7 +108,7 @@ void tide__directs_deinit(struct tide__directs *directs)
 
 /* ---- Client ---- */
 
-/* Begins to connect to an IP address. Returns the socket or -1. */
+/* Begins to connect to an IP address. Returns the socket, or -1 and sets errno. */
 static int connect_to(const char address[TIDE_RPC_ADDRESS_BYTES], uint16_t port)
 {
     const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV,
@@ -119,8 +119,10 @@ static int connect_to(const char address[TIDE_RPC_ADDRESS_BYTES], uint16_t port)
     int fd;
 
     snprintf(service, sizeof(service), "%u", (unsigned)port);
-    if (getaddrinfo(address, service, &hints, &found) != 0)
+    if (getaddrinfo(address, service, &hints, &found) != 0) {
+        errno = EADDRNOTAVAIL;
         return -1;
+    }
     fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd >= 0 && connect(fd, found->ai_addr, found->ai_addrlen) != 0 && errno != EINPROGRESS) {
         (void)close(fd);
@@ -170,6 +172,7 @@ static void answered(void *context, enum tide_err err, const char *detail, struc
         stream->deadline_ms = tide_clock_mono_ms() + CONNECT_MS;
         stream->waits_out = true;
         stream->socket.fd = connect_to(stream->peer, (uint16_t)port);
+        detail = stream->socket.fd < 0 ? strerror(errno) : "cannot set up the connection";
         if (way->env->tls != NULL)
             stream->ssl = tide__rpc_tls_session(way->env->tls, way->host);
         if (stream->socket.fd < 0 || stream->out.failed ||
