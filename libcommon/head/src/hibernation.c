@@ -123,6 +123,17 @@ void tide__index_changed(struct tide_head *head)
     head->hibernation.bytes = NULL;
 }
 
+void tide__index_replace(struct tide_head *head, struct tide_index *index)
+{
+    struct tide_index *old;
+
+    tide__head_lock_write(head);
+    old = atomic_exchange(&head->index, index);
+    tide__index_changed(head);
+    tide__head_unlock(head);
+    tide_index_free(old);
+}
+
 void tide__index_remove(struct tide_head *head, const uint32_t *refs, size_t count)
 {
     if (count == 0)

@@ -52,6 +52,9 @@ bool tide__index_is_small(const struct tide_index *index);
 TIDE_CHECK_RESULT enum tide_err tide__index_hibernate(struct tide_head *head);
 /* Drops the bytes, because the index has changed. The writer holds the exclusive lock. */
 void tide__index_changed(struct tide_head *head);
+/* Gives the head another index, and takes the lock for that. Readers that use the old one keep it
+ * until they are done. */
+void tide__index_replace(struct tide_head *head, struct tide_index *index);
 /* Removes series from the index. The writer holds the exclusive lock. */
 void tide__index_remove(struct tide_head *head, const uint32_t *refs, size_t count);
 /* Return counts without waking the index. The caller is the writer or holds the lock. */

@@ -359,7 +359,7 @@ static enum tide_err repack_open(struct tide_head *head)
 
 /* ---- Labels ---- */
 
-/* Replaces the index by a packed copy. Readers that use the old one keep it until they are done. */
+/* Replaces the index by a packed copy. */
 static enum tide_err repack_labels(struct tide_head *head)
 {
     struct tide_index *packed, *old = atomic_load(&head->index);
@@ -373,13 +373,9 @@ static enum tide_err repack_labels(struct tide_head *head)
     if (!tide_index_is_sparse(old))
         return TIDE_OK;
     err = tide_index_pack(old, &packed);
-    if (err != TIDE_OK)
-        return err;
-    tide__head_lock_write(head);
-    atomic_store(&head->index, packed);
-    tide__head_unlock(head);
-    tide_index_free(old);
-    return TIDE_OK;
+    if (err == TIDE_OK)
+        tide__index_replace(head, packed);
+    return err;
 }
 
 enum tide_err tide_head_repack(struct tide_head *head)

@@ -45,7 +45,7 @@ static bool stays(const struct tide_head *head, const struct tide__record *r, in
  * one by one would take longer than it took to add them. */
 static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms)
 {
-    struct tide_index *old, *empty;
+    struct tide_index *empty;
     enum tide_err err;
 
     if (tide__index_series(head) == 0)
@@ -56,16 +56,10 @@ static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms)
         if (r != NULL && stays(head, r, cut_ms))
             return TIDE_OK;
     }
-    old = tide__head_index(head);
-    err = tide_index_new_after(old, &empty);
-    if (err != TIDE_OK)
-        return err;
-    tide__head_lock_write(head);
-    atomic_store(&head->index, empty);
-    tide__index_changed(head);
-    tide__head_unlock(head);
-    tide_index_free(old); /* Readers that use it keep it until they are done. */
-    return TIDE_OK;
+    err = tide_index_new_after(tide__head_index(head), &empty);
+    if (err == TIDE_OK)
+        tide__index_replace(head, empty);
+    return err;
 }
 
 /* Drops open chunks before cut_ms together with their series: all other chunks of these series are
