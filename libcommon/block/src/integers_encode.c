@@ -2,6 +2,8 @@
  * and chooses the smallest encoding of each mini-block. */
 #include "integers_private.h"
 
+#include "tide/base/assert.h"
+
 /* ---- Mini-blocks ---- */
 
 /* The search for a better plan ends after this many plans in a row that save nothing. */
@@ -364,6 +366,7 @@ void tide__integers_plan(const int64_t *x, size_t count, bool is_bits, struct ti
     int64_t offsets[TIDE_VALUES_MAX];
     struct tide__minis offset_plans;
 
+    TIDE_ASSERT(count > 0);
     best->first = x[0];
     best->multiplier = multiplier_of(x, count, is_bits);
     best->delta = true;
