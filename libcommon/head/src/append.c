@@ -467,7 +467,7 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
         if (follows_column(r))
             __builtin_prefetch(&head->columns.items[r->column]);
         if ((r->open.owner & TIDE__LATE) != 0)
-            __builtin_prefetch(tide__late_find(&head->late, refs[i]), 1);
+            __builtin_prefetch(tide__late_at(&head->late, refs[i]), 1);
         if (r->count == r->cut && r->open.newest != 0) {
             __builtin_prefetch(tide_segment_at(&head->segments, r->open.newest));
             chains->ids[chains->count++] = r->open.newest;
@@ -479,7 +479,7 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
         if (r != NULL && follows_column(r))
             __builtin_prefetch(head->columns.items[r->column], 1);
         if (r != NULL && (r->open.owner & TIDE__LATE) != 0)
-            tide__late_prefetch(tide__late_find(&head->late, refs[i]));
+            tide__late_prefetch(tide__late_at(&head->late, refs[i]));
     }
 }
 

@@ -361,7 +361,7 @@ enum tide_err tide__late_append(struct tide_head *head, uint32_t ref, struct tid
     enum tide_err err = TIDE_OK;
 
     if (r->open.owner & TIDE__LATE) {
-        late = tide__late_find(&head->late, ref);
+        late = tide__late_at(&head->late, ref);
         TIDE_ASSERT(late != NULL);
         err = look_up_late(head, late, ts_ms, &lookup);
     }
@@ -408,7 +408,7 @@ static void remove_entry(struct tide_head *head, struct tide__late *late)
 
 enum tide_err tide__late_clear(struct tide_head *head, uint32_t ref)
 {
-    struct tide__late *late = tide__late_find(&head->late, ref);
+    struct tide__late *late = tide__late_at(&head->late, ref);
     enum tide_err err = truncate_one(head, late, INT64_MAX);
 
     if (err != TIDE_OK)
@@ -423,11 +423,11 @@ enum tide_err tide__late_truncate(struct tide_head *head, int64_t cut_ms)
     struct tide__late *late;
 
     for (uint32_t ref = 0; (late = tide__late_from(table, ref)) != NULL; ref++) {
-        const struct tide__late *later = tide__late_find(table, late->ref + PREFETCH_AHEAD);
+        const struct tide__late *later = tide__late_at(table, late->ref + PREFETCH_AHEAD);
         enum tide_err err;
 
         /* Readers wait meanwhile, and most of that time would pass in cache misses. */
-        __builtin_prefetch(tide__late_find(table, late->ref + 2 * PREFETCH_AHEAD));
+        __builtin_prefetch(tide__late_at(table, late->ref + 2 * PREFETCH_AHEAD));
         if (later != NULL)
             tide__late_prefetch(later);
         ref = late->ref;
@@ -456,7 +456,7 @@ enum tide_err tide__sample_there(struct tide_head *head, uint32_t ref, const str
         return TIDE_OK;
     }
     if (r->open.owner & TIDE__LATE)
-        err = look_up_late(head, tide__late_find(&head->late, ref), ts_ms, &lookup);
+        err = look_up_late(head, tide__late_at(&head->late, ref), ts_ms, &lookup);
     if (err == TIDE_OK && !lookup.found)
         err = look_up(head, r, ts_ms, &lookup);
     *there = lookup.found;

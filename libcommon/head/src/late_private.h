@@ -28,7 +28,7 @@ struct tide__late_chunk {
 
 /* The late samples of one series. Entries never move. */
 struct tide__late {
-    /* Most series have one leaf at most. Then this points to
+    /* NULL if the entry is not in use. Most series have one leaf at most. Then this points to
      * only_leaf, which saves an allocation, and a cache miss for each sample. */
     struct tide__late_leaf **leaves;
     struct tide__late_leaf *only_leaf;
@@ -44,13 +44,16 @@ struct tide__late {
 };
 _Static_assert(sizeof(struct tide__late) == 64, "an entry is one cache line");
 
+/* Entries of neighbouring references are allocated together. Single ones would lie between the
+ * first leaves, which are as large and soon freed, and would keep that memory from other uses. */
+#define TIDE__LATE_GROUP 4u
 /* References in a page of the table. */
 #define TIDE__LATE_PAGE 2048u
 
 /* A page reaches only as far as its highest entry needs, so that small heads stay small. */
 struct tide__late_page {
-    uint32_t used, capacity;
-    struct tide__late *entries[]; /* NULL: the series has no late samples. */
+    uint32_t used, capacity;     /* Numbers of groups. */
+    struct tide__late *groups[]; /* NULL: none of these series has late samples. */
 };
 
 /* Indexed by reference, in pages, so that series that are sent together are neighbours in memory. A
@@ -58,30 +61,28 @@ struct tide__late_page {
 struct tide__late_table {
     struct tide__late_page **pages;
     size_t page_count;
-    size_t count; /* Number of entries. */
+    size_t count; /* Number of entries in use. */
     uint64_t bytes;
     uint64_t samples;
     uint64_t chunks;
     int64_t last_ms; /* No sample is later than this, or than 1970. */
 };
 
-/* Returns where the table points to the entry of a series, or NULL if it does not reach there. */
+/* Returns where the table points to the group of a series, or NULL if it does not reach there. */
 static inline struct tide__late **tide__late_slot(const struct tide__late_table *table,
                                                   uint32_t ref)
 {
-    const size_t number = ref / TIDE__LATE_PAGE;
+    const uint32_t number = ref / TIDE__LATE_PAGE, group = ref % TIDE__LATE_PAGE / TIDE__LATE_GROUP;
     struct tide__late_page *page = number < table->page_count ? table->pages[number] : NULL;
 
-    return page != NULL && ref % TIDE__LATE_PAGE < page->capacity
-               ? &page->entries[ref % TIDE__LATE_PAGE]
-               : NULL;
+    return page != NULL && group < page->capacity ? &page->groups[group] : NULL;
 }
-/* Returns the entry of a series, or NULL if it has none. */
-static inline struct tide__late *tide__late_find(const struct tide__late_table *table, uint32_t ref)
+/* Returns the place of a series' entry, which may not be in use. NULL if its group is missing. */
+static inline struct tide__late *tide__late_at(const struct tide__late_table *table, uint32_t ref)
 {
     struct tide__late *const *slot = tide__late_slot(table, ref);
 
-    return slot == NULL ? NULL : *slot;
+    return slot == NULL || *slot == NULL ? NULL : &(*slot)[ref % TIDE__LATE_GROUP];
 }
 /* Returns the entry with the lowest reference from ref on, or NULL if there is none. */
 struct tide__late *tide__late_from(const struct tide__late_table *table, uint32_t ref);

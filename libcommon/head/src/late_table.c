@@ -8,7 +8,9 @@
 
 #include <stdlib.h>
 
-#define PAGE_CAPACITY_MIN 3u
+#define PAGE_GROUPS_MIN 3u
+#define PAGE_GROUPS_MAX (TIDE__LATE_PAGE / TIDE__LATE_GROUP)
+#define GROUP_BYTES (TIDE__LATE_GROUP * sizeof(struct tide__late))
 
 static size_t page_bytes(uint32_t capacity)
 {
@@ -22,9 +24,12 @@ struct tide__late *tide__late_from(const struct tide__late_table *table, uint32_
     for (size_t number = ref / TIDE__LATE_PAGE; number < table->page_count; number++, i = 0) {
         const struct tide__late_page *page = table->pages[number];
 
-        for (; page != NULL && i < page->capacity; i++)
-            if (page->entries[i] != NULL)
-                return page->entries[i];
+        for (; page != NULL && i / TIDE__LATE_GROUP < page->capacity; i++) {
+            struct tide__late *group = page->groups[i / TIDE__LATE_GROUP];
+
+            if (group != NULL && group[i % TIDE__LATE_GROUP].leaves != NULL)
+                return &group[i % TIDE__LATE_GROUP];
+        }
     }
     return NULL;
 }
@@ -34,7 +39,7 @@ static enum tide_err add_slot(struct tide__late_table *table, uint32_t ref)
 {
     const size_t number = ref / TIDE__LATE_PAGE;
     struct tide__late_page *page;
-    uint32_t had, capacity = PAGE_CAPACITY_MIN;
+    uint32_t had, capacity = PAGE_GROUPS_MIN;
 
     if (number >= table->page_count) {
         enum tide_err err =
@@ -44,16 +49,16 @@ static enum tide_err add_slot(struct tide__late_table *table, uint32_t ref)
             return err;
     }
     had = table->pages[number] == NULL ? 0 : table->pages[number]->capacity;
-    while (capacity <= ref % TIDE__LATE_PAGE)
+    while (capacity <= ref % TIDE__LATE_PAGE / TIDE__LATE_GROUP)
         capacity = capacity * 2 + 1; /* With the header, the size is a power of two. */
-    capacity = capacity < TIDE__LATE_PAGE ? capacity : TIDE__LATE_PAGE;
+    capacity = capacity < PAGE_GROUPS_MAX ? capacity : PAGE_GROUPS_MAX;
     page = tide_mem_realloc(table->pages[number], page_bytes(capacity));
     if (page == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (had == 0)
         page->used = 0;
     page->capacity = capacity;
-    memset(&page->entries[had], 0, (capacity - had) * sizeof(struct tide__late *));
+    memset(&page->groups[had], 0, (capacity - had) * sizeof(struct tide__late *));
     table->bytes += page_bytes(capacity) - (had == 0 ? 0 : page_bytes(had));
     table->pages[number] = page;
     return TIDE_OK;
@@ -61,28 +66,33 @@ static enum tide_err add_slot(struct tide__late_table *table, uint32_t ref)
 
 enum tide_err tide__late_get(struct tide__late_table *table, uint32_t ref, struct tide__late **out)
 {
-    struct tide__late *late = tide__late_find(table, ref);
-    struct tide__late_page *page;
+    struct tide__late *late = tide__late_at(table, ref);
 
     if (late == NULL) {
-        late = tide_mem_alloc(sizeof(*late));
-        if (late == NULL ||
+        struct tide__late *group = tide_mem_new(GROUP_BYTES);
+        struct tide__late_page *page;
+
+        if (group == NULL ||
             (tide__late_slot(table, ref) == NULL && add_slot(table, ref) != TIDE_OK)) {
-            tide_mem_free(late);
+            tide_mem_free(group);
             return TIDE_ERR_NO_MEMORY;
         }
-        *late = (struct tide__late){.leaves = &late->only_leaf, .leaf_capacity = 1, .ref = ref};
         page = table->pages[ref / TIDE__LATE_PAGE];
-        page->entries[ref % TIDE__LATE_PAGE] = late;
+        page->groups[ref % TIDE__LATE_PAGE / TIDE__LATE_GROUP] = group;
         page->used++;
+        table->bytes += GROUP_BYTES;
+        late = &group[ref % TIDE__LATE_GROUP];
+    }
+    if (late->leaves == NULL) {
+        *late = (struct tide__late){.leaves = &late->only_leaf, .leaf_capacity = 1, .ref = ref};
         table->count++;
-        table->bytes += sizeof(*late);
     }
     *out = late;
     return TIDE_OK;
 }
 
-static void entry_free(struct tide__late *late)
+/* Frees what an entry points to, which leaves it unused. */
+static void entry_deinit(struct tide__late *late)
 {
     for (size_t k = 0; k < late->chunk_count; k++)
         tide_mem_free(late->chunks[k]);
@@ -91,23 +101,29 @@ static void entry_free(struct tide__late *late)
     if (late->leaves != &late->only_leaf)
         tide_mem_free(late->leaves);
     tide_mem_free(late->chunks);
-    tide_mem_free(late);
+    *late = (struct tide__late){0};
 }
 
 void tide__late_remove(struct tide__late_table *table, struct tide__late *late)
 {
     struct tide__late_page **page = &table->pages[late->ref / TIDE__LATE_PAGE];
+    struct tide__late **group = &(*page)->groups[late->ref % TIDE__LATE_PAGE / TIDE__LATE_GROUP];
 
     TIDE_ASSERT(late->chunk_count == 0 && late->leaf_count == 0);
-    (*page)->entries[late->ref % TIDE__LATE_PAGE] = NULL;
-    entry_free(late);
-    table->bytes -= sizeof(*late);
+    entry_deinit(late);
+    table->count--;
+    for (size_t i = 0; i < TIDE__LATE_GROUP; i++)
+        if ((*group)[i].leaves != NULL)
+            return;
+    tide_mem_free(*group);
+    *group = NULL;
+    table->bytes -= GROUP_BYTES;
     if (--(*page)->used == 0) {
         table->bytes -= page_bytes((*page)->capacity);
         tide_mem_free(*page);
         *page = NULL;
     }
-    if (--table->count == 0)
+    if (table->count == 0)
         tide__late_deinit(table);
 }
 
@@ -205,9 +221,11 @@ void tide__late_deinit(struct tide__late_table *table)
     for (size_t number = 0; number < table->page_count; number++) {
         struct tide__late_page *page = table->pages[number];
 
-        for (uint32_t i = 0; page != NULL && i < page->capacity; i++)
-            if (page->entries[i] != NULL)
-                entry_free(page->entries[i]);
+        for (uint32_t i = 0; page != NULL && i < page->capacity; i++) {
+            for (size_t k = 0; page->groups[i] != NULL && k < TIDE__LATE_GROUP; k++)
+                entry_deinit(&page->groups[i][k]);
+            tide_mem_free(page->groups[i]);
+        }
         tide_mem_free(page);
     }
     tide_mem_free(table->pages);

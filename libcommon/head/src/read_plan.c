@@ -250,7 +250,7 @@ static void plan_histograms(struct tide__reader *rd, uint32_t ref, struct tide__
  * its timestamps with others, which makes queries several times faster while old samples arrive. */
 static void plan_late(const struct tide__reader *rd, uint32_t ref, struct tide__read_plan *plan)
 {
-    struct tide__late *late = tide__late_find(&rd->head->late, ref);
+    struct tide__late *late = tide__late_at(&rd->head->late, ref);
     uint32_t samples = tide__late_count_between(late, rd->mint_ms, rd->maxt_ms);
     size_t low, high;
 

@@ -63,7 +63,7 @@ void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_ext
         include(out, chunk->count, first_ms, last_ms);
     }
     if (r != NULL && (r->open.owner & TIDE__LATE) != 0)
-        include_late(out, tide__late_find(&head->late, ref));
+        include_late(out, tide__late_at(&head->late, ref));
     if (r != NULL && (r->open.owner & TIDE__HISTOGRAMS) != 0)
         include_histograms(out, tide__histograms_find(&head->histograms, ref));
     tide__head_unlock(head);

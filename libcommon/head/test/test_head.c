@@ -319,8 +319,8 @@ static void test_append__keeps_few_late_samples_in_little_memory(void **state)
             continue;
         append(head, i, START_MS, 2);
         tide_head_stats(head, &stats);
-        /* 128 bytes for each sample, and 8 for each series, in arrays that double. */
-        assert_in_range(stats.bytes_late, 1, 128 + (i / 32 + 1) * 128 + i * 16);
+        /* 320 bytes for each sample, and 2 for each series, in arrays that double. */
+        assert_in_range(stats.bytes_late, 1, 128 + (i / 32 + 1) * 320 + i * 4);
     }
     tide_head_free(head);
 }
