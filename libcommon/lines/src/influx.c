@@ -85,8 +85,7 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
         value = tide__cut(rest, value_len(*rest));
         if (!read_value(value, &field.bits, &is_number))
             return "the value of a field is neither a float64 nor a boolean nor a text in "
-                   "quotation "
-                   "marks";
+                   "quotation marks";
         if (is_number) {
             *err = tide_mem_grow((void **)&in->fields, &in->field_capacity, in->field_count + 1,
                                  sizeof(*in->fields));

@@ -77,6 +77,7 @@ static void take_end(struct tide__direct *stream, struct tide_slice bytes)
          detail);
 }
 
+/* Returns whether the stream only tests that the server can be reached: see tide__direct_open(). */
 static bool is_probe(const struct tide__direct *stream)
 {
     return stream->channel != NULL && stream->handler->message == NULL;
