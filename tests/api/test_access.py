@@ -15,6 +15,7 @@ import time
 import unittest
 
 from certificates import authority, certificate
+from cluster import own_loopback
 from rpc import END_STREAM, Stream, call_together
 from test_senders import new_vmagent, old_vmagent
 from tidemark import PROGRAM, Tidemark, free_port, snappy, v1_series
@@ -385,6 +386,7 @@ class Https(Folder):
                 self.write_as_three_users(vmagent(), VMAGENT)
 
     @unittest.skipUnless(shutil.which("chromium"), "no chromium here")
+    @own_loopback()
     def test_a_real_browser_logs_in(self):
         tide = self.launch("  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\nusers:\n"
                            "  - {username: reader, password: %s, tenants: [a, b], rights: [read]}\n"

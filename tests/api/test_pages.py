@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 import unittest
 
-from cluster import Cluster
+from cluster import Cluster, own_loopback
 from tidemark import Tidemark
 
 WEB = pathlib.Path(__file__).resolve().parents[2] / "web"
@@ -35,6 +35,7 @@ class Pages(unittest.TestCase):
             self.run_node("node_modules/esbuild/bin/esbuild", "test/units.test.ts", "--bundle", "--platform=node", "--format=esm", "--outfile=" + bundle)
             self.run_node("--test", bundle)
 
+    @own_loopback()
     def test_in_a_browser(self):
         with tempfile.NamedTemporaryFile("w", suffix=".yml") as rules:
             rules.write(RULES)

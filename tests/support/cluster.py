@@ -1,5 +1,7 @@
 """Runs a cluster of Tidemark processes for a test, on loopback ports or with a network namespace for each process. With namespaces, the
 test can interrupt the network between any two processes, in one direction or both. Uses only the standard library."""
+import contextlib
+import ctypes
 import json
 import os
 import shutil
@@ -39,6 +41,25 @@ def namespaces_allowed():
     if made:
         run("ip", "netns", "del", name, check=False)
     return made
+
+
+@contextlib.contextmanager
+def own_loopback():
+    """Moves this thread, and the processes that it starts, into a network namespace that has only a loopback interface.
+
+    Browsers need this. When an address of the machine changes, Chromium fails all requests that are waiting for a connection
+    (ERR_NETWORK_CHANGED), and each Network of another test adds an address. Without the permission for namespaces, no test does that."""
+    clone_newnet = 0x40000000
+    libc = ctypes.CDLL(None, use_errno=True)
+    with open("/proc/thread-self/ns/net", "rb") as before:
+        moved = shutil.which("ip") and libc.unshare(clone_newnet) == 0
+        try:
+            if moved:
+                run("ip", "link", "set", "lo", "up")
+            yield
+        finally:
+            if moved and libc.setns(before.fileno(), clone_newnet) != 0:
+                raise OSError(ctypes.get_errno(), "cannot return to the network of the machine")
 
 
 def mounts_allowed():

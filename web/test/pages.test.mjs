@@ -26,6 +26,9 @@ async function open(t, address, options) {
   const errors = [];
   page.setDefaultTimeout(120000);
   page.on("pageerror", (error) => errors.push(error.message));
+  /* If a test fails, this tells whether the page had got its answers. The page itself aborts requests that it no longer needs. */
+  page.on("requestfailed", (request) => request.failure().errorText !== "net::ERR_ABORTED" && t.diagnostic(`${request.url()}: ${request.failure().errorText}`));
+  page.on("response", (response) => response.status() >= 429 && t.diagnostic(`${response.url()}: status ${response.status()}`));
   /* The policy also stops Chromium from copying the colour of a text in the editor that is typed over. That is no error of the page. */
   page.on("console", (message) => message.type() === "error" && !/Failed to load resource|Applying inline style/.test(message.text()) && errors.push(message.text()));
   await page.addInitScript(() => document.addEventListener("securitypolicyviolation", (event) => {
