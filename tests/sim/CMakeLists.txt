@@ -18,7 +18,7 @@ set_tests_properties(sim/rests PROPERTIES TIMEOUT 600 LABELS sim)
 
 # Without a rule the simulator must find the fault that the rule masks: a run that finds nothing fails. Each
 # starts at a seed known to show it; when the simulator changes, the search goes on from there.
-# Rule 262144 is always off here, because the seeds were found before it.
+# Rules 262144 and 524288 are always off here, because the seeds were found before them.
 function(sim_ablation bit first find)
     math(EXPR rules "262143 - ${bit}")
     add_test(NAME sim/without_rule_${bit} COMMAND sim_raft --rules ${rules} --first ${first} --find ${find} ${ARGN})
@@ -35,7 +35,7 @@ sim_ablation(8192 1 100)
 sim_ablation(16384 1 100 --members 1)
 sim_ablation(32768 1 100 --rests 1 --members 0)
 
-# Rules 1, 2, 512, 2048, 65536 and 131072 as scripts: random runs show them rarely or never.
+# Rules 1, 2, 512, 2048, 65536, 131072 and 524288 as scripts: random runs show them rarely or never.
 add_executable(sim_test_rules test_rules.c)
 target_link_libraries(sim_test_rules PRIVATE tide_sim cmocka)
 add_test(NAME sim/rules COMMAND sim_test_rules)

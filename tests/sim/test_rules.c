@@ -652,6 +652,54 @@ static void test_rule_stuck__brings_all_members_up_to_date(void **state)
     }
 }
 
+/* Returns whether an entry is committed before any time passes. */
+static bool commits_at_once(struct lab *lab, int id)
+{
+    struct tide__payload *command = tide__payload_copy(TIDE_SLICE("\1x"));
+    uint64_t index;
+
+    assert_int_equal(tide__group_submit(lab->replicas[id].core, &command, 1, lab->now_ms, &index),
+                     TIDE_OK);
+    lab_pump(lab);
+    return lab->replicas[id].core->raft.commit_index == index;
+}
+
+/* Writes come so often that no heartbeats are needed, then they pause. Tries all moments and
+ * lengths of the pause. Returns how many writes had to wait. */
+static unsigned heartbeat_script(unsigned rules)
+{
+    unsigned late = 0;
+
+    for (uint64_t busy_ms = 0; busy_ms <= 1200; busy_ms += 40) {
+        for (uint64_t pause_ms = 40; pause_ms <= 400; pause_ms += 40) {
+            struct lab *lab = lab_new();
+            struct tide__members members;
+
+            members_of(&members, 3);
+            for (uint64_t id = 1; id <= 3; id++)
+                lab_open(lab, id, rules, NULL, &members);
+            lab_links(lab, "123");
+            lab_elect(lab, 1);
+            lab_heartbeats(lab, 1);
+            for (uint64_t ms = 0; ms < busy_ms; ms += 40) {
+                late += !commits_at_once(lab, 1);
+                lab_run(lab, 40);
+            }
+            lab_run(lab, pause_ms);
+            late += !commits_at_once(lab, 1);
+            lab_free(lab);
+        }
+    }
+    return late;
+}
+
+static void test_rule_heartbeat__lets_no_write_wait_after_a_pause(void **state)
+{
+    (void)state;
+    assert_int_not_equal(heartbeat_script(TIDE__RULES_ALL & ~TIDE__RULE_HEARTBEAT), 0);
+    assert_int_equal(heartbeat_script(TIDE__RULES_ALL), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -662,6 +710,7 @@ int main(void)
         cmocka_unit_test(test_rule_retry__lets_a_removed_server_disturb_only_once),
         cmocka_unit_test(test_rule_old_leader__promises_no_entries),
         cmocka_unit_test(test_rule_stuck__brings_all_members_up_to_date),
+        cmocka_unit_test(test_rule_heartbeat__lets_no_write_wait_after_a_pause),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -320,6 +320,7 @@ static int step_once(struct tide__group *group, struct raft_event *event,
 {
     uint64_t commit_before = group->raft.commit_index;
     uint64_t last_before = last_index(group), term_before = group->raft.current_term;
+    const unsigned heartbeat_ms = group->raft.heartbeat_timeout;
     struct raft_update update;
     enum tide_err err;
     int code;
@@ -332,7 +333,10 @@ static int step_once(struct tide__group *group, struct raft_event *event,
     memset(&update, 0, sizeof(update));
     event->time = group->now_ms;
     event->capacity = 0;
+    if (event->type == RAFT_TIMEOUT && tide__rule(group, TIDE__RULE_HEARTBEAT))
+        raft_set_heartbeat_timeout(&group->raft, 0);
     code = raft_step(&group->raft, event, &update);
+    raft_set_heartbeat_timeout(&group->raft, heartbeat_ms);
     if (code != 0) {
         if (event->type != RAFT_SUBMIT && event->type != RAFT_TRANSFER)
             tide__group_kill(group, tide__group_err(code), raft_strerror(code));

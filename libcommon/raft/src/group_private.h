@@ -224,7 +224,7 @@ struct tide__group_hooks {
 };
 
 /* All rules of rules_private.h. */
-#define TIDE__RULES_ALL 524287u
+#define TIDE__RULES_ALL 1048575u
 
 struct tide__group_options {
     struct tide__group_hooks hooks;

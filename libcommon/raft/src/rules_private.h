@@ -58,6 +58,12 @@
  * member's refusals for old ones and sends nothing for ten minutes. */
 #define TIDE__RULE_FETCH_AGAIN 262144u
 
+/* Each time that a leader checks who has answered, it sends a heartbeat to all members. The library
+ * leaves it out if it has just sent entries, but still expects an answer by the next check. It then
+ * takes the members for unreachable, and the next write waits for the next heartbeat. This happens
+ * when writes pause, and after most rests. */
+#define TIDE__RULE_HEARTBEAT 524288u
+
 /* Reads: a leader asks a majority for its term before it answers. */
 #define TIDE__RULE_READ_ROUND 4096u
 /* Reads: a leader answers only after an entry of its own term is committed. Before that, its commit
