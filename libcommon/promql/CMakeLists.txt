@@ -1,10 +1,10 @@
 tide_library(promql DEPS base model)
 
 # The loops over steps are written for the vectoriser, which -O2 holds back.
-set_source_files_properties(src/binary.c src/binary_match.c src/fn_rate.c src/windows.c
+set_source_files_properties(src/binary.c src/binary_match.c src/windows.c
     PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 # Here it must also be allowed to compute what is selected afterwards. This changes no result, only exception flags.
-set_source_files_properties(src/aggregate_cell.c src/exact.c
+set_source_files_properties(src/aggregate_cell.c src/exact.c src/fn_rate.c
     PROPERTIES COMPILE_OPTIONS "$<$<CONFIG:Release>:-O3;-fno-trapping-math>")
 
 # These fuzz targets make their series and queries as the tests do.

@@ -113,11 +113,13 @@ static bool add_many(enum tide_aggregate op, struct tide__cell *cell, size_t at,
     const double neutral = cell->extreme != NULL ? NAN : 0;
     double all[TIDE__WORD_STEPS];
 
-    for (size_t i = 0; i < count; i++) {
-        const bool is_present = (present >> i & 1) != 0;
+    memcpy(all, values, count * sizeof(*all));
+    for (uint64_t absent = ~present & tide__last_word_mask(count); absent != 0;
+         absent &= absent - 1) {
+        const size_t i = (size_t)__builtin_ctzll(absent);
 
-        all[i] = is_present ? values[i] : neutral;
-        if (cell->n != NULL && !is_present)
+        all[i] = neutral;
+        if (cell->n != NULL)
             cell->n[at + i]--; /* add_each() adds 1. */
     }
     return add_each(op, cell, at, all, count);

@@ -18,40 +18,62 @@ static double extrapolation(double sampled, double to_start, double to_end, bool
     return is_rate ? factor / range_seconds : factor;
 }
 
-static void plan_step(const struct tide__windows *w, size_t s, bool is_rate, double range_seconds,
-                      struct tide__rate_plan *plan)
+/* Begins a plan with what has to be looked up for each step. Times are still milliseconds, and
+ * `factor` is the number of intervals between the samples. Steps without a result are computed like
+ * the others, which is cheaper than a branch, so they get harmless inputs. */
+static void plan_windows(const struct tide__windows *w, const struct tide__rate_plan *plan)
 {
-    uint32_t first = w->lo[s];
-    uint32_t last = w->hi[s] - 1;
-    double sampled = (double)(w->times_ms[last] - w->times_ms[first]) / 1000;
-    double between =
-        sampled / (double)(w->places == NULL ? last - first : w->places[last] - w->places[first]);
-    /* If the border is at most 1.1 average sample intervals away, extrapolate to the border.
-     * Otherwise extrapolate by half an interval. */
-    double near = between * 1.1;
-    double to_start = (double)(w->times_ms[first] - w->start_ms[s]) / 1000;
-    double to_end = (double)(w->end_ms[s] - w->times_ms[last]) / 1000;
+    for (size_t s = 0; s < w->step_count; s++) {
+        const uint32_t first = w->lo[s], last = w->hi[s] - 1;
 
-    if (to_start >= near)
-        to_start = between / 2;
-    if (to_end >= near)
-        to_end = between / 2;
-    plan->first[s] = first;
-    plan->last[s] = last;
-    plan->sampled[s] = sampled;
-    plan->to_start[s] = to_start;
-    plan->to_end[s] = to_end;
-    plan->factor[s] = extrapolation(sampled, to_start, to_end, is_rate, range_seconds);
-    plan->limit[s] = to_start * (1 + 1e-9);
+        if (!tide__bit(w->present2, s)) {
+            plan->first[s] = plan->last[s] = 0;
+            plan->sampled[s] = plan->to_start[s] = plan->to_end[s] = plan->factor[s] = 0;
+            continue;
+        }
+        plan->first[s] = first;
+        plan->last[s] = last;
+        plan->sampled[s] = (double)(w->times_ms[last] - w->times_ms[first]);
+        plan->to_start[s] = (double)(w->times_ms[first] - w->start_ms[s]);
+        plan->to_end[s] = (double)(w->end_ms[s] - w->times_ms[last]);
+        plan->factor[s] = w->places == NULL ? last - first : w->places[last] - w->places[first];
+    }
 }
 
-/* Steps without a result are computed like the others, which is cheaper than a branch. This gives
- * them harmless inputs. */
-static void plan_nothing(size_t s, struct tide__rate_plan *plan)
+/* Completes the plan. A step needs six divisions, so this loop has no branches and is
+ * vectorized. */
+TIDE__TWICE void plan_factors(const struct tide__rate_plan *plan, size_t count, bool is_rate,
+                              double range_seconds)
 {
-    plan->first[s] = plan->last[s] = 0;
-    plan->sampled[s] = plan->to_start[s] = plan->to_end[s] = 0;
-    plan->factor[s] = plan->limit[s] = 0;
+    double *restrict sampled = plan->sampled, *restrict to_start = plan->to_start,
+                     *restrict to_end = plan->to_end, *restrict factor = plan->factor,
+                     *restrict limit = plan->limit;
+    const double divisor = is_rate ? range_seconds : 1;
+
+#pragma GCC ivdep
+    for (size_t s = 0; s < count; s++) {
+        const double intervals = factor[s], seconds = sampled[s] / 1000;
+        const double between = seconds / intervals;
+        /* If the border is at most 1.1 average sample intervals away, extrapolate to the border.
+         * Otherwise extrapolate by half an interval. Without intervals, `near` is NaN. */
+        const double near = between * 1.1;
+        double before = to_start[s] / 1000, after = to_end[s] / 1000, whole;
+
+        before = before >= near ? between / 2 : before;
+        after = after >= near ? between / 2 : after;
+        whole = extrapolation(seconds, before, after, true, divisor);
+        sampled[s] = seconds;
+        to_start[s] = before;
+        to_end[s] = after;
+        factor[s] = intervals > 0 ? whole : 0;
+        limit[s] = before * (1 + 1e-9);
+    }
+}
+
+TIDE__AVX2 static void plan_factors_avx2(const struct tide__rate_plan *plan, size_t count,
+                                         bool is_rate, double range_seconds)
+{
+    plan_factors(plan, count, is_rate, range_seconds);
 }
 
 static void *prepare(const struct tide__windows *w, struct tide_arena *arena, bool is_rate)
@@ -71,11 +93,11 @@ static void *prepare(const struct tide__windows *w, struct tide_arena *arena, bo
                                      .to_end = doubles + 2 * n,
                                      .factor = doubles + 3 * n,
                                      .limit = doubles + 4 * n};
-    for (size_t s = 0; s < n; s++)
-        if (tide__bit(w->present2, s))
-            plan_step(w, s, is_rate, range_seconds, plan);
-        else
-            plan_nothing(s, plan);
+    plan_windows(w, plan);
+    if (n > 1 && tide__has_avx2())
+        plan_factors_avx2(plan, n, is_rate, range_seconds);
+    else
+        plan_factors(plan, n, is_rate, range_seconds);
     return plan;
 }
 
@@ -126,31 +148,33 @@ double tide__counter_step(const struct tide__rate_plan *plan, size_t s, double f
 
 #define BLOCK 64
 
-/* Returns true if one of BLOCK values is less than the value before it. Resets are rare, so this
+/* Returns 0 unless one of the values is less than the value before it. Resets are rare, so this
  * loop has no branches and is vectorized. */
-static bool block_falls(const double *values)
+TIDE__TWICE uint64_t falls(const double *values, size_t count)
 {
     const double *before = values - 1;
-    const double *half = values + BLOCK / 2; /* Two independent chains run in parallel. */
-    const double *half_before = half - 1;
-    double falls = 0, half_falls = 0;
+    uint64_t any = 0;
 
-    for (size_t i = 0; i < BLOCK / 2; i++) {
-        falls = values[i] < before[i] ? 1 : falls;
-        half_falls = half[i] < half_before[i] ? 1 : half_falls;
-    }
-    return falls + half_falls != 0;
+    for (size_t i = 0; i < count; i++)
+        any |= values[i] < before[i] ? UINT64_MAX : 0;
+    return any;
+}
+
+TIDE__AVX2 static uint64_t falls_avx2(const double *values, size_t count)
+{
+    return falls(values, count);
 }
 
 /* Finds the indices i with values[i] < values[i - 1], terminated by UINT32_MAX. Returns their
  * number. */
 static size_t find_resets(const double *values, size_t count, uint32_t *resets)
 {
+    const bool has_avx2 = tide__has_avx2();
     size_t reset_count = 0;
 
     for (size_t i = 1, end; i < count; i = end) {
         end = count - i < BLOCK ? count : i + BLOCK;
-        if (end - i == BLOCK && !block_falls(values + i))
+        if ((has_avx2 ? falls_avx2(values + i, end - i) : falls(values + i, end - i)) == 0)
             continue;
         for (size_t at = i; at < end; at++) {
             /* Always written, but kept only if the count grows. This avoids a branch. */

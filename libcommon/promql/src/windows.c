@@ -4,8 +4,6 @@
 
 #include "tide/base/search.h"
 
-#include <math.h>
-
 /* Returns the first index whose time is after t. */
 static uint32_t first_after(const int64_t *times_ms, size_t count, int64_t t)
 {
@@ -26,17 +24,14 @@ static size_t first_from(const int64_t *times_ms, size_t count, int64_t t)
     return lo;
 }
 
-/* Returns the first index from `from` on whose time is after t. First tries the distance of the
- * previous step, which is right for regular scrapes, then the indices near it. */
-static uint32_t next_after(const int64_t *times_ms, size_t count, uint32_t from, uint32_t stride,
-                           int64_t t)
+/* Returns the first index from `from` on whose time is after t. It is probably near from + stride.
+ */
+static uint32_t search_after(const int64_t *times_ms, size_t count, uint32_t from, uint32_t stride,
+                             int64_t t)
 {
-    size_t at = (size_t)from + stride;
+    size_t at = from;
     size_t near = count - from > 16 ? from + 16u : count;
 
-    if (stride > 0 && at < count && times_ms[at - 1] <= t && times_ms[at] > t)
-        return (uint32_t)at;
-    at = from;
     if (stride > 16 && count - from > stride + 8 && times_ms[from + stride - 8] <= t) {
         at = from + stride - 8;
         near = at + 16;
@@ -48,6 +43,27 @@ static uint32_t next_after(const int64_t *times_ms, size_t count, uint32_t from,
     if (at == near && at < count && times_ms[at] <= t)
         at += first_after(times_ms + at, count - at, t);
     return (uint32_t)at;
+}
+
+/* Sets out[s] to the first index whose time is after bounds_ms[s], for rising bounds. With regular
+ * scrapes, each index is as far from the previous one as that was from its own. */
+static void all_after(const int64_t *times_ms, size_t count, const int64_t *bounds_ms, size_t steps,
+                      uint32_t *out)
+{
+    uint32_t at = 0, stride = 0;
+
+    for (size_t s = 0; s < steps; s++) {
+        const size_t guess = (size_t)at + stride;
+
+        if (guess < count && times_ms[guess] > bounds_ms[s] &&
+            (stride == 0 || times_ms[guess - 1] <= bounds_ms[s])) {
+            at = (uint32_t)guess;
+        } else {
+            stride = search_after(times_ms, count, at, stride, bounds_ms[s]) - at;
+            at += stride;
+        }
+        out[s] = at;
+    }
 }
 
 void tide__ends_set(struct tide__stream *stream)
@@ -91,11 +107,9 @@ static void find_windows(const struct tide__stream *stream,
     *end = count == 0 ? steps : first_from(stream->start_ms, steps, times_ms[count - 1]);
     memset(lo, 0, *begin * sizeof(*lo));
     memset(hi, 0, *begin * sizeof(*hi));
-    for (size_t s = *begin; s < *end; s++) {
-        uint32_t stride = s < 2 ? 0 : hi[s - 1] - hi[s - 2];
-
-        lo[s] = next_after(times_ms, count, s == 0 ? 0 : lo[s - 1], stride, stream->start_ms[s]);
-        hi[s] = next_after(times_ms, count, s == 0 ? lo[0] : hi[s - 1], stride, stream->end_ms[s]);
+    if (*begin < *end) {
+        all_after(times_ms, count, stream->start_ms + *begin, *end - *begin, lo + *begin);
+        all_after(times_ms, count, stream->end_ms + *begin, *end - *begin, hi + *begin);
     }
     for (size_t s = *end; s < steps; s++)
         lo[s] = hi[s] = (uint32_t)count;
@@ -121,11 +135,16 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
     find_windows(stream, samples, lo, hi, &begin, &end);
     if (samples->all_values)
         places_of(samples, lo, 2 * steps);
-    for (size_t s = begin; s < end; s++) {
-        if (hi[s] > lo[s])
-            tide__bit_set(present, s);
-        if (hi[s] > lo[s] + 1)
-            tide__bit_set(present + words, s);
+    for (size_t s = begin; s < end;) {
+        const size_t word = s / TIDE__WORD_STEPS, next = (word + 1) * TIDE__WORD_STEPS;
+        uint64_t one = 0, two = 0; /* The windows with at least so many samples. */
+
+        for (; s < end && s < next; s++) {
+            one |= (uint64_t)(hi[s] > lo[s]) << s % TIDE__WORD_STEPS;
+            two |= (uint64_t)(hi[s] > lo[s] + 1) << s % TIDE__WORD_STEPS;
+        }
+        present[word] = one;
+        present[words + word] = two;
     }
     *w = (struct tide__windows){
         .times_ms = samples->all_values ? NULL : times_ms,
@@ -151,19 +170,16 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
     return w;
 }
 
-/* Returns false only if no value is NaN. The product with 0 is NaN for NaN and infinities, and so
- * is any sum with it. Written so that compilers vectorize it. */
+/* Returns whether a value is NaN or infinite. Only these have the highest exponent, so adding 1 to
+ * it carries into the sign. Written so that compilers vectorize it. */
 static bool may_have_nan(const double *values, size_t count)
 {
-    double sums[4] = {0};
-    size_t i = 0;
+    const uint64_t exponent_one = UINT64_C(1) << 52, exponent = 0x7ff * exponent_one;
+    uint64_t any = 0;
 
-    for (; i + 4 <= count; i += 4)
-        for (size_t k = 0; k < 4; k++)
-            sums[k] += values[i + k] * 0;
-    for (; i < count; i++)
-        sums[0] += values[i] * 0;
-    return isnan((sums[0] + sums[1]) + (sums[2] + sums[3]));
+    for (size_t i = 0; i < count; i++)
+        any |= (tide_value_bits(values[i]) & exponent) + exponent_one;
+    return any >> 63 != 0;
 }
 
 bool tide__have_stale(const double *values, size_t count)
