@@ -165,11 +165,12 @@ def measure_query(servers, query, step_s, start_s, end_s, repeats):
 
 
 def measure_family(metric, queries, options, directory):
-    """Runs all queries of one metric on all servers. Returns {query: {server: figures}}."""
+    """Runs all queries of one metric on all servers. Returns {query: {server: figures}}, and {server: CPU seconds for a million of the
+    written samples}."""
     end_s = int(time.time()) - 120
     load = LongLoad(metric, options, end_s)
     servers = {}
-    table = {}
+    table, backfill = {}, {}
     try:
         for name, command, always in programs(options):
             where = os.path.join(directory, f"{name}-{metric}")
@@ -180,10 +181,12 @@ def measure_family(metric, queries, options, directory):
             servers[name] = (server, None)
             server.start()
             servers[name] = (server, compare.Client(server.port, **always))
+            before = server.cpu_s()
             result = load.run(server.port)
             if name == "tidemark":  # Tidemark would do this by itself within two hours.
                 compact(server.port)
             wait_until_quiet(server)
+            backfill[name] = (server.cpu_s() - before) / result["samples_acked"] * 1e6
             print(f"{name}: {result['samples_acked']:,} samples of {metric} loaded at "
                   f"{result['samples_per_second']:,.0f} samples/s", file=sys.stderr)
         for name, query, step_s in queries:
@@ -200,7 +203,7 @@ def measure_family(metric, queries, options, directory):
         if not options.keep:
             shutil.rmtree(directory, ignore_errors=True)
             os.mkdir(directory)
-    return table
+    return table, backfill
 
 
 def print_table(table):
@@ -231,6 +234,12 @@ def print_table(table):
                                 for i, (c, w) in enumerate(zip(row, widths))) + " |")
 
 
+def print_backfill(metric, costs):
+    first = next(iter(costs))
+    cells = [f"{name} {cost:.3f}" + (f" ({cost / costs[first]:.1f} times)" if name != first else "") for name, cost in costs.items()]
+    print(f"backfill of {metric}, CPU s per M samples: {', '.join(cells)}")
+
+
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, prog="compare.sh long")
     parser.add_argument("--series", type=int, default=2000)
@@ -250,11 +259,12 @@ def parse_options():
 def main():
     options = parse_options()
     work = tempfile.mkdtemp(prefix="tidemark-long-")
-    table = {}
+    table, backfills = {}, {}
     try:
         for metric, queries in FAMILIES:
             if not options.metric or metric in options.metric:
-                table.update(measure_family(metric, queries, options, work))
+                rows, backfills[metric] = measure_family(metric, queries, options, work)
+                table.update(rows)
     except (compare.Failed, OSError, http.client.HTTPException, KeyError, ValueError) as failure:
         sys.exit(f"compare.sh long: {failure}")
     finally:
@@ -267,6 +277,9 @@ def main():
     print(f"\n{options.series:,} series x {options.days} days, a scrape a minute, {os.cpu_count()} processors, best of "
           f"{options.repeats}\n")
     print_table(table)
+    print()
+    for metric, costs in backfills.items():
+        print_backfill(metric, costs)
     if options.json:
         with open(options.json, "w") as f:
             json.dump(table, f, indent=2)
