@@ -42,15 +42,10 @@ static void plan_windows(const struct tide__windows *w, const struct tide__rate_
 
 /* Completes the plan. A step needs six divisions, so this loop has no branches and is
  * vectorized. */
-TIDE__TWICE void plan_factors(const struct tide__rate_plan *plan, size_t count, bool is_rate,
-                              double range_seconds)
+TIDE__TWICE void plan_factors(double *restrict sampled, double *restrict to_start,
+                              double *restrict to_end, double *restrict factor,
+                              double *restrict limit, size_t count, double divisor)
 {
-    double *restrict sampled = plan->sampled, *restrict to_start = plan->to_start,
-                     *restrict to_end = plan->to_end, *restrict factor = plan->factor,
-                     *restrict limit = plan->limit;
-    const double divisor = is_rate ? range_seconds : 1;
-
-#pragma GCC ivdep
     for (size_t s = 0; s < count; s++) {
         const double intervals = factor[s], seconds = sampled[s] / 1000;
         const double between = seconds / intervals;
@@ -71,9 +66,10 @@ TIDE__TWICE void plan_factors(const struct tide__rate_plan *plan, size_t count, 
 }
 
 TIDE__AVX2 static void plan_factors_avx2(const struct tide__rate_plan *plan, size_t count,
-                                         bool is_rate, double range_seconds)
+                                         double divisor)
 {
-    plan_factors(plan, count, is_rate, range_seconds);
+    plan_factors(plan->sampled, plan->to_start, plan->to_end, plan->factor, plan->limit, count,
+                 divisor);
 }
 
 static void *prepare(const struct tide__windows *w, struct tide_arena *arena, bool is_rate)
@@ -82,7 +78,7 @@ static void *prepare(const struct tide__windows *w, struct tide_arena *arena, bo
     struct tide__rate_plan *plan = tide_arena_alloc(arena, sizeof(*plan));
     double *doubles = tide_arena_alloc(arena, n * 5 * sizeof(*doubles));
     uint32_t *indices = tide_arena_alloc(arena, n * 2 * sizeof(*indices));
-    double range_seconds = tide__seconds(w->range_ms);
+    const double divisor = is_rate ? tide__seconds(w->range_ms) : 1;
 
     if (plan == NULL || doubles == NULL || indices == NULL)
         return NULL;
@@ -95,9 +91,10 @@ static void *prepare(const struct tide__windows *w, struct tide_arena *arena, bo
                                      .limit = doubles + 4 * n};
     plan_windows(w, plan);
     if (n > 1 && tide__has_avx2())
-        plan_factors_avx2(plan, n, is_rate, range_seconds);
+        plan_factors_avx2(plan, n, divisor);
     else
-        plan_factors(plan, n, is_rate, range_seconds);
+        plan_factors(plan->sampled, plan->to_start, plan->to_end, plan->factor, plan->limit, n,
+                     divisor);
     return plan;
 }
 
