@@ -52,13 +52,17 @@ def own_loopback():
     clone_newnet = 0x40000000
     libc = ctypes.CDLL(None, use_errno=True)
     with open("/proc/thread-self/ns/net", "rb") as before:
-        moved = shutil.which("ip") and libc.unshare(clone_newnet) == 0
+        def go_back():
+            return libc.setns(before.fileno(), clone_newnet) == 0
+
+        # In some containers, a thread may leave but not return, or may not change the interfaces of its new namespace.
+        moved = shutil.which("ip") and go_back() and libc.unshare(clone_newnet) == 0
         try:
-            if moved:
-                run("ip", "link", "set", "lo", "up")
+            if moved and run("ip", "link", "set", "lo", "up", check=False).returncode != 0:
+                go_back()
             yield
         finally:
-            if moved and libc.setns(before.fileno(), clone_newnet) != 0:
+            if moved and not go_back():
                 raise OSError(ctypes.get_errno(), "cannot return to the network of the machine")
 
 
