@@ -231,22 +231,27 @@ static void test_node__bounds_what_waits(void **state)
     assert_int_equal(tide_raft_node_open(&options, &node, NULL), TIDE_OK);
     group = test_group_open(node, 1, &app);
     test_app_block(&app, true);
-    for (uint64_t i = 0; i < 25; i++)
+    /* An item leaves the queue when it is handed to the application. The others wait behind it. */
+    test_propose(group, 0, 9992);
+    do
+        tide_raft_group_stats(group, &stats);
+    while (stats.queue_bytes > 0);
+    for (uint64_t i = 1; i <= 25; i++)
         test_propose(group, i, 9992);
     tide_raft_group_stats(group, &stats);
     assert_true(stats.queue_bytes <= 100000);
     assert_int_equal(app.failures, 15);
     assert_int_equal(app.last_failure, TIDE_ERR_UNAVAILABLE);
     test_app_block(&app, false);
-    assert_true(test_app_wait(&app, 25));
-    assert_values(&app, 0, 10);
+    assert_true(test_app_wait(&app, 26));
+    assert_values(&app, 0, 11);
     tide_raft_group_stats(group, &stats);
     assert_int_equal(stats.queue_bytes, 0);
     /* There is room again, but never for a proposal that is too large. */
-    test_propose(group, 10, 0);
-    test_propose(group, 11, 100000);
-    assert_true(test_app_wait(&app, 27));
-    assert_values(&app, 0, 11);
+    test_propose(group, 11, 0);
+    test_propose(group, 12, 100000);
+    assert_true(test_app_wait(&app, 28));
+    assert_values(&app, 0, 12);
     tide_raft_node_close(node);
     test_app_deinit(&app);
     test_dir_remove(dir);
