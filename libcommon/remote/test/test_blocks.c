@@ -303,7 +303,7 @@ static void test_blocks__a_former_replica_still_has_them(void **state)
 static void hear(void *context, const char *name)
 {
     assert_string_equal(name, BLOCK);
-    (*(uint32_t *)context)++;
+    atomic_fetch_add((atomic_uint *)context, 1);
 }
 
 /* Reads the first bytes, which are damaged on all nodes but the second. */
@@ -331,7 +331,8 @@ static void damage(uint32_t node)
 
 static void test_blocks__a_damaged_copy_is_passed_over_and_told(void **state)
 {
-    uint32_t heard[NODES_MAX + 1] = {0}, doubts = 0;
+    static atomic_uint heard[NODES_MAX + 1]; /* The nodes' threads count. */
+    uint32_t doubts = 0;
     struct tide_blob blob;
     uint64_t size = 0;
 
