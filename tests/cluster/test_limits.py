@@ -115,7 +115,10 @@ class Limits(unittest.TestCase):
             self.assertEqual(self.count(cluster), LIMIT)
             used = self.used(cluster)
             self.assertEqual((used["max"], used["used"]), (LIMIT, LIMIT))
-            self.assertGreater(used["refused"], 0)
+            deadline = time.monotonic() + 60
+            while self.used(cluster)["refused"] == 0:  # Distributors report this once a second.
+                self.assertLess(time.monotonic(), deadline, "no refusal was reported")
+                time.sleep(0.05)
             # A higher limit counts at once, and exactly, too.
             self.set_limit(cluster, LIMIT + 500)
             self.assertEqual(self.write_all(cluster), LIMIT + 500)
