@@ -40,8 +40,8 @@ static void plan_windows(const struct tide__windows *w, const struct tide__rate_
     }
 }
 
-/* Completes the plan. A step needs six divisions, so this loop has no branches and is
- * vectorized. */
+/* Completes what plan_windows() began, in place. `divisor` is the range in seconds for rate(), and
+ * otherwise 1. A step needs six divisions, so this loop has no branches and is vectorized. */
 TIDE__TWICE void plan_factors(double *restrict sampled, double *restrict to_start,
                               double *restrict to_end, double *restrict factor,
                               double *restrict limit, size_t count, double divisor)
@@ -146,7 +146,7 @@ double tide__counter_step(const struct tide__rate_plan *plan, size_t s, double f
 #define BLOCK 64
 
 /* Returns 0 unless one of the values is less than the value before it. Resets are rare, so this
- * loop has no branches and is vectorized. */
+ * loop has no branches, and is vectorized with AVX2. */
 TIDE__TWICE uint64_t falls(const double *values, size_t count)
 {
     const double *before = values - 1;

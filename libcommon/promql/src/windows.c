@@ -46,7 +46,7 @@ static uint32_t search_after(const int64_t *times_ms, size_t count, uint32_t fro
 }
 
 /* Sets out[s] to the first index whose time is after bounds_ms[s], for rising bounds. With regular
- * scrapes, each index is as far from the previous one as that was from its own. */
+ * scrapes, the index grows by the same stride at each step, so that is tried first. */
 static void all_after(const int64_t *times_ms, size_t count, const int64_t *bounds_ms, size_t steps,
                       uint32_t *out)
 {
@@ -137,7 +137,7 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
         places_of(samples, lo, 2 * steps);
     for (size_t s = begin; s < end;) {
         const size_t word = s / TIDE__WORD_STEPS, next = (word + 1) * TIDE__WORD_STEPS;
-        uint64_t one = 0, two = 0; /* The windows with at least so many samples. */
+        uint64_t one = 0, two = 0; /* Windows with at least one and at least two samples. */
 
         for (; s < end && s < next; s++) {
             one |= (uint64_t)(hi[s] > lo[s]) << s % TIDE__WORD_STEPS;

@@ -333,6 +333,7 @@ static int step_once(struct tide__group *group, struct raft_event *event,
     memset(&update, 0, sizeof(update));
     event->time = group->now_ms;
     event->capacity = 0;
+    /* With an interval of 0, a heartbeat is due for every member in this step. */
     if (event->type == RAFT_TIMEOUT && tide__rule(group, TIDE__RULE_HEARTBEAT))
         raft_set_heartbeat_timeout(&group->raft, 0);
     code = raft_step(&group->raft, event, &update);

@@ -59,9 +59,9 @@
 #define TIDE__RULE_FETCH_AGAIN 262144u
 
 /* Each time that a leader checks who has answered, it sends a heartbeat to all members. The library
- * leaves it out if it has just sent entries, but still expects an answer by the next check. It then
- * takes the members for unreachable, and the next write waits for the next heartbeat. This happens
- * when writes pause, and after most rests. */
+ * sends none if it has just sent entries, but still expects a new answer by the next check. If
+ * writes pause then, it considers the members unreachable, and the next write waits for the next
+ * heartbeat. After a rest this is likely, because a check is overdue. */
 #define TIDE__RULE_HEARTBEAT 524288u
 
 /* Reads: a leader asks a majority for its term before it answers. */

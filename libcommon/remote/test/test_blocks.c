@@ -331,7 +331,7 @@ static void damage(uint32_t node)
 
 static void test_blocks__a_damaged_copy_is_passed_over_and_told(void **state)
 {
-    static atomic_uint heard[NODES_MAX + 1]; /* The nodes' threads count. */
+    static atomic_uint heard[NODES_MAX + 1]; /* Written by the nodes' threads. */
     uint32_t doubts = 0;
     struct tide_blob blob;
     uint64_t size = 0;
