@@ -47,9 +47,11 @@ void sim_pulses_lose(struct sim *sim, uint32_t node)
 void sim_pulses_send(struct sim *sim, uint32_t node)
 {
     const struct tide__pulses *pulses = &sim->nodes[node].pulses;
+    uint64_t each_ms;
 
     sim_rests(sim, node);
-    for (size_t i = 0; sim->now_ms % BEAT_MS < 20 && i < pulses->count; i++) {
+    each_ms = tide__pulses_are_still(pulses, sim->now_ms, 10 * BEAT_MS) ? 2 * BEAT_MS : BEAT_MS;
+    for (size_t i = 0; sim->now_ms % each_ms < 20 && i < pulses->count; i++) {
         struct sim_held *pulse;
 
         if (pulses->list[i].count == 0 || sim_random(sim, 1000) < sim->drop_per_mille)

@@ -13,7 +13,7 @@
 
 #define TICK_MS 20
 /* Longest time that the thread sleeps if all groups rest. */
-#define REST_MS_MAX 100
+#define REST_MS_MAX 200
 #define DISK_CHECK_MS 200
 #define HOUSEKEEPING_MS 1000
 /* A node whose disk gets full transfers leadership away at the next housekeeping, and tries again
@@ -292,6 +292,8 @@ static int64_t rest_ms(const struct tide__loop *loop, uint64_t beat_each)
 {
     const uint64_t passed_ms = tide__now_ms() - loop->beat_ms;
 
+    if (loop->ticking == NULL && tide__rest_is_still(loop->node))
+        beat_each *= 2;
     for (const struct tide_raft_group *group = loop->ticking; group != NULL;
          group = group->next_ticking)
         if (group->has_work)
@@ -368,7 +370,7 @@ static void receive(struct tide__loop *loop, struct tide__received *received)
         struct tide__received *next = received->next;
 
         if (received->message.type == TIDE__PULSE) {
-            tide__rest_pulse(loop, &received->message);
+            tide__rest_pulse(loop->node, &received->message);
         } else if (group != NULL && group->core != NULL && !is_dropped(loop, &received->message)) {
             tide__group_receive(group->core, &received->message, tide__now_ms());
             tide__replica_heard(group, &received->message);
@@ -496,7 +498,9 @@ static void housekeeping(struct tide__loop *loop)
     uint64_t lag = 0;
 
     loop->full_rounds = full ? loop->full_rounds + 1 : 0;
-    for (struct tide_raft_group *group = loop->groups; group != NULL; group = group->next) {
+    /* Members of a resting group lack nothing. */
+    for (struct tide_raft_group *group = hand_over ? loop->groups : loop->ticking; group != NULL;
+         group = hand_over ? group->next : group->next_ticking) {
         uint64_t lacks = tide__replica_housekeeping(group, hand_over);
 
         lag = lacks > lag ? lacks : lag;
@@ -525,9 +529,10 @@ static void *loop_main(void *context)
 
         turn_take(loop, rest_ms(loop, beat_each), &turn);
         now = tide__now_ms();
-        turn_ms = atomic_exchange_explicit(&loop->turn_ms, now, memory_order_relaxed);
+        turn_ms = atomic_load_explicit(&loop->turn_ms, memory_order_relaxed);
         if (turn_ms != 0 && now - turn_ms > PAUSE_MS_MAX)
-            loop->fresh_ms = now + OLD_MESSAGES_MS;
+            atomic_store_explicit(&loop->fresh_ms, now + OLD_MESSAGES_MS, memory_order_relaxed);
+        atomic_store_explicit(&loop->turn_ms, now, memory_order_release);
         tick = now - tick_ms >= TICK_MS;
         if (tick)
             tick_ms = now;
@@ -550,6 +555,13 @@ static void *loop_main(void *context)
 }
 
 /* ---- Called from other threads ---- */
+
+bool tide__loop_is_fresh(const struct tide__loop *loop, uint64_t now_ms)
+{
+    /* After a pause, other threads may run before the loop has noticed it. */
+    return now_ms <= atomic_load_explicit(&loop->turn_ms, memory_order_acquire) + PAUSE_MS_MAX &&
+           now_ms >= atomic_load_explicit(&loop->fresh_ms, memory_order_relaxed);
+}
 
 void tide__loop_receive(struct tide__loop *loop, struct tide__received *list)
 {

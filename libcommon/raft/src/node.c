@@ -292,11 +292,16 @@ enum tide_err tide_raft_receive(struct tide_raft_node *node, uint32_t from, stru
         list = received->next;
         received->next = NULL;
         /* Trust only what the transport knows about the sender. */
-        if (TIDE_RAFT_NODE_OF(received->message.from) == from && received->group <= GROUP_ID_MAX) {
+        if (TIDE_RAFT_NODE_OF(received->message.from) != from || received->group > GROUP_ID_MAX) {
+            tide__received_free(received);
+        } else if (received->message.type == TIDE__PULSE && parts[loop] == NULL) {
+            /* No need to wake a loop. But a digest that follows other messages waits for them,
+             * because they may change the digest of this node. */
+            tide__rest_pulse(node, &received->message);
+            tide__received_free(received);
+        } else {
             *ends[loop] = received;
             ends[loop] = &received->next;
-        } else {
-            tide__received_free(received);
         }
     }
     for (uint32_t i = 0; i < node->loop_count; i++)

@@ -213,10 +213,11 @@ struct tide__loop {
     struct tide__held *held, **held_next;
     size_t held_count;
     uint64_t beat_ms;             /* Time of the last tick of leaders. */
-    atomic_uint_fast64_t turn_ms; /* Time of the last turn. Relaxed: it orders nothing. */
-    uint64_t fresh_ms;            /* Messages that were received before this time may be old. */
-    uint32_t full_rounds;         /* Rounds of housekeeping since the disk has been full. */
-    atomic_uint_fast64_t lag;     /* Most entries that any member of a group led here is missing. */
+    atomic_uint_fast64_t turn_ms; /* Time of the last turn. */
+    /* Messages that were received before this time may be old. Stored before turn_ms. */
+    atomic_uint_fast64_t fresh_ms;
+    uint32_t full_rounds;     /* Rounds of housekeeping since the disk has been full. */
+    atomic_uint_fast64_t lag; /* Most entries that any member of a group led here is missing. */
 };
 
 struct tide_raft_node {
@@ -254,6 +255,9 @@ void tide__loop_stop(struct tide__loop *loop);
 void tide__loop_deinit(struct tide__loop *loop);
 /* Adds a group to those that the loop handles in its next turn. wakes: the turn begins at once. */
 void tide__loop_list_group(struct tide__loop *loop, struct tide_raft_group *group, bool wakes);
+/* Returns whether a message that is received now cannot have waited during a pause of this process.
+ * May be called from any thread. */
+bool tide__loop_is_fresh(const struct tide__loop *loop, uint64_t now_ms);
 /* Wakes the loop if groups are waiting for its next turn. */
 void tide__loop_wake(struct tide__loop *loop);
 /* Passes a call to the loop thread and waits until it has ended. */
@@ -342,8 +346,10 @@ uint64_t tide__rest_complete_ms(const struct tide_raft_group *group);
 bool tide__rest_members(const struct tide_raft_group *group, struct tide_raft_members *out);
 /* Sends the digests of the groups that rest here to the other nodes. */
 void tide__rest_beat(struct tide__loop *loop);
-/* Processes the digest of another node. */
-void tide__rest_pulse(struct tide__loop *loop, const struct tide__message *message);
+/* Processes the digest of another node. May be called from any thread. */
+void tide__rest_pulse(struct tide_raft_node *node, const struct tide__message *message);
+/* Returns whether every second digest may be left out (tide__pulses_are_still()). */
+bool tide__rest_is_still(struct tide_raft_node *node);
 /* Ticks the groups that need it. beat: also those that lead. */
 void tide__rest_tick(struct tide__loop *loop, bool beat);
 /* Removes a group from the list of groups that tick. */

@@ -125,9 +125,18 @@ void tide__pulses_take(struct tide__pulses *pulses, uint32_t node, uint64_t dige
 bool tide__pulses_lack(const struct tide__pulses *pulses, uint64_t now_ms, uint64_t silence_ms)
 {
     for (size_t i = 0; i < pulses->count; i++)
-        if (pulses->list[i].count > 0 && now_ms - pulses->list[i].heard_ms >= silence_ms)
+        if (pulses->list[i].count > 0 && now_ms >= pulses->list[i].heard_ms + silence_ms)
             return true;
     return false;
+}
+
+bool tide__pulses_are_still(const struct tide__pulses *pulses, uint64_t now_ms,
+                            uint64_t election_timeout_ms)
+{
+    for (size_t i = 0; i < pulses->count; i++)
+        if (now_ms < pulses->list[i].changed_ms + election_timeout_ms)
+            return false;
+    return !tide__pulses_lack(pulses, now_ms, election_timeout_ms / 4);
 }
 
 uint64_t tide__pulses_heard(const struct tide__pulses *pulses, uint64_t replica)

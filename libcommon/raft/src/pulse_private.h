@@ -56,6 +56,10 @@ void tide__pulses_take(struct tide__pulses *pulses, uint32_t node, uint64_t dige
                        bool is_new);
 /* Returns whether any node with shared groups was last heard at least silence_ms ago. */
 bool tide__pulses_lack(const struct tide__pulses *pulses, uint64_t now_ms, uint64_t silence_ms);
+/* Returns whether all digests have been unchanged for an election timeout, and the other nodes
+ * confirm them in time. Then half as many digests are enough. */
+bool tide__pulses_are_still(const struct tide__pulses *pulses, uint64_t now_ms,
+                            uint64_t election_timeout_ms);
 /* Implements tide__group_hooks.heard. */
 uint64_t tide__pulses_heard(const struct tide__pulses *pulses, uint64_t replica);
 

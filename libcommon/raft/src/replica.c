@@ -406,7 +406,7 @@ void tide__replica_heard(struct tide_raft_group *group, const struct tide__messa
     struct tide__group_status status;
 
     if (message->type != TIDE__APPEND || group->core == NULL || group->heard_ms != 0 ||
-        now_ms < group->loop->fresh_ms)
+        !tide__loop_is_fresh(group->loop, now_ms))
         return;
     tide__group_status(group->core, &status);
     if (message->term != status.term)

@@ -117,15 +117,26 @@ void tide__rest_beat(struct tide__loop *loop)
     }
 }
 
-void tide__rest_pulse(struct tide__loop *loop, const struct tide__message *message)
+void tide__rest_pulse(struct tide_raft_node *node, const struct tide__message *message)
 {
-    struct tide_raft_node *node = loop->node;
-    const uint64_t now_ms = tide__now_ms();
+    uint64_t now_ms;
 
     pthread_mutex_lock(&node->pulse_lock);
+    now_ms = tide__now_ms();
     tide__pulses_take(&node->pulses, TIDE_RAFT_NODE_OF(message->from), message->round, now_ms,
-                      now_ms >= loop->fresh_ms);
+                      tide__loop_is_fresh(&node->loops[0], now_ms));
     pthread_mutex_unlock(&node->pulse_lock);
+}
+
+bool tide__rest_is_still(struct tide_raft_node *node)
+{
+    bool still;
+
+    pthread_mutex_lock(&node->pulse_lock);
+    still = tide__pulses_are_still(&node->pulses, tide__now_ms(),
+                                   (uint64_t)node->options.election_timeout_ms);
+    pthread_mutex_unlock(&node->pulse_lock);
+    return still;
 }
 
 void tide__rest_tick(struct tide__loop *loop, bool beat)

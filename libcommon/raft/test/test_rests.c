@@ -204,9 +204,26 @@ static void test_rests__leaders_wake_while_another_loop_hangs(void **state)
     test_dir_remove(dir);
 }
 
+static void test_rests__digests_are_rarer_only_while_all_is_still(void **state)
+{
+    struct tide__pulse list[] = {{.node = 2, .count = 1, .digest = 7, .changed_ms = 5000},
+                                 {.node = 3, .count = 1, .digest = 8}};
+    struct tide__pulses pulses = {.list = list, .count = 2};
+
+    (void)state;
+    tide__pulses_take(&pulses, 2, 7, 5900, true);
+    tide__pulses_take(&pulses, 3, 8, 5900, true);
+    assert_false(tide__pulses_are_still(&pulses, 5999, 1000)); /* A digest has just changed. */
+    assert_true(tide__pulses_are_still(&pulses, 6100, 1000));
+    tide__pulses_take(&pulses, 2, 7, 6100, true);
+    tide__pulses_take(&pulses, 3, 9, 6100, true);
+    assert_false(tide__pulses_are_still(&pulses, 6200, 1000)); /* Node 3 has another digest. */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rests__digests_are_rarer_only_while_all_is_still),
         cmocka_unit_test(test_rests__groups_rest_until_somebody_writes),
         cmocka_unit_test(test_rests__another_replica_leads_when_the_leader_is_gone),
         cmocka_unit_test(test_rests__another_replica_leads_when_a_log_fails),
