@@ -39,7 +39,7 @@ static struct tide__rpc_connection *connection_new(const struct tide_rpc_channel
     if (connection == NULL)
         return NULL;
     atomic_init(&connection->refs, 1);
-    tide__rpc_args_common(channel->env, &args);
+    tide__rpc_args_common(channel->env, false, &args);
     tide__rpc_arg(&args, GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, BACKOFF_MIN_MS);
     tide__rpc_arg(&args, GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, BACKOFF_MAX_MS);
     /* Despite its name, this is the least time that one attempt gets. */

@@ -182,7 +182,7 @@ void tide__rpc_arg(grpc_channel_args *args, const char *key, int value)
         (grpc_arg){.type = GRPC_ARG_INTEGER, .key = (char *)(uintptr_t)key, .value.integer = value};
 }
 
-void tide__rpc_args_common(const struct tide_rpc_env *env, grpc_channel_args *args)
+void tide__rpc_args_common(const struct tide_rpc_env *env, bool is_server, grpc_channel_args *args)
 {
     tide__rpc_arg(args, GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, env->message_bytes_max);
     if (env->quota != NULL) {
@@ -191,9 +191,11 @@ void tide__rpc_args_common(const struct tide_rpc_env *env, grpc_channel_args *ar
                        .key = (char *)(uintptr_t)GRPC_ARG_RESOURCE_QUOTA,
                        .value.pointer = {env->quota, grpc_resource_quota_arg_vtable()}};
     } else {
-        tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_TIME_MS, TIDE__RPC_KEEPALIVE_MS);
+        tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_TIME_MS,
+                      is_server ? TIDE__RPC_KEEPALIVE_SERVER_MS : TIDE__RPC_KEEPALIVE_MS);
         tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_TIMEOUT_MS, TIDE__RPC_KEEPALIVE_TIMEOUT_MS);
-        tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+        /* A client without calls waits for nothing, so it need not ping. */
+        tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, is_server);
     }
     tide__rpc_arg(args, GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0); /* No bound. */
     tide__rpc_arg(args, GRPC_ARG_HTTP2_MAX_FRAME_SIZE, FRAME_BYTES);

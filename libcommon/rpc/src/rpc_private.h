@@ -19,10 +19,13 @@
 #include <stdatomic.h>
 
 #define TIDE__RPC_POLLERS_MAX 16
-/* Both sides ping an idle connection once a second, and close it if no answer comes within the
- * timeout. So a stopped peer is noticed within 2.5 s. A shorter timeout would close connections of
- * peers that are only slow. */
+/* Clients with open calls, and both sides of a direct stream, ping a silent connection once a
+ * second, and close it if no answer comes within the timeout. So a stopped peer is noticed
+ * within 2.5 s. A shorter timeout would close connections of peers that are only slow. */
 #define TIDE__RPC_KEEPALIVE_MS 1000
+/* The same for a gRPC server. It can take longer to notice a stopped client, because it then only
+ * frees memory. */
+#define TIDE__RPC_KEEPALIVE_SERVER_MS 3000
 #define TIDE__RPC_KEEPALIVE_TIMEOUT_MS 1500
 /* Longest text that is sent with an error. */
 #define TIDE__RPC_DETAIL_BYTES_MAX 400
@@ -79,7 +82,7 @@ struct tide__rpc_poller *tide__rpc_poller(struct tide_rpc_env *env);
  */
 #define TIDE__RPC_ARGS_MAX 32
 void tide__rpc_arg(grpc_channel_args *args, const char *key, int value);
-void tide__rpc_args_common(const struct tide_rpc_env *env, grpc_channel_args *args);
+void tide__rpc_args_common(const struct tide_rpc_env *env, bool is_server, grpc_channel_args *args);
 /* Returns the time that is timeout_ms from now. INT64_MAX means no deadline. */
 gpr_timespec tide__rpc_deadline(int64_t timeout_ms);
 int64_t tide__rpc_left_ms(gpr_timespec deadline);

@@ -417,7 +417,7 @@ static void create(struct tide_rpc_server *server)
     grpc_arg room[TIDE__RPC_ARGS_MAX];
     grpc_channel_args args = {.args = room};
 
-    tide__rpc_args_common(server->env, &args);
+    tide__rpc_args_common(server->env, true, &args);
     tide__rpc_arg(&args, GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
                   PING_INTERVAL_MIN_MS);
     tide__rpc_arg(&args, GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0); /* No bound. */

@@ -16,8 +16,9 @@
 
 #include <cmocka.h>
 
-/* What the keepalive of both sides promises, and what a loaded machine may add. */
+/* What the keepalive of each side promises, and what a loaded machine may add. */
 #define NOTICE_MS 2500
+#define SERVER_NOTICE_MS 4500
 #define SLACK_MS 15000
 #define TRIES_MAX 10
 
@@ -252,7 +253,7 @@ static void test_peer__a_stopped_client_is_noticed(void **state)
     while (rig.sink_open > 0)
         rig_gate_wait(&rig.gate);
     pthread_mutex_unlock(&rig.gate.lock);
-    assert_true(tide_clock_mono_ms() - before < NOTICE_MS + SLACK_MS);
+    assert_true(tide_clock_mono_ms() - before < SERVER_NOTICE_MS + SLACK_MS);
 }
 
 static void test_peer__a_killed_server_is_noticed_at_once(void **state)
