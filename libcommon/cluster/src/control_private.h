@@ -122,7 +122,7 @@ struct tide__gather;
 struct tide__reporter {
     struct tide_control *control;
     uint32_t turn; /* How often group 0 was asked without knowing its leader. */
-    int64_t complain_at_ms, alive_at_ms, report_at_ms, update_at_ms;
+    int64_t complain_at_ms, alive_at_ms;
     uint64_t number; /* The number of the last report. */
     /* The report from which the leader of group 0 knows the shards of this node, and that leader.
      * 0: it does not know them. */
@@ -318,8 +318,9 @@ TIDE_CHECK_RESULT enum tide_err tide__group0_new(struct tide_control *control,
                                                  struct tide__group0 **out);
 void tide__group0_free(struct tide__group0 *group);
 /* Opens or destroys the replica of group 0 here, as the map asks, and cuts its log. Where it leads,
- * it also changes the members of the group. */
-void tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map *map);
+ * it also changes the members of the group. Returns whether nothing is going on: the replica rests,
+ * or there is none and none is wanted. The deciding thread is woken when a rest ends. */
+bool tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map *map);
 /* Asks another node to lead group 0, since this one stops. Does not wait for it. */
 void tide__group0_hand_over(struct tide__group0 *group);
 /* Returns the newest map if this node leads group 0, else NULL. The caller releases it with

@@ -11,6 +11,8 @@
 #include "tide/proto/proto.h"
 
 #define KEEP_MS 100
+/* The same while group 0 rests. */
+#define KEEP_RESTING_MS 500
 #define STEP_MS 200
 /* The same if the last step has changed nothing and there are many shards, which take long to look
  * through. */
@@ -302,12 +304,14 @@ static void notice_halt(struct tide_control *control)
     control->decided_ms = now_ms;
 }
 
-static void keep(struct tide_control *control)
+/* Returns when to do it again. */
+static int64_t keep(struct tide_control *control)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
+    const bool is_quiet = tide__group0_keep(control->group0, map);
 
-    tide__group0_keep(control->group0, map);
     tide_cluster_view_release(control->view, map);
+    return is_quiet ? KEEP_RESTING_MS : KEEP_MS;
 }
 
 void tide__decide_metrics_register(void)
@@ -323,11 +327,12 @@ int64_t tide__decide(void *context)
 {
     struct tide_control *control = context;
     struct tide__job *job;
+    int64_t keep_ms, step_ms;
 
     if (tide_worker_stopping(control->decider))
         return KEEP_MS;
     notice_halt(control);
-    keep(control);
+    keep_ms = keep(control);
     job = job_next(control);
     if (job != NULL && job->recover != NULL)
         tide__recover_do(control, job);
@@ -338,5 +343,11 @@ int64_t tide__decide(void *context)
 
         control->step_at_ms = tide_clock_mono_ms() + wait_ms;
     }
-    return job != NULL ? 0 : KEEP_MS;
+    if (job != NULL)
+        return 0;
+    step_ms = control->step_at_ms - tide_clock_mono_ms();
+    /* On other nodes than the leader, steps only set metrics. */
+    if (tide__group0_term(control->group0) == 0 || step_ms >= keep_ms)
+        return keep_ms;
+    return step_ms > 0 ? step_ms : 1;
 }

@@ -15,6 +15,8 @@
 #include "tide/proto/proto.h"
 #include "tide/raft/node.h"
 
+#include <stdatomic.h>
+
 #define GROUP_ID 0u
 #define PROPOSE_MS 5000
 /* A log of this size is cut by a checkpoint, which costs two fsyncs. */
@@ -34,6 +36,7 @@ struct tide__group0 {
     uint64_t replica;             /* The id of the replica here, while it is open or `stats` says
                                      that it is lost. */
     int64_t complain_at_ms;
+    atomic_bool rests;
 
     pthread_mutex_t lock; /* Guards the rest. No other lock is held with it. */
     pthread_cond_t ended;
@@ -179,6 +182,14 @@ static void leadership(void *context, bool leads, uint64_t term, uint64_t leader
     tide_control_led(control, TIDE_CLUSTER_CONTROL, term, leads);
 }
 
+static void rests(void *context, bool is_resting)
+{
+    struct tide__group0 *group = context;
+
+    atomic_store(&group->rests, is_resting);
+    tide_worker_wake(group->control->decider);
+}
+
 /* ---- Opening and destroying ---- */
 
 static void complain(struct tide__group0 *group, const char *what, enum tide_err err,
@@ -224,7 +235,8 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
                                          .restore = restore,
                                          .failed = failed,
                                          .fetch = fetch,
-                                         .leadership = leadership};
+                                         .leadership = leadership,
+                                         .rests = rests};
     err = tide_raft_group_open(group->control->node, &options, &group->raft, &diag);
     if (err != TIDE_OK) {
         group->raft = NULL;
@@ -424,21 +436,24 @@ static void answer_fetch(struct tide__group0 *group)
         tide_raft_fetched(group->raft, ticket, TIDE_OK);
 }
 
-void tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map *map)
+bool tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map *map)
 {
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
     const struct tide_cluster_map *decided;
+    /* Read first, so that the report is not older than a rest. */
+    const bool is_resting = atomic_load(&group->rests);
     bool leads;
 
     if (group->raft == NULL && map != NULL)
         open_wanted(group, map);
     if (group->raft == NULL)
-        return;
+        return map != NULL &&
+               tide_cluster_shard_on(&map->control, group->control->identity.node) == NULL;
     answer_fetch(group);
     if (map != NULL && is_dropped(map, group->replica)) {
         destroy(group);
-        return;
+        return false;
     }
     tide_raft_group_stats(group->raft, &stats);
     leads = stats.leads && tide_raft_members(group->raft, &members) == TIDE_OK;
@@ -455,6 +470,7 @@ void tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map
     map_unref(decided);
     if (stats.log_bytes > CHECKPOINT_LOG_BYTES)
         checkpoint(group);
+    return is_resting;
 }
 
 /* ---- For others ---- */

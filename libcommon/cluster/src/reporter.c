@@ -10,15 +10,14 @@
 #include "tide/proto/proto.h"
 #include "tide/raft/node.h"
 
-#define REPORT_MS 500
+#define REPORT_MS 450
 /* The same for a node with many replicas, for which reports cost more. Less than LOST_MS
  * (reports.c). */
-#define REPORT_MANY_MS 1000
+#define REPORT_MANY_MS 900
 #define MANY 256
-/* The same if no shard has changed. */
-#define REPORT_SAME_MS 900
-#define ALIVE_EVERY_MS 1000
-#define UPDATE_EVERY_MS 1000
+/* Unchanged reports and signs of life are left out if the last one is more recent than this, so
+ * they come every 900 ms. That is less than a second, after which gRPC would send pings as well. */
+#define AGAIN_MS 800
 #define CALL_MS 1000
 #define COMPLAIN_MS 10000
 
@@ -168,7 +167,7 @@ static int64_t report(struct tide__reporter *reporter)
     const int64_t now_ms = tide_clock_mono_ms();
     int64_t wait_ms = REPORT_MS;
 
-    if (err == TIDE_OK && (out->shards_as == 0 || now_ms - reporter->sent_ms >= REPORT_SAME_MS)) {
+    if (err == TIDE_OK && (out->shards_as == 0 || now_ms - reporter->sent_ms >= AGAIN_MS)) {
         if (out->n_shards > MANY)
             wait_ms = REPORT_MANY_MS;
         reporter->sent_ms = now_ms;
@@ -269,24 +268,17 @@ int64_t tide__report(void *context)
 {
     struct tide__reporter *reporter = context;
     const int64_t now_ms = tide_clock_mono_ms();
-    int64_t next_ms, wait_ms;
+    int64_t wait_ms;
+    const bool is_due = now_ms >= reporter->alive_at_ms;
 
-    if (now_ms >= reporter->alive_at_ms) {
+    if (is_due) {
         tide__watch_alive(reporter->control);
-        reporter->alive_at_ms = now_ms + ALIVE_EVERY_MS;
+        reporter->alive_at_ms = now_ms + AGAIN_MS;
     }
-    if (now_ms >= reporter->report_at_ms) {
-        reporter->report_at_ms = now_ms + report(reporter);
-    }
-    if (now_ms >= reporter->update_at_ms) {
+    wait_ms = report(reporter);
+    if (is_due)
         update(reporter);
-        reporter->update_at_ms = now_ms + UPDATE_EVERY_MS;
-    }
-    next_ms = reporter->alive_at_ms < reporter->report_at_ms ? reporter->alive_at_ms
-                                                             : reporter->report_at_ms;
-    next_ms = next_ms < reporter->update_at_ms ? next_ms : reporter->update_at_ms;
-    wait_ms = next_ms - tide_clock_mono_ms();
-    /* Never 0, because a worker does not stop then. Calls may always take longer than the pauses.
-     */
+    wait_ms -= tide_clock_mono_ms() - now_ms;
+    /* Never 0, because a worker does not stop then. Calls may take longer than the pauses. */
     return wait_ms > 0 ? wait_ms : 1;
 }

@@ -22,6 +22,8 @@
 #include <stdio.h>
 
 #define TICK_MS 100
+/* The same while all nodes send their messages in time. A stream that ends wakes the thread. */
+#define QUIET_TICK_MS 1000
 /* Servers send a message every second. */
 #define SILENCE_MS 5000
 /* The same for a node whose connection is broken. If the node still works, a new stream has brought
@@ -72,7 +74,7 @@ struct tide_cluster_view {
     struct tide__process process; /* This one. Its field differing is not used. */
     struct tide__answerer answerer;
     struct tide_worker *worker;
-    int64_t tick_at_ms; /* Used by the worker only: when it next looks after the streams. */
+    int64_t tick_at_ms; /* Used by the worker only: when it may look after the streams again. */
 
     pthread_mutex_t lock; /* Guards all fields below. */
     pthread_cond_t published;
@@ -197,7 +199,8 @@ static void publish(struct tide_cluster_view *view)
     map_unref(before);
 }
 
-static void tell(struct tide_cluster_view *view)
+/* Calls those who follow the view if it has changed. Returns whether it has. */
+static bool tell(struct tide_cluster_view *view)
 {
     void (*hook)(void *context);
     void *context;
@@ -211,7 +214,7 @@ static void tell(struct tide_cluster_view *view)
     view->hook_runs = dirty && hook != NULL;
     pthread_mutex_unlock(&view->lock);
     if (!dirty)
-        return;
+        return false;
     if (hook != NULL) {
         hook(context);
         pthread_mutex_lock(&view->lock);
@@ -221,6 +224,7 @@ static void tell(struct tide_cluster_view *view)
     }
     if (view->changed != NULL)
         view->changed(view->context);
+    return true;
 }
 
 const struct tide_cluster_map *tide_cluster_view_map(struct tide_cluster_view *view)
@@ -468,6 +472,7 @@ static void watch_closed(void *context, enum tide_err err, const char *detail)
     watch->heard = false;
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
         view->last_error = diag;
+    tide_worker_wake(view->worker);
 }
 
 /* Says which cluster is meant and what this process is, unless the ingester has heard it. */
@@ -644,17 +649,33 @@ static void keep_watches(struct tide_cluster_view *view)
     pthread_mutex_unlock(&view->lock);
 }
 
+/* Returns whether nothing can become due within QUIET_TICK_MS, unless the worker is woken. */
+static bool is_quiet(struct tide_cluster_view *view)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    bool quiet;
+
+    pthread_mutex_lock(&view->lock);
+    quiet = view->map != NULL && view->pending == NULL;
+    for (const struct watch *watch = view->watches; watch != NULL; watch = watch->next)
+        if (watch->node != 0 || watch->link.stream != NULL)
+            quiet = quiet && watch->heard && now_ms - watch->heard_ms < SILENCE_MS - QUIET_TICK_MS;
+    pthread_mutex_unlock(&view->lock);
+    return quiet;
+}
+
 static int64_t turn(void *context)
 {
     struct tide_cluster_view *view = context;
+    const bool ticks = tide_clock_mono_ms() >= view->tick_at_ms;
 
-    if (tide_clock_mono_ms() >= view->tick_at_ms) {
+    if (ticks) {
         keep_watches(view);
         view->tick_at_ms = tide_clock_mono_ms() + TICK_MS;
     }
     publish(view);
-    tell(view);
-    return TICK_MS;
+    /* After a change, a tick must follow soon: it opens streams, and counts shards. */
+    return tell(view) || !ticks || !is_quiet(view) ? TICK_MS : QUIET_TICK_MS;
 }
 
 /* ---- For the control of an ingester ---- */
