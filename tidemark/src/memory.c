@@ -39,12 +39,6 @@
  * allows is left, because the system would kill the process. */
 #define SYSTEM_SPARE 32
 
-/* Memory in use, in bytes. */
-struct usage {
-    uint64_t resident;
-    uint64_t address; /* 0 where address space has no limit. */
-};
-
 static struct {
     _Atomic uint64_t bytes_max; /* Access to the atomic fields is relaxed: they order nothing. */
     uint64_t address_max;       /* Limit of address space; UINT64_MAX: there is none. */
@@ -70,24 +64,13 @@ static uint32_t percent_of(uint64_t bytes, uint64_t bytes_max)
     return percent > UINT32_MAX ? UINT32_MAX : (uint32_t)percent;
 }
 
-/* Returns the memory in use now. Address space is read only if it has a limit. */
-static struct usage look(void)
+/* Returns the memory in use now. Address space counts as 0 if it has no limit. */
+static struct tide_memory_use look(void)
 {
-    const uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
-    struct usage usage = {0, 0};
-    struct tide_buf text = {0};
-    uint64_t pages[2] = {0, 0}; /* /proc/self/statm: size, resident, … */
-    size_t at = 0;
+    struct tide_memory_use usage = tide_memory_use();
 
-    if (tide_file_read("/proc/self/statm", 256, &text, NULL) == TIDE_OK) {
-        for (size_t i = 0; i < 2; i++, at++)
-            for (; at < text.len && text.ptr[at] >= '0' && text.ptr[at] <= '9'; at++)
-                pages[i] = pages[i] * 10 + (text.ptr[at] - '0');
-    }
-    tide_buf_deinit(&text);
-    usage.resident = pages[1] * page_bytes;
-    if (watch.address_max != UINT64_MAX)
-        usage.address = pages[0] * page_bytes;
+    if (watch.address_max == UINT64_MAX)
+        usage.address = 0;
     return usage;
 }
 
@@ -96,7 +79,7 @@ static uint32_t larger(uint32_t a, uint32_t b)
     return a > b ? a : b;
 }
 
-static uint32_t usage_percent(struct usage usage)
+static uint32_t usage_percent(struct tide_memory_use usage)
 {
     const uint32_t now =
         larger(percent_of(usage.resident, watch.bytes_max),
@@ -110,7 +93,7 @@ static uint32_t usage_percent(struct usage usage)
     return larger(now, soon < SOON_PERCENT_MAX ? soon : SOON_PERCENT_MAX);
 }
 
-static bool is_over(struct usage usage)
+static bool is_over(struct tide_memory_use usage)
 {
     return usage.resident > watch.bytes_max ||
            usage.address > watch.address_max - watch.address_max / ADDRESS_SPARE;
@@ -200,7 +183,7 @@ void memory_relief_remove(const void *context)
 
 static int64_t watch_turn(void *context)
 {
-    struct usage usage = look();
+    struct tide_memory_use usage = look();
 
     (void)context;
     if (usage_percent(usage) >= NEAR_PERCENT && ++watch.turns >= GIVE_BACK_TURNS) {
@@ -300,10 +283,10 @@ void memory_watch_stop(void)
     watch.worker = NULL;
 }
 
-static struct usage last_seen(void)
+static struct tide_memory_use last_seen(void)
 {
-    return (struct usage){atomic_load_explicit(&watch.resident, memory_order_relaxed),
-                          atomic_load_explicit(&watch.address, memory_order_relaxed)};
+    return (struct tide_memory_use){atomic_load_explicit(&watch.resident, memory_order_relaxed),
+                                    atomic_load_explicit(&watch.address, memory_order_relaxed)};
 }
 
 uint32_t memory_percent(void)
@@ -320,7 +303,7 @@ uint64_t memory_room(void)
 
 enum tide_err memory_admit(struct tide_diag *diag)
 {
-    const struct usage usage = last_seen();
+    const struct tide_memory_use usage = last_seen();
 
     if (!tide_mem_suffices())
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "memory: the system gives no more");

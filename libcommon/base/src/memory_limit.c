@@ -7,6 +7,8 @@
 #include "tide/base/file.h"
 #include "tide/base/number.h"
 
+#include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -190,4 +192,34 @@ uint64_t tide_memory_limit(const char *root)
     tide_buf_deinit(&groups);
     tide_buf_deinit(&mounts);
     return limit;
+}
+
+/* Returns the descriptor of /proc/self/statm, or -1. */
+static int statm(void)
+{
+    static atomic_int kept = -1;
+    int fd = atomic_load(&kept), before = -1;
+
+    if (fd >= 0)
+        return fd;
+    fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || atomic_compare_exchange_strong(&kept, &before, fd))
+        return fd;
+    (void)close(fd);
+    return before;
+}
+
+struct tide_memory_use tide_memory_use(void)
+{
+    const uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
+    uint8_t text[256]; /* "size resident …", in pages. */
+    const ssize_t length = pread(statm(), text, sizeof(text), 0);
+    struct tide_slice rest = {text, length > 0 ? (size_t)length : 0}, field;
+    int64_t pages[2];
+
+    for (size_t i = 0; i < 2; i++)
+        if (!next(&rest, ' ', &field) || !tide_number_parse_i64(field, &pages[i]) || pages[i] < 0)
+            return (struct tide_memory_use){0};
+    return (struct tide_memory_use){.resident = (uint64_t)pages[1] * page_bytes,
+                                    .address = (uint64_t)pages[0] * page_bytes};
 }

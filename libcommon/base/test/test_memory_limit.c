@@ -130,6 +130,22 @@ static void test_memory_limit__takes_nonsense_for_none(void **state)
                            {"/sys/fs/cgroup/memory.max", "73400320\n"}) > 70 * MIB);
 }
 
+static void test_memory_limit__use_follows_the_process(void **state)
+{
+    const struct tide_memory_use before = tide_memory_use();
+    volatile uint8_t *bytes = test_malloc(64 * MIB);
+    struct tide_memory_use after;
+
+    (void)state;
+    for (size_t at = 0; at < 64 * MIB; at += 1024)
+        bytes[at] = 1;
+    after = tide_memory_use();
+    assert_true(before.resident > 0);
+    assert_true(after.resident >= before.resident + 32 * MIB);
+    assert_true(after.address >= after.resident);
+    test_free((void *)(uintptr_t)bytes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -139,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_memory_limit__knows_version_1),
         cmocka_unit_test(test_memory_limit__knows_a_mount_that_begins_at_our_group),
         cmocka_unit_test(test_memory_limit__takes_nonsense_for_none),
+        cmocka_unit_test(test_memory_limit__use_follows_the_process),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* The memory limits that the system sets for this process. */
+/* The memory limits that the system sets for this process, and how much it uses. */
 #ifndef TIDE_BASE_MEMORY_LIMIT_H
 #define TIDE_BASE_MEMORY_LIMIT_H
 
@@ -11,5 +11,16 @@ uint64_t tide_memory_limit(const char *root);
 /* Returns the limit of the process's address space (ulimit -v, LimitAS=) in bytes, or UINT64_MAX if
  * there is none. Reserved address space counts towards it even if it is never used. */
 uint64_t tide_address_space_limit(void);
+
+/* In bytes. */
+struct tide_memory_use {
+    uint64_t resident;
+    uint64_t address; /* Address space. */
+};
+
+/* Returns what this process uses now, or zeros if the system does not tell. The first call opens a
+ * file that stays open, so later calls are cheap, and also work when no descriptor is free. May be
+ * called from any thread, but not by a child after fork(). Source: /proc/pid/statm in proc(5). */
+struct tide_memory_use tide_memory_use(void);
 
 #endif
