@@ -23,6 +23,9 @@
 #define MERGE_BLOCKS_MAX 64u
 /* Interval between checks of a shard that has no work. Heads create blocks every two hours. */
 #define LOOK_MS 30000
+/* A check costs messages to other replicas. So with many shards, it comes this much later for each.
+ */
+#define LOOK_EACH_MS 300
 /* Delay after an error of the catalog. It doubles with each further error. */
 #define ERROR_WAIT_MS 100
 #define ERROR_DOUBLINGS_MAX 8u
@@ -55,12 +58,21 @@ static void look_again(struct tide_compactor *c, struct tide__shard *shard, bool
     pthread_mutex_unlock(&c->lock);
 }
 
+/* Returns how long a shard without work is left alone. A compactor that has no replicas does not
+ * wait longer for many shards, because its checks tell their owners that they are being served. */
+static int64_t pause_ms(const struct tide_compactor *c)
+{
+    const int64_t all_ms = (int64_t)c->shard_count * LOOK_EACH_MS;
+
+    return c->shop.catalog->changed != NULL && all_ms > LOOK_MS ? all_ms : LOOK_MS;
+}
+
 static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
 {
     pthread_mutex_lock(&c->lock);
     if (shard->merged < shard->until)
         shard->merged = shard->until;
-    shard->next_ms = tide_clock_mono_ms() + (shard->asked > shard->merged ? 0 : LOOK_MS);
+    shard->next_ms = tide_clock_mono_ms() + (shard->asked > shard->merged ? 0 : pause_ms(c));
     shard->errors = 0;
     if (shard->work.failed == 0)
         shard->failure = TIDE_OK;
@@ -260,7 +272,7 @@ struct tide__shard *tide__shard_next_locked(struct tide_compactor *c, int64_t no
 
         /* Also those that are due later: else each shard would wake a thread at its own time. */
         if (!shard->busy && is_still_bare(c, shard))
-            shard->next_ms = now_ms + LOOK_MS;
+            shard->next_ms = now_ms + pause_ms(c);
         if (!shard->busy && (next == NULL || shard->next_ms < next->next_ms))
             next = shard;
     }

@@ -655,6 +655,26 @@ static void test_compactor__checks_all_shards_that_changed_at_once(void **state)
     test_free(c);
 }
 
+static void test_compactor__checks_many_shards_less_often(void **state)
+{
+    enum { MANY = 1000 };
+    uint32_t numbers[MANY] = {0};
+    const struct tide_catalog catalog = {.context = numbers, .changed = fake_changed};
+    struct tide_compactor *c = test_calloc(1, sizeof(*c));
+
+    (void)state;
+    c->shop.catalog = &catalog;
+    c->shards = test_calloc(MANY, sizeof(*c->shards));
+    for (uint32_t i = 0; i < MANY; i++)
+        c->shards[i] = (struct tide__shard){.number = i, .bare = true};
+    c->shard_count = 16;
+    assert_int_equal(tide__shard_next_locked(c, 0)->next_ms, 30000);
+    c->shard_count = MANY;
+    assert_int_equal(tide__shard_next_locked(c, 0)->next_ms, 300000);
+    test_free(c->shards);
+    test_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -678,6 +698,7 @@ int main(void)
         cmocka_unit_test(test_compactor__shares_its_folder_with_none),
         cmocka_unit_test(test_compactor__sweeps_its_folder_at_the_start),
         cmocka_unit_test(test_compactor__checks_all_shards_that_changed_at_once),
+        cmocka_unit_test(test_compactor__checks_many_shards_less_often),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
