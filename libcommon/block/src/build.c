@@ -97,6 +97,11 @@ void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_has
     b->last_ms = INT64_MIN;
 }
 
+void tide__builder_prefetch(const struct tide_block_builder *b, struct tide_hash128 identity)
+{
+    tide_index_prefetch_identity(b->index, identity);
+}
+
 enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tide_hash128 identity,
                                         struct tide_labels labels, struct tide_diag *diag)
 {

@@ -8,6 +8,10 @@
 
 /* Number of series whose targets are looked up in one call. */
 #define LOOKUP_SERIES 256u
+/* Series are read together if there are at least so many in a run, and their samples take at most
+ * so many bytes. */
+#define TOGETHER_SERIES_MIN 4u
+#define TOGETHER_BYTES_MAX (1u << 20)
 
 /* Consecutive series of the set that have the same target. */
 struct run {
@@ -79,21 +83,56 @@ static enum tide_err find_runs(struct adding *a)
     return TIDE_OK;
 }
 
-static enum tide_err add_series(struct adding *a, const struct series *series,
-                                struct tide_diag *diag)
+/* Returns whether all series of a run should be read at once. For short series, waiting for memory
+ * takes longer than decoding, and a set waits for many at the same time. */
+static bool reads_together(const struct adding *a, const struct run *run)
+{
+    struct tide_read_size size = {0};
+
+    return run->count >= TOGETHER_SERIES_MIN && a->set->ops->count != NULL &&
+           a->set->ops->count(a->set, run->first, run->count, a->options->min_ms,
+                              a->options->max_ms, &size, NULL) == TIDE_OK &&
+           size.bytes <= TOGETHER_BYTES_MAX;
+}
+
+static enum tide_err read_series(struct adding *a, size_t first, size_t count)
 {
     const struct tide_block_set_options *options = a->options;
-    enum tide_err err;
 
     if (options->stop != NULL && atomic_load_explicit(options->stop, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
-    err = a->set->ops->read(a->set, series->number, 1, options->min_ms, options->max_ms, &a->batch);
-    if (err != TIDE_OK)
-        return err;
-    tide__builder_series_borrowed(
-        a->builder, tide_labels_identity(options->tenant, series->labels, options->identity_seed),
-        series->labels);
-    return tide_block_builder_add(a->builder, &a->batch.series[0], diag);
+    return a->set->ops->read(a->set, first, count, options->min_ms, options->max_ms, &a->batch);
+}
+
+/* Returns the identity of a series that is added next, and prefetches its place in the index. */
+static struct tide_hash128 announce(const struct adding *a, const struct series *series)
+{
+    const struct tide_hash128 identity =
+        tide_labels_identity(a->options->tenant, series->labels, a->options->identity_seed);
+
+    tide__builder_prefetch(a->builder, identity);
+    return identity;
+}
+
+/* Adds series in their order. together: if not NULL, they are this run, and are read at once. */
+static enum tide_err add_series(struct adding *a, const struct series *series, size_t count,
+                                const struct run *together, struct tide_diag *diag)
+{
+    struct tide_hash128 next = announce(a, &series[0]);
+    enum tide_err err = together == NULL ? TIDE_OK : read_series(a, together->first, count);
+
+    for (size_t n = 0; n < count && err == TIDE_OK; n++) {
+        const size_t in_batch = together == NULL ? 0 : series[n].number - together->first;
+
+        tide__builder_series_borrowed(a->builder, next, series[n].labels);
+        if (n + 1 < count)
+            next = announce(a, &series[n + 1]);
+        if (together == NULL)
+            err = read_series(a, series[n].number, 1);
+        if (err == TIDE_OK)
+            err = tide_block_builder_add(a->builder, &a->batch.series[in_batch], diag);
+    }
+    return err;
 }
 
 /* Adds the count series of one target, sorted by labels. They are in the runs from `run` on. The
@@ -101,6 +140,7 @@ static enum tide_err add_series(struct adding *a, const struct series *series,
 static enum tide_err add_target(struct adding *a, const struct run *run, size_t count,
                                 struct tide_diag *diag)
 {
+    const struct run *together = run->count == count && reads_together(a, run) ? run : NULL;
     struct series *series;
     enum tide_err err = TIDE_OK;
 
@@ -117,9 +157,7 @@ static enum tide_err add_target(struct adding *a, const struct run *run, size_t 
         }
     }
     qsort(series, count, sizeof(*series), compare_series);
-    for (size_t n = 0; n < count && err == TIDE_OK; n++)
-        err = add_series(a, &series[n], diag);
-    return err;
+    return add_series(a, series, count, together, diag);
 }
 
 enum tide_err tide_block_builder_add_set(struct tide_block_builder *builder,

@@ -1,5 +1,7 @@
 #include "tide/block/block.h"
 
+#include "tide/base/file.h"
+
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -18,13 +20,15 @@ struct texts {
     char name[8], instance[8], job[8];
 };
 
-/* A set whose series i is series number i * step % SERIES. The builder must read the series
- * in the order of their numbers. */
+/* A set whose series i is series number i * step % SERIES, counted from the end. The builder must
+ * read single series in the order of their numbers. */
 struct stepping_set {
     struct tide_series_set set;
     size_t step, reads;
+    uint64_t bytes; /* What it says that a read takes. */
     struct texts texts[SERIES];
-    struct tide_series_samples samples;
+    struct tide_series_samples samples[METRICS];
+    double values[METRICS];
 };
 
 static struct stepping_set *stepping(struct tide_series_set *set)
@@ -34,7 +38,7 @@ static struct stepping_set *stepping(struct tide_series_set *set)
 
 static size_t number_of(struct tide_series_set *set, size_t i)
 {
-    return i * stepping(set)->step % SERIES;
+    return SERIES - 1 - i * stepping(set)->step % SERIES;
 }
 
 static struct tide_labels labels_in(struct tide_series_set *set, size_t i,
@@ -68,22 +72,39 @@ static enum tide_err stepping_read(struct tide_series_set *set, size_t first, si
                                    int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
     static const int64_t time_ms = 1000;
-    static const double value = 1;
     struct stepping_set *s = stepping(set);
 
-    assert_int_equal(count, 1);
+    assert_in_range(count, 1, METRICS);
     assert_true(mint_ms <= time_ms && time_ms <= maxt_ms);
-    assert_int_equal(number_of(set, first), s->reads++);
-    s->samples = (struct tide_series_samples){.times_ms = &time_ms, .values = &value, .count = 1};
-    batch->series = &s->samples;
-    batch->count = 1;
+    if (count == 1)
+        assert_int_equal(number_of(set, first), s->reads);
+    s->reads++;
+    for (size_t i = 0; i < count; i++) {
+        s->values[i] = (double)number_of(set, first + i);
+        s->samples[i] =
+            (struct tide_series_samples){.times_ms = &time_ms, .values = &s->values[i], .count = 1};
+    }
+    batch->series = s->samples;
+    batch->count = count;
     return TIDE_OK;
 }
 
-static void build(size_t step)
+static enum tide_err stepping_count(struct tide_series_set *set, size_t first, size_t count,
+                                    int64_t mint_ms, int64_t maxt_ms, struct tide_read_size *size,
+                                    struct tide_diag *diag)
 {
-    static const struct tide_series_set_ops ops = {
-        .labels = stepping_labels, .label = stepping_label, .read = stepping_read};
+    (void)first, (void)count, (void)mint_ms, (void)maxt_ms, (void)diag;
+    size->bytes += stepping(set)->bytes;
+    return TIDE_OK;
+}
+
+/* Builds a block, and appends it to out. Returns the number of reads. */
+static size_t build(size_t step, uint64_t bytes, struct tide_buf *out)
+{
+    static const struct tide_series_set_ops ops = {.labels = stepping_labels,
+                                                   .label = stepping_label,
+                                                   .read = stepping_read,
+                                                   .count = stepping_count};
     static struct stepping_set s = {.set = {&ops, SERIES}};
     const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"), .slice_ms = 5000};
     const struct tide_block_set_options all = {
@@ -94,6 +115,7 @@ static void build(size_t step)
 
     s.step = step;
     s.reads = 0;
+    s.bytes = bytes;
     for (unsigned n = 0; n < SERIES; n++) {
         snprintf(s.texts[n].name, sizeof(s.texts[n].name), "m%02u", n % METRICS);
         snprintf(s.texts[n].instance, sizeof(s.texts[n].instance), "i%u", n / METRICS % 4);
@@ -103,25 +125,41 @@ static void build(size_t step)
     assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
     assert_int_equal(tide_block_builder_add_set(builder, &s.set, &all, NULL), TIDE_OK);
     assert_int_equal(tide_block_builder_finish(builder, &info, NULL), TIDE_OK);
+    assert_int_equal(tide_file_read(path, 1u << 20, out, NULL), TIDE_OK);
     unlink(path);
-    assert_int_equal(s.reads, SERIES);
     assert_int_equal(info.series, SERIES);
+    return s.reads;
 }
 
 static void test_build_set__sorts_by_target_whatever_the_order_of_the_set(void **state)
 {
-    /* In order, backwards, some series of each target in turn, and scattered. */
+    /* Backwards, in order, some series of each target in turn, and scattered. */
     static const size_t steps[] = {1, SERIES - 1, 7, 271};
+    struct tide_buf file = {0};
 
     (void)state;
     for (size_t k = 0; k < sizeof(steps) / sizeof(steps[0]); k++)
-        build(steps[k]);
+        assert_int_equal(build(steps[k], 1u << 30, &file), SERIES);
+    tide_buf_deinit(&file);
+}
+
+static void test_build_set__reads_short_series_of_a_target_together(void **state)
+{
+    struct tide_buf singly = {0}, together = {0};
+
+    (void)state;
+    assert_int_equal(build(1, 1u << 30, &singly), SERIES);
+    assert_int_equal(build(1, 1000, &together), TARGETS);
+    assert_true(tide_slice_eq(tide_buf_view(&singly), tide_buf_view(&together)));
+    tide_buf_deinit(&singly);
+    tide_buf_deinit(&together);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_build_set__sorts_by_target_whatever_the_order_of_the_set),
+        cmocka_unit_test(test_build_set__reads_short_series_of_a_target_together),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
