@@ -171,20 +171,20 @@ static enum tide_err archive_due(struct archive *archive)
         struct shard *shard = tide__looks_use(&archive->looks, ingester, id);
         struct tide_diag cause = {{0}};
         int64_t cut_ms = INT64_MIN;
+        bool soon;
 
         if (shard == NULL)
             continue;
         archive->next = id + 1;
-        /* Samples become due as time passes. */
-        if (tide__shard_proposes(shard) && !tide__shard_is_empty(shard))
-            archive->looks.seen[id] = 0;
-        if (tide__shard_proposes(shard) &&
-            !atomic_load_explicit(&archive->stop, memory_order_relaxed) &&
+        soon = tide__shard_proposes(shard);
+        if (soon && !atomic_load_explicit(&archive->stop, memory_order_relaxed) &&
             tide_raft_node_health(ingester->node) == TIDE_OK) {
             if (tide__seal_is_left(shard))
                 end_seal(shard);
-            cut_ms = tide__due_before(shard);
+            cut_ms = tide__due_before(shard, &soon);
         }
+        if (soon && !tide__shard_is_empty(shard))
+            archive->looks.seen[id] = 0;
         if (cut_ms != INT64_MIN)
             err = archive_shard(archive, shard, cut_ms, &cause);
         tide__shard_release(shard);

@@ -82,6 +82,12 @@ static int64_t partition_begin(int64_t time_ms)
     return time_ms - into_ms - (into_ms < 0 ? tide_head_options_default.partition_ms : 0);
 }
 
+/* Returns the time before which samples are old enough for blocks. */
+static int64_t old_before(const struct shard *shard, int64_t now_ms)
+{
+    return partition_begin(now_ms - shard->ingester->options.archive_after_ms);
+}
+
 /* Returns whether old samples should be archived now. since_ms: time since that was done last. */
 static bool is_due(const struct held *old, int64_t since_ms)
 {
@@ -150,7 +156,7 @@ bool tide__due_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms)
 
 /* Ages are measured from the time of the log, so a clock that is wrong for a moment does not make
  * samples old. */
-static int64_t due_before(struct shard *shard, struct shard_state *state)
+static int64_t due_before(struct shard *shard, struct shard_state *state, bool *soon)
 {
     const struct tide_ingester_options *options = &shard->ingester->options;
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
@@ -159,12 +165,14 @@ static int64_t due_before(struct shard *shard, struct shard_state *state)
     struct held held;
     int64_t old_ms;
 
+    *soon = used >= WAIT_PERCENT;
     if (now_ms == INT64_MIN || published_ms == INT64_MIN)
         return INT64_MIN;
-    old_ms = partition_begin(now_ms - options->archive_after_ms);
+    old_ms = old_before(shard, now_ms);
     held = held_before(state, old_ms);
     /* If the time was set back since then, the last archiving counts as very long ago. */
     if (is_due(&held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
+        *soon = true;
         if (used >= SHORT_PERCENT ||
             !tide__due_waits(&shard->due_wait, held.samples, tide_clock_mono_ms()))
             return old_ms;
@@ -197,10 +205,22 @@ bool tide__seal_is_left(struct shard *shard)
     return sealed && now_ms - shard->sealed_ms >= LEFT_MS;
 }
 
-int64_t tide__due_before(struct shard *shard)
+bool tide__due_are_many(struct shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
-    const int64_t cut_ms = due_before(shard, state);
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    struct tide_objects *objects = shard->ingester->options.objects;
+    const bool many = objects != NULL && tide_objects_exist(objects) && now_ms != INT64_MIN &&
+                      held_before(state, old_before(shard, now_ms)).samples >= SAMPLES_DUE / 10;
+
+    tide__state_unref(state);
+    return many;
+}
+
+int64_t tide__due_before(struct shard *shard, bool *soon)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    const int64_t cut_ms = due_before(shard, state, soon);
 
     tide__state_unref(state);
     return cut_ms;

@@ -14,17 +14,19 @@
 /* The log may grow to the size of the last checkpoint: then all checkpoints together cost about as
  * many writes as the log itself, however large the heads are, and a restart replays at most as much
  * as it restores. */
-static bool checkpoint_due(struct shard *shard)
+bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min)
 {
     struct tide_raft_group_stats stats;
-    uint64_t due = shard->ingester->options.checkpoint_log_bytes;
+    uint64_t due = log_bytes_min;
 
     pthread_mutex_lock(&shard->files_lock);
     if (due < shard->checkpoint_bytes)
         due = shard->checkpoint_bytes;
     pthread_mutex_unlock(&shard->files_lock);
     tide_raft_group_stats(shard->group, &stats);
-    return stats.log_bytes >= due;
+    /* Samples that are about to leave memory need no checkpoint, and the one after that is small.
+     */
+    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__due_are_many(shard));
 }
 
 /* Removes files that a checkpoint of another replica has replaced, and a fetched state that is no
@@ -65,7 +67,8 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
 
         if (shard == NULL)
             continue;
-        if ((!due_only || checkpoint_due(shard)) && !tide__shard_has_stopped(shard))
+        if ((!due_only || tide__checkpoint_is_due(shard, ingester->options.checkpoint_log_bytes)) &&
+            !tide__shard_has_stopped(shard))
             err = tide__checkpoint_take(shard, &cause);
         if (err != TIDE_OK)
             looks->seen[i] = 0;

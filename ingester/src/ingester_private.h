@@ -336,8 +336,9 @@ struct tide_ingester {
     _Atomic uint64_t blocks_missing;  /* Missing blocks of shards that this node leads. */
     _Atomic uint64_t samples_deleted; /* By retention, in shards that this node leads. */
 
-    pthread_rwlock_t shards_lock; /* Level 1. Guards the pointers. */
+    pthread_rwlock_t shards_lock; /* Level 1. Guards the pointers and their version. */
     struct shard **shards;        /* NULL: not here. */
+    uint64_t shards_version;      /* Rises when a shard is added or taken away. */
     _Atomic uint32_t shard_count; /* In a cluster 0 until the first map. */
     struct changes changes;
     struct replicas *replicas;   /* NULL: no cluster. */
@@ -873,15 +874,24 @@ bool tide__keeper_has_blocks(const struct tide_ingester *ingester);
 /* Adds what other nodes need of this one to the report. */
 void tide__keeper_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
 
+/* ---- ingester.c ---- */
+
+/* Returns whether the log of the shard is long enough for a checkpoint. */
+bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min);
+
 /* ---- due.c ---- */
 
-/* Returns the time before which samples should go into blocks now; INT64_MIN: none should. The
- * caller holds archive.lock. */
-int64_t tide__due_before(struct shard *shard);
+/* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
+ * *soon to whether samples are due, or may become due before the shard changes. The caller holds
+ * archive.lock. */
+int64_t tide__due_before(struct shard *shard, bool *soon);
 /* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
  * such a seal ends, samples are kept apart, and at some point refused. The caller holds
  * archive.lock, so no blocks are being built. */
 bool tide__seal_is_left(struct shard *shard);
+/* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
+ * called for any replica, without a lock. */
+bool tide__due_are_many(struct shard *shard);
 /* Returns whether more old samples will probably follow, because their number still changes.
  * samples: their present number. */
 bool tide__due_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms);

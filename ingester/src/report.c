@@ -3,35 +3,13 @@
 
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
-#include "tide/base/number.h"
+#include "tide/base/memory_limit.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 /* ---- Reports ---- */
-
-static uint64_t resident_bytes(void)
-{
-    struct tide_buf text = {0};
-    struct tide_slice rest;
-    int64_t pages = 0;
-
-    /* "size resident …", in pages. */
-    if (tide_file_read("/proc/self/statm", 256, &text, NULL) == TIDE_OK) {
-        size_t blank = tide_slice_find(tide_buf_view(&text), TIDE_SLICE(" "));
-
-        if (blank < text.len) {
-            rest = (struct tide_slice){text.ptr + blank + 1, text.len - blank - 1};
-            blank = tide_slice_find(rest, TIDE_SLICE(" "));
-            rest.len = blank < rest.len ? blank : rest.len;
-            if (!tide_number_parse_i64(rest, &pages) || pages < 0)
-                pages = 0;
-        }
-    }
-    tide_buf_deinit(&text);
-    return (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
-}
 
 /* Adds what the shard has in memory, and on the disk. */
 static void add_sizes(struct shard *shard, Cluster__ShardReport *out)
@@ -100,19 +78,20 @@ static bool any_changed(struct tide_ingester *ingester)
     const uint64_t before = replicas->reported;
     bool any = false;
 
-    replicas->reported = 0;
     tide__looks_begin(&replicas->report_looks);
     pthread_mutex_lock(&replicas->lock);
     pthread_rwlock_rdlock(&ingester->shards_lock);
+    replicas->reported = ingester->shards_version;
     for (uint32_t i = 0; i < atomic_load(&ingester->shard_count); i++) {
-        uint64_t replica = tide__place_lost(&replicas->places[i]);
+        uint64_t lost;
 
         if (ingester->shards[i] != NULL) {
-            replica = ingester->shards[i]->replica;
             any = tide__looks_due(&replicas->report_looks, ingester, i) || any;
+            continue;
         }
+        lost = tide__place_lost(&replicas->places[i]);
         replicas->reported =
-            tide_hash64((struct tide_slice){(const uint8_t *)&replica, 8}, replicas->reported);
+            tide_hash64((struct tide_slice){(const uint8_t *)&lost, 8}, replicas->reported);
     }
     pthread_rwlock_unlock(&ingester->shards_lock);
     pthread_mutex_unlock(&replicas->lock);
@@ -138,7 +117,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
     if (out->shards_as == 0 && out->shards == NULL)
         return TIDE_ERR_NO_MEMORY;
     out->node = replicas->cluster.node;
-    out->memory_bytes = resident_bytes();
+    out->memory_bytes = tide_memory_use().resident;
     out->write_failure = failure_text(tide_raft_node_health(ingester->node));
     out->disk_bytes = atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed);
     out->disk_reserve_bytes = ingester->options.disk_free_bytes_min;

@@ -47,6 +47,7 @@ void tide__shard_put(struct shard *shard)
 
     pthread_rwlock_wrlock(&ingester->shards_lock);
     ingester->shards[shard->id] = shard;
+    ingester->shards_version++;
     pthread_rwlock_unlock(&ingester->shards_lock);
 }
 
@@ -56,6 +57,7 @@ void tide__shard_take_away(struct shard *shard)
 
     pthread_rwlock_wrlock(&ingester->shards_lock);
     ingester->shards[shard->id] = NULL;
+    ingester->shards_version++;
     pthread_rwlock_unlock(&ingester->shards_lock);
     /* This comes after the shard is hidden. Otherwise its group could request another fetch, and
      * this would wait for that one. */

@@ -6,11 +6,10 @@
 
 #include <cmocka.h>
 
-#include "support_ingester.h"
+#include "support_archive.h"
 
 #define SECOND_MS 1000
 #define START_MS ((int64_t)5000000)
-#define MINUTE_MS ((int64_t)60000)
 #define DAY_MS (24 * 60 * MINUTE_MS)
 
 /* Samples arrive at a steady rate for so many seconds. Returns after how many seconds they no
@@ -77,6 +76,7 @@ static void test_due__short_memory_takes_all_old_samples(void **state)
     struct store store;
     struct request request;
     struct outcome out;
+    bool soon;
     struct shard *shard;
     uint32_t id;
 
@@ -96,16 +96,57 @@ static void test_due__short_memory_takes_all_old_samples(void **state)
     store_clock_set(&store, day_ms + 4 * DAY_MS);
     store_clock_set(&store, day_ms + 5 * DAY_MS);
     shard = tide__shard_use(store.ingester, id);
+    used_percent = 10; /* The samples wait for more, and only the clock ends that. */
+    assert_int_equal(tide__due_before(shard, &soon), INT64_MIN);
+    assert_true(soon);
     used_percent = 60;
-    assert_int_equal(tide__due_before(shard), day_ms);
+    assert_int_equal(tide__due_before(shard, &soon), day_ms);
     used_percent = 80;
-    assert_int_equal(tide__due_before(shard), day_ms + 4 * DAY_MS);
+    assert_int_equal(tide__due_before(shard, &soon), day_ms + 4 * DAY_MS);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
 }
 
 /* A leader that has died while it built blocks never ends its seal. */
+/* Writes 250,000 samples of one series, and returns the size of its shard's log. */
+static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
+{
+    struct tide_raft_group_stats stats;
+    struct request request;
+    struct outcome out;
+    struct shard *shard;
+
+    request_init(&request, store, "t");
+    request_series(&request, "x", 0, id);
+    for (int i = 0; i < 250000; i++)
+        request_sample(&request, "x", 0, first_ms + i, i);
+    request_send(&request, archive_now_ms, &out);
+    request_deinit(&request);
+    assert_int_equal(out.reject_count, 0);
+    shard = tide__shard_use(store->ingester, *id);
+    tide_raft_group_stats(shard->group, &stats);
+    tide__shard_release(shard);
+    return stats.log_bytes;
+}
+
+static void test_due__old_samples_put_a_checkpoint_off(void **state)
+{
+    struct store *store = &((struct archived *)*state)->store;
+    struct shard *shard;
+    uint64_t bytes;
+    uint32_t id;
+
+    store_clock_set(store, archive_now_ms);
+    bytes = write_many(store, archive_now_ms - 10 * MINUTE_MS, &id);
+    shard = tide__shard_use(store->ingester, id);
+    assert_true(tide__checkpoint_is_due(shard, bytes * 3 / 4));
+    bytes = write_many(store, archive_now_ms - DAY_MS, &id);
+    assert_false(tide__checkpoint_is_due(shard, bytes * 3 / 4));
+    assert_true(tide__checkpoint_is_due(shard, bytes / 3));
+    tide__shard_release(shard);
+}
+
 static void test_due__a_seal_that_is_left_ends(void **state)
 {
     const int64_t now_ms = INT64_C(21000) * DAY_MS;
@@ -200,6 +241,8 @@ int main(void)
         cmocka_unit_test(test_due__the_next_backfill_is_awaited_again),
         cmocka_unit_test(test_due__short_memory_takes_all_old_samples),
         cmocka_unit_test(test_due__a_seal_that_is_left_ends),
+        cmocka_unit_test_setup_teardown(test_due__old_samples_put_a_checkpoint_off, archive_setup,
+                                        archive_teardown),
         cmocka_unit_test(test_due__refused_samples_are_logged_once),
     };
 
