@@ -23,6 +23,17 @@ def memory_bytes(node):
 # ---- A cluster without writes ----
 
 
+def fill(cluster, series):
+    """Writes one sample of each series. Shards with samples log the time once a minute, and empty ones do not."""
+    from tidemark import field_bytes, field_double, field_varint, snappy, v1_labels
+
+    sample = field_bytes(2, field_double(1, 1.0) + field_varint(2, int(time.time() * 1000)))
+    body = b"".join(field_bytes(1, v1_labels([("__name__", "idle"), ("instance", str(n))]) + sample) for n in range(series))
+    reply = cluster.distributors[0].write(snappy(body), compress=False)
+    if reply.status != 204:
+        sys.exit("quiet: a write was answered with %r" % reply)
+
+
 def measure_idle(options):
     from cluster import Cluster
 
@@ -30,6 +41,7 @@ def measure_idle(options):
     for shards in options.shards:
         with Cluster(shards=shards, distributors=1, queriers=1) as cluster:
             cluster.wait_settled(600)
+            fill(cluster, 20 * shards)
             time.sleep(options.settle)
             before = {name: cpu_s(node) for name, node in cluster.nodes.items()}
             time.sleep(options.seconds)
@@ -136,7 +148,7 @@ def main():
     parser.add_argument("--build", default=ROOT + "/build/release/bin")
     parser.add_argument("--only", action="append", choices=["idle", "tenants", "gone"])
     parser.add_argument("--shards", type=int, action="append", help="number of shards of the idle cluster; may be repeated (default: 16 and 1000)")
-    parser.add_argument("--seconds", type=int, default=20, help="how long the idle cluster is measured (default: %(default)s)")
+    parser.add_argument("--seconds", type=int, default=60, help="how long the idle cluster is measured (default: %(default)s)")
     parser.add_argument("--settle", type=int, default=SETTLE_S, help="seconds until the cluster counts as idle (default: %(default)s)")
     parser.add_argument("--scrapes", type=int, default=20, help="number of requests of each tenant (default: %(default)s)")
     parser.add_argument("--gone-series", type=int, default=500_000, help="series that are written once (default: %(default)s)")
