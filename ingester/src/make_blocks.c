@@ -87,6 +87,7 @@ static enum tide_err write_block(struct writer *w, const struct tenant *tenant,
 {
     const struct tide__making *m = w->work->making;
     const struct tide_block_set_options set_options = {.tenant = tenant->name,
+                                                       .in_memory = true,
                                                        .identity_seed =
                                                            m->shard->ingester->identity_seed,
                                                        .min_ms = min_ms,

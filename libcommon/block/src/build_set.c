@@ -89,7 +89,8 @@ static bool reads_together(const struct adding *a, const struct run *run)
 {
     struct tide_read_size size = {0};
 
-    return run->count >= TOGETHER_SERIES_MIN && a->set->ops->count != NULL &&
+    return a->options->in_memory && run->count >= TOGETHER_SERIES_MIN &&
+           a->set->ops->count != NULL &&
            a->set->ops->count(a->set, run->first, run->count, a->options->min_ms,
                               a->options->max_ms, &size, NULL) == TIDE_OK &&
            size.bytes <= TOGETHER_BYTES_MAX;

@@ -94,11 +94,14 @@ static enum tide_err stepping_count(struct tide_series_set *set, size_t first, s
                                     struct tide_diag *diag)
 {
     (void)first, (void)count, (void)mint_ms, (void)maxt_ms, (void)diag;
+    assert_true(stepping(set)->bytes >
+                0); /* Counting would load the pages of blocks out of order. */
     size->bytes += stepping(set)->bytes;
     return TIDE_OK;
 }
 
-/* Builds a block, and appends it to out. Returns the number of reads. */
+/* Builds a block, and appends it to out. Returns the number of reads. bytes is 0 for a set that is
+ * not in memory. */
 static size_t build(size_t step, uint64_t bytes, struct tide_buf *out)
 {
     static const struct tide_series_set_ops ops = {.labels = stepping_labels,
@@ -107,8 +110,10 @@ static size_t build(size_t step, uint64_t bytes, struct tide_buf *out)
                                                    .count = stepping_count};
     static struct stepping_set s = {.set = {&ops, SERIES}};
     const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"), .slice_ms = 5000};
-    const struct tide_block_set_options all = {
-        .tenant = TIDE_SLICE("t"), .min_ms = INT64_MIN, .max_ms = INT64_MAX};
+    const struct tide_block_set_options all = {.tenant = TIDE_SLICE("t"),
+                                               .min_ms = INT64_MIN,
+                                               .max_ms = INT64_MAX,
+                                               .in_memory = bytes > 0};
     struct tide_block_builder *builder;
     struct tide_block_info info;
     char path[64];
@@ -148,7 +153,7 @@ static void test_build_set__reads_short_series_of_a_target_together(void **state
     struct tide_buf singly = {0}, together = {0};
 
     (void)state;
-    assert_int_equal(build(1, 1u << 30, &singly), SERIES);
+    assert_int_equal(build(1, 0, &singly), SERIES);
     assert_int_equal(build(1, 1000, &together), TARGETS);
     assert_true(tide_slice_eq(tide_buf_view(&singly), tide_buf_view(&together)));
     tide_buf_deinit(&singly);

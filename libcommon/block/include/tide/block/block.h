@@ -65,6 +65,9 @@ struct tide_block_set_options {
     int64_t min_ms, max_ms; /* Range of the samples to add, both inclusive. */
     /* Once this is set, the call fails with TIDE_ERR_CANCELED. May be NULL. */
     const _Atomic bool *stop;
+    /* The samples of the set are in memory, so counting them is cheap in any order. Short series
+     * are then read together. */
+    bool in_memory;
 };
 /* Adds all series of a set, in the order that gives the smallest file. The file does not depend on
  * the order of the set, but it is built fastest if the series of a scrape target are neighbours.
