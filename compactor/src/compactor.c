@@ -23,9 +23,9 @@
 #define MERGE_BLOCKS_MAX 64u
 /* Interval between checks of a shard that has no work. Heads create blocks every two hours. */
 #define LOOK_MS 30000
-/* A check costs messages to other replicas. So with many shards, it comes this much later for each.
- */
+/* A check costs messages to other replicas, so the interval grows with the number of shards. */
 #define LOOK_EACH_MS 300
+#define LOOK_MS_MAX 300000
 /* Delay after an error of the catalog. It doubles with each further error. */
 #define ERROR_WAIT_MS 100
 #define ERROR_DOUBLINGS_MAX 8u
@@ -64,7 +64,9 @@ static int64_t pause_ms(const struct tide_compactor *c)
 {
     const int64_t all_ms = (int64_t)c->shard_count * LOOK_EACH_MS;
 
-    return c->shop.catalog->changed != NULL && all_ms > LOOK_MS ? all_ms : LOOK_MS;
+    if (c->shop.catalog->changed == NULL || all_ms < LOOK_MS)
+        return LOOK_MS;
+    return all_ms < LOOK_MS_MAX ? all_ms : LOOK_MS_MAX;
 }
 
 static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)

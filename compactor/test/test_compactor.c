@@ -657,7 +657,7 @@ static void test_compactor__checks_all_shards_that_changed_at_once(void **state)
 
 static void test_compactor__checks_many_shards_less_often(void **state)
 {
-    enum { MANY = 1000 };
+    enum { MANY = 4096 };
     uint32_t numbers[MANY] = {0};
     const struct tide_catalog catalog = {.context = numbers, .changed = fake_changed};
     struct tide_compactor *c = test_calloc(1, sizeof(*c));
