@@ -24,8 +24,7 @@ bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min)
         due = shard->checkpoint_bytes;
     pthread_mutex_unlock(&shard->files_lock);
     tide_raft_group_stats(shard->group, &stats);
-    /* Samples that are about to leave memory need no checkpoint, and the one after that is small.
-     */
+    /* Samples that are about to go into blocks need no checkpoint. */
     return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__due_are_many(shard));
 }
 
