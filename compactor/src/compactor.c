@@ -58,8 +58,8 @@ static void look_again(struct tide_compactor *c, struct tide__shard *shard, bool
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Returns how long a shard without work is left alone. A compactor that has no replicas does not
- * wait longer for many shards, because its checks tell their owners that they are being served. */
+/* Returns how long a shard without work is left alone. A compactor in a process of its own always
+ * waits LOOK_MS, because its checks tell the ingesters that it is running. */
 static int64_t pause_ms(const struct tide_compactor *c)
 {
     const int64_t all_ms = (int64_t)c->shard_count * LOOK_EACH_MS;

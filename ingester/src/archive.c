@@ -183,6 +183,7 @@ static enum tide_err archive_due(struct archive *archive)
                 end_seal(shard);
             cut_ms = tide__due_before(shard, &soon);
         }
+        /* Look at this shard again in the next turn, even if it rests. */
         if (soon && !tide__shard_is_empty(shard))
             archive->looks.seen[id] = 0;
         if (cut_ms != INT64_MIN)

@@ -13,7 +13,8 @@
 
 /* The log may grow to the size of the last checkpoint: then all checkpoints together cost about as
  * many writes as the log itself, however large the heads are, and a restart replays at most as much
- * as it restores. */
+ * as it restores. While old samples are about to go into blocks, the log may grow twice as long,
+ * because the checkpoint after that is small. */
 bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min)
 {
     struct tide_raft_group_stats stats;
@@ -24,7 +25,6 @@ bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min)
         due = shard->checkpoint_bytes;
     pthread_mutex_unlock(&shard->files_lock);
     tide_raft_group_stats(shard->group, &stats);
-    /* Samples that are about to go into blocks need no checkpoint. */
     return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__due_are_many(shard));
 }
 

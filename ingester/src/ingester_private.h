@@ -289,7 +289,7 @@ struct replicas {
 
     /* For reports with a number. */
     struct looks report_looks;
-    uint64_t reported; /* Hash of the replicas in the last one. */
+    uint64_t reported; /* Hash of shards_version and the lost replicas at the last one. */
 
     pthread_mutex_t fetch_lock; /* Level 0; never with the lock above. Guards fetches of shards. */
     bool fetch_stopping;

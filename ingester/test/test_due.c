@@ -108,7 +108,6 @@ static void test_due__short_memory_takes_all_old_samples(void **state)
     store_deinit(&store);
 }
 
-/* A leader that has died while it built blocks never ends its seal. */
 /* Writes 250,000 samples of one series, and returns the size of its shard's log. */
 static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
 {
@@ -147,6 +146,7 @@ static void test_due__old_samples_put_a_checkpoint_off(void **state)
     tide__shard_release(shard);
 }
 
+/* A leader that has died while it built blocks never ends its seal. */
 static void test_due__a_seal_that_is_left_ends(void **state)
 {
     const int64_t now_ms = INT64_C(21000) * DAY_MS;

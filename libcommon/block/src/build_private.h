@@ -53,7 +53,7 @@ TIDE_CHECK_RESULT enum tide_err tide__page_build_write(struct tide__page_build *
                                                        bool high_compression, struct tide_buf *raw,
                                                        struct tide_buf *out,
                                                        struct tide__page_entry *entry);
-/* Announces a series that is added soon. */
+/* Prefetches the place in the index of a series that the caller adds soon. */
 void tide__builder_prefetch(const struct tide_block_builder *b, struct tide_hash128 identity);
 
 #endif

@@ -8,8 +8,8 @@
 
 /* Number of series whose targets are looked up in one call. */
 #define LOOKUP_SERIES 256u
-/* Series are read together if there are at least so many in a run, and their samples take at most
- * so many bytes. */
+/* Series are read together if there are at least SERIES_MIN in a run, and their samples take at
+ * most BYTES_MAX. */
 #define TOGETHER_SERIES_MIN 4u
 #define TOGETHER_BYTES_MAX (1u << 20)
 
@@ -83,8 +83,8 @@ static enum tide_err find_runs(struct adding *a)
     return TIDE_OK;
 }
 
-/* Returns whether all series of a run should be read at once. For short series, waiting for memory
- * takes longer than decoding, and a set waits for many at the same time. */
+/* Returns whether all series of a run should be read at once. For short series, cache misses take
+ * longer than decoding, and they overlap if the series are read together. */
 static bool reads_together(const struct adding *a, const struct run *run)
 {
     struct tide_read_size size = {0};

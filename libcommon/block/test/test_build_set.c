@@ -25,7 +25,7 @@ struct texts {
 struct stepping_set {
     struct tide_series_set set;
     size_t step, reads;
-    uint64_t bytes; /* What it says that a read takes. */
+    uint64_t bytes; /* The size that stepping_count() reports. */
     struct texts texts[SERIES];
     struct tide_series_samples samples[METRICS];
     double values[METRICS];
@@ -94,8 +94,8 @@ static enum tide_err stepping_count(struct tide_series_set *set, size_t first, s
                                     struct tide_diag *diag)
 {
     (void)first, (void)count, (void)mint_ms, (void)maxt_ms, (void)diag;
-    assert_true(stepping(set)->bytes >
-                0); /* Counting would load the pages of blocks out of order. */
+    /* The builder must not count a set of blocks, because that loads pages out of order. */
+    assert_true(stepping(set)->bytes > 0);
     size->bytes += stepping(set)->bytes;
     return TIDE_OK;
 }

@@ -304,7 +304,7 @@ static void notice_halt(struct tide_control *control)
     control->decided_ms = now_ms;
 }
 
-/* Returns when to do it again. */
+/* Looks after the replica of group 0. Returns the milliseconds until that is due again. */
 static int64_t keep(struct tide_control *control)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
@@ -346,7 +346,7 @@ int64_t tide__decide(void *context)
     if (job != NULL)
         return 0;
     step_ms = control->step_at_ms - tide_clock_mono_ms();
-    /* On other nodes than the leader, steps only set metrics. */
+    /* Only the leader wakes for its next step. On other nodes, steps just set metrics. */
     if (tide__group0_term(control->group0) == 0 || step_ms >= keep_ms)
         return keep_ms;
     return step_ms > 0 ? step_ms : 1;

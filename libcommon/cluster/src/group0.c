@@ -36,7 +36,7 @@ struct tide__group0 {
     uint64_t replica;             /* The id of the replica here, while it is open or `stats` says
                                      that it is lost. */
     int64_t complain_at_ms;
-    atomic_bool rests;
+    atomic_bool rests; /* Set by the loop thread: group 0 exchanges no heartbeats. */
 
     pthread_mutex_t lock; /* Guards the rest. No other lock is held with it. */
     pthread_cond_t ended;
@@ -441,7 +441,7 @@ bool tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
     const struct tide_cluster_map *decided;
-    /* Read first, so that the report is not older than a rest. */
+    /* Read before the statistics: if the group rests, they then stay valid until it wakes. */
     const bool is_resting = atomic_load(&group->rests);
     bool leads;
 

@@ -15,8 +15,9 @@
  * (reports.c). */
 #define REPORT_MANY_MS 900
 #define MANY 256
-/* Unchanged reports and signs of life are left out if the last one is more recent than this, so
- * they come every 900 ms. That is less than a second, after which gRPC would send pings as well. */
+/* Shortest time between two unchanged reports, and between two signs of life. With the pauses
+ * above, the thread sends them every 900 ms. gRPC pings after a second of silence, so this saves
+ * the pings of watchers. */
 #define AGAIN_MS 800
 #define CALL_MS 1000
 #define COMPLAIN_MS 10000

@@ -199,7 +199,7 @@ static void publish(struct tide_cluster_view *view)
     map_unref(before);
 }
 
-/* Calls those who follow the view if it has changed. Returns whether it has. */
+/* Calls the hook and changed() if the view has changed. Returns whether it has. */
 static bool tell(struct tide_cluster_view *view)
 {
     void (*hook)(void *context);

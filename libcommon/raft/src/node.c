@@ -295,8 +295,8 @@ enum tide_err tide_raft_receive(struct tide_raft_node *node, uint32_t from, stru
         if (TIDE_RAFT_NODE_OF(received->message.from) != from || received->group > GROUP_ID_MAX) {
             tide__received_free(received);
         } else if (received->message.type == TIDE__PULSE && parts[loop] == NULL) {
-            /* No need to wake a loop. But a digest that follows other messages waits for them,
-             * because they may change the digest of this node. */
+            /* No need to wake a loop. But a digest that follows other messages in its frame waits
+             * for them, because they may change the digest of this node. */
             tide__rest_pulse(node, &received->message);
             tide__received_free(received);
         } else {

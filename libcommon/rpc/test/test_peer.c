@@ -16,7 +16,8 @@
 
 #include <cmocka.h>
 
-/* What the keepalive of each side promises, and what a loaded machine may add. */
+/* A client and a server notice a stopped peer within these times. A loaded machine may need
+ * SLACK_MS more. */
 #define NOTICE_MS 2500
 #define SERVER_NOTICE_MS 4500
 #define SLACK_MS 15000
