@@ -460,6 +460,7 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
 {
     grpc_server_credentials *credentials;
     struct tide_diag cause = {0};
+    char wildcard[32];
     int port;
     enum tide_err err;
 
@@ -472,7 +473,10 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
                  "error=%s", cause.text);
     create(server);
     credentials = credentials_new(server);
-    port = grpc_server_add_http2_port(server->server, address, credentials);
+    /* gRPC needs a host. It takes "[::]" for all addresses, also on machines without IPv6. */
+    snprintf(wildcard, sizeof(wildcard), "[::]%s", address);
+    port = grpc_server_add_http2_port(server->server, address[0] == ':' ? wildcard : address,
+                                      credentials);
     grpc_server_credentials_release(credentials);
     if (port <= 0) {
         grpc_server_destroy(server->server);

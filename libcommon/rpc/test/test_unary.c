@@ -413,6 +413,24 @@ static void test_server__tells_of_an_address_that_is_taken(void **state)
     tide_rpc_server_stop(server, 0);
 }
 
+static void test_server__listens_on_all_addresses_without_a_host(void **state)
+{
+    struct tide_rpc_server *server;
+    struct rig other = {0};
+    struct tide_buf response = {0};
+    char address[64];
+
+    (void)state;
+    assert_int_equal(tide_rpc_server_new(rig.env, &server), TIDE_OK);
+    assert_int_equal(tide_rpc_server_start(server, ":0", NULL), TIDE_OK);
+    snprintf(address, sizeof(address), "127.0.0.2:%u", (unsigned)tide_rpc_server_port(server));
+    assert_int_equal(tide_rpc_channel_new(rig.env, address, &other.channel), TIDE_OK);
+    assert_int_equal(rig_call(&other, "/test.Rig/Echo", TIDE_SLICE("x"), 60000, &response, NULL),
+                     TIDE_ERR_UNSUPPORTED); /* The server's own answer: it has no methods. */
+    tide_rpc_channel_free(other.channel);
+    tide_rpc_server_stop(server, 0);
+}
+
 static void test_unary__refuses_messages_over_the_bound(void **state)
 {
     struct rig small;
@@ -456,6 +474,7 @@ int main(void)
         cmocka_unit_test(test_server__stop_cancels_what_outlasts_the_grace),
         cmocka_unit_test(test_channel__connects_at_once_when_woken),
         cmocka_unit_test(test_server__tells_of_an_address_that_is_taken),
+        cmocka_unit_test(test_server__listens_on_all_addresses_without_a_host),
     };
 
     return cmocka_run_group_tests(tests, start, stop);

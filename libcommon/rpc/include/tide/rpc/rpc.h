@@ -169,9 +169,9 @@ struct tide_rpc_streaming {
 TIDE_CHECK_RESULT enum tide_err
 tide_rpc_server_streaming(struct tide_rpc_server *server,
                           const struct tide_rpc_streaming *streaming);
-/* Listens on HOST:PORT and starts to serve. Port 0 chooses a free port. Calls of unknown methods
- * get TIDE_ERR_UNSUPPORTED. Errors with diag: TIDE_ERR_IO, the address is in use or not one of this
- * machine; TIDE_ERR_INVALID. */
+/* Listens on HOST:PORT, or with :PORT on all addresses, and starts to serve. Port 0 chooses a free
+ * port. Calls of unknown methods get TIDE_ERR_UNSUPPORTED. Errors with diag: TIDE_ERR_IO, the
+ * address is in use or not one of this machine; TIDE_ERR_INVALID. */
 TIDE_CHECK_RESULT enum tide_err tide_rpc_server_start(struct tide_rpc_server *server,
                                                       const char *address, struct tide_diag *diag);
 uint16_t tide_rpc_server_port(const struct tide_rpc_server *server);
