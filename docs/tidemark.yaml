@@ -87,6 +87,7 @@ query:
   samples_max: 0             # samples that a query may read; 0 means no limit
   series_max: 0              # series that a query may select; 0 means no limit
   slow: 10s                  # queries that take longer are logged; 0s means none
+  use_start_timestamps: false  # rate, increase, irate and resets use start timestamps (promql.md); set it alike for queriers and rulers
 
 limits:                      # *
   tenants_max: 10000

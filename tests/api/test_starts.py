@@ -1,4 +1,4 @@
-"""Start timestamps of remote_write 2.0 are stored, used by queries, and kept after a restart."""
+"""Start timestamps of remote_write 2.0 are stored, used by queries if a setting says so, and kept after a restart."""
 import unittest
 
 from tidemark import V2, Tidemark, field_varint, histogram, v2_request
@@ -33,8 +33,17 @@ class Starts(unittest.TestCase):
             with self.subTest(query=query, at=at):
                 self.assertEqual(self.value(tide, query, at), expected)
 
-    def test_they_survive_the_log_and_a_checkpoint(self):
+    def test_by_default_they_change_no_rate(self):
         with Tidemark() as tide:
+            self.assertEqual(tide.write(BODY, content_type=V2).status, 204)
+            for query, at, expected in (("start_timestamp(c_total)", 120, "70"), ("resets(c_total[3m])", 180, "0"), ("resets(h[3m])", 180, "0"),
+                                        ("increase(c_total[2m])", 150, "20"), ("60 * irate(c_total[2m])", 120, "10"),
+                                        ("round(histogram_count(increase(h[2m])))", 150, "4")):
+                with self.subTest(query=query):
+                    self.assertEqual(self.value(tide, query, at), expected)
+
+    def test_they_survive_the_log_and_a_checkpoint(self):
+        with Tidemark(config="query: {use_start_timestamps: true}\n") as tide:
             self.assertEqual(tide.write(BODY, content_type=V2).status, 204)
             self.check(tide)
             tide.kill()

@@ -75,7 +75,7 @@ class Forwarder:
 def run_scripts(scripts, every=0):
     """Returns the report of the runner. It has rows with line, expr, status and reason for each script. All samples move to blocks after
     each `every` writes; 0 keeps them in memory."""
-    with Tidemark() as tide, tempfile.TemporaryDirectory(prefix="tidemark-promqltest-") as folder:
+    with Tidemark(config="query: {use_start_timestamps: true}\n") as tide, tempfile.TemporaryDirectory(prefix="tidemark-promqltest-") as folder:
         forwarder = Forwarder(tide, every) if every else None
         port = forwarder.port if forwarder else tide.port
         report = os.path.join(folder, "report.json")

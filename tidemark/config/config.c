@@ -138,6 +138,7 @@ static enum tide_err settle_own_numbers(const struct config_file *file, struct c
     c->http_drain_ms = c->in_cluster ? 2000 : 0;
     c->query_concurrent_max = cores() * 2;
     c->query_threads = cores();
+    c->query_use_start_timestamps = file->query.use_start_timestamps;
     c->query_total_memory_bytes_max = tide_memory_limit("") / 4;
     c->query_cache_bytes_max = tide_memory_limit("") / 64;
     c->memory_bytes_max = tide_memory_limit("") / 100 * 85;

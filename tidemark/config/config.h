@@ -83,6 +83,7 @@ struct config_file_query {
     char *samples_max;
     char *series_max;
     char *slow;
+    bool use_start_timestamps;
 };
 
 /* Series that several senders write. */
@@ -302,6 +303,7 @@ struct config {
     const char *otlp_grpc_listen;  /* NULL: no gRPC. */
     int64_t query_timeout_ms, query_lookback_ms, query_row_max_ms, query_slow_ms;
     uint32_t query_concurrent_max, query_threads;
+    bool query_use_start_timestamps;
     uint64_t query_memory_bytes_max, query_total_memory_bytes_max, query_cache_bytes_max;
     uint64_t query_samples_max, query_series_max;
     uint32_t tenants_max, exemplars_per_tenant_max;

@@ -71,6 +71,7 @@ static const cyaml_schema_field_t query_fields[] = {TEXT(config_file_query, time
                                                     TEXT(config_file_query, samples_max),
                                                     TEXT(config_file_query, series_max),
                                                     TEXT(config_file_query, slow),
+                                                    SWITCH(config_file_query, use_start_timestamps),
                                                     CYAML_FIELD_END};
 /* Texts of rules may be empty, and a regular expression may be long. */
 #define RULE_TEXT(key)                                                                             \

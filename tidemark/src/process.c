@@ -258,7 +258,9 @@ static enum tide_err make_engine(struct process *process)
                                                 .has_parts = c->in_cluster,
                                                 .cache_bytes_max = c->query_cache_bytes_max,
                                                 .selects = tide_metric_usage_note,
-                                                .selects_context = process->usage};
+                                                .selects_context = process->usage,
+                                                .use_start_timestamps =
+                                                    c->query_use_start_timestamps};
     enum tide_err err = tide_engine_new(&options, &process->engine);
 
     if (err == TIDE_OK)

@@ -25,8 +25,9 @@ static void engines_start(void)
     static const unsigned threads[] = {1, 3};
 
     for (size_t i = 0; i < 2; i++) {
-        enum tide_err err =
-            tide_engine_new(&(struct tide_engine_options){.threads = threads[i]}, &engines[i]);
+        enum tide_err err = tide_engine_new(
+            &(struct tide_engine_options){.threads = threads[i], .use_start_timestamps = true},
+            &engines[i]);
 
         TIDE_ASSERT(err == TIDE_OK);
     }

@@ -23,6 +23,7 @@ struct tide_engine {
     int64_t subquery_step_ms;
     bool has_rows;
     bool has_parts;
+    bool use_start_timestamps;
     _Atomic int64_t parts_from_ms; /* Before this time, no parts are asked for. */
     struct tide__results *results; /* NULL: there is none. */
     void (*selects)(void *context, struct tide_slice tenant, const struct tide_selector *selector);
@@ -45,6 +46,7 @@ enum tide_err tide_engine_new(const struct tide_engine_options *options, struct 
         options->subquery_step_ms > 0 ? options->subquery_step_ms : SUBQUERY_STEP_MS_DEFAULT;
     engine->has_rows = options->has_rows;
     engine->has_parts = options->has_parts;
+    engine->use_start_timestamps = options->use_start_timestamps;
     engine->selects = options->selects;
     engine->selects_context = options->selects_context;
     if (engine->has_parts)
@@ -260,6 +262,7 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
         .row_max_ms = params->row_max_ms,
         .no_cache = params->no_cache || params->counts_usage || params->explains,
         .columns = true,
+        .use_start_timestamps = engine->use_start_timestamps,
         .counts_usage = params->counts_usage,
         .explains = params->explains,
         .times = {params->start_ms, params->instant ? params->start_ms : params->end_ms,

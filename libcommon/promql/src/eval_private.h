@@ -77,6 +77,7 @@ struct tide__eval {
     bool reads_rows;
     atomic_bool lacks_samples; /* Some could not be read, so no result is kept. Relaxed. */
     bool columns; /* States are written in columns. False if they are for an older querier. */
+    bool use_start_timestamps; /* tide_engine_options explains it. */
     int64_t lookback_ms;
     int64_t subquery_step_ms;
     int64_t row_max_ms;

@@ -292,6 +292,7 @@ static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
         return err;
     a->eval = eval;
     eval->subquery_step_ms = a->parts_question.subquery_step_ms;
+    eval->use_start_timestamps = a->parts_question.use_start_timestamps;
     eval->columns = a->columns;
     eval->scope = tide_hash64(
         (struct tide_slice){(const uint8_t *)a->shards, a->shard_count * sizeof(*a->shards)}, 0);

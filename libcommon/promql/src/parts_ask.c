@@ -214,6 +214,7 @@ static enum tide_err ask(struct asking *a)
                    .counts_nodes = eval->nodes != NULL || eval->explains,
                    .explains = eval->explains},
         .subquery_step_ms = eval->subquery_step_ms,
+        .use_start_timestamps = eval->use_start_timestamps,
         .places = a->places,
         .count = eval->explains ? 0 : a->count, /* The whole query is explained. */
         .has_quantiles = a->has_quantiles && !eval->explains,

@@ -14,6 +14,7 @@
 #define COUNTS_USAGE 4u
 #define EXPLAINS 8u
 #define COUNTS_NODES 16u /* An older ingester refuses it, and its series are read instead. */
+#define USE_START_TIMESTAMPS 32u /* An older ingester refuses it, too. */
 /* More than any evaluation has. It keeps times from overflowing. */
 #define STEPS_MAX (UINT64_C(1) << 32)
 
@@ -39,7 +40,8 @@ void tide__parts_question_write(const struct tide__parts_question *question, str
                   (uint8_t)((params->instant ? INSTANT : 0u) | (params->no_cache ? NO_CACHE : 0u) |
                             (params->counts_usage ? COUNTS_USAGE : 0u) |
                             (params->explains ? EXPLAINS : 0u) |
-                            (params->counts_nodes ? COUNTS_NODES : 0u)));
+                            (params->counts_nodes ? COUNTS_NODES : 0u) |
+                            (question->use_start_timestamps ? USE_START_TIMESTAMPS : 0u)));
     tide_buf_varint(out, params->start_ms);
     tide_buf_varint(out, params->end_ms);
     tide_buf_varint(out, params->step_ms);
@@ -93,12 +95,14 @@ enum tide_err tide__parts_question_read(struct tide_slice bytes, struct tide_are
     if (version < VERSION || version > VERSION_QUANTILES)
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
     params->expr = tide_get_bytes(&r);
-    flags = tide_get_kind(&r, INSTANT | NO_CACHE | COUNTS_USAGE | EXPLAINS | COUNTS_NODES);
+    flags = tide_get_kind(&r, INSTANT | NO_CACHE | COUNTS_USAGE | EXPLAINS | COUNTS_NODES |
+                                  USE_START_TIMESTAMPS);
     params->instant = (flags & INSTANT) != 0;
     params->no_cache = (flags & NO_CACHE) != 0;
     params->counts_usage = (flags & COUNTS_USAGE) != 0;
     params->explains = (flags & EXPLAINS) != 0;
     params->counts_nodes = (flags & COUNTS_NODES) != 0;
+    out->use_start_timestamps = (flags & USE_START_TIMESTAMPS) != 0;
     params->start_ms = get_ms(&r, -TIDE_TIME_MS_MAX);
     params->end_ms = get_ms(&r, params->start_ms);
     params->step_ms = get_ms(&r, params->instant ? 0 : 1);

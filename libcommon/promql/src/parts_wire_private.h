@@ -19,6 +19,7 @@ struct tide__part_place {
 struct tide__parts_question {
     struct tide_engine_params params; /* The tenant is not sent. */
     int64_t subquery_step_ms;
+    bool use_start_timestamps;
     struct tide__part_place *places;
     size_t count;
     bool has_quantiles; /* A place is the aggregation quantile. Set by the sender only. */

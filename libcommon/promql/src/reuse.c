@@ -67,6 +67,7 @@ static enum tide_err key_of(const struct reuse *r, struct tide_hash128 *out)
     tide_buf_u64(&buf, (uint64_t)eval->times.step_ms); /* In a subquery, step() is not its own. */
     tide_buf_u64(&buf, (uint64_t)(grid->start_ms % grid->step_ms));
     tide_buf_byte(&buf, (uint8_t)__builtin_clzll(grid->step_count));
+    tide_buf_byte(&buf, eval->use_start_timestamps);
     tide_buf_u64(&buf, (uint64_t)eval->lookback_ms);
     tide_buf_u64(&buf, (uint64_t)eval->subquery_step_ms);
     tide_buf_u64(&buf, (uint64_t)eval->row_max_ms);

@@ -308,6 +308,23 @@ static bool any_float(const uint64_t *present, const struct tide_histogram *cons
     return false;
 }
 
+/* Returns whether the function of a stream gets the start timestamps of its samples. Only those of
+ * counters depend on the setting: in downsampled data, others find counts of samples there. */
+static bool sees_starts(const struct tide__stream *stream)
+{
+    if (stream->extended || stream->kind != TIDE__STREAM_RANGE)
+        return !stream->extended;
+    switch (stream->call.expr->u.call.fn) {
+    case TIDE_FN_RATE:
+    case TIDE_FN_INCREASE:
+    case TIDE_FN_IRATE:
+    case TIDE_FN_RESETS:
+        return stream->eval->use_start_timestamps;
+    default:
+        return true;
+    }
+}
+
 /* Computes a row from samples that include histograms. */
 static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct stream_samples *s,
                                double *out, uint64_t *out_present)
@@ -346,7 +363,7 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     args.windows = windows;
     args.values = s->samples.values;
     args.histograms = s->samples.histograms;
-    args.starts_ms = stream->extended ? NULL : s->samples.starts_ms;
+    args.starts_ms = sees_starts(stream) ? s->samples.starts_ms : NULL;
     args.scratch = worker->scratch;
     args.name = tide__stream_label(stream, run->first + k, TIDE_SLICE(TIDE_LABEL_METRIC));
     if (worker->tally != NULL)
@@ -493,7 +510,7 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, double *o
             .out = out,
             .out_present = out_present,
         };
-        if (s.samples.starts_ms != NULL && !stream->extended) {
+        if (s.samples.starts_ms != NULL && sees_starts(stream)) {
             args.starts_ms = s.samples.starts_ms;
             args.name = tide__stream_label(stream, run->first + k, TIDE_SLICE(TIDE_LABEL_METRIC));
         }

@@ -29,7 +29,9 @@ static struct tide_engine *engine_new(unsigned threads)
 {
     struct tide_engine *engine;
 
-    assert_int_equal(tide_engine_new(&(struct tide_engine_options){.threads = threads}, &engine),
+    assert_int_equal(tide_engine_new(&(struct tide_engine_options){.threads = threads,
+                                                                   .use_start_timestamps = true},
+                                     &engine),
                      TIDE_OK);
     return engine;
 }

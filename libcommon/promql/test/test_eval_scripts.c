@@ -12,9 +12,12 @@ static struct tide_engine *engines[2];
 
 static int setup(void **state)
 {
+    const struct tide_engine_options one = {.threads = 1, .use_start_timestamps = true},
+                                     three = {.threads = 3, .use_start_timestamps = true};
+
     (void)state;
-    if (tide_engine_new(&(struct tide_engine_options){.threads = 1}, &engines[0]) != TIDE_OK ||
-        tide_engine_new(&(struct tide_engine_options){.threads = 3}, &engines[1]) != TIDE_OK)
+    if (tide_engine_new(&one, &engines[0]) != TIDE_OK ||
+        tide_engine_new(&three, &engines[1]) != TIDE_OK)
         return 1;
     return 0;
 }

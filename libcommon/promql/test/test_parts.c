@@ -33,7 +33,8 @@ struct world {
 
 static struct tide_engine *engine_new(bool has_parts)
 {
-    const struct tide_engine_options options = {.threads = 2, .has_parts = has_parts};
+    const struct tide_engine_options options = {
+        .threads = 2, .has_parts = has_parts, .use_start_timestamps = true};
     struct tide_engine *engine;
 
     assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
@@ -776,6 +777,47 @@ static void test_parts__with_long_labels_take_little_memory(void **state)
     world_deinit(&w);
 }
 
+/* The counter grows by 1 each second, and its start timestamp changes once. */
+static void test_parts__use_start_timestamps_as_the_querier_does(void **state)
+{
+    static const struct {
+        const char *query;
+        double without, with;
+    } cases[] = {{"sum(increase(c_total[1m]))", 60, 1460},
+                 {"sum(rate(c_total[1m]))", 1, 1460.0 / 60},
+                 {"sum(irate(c_total[1m]))", 1, 71},
+                 {"sum(resets(c_total[1m]))", 0, 1},
+                 {"sum(start_timestamp(c_total))", 50, 50}};
+    const struct tide_engine_options options = {.has_parts = true};
+    struct support_source *samples = support_source_new();
+    struct support_series *series = support_source_series(samples, "c_total");
+    struct tide_engine *plain;
+    struct world w;
+
+    (void)state;
+    for (int64_t s = 15; s <= 60; s += 15) {
+        support_series_append(series, s * 1000, (double)(1005 + s));
+        support_series_start(series, s < 60 ? -1000 : 50000);
+    }
+    world_init(&w, samples, 2);
+    assert_int_equal(tide_engine_new(&options, &plain), TIDE_OK);
+    for (size_t i = 0; i < 2 * sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct tide_engine_params params = {
+            .expr = tide_slice_str(cases[i / 2].query), .instant = true, .start_ms = 60000};
+        const double expected = i % 2 == 0 ? cases[i / 2].without : cases[i / 2].with;
+        struct support_answer answer =
+            support_ask(i % 2 == 0 ? plain : w.parts, &params, &w.divided.source, NULL);
+
+        assert_int_equal(answer.err, TIDE_OK);
+        assert_int_equal(answer.result->series_count, 1);
+        assert_float_equal(answer.result->series[0].values[0], expected, 1e-3);
+        support_answer_free(&answer);
+    }
+    assert_true(w.divided.answered > 0);
+    tide_engine_free(plain);
+    world_deinit(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -790,6 +832,7 @@ int main(void)
         cmocka_unit_test(test_parts__are_declined_if_a_block_cannot_be_read),
         cmocka_unit_test(test_parts__survive_each_failed_allocation),
         cmocka_unit_test(test_parts__refuse_cut_answers),
+        cmocka_unit_test(test_parts__use_start_timestamps_as_the_querier_does),
         cmocka_unit_test(test_parts__use_no_statistics_of_other_steps),
         cmocka_unit_test(test_parts__with_long_labels_take_little_memory),
     };

@@ -92,28 +92,47 @@ static void put_first(struct maker *m, size_t first, size_t end, int64_t row_tim
         put_sample(m, live);
 }
 
-static bool is_reset(const struct maker *m, size_t before, size_t i)
+/* Returns whether the values of two samples show that their counter was reset. */
+static bool is_value_reset(const struct maker *m, size_t before, size_t i)
 {
     const struct tide_histogram *was = histogram_at(m, before), *is = histogram_at(m, i);
 
     if ((was == NULL) != (is == NULL))
         return false;
-    if (tide_start_resets(start_at(m, before), m->in->times_ms[before], start_at(m, i),
-                          m->in->times_ms[i]))
-        return true;
     if (is != NULL)
         return is->reset != TIDE_RESET_GAUGE &&
                (is->reset == TIDE_RESET_YES || is->count < was->count);
     return m->in->values[i] < m->in->values[before];
 }
 
+static bool is_start_reset(const struct maker *m, size_t before, size_t i)
+{
+    return (histogram_at(m, before) == NULL) == (histogram_at(m, i) == NULL) &&
+           tide_start_resets(start_at(m, before), m->in->times_ms[before], start_at(m, i),
+                             m->in->times_ms[i]);
+}
+
+/* Returns whether a row has a reset that only start timestamps show. live is its first sample that
+ * is no stale marker. */
+static bool has_start_only_reset(const struct maker *m, size_t live, size_t end)
+{
+    if (m->in->starts_ms == NULL)
+        return false;
+    for (size_t before = live, i; (i = next_live(m, before + 1, end)) < end; before = i)
+        if (is_start_reset(m, before, i) && !is_value_reset(m, before, i))
+            return true;
+    return false;
+}
+
 /* The growth of a counter is the sum of its values before each reset, among others. For floats this
  * sum is one sample right after the first of the row; the next sample is less, or a zero follows.
  * So a gauge, which falls all the time, has one more sample a row, not all of them. For histograms
- * the samples on both sides of a reset stay. */
+ * the samples on both sides of a reset stay. So they do if the sum depends on start timestamps,
+ * because each query decides whether it uses them. */
 static void put_resets(struct maker *m, size_t first, size_t end, int64_t row_time_ms)
 {
     const size_t live = next_live(m, first, end), put_before = m->count;
+    const bool keeps_sides = has_start_only_reset(m, live, end);
     size_t before = live;
     bool was_reset = false;
     double lost = 0;
@@ -122,8 +141,8 @@ static void put_resets(struct maker *m, size_t first, size_t end, int64_t row_ti
     for (size_t i = live + 1; i < end; i++) {
         if (is_stale(m, i))
             continue;
-        if (is_reset(m, before, i)) {
-            if (histogram_at(m, i) == NULL) {
+        if (is_value_reset(m, before, i) || is_start_reset(m, before, i)) {
+            if (histogram_at(m, i) == NULL && !keeps_sides) {
                 was_reset = true;
                 lost += m->in->values[before];
             } else {
@@ -255,8 +274,13 @@ enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t
     for (size_t i = 0; i < samples->count; rows++)
         i = row_end(samples, i, tide_row_time(samples->times_ms[i], row_ms));
     /* A row has up to two samples in the lanes of last values, resets and sums, and one in each
-     * other lane. Histograms may add both sides of each reset, and those that cannot be added. */
-    m.capacity = rows * (TIDE_LANES + 3) + (samples->histograms != NULL ? 2 * samples->count : 0);
+     * other lane. Histograms may add both sides of each reset, and those that cannot be added;
+     * start timestamps may add the former. */
+    m.capacity = rows * (TIDE_LANES + 3);
+    if (samples->histograms != NULL)
+        m.capacity += 2 * samples->count;
+    else if (samples->starts_ms != NULL)
+        m.capacity += samples->count;
     m.times_ms = tide_arena_alloc(arena, m.capacity * sizeof(*m.times_ms));
     m.values = tide_arena_alloc(arena, m.capacity * sizeof(*m.values));
     m.starts_ms = tide_arena_alloc(arena, m.capacity * sizeof(*m.starts_ms));

@@ -350,6 +350,32 @@ static void test_rows__floats_and_unlike_histograms_in_one(void **state)
     tide_arena_free(arena);
 }
 
+/* The value goes on at the first new start timestamp, and falls at the second. */
+static void test_rows__leave_it_to_queries_whether_starts_are_resets(void **state)
+{
+    const int64_t times_ms[] = {10000, 20000, 30000, 40000, 50000, 60000, 70000};
+    const int64_t starts_ms[] = {1, 1, 25000, 25000, 25000, 55000, 55000};
+    const double values[] = {100, 110, 120, 130, 140, 5, 15};
+    const struct tide_series_samples samples = {
+        .times_ms = times_ms, .values = values, .starts_ms = starts_ms, .count = 7};
+    static const size_t sides[] = {1, 2, 4, 5};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_series_samples rows;
+    size_t at = 0;
+
+    (void)state;
+    assert_int_equal(tide__rows_make(&samples, 300000, arena, &rows), TIDE_OK);
+    while (rows.times_ms[at] < TIDE_LANE_RESETS * TIDE_LANE_MS)
+        at++;
+    for (size_t i = 0; i < 4; i++, at++) {
+        assert_int_equal(rows.times_ms[at] - TIDE_LANE_RESETS * TIDE_LANE_MS, times_ms[sides[i]]);
+        assert_int_equal(rows.starts_ms[at], starts_ms[sides[i]]);
+        assert_true(rows.values[at] == values[sides[i]]);
+    }
+    assert_true(rows.times_ms[at] >= TIDE_LANE_MIN * TIDE_LANE_MS);
+    tide_arena_free(arena);
+}
+
 /* ---- Which blocks are read ---- */
 
 /* Blocks as "index min-max" of samples, or with the minutes of a row; tombstones as they are. */
@@ -611,6 +637,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rows__have_what_samples_have),
         cmocka_unit_test(test_rows__floats_and_unlike_histograms_in_one),
+        cmocka_unit_test(test_rows__leave_it_to_queries_whether_starts_are_resets),
         cmocka_unit_test(test_rows__each_time_is_read_once),
         cmocka_unit_test(test_rows__hide_and_are_hidden),
         cmocka_unit_test(test_rows__tombstones_of_other_series_do_not_count),

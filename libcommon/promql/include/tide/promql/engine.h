@@ -13,6 +13,9 @@ struct tide_engine_options {
     int64_t subquery_step_ms; /* Resolution of `[1h:]`. 0 means 1 minute. */
     bool has_rows;            /* True if the source may have downsampled blocks. */
     bool has_parts;           /* True if the source may evaluate parts of queries (parts.h). */
+    /* rate, increase, irate and resets use the start timestamps of samples. Parts of a query are
+     * evaluated with the setting of the engine that asks for them. */
+    bool use_start_timestamps;
     /* Memory for results of queries, so that later queries compute only what has changed. It
      * is used if the source tells changes. 0 means none. */
     uint64_t cache_bytes_max;
