@@ -272,15 +272,36 @@ static void drop_metadata(struct tide__stager *s, const struct tide_write_item *
                   item->metadata_fault);
 }
 
+/* Refuses a series that refers to a symbol which the body does not have, as Prometheus does: its
+ * sender has mixed up the symbol table, so the labels may be wrong, too. */
+static void refuse_unknown_symbol(struct tide__stager *s, const struct tide_write_item *item)
+{
+    struct tide_buf text = {0};
+
+    s->outcome->faults.counts[TIDE__FAULT_METADATA_INVALID]++;
+    s->outcome->series_refused++;
+    s->outcome->samples_refused += item->sample_count + item->histogram_count;
+    if (s->outcome->diag.text[0] != '\0')
+        return; /* The answer names only the first. */
+    tide_write_series_print(s->scanner, item, &text);
+    tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)),
+                  item->metadata_fault);
+    tide_buf_deinit(&text);
+}
+
 /* ---- The body ---- */
 
-/* Stages one item that has been read. Bad metadata costs no sample. */
+/* Stages one item that has been read. Metadata with a bad text costs no sample. */
 static enum tide_err stage_item(struct tide__stager *s, const struct tide_write_item *item,
                                 uint64_t wire_seed)
 {
     struct tide_hash128 key = {0, 0};
     enum tide_err err = TIDE_OK;
 
+    if (item->has_unknown_symbol) {
+        refuse_unknown_symbol(s, item);
+        return TIDE_OK;
+    }
     s->new_metric.len = 0;
     if (item->wire_labels.len > 0)
         key = tide_hash_local(item->wire_labels, wire_seed);

@@ -205,6 +205,10 @@ class Refused(Write):
 
         self.refused(self.write(body([1, 9]), content_type=V2), 400, "series 0", "symbol table")
         self.refused(self.write(body([1, 2, 1]), content_type=V2), 400)
+        for field in (3, 4):  # The help text and the unit.
+            described = field_bytes(5, field_bytes(1, bytes([1, 2])) + sample + field_bytes(5, field_varint(field, 3)))
+            self.refused(self.write(symbols + described, content_type=V2), 400, "series 0 x", "metadata reference")
+        self.assertEqual(self.values("x[5s]", 2), [])
 
     def test_truncated_bodies(self):
         body = v1_series(X, [(1000, 1.0)])
@@ -232,6 +236,15 @@ class Refused(Write):
         size = 40 << 20
         bomb = varint(size) + b"\x00\x00" + b"\xfe\x01\x00" * ((size - 1) // 64)
         self.refused(self.tide.write(bomb, compress=False, tenant=self.tenant), 400)
+
+    def test_a_body_that_is_not_gzip(self):
+        """Its last four bytes would be the size of a gzip body, and are too large for one."""
+        whole = gzip.compress(v1_series({"__name__": "x", "a": "z" * 100}, [(1000, 1.0)]), 0)
+        for path, kind in (("/api/v1/write", V1), ("/v1/metrics", "application/x-protobuf"), ("/api/v1/import/prometheus", "text/plain"), ("/write", "text/plain")):
+            for body in (b"these bytes are not compressed", whole[:whole.index(b"z" * 50) + 50], whole + b"\xff" * 4):
+                with self.subTest(path=path, body=body):
+                    reply = self.tide.request("POST", path, body, {"Content-Encoding": "gzip", "Content-Type": kind})
+                    self.refused(reply, 400, "the gzip body is")
 
     def test_gzip_bomb(self):
         bomb = gzip.compress(b"\0" * (80 << 20), 9)

@@ -91,7 +91,7 @@ class Receiver(unittest.TestCase):
         sample = field_bytes(2, field_double(1, 1.0) + field_varint(2, now_ms))
         for number, (symbols, refs, metadata, expected) in enumerate((
                 (("__name__", "%s"), (0, 1), b"", 204), (("", "__name__", "%s"), (1, 2, 1), b"", 400),
-                (("", "__name__", "%s"), (1, 3), b"", 400), (("", "__name__", "%s"), (1, 2), field_varint(3, 99), 204))):
+                (("", "__name__", "%s"), (1, 3), b"", 400), (("", "__name__", "%s"), (1, 2), field_varint(3, 99), 400))):
             with self.subTest(number=number):
                 name = "symbols_%d" % number
                 body = b"".join(field_bytes(4, text.replace("%s", name)) for text in symbols) + field_bytes(

@@ -235,13 +235,10 @@ static size_t first_of_zstd(struct tide_slice body, uint8_t *first)
     return to.pos;
 }
 
-static bool claims_more(enum tide_write_encoding encoding, struct tide_slice body, size_t bytes_max)
+static bool zstd_claims_more(struct tide_slice body, size_t bytes_max)
 {
-    unsigned long long claimed;
+    const unsigned long long claimed = ZSTD_getFrameContentSize(body.ptr, body.len);
 
-    if (encoding == TIDE_ENCODING_GZIP)
-        return gzip_claim(body) > bytes_max;
-    claimed = ZSTD_getFrameContentSize(body.ptr, body.len);
     return claimed != ZSTD_CONTENTSIZE_ERROR && claimed != ZSTD_CONTENTSIZE_UNKNOWN &&
            claimed > bytes_max;
 }
@@ -254,8 +251,12 @@ enum tide_err tide_write_check_start(enum tide_write_encoding encoding, struct t
 
     if (body.len == 0 || (encoding != TIDE_ENCODING_GZIP && encoding != TIDE_ENCODING_ZSTD))
         return TIDE_OK;
-    if (claims_more(encoding, body, bytes_max))
+    if (encoding == TIDE_ENCODING_ZSTD && zstd_claims_more(body, bytes_max))
         return too_large(bytes_max, diag);
+    /* Most bodies that are cut off, or no gzip at all, also end with such a claim. Only
+     * decompressing tells them from a body that is too large. */
+    if (encoding == TIDE_ENCODING_GZIP && gzip_claim(body) > bytes_max)
+        return TIDE_OK;
     made =
         encoding == TIDE_ENCODING_GZIP ? first_of_gzip(body, &first) : first_of_zstd(body, &first);
     /* A protobuf tag: the field number, from 1 on, then three bits of wire type, at most 5. */

@@ -46,22 +46,24 @@ bool tide__write_metadata_v1(const struct tide_write_limits *limits, struct tide
     return true;
 }
 
-/* Returns a symbol as metadata text, cut to the limit. If the reference is invalid, sets *why and
- * returns an empty text. */
+/* Returns a symbol as metadata text, cut to the limit. If the reference is invalid, notes that in
+ * the item and returns an empty text. */
 static struct tide_slice metadata_symbol(const struct tide_write_scanner *scanner, uint64_t ref,
-                                         const char **why)
+                                         struct tide_write_item *item)
 {
     const struct write_symbol *symbol;
 
     if (ref == 0)
         return (struct tide_slice){0};
     if (ref >= scanner->symbol_count) {
-        *why = "has a metadata reference past the end of the symbol table";
+        item->metadata_fault = "has a metadata reference past the end of the symbol table";
+        item->has_unknown_symbol = true;
         return (struct tide_slice){0};
     }
     symbol = &scanner->symbols[ref];
     if (!symbol->is_utf8) {
-        *why = "has metadata that is not valid UTF-8";
+        if (!item->has_unknown_symbol)
+            item->metadata_fault = "has metadata that is not valid UTF-8";
         return (struct tide_slice){0};
     }
     return tide_slice_cut_utf8((struct tide_slice){symbol->ptr, symbol->len},
@@ -69,8 +71,9 @@ static struct tide_slice metadata_symbol(const struct tide_write_scanner *scanne
 }
 
 bool tide__write_metadata_v2(const struct tide_write_scanner *scanner, struct tide_wire *w,
-                             struct tide_metadata *out, const char **why)
+                             struct tide_write_item *item)
 {
+    struct tide_metadata *out = &item->metadata;
     uint64_t v;
 
     while (w->at < w->end) {
@@ -84,9 +87,9 @@ bool tide__write_metadata_v2(const struct tide_write_scanner *scanner, struct ti
             if (ok && TIDE_WIRE_FIELD(tag) == 1)
                 out->kind = metric_kind(v);
             else if (ok && TIDE_WIRE_FIELD(tag) == 3)
-                out->help = metadata_symbol(scanner, v, why);
+                out->help = metadata_symbol(scanner, v, item);
             else if (ok)
-                out->unit = metadata_symbol(scanner, v, why);
+                out->unit = metadata_symbol(scanner, v, item);
         } else if (ok && TIDE_WIRE_FIELD(tag) == 2) { /* Field 2 is not defined. */
             ok = tide_wire_skip(w, tag);
         } else if (ok) {

@@ -362,7 +362,7 @@ static bool scan_series_v2(struct tide_write_scanner *scanner, struct tide_wire 
             if (!tide_wire_bytes(m, &record))
                 return false;
             inner = tide_wire_of(record);
-            if (!tide__write_metadata_v2(scanner, &inner, &out->metadata, &out->metadata_fault)) {
+            if (!tide__write_metadata_v2(scanner, &inner, out)) {
                 m->at = inner.at;
                 return tide_wire_fail(m, inner.why);
             }

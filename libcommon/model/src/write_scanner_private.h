@@ -142,10 +142,10 @@ bool tide__write_refs_add(struct tide_wire *w, uint32_t tag, struct write_refs *
  * stored, sets *why. */
 bool tide__write_metadata_v1(const struct tide_write_limits *limits, struct tide_wire *w,
                              struct tide_metadata *out, const char **why);
-/* Reads the metadata of a 2.0 series into out. Returns and sets *why like
+/* Reads the metadata of a 2.0 series into the item, with its fault if it has one. Returns like
  * tide__write_metadata_v1(). */
 bool tide__write_metadata_v2(const struct tide_write_scanner *scanner, struct tide_wire *w,
-                             struct tide_metadata *out, const char **why);
+                             struct tide_write_item *item);
 /* Returns the metric family of a 2.0 series with metadata, found through its label references. */
 struct tide_slice tide__write_family_v2(const struct tide_write_scanner *scanner,
                                         enum tide_metric_kind kind);

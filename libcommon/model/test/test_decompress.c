@@ -217,7 +217,7 @@ static void test_decompress__the_first_byte_tells_rubbish(void **state)
         encoding = make_body(way, TIDE_SLICE("\x0e"), &body); /* A kind that there is not. */
         assert_int_equal(tide_write_check_start(encoding, tide_buf_view(&body), 100, &diag),
                          TIDE_ERR_INVALID);
-        if (way != 2) /* This frame does not contain its size. */
+        if (encoding == TIDE_ENCODING_ZSTD && way != 2) /* Way 2 does not contain its size. */
             assert_int_equal(tide_write_check_start(encoding, tide_buf_view(&body), 0, &diag),
                              TIDE_ERR_TOO_LARGE);
         tide_buf_deinit(&body);

@@ -573,7 +573,7 @@ static const char *metadata_fault(enum tide_write_version version, struct tide_s
     return item.metadata_fault;
 }
 
-static void test_write_request__bad_metadata_costs_only_itself(void **state)
+static void test_write_request__bad_metadata_is_named(void **state)
 {
     (void)state;
     assert_string_equal(
@@ -907,7 +907,7 @@ int main(void)
         cmocka_unit_test(test_write_request__bounds_empty_labels_too),
         cmocka_unit_test(test_write_request__a_bad_series_leaves_the_others_good),
         cmocka_unit_test(test_write_request__v2_names_bad_references),
-        cmocka_unit_test(test_write_request__bad_metadata_costs_only_itself),
+        cmocka_unit_test(test_write_request__bad_metadata_is_named),
         cmocka_unit_test(test_write_request__messages_are_cut_but_stay_utf8),
         cmocka_unit_test(test_write_request__exemplar_labels_are_sorted_and_bounded),
         cmocka_unit_test(test_write_request__says_where_a_body_is_malformed),

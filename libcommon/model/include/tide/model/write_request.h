@@ -35,9 +35,9 @@ TIDE_CHECK_RESULT enum tide_err tide_write_decompress(enum tide_write_encoding e
                                                       struct tide_slice body, size_t bytes_max,
                                                       struct tide_buf *out, struct tide_diag *diag);
 
-/* Checks the size that a gzip or zstd body claims, and its first decompressed byte, so that many
- * MiB of garbage in a few KiB are refused without unpacking them. Errors: TIDE_ERR_TOO_LARGE;
- * TIDE_ERR_INVALID, no protobuf message begins like this. */
+/* Checks the size that a zstd body claims, and the first decompressed byte of a gzip or zstd body,
+ * so that many MiB of garbage in a few KiB are refused without unpacking them. Errors:
+ * TIDE_ERR_TOO_LARGE; TIDE_ERR_INVALID, no protobuf message begins like this. */
 TIDE_CHECK_RESULT enum tide_err tide_write_check_start(enum tide_write_encoding encoding,
                                                        struct tide_slice body, size_t bytes_max,
                                                        struct tide_diag *diag);
@@ -63,6 +63,8 @@ struct tide_write_item {
     bool has_metadata;
     /* Static text that says why the metadata cannot be stored, or NULL. */
     const char *metadata_fault;
+    /* The fault is a reference to a symbol that the body does not have: the series is invalid. */
+    bool has_unknown_symbol;
     /* Private to the scanner: the record of this series, and the start timestamp (or 0) of those of
      * its samples and histograms that have none of their own. */
     struct tide_slice message;
