@@ -163,6 +163,17 @@ class Rights(Folder):
         self.assertRegex(log, r"component=audit msg=changed user=root address=127.0.0.1 tenant=a method=POST .*match\[\]=x.* status=204")
         self.assertNotIn("secret", log)
 
+    def test_clients_of_influxdb_log_in(self):
+        tide = self.tide("basic_auth_users: {root: %s}\nusers:\n" % SECRET + user("a:b", ["write"], ["a"]).replace("username: a:b", "username: a")).start()
+        for path, token, status in (("/write?db=d&u=root&p=s%65cret", None, 204), ("/query?p=secret&q=SHOW+DATABASES&u=root", None, 200),
+                                    ("/api/v2/write", "root:secret", 204), ("/api/v2/write", "a:b", 204),
+                                    ("/write?u=root&p=wrong", None, 401), ("/write?u=root", None, 401), ("/api/v2/write", "root:wrong", 401),
+                                    ("/api/v1/query?query=1&u=root&p=secret", None, 401)):
+            with self.subTest(path=path, token=token):
+                reply = tide.request("POST", path, b"m v=1", {"Authorization": "Token " + token} if token else {})
+                self.assertEqual(reply.status, status, reply)
+        self.assertNotIn("secret", tide.log())
+
     def test_queries_read_several_tenants(self):
         tide = self.tide("users:\n" + user("all", RIGHTS, ["*"]) + user("some", ["read"], ["a", "b"])).start()
 

@@ -315,7 +315,7 @@ void tide_access_close(struct tide_access *access)
 struct shown {
     struct tide_slice token;
     struct tide_slice user, password;
-    bool is_basic;
+    bool has_password;
     char room[1024]; /* Holds user and password. */
 };
 
@@ -334,7 +334,7 @@ static bool decode_basic(struct tide_slice text, struct shown *out)
     colon = len > 0 ? memchr(bytes, ':', (size_t)len) : NULL;
     if (colon == NULL)
         return false;
-    out->is_basic = true;
+    out->has_password = true;
     out->user = (struct tide_slice){bytes, (size_t)(colon - bytes)};
     out->password = (struct tide_slice){colon + 1, (size_t)len - out->user.len - 1};
     return true;
@@ -354,14 +354,24 @@ static bool has_scheme(struct tide_slice value, const char *scheme, struct tide_
     return true;
 }
 
-/* InfluxDB's clients call bearer tokens "Token". */
+/* InfluxDB's clients call bearer tokens "Token". For its version 1.8 they send NAME:PASSWORD as
+ * the token, so a token with a colon may be either. */
 static bool parse(struct tide_slice value, struct shown *out)
 {
     struct tide_slice rest;
+    size_t colon;
 
     if (has_scheme(value, "Basic", &rest))
         return decode_basic(rest, out);
-    return has_scheme(value, "Bearer", &out->token) || has_scheme(value, "Token", &out->token);
+    if (!has_scheme(value, "Token", &out->token))
+        return has_scheme(value, "Bearer", &out->token);
+    colon = tide_slice_find(out->token, TIDE_SLICE(":"));
+    if (colon != SIZE_MAX) {
+        out->has_password = true;
+        out->user = (struct tide_slice){out->token.ptr, colon};
+        out->password = (struct tide_slice){out->token.ptr + colon + 1, out->token.len - colon - 1};
+    }
+    return true;
 }
 
 static enum tide_err denied(struct tide_diag *diag, const char *why)
@@ -384,7 +394,7 @@ static enum tide_err check(struct tide_access *access, struct ward *ward,
     struct tide__verdict verdict = {.holds_s = FOR_EVER_S};
     enum tide_err err = TIDE_OK;
 
-    if (shown->is_basic) {
+    if (shown->has_password) {
         user = tide__users_by_password(&ward->users, shown->user, shown->password);
         if (user != NULL)
             verdict.identity = tide__identity_ref(user->identity);
@@ -410,7 +420,7 @@ static enum tide_err find(struct tide_access *access, struct ward *ward,
                           struct tide_identity **out, struct tide_diag *diag)
 {
     const struct tide__user *user;
-    struct shown shown = {.is_basic = false};
+    struct shown shown = {.has_password = false};
     enum tide_err err;
 
     if (credentials->authorization.len == 0) {
@@ -427,7 +437,7 @@ static enum tide_err find(struct tide_access *access, struct ward *ward,
         return TIDE_OK;
     if (!parse(credentials->authorization, &shown))
         return denied(diag, "the header Authorization has neither Basic nor Bearer credentials");
-    user = shown.is_basic ? NULL : tide__users_by_token(&ward->users, shown.token);
+    user = shown.token.len == 0 ? NULL : tide__users_by_token(&ward->users, shown.token);
     if (user != NULL) {
         *out = tide__identity_ref(user->identity);
         tide__logins_add(ward->logins, credentials->authorization, *out, mono_s() + FOR_EVER_S);

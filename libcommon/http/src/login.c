@@ -26,9 +26,44 @@ static struct tide_slice address_of(const struct tide_http_exchange *x)
     return (struct tide_slice){(const uint8_t *)&x->conn->address, sizeof(x->conn->address)};
 }
 
-static struct tide_credentials credentials_of(const struct tide_http_exchange *x)
+/* Appends the decoded value of a parameter in the query string, which has not been parsed yet.
+ * name ends with "=". Returns false if there is none. */
+static bool add_parameter(struct tide_slice query, struct tide_slice name, struct tide_buf *out)
 {
-    return (struct tide_credentials){.authorization = tide_http_header(x, "Authorization"),
+    for (size_t at = 0, len; at < query.len; at += len + 1) {
+        const uint8_t *end = memchr(query.ptr + at, '&', query.len - at);
+
+        len = end == NULL ? query.len - at : (size_t)(end - query.ptr) - at;
+        if (tide_slice_starts((struct tide_slice){query.ptr + at, len}, name))
+            return tide_http_decode((struct tide_slice){query.ptr + at + name.len, len - name.len},
+                                    true, out);
+    }
+    return false;
+}
+
+/* Returns the header Authorization. Clients of InfluxDB may send the parameters u and p instead,
+ * which become such a header in `room`. They do not count for calls that read or change data,
+ * whose addresses end up in browsers and in the audit log. */
+static struct tide_slice authorization_of(const struct tide_http_exchange *x, struct tide_buf *room)
+{
+    const struct tide_slice header = tide_http_header(x, "Authorization");
+    const enum tide_http_needs needs = x->route->route.needs;
+
+    if (header.len > 0 || (needs != TIDE_HTTP_WRITE && needs != TIDE_HTTP_FOR_USERS))
+        return header;
+    tide_buf_str(room, "Token ");
+    if (!add_parameter(x->query, TIDE_SLICE("u="), room))
+        return header;
+    tide_buf_byte(room, ':');
+    return add_parameter(x->query, TIDE_SLICE("p="), room) && !room->failed ? tide_buf_view(room)
+                                                                            : header;
+}
+
+/* The result may borrow from room. */
+static struct tide_credentials credentials_of(const struct tide_http_exchange *x,
+                                              struct tide_buf *room)
+{
+    return (struct tide_credentials){.authorization = authorization_of(x, room),
                                      .certificate = tide_buf_view(&x->conn->certificate),
                                      .address = tide_http_peer(x)};
 }
@@ -37,6 +72,7 @@ bool tide__http_identify(struct tide_http_exchange *x)
 {
     struct tide_access *access = x->server->options.access;
     struct tide_credentials credentials;
+    struct tide_buf room = {0};
     struct tide_diag diag = {""};
     enum tide_err err;
 
@@ -46,8 +82,9 @@ bool tide__http_identify(struct tide_http_exchange *x)
         tide__http_refuse(x, 429, "too many requests (rate_limit)");
         return true;
     }
-    credentials = credentials_of(x);
+    credentials = credentials_of(x, &room);
     err = tide_access_identify(access, &credentials, &x->identity, &diag);
+    tide_buf_deinit(&room);
     if (err == TIDE_END)
         return false;
     if (err != TIDE_OK)
@@ -75,12 +112,14 @@ bool tide__http_log_in(struct tide_http_exchange *x)
 
 static void log_in(struct tide_http_exchange *x)
 {
-    const struct tide_credentials credentials = credentials_of(x);
+    struct tide_buf room = {0};
+    const struct tide_credentials credentials = credentials_of(x, &room);
     struct tide_diag diag = {""};
     enum tide_err err = TIDE_ERR_CANCELED;
 
     if (!tide_http_gone(x))
         err = tide_access_login(x->server->options.access, &credentials, &x->identity, &diag);
+    tide_buf_deinit(&room);
     if (err != TIDE_OK)
         refuse(x, err, &diag);
     pthread_mutex_lock(&x->lock);
