@@ -5,11 +5,13 @@
 #include "tide/base/clock.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define QUERY                                                                                      \
     "{__name__=~\"ALERTS|slo:(objective|error_budget|current_burn_rate|period_burn_rate|"          \
     "period_covered|period_error_budget_remaining):ratio|slo:time_period:days|"                    \
+    "slo:latency_(threshold|bucket):seconds|"                                                      \
     "slo:sli_error:ratio_rate.+\",sloth_id!=\"\"}"
 #define RATIO_PREFIX "slo:sli_error:ratio_rate"
 #define REMAINING "slo:period_error_budget_remaining:ratio"
@@ -94,6 +96,30 @@ static void write_labels(struct tide_json *json, struct tide_labels labels)
     tide_json_object_end(json);
 }
 
+/* Writes a warning if the histogram of a latency objective has no bucket at its threshold. */
+static void write_warning(struct tide_json *json, const struct tide_result_series *const *series,
+                          size_t count)
+{
+    const struct tide_result_series *threshold =
+        find(series, count, "slo:latency_threshold:seconds");
+    const struct tide_result_series *bucket = find(series, count, "slo:latency_bucket:seconds");
+    char text[256];
+
+    if (threshold == NULL || bucket == NULL || !(bucket->values[0] < threshold->values[0]))
+        return;
+    if (bucket->values[0] > 0)
+        (void)snprintf(text, sizeof(text),
+                       "No bucket ends at %.15g, so the next lower one is used: events above %.15g "
+                       "count as too slow.",
+                       threshold->values[0], bucket->values[0]);
+    else
+        (void)snprintf(text, sizeof(text),
+                       "The histogram has series without a bucket at or below %.15g. Their events "
+                       "are not counted, and cause no alert.",
+                       threshold->values[0]);
+    tide_json_field_str(json, "warning", text);
+}
+
 /* Writes the objective to which all of these series belong. */
 static void write_slo(struct tide_json *json, const struct tide_result_series *const *series,
                       size_t count)
@@ -138,6 +164,7 @@ static void write_slo(struct tide_json *json, const struct tide_result_series *c
         tide_json_object_end(json);
     }
     tide_json_array_end(json);
+    write_warning(json, series, count);
     tide_json_object_end(json);
 }
 

@@ -115,11 +115,39 @@ static void test_slos__keeps_objectives_apart(void **state)
     service_stop(&service);
 }
 
+static void test_slos__warn_of_a_missing_bucket(void **state)
+{
+    static const struct tide_label threshold[] = {METRIC("slo:latency_threshold:seconds"),
+                                                  SLO("s-a", "s", "a")};
+    static const struct tide_label bucket[] = {METRIC("slo:latency_bucket:seconds"),
+                                               SLO("s-a", "s", "a")};
+    static const double bounds[] = {0.25, 0.1, 0};
+    static const char *const texts[] = {
+        "\"alerts\":[]}",
+        "\"warning\":\"No bucket ends at 0.25, so the next lower one is used: events above 0.1 ",
+        "\"warning\":\"The histogram has series without a bucket at or below 0.25."};
+
+    (void)state;
+    for (size_t i = 0; i < 3; i++) {
+        const struct memory_series all[] = {SERIES(bucket, &bounds[i]), SERIES(threshold, low),
+                                            SERIES(objective, high)};
+        struct memory_source memory;
+        struct service service;
+
+        memory_source_init(&memory, all, 3);
+        service_start(&service, &memory, (struct tide_querier_options){.bounds.timeout_ms = 0});
+        assert_int_equal(service_get(&service, "/api/v1/slos?time=2"), 200);
+        assert_non_null(strstr(service.body, texts[i]));
+        service_stop(&service);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_slos__shows_the_worst_of_each_objective),
         cmocka_unit_test(test_slos__keeps_objectives_apart),
+        cmocka_unit_test(test_slos__warn_of_a_missing_bucket),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -156,6 +156,10 @@ static enum tide_err finish(struct slo_reader *r, const yaml_node_t *node, struc
                               NAME_BYTES_MAX);
     if (!(slo->objective >= SHARE_MIN && slo->objective <= 1 - SHARE_MIN))
         return tide_yaml_fail(yaml, node, "the objective must be above 0 and below 100 percent");
+    if (slo->events_min > 0 && !slo->sli.is_total_additive)
+        return tide_yaml_fail(yaml, node,
+                              "`min_events` needs a total that counts events, such as a sum of "
+                              "rates");
     if (slo->alert_name.len == 0)
         slo->alert_name = TIDE_SLICE("ErrorBudgetBurn");
     err = add_id(r, node, slo);
@@ -296,6 +300,8 @@ static enum tide_err make_sli(struct slo_reader *r, const yaml_node_t *node,
         err = tide__sli_events(from->errors, arena, &out->errors, &why);
     if (err == TIDE_OK && is_good)
         err = tide__sli_good(from->good, arena, out, &why);
+    if (err == TIDE_OK)
+        err = tide__sli_analyze(out, arena, &why);
     return check_query(r, node, err, &why);
 }
 

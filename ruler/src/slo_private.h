@@ -1,5 +1,5 @@
-/* Service level objectives: their queries (slo_query.c), the files that describe them
- * (slo_file.c), and the rules that they become (slo_rules.c). */
+/* Service level objectives: their queries (slo_query.c, slo_latency.c), the files that describe
+ * them (slo_file.c), and the rules that they become (slo_rules.c). */
 #ifndef TIDE_RULER_SLO_PRIVATE_H
 #define TIDE_RULER_SLO_PRIVATE_H
 
@@ -11,6 +11,18 @@
 struct tide__sli {
     struct tide_slice errors; /* Events that failed. */
     struct tide_slice total;  /* All events. Empty: `errors` is the share of errors itself. */
+
+    /* Only for latency: the threshold, and a query for the bound of the classic bucket that stands
+     * for it. That is the lowest among all series, or 0 if one of them has no such bucket. */
+    double threshold_s;
+    struct tide_slice bucket;
+
+    /* Set by tide__sli_analyze(). A query is additive if its result over a window follows from the
+     * sum of its results over the minutes of that window. */
+    bool is_total_additive;
+    bool is_additive; /* Both queries are, and in the same unit. */
+    /* If the errors have no result, their share is unknown, and not 0. */
+    bool needs_errors;
 };
 
 /* All of these have results in arena. Errors with diag: TIDE_ERR_INVALID, the query is not valid;
@@ -30,17 +42,25 @@ TIDE_CHECK_RESULT enum tide_err tide__sli_share(struct tide_slice text, struct t
 TIDE_CHECK_RESULT enum tide_err tide__sli_latency(struct tide_slice selector, double seconds,
                                                   struct tide_arena *arena, struct tide__sli *out,
                                                   struct tide_diag *diag);
+/* Appends a regular expression for the values of `le` from 0 to some seconds, 1e-9 to 1e9. */
+void tide__sli_bounds_regex(double seconds, struct tide_buf *out);
+/* Completes an indicator whose queries have been read. */
+TIDE_CHECK_RESULT enum tide_err tide__sli_analyze(struct tide__sli *sli, struct tide_arena *arena,
+                                                  struct tide_diag *diag);
 
-/* Appends the share of errors over a window, such as "5m". */
+/* Appends the share of errors over a window, such as "5m". It is never NaN. */
 TIDE_CHECK_RESULT enum tide_err tide__sli_print_share(const struct tide__sli *sli,
                                                       const char *window, struct tide_arena *arena,
                                                       struct tide_buf *out);
-/* Append how many events there were, and how many of them failed, since a minute ago. Each event
- * counts in one minute only. A share without events counts minutes. */
+/* Appends how many events there were since a minute ago. Each event counts in one minute only.
+ * query  The errors or the total. It must be additive. */
 TIDE_CHECK_RESULT enum tide_err
-tide__sli_print_total(const struct tide__sli *sli, struct tide_arena *arena, struct tide_buf *out);
-TIDE_CHECK_RESULT enum tide_err
-tide__sli_print_errors(const struct tide__sli *sli, struct tide_arena *arena, struct tide_buf *out);
+tide__sli_print_minute(struct tide_slice query, struct tide_arena *arena, struct tide_buf *out);
+/* Returns the operator that divides errors by a total. */
+static inline const char *tide__sli_division(const struct tide__sli *sli)
+{
+    return sli->needs_errors ? "/" : "/ fill_left(0)"; /* Often there is no series of errors yet. */
+}
 
 /* ---- Objectives ---- */
 

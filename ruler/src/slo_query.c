@@ -1,10 +1,11 @@
 #include "slo_private.h"
 
-#include "tide/base/number.h"
 #include "tide/promql/parse.h"
 
 /* Stands for the window where events are counted: no other range is written as a plain number. */
 #define MINUTE "60"
+/* Drops NaN, which a window without events may give and which would spoil all sums. */
+#define NOT_NAN " > -Inf"
 
 /* ---- {{.window}} ---- */
 
@@ -70,6 +71,20 @@ static bool has_range(const struct tide_expr *expr)
     return false;
 }
 
+/* Returns whether an expression selects buckets of a classic histogram by their bound. */
+static bool reads_buckets(const struct tide_expr *expr)
+{
+    const struct tide_expr *child;
+
+    for (size_t i = 0; expr->kind == TIDE_EXPR_SELECTOR && i < expr->u.selector.matcher_count; i++)
+        if (tide_slice_eq(expr->u.selector.matchers[i].name, TIDE_SLICE("le")))
+            return true;
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
+        if (reads_buckets(child))
+            return true;
+    return false;
+}
+
 /* Appends the text with a rate around each selector. */
 static void add_rates(struct tide_slice text, const struct tide_promql *query, struct tide_buf *out)
 {
@@ -131,12 +146,18 @@ enum tide_err tide__sli_good(struct tide_slice good, struct tide_arena *arena,
 {
     struct tide_buf errors = {0};
     struct tide_slice events;
+    struct tide_promql query;
+    size_t windows;
     enum tide_err err = tide__sli_events(good, arena, &events, diag);
 
+    if (err == TIDE_OK)
+        err = parse(events, "5m", arena, &query, &windows, diag);
     if (err != TIDE_OK)
         return err;
-    tide_buf_printf(&errors, "(%.*s) - fill_right(0) (%.*s)", TIDE_SLICE_ARGS(sli->total),
-                    TIDE_SLICE_ARGS(events));
+    /* Without a series of good events all have failed, unless that is a bucket which is missing. */
+    tide_buf_printf(&errors, "(%.*s) - %s(%.*s)", TIDE_SLICE_ARGS(sli->total),
+                    reads_buckets(query.root) ? "" : "fill_right(0) ", TIDE_SLICE_ARGS(events));
+    tide_promql_release(&query);
     return to_arena(&errors, arena, &sli->errors);
 }
 
@@ -190,71 +211,179 @@ enum tide_err tide__sli_share(struct tide_slice text, struct tide_arena *arena,
     return err;
 }
 
-/* Appends a selector for a metric with a suffix, and with another matcher. */
-static void add_selector(const struct tide_selector *from, const char *suffix, const char *matcher,
-                         struct tide_buf *out)
+/* ---- Additive queries ---- */
+
+/* What an expression says about the events in its window. */
+enum unit {
+    NOT_ADDITIVE,
+    ZERO, /* It is always 0, which fits both units. */
+    EVENTS,
+    EVENTS_PER_SECOND
+};
+
+/* Returns whether a range or the range of a subquery stands for the minute that is counted. */
+static bool is_minute(const struct tide_duration *range)
 {
-    tide_buf_printf(out, "sum(rate(%.*s%s{", TIDE_SLICE_ARGS(from->name), suffix);
-    for (size_t i = 0; i + 1 < from->matcher_count; i++) { /* The last one is the name. */
-        tide_promql_print_matcher(&from->matchers[i], out);
-        tide_buf_str(out, ",");
-    }
-    tide_buf_printf(out, "%s}[{{.window}}]))", matcher);
+    return range->op == TIDE_DURATION_NUMBER && !range->is_duration && range->seconds == 60;
 }
 
-enum tide_err tide__sli_latency(struct tide_slice selector, double seconds,
-                                struct tide_arena *arena, struct tide__sli *out,
-                                struct tide_diag *diag)
+static bool is_number(const struct tide_expr *expr)
 {
-    struct tide_buf errors = {0}, total = {0};
-    const struct tide_selector *from;
+    return tide_expr_unparen(expr)->kind == TIDE_EXPR_NUMBER;
+}
+
+static bool is_zero(const struct tide_expr *expr)
+{
+    return is_number(expr) && tide_expr_unparen(expr)->u.number == 0;
+}
+
+static enum unit common_unit(enum unit a, enum unit b)
+{
+    return a == ZERO ? b : b == ZERO || a == b ? a : NOT_ADDITIVE;
+}
+
+/* Returns the unit of an expression, and adds the windows that it has counted to *windows. */
+static enum unit unit_of(const struct tide_expr *expr, size_t *windows);
+
+/* Returns whether the argument of a function is the window, and counts it then. */
+static bool is_window(const struct tide_expr *expr, bool may_be_subquery, size_t *windows)
+{
+    bool is = false;
+
+    if (expr->kind == TIDE_EXPR_MATRIX) {
+        const struct tide_selector *selector = &expr->u.matrix.selector->u.selector;
+
+        is = is_minute(expr->u.matrix.range) && selector->shift.at == TIDE_AT_NONE &&
+             !selector->smoothed;
+    } else if (expr->kind == TIDE_EXPR_SUBQUERY && may_be_subquery) {
+        is = is_minute(expr->u.subquery.range) && expr->u.subquery.shift.at == TIDE_AT_NONE;
+    }
+    *windows += is;
+    return is;
+}
+
+static enum unit unit_of_call(const struct tide_call *call, size_t *windows)
+{
+    switch (call->fn) {
+    case TIDE_FN_RATE:
+        return is_window(call->args[0], false, windows) ? EVENTS_PER_SECOND : NOT_ADDITIVE;
+    case TIDE_FN_INCREASE:
+    case TIDE_FN_DELTA:
+        return is_window(call->args[0], false, windows) ? EVENTS : NOT_ADDITIVE;
+    case TIDE_FN_SUM_OVER_TIME:
+    case TIDE_FN_COUNT_OVER_TIME:
+        return is_window(call->args[0], true, windows) ? EVENTS : NOT_ADDITIVE;
+    case TIDE_FN_HISTOGRAM_COUNT:
+    case TIDE_FN_HISTOGRAM_SUM:
+    case TIDE_FN_LABEL_REPLACE:
+    case TIDE_FN_LABEL_JOIN:
+        return unit_of(call->args[0], windows);
+    case TIDE_FN_VECTOR:
+        return is_zero(call->args[0]) ? ZERO : NOT_ADDITIVE;
+    default:
+        return NOT_ADDITIVE;
+    }
+}
+
+/* Returns whether a sum or a difference has a result in each minute in which it has events. It has
+ * none while one side lacks a series, although the whole window may have both. */
+static bool has_both_sides(const struct tide_binary *binary)
+{
+    const struct tide_matching *m = &binary->matching;
+
+    if (!binary->has_matching || m->card != TIDE_CARD_ONE_TO_ONE ||
+        (m->has_fill_left && m->fill_left != 0) || (m->has_fill_right && m->fill_right != 0))
+        return false;
+    if (binary->op == TIDE_OP_SUB) /* The right side is a part of the left one. */
+        return m->has_fill_right || reads_buckets(binary->rhs);
+    return m->has_fill_left && m->has_fill_right;
+}
+
+static enum unit unit_of_binary(const struct tide_binary *binary, size_t *windows)
+{
+    const enum unit lhs = unit_of(binary->lhs, windows), rhs = unit_of(binary->rhs, windows);
+
+    switch (binary->op) {
+    case TIDE_OP_ADD:
+    case TIDE_OP_SUB:
+        return has_both_sides(binary) ? common_unit(lhs, rhs) : NOT_ADDITIVE;
+    case TIDE_OP_MUL:
+        return is_number(binary->lhs) ? rhs : is_number(binary->rhs) ? lhs : NOT_ADDITIVE;
+    case TIDE_OP_DIV:
+        return is_number(binary->rhs) ? lhs : NOT_ADDITIVE;
+    case TIDE_OP_GT: /* It only drops minutes without events. */
+        return is_zero(binary->rhs) && !binary->return_bool ? lhs : NOT_ADDITIVE;
+    case TIDE_OP_OR:
+        return rhs == ZERO ? lhs : NOT_ADDITIVE;
+    default:
+        return NOT_ADDITIVE;
+    }
+}
+
+static enum unit unit_of(const struct tide_expr *expr, size_t *windows)
+{
+    expr = tide_expr_unparen(expr);
+    if (expr->kind == TIDE_EXPR_CALL)
+        return unit_of_call(&expr->u.call, windows);
+    if (expr->kind == TIDE_EXPR_BINARY)
+        return unit_of_binary(&expr->u.binary, windows);
+    if (expr->kind == TIDE_EXPR_AGGREGATE && expr->u.aggregation.op == TIDE_AGG_SUM)
+        return unit_of(expr->u.aggregation.expr, windows);
+    return NOT_ADDITIVE;
+}
+
+/* Returns whether errors without a result are unknown, and not 0: the buckets of a histogram exist
+ * from its first event on, and a difference also has no result if all events have failed. */
+static bool must_have_result(const struct tide_expr *expr)
+{
+    expr = tide_expr_unparen(expr);
+    return reads_buckets(expr) ||
+           (expr->kind == TIDE_EXPR_BINARY && expr->u.binary.op == TIDE_OP_SUB &&
+            !(expr->u.binary.has_matching && expr->u.binary.matching.has_fill_right));
+}
+
+static enum tide_err analyze_query(struct tide_slice text, struct tide_arena *arena,
+                                   enum unit *unit, bool *needs_result, struct tide_diag *diag)
+{
     struct tide_promql query;
-    char bound[TIDE_NUMBER_TEXT_MAX + 1], le[2 * TIDE_NUMBER_TEXT_MAX + 32];
-    enum tide_err err = tide_promql_parse_selector(selector, arena, &query, diag);
+    size_t windows, counted = 0;
+    const enum tide_err err = parse(text, MINUTE, arena, &query, &windows, diag);
 
     if (err != TIDE_OK)
         return err;
-    from = &query.root->u.selector;
-    if (from->name.len == 0) {
-        tide_promql_release(&query);
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the selector must begin with a name");
-    }
-    bound[tide_number_format(seconds, bound)] = '\0';
-    /* Since version 3, Prometheus stores 1 as "1.0". */
-    (void)snprintf(le, sizeof(le), strchr(bound, '.') != NULL ? "le=\"%s\"" : "le=~\"%s|%s\\\\.0\"",
-                   bound, bound);
-    /* Without such a bucket all events are late, which nobody overlooks. */
-    tide_buf_str(&errors, "(");
-    add_selector(from, "_count", "", &errors);
-    tide_buf_str(&errors, " - fill_right(0) ");
-    add_selector(from, "_bucket", le, &errors);
-    tide_buf_str(&errors, ") or histogram_count(");
-    add_selector(from, "", "", &errors);
-    tide_buf_printf(&errors, ") * (1 - histogram_fraction(0, %s, ", bound);
-    add_selector(from, "", "", &errors);
-    tide_buf_str(&errors, "))");
-    add_selector(from, "_count", "", &total);
-    tide_buf_str(&total, " or histogram_count(");
-    add_selector(from, "", "", &total);
-    tide_buf_str(&total, ")");
+    *unit = unit_of(query.root, &counted);
+    if (counted != windows) /* The others are offsets, or within subqueries. */
+        *unit = NOT_ADDITIVE;
+    *needs_result = must_have_result(query.root);
     tide_promql_release(&query);
-    err = to_arena(&errors, arena, &out->errors);
-    if (err != TIDE_OK) {
-        tide_buf_deinit(&total);
-        return err;
-    }
-    return to_arena(&total, arena, &out->total);
+    return TIDE_OK;
+}
+
+enum tide_err tide__sli_analyze(struct tide__sli *sli, struct tide_arena *arena,
+                                struct tide_diag *diag)
+{
+    enum unit errors = NOT_ADDITIVE, total = NOT_ADDITIVE;
+    bool ignored;
+    enum tide_err err = analyze_query(sli->errors, arena, &errors, &sli->needs_errors, diag);
+
+    if (err == TIDE_OK && sli->total.len > 0)
+        err = analyze_query(sli->total, arena, &total, &ignored, diag);
+    if (sli->bucket.len >
+        0) /* Its queries are made to be additive, whichever side of `or` counts. */
+        errors = total = EVENTS_PER_SECOND;
+    sli->is_total_additive = total != NOT_ADDITIVE;
+    sli->is_additive = sli->is_total_additive && common_unit(errors, total) != NOT_ADDITIVE;
+    return err;
 }
 
 /* ---- Printing ---- */
 
-/* Returns whether a range or the range of a subquery stands for the minute that is counted. */
-static bool is_minute(struct tide_duration *range)
+/* Returns whether a range is the minute that is counted, and has it printed as 1m then. */
+static bool take_minute(struct tide_duration *range)
 {
-    const bool is =
-        range->op == TIDE_DURATION_NUMBER && !range->is_duration && range->seconds == 60;
+    const bool is = is_minute(range);
 
-    range->is_duration |= is; /* So it is printed as 1m. */
+    range->is_duration |= is;
     return is;
 }
 
@@ -266,12 +395,12 @@ static bool count_exactly(struct tide_expr *expr)
     bool is_rate = false;
 
     if (expr->kind == TIDE_EXPR_SUBQUERY)
-        (void)is_minute(expr->u.subquery.range);
+        (void)take_minute(expr->u.subquery.range);
     if (expr->kind == TIDE_EXPR_CALL && expr->u.call.arg_count == 1 &&
         expr->u.call.args[0]->kind == TIDE_EXPR_MATRIX) {
         const struct tide_matrix *matrix = &expr->u.call.args[0]->u.matrix;
         const enum tide_fn fn = expr->u.call.fn;
-        const bool is_counted = is_minute(matrix->range);
+        const bool is_counted = take_minute(matrix->range);
 
         is_rate = is_counted && fn == TIDE_FN_RATE;
         matrix->selector->u.selector.anchored |=
@@ -292,8 +421,8 @@ static void print_operand(const struct tide_expr *expr, struct tide_buf *out)
     tide_buf_str(out, is_open ? ")" : "");
 }
 
-static enum tide_err print_query(struct tide_slice text, const char *window, const char *before,
-                                 const char *after, struct tide_arena *arena, struct tide_buf *out)
+static enum tide_err print_query(struct tide_slice text, const char *window, const char *after,
+                                 struct tide_arena *arena, struct tide_buf *out)
 {
     struct tide_promql query;
     size_t windows;
@@ -301,8 +430,7 @@ static enum tide_err print_query(struct tide_slice text, const char *window, con
 
     if (err != TIDE_OK)
         return err;
-    tide_buf_str(out, before);
-    if (strcmp(window, MINUTE) == 0 && count_exactly(query.root) && after[0] == '\0')
+    if (strcmp(window, MINUTE) == 0 && count_exactly(query.root))
         tide_buf_str(out, "60 * "); /* Events, not events per second. */
     print_operand(query.root, out);
     tide_buf_str(out, after);
@@ -313,23 +441,18 @@ static enum tide_err print_query(struct tide_slice text, const char *window, con
 enum tide_err tide__sli_print_share(const struct tide__sli *sli, const char *window,
                                     struct tide_arena *arena, struct tide_buf *out)
 {
-    enum tide_err err = print_query(sli->errors, window, "", "", arena, out);
+    enum tide_err err = print_query(sli->errors, window, "", arena, out);
 
-    if (err == TIDE_OK && sli->total.len > 0) /* Often there is no series of errors yet. */
-        err = print_query(sli->total, window, " / fill_left(0) (", " > 0)", arena, out);
-    return err;
+    if (err == TIDE_OK && sli->total.len > 0) {
+        tide_buf_printf(out, " %s (", tide__sli_division(sli));
+        err = print_query(sli->total, window, " > 0)", arena, out);
+    }
+    tide_buf_str(out, NOT_NAN);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
 }
 
-enum tide_err tide__sli_print_total(const struct tide__sli *sli, struct tide_arena *arena,
-                                    struct tide_buf *out)
-{
-    return sli->total.len > 0 ? print_query(sli->total, MINUTE, "", "", arena, out)
-                              : print_query(sli->errors, MINUTE, "", " >= bool 0", arena, out);
-}
-
-enum tide_err tide__sli_print_errors(const struct tide__sli *sli, struct tide_arena *arena,
+enum tide_err tide__sli_print_minute(struct tide_slice query, struct tide_arena *arena,
                                      struct tide_buf *out)
 {
-    /* The comparison drops NaN, which would spoil all sums. */
-    return print_query(sli->errors, MINUTE, "", sli->total.len > 0 ? "" : " >= 0", arena, out);
+    return print_query(query, MINUTE, NOT_NAN, arena, out);
 }

@@ -5,11 +5,12 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* Up to this window, shares of errors come from the samples themselves, so that an alert sees the
- * newest ones. Longer windows add up the events of each minute, which costs the same for any
- * number of series. */
-static const char *const sample_windows[] = {"5m", "30m", "1h"};
-static const char *const sum_windows[] = {"2h", "6h", "1d", "3d"};
+/* In the first windows, shares of errors come from the samples themselves, so that an alert sees
+ * the newest ones. Longer windows add up the events of each minute, which costs the same for any
+ * number of series. That needs additive queries; others are evaluated over each whole window. */
+#define SAMPLE_WINDOWS 3u
+static const char *const share_windows[] = {"5m", "30m", "1h", "2h", "6h", "1d", "3d"};
+#define SHARE_WINDOWS (sizeof(share_windows) / sizeof(share_windows[0]))
 
 /* An alert fires if the budget is spent this many times too fast, over both windows. */
 struct burn {
@@ -25,7 +26,7 @@ struct writer {
     struct tide_buf *out;
     char id[256];
     char selector[280]; /* The label by which series of the objective are found. */
-    char objective[32], budget[32];
+    char objective[32], budget[32], threshold[32];
 };
 
 /* ---- YAML ---- */
@@ -105,42 +106,43 @@ static void record(struct writer *w, const char *name, const char *window, struc
  * after a change of these. */
 static enum tide_err write_events(struct writer *w)
 {
+    const struct tide__sli *sli = &w->slo->sli;
     struct tide_buf expr = {0};
     enum tide_err err = begin_group(w, "slo-events", "  interval: 1m\n  query_offset: 1m\n", NULL);
 
     if (err == TIDE_OK)
-        err = tide__sli_print_total(&w->slo->sli, w->yaml->arena, &expr);
+        err = tide__sli_print_minute(sli->total, w->yaml->arena, &expr);
     record(w, "slo:sli_total:increase1m", NULL, tide_buf_view(&expr));
     tide_buf_reset(&expr);
-    if (err == TIDE_OK)
-        err = tide__sli_print_errors(&w->slo->sli, w->yaml->arena, &expr);
-    record(w, "slo:sli_error:increase1m", NULL, tide_buf_view(&expr));
+    if (err == TIDE_OK && sli->is_additive) {
+        err = tide__sli_print_minute(sli->errors, w->yaml->arena, &expr);
+        record(w, "slo:sli_error:increase1m", NULL, tide_buf_view(&expr));
+    }
     tide_buf_deinit(&expr);
     return err;
 }
 
 static enum tide_err write_shares(struct writer *w, const char *period)
 {
+    const struct tide__sli *sli = &w->slo->sli;
     struct tide_buf expr = {0};
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < 3 && err == TIDE_OK; i++) {
-        tide_buf_reset(&expr);
-        err = tide__sli_print_share(&w->slo->sli, sample_windows[i], w->yaml->arena, &expr);
-        record(w, "slo:sli_error:ratio_rate", sample_windows[i], tide_buf_view(&expr));
-    }
-    for (size_t i = 0; i < 5 && err == TIDE_OK; i++) {
-        const char *window = i < 4 ? sum_windows[i] : period;
+    for (size_t i = 0; i <= SHARE_WINDOWS && err == TIDE_OK; i++) {
+        const char *window = i < SHARE_WINDOWS ? share_windows[i] : period;
 
         tide_buf_reset(&expr);
-        tide_buf_printf(&expr,
-                        "sum_over_time(slo:sli_error:increase1m%s[%s]) / fill_left(0) "
-                        "(sum_over_time(slo:sli_total:increase1m%s[%s]) > 0)",
-                        w->selector, window, w->selector, window);
+        if (i < SAMPLE_WINDOWS || !sli->is_additive)
+            err = tide__sli_print_share(sli, window, w->yaml->arena, &expr);
+        else
+            tide_buf_printf(&expr,
+                            "sum_over_time(slo:sli_error:increase1m%s[%s]) %s "
+                            "(sum_over_time(slo:sli_total:increase1m%s[%s]) > 0)",
+                            w->selector, window, tide__sli_division(sli), w->selector, window);
+        if (err == TIDE_OK)
+            err = tide_buf_ok(&expr);
         record(w, "slo:sli_error:ratio_rate", window, tide_buf_view(&expr));
     }
-    if (err == TIDE_OK)
-        err = tide_buf_ok(&expr);
     tide_buf_deinit(&expr);
     return err;
 }
@@ -169,13 +171,21 @@ static void write_budget(struct writer *w, const char *period)
                 w->selector, w->budget);
     record_text(w, "slo:period_error_budget_remaining:ratio", "1 - slo:period_burn_rate:ratio%s",
                 w->selector);
-    record_text(w, "slo:period_covered:ratio",
-                "count_over_time(slo:sli_total:increase1m%s[%s]) / %u", w->selector, period,
-                w->slo->days * 1440);
+    if (w->slo->sli.is_additive)
+        record_text(w, "slo:period_covered:ratio",
+                    "count_over_time(slo:sli_total:increase1m%s[%s]) / %u", w->selector, period,
+                    w->slo->days * 1440);
     record_text(w, "sloth_slo_info", "vector(1)");
     tide_buf_printf(
         w->out, "    labels: {sloth_mode: tidemark, sloth_spec: %s, sloth_objective: '%.10g'}\n",
         w->slo->spec, w->slo->objective * 100);
+}
+
+/* Records which bucket stands for the threshold of a latency objective. */
+static void write_latency(struct writer *w)
+{
+    record_text(w, "slo:latency_threshold:seconds", "vector(%s)", w->threshold);
+    record(w, "slo:latency_bucket:seconds", NULL, w->slo->sli.bucket);
 }
 
 /* ---- Alerts ---- */
@@ -192,6 +202,28 @@ static void add_burn(const struct writer *w, const struct burn *burn, struct tid
                         i == 0 ? "" : ")");
 }
 
+/* Appends a template for the number of events of an alert. An objective has an alert for each
+ * result of its queries, and the recorded number has exactly the labels of that alert. */
+static void add_event_count(const char *window, struct tide_buf *out)
+{
+    tide_buf_printf(out,
+                    "{{ $matchers := \"\" }}{{ range $name, $text := $labels }}"
+                    "{{ $matchers = printf \"%%s%%q=%%q,\" $matchers $name $text }}{{ end }}"
+                    "{{ range printf \"slo:sli_total:increase%s{%%s} + 0\" $matchers | query }}"
+                    "{{ if eq (len .Labels) (len $labels) }}"
+                    " There were {{ .Value | humanize }} events in %s.{{ end }}{{ end }}",
+                    window, window);
+}
+
+/* Appends a template that names the bucket of a latency objective, if it is below the threshold. */
+static void add_lower_bucket(const struct writer *w, struct tide_buf *out)
+{
+    tide_buf_printf(out,
+                    "{{ with query `0 < slo:latency_bucket:seconds%s < %s` }} No bucket ends at "
+                    "%s, so events above {{ . | first | value }} count as too slow.{{ end }}",
+                    w->selector, w->threshold, w->threshold);
+}
+
 /* Makes the annotations of an alert: those that the file does not give have defaults. */
 static enum tide_err annotate(const struct writer *w, const char *severity,
                               const char *events_window, struct tide__named_texts *annotations)
@@ -206,11 +238,10 @@ static enum tide_err annotate(const struct writer *w, const char *severity,
                     "{{ $value | humanizePercentage }} of events fail, and the objective allows "
                     "%.10g%%.",
                     100 - slo->objective * 100);
-    if (slo->sli.total.len > 0)
-        tide_buf_printf(&summary,
-                        "{{ with query `sum_over_time(slo:sli_total:increase1m%s[%s])` }} There "
-                        "were {{ . | first | value | humanize }} events in %s.{{ end }}",
-                        w->selector, events_window, events_window);
+    if (slo->sli.is_total_additive)
+        add_event_count(events_window, &summary);
+    if (slo->sli.bucket.len > 0)
+        add_lower_bucket(w, &summary);
     tide_buf_printf(&title, "(%s) %.*s %.*s: the error budget is spent too fast", severity,
                     TIDE_SLICE_ARGS(slo->service), TIDE_SLICE_ARGS(slo->name));
     notes[1] = text_of("summary", tide_buf_view(&summary));
@@ -237,14 +268,20 @@ static enum tide_err write_alert(struct writer *w, const char *severity,
     struct tide_buf expr = {0};
     enum tide_err err = tide__named_texts_join(w->yaml, &alert->labels, &labels);
 
+    if (w->slo->sli.is_total_additive) {
+        char name[32];
+
+        (void)snprintf(name, sizeof(name), "slo:sli_total:increase%s", events_window);
+        record_text(w, name, "sum_over_time(slo:sli_total:increase1m%s[%s])", w->selector,
+                    events_window);
+    }
     tide_buf_str(&expr, events_min > 0 ? "(" : "");
     add_burn(w, &burns[0], &expr);
     tide_buf_str(&expr, " or ");
     add_burn(w, &burns[1], &expr);
     if (events_min > 0)
-        tide_buf_printf(&expr,
-                        ") and on (sloth_id) sum_over_time(slo:sli_total:increase1m%s[%s]) >= %u",
-                        w->selector, events_window, events_min);
+        tide_buf_printf(&expr, ") and slo:sli_total:increase%s%s >= %u", events_window, w->selector,
+                        events_min);
     tide_buf_str(w->out, "  - alert: ");
     write_text(w->slo->alert_name, w->out);
     tide_buf_str(w->out, "\n    expr: ");
@@ -273,7 +310,7 @@ enum tide_err tide__slo_write(const struct tide__slo *slo, struct tide_yaml *yam
 {
     struct writer w = {.slo = slo, .yaml = yaml, .out = out};
     char period[16];
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     (void)snprintf(w.id, sizeof(w.id), "%.*s-%.*s", TIDE_SLICE_ARGS(slo->service),
                    TIDE_SLICE_ARGS(slo->name));
@@ -281,12 +318,16 @@ enum tide_err tide__slo_write(const struct tide__slo *slo, struct tide_yaml *yam
     (void)snprintf(period, sizeof(period), "%ud", slo->days);
     print_share(slo->objective, w.objective);
     print_share(1 - slo->objective, w.budget);
-    err = write_events(&w);
+    (void)snprintf(w.threshold, sizeof(w.threshold), "%.15g", slo->sli.threshold_s);
+    if (slo->sli.is_total_additive)
+        err = write_events(&w);
     if (err == TIDE_OK)
         err = begin_group(&w, "slo", "", &slo->labels);
     if (err == TIDE_OK)
         err = write_shares(&w, period);
     write_budget(&w, period);
+    if (slo->sli.bucket.len > 0)
+        write_latency(&w);
     if (err == TIDE_OK && !slo->page.disabled)
         err = write_alert(&w, "page", &slo->page, page_burns, "1h");
     if (err == TIDE_OK && !slo->ticket.disabled)

@@ -10,6 +10,7 @@
 #include "slo_private.h"
 
 #include "tide/base/file.h"
+#include "tide/base/regex.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -67,20 +68,17 @@ static void test_slo__counts_events_once(void **state)
     /* The events have no labels that users may change, so that sums over them stay whole. */
     assert_int_equal(file.groups[0].rules[0].label_count, 3);
     assert_int_equal(file.groups[1].rules[0].label_count, 5);
-    check_expr(&file, 0, "slo:sli_error:increase1m",
-               "60 * sum(rate(http_requests_total{job=\"shop\",status=~\"5..\"}[1m] anchored))");
+    check_expr(
+        &file, 0, "slo:sli_error:increase1m",
+        "60 * sum(rate(http_requests_total{job=\"shop\",status=~\"5..\"}[1m] anchored)) > -Inf");
     check_expr(&file, 1, "slo:sli_error:ratio_rate5m",
                "sum(rate(http_requests_total{job=\"shop\",status=~\"5..\"}[5m])) / fill_left (0) "
-               "(sum(rate(http_requests_total{job=\"shop\"}[5m])) > 0)");
+               "(sum(rate(http_requests_total{job=\"shop\"}[5m])) > 0) > -Inf");
     check_expr(&file, 1, "slo:sli_error:ratio_rate28d",
                "sum_over_time(slo:sli_error:increase1m{sloth_id=\"shop-requests\"}[4w]) / "
                "fill_left (0) "
                "(sum_over_time(slo:sli_total:increase1m{sloth_id=\"shop-requests\"}[4w]) > 0)");
     check_expr(&file, 1, "slo:error_budget:ratio", "vector(0.001)");
-    check_expr(&file, 2, "slo:sli_total:increase1m",
-               "60 * (sum(rate(http_request_duration_seconds_count{job=\"shop\"}[1m] anchored)) or "
-               "histogram_count(sum(rate(http_request_duration_seconds{job=\"shop\"}[1m] "
-               "anchored))))");
     tide__rule_file_deinit(&file);
 }
 
@@ -90,14 +88,16 @@ static void test_slo__reads_sloth(void **state)
 
     (void)state;
     read_example("sloth", &file);
-    assert_int_equal(file.group_count, 8);
-    check_expr(&file, 0, "slo:sli_total:increase1m", "sum_over_time((count(satisfaction))[1m:])");
+    assert_int_equal(file.group_count, 7);
+    check_expr(&file, 0, "slo:sli_total:increase1m",
+               "sum_over_time((count(satisfaction))[1m:]) > -Inf");
     check_expr(&file, 2, "slo:sli_error:increase1m",
                "60 * ((sum(rate(all[1m] anchored))) - fill_right (0) (sum(rate(good[1m] "
-               "anchored))))");
-    check_expr(&file, 4, "slo:sli_error:increase1m", "avg(avg_over_time(bad_share[1m])) >= 0");
-    check_expr(&file, 5, "slo:sli_error:ratio_rate1h", "avg(avg_over_time(bad_share[1h]))");
-    check_expr(&file, 6, "slo:sli_error:increase1m", "sum(increase(bad[1m] anchored))");
+               "anchored)))) > -Inf");
+    check_expr(&file, 4, "slo:sli_error:ratio_rate1h", "avg(avg_over_time(bad_share[1h])) > -Inf");
+    check_expr(&file, 4, "slo:sli_error:ratio_rate30d",
+               "avg(avg_over_time(bad_share[30d])) > -Inf");
+    check_expr(&file, 5, "slo:sli_error:increase1m", "sum(increase(bad[1m] anchored)) > -Inf");
     tide__rule_file_deinit(&file);
 }
 
@@ -110,8 +110,8 @@ static void test_slo__reads_openslo(void **state)
     assert_int_equal(file.group_count, 4);
     check_expr(&file, 1, "slo:time_period:days", "vector(28)");
     check_expr(&file, 2, "slo:sli_error:increase1m",
-               "60 * sum(rate(x{code=~\"5..\"}[1m] anchored))");
-    check_expr(&file, 2, "slo:sli_total:increase1m", "60 * sum(rate(x[1m] anchored))");
+               "60 * sum(rate(x{code=~\"5..\"}[1m] anchored)) > -Inf");
+    check_expr(&file, 2, "slo:sli_total:increase1m", "60 * sum(rate(x[1m] anchored)) > -Inf");
     assert_true(tide_slice_eq(file.groups[3].name, TIDE_SLICE("slo-shop-new-0")));
     tide__rule_file_deinit(&file);
 }
@@ -134,7 +134,7 @@ static void test_slo__names_mistakes(void **state)
          "4:3: objective \"b\": the file has two objectives \"a-b\""},
         {"service: a\nslos:\n- {name: b, objective: 99, total: x, errors: y, alerting: "
          "{annotations: {c: '{{ x }}'}}}",
-         "3:3: objective \"b\": group \"slo-a-b\", rule 17, \"ErrorBudgetBurn\": annotation "
+         "3:3: objective \"b\": group \"slo-a-b\", rule 18, \"ErrorBudgetBurn\": annotation "
          "\"c\": template: line 1: function \"x\" not defined"},
         {"service: a\nslos:\n- {name: b, objective: 100, total: x, errors: y}",
          "3:3: objective \"b\": the objective must be above 0 and below 100 percent"},
@@ -142,6 +142,11 @@ static void test_slo__names_mistakes(void **state)
          "3:19: objective \"b\": unknown key \"plugin\""},
         {"service: a\nslos:\n- {name: b, total: 'x[{{.windows}}]', errors: y}",
          "3:3: objective \"b\": \"{{\" is only allowed in \"{{.window}}\""},
+        {"service: a\nslos:\n- {name: b, objective: 99, min_events: 5, total: max(x), errors: y}",
+         "3:3: objective \"b\": `min_events` needs a total that counts events, such as a sum of "
+         "rates"},
+        {"service: a\nslos:\n- {name: b, objective: 99, latency: x, below: 1e10}",
+         "3:3: objective \"b\": `below` must be from 1e-9 to 1e9"},
         {"service: a", "1:1: there are no objectives in `slos`"},
         {"apiVersion: openslo/v1\nkind: Service",
          "1:1: documents of the kind \"Service\" are not supported"},
@@ -177,6 +182,85 @@ static void test_slo__two_files_cannot_have_one_objective(void **state)
     tide_buf_deinit(&rules);
 }
 
+#define W "[{{.window}}]"
+#define RATE "sum(rate(x" W "))"
+
+static void test_slo__sums_minutes_only_if_that_gives_the_window(void **state)
+{
+    static const struct {
+        const char *errors, *total;
+        bool is_additive;
+    } cases[] = {
+        {RATE, RATE, true},
+        {"sum by (a) (increase(x" W " offset 5m))", "sum(count_over_time(x" W "))", true},
+        {RATE " or on() vector(0)", "(" RATE " > 0)", true},
+        {"2 * " RATE " / 3", "histogram_count(" RATE ")", true},
+        {RATE " - sum(rate(x{le=\"1\"}" W "))", RATE, true},
+        {RATE " + fill(0) " RATE, RATE, true},
+        {"sum_over_time((x > 1)[{{.window}}:])", "count_over_time(x[{{.window}}:30s])", true},
+        {RATE, "(" RATE " > 0) or on() vector(1)", false},
+        {RATE, "clamp_min(" RATE ", 1)", false},
+        {RATE, RATE " + 0.001", false},
+        {RATE, RATE " > 1", false},
+        {RATE, RATE " > bool 0", false},
+        {RATE, "sum(increase(x" W "))", false},
+        {RATE " + " RATE, RATE, false},
+        {RATE " - " RATE, RATE, false},
+        {RATE " * " RATE, RATE, false},
+        {RATE " and on() up", RATE, false},
+        {"1 / " RATE, RATE, false},
+        {"max(rate(x" W "))", RATE, false},
+        {"irate(x" W ")", RATE, false},
+        {"rate(x" W " @ 5)", RATE, false},
+        {"rate(x" W " offset {{.window}})", RATE, false},
+        {"rate(x[5m]) + fill(0) " RATE, RATE, false},
+        {"sum_over_time(rate(x" W ")[{{.window}}:])", "count_over_time(x" W ")", false},
+        {RATE, "", false},
+    };
+    struct tide_arena *arena = tide_arena_new(0);
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct tide__sli sli = {.errors = tide_slice_str(cases[i].errors),
+                                .total = tide_slice_str(cases[i].total)};
+
+        assert_int_equal(tide__sli_analyze(&sli, arena, NULL), TIDE_OK);
+        if (sli.is_additive != cases[i].is_additive)
+            fail_msg("%s divided by %s", cases[i].errors, cases[i].total);
+    }
+    tide_arena_free(arena);
+}
+
+static void test_slo__selects_the_buckets_up_to_a_threshold(void **state)
+{
+    static const double numbers[] = {1e-9, 2.5e-7, 1e-5, 2.5e-5, 0.001, 0.005, 0.05, 0.1,  0.105,
+                                     0.2,  0.205,  0.25, 0.3,    0.999, 1,     1.05, 2.5,  9,
+                                     10,   10.5,   99,   100,    101,   250,   1e6,  25e6, 1e9};
+    static const char *const formats[] = {"%.12g", "%.12f", "%.4e", "%.3E"};
+    const size_t count = sizeof(numbers) / sizeof(numbers[0]);
+
+    (void)state;
+    for (size_t i = 0; i < count; i++) {
+        struct tide_buf pattern = {0};
+        struct tide_regex *regex;
+
+        tide__sli_bounds_regex(numbers[i], &pattern);
+        assert_int_equal(tide_regex_new(tide_buf_view(&pattern), &regex, NULL), TIDE_OK);
+        for (size_t k = 0; k < 4 * count; k++) {
+            char le[64];
+
+            (void)snprintf(le, sizeof(le), formats[k % 4], numbers[k / 4]);
+            if (tide_regex_match(regex, tide_slice_str(le)) != (k / 4 <= i))
+                fail_msg("le=\"%s\" and the threshold %g", le, numbers[i]);
+        }
+        assert_false(tide_regex_match(regex, TIDE_SLICE("+Inf")));
+        assert_int_equal(tide_regex_match(regex, TIDE_SLICE("0.30000000000000004")),
+                         numbers[i] >= 0.3);
+        tide_regex_free(regex);
+        tide_buf_deinit(&pattern);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -184,6 +268,8 @@ int main(void)
         cmocka_unit_test(test_slo__reads_sloth),
         cmocka_unit_test(test_slo__reads_openslo),
         cmocka_unit_test(test_slo__names_mistakes),
+        cmocka_unit_test(test_slo__sums_minutes_only_if_that_gives_the_window),
+        cmocka_unit_test(test_slo__selects_the_buckets_up_to_a_threshold),
         cmocka_unit_test(test_slo__two_files_cannot_have_one_objective),
     };
 

@@ -20,6 +20,7 @@ export interface Objective {
   currentBurnRate: number | null;
   periodCovered: number | null;
   alerts: { name: string; severity: string }[];
+  warning?: string;
 }
 
 const percent = (value: number | null, digits = 1): string => (value === null ? "–" : `${Number((100 * value).toFixed(digits))} %`);
@@ -51,6 +52,7 @@ export function ObjectivesPage() {
     <>
       <Problem error={error} what="Cannot get the objectives." />
       <section class="card"><h2>Objectives</h2><Table label="Objectives" columns={columns} rows={data} sort={3} /></section>
+      {data.map((one) => one.warning && <p key={one.id} class="note"><b>{one.service}</b> {one.name}: {one.warning}</p>)}
       {shown && <Details one={shown} />}
     </>
   );

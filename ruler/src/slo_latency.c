@@ -1,0 +1,166 @@
+/* The queries of a latency objective. PromQL cannot compare the label `le` with a number, so a
+ * regular expression selects the buckets that end at or below the threshold. Buckets are
+ * cumulative: the largest count among these is that of the nearest one. */
+#include "slo_private.h"
+
+#include "tide/base/number.h"
+#include "tide/promql/parse.h"
+
+#include <stdlib.h>
+
+/* The regular expression is made for exponents of one digit. */
+#define SECONDS_MIN 1e-9
+#define SECONDS_MAX 1e9
+#define ANY_FRACTION "([.][0-9]*)?"
+
+/* ---- Bounds of buckets ---- */
+
+/* Appends a regular expression for the positive decimal numbers up to one, such as "12.5". */
+static void add_decimals_up_to(const char *number, struct tide_buf *out)
+{
+    const int whole = (int)strcspn(number, ".");
+    const char *fraction = number + whole + (number[whole] == '.');
+
+    tide_buf_str(out, "(");
+    if (whole > 1)
+        tide_buf_printf(out, "[0-9]{1,%d}" ANY_FRACTION "|", whole - 1);
+    for (int i = 0; i < whole; i++)
+        if (number[i] > '0')
+            tide_buf_printf(out, "%.*s[0-%c][0-9]{%d}" ANY_FRACTION "|", i, number, number[i] - 1,
+                            whole - i - 1);
+    tide_buf_printf(out, "%.*s([.]", whole, number);
+    for (const char *digit = fraction; *digit != '\0'; digit++)
+        if (*digit > '0')
+            tide_buf_printf(out, "([0-%c][0-9]*|%c", *digit - 1, *digit);
+        else
+            tide_buf_str(out, "(0");
+    /* Computed bounds have rounding errors, as 0.30000000000000004 has. */
+    tide_buf_str(out, "(0*|0{12}[0-9]*)");
+    for (const char *digit = fraction; *digit != '\0'; digit++)
+        tide_buf_str(out, ")?");
+    tide_buf_str(out, ")?)");
+}
+
+void tide__sli_bounds_regex(double seconds, struct tide_buf *out)
+{
+    char text[TIDE_NUMBER_TEXT_MAX + 1];
+    char *mark;
+    long exponent;
+
+    text[tide_number_format(seconds, text)] = '\0';
+    add_decimals_up_to(text, out);
+    /* With an exponent, as in 2.5e-05 and 1.0E7: the same exponent, or a lower one. */
+    text[tide_number_format_e(seconds, text)] = '\0';
+    mark = text + strcspn(text, "e");
+    exponent = strtol(mark + 1, NULL, 10);
+    *mark = '\0';
+    tide_buf_str(out, "|");
+    add_decimals_up_to(text, out);
+    tide_buf_printf(out, "[eE]%s0*%ld|[1-9]" ANY_FRACTION "[eE](", exponent < 0 ? "-" : "[+]?",
+                    labs(exponent));
+    if (exponent > 0)
+        tide_buf_printf(out, "[+]?0*[0-%ld]|", exponent - 1);
+    if (exponent > -9)
+        tide_buf_printf(out, "-0*[%ld-9]|", exponent < 0 ? 1 - exponent : 1);
+    tide_buf_str(out, "-0*[1-9][0-9]+)");
+}
+
+/* ---- Queries ---- */
+
+/* Returns a selector for a metric with a suffix and further matchers, or NULL without memory. */
+static const char *selector_of(const struct tide_selector *from, const char *suffix,
+                               struct tide_slice matchers, struct tide_arena *arena)
+{
+    struct tide_buf text = {0};
+    const char *made = NULL;
+
+    for (size_t i = 0; i + 1 < from->matcher_count; i++) { /* The last one is the name. */
+        tide_promql_print_matcher(&from->matchers[i], &text);
+        tide_buf_str(&text, ",");
+    }
+    tide_buf_slice(&text, matchers);
+    if (!text.failed)
+        made = tide_arena_printf(arena, "%.*s%s{%.*s}", TIDE_SLICE_ARGS(from->name), suffix,
+                                 TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    tide_buf_deinit(&text);
+    return made;
+}
+
+/* Returns the selector of the buckets that may count the fast events, or NULL without memory. A
+ * bucket that ends at 0, as OpenTelemetry's first one does, would call every event slow. */
+static const char *buckets_of(const struct tide_selector *from, double seconds,
+                              struct tide_arena *arena)
+{
+    struct tide_buf matchers = {0};
+    const char *made = NULL;
+
+    tide_buf_str(&matchers, "le!~\"[0.]+\",le=~\"");
+    tide__sli_bounds_regex(seconds, &matchers);
+    tide_buf_str(&matchers, "\"");
+    if (!matchers.failed)
+        made = selector_of(from, "_bucket", tide_buf_view(&matchers), arena);
+    tide_buf_deinit(&matchers);
+    return made;
+}
+
+static enum tide_err make_queries(const struct tide_selector *from, double seconds,
+                                  struct tide_arena *arena, struct tide__sli *out)
+{
+    const char *native = selector_of(from, "", TIDE_SLICE(""), arena);
+    const char *count = selector_of(from, "_count", TIDE_SLICE(""), arena);
+    const char *buckets = buckets_of(from, seconds, arena);
+    const char *errors, *total, *bucket;
+    char threshold[TIDE_NUMBER_TEXT_MAX + 1];
+
+    if (native == NULL || count == NULL || buckets == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    threshold[tide_number_format(seconds, threshold)] = '\0';
+    /* Each series has its own nearest bucket, because layouts change with deployments. The events
+     * of a series without one are not counted at all. */
+    errors = tide_arena_printf(
+        arena,
+        "sum(rate(%s[{{.window}}]) - max without (le) (rate(%s[{{.window}}]))) or "
+        "histogram_count(sum(rate(%s[{{.window}}]))) * "
+        "(1 - histogram_fraction(-Inf, %s, sum(rate(%s[{{.window}}]))))",
+        count, buckets, native, threshold, native);
+    total = tide_arena_printf(
+        arena,
+        "sum(rate(%s[{{.window}}]) and max without (le) (rate(%s[{{.window}}]))) or "
+        "histogram_count(sum(rate(%s[{{.window}}])))",
+        count, buckets, native);
+    /* A quantile that lies in the bucket +Inf is the highest finite bound. So this makes a
+     * histogram whose only event is there, with a further bucket at 0. */
+    bucket =
+        tide_arena_printf(arena,
+                          "min(histogram_quantile(1, 0 * group without () (%s) or "
+                          "label_replace(0 * group without () (%s), \"le\", \"0\", \"\", \"\") or "
+                          "label_replace(group without () (%s), \"le\", \"+Inf\", \"\", \"\")))",
+                          buckets, count, count);
+    if (errors == NULL || total == NULL || bucket == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *out = (struct tide__sli){.errors = tide_slice_str(errors),
+                              .total = tide_slice_str(total),
+                              .threshold_s = seconds,
+                              .bucket = tide_slice_str(bucket)};
+    return TIDE_OK;
+}
+
+enum tide_err tide__sli_latency(struct tide_slice selector, double seconds,
+                                struct tide_arena *arena, struct tide__sli *out,
+                                struct tide_diag *diag)
+{
+    struct tide_promql query;
+    enum tide_err err;
+
+    if (!(seconds >= SECONDS_MIN && seconds <= SECONDS_MAX))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "`below` must be from 1e-9 to 1e9");
+    err = tide_promql_parse_selector(selector, arena, &query, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (query.root->u.selector.name.len == 0)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the selector must begin with a name");
+    else
+        err = make_queries(&query.root->u.selector, seconds, arena, out);
+    tide_promql_release(&query);
+    return err;
+}
