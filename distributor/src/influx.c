@@ -31,6 +31,7 @@ static enum tide_err add_point(struct tide__lines *lines, const struct tide_infl
                                            .key = tide_hash128(field.name, series.lo),
                                            .line = in->line,
                                            .ts_ms = in->has_time ? in->ts_ms : lines->head->now_ms,
+                                           .fraction_ns = in->fraction_ns,
                                            .bits = in->fields[i].bits};
 
         sample.key.hi ^= series.hi;
@@ -51,6 +52,8 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
 
     while (err == TIDE_OK) {
         err = tide_influx_next(&in, &why);
+        if (err == TIDE_OK && in.invalid_count > 0)
+            tide__lines_refuse(lines, in.line, (uint32_t)in.invalid_count, why);
         if (err == TIDE_OK)
             err = add_point(lines, &in);
         else if (err == TIDE_ERR_INVALID) {
@@ -94,8 +97,11 @@ static const char *write_answer(void *caller, int status, const char *text,
     return "application/json";
 }
 
-static const struct tide__door influx_door = {
-    .stage = stage, .print = tide__lines_print, .answer = write_answer, .status_ok = 204};
+static const struct tide__door influx_door = {.stage = stage,
+                                              .print = tide__lines_print,
+                                              .answer = write_answer,
+                                              .status_ok = 204,
+                                              .last_write_wins = true};
 
 /* Reads the unit of timestamps and the name of the database, which becomes the label db. */
 static enum tide_err read_head(struct tide__lines_head *head, struct tide_diag *diag)

@@ -116,6 +116,43 @@ static enum tide_err locate(struct tide__lines *lines, const struct tide__line_s
     return TIDE_END;
 }
 
+/* ---- Samples ---- */
+
+struct staged_sample {
+    uint32_t index; /* In the push for its shard. */
+    uint32_t fraction_ns;
+};
+
+/* Keeps only the later value if the request has had a sample of this series and millisecond
+ * already, and returns true then. Otherwise remembers the sample, which must be staged next. */
+static bool deduplicate(struct tide__lines *lines, const struct tide__line_sample *sample,
+                        uint32_t shard)
+{
+    struct tide_push_builder *builder = &lines->s->stages[shard].builder;
+    const struct tide_slice time = {(const uint8_t *)&sample->ts_ms, sizeof(sample->ts_ms)};
+    struct tide_hash128 key = tide_hash128(time, sample->key.lo);
+    struct staged_sample staged = {builder->sample_count, sample->fraction_ns}, *earlier;
+    uint32_t at;
+
+    key.hi ^= sample->key.hi;
+    if (lines->staged.failed || builder->values.failed)
+        return false;
+    if (!tide__ref_cache_get(lines->staged_indexes, key, &shard, &at)) {
+        tide__ref_cache_put(lines->staged_indexes, key, shard,
+                            (uint32_t)(lines->staged.len / sizeof(staged)));
+        tide_buf_add(&lines->staged, &staged, sizeof(staged));
+        return false;
+    }
+    earlier = (struct staged_sample *)(void *)lines->staged.ptr + at;
+    if (sample->fraction_ns >= earlier->fraction_ns) {
+        earlier->fraction_ns = sample->fraction_ns;
+        memcpy(builder->values.ptr + earlier->index * sizeof(sample->bits), &sample->bits,
+               sizeof(sample->bits));
+    }
+    lines->s->outcome->samples_dropped++;
+    return true;
+}
+
 enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line_sample *sample)
 {
     struct tide__stager *s = lines->s;
@@ -131,6 +168,8 @@ enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line
     err = locate(lines, sample, &shard, &ref);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
+    if (lines->staged_indexes != NULL && deduplicate(lines, sample, shard))
+        return TIDE_OK;
     stage = &s->stages[shard];
     tide_push_add_sample(&stage->builder, ref, sample->ts_ms, sample->bits);
     tide_buf_add(&stage->items, &sample->line, sizeof(sample->line));
@@ -167,11 +206,15 @@ enum tide_err tide__lines_stage(struct tide__lines *lines, struct tide_slice bod
         tide_mem_array(lines->pairs_max + TIDE__REQUEST_LABELS_MAX + 1, sizeof(*lines->pairs));
     lines->arena = tide_arena_new(0);
     err = lines->pairs == NULL || lines->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    if (err == TIDE_OK && lines->s->body->door->last_write_wins)
+        err = tide__ref_cache_new(lines->s->limits.samples_max, &lines->staged_indexes);
     if (err == TIDE_OK) {
         tide__ref_cache_begin(lines->s->options.cache);
         err = read(lines, body);
         tide__ref_cache_end(lines->s->options.cache);
     }
+    tide__ref_cache_free(lines->staged_indexes);
+    tide_buf_deinit(&lines->staged);
     tide_arena_free(lines->arena);
     tide_mem_free(lines->pairs);
     return err;

@@ -31,6 +31,10 @@ struct tide__lines {
     size_t pairs_max;         /* Most labels that a line may have. */
     uint32_t sample_count;
     uint32_t refused_line; /* The last line with a series whose labels are bad. */
+    /* If the last write wins: an item for each staged sample, and the index of each item by series
+     * and millisecond. Otherwise the table is NULL. */
+    struct tide_buf staged;
+    struct tide_ref_cache *staged_indexes;
     /* Gets the labels of a series, in lines->pairs. series is what tide__lines_add() was given. */
     enum tide_err (*labels)(struct tide__lines *lines, const void *series, size_t *count,
                             const char **why);
@@ -41,6 +45,7 @@ struct tide__line_sample {
     struct tide_hash128 key; /* Names the series. */
     uint32_t line;
     int64_t ts_ms;
+    uint32_t fraction_ns; /* Orders the samples of one millisecond. */
     uint64_t bits;
     const struct tide_exemplar *exemplar; /* NULL: there is none. */
 };

@@ -4,11 +4,9 @@
 #include "stager_private.h"
 #include "write_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/http/json.h"
 
-#include <stdatomic.h>
 #include <strings.h>
 
 /* State that a stager keeps for these requests. */
@@ -20,51 +18,10 @@ struct tide__otlp_stage {
     struct tide_otlp_sample waiting[TIDE__LOOKUPS_MAX];
     unsigned waiting_count;
     uint32_t last_refused; /* Index of a data point. */
+    bool skips_info;       /* The target_info of this resource says nothing, or is invalid. */
 };
 
 static const struct tide_otlp_options defaults;
-
-/* ---- target_info ---- */
-
-#define INFO_SLOTS 4096u
-/* A sample that is further ahead of the clock is not remembered: it may be refused, and would stop
- * all others until then. */
-#define INFO_AHEAD_MS 60000
-
-/* Requests of one resource may overtake each other. target_info always has the value 1, so an older
- * sample of it says nothing, but inserting it would cost more than appending. Resources that share
- * a slot replace each other, and then older samples are stored. Relaxed: mixing up two of them
- * costs one sample. */
-struct tide__info_times {
-    struct {
-        atomic_uint_fast64_t key;
-        atomic_int_fast64_t newest_ms;
-    } slots[INFO_SLOTS];
-};
-
-struct tide__info_times *tide__info_times_new(void)
-{
-    return tide_mem_new(sizeof(struct tide__info_times));
-}
-
-/* Returns whether a newer sample of this target_info has been seen. Otherwise remembers this one,
- * unless it is from the future. */
-static bool is_old_info(struct tide__info_times *times, const struct tide_otlp_sample *sample)
-{
-    const struct tide_hash128 key = sample->series.key;
-    const int64_t newest_plausible_ms = tide_clock_wall_ms() + INFO_AHEAD_MS;
-    atomic_uint_fast64_t *slot_key = &times->slots[key.lo % INFO_SLOTS].key;
-    atomic_int_fast64_t *newest_ms = &times->slots[key.lo % INFO_SLOTS].newest_ms;
-
-    if (atomic_load_explicit(slot_key, memory_order_relaxed) == key.hi &&
-        atomic_load_explicit(newest_ms, memory_order_relaxed) > sample->ts_ms)
-        return true;
-    if (sample->ts_ms > newest_plausible_ms)
-        return false;
-    atomic_store_explicit(slot_key, key.hi, memory_order_relaxed);
-    atomic_store_explicit(newest_ms, sample->ts_ms, memory_order_relaxed);
-    return false;
-}
 
 /* ---- Stages ---- */
 
@@ -88,6 +45,7 @@ static enum tide_err prepare(struct tide__stager *s)
         return TIDE_ERR_NO_MEMORY;
     s->otlp->s = s;
     s->otlp->waiting_count = 0;
+    s->otlp->skips_info = false;
     s->otlp->last_refused = UINT32_MAX;
     return s->otlp->reader != NULL ? TIDE_OK
                                    : tide_otlp_reader_new(options, &s->limits, &s->otlp->reader);
@@ -187,9 +145,10 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
 
     if (tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
-    if (sample->point != UINT32_MAX && sample->point == otlp->last_refused)
+    if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused)
         return TIDE_END; /* Its other series have the same fault, or the answer names them. */
     err = add_series(otlp, sample, shard, ref, &diag);
+    otlp->skips_info = sample->point == UINT32_MAX && err != TIDE_OK;
     if (err == TIDE_ERR_TOO_LARGE)
         s->outcome->diag = diag;
     if (err != TIDE_ERR_INVALID)
@@ -269,14 +228,21 @@ static enum tide_err stage_waiting(void *context)
     return err;
 }
 
+static enum tide_err end_resource(void *context)
+{
+    struct tide__otlp_stage *otlp = context;
+    const enum tide_err err = stage_waiting(otlp);
+
+    otlp->skips_info = false;
+    return err;
+}
+
 /* Stages a sample, or asks for its cache line and stages it later, as for remote_write. */
 static enum tide_err take_sample(void *context, const struct tide_otlp_sample *sample)
 {
     struct tide__otlp_stage *otlp = context;
     enum tide_err err;
 
-    if (sample->point == UINT32_MAX && is_old_info(otlp->s->options.info_times, sample))
-        return TIDE_OK;
     if (sample->histogram != NULL || sample->exemplar_count > 0) {
         err = stage_waiting(otlp);
         return err == TIDE_OK ? stage_sample(otlp, sample) : err;
@@ -308,7 +274,7 @@ static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
     const struct tide_otlp_sink sink = {.context = s->otlp,
                                         .sample = take_sample,
                                         .metric = take_metric,
-                                        .resource_end = stage_waiting,
+                                        .resource_end = end_resource,
                                         .refused = refused};
 
     if (err != TIDE_OK)

@@ -29,6 +29,8 @@ struct tide__door {
                           const struct tide__write_outcome *outcome, struct tide_buf *body);
     int status_ok;       /* The HTTP status if all was stored. */
     bool may_store_part; /* It is also the status if some samples were refused for good. */
+    /* Another value for the millisecond of a sample replaces it, instead of being refused. */
+    bool last_write_wins;
 };
 extern const struct tide__door tide__remote_write;
 extern const struct tide__door tide__otlp;
@@ -45,6 +47,7 @@ struct tide__write_body {
     bool is_text;                         /* The body is not a protobuf message. */
     const struct tide__lines_head *lines; /* Only for lines of text. */
     bool with_labels; /* Sends the labels of all series, also of those whose reference is known. */
+    bool replaces;    /* Its samples replace stored ones with the same time. */
 };
 
 /* Counts what became of a request's samples. Staging counts what it refuses itself; the sender of
@@ -56,7 +59,8 @@ struct tide__write_outcome {
     uint64_t samples_refused;
     uint64_t points_refused; /* OTLP: data points that were refused at least in part. */
     uint64_t series_refused; /* Series with bad labels or a histogram that cannot be stored. */
-    /* Relabelling dropped these. For the sender they count as written. */
+    /* Relabelling dropped these, or a later sample of the request replaced them. For the sender
+     * they count as written. */
     uint64_t samples_dropped;
     uint64_t histograms_dropped;
     uint64_t exemplars_dropped;
@@ -108,7 +112,6 @@ struct tide__stage_options {
     struct tide_limits *tenant_limits;    /* Borrowed; NULL: all tenants have those above. */
     struct tide_sieve *sieve;             /* Relabelling rules, or NULL. Copied as a reference. */
     const struct tide_otlp_options *otlp; /* Borrowed; NULL: the defaults. */
-    struct tide__info_times *info_times;  /* Set by tide__stagers_new(). */
 };
 
 TIDE_CHECK_RESULT enum tide_err tide__stagers_new(const struct tide__stage_options *options,

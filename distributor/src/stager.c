@@ -121,11 +121,6 @@ enum tide_err tide__stagers_new(const struct tide__stage_options *options,
     if (all == NULL)
         return TIDE_ERR_NO_MEMORY;
     all->options = *options;
-    all->options.info_times = tide__info_times_new();
-    if (all->options.info_times == NULL) {
-        tide_mem_free(all);
-        return TIDE_ERR_NO_MEMORY;
-    }
     tide_sieve_ref(options->sieve);
     pthread_mutex_init(&all->lock, NULL);
     *out = all;
@@ -143,7 +138,6 @@ void tide__stagers_free(struct tide__stagers *all)
         stager_free(s);
     }
     tide_sieve_unref(all->options.sieve);
-    tide_mem_free(all->options.info_times);
     pthread_mutex_destroy(&all->lock);
     tide_mem_free(all);
 }
@@ -458,6 +452,8 @@ enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__writ
     s->staged_bytes = 0;
     s->first_stage = 0;
     s->lookup_count = 0;
+    for (uint32_t i = 0; i < s->options.shard_count; i++)
+        s->stages[i].builder.replaces = body->replaces;
     limits_begin(s);
     rules_begin(s);
     err = body_open(s, body, &outcome->diag);

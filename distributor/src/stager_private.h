@@ -107,9 +107,6 @@ TIDE_CHECK_RESULT enum tide_err tide__stager_metadata(struct tide__stager *s,
 bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t ts_ms,
                             int64_t start_ms);
 
-/* Remembers the newest times of target_info, for all stagers. Returns NULL if there is no memory.
- */
-struct tide__info_times *tide__info_times_new(void);
 void tide__otlp_stage_free(struct tide__otlp_stage *otlp); /* NULL is allowed. */
 
 #endif

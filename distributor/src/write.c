@@ -3,6 +3,7 @@
 #include "distributor_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/model/fresh.h"
@@ -65,6 +66,7 @@ struct write_request {
     uint32_t pushes_left;
     enum tide_err err;   /* The first push that failed. */
     bool reference_lost; /* A shard did not know a reference. */
+    bool has_conflict;   /* A shard has another value for the time of a sample. */
     struct tide__write_outcome outcome;
     uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
                                refused; UINT32_MAX: none. */
@@ -373,12 +375,16 @@ static void count_refused_point(struct write_request *request, uint32_t point)
 static void count_refused(struct write_request *request, const struct tide__staged_push *push,
                           const struct tide_push_result *result)
 {
-    uint32_t histograms_refused = 0;
+    uint32_t refused = 0, histograms_refused = 0;
 
     for (uint32_t i = 0; i < result->reject_count; i++) {
         const struct tide_push_reject *reject = &result->rejects[i];
 
+        if (reject->why == TIDE_ERR_EXISTS && request->body.replaces)
+            continue; /* It is stored, as any write is, beside what blocks have for its time. */
+        refused++;
         histograms_refused += reject->index >= push->sample_count;
+        request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
         if (reject->why == TIDE_ERR_NOT_FOUND) {
             request->reference_lost = true;
             continue;
@@ -391,9 +397,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
             request->refused_why = reject->why;
         }
     }
-    request->outcome.samples_refused += result->reject_count;
-    request->outcome.samples_written +=
-        push->sample_count - (result->reject_count - histograms_refused);
+    request->outcome.samples_refused += refused;
+    request->outcome.samples_written += push->sample_count - (refused - histograms_refused);
     request->outcome.histograms_written += push->histogram_count - histograms_refused;
     request->outcome.exemplars_written += push->exemplar_count - result->exemplar_reject_count;
     request->outcome.faults.counts[TIDE__FAULT_EXEMPLAR_REFUSED] += result->exemplar_reject_count;
@@ -480,6 +485,14 @@ static int64_t again_at(const struct write_request *request)
                             : within(waited_ms / 2, SCARCE_PAUSE_MS_MIN, SCARCE_PAUSE_MS_MAX));
 }
 
+/* Returns whether the request is to be sent again, to replace the values that it conflicts with.
+ * Replacing is slower than appending and rarely needed, so it is never tried first. */
+static bool must_replace(const struct write_request *request)
+{
+    return request->has_conflict && request->body.door->last_write_wins &&
+           !request->body.replaces && tide_format() >= TIDE_FORMAT_RESULTS;
+}
+
 /* Answers the request after all its pushes have been answered, or has it sent again. */
 static void finish(struct write_request *request)
 {
@@ -552,7 +565,7 @@ static void run_again(struct write_request *request)
 {
     tide__staged_free(&request->staged);
     tide_buf_reset(&request->refused_points);
-    request->reference_lost = false;
+    request->reference_lost = request->has_conflict = false;
     request->err = TIDE_OK;
     request->outcome = (struct tide__write_outcome){0};
     request->first_refused = UINT32_MAX;
@@ -563,6 +576,7 @@ static void run_again(struct write_request *request)
 void tide__write_finish_slow(struct write_request *request)
 {
     const bool again = request->reference_lost && !request->body.with_labels;
+    const bool replaces = must_replace(request);
 
     if (request->sends_rest) {
         request->err = TIDE_OK;
@@ -571,7 +585,9 @@ void tide__write_finish_slow(struct write_request *request)
     }
     if (again) /* A shard has dropped a series that had no samples left. */
         request->body.with_labels = true;
-    if (again || request->slow.due_ms != 0) {
+    if (replaces)
+        request->body.replaces = true;
+    if (again || replaces || request->slow.due_ms != 0) {
         run_again(request);
         return;
     }

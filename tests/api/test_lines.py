@@ -134,6 +134,20 @@ class Lines(unittest.TestCase):
         self.assertEqual(set(self.held("influx3")), {"a_v", "c_v"})
         self.assertIn("precision", self.post("/write?precision=days", "a v=1", 400).json()["message"])
 
+    def test_the_last_point_of_a_millisecond_counts(self):
+        at = self.now_ms - 5000
+        lines = "valve open=1,n=1 {0}000001\nvalve open=0 {0}000900\nvalve open=2,n=2 {0}000500\nvalve n=3 {0}000500\n".format(at)
+        self.post("/write", lines, tenant="valve")
+        self.assertEqual(self.held("valve"), {"valve_open": ("0", at), "valve_n": ("3", at)})
+        self.post("/write", "valve open=7 %d000950\npump on=1 %d000000" % (at, at), tenant="valve")
+        self.assertEqual(self.held("valve"), {"valve_open": ("7", at), "valve_n": ("3", at), "pump_on": ("1", at)})
+        self.post("/api/v1/import/prometheus", "valve_open 8 %d" % at, 400, tenant="valve")  # Other protocols replace nothing.
+
+    def test_a_bad_field_costs_only_itself(self):
+        reply = self.post("/write", "room heat=None,light=3", 400, tenant="fields")
+        self.assertIn("partial write: line 1", reply.json()["error"])
+        self.assertEqual(set(self.held("fields")), {"room_light"})
+
     def test_what_senders_to_influxdb_ask_first(self):
         self.assertEqual(self.tide.get("/ping").status, 204)
         self.assertEqual(self.tide.get("/health").json()["status"], "pass")

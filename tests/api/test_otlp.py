@@ -98,6 +98,66 @@ class Otlp(unittest.TestCase):
         reply = self.send(json.dumps(body), JSON)
         self.assertEqual(reply.json()["partialSuccess"]["rejectedDataPoints"], "1")
 
+    def send_json(self, *metrics, resource=()):
+        """Sends metrics that are JSON texts. Returns partialSuccess."""
+        text = '{"resource_metrics": [{"resource": {"attributes": [%s]}, "scopeMetrics": [{"metrics": [%s]}]}]}' % (",".join(resource), ",".join(metrics))
+        reply = self.send(text.replace("NOW", '"%d"' % (NOW * 10 ** 9)).encode("latin-1"), JSON)
+        self.assertEqual(reply.status, 200, reply)
+        return reply.json().get("partialSuccess", {})
+
+    def test_json_of_protobuf_printers(self):
+        self.assertEqual(self.send_json('''{"name": "printed", "sum": {"aggregation_temporality": "AGGREGATION_TEMPORALITY_CUMULATIVE", "is_monotonic": true,
+            "data_points": [{"time_unix_nano": NOW, "as_int": "7", "attributes": [{"key": "a", "value": {"string_value": "b"}}],
+                             "exemplars": [{"time_unix_nano": NOW, "as_double": 1, "span_id": "AAECAwQFBgc="}, {"span_id": "?"}]}]}}'''), {})
+        self.assertEqual(self.series("printed_total"), {(("__name__", "printed_total"), ("a", "b")): "7"})
+        (found,) = self.tide.get("/api/v1/query_exemplars", query="printed_total", start=NOW - 1, end=NOW + 1).json()["data"]
+        self.assertEqual([exemplar["labels"] for exemplar in found["exemplars"]], [{"span_id": "0001020304050607"}])
+
+    def test_odd_values_in_json_cost_only_themselves(self):
+        def gauge(name, members):
+            return '{"name": "%s", "gauge": {"dataPoints": [{"timeUnixNano": NOW, %s}]}}' % (name, members)
+
+        def labelled(value):
+            return '"asInt": 1, "attributes": [{"key": "a", "value": {%s}}]' % value
+
+        for n, (members, value, label) in enumerate((
+                ('"asDouble": 18446744073709552000', "18446744073709552000", None), ('"asInt": 18446744073709552000', "18446744073709552000", None),
+                ('"asInt": "-9223372036854775808"', "-9223372036854776000", None), ('"asInt": 0.5', "0.5", None), ('"asDouble": -1e999', "-Inf", None),
+                ('"asDouble": null', "NaN", None), ('"asDouble": NaN', "NaN", None), ('"asDouble": "Infinity"', "+Inf", None),
+                ('"asDouble": null, "asInt": 3', "3", None), (labelled('"intValue": 1e21'), "1", "1e+21"),
+                (labelled(r'"stringValue": "\ude00\ud83d\ude00\\ud83d\ud83d"'), "1", "\ufffd\U0001f600\\ud83d\ufffd"),
+                (labelled('"stringValue": "cut\xf0\x9f", "doubleValue": null'), "1", "cut\ufffd"),
+                ('"asInt": null', None, "has no value"), ('"asDouble": "many"', None, '"asDouble" is invalid'),
+                (labelled('"boolValue": 5'), None, '"boolValue" is invalid'))):
+            with self.subTest(members=members):
+                answer = self.send_json(gauge("odd_%d" % n, members), gauge("beside_%d" % n, '"asInt": 7'), resource=['{"key": "x", "value": 5}'])
+                self.assertEqual(list(self.series("beside_%d" % n).values()), ["7"])
+                found = [(dict(labels).get("a"), sample) for labels, sample in self.series("odd_%d" % n).items()]
+                if value is None:
+                    self.assertEqual((found, answer["rejectedDataPoints"]), ([], "1"))
+                    self.assertIn(label, answer["errorMessage"])
+                else:
+                    self.assertEqual((found, answer), ([(label, value)], {}))
+        self.assertEqual(self.send_json('''{"name": "endless", "histogram": {"aggregationTemporality": 2, "dataPoints": [
+            {"timeUnixNano": NOW, "count": 3, "explicitBounds": [1, null], "bucketCounts": [1, 2, 0]}]}}'''), {})
+        self.assertEqual({dict(labels)["le"]: value for labels, value in self.series("endless_bucket").items()}, {"1": "1", "+Inf": "3"})
+
+    def test_long_attributes_of_resources_and_exemplars_cost_only_themselves(self):
+        point = number(1.0) + field_bytes(5, fixed(2, NOW * 10 ** 9) + attributes(7, {"statement": "x" * 70000}))
+        resource = {"service.name": "java", "process.command_line": "x" * 70000, "cut": b"\xf0\x9f", "rack": "7"}
+        reply = self.send(request(metric("of_java", 7, [point], "", CUMULATIVE), resource=resource))
+        self.assertEqual((reply.status, reply.body), (200, b""))
+        self.assertEqual(self.series('of_java * on (job) group_left (rack) target_info{job="java"}'), {(("job", "java"), ("rack", "7")): "1"})
+
+    def test_each_point_can_be_joined_with_target_info(self):
+        """Also after newer points, and with a point whose clock is wrong by years."""
+        resource = {"service.name": "batch", "zone": "north"}
+        for seconds in ([NOW], [NOW - 3600 + 20 * i for i in range(90)][::-1] + [1]):
+            self.assertEqual(self.send(request(metric("queue", 5, [number(5.0, second) for second in seconds]), resource=resource)).body, b"")
+        for query in ("queue", "queue * on (job) group_left (zone) target_info"):
+            self.assertEqual(self.tide.query("count_over_time((%s)[2h:10s])" % query, NOW)[0]["value"][1], "209")
+        self.assertLess(int(self.tide.query('count_over_time(target_info{job="batch"}[60y])', NOW)[0]["value"][1]), 40)
+
     def test_partial_success_counts_points_and_names_the_first(self):
         good = metric("good", 5, [number(1.0)])
         cases = [(metric("delta", 7, [number(1.0), number(2.0)], "", 1), 2, "metric delta: delta temporality"),

@@ -5,6 +5,8 @@
 #include "tide/base/number.h"
 
 #define NS_PER_MS 1000000
+#define INVALID_VALUE                                                                              \
+    "the value of a field is neither a float64 nor a boolean nor a text in quotation marks"
 
 /* ---- Lines ---- */
 
@@ -83,10 +85,9 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
             return "a field has no name, or no =";
         *rest = tide__from(*rest, name_len + 1);
         value = tide__cut(rest, value_len(*rest));
-        if (!read_value(value, &field.bits, &is_number))
-            return "the value of a field is neither a float64 nor a boolean nor a text in "
-                   "quotation marks";
-        if (is_number) {
+        if (!read_value(value, &field.bits, &is_number)) {
+            in->invalid_count++;
+        } else if (is_number) {
             *err = tide_mem_grow((void **)&in->fields, &in->field_capacity, in->field_count + 1,
                                  sizeof(*in->fields));
             if (*err != TIDE_OK)
@@ -101,9 +102,10 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
     }
 }
 
-/* Converts a timestamp in units to milliseconds. Returns false if it is out of range. */
-static bool read_time(struct tide_slice text, int64_t unit_ns, int64_t *out_ms)
+/* Sets the time of the point from its timestamp. Returns false if it is out of range. */
+static bool read_time(struct tide_influx *in, struct tide_slice text)
 {
+    const int64_t unit_ns = in->unit_ns;
     int64_t units;
 
     if (!tide_number_parse_i64(text, &units))
@@ -111,13 +113,14 @@ static bool read_time(struct tide_slice text, int64_t unit_ns, int64_t *out_ms)
     if (unit_ns < NS_PER_MS) {
         const int64_t per_ms = NS_PER_MS / unit_ns;
 
-        *out_ms = units / per_ms - (units % per_ms < 0);
+        in->ts_ms = units / per_ms - (units % per_ms < 0);
+        in->fraction_ns = (uint32_t)((units % per_ms + per_ms) % per_ms * unit_ns);
         return true;
     }
     if (units > TIDE_TIME_MS_MAX / (unit_ns / NS_PER_MS) ||
         units < -TIDE_TIME_MS_MAX / (unit_ns / NS_PER_MS))
         return false;
-    *out_ms = units * (unit_ns / NS_PER_MS);
+    in->ts_ms = units * (unit_ns / NS_PER_MS);
     return true;
 }
 
@@ -140,7 +143,7 @@ static const char *read_point(struct tide_influx *in, struct tide_slice *text, e
     *text = line;
     time = tide_slice_trim(tide__cut_line(text));
     in->has_time = time.len > 0;
-    return !in->has_time || read_time(time, in->unit_ns, &in->ts_ms)
+    return !in->has_time || read_time(in, time)
                ? NULL
                : "the timestamp is not an integer, or out of range";
 }
@@ -162,17 +165,22 @@ enum tide_err tide_influx_next(struct tide_influx *in, const char **why)
         struct tide_slice after = in->rest, text = in->rest;
         const struct tide_slice line = tide_slice_trim(tide__cut_line(&after));
         enum tide_err err = TIDE_OK;
+        bool is_point;
 
         in->line++;
         in->rest = after;
         if (line.len == 0 || line.ptr[0] == '#')
             continue;
         text = (struct tide_slice){line.ptr, text.len - (size_t)(line.ptr - text.ptr)};
-        in->field_count = 0;
+        in->field_count = in->invalid_count = 0;
+        in->fraction_ns = 0;
         *why = read_point(in, &text, &err);
         if (err != TIDE_OK)
             return err;
-        if (*why != NULL)
+        is_point = *why == NULL && (in->invalid_count == 0 || in->field_count > 0);
+        if (in->invalid_count > 0)
+            *why = INVALID_VALUE;
+        if (!is_point)
             return TIDE_ERR_INVALID;
         if (text.len < after.len) { /* The point had several lines. */
             in->line += line_ends((struct tide_slice){after.ptr, after.len - text.len});

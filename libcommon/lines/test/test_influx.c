@@ -33,7 +33,7 @@ static void expect(int64_t unit_ns, const char *body, const char *wanted)
     enum tide_err err;
 
     while ((err = tide_influx_next(&in, &why)) != TIDE_END) {
-        if (err != TIDE_OK)
+        if (err != TIDE_OK || in.invalid_count > 0)
             tide_buf_printf(&out, "line %u: %s\n", in.line, why);
         for (size_t i = 0; err == TIDE_OK && i < in.field_count; i++) {
             put_labels(&in, in.fields[i].name, &out);
@@ -112,6 +112,14 @@ static void test_influx__bad_lines_are_named(void **state)
            "a_v{b=\"1\", c=\"2\", d=\"3\"} 1\n<there are too many labels> 1\n");
 }
 
+static void test_influx__a_bad_value_costs_only_its_field(void **state)
+{
+    (void)state;
+    expect(1, "a u=1,v=None,w=1e400,x=,y=2i 5000000\nb v=3",
+           "line 1: the value of a field is neither a float64 nor a boolean nor a text in "
+           "quotation marks\na_u 1 @5\na_y 2 @5\nb_v 3\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +127,7 @@ int main(void)
         cmocka_unit_test(test_influx__escapes),
         cmocka_unit_test(test_influx__times_have_units),
         cmocka_unit_test(test_influx__bad_lines_are_named),
+        cmocka_unit_test(test_influx__a_bad_value_costs_only_its_field),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

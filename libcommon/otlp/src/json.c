@@ -1,11 +1,16 @@
 /* Translates OTLP/JSON to the protobuf message that it stands for. Source: OTLP Specification,
  * "JSON Protobuf Encoding": names in lowerCamelCase, 64-bit integers as texts or numbers,
  * enumerations as numbers, trace ids in hexadecimal, other bytes in base64, unknown names ignored.
+ * What protobuf's own JSON printers write is read, too: the names of the .proto file, names of
+ * enumerations, and ids in base64.
  */
 #include "tide/otlp/otlp.h"
 
+#include "json_private.h"
+
 #include "tide/base/number.h"
 
+#include <ctype.h>
 #include <jansson.h>
 #include <math.h>
 
@@ -19,7 +24,26 @@
 /* Deepest nesting of messages. Only attributes nest. */
 #define DEPTH_MAX 64u
 
-enum type { MESSAGE, TEXT, BASE64, HEX, FIXED64, INT64, SINT32, DOUBLE, BOOL };
+/* Most fields of a message. */
+#define FIELDS_MAX 11u
+
+enum type {
+    /* Messages, by what an invalid value in them costs: */
+    MESSAGE,  /* the same as in the message around it, or else the whole request; */
+    OPTIONAL, /* this message, which is left out; */
+    POINT,    /* this data point, which is rejected. */
+    TEXT,
+    BASE64,
+    ID,
+    FIXED64,
+    SFIXED64,
+    UINT64,
+    INT64,
+    SINT32,
+    TEMPORALITY,
+    DOUBLE,
+    BOOL
+};
 
 /* A field of a message. */
 struct field {
@@ -50,18 +74,18 @@ static const struct field any_fields[] = {{"stringValue", 1, TEXT, false, NULL},
 static const struct field exemplar_fields[] = {
     {"timeUnixNano", 2, FIXED64, false, NULL},
     {"asDouble", 3, DOUBLE, false, NULL},
-    {"spanId", 4, HEX, false, NULL},
-    {"traceId", 5, HEX, false, NULL},
-    {"asInt", 6, FIXED64, false, NULL},
-    {"filteredAttributes", 7, MESSAGE, true, key_value_fields},
+    {"spanId", 4, ID, false, NULL},
+    {"traceId", 5, ID, false, NULL},
+    {"asInt", 6, SFIXED64, false, NULL},
+    {"filteredAttributes", 7, OPTIONAL, true, key_value_fields},
     END};
 static const struct field number_fields[] = {{"startTimeUnixNano", 2, FIXED64, false, NULL},
                                              {"timeUnixNano", 3, FIXED64, false, NULL},
                                              {"asDouble", 4, DOUBLE, false, NULL},
-                                             {"exemplars", 5, MESSAGE, true, exemplar_fields},
-                                             {"asInt", 6, FIXED64, false, NULL},
+                                             {"exemplars", 5, OPTIONAL, true, exemplar_fields},
+                                             {"asInt", 6, SFIXED64, false, NULL},
                                              {"attributes", 7, MESSAGE, true, key_value_fields},
-                                             {"flags", 8, INT64, false, NULL},
+                                             {"flags", 8, UINT64, false, NULL},
                                              END};
 static const struct field histogram_point_fields[] = {
     {"startTimeUnixNano", 2, FIXED64, false, NULL},
@@ -70,12 +94,12 @@ static const struct field histogram_point_fields[] = {
     {"sum", 5, DOUBLE, false, NULL},
     {"bucketCounts", 6, FIXED64, true, NULL},
     {"explicitBounds", 7, DOUBLE, true, NULL},
-    {"exemplars", 8, MESSAGE, true, exemplar_fields},
+    {"exemplars", 8, OPTIONAL, true, exemplar_fields},
     {"attributes", 9, MESSAGE, true, key_value_fields},
-    {"flags", 10, INT64, false, NULL},
+    {"flags", 10, UINT64, false, NULL},
     END};
 static const struct field buckets_fields[] = {
-    {"offset", 1, SINT32, false, NULL}, {"bucketCounts", 2, INT64, true, NULL}, END};
+    {"offset", 1, SINT32, false, NULL}, {"bucketCounts", 2, UINT64, true, NULL}, END};
 static const struct field exponential_point_fields[] = {
     {"attributes", 1, MESSAGE, true, key_value_fields},
     {"startTimeUnixNano", 2, FIXED64, false, NULL},
@@ -86,9 +110,11 @@ static const struct field exponential_point_fields[] = {
     {"zeroCount", 7, FIXED64, false, NULL},
     {"positive", 8, MESSAGE, false, buckets_fields},
     {"negative", 9, MESSAGE, false, buckets_fields},
-    {"flags", 10, INT64, false, NULL},
-    {"exemplars", 11, MESSAGE, true, exemplar_fields},
+    {"flags", 10, UINT64, false, NULL},
+    {"exemplars", 11, OPTIONAL, true, exemplar_fields},
     END};
+_Static_assert(sizeof(exponential_point_fields) == (FIELDS_MAX + 1) * sizeof(struct field),
+               "this is the message with the most fields");
 static const struct field quantile_fields[] = {
     {"quantile", 1, DOUBLE, false, NULL}, {"value", 2, DOUBLE, false, NULL}, END};
 static const struct field summary_point_fields[] = {
@@ -98,23 +124,23 @@ static const struct field summary_point_fields[] = {
     {"sum", 5, DOUBLE, false, NULL},
     {"quantileValues", 6, MESSAGE, true, quantile_fields},
     {"attributes", 7, MESSAGE, true, key_value_fields},
-    {"flags", 8, INT64, false, NULL},
+    {"flags", 8, UINT64, false, NULL},
     END};
-static const struct field gauge_fields[] = {{"dataPoints", 1, MESSAGE, true, number_fields}, END};
-static const struct field sum_fields[] = {{"dataPoints", 1, MESSAGE, true, number_fields},
-                                          {"aggregationTemporality", 2, INT64, false, NULL},
+static const struct field gauge_fields[] = {{"dataPoints", 1, POINT, true, number_fields}, END};
+static const struct field sum_fields[] = {{"dataPoints", 1, POINT, true, number_fields},
+                                          {"aggregationTemporality", 2, TEMPORALITY, false, NULL},
                                           {"isMonotonic", 3, BOOL, false, NULL},
                                           END};
 static const struct field histogram_fields[] = {
-    {"dataPoints", 1, MESSAGE, true, histogram_point_fields},
-    {"aggregationTemporality", 2, INT64, false, NULL},
+    {"dataPoints", 1, POINT, true, histogram_point_fields},
+    {"aggregationTemporality", 2, TEMPORALITY, false, NULL},
     END};
 static const struct field exponential_fields[] = {
-    {"dataPoints", 1, MESSAGE, true, exponential_point_fields},
-    {"aggregationTemporality", 2, INT64, false, NULL},
+    {"dataPoints", 1, POINT, true, exponential_point_fields},
+    {"aggregationTemporality", 2, TEMPORALITY, false, NULL},
     END};
-static const struct field summary_fields[] = {
-    {"dataPoints", 1, MESSAGE, true, summary_point_fields}, END};
+static const struct field summary_fields[] = {{"dataPoints", 1, POINT, true, summary_point_fields},
+                                              END};
 static const struct field metric_fields[] = {
     {"name", 1, TEXT, false, NULL},
     {"description", 2, TEXT, false, NULL},
@@ -127,13 +153,13 @@ static const struct field metric_fields[] = {
     END};
 static const struct field scope_fields[] = {{"name", 1, TEXT, false, NULL},
                                             {"version", 2, TEXT, false, NULL},
-                                            {"attributes", 3, MESSAGE, true, key_value_fields},
+                                            {"attributes", 3, OPTIONAL, true, key_value_fields},
                                             END};
 static const struct field scope_metrics_fields[] = {{"scope", 1, MESSAGE, false, scope_fields},
                                                     {"metrics", 2, MESSAGE, true, metric_fields},
                                                     {"schemaUrl", 3, TEXT, false, NULL},
                                                     END};
-static const struct field resource_fields[] = {{"attributes", 1, MESSAGE, true, key_value_fields},
+static const struct field resource_fields[] = {{"attributes", 1, OPTIONAL, true, key_value_fields},
                                                END};
 static const struct field resource_metrics_fields[] = {
     {"resource", 1, MESSAGE, false, resource_fields},
@@ -144,14 +170,6 @@ static const struct field request_fields[] = {
     {"resourceMetrics", 1, MESSAGE, true, resource_metrics_fields}, END};
 
 /* ---- Scalars ---- */
-
-static int hex_digit(char c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
 
 static int base64_digit(char c)
 {
@@ -187,80 +205,115 @@ static bool put_digits(const char *text, size_t len, unsigned width, int (*digit
     return true;
 }
 
-/* Reads a 64-bit integer from a text or a number. Texts may hold numbers up to 2^64 - 1. */
-static bool get_integer(const json_t *value, uint64_t *out)
+/* Appends a trace or span id. Their 16 and 8 bytes end with padding in base64. */
+static bool put_id(const char *text, size_t len, struct tide_buf *out)
 {
-    const char *text = json_string_value(value);
-    const char *digits = text;
-    uint64_t n = 0;
-
-    if (json_is_integer(value) || json_is_real(value)) {
-        const double real = json_number_value(value);
-
-        *out =
-            json_is_integer(value) ? (uint64_t)json_integer_value(value) : (uint64_t)(int64_t)real;
-        return json_is_integer(value) || (fabs(real) < 9e18 && real == floor(real));
-    }
-    if (text == NULL)
-        return false;
-    digits += text[0] == '-';
-    if (digits[0] == '\0')
-        return false;
-    for (; *digits >= '0' && *digits <= '9'; digits++) {
-        const uint64_t digit = (uint64_t)(*digits - '0');
-
-        if (n > (UINT64_MAX - digit) / 10)
-            return false;
-        n = n * 10 + digit;
-    }
-    *out = text[0] == '-' ? -n : n;
-    return *digits == '\0';
+    if (len > 0 && text[len - 1] == '=')
+        return put_digits(text, len, 6, base64_digit, out);
+    return len % 2 == 0 && put_digits(text, len, 4, tide__otlp_hex_digit, out);
 }
 
-static bool get_double(const json_t *value, uint64_t *out)
+static struct tide_slice text_of(const json_t *value)
 {
-    double v = json_number_value(value);
+    return (struct tide_slice){(const uint8_t *)json_string_value(value),
+                               json_string_length(value)};
+}
 
-    if (!json_is_number(value) &&
-        (!json_is_string(value) ||
-         !tide_number_parse(tide_slice_str(json_string_value(value)), &v)))
+/* Reads a number, which may be a string. JavaScript writes null for NaN and the infinities. */
+static bool get_double(const json_t *value, double *out)
+{
+    *out = json_is_null(value) ? NAN : json_number_value(value);
+    return json_is_null(value) || json_is_number(value) ||
+           (json_is_string(value) && tide_number_parse(text_of(value), out));
+}
+
+/* Reads an integer from -2^63 to 2^63 - 1, in any form that a number may have. */
+static bool get_signed(const json_t *value, int64_t *out)
+{
+    double real;
+
+    *out = json_integer_value(value);
+    if (json_is_integer(value) ||
+        (json_is_string(value) && tide_number_parse_i64(text_of(value), out)))
+        return true;
+    if (!get_double(value, &real) || !(fabs(real) < 0x1p63) || real != floor(real))
         return false;
-    *out = tide_value_bits(v);
+    *out = (int64_t)real;
     return true;
 }
 
-/* Appends a value without its tag. Returns false if it has the wrong type. */
+/* Reads an integer from 0 to 2^64 - 1. From 2^63 on it has the precision of a float64, like the
+ * sample that it becomes. */
+static bool get_unsigned(const json_t *value, uint64_t *out)
+{
+    int64_t n;
+    double real;
+
+    if (get_signed(value, &n)) {
+        *out = (uint64_t)n;
+        return n >= 0;
+    }
+    if (!get_double(value, &real) || !(real >= 0x1p63 && real <= 0x1p64))
+        return false;
+    *out = real == 0x1p64 ? UINT64_MAX : (uint64_t)real;
+    return true;
+}
+
+/* Returns an AggregationTemporality. For an unknown one that is 0, which costs only its metric. */
+static uint64_t temporality_of(const json_t *value)
+{
+    uint64_t number;
+
+    if (get_unsigned(value, &number))
+        return number;
+    if (tide_slice_eq(text_of(value), TIDE_SLICE("AGGREGATION_TEMPORALITY_DELTA")))
+        return 1;
+    return tide_slice_eq(text_of(value), TIDE_SLICE("AGGREGATION_TEMPORALITY_CUMULATIVE")) ? 2 : 0;
+}
+
+/* Appends a value without its tag. Returns false if it has the wrong type or is out of range. */
 static bool put_scalar(enum type type, const json_t *value, struct tide_buf *out)
 {
-    uint64_t v = 0;
+    uint64_t bits = 0;
+    int64_t n = 0;
+    double real = 0;
+    bool ok = true;
 
     switch (type) {
-    case DOUBLE:
-        if (!get_double(value, &v))
-            return false;
-        tide_buf_u64(out, v);
-        return true;
     case BOOL:
         tide_buf_byte(out, json_is_true(value));
         return json_is_boolean(value);
+    case SINT32:
+        ok = get_signed(value, &n) && n >= INT32_MIN && n <= INT32_MAX;
+        tide_buf_varint(out, n);
+        return ok;
+    case TEMPORALITY:
+        bits = temporality_of(value);
+        break;
+    case DOUBLE:
+        ok = get_double(value, &real);
+        bits = isnan(real) ? TIDE_NAN_BITS : tide_value_bits(real);
+        break;
+    case SFIXED64:
+    case INT64:
+        ok = get_signed(value, &n);
+        bits = (uint64_t)n;
+        break;
     default:
-        if (!get_integer(value, &v))
-            return false;
+        ok = get_unsigned(value, &bits);
     }
-    if (type == FIXED64)
-        tide_buf_u64(out, v);
-    else if (type == SINT32)
-        tide_buf_varint(out, (int64_t)v);
+    if (type == DOUBLE || type == FIXED64 || type == SFIXED64)
+        tide_buf_u64(out, bits);
     else
-        tide_buf_uvarint(out, v);
-    return true;
+        tide_buf_uvarint(out, bits);
+    return ok;
 }
 
 /* ---- Messages ---- */
 
 struct writer {
     struct tide_buf *out;
-    struct tide_diag *diag;
+    struct tide_diag fault;
     unsigned depth;
 };
 
@@ -286,39 +339,59 @@ static void end_length(struct tide_buf *out, size_t start)
         out->ptr[start - i] = (uint8_t)((len & 0x7f) | (i > 1 ? 0x80 : 0));
 }
 
+/* Appends a message that is the value of a field. If it is invalid, the field's type says what
+ * happens. */
+static enum tide_err put_nested(struct writer *w, const struct field *field, const json_t *object)
+{
+    const size_t before = w->out->len;
+    size_t start;
+    enum tide_err err;
+
+    tide_buf_uvarint(w->out, field->number << 3 | 2);
+    start = begin_length(w->out);
+    err = put_message(w, field->message, object);
+    if (err != TIDE_OK && field->type == MESSAGE)
+        return err;
+    if (err != TIDE_OK && field->type == POINT) {
+        w->out->len = start;
+        tide_buf_uvarint(w->out, TIDE__OTLP_FIELD_FAULT << 3 | 2);
+        tide_buf_bytes(w->out, tide_slice_str(w->fault.text));
+    }
+    end_length(w->out, start);
+    if (err != TIDE_OK && field->type == OPTIONAL)
+        w->out->len = before;
+    w->fault.text[0] = '\0';
+    return TIDE_OK;
+}
+
 /* Appends a field with one value. */
 static enum tide_err put_value(struct writer *w, const struct field *field, const json_t *value)
 {
     static const uint8_t wire_types[] = {
-        [MESSAGE] = 2, [TEXT] = 2,   [BASE64] = 2, [HEX] = 2, [FIXED64] = 1,
-        [INT64] = 0,   [SINT32] = 0, [DOUBLE] = 1, [BOOL] = 0};
+        [TEXT] = 2,   [BASE64] = 2, [ID] = 2,     [FIXED64] = 1,     [SFIXED64] = 1, [DOUBLE] = 1,
+        [UINT64] = 0, [INT64] = 0,  [SINT32] = 0, [TEMPORALITY] = 0, [BOOL] = 0};
     const char *text = json_string_value(value);
     const size_t len = json_string_length(value);
-    enum tide_err err = TIDE_OK;
-    bool ok = true;
+    bool ok = text != NULL;
     size_t start;
 
-    if (json_is_null(value))
-        return TIDE_OK;
+    if (field->message != NULL)
+        return put_nested(w, field, value);
     tide_buf_uvarint(w->out, field->number << 3 | wire_types[field->type]);
     if (wire_types[field->type] != 2) {
         ok = put_scalar(field->type, value, w->out);
-    } else {
+    } else if (ok) {
         start = begin_length(w->out);
-        if (field->type == MESSAGE)
-            err = put_message(w, field->message, value);
-        else if (text == NULL)
-            ok = false;
-        else if (field->type == TEXT)
+        if (field->type == TEXT)
             tide_buf_add(w->out, text, len);
-        else if (field->type == HEX)
-            ok = len % 2 == 0 && put_digits(text, len, 4, hex_digit, w->out);
+        else if (field->type == ID)
+            ok = put_id(text, len, w->out);
         else
             ok = put_digits(text, len, 6, base64_digit, w->out);
         end_length(w->out, start);
     }
-    return ok ? err
-              : tide_diag_err(w->diag, TIDE_ERR_INVALID, "the value of \"%s\" is invalid",
+    return ok ? TIDE_OK
+              : tide_diag_err(&w->fault, TIDE_ERR_INVALID, "the value of \"%s\" is invalid",
                               field->name);
 }
 
@@ -328,42 +401,93 @@ static enum tide_err put_list(struct writer *w, const struct field *field, const
     enum tide_err err = TIDE_OK;
     size_t start = 0;
 
-    if (json_is_null(list))
-        return TIDE_OK;
     if (!json_is_array(list))
-        return tide_diag_err(w->diag, TIDE_ERR_INVALID, "\"%s\" is not a list", field->name);
-    if (field->type != MESSAGE) { /* Numbers are packed. */
+        return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "\"%s\" is not a list", field->name);
+    if (field->message == NULL) { /* Numbers are packed. */
         tide_buf_uvarint(w->out, field->number << 3 | 2);
         start = begin_length(w->out);
     }
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
         const json_t *value = json_array_get(list, i);
 
-        if (field->type == MESSAGE)
-            err = put_value(w, field, value);
+        if (field->message != NULL)
+            err = json_is_null(value) ? TIDE_OK : put_nested(w, field, value);
+        else if (field->type == DOUBLE && json_is_null(value)) /* Only infinite bounds are null. */
+            tide_buf_u64(w->out, tide_value_bits(i + 1 < count ? -INFINITY : INFINITY));
         else if (!put_scalar(field->type, value, w->out))
-            err = tide_diag_err(w->diag, TIDE_ERR_INVALID, "a value in \"%s\" is invalid",
+            err = tide_diag_err(&w->fault, TIDE_ERR_INVALID, "a value in \"%s\" is invalid",
                                 field->name);
     }
-    if (field->type != MESSAGE)
+    if (field->message == NULL)
         end_length(w->out, start);
     return err;
 }
 
+/* Returns whether a key is this name, apart from letter case and underscores. */
+static bool is_name(const char *key, const char *name)
+{
+    for (; *key != '\0'; key++)
+        if (*key != '_' && tolower((unsigned char)*key) != tolower((unsigned char)*name++))
+            return false;
+    return *name == '\0';
+}
+
+/* Gets the value of each field that an object has. */
+static void find_values(const struct field *fields, const json_t *object,
+                        const json_t *values[FIELDS_MAX])
+{
+    json_t *members = (json_t *)(uintptr_t)object; /* Iterating does not change it. */
+    const char *key;
+    const json_t *value;
+
+    json_object_foreach(members, key, value)
+    {
+        size_t i = 0;
+
+        while (fields[i].name != NULL && !is_name(key, fields[i].name))
+            i++;
+        if (fields[i].name != NULL)
+            values[i] = value;
+    }
+}
+
+/* Returns the field that takes a value, or NULL if the value says that the field is not set. */
+static const struct field *field_for(const struct field *fields, const struct field *field,
+                                     const json_t *value)
+{
+    int64_t n;
+    double real;
+
+    /* An attribute may have null for the kinds of values that it is not. */
+    if (json_is_null(value))
+        return field->type == DOUBLE && !field->is_list && fields != any_fields ? field : NULL;
+    if ((field->type != INT64 && field->type != SFIXED64) || get_signed(value, &n) ||
+        !get_double(value, &real))
+        return field;
+    /* JavaScript's integers are float64, of any size. Each message with a signed integer has a
+     * double as the alternative. */
+    while (fields->type != DOUBLE)
+        fields++;
+    return fields;
+}
+
 static enum tide_err put_message(struct writer *w, const struct field *fields, const json_t *object)
 {
+    const json_t *values[FIELDS_MAX] = {NULL};
     enum tide_err err = TIDE_OK;
 
     if (!json_is_object(object))
-        return tide_diag_err(w->diag, TIDE_ERR_INVALID, "a value is not an object");
+        return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "a value is not an object");
     if (w->depth == DEPTH_MAX)
-        return tide_diag_err(w->diag, TIDE_ERR_INVALID, "too many objects within each other");
+        return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "too many objects within each other");
+    find_values(fields, object, values);
     w->depth++;
-    for (const struct field *field = fields; field->name != NULL && err == TIDE_OK; field++) {
-        const json_t *value = json_object_get(object, field->name);
+    for (size_t i = 0; fields[i].name != NULL && err == TIDE_OK; i++) {
+        const struct field *field =
+            values[i] == NULL ? NULL : field_for(fields, &fields[i], values[i]);
 
-        if (value != NULL)
-            err = field->is_list ? put_list(w, field, value) : put_value(w, field, value);
+        if (field != NULL)
+            err = field->is_list ? put_list(w, field, values[i]) : put_value(w, field, values[i]);
     }
     w->depth--;
     return err;
@@ -380,11 +504,33 @@ static bool is_too_large(struct tide_slice json)
     return values > VALUES_BYTES_MAX / VALUE_BYTES;
 }
 
+/* Parses a body. Few need a repair, so only those pay for the copy. */
+static enum tide_err parse(struct tide_slice json, json_t **out, struct tide_diag *diag)
+{
+    struct tide_buf repaired = {0};
+    json_error_t fault;
+    enum tide_err err;
+
+    *out = json_loadb((const char *)json.ptr, json.len, JSON_ALLOW_NUL, &fault);
+    if (*out != NULL)
+        return TIDE_OK;
+    tide__otlp_json_repair(json, &repaired);
+    err = tide_buf_ok(&repaired);
+    if (err == TIDE_OK && repaired.len > 0)
+        *out = json_loadb((const char *)repaired.ptr, repaired.len, JSON_ALLOW_NUL, &fault);
+    tide_buf_deinit(&repaired);
+    if (*out != NULL || err != TIDE_OK)
+        return err;
+    return json_error_code(&fault) == json_error_out_of_memory
+               ? TIDE_ERR_NO_MEMORY
+               : tide_diag_err(diag, TIDE_ERR_INVALID, "invalid JSON at byte %d: %s",
+                               fault.position, fault.text);
+}
+
 enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
                                   struct tide_diag *diag)
 {
-    struct writer w = {.out = out, .diag = diag};
-    json_error_t fault;
+    struct writer w = {.out = out};
     json_t *root;
     enum tide_err err;
 
@@ -392,13 +538,10 @@ enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
                              "the JSON body has too many values: send fewer in one request, or "
                              "protobuf");
-    root = json_loadb((const char *)json.ptr, json.len, JSON_ALLOW_NUL, &fault);
-    if (root == NULL)
-        return json_error_code(&fault) == json_error_out_of_memory
-                   ? TIDE_ERR_NO_MEMORY
-                   : tide_diag_err(diag, TIDE_ERR_INVALID, "invalid JSON at byte %d: %s",
-                                   fault.position, fault.text);
+    err = parse(json, &root, diag);
+    if (err != TIDE_OK)
+        return err;
     err = put_message(&w, request_fields, root);
     json_decref(root);
-    return err == TIDE_OK ? tide_buf_ok(out) : err;
+    return err == TIDE_OK ? tide_buf_ok(out) : tide_diag_err(diag, err, "%s", w.fault.text);
 }

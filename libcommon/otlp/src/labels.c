@@ -28,9 +28,27 @@ struct attributes {
     size_t capacity;
 };
 
+static bool is_identifying(struct tide_slice name)
+{
+    return tide_slice_eq(name, TIDE_SLICE("service.name")) ||
+           tide_slice_eq(name, TIDE_SLICE("service.namespace")) ||
+           tide_slice_eq(name, TIDE_SLICE("service.instance.id"));
+}
+
+static bool is_promoted(const struct tide_otlp_options *options, struct tide_slice name)
+{
+    for (size_t i = 0; i < options->attribute_count; i++)
+        if (tide_slice_eq(tide_slice_str(options->attributes[i]), name))
+            return !options->promote_all;
+    return options->promote_all;
+}
+
 /* Reads the attributes of a message, which are field number `field` of it, and sorts them by name.
- * If a name repeats, one of them counts. */
+ * If a name repeats, one of them counts.
+ * of_resource  NULL, unless the message is a resource. Its attributes whose values cannot be read
+ *              are left out, if these options make them labels of target_info alone. */
 static enum tide_err read_attributes(struct tide_slice message, uint32_t field,
+                                     const struct tide_otlp_options *of_resource,
                                      struct tide_arena *arena, struct attributes *out,
                                      const char **why)
 {
@@ -61,8 +79,14 @@ static enum tide_err read_attributes(struct tide_slice message, uint32_t field,
         if (!tide__otlp_key_value(&m, &out->items[out->count].name, &value))
             goto malformed;
         err = tide__otlp_value(value, VALUE_BYTES_MAX, arena, &out->items[out->count].value, why);
-        if (err != TIDE_OK)
+        if (err == TIDE_ERR_INVALID && of_resource != NULL &&
+            !is_identifying(out->items[out->count].name) &&
+            !is_promoted(of_resource, out->items[out->count].name)) {
+            out->items[out->count].value.len = 0;
+            *why = NULL;
+        } else if (err != TIDE_OK) {
             return err;
+        }
         out->count++;
     }
     tide_labels_sort(out->items, out->count);
@@ -75,13 +99,6 @@ static enum tide_err read_attributes(struct tide_slice message, uint32_t field,
 malformed:
     *why = m.why;
     return TIDE_ERR_INVALID;
-}
-
-static bool is_identifying(struct tide_slice name)
-{
-    return tide_slice_eq(name, TIDE_SLICE("service.name")) ||
-           tide_slice_eq(name, TIDE_SLICE("service.namespace")) ||
-           tide_slice_eq(name, TIDE_SLICE("service.instance.id"));
 }
 
 static const struct tide_label *find_attribute(const struct resource *resource, const char *name)
@@ -127,7 +144,8 @@ static enum tide_err read_resource(struct tide_otlp_reader *r)
     tide_arena_reset(resource->arena);
     resource->fault = NULL;
     resource->job = resource->instance = (struct tide_slice){0};
-    err = read_attributes(resource->record, 1, resource->arena, &attributes, &resource->fault);
+    err = read_attributes(resource->record, 1, r->options, resource->arena, &attributes,
+                          &resource->fault);
     resource->attributes = attributes.items;
     resource->attribute_capacity = attributes.capacity;
     resource->attribute_count = err == TIDE_OK ? attributes.count : 0;
@@ -232,14 +250,6 @@ static enum tide_err add_attributes(struct tide_otlp_reader *r, const char *pref
     return TIDE_OK;
 }
 
-static bool is_promoted(const struct tide_otlp_options *options, struct tide_slice name)
-{
-    for (size_t i = 0; i < options->attribute_count; i++)
-        if (tide_slice_eq(tide_slice_str(options->attributes[i]), name))
-            return !options->promote_all;
-    return options->promote_all;
-}
-
 /* Adds the promoted attributes of the resource. Those of the data point count more. */
 static enum tide_err add_promoted(struct tide_otlp_reader *r, const char **why)
 {
@@ -296,7 +306,7 @@ static enum tide_err add_scope(struct tide_otlp_reader *r, const struct tide_otl
     }
     if (name.len == 0)
         return TIDE_OK;
-    err = read_attributes(metric->scope, 3, r->arena, &attributes, why);
+    err = read_attributes(metric->scope, 3, NULL, r->arena, &attributes, why);
     r->attributes = attributes.items;
     r->attribute_capacity = attributes.capacity;
     if (err == TIDE_OK)
@@ -316,8 +326,8 @@ static enum tide_err add_point(struct tide_otlp_reader *r, const struct tide_otl
 {
     struct attributes attributes = {r->attributes, 0, r->attribute_capacity};
     size_t kept = 0;
-    enum tide_err err =
-        read_attributes(series->attributes, series->attributes_field, r->arena, &attributes, why);
+    enum tide_err err = read_attributes(series->attributes, series->attributes_field, NULL,
+                                        r->arena, &attributes, why);
 
     r->attributes = attributes.items;
     r->attribute_capacity = attributes.capacity;
@@ -339,8 +349,9 @@ static enum tide_err add_target_info(struct tide_otlp_reader *r, const char **wh
         const struct tide_label *attribute = &resource->attributes[i];
 
         tide_buf_reset(&r->text);
-        /* An attribute without a name for Prometheus must not cost all others. */
+        /* An attribute without a name or a text for Prometheus must not cost all others. */
         if ((r->options->keep_identifying || !is_identifying(attribute->name)) &&
+            tide_slice_is_utf8(attribute->value) &&
             tide__otlp_label_name(attribute->name, r->options->strategy, &r->text) == NULL)
             err = add_attributes(r, "", attribute, 1, why);
     }
@@ -597,7 +608,7 @@ static struct tide_slice hexadecimal(struct tide_slice id, struct tide_arena *ar
 /* Sets the labels of an exemplar: its ids, and its attributes if all of that is short enough. */
 static enum tide_err exemplar_labels(struct tide_otlp_reader *r, struct tide_slice record,
                                      struct tide_slice trace_id, struct tide_slice span_id,
-                                     struct tide_labels *out, const char **why)
+                                     struct tide_labels *out)
 {
     const struct tide_label ids[] = {
         {TIDE_SLICE("span_id"), hexadecimal(span_id, r->exemplar_arena)},
@@ -605,11 +616,14 @@ static enum tide_err exemplar_labels(struct tide_otlp_reader *r, struct tide_sli
     struct attributes attributes = {r->attributes, 0, r->attribute_capacity};
     size_t chars = 0, count = 0;
     struct tide_label *pairs;
-    enum tide_err err = read_attributes(record, 7, r->exemplar_arena, &attributes, why);
+    const char *ignored = NULL;
+    enum tide_err err = read_attributes(record, 7, NULL, r->exemplar_arena, &attributes, &ignored);
 
     r->attributes = attributes.items;
     r->attribute_capacity = attributes.capacity;
-    if (err != TIDE_OK)
+    if (err == TIDE_ERR_INVALID) /* They are too long, for example. The ids are still useful. */
+        attributes.count = 0;
+    else if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < 2; i++)
         chars += ids[i].value.len > 0 ? ids[i].name.len + ids[i].value.len : 0;
@@ -666,7 +680,7 @@ static enum tide_err read_exemplar(struct tide_otlp_reader *r, struct tide_slice
             return TIDE_ERR_INVALID;
         }
     }
-    return exemplar_labels(r, record, trace_id, span_id, &out->labels, why);
+    return exemplar_labels(r, record, trace_id, span_id, &out->labels);
 }
 
 enum tide_err tide__otlp_exemplars(struct tide_otlp_reader *r, struct tide_slice point,

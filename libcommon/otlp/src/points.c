@@ -1,7 +1,11 @@
 /* Reads data points, and makes samples of them. */
+#include "json_private.h"
 #include "reader_private.h"
 
+#include "tide/base/mem.h"
+
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* Prometheus gives this zero threshold to every exponential histogram. */
@@ -20,6 +24,8 @@ struct point {
     uint64_t value; /* Bits of a float64. */
     uint64_t count;
     uint64_t sum;
+    struct tide_slice fault; /* What was invalid in its JSON; or empty. */
+    bool has_value;
     bool has_sum;
     bool has_exemplars;
     struct exponential exponential;
@@ -104,10 +110,12 @@ static bool number_field(struct tide_wire *m, uint32_t tag, struct point *p)
 
     switch (tag) {
     case TIDE_WIRE_TAG(4, TIDE_WIRE_64):
+        p->has_value = true;
         return tide_wire_fixed64(m, &p->value);
     case TIDE_WIRE_TAG(6, TIDE_WIRE_64):
         if (!tide_wire_fixed64(m, &v))
             return false;
+        p->has_value = true;
         p->value = tide_value_bits((double)(int64_t)v);
         return true;
     default:
@@ -182,6 +190,8 @@ static bool read_point(struct tide_otlp_reader *r, struct tide_wire *m, enum met
         } else if (tag == exemplars) {
             p->has_exemplars = true;
             ok = tide_wire_bytes(m, &ignored);
+        } else if (tag == TIDE_WIRE_TAG(TIDE__OTLP_FIELD_FAULT, TIDE_WIRE_BYTES)) {
+            ok = tide_wire_bytes(m, &p->fault);
         } else if (kind == GAUGE || kind == SUM) {
             ok = number_field(m, tag, p);
         } else {
@@ -194,6 +204,20 @@ static bool read_point(struct tide_otlp_reader *r, struct tide_wire *m, enum met
 }
 
 /* ---- Samples ---- */
+
+/* Remembers that the resource has a sample at this time, for target_info. */
+static enum tide_err note_time(struct resource *resource, int64_t ts_ms)
+{
+    enum tide_err err;
+
+    if (resource->time_count > 0 && resource->times_ms[resource->time_count - 1] == ts_ms)
+        return TIDE_OK;
+    err = tide_mem_grow((void **)&resource->times_ms, &resource->time_capacity,
+                        resource->time_count + 1, sizeof(*resource->times_ms));
+    if (err == TIDE_OK)
+        resource->times_ms[resource->time_count++] = ts_ms;
+    return err;
+}
 
 enum tide_err tide__otlp_emit(struct tide_otlp_reader *r, const struct tide_otlp_sample *sample)
 {
@@ -371,6 +395,26 @@ static struct tide_otlp_sample sample_of(const struct tide_otlp_reader *r,
     return sample;
 }
 
+/* Rejects a point that lacks what every sample needs. Returns whether it has done so. */
+static bool refuse_incomplete(const struct tide_otlp_reader *r, const struct metric_data *data,
+                              const struct point *p)
+{
+    char fault[128];
+    const char *why = fault;
+
+    if (p->fault.len > 0 && p->fault.len < sizeof(fault) && tide_slice_is_utf8(p->fault))
+        (void)snprintf(fault, sizeof(fault), "%.*s", TIDE_SLICE_ARGS(p->fault));
+    else if (p->time_ns == 0)
+        why = "a data point has no time";
+    else if ((data->kind == GAUGE || data->kind == SUM) && !p->has_value &&
+             (p->flags & NO_RECORDED_VALUE) == 0)
+        why = "a data point has no value";
+    else
+        return false;
+    r->sink->refused(r->sink->context, &data->metric, 1, why);
+    return true;
+}
+
 enum tide_err tide__otlp_point(struct tide_otlp_reader *r, const struct metric_data *data,
                                struct tide_slice record, const char **why)
 {
@@ -389,19 +433,16 @@ enum tide_err tide__otlp_point(struct tide_otlp_reader *r, const struct metric_d
                                                                   : TIDE_ERR_INVALID;
     }
     r->points++;
-    if (p.time_ns == 0) {
-        r->sink->refused(r->sink->context, &data->metric, 1, "a data point has no time");
+    if (refuse_incomplete(r, data, &p))
         return TIDE_OK;
-    }
-    if (p.time_ns > r->resource.newest_ns)
-        r->resource.newest_ns = p.time_ns;
     sample = sample_of(r, data, &p);
     if (data->is_increment && !isfinite(tide_value(data->kind == SUM ? p.value : p.sum))) {
         r->sink->refused(r->sink->context, &data->metric, 1,
                          "a data point with delta temporality is not a finite number");
         return TIDE_OK;
     }
-    if (p.has_exemplars && data->kind != GAUGE) {
+    err = note_time(&r->resource, sample.ts_ms);
+    if (err == TIDE_OK && p.has_exemplars && data->kind != GAUGE) {
         err = tide__otlp_exemplars(r, record, layouts[data->kind].exemplars, &sample.exemplar_count,
                                    why);
         sample.exemplars = r->exemplars;

@@ -3,8 +3,13 @@
 
 #include "tide/base/mem.h"
 
+#include <stdlib.h>
+
 /* Most bytes of a metric's name that a message quotes. */
 #define QUOTE_BYTES_MAX 100
+/* No data point is further from the samples of target_info before and after it. Queries look back
+ * at least so far. */
+#define INFO_INTERVAL_MS 60000
 
 enum tide_err tide_otlp_reader_new(const struct tide_otlp_options *options,
                                    const struct tide_write_limits *limits,
@@ -35,6 +40,7 @@ void tide_otlp_reader_free(struct tide_otlp_reader *r)
     tide_arena_free(r->exemplar_arena);
     tide_arena_free(r->resource.arena);
     tide_mem_free(r->resource.attributes);
+    tide_mem_free(r->resource.times_ms);
     tide_mem_free(r->attributes);
     tide_mem_free(r->pairs);
     tide_mem_free(r->exemplars);
@@ -265,16 +271,39 @@ static enum tide_err read_scope(struct tide_otlp_reader *r, struct tide_slice re
     return err;
 }
 
-/* Passes on the sample of target_info, which tells the attributes of the resource. */
+static int compare_times(const void *a, const void *b)
+{
+    const int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Passes on the samples of target_info, which tells the attributes of the resource. Each data point
+ * can be joined with one of them. They have the times of data points, so a wrong time costs one
+ * sample and not all those up to it. */
 static enum tide_err emit_target_info(struct tide_otlp_reader *r)
 {
-    const struct tide_otlp_sample sample = {
+    int64_t *times_ms = r->resource.times_ms;
+    const size_t count = r->resource.time_count;
+    struct tide_otlp_sample sample = {
         .series = {.metric = {.suffix = TIDE_OTLP_TARGET_INFO}, .key = r->resource.key},
         .point = UINT32_MAX,
-        .ts_ms = (int64_t)(r->resource.newest_ns / 1000000),
+        .ts_ms = -1,
         .bits = tide_value_bits(1)};
+    enum tide_err err = TIDE_OK;
 
-    return r->resource.newest_ns == 0 ? TIDE_OK : tide__otlp_emit(r, &sample);
+    if (count > 1)
+        qsort(times_ms, count, sizeof(*times_ms), compare_times);
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        const bool is_covered =
+            i > 0 && i + 1 < count && times_ms[i + 1] - sample.ts_ms <= INFO_INTERVAL_MS;
+
+        if (is_covered || times_ms[i] == sample.ts_ms)
+            continue;
+        sample.ts_ms = times_ms[i];
+        err = tide__otlp_emit(r, &sample);
+    }
+    return err;
 }
 
 static enum tide_err read_resource_metrics(struct tide_otlp_reader *r, struct tide_slice record,
@@ -286,7 +315,7 @@ static enum tide_err read_resource_metrics(struct tide_otlp_reader *r, struct ti
     enum tide_err err = TIDE_OK;
 
     resource->record = (struct tide_slice){0};
-    resource->newest_ns = 0;
+    resource->time_count = 0;
     resource->is_read = r->common.is_made = false;
     if (!find_field(m, 1, &resource->record, &why))
         return malformed(why, diag);

@@ -11,7 +11,9 @@
 struct resource {
     struct tide_slice record; /* The wire bytes of the Resource. */
     struct tide_hash128 key;
-    uint64_t newest_ns; /* The newest time of its data points. */
+    int64_t *times_ms; /* The times of its data points, in any order. */
+    size_t time_count;
+    size_t time_capacity;
 
     /* Set when labels are first asked for. */
     bool is_read;

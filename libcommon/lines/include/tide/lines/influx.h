@@ -21,13 +21,16 @@ struct tide_influx {
     struct tide_slice series;         /* Measurement and tags as they stand in the body. */
     struct tide_influx_field *fields; /* Fields with a number. Freed by tide_influx_deinit(). */
     size_t field_count, field_capacity;
+    size_t invalid_count; /* Further fields, whose values are malformed. */
     bool has_time;
     int64_t ts_ms;
+    uint32_t fraction_ns; /* The part of the timestamp below a millisecond. */
 };
 
 void tide_influx_deinit(struct tide_influx *in);
 /* Reads the next point. Returns TIDE_END after the last one. TIDE_ERR_INVALID means that one line
- * is malformed, as the static text *why says; the next call goes on after it. Errors:
+ * is malformed, as the static text *why says; the next call goes on after it. A point that
+ * has numbers beside malformed values is returned, and *why describes these values. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_influx_next(struct tide_influx *in, const char **why);
 

@@ -88,7 +88,7 @@ struct tide_otlp_sink {
      * since the last call. */
     enum tide_err (*resource_end)(void *context);
     /* Data points of a metric cannot be stored.
-     * why  Static text. */
+     * why  Valid until this returns. */
     void (*refused)(void *context, const struct tide_otlp_metric *metric, uint32_t count,
                     const char *why);
 };
@@ -122,7 +122,8 @@ bool tide_otlp_metadata(struct tide_otlp_reader *reader, const struct tide_otlp_
                         struct tide_metadata *out);
 
 /* Translates a request in JSON (an OTLP/JSON object) to the protobuf message, which is appended to
- * out. Errors: TIDE_ERR_INVALID, with the fault in diag; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
+ * out. A data point with an invalid value is refused when the message is read. Errors:
+ * TIDE_ERR_INVALID, with the fault in diag; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
                                                     struct tide_diag *diag);
 
