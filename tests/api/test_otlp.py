@@ -87,6 +87,14 @@ class Otlp(unittest.TestCase):
         self.assertEqual(got, {"h_seconds_bucket0.5": "1", "h_seconds_bucket10": "3", "h_seconds_bucket+Inf": "7", "h_seconds_count": "7",
                                "h_seconds_sum": "99.5"})
 
+    def test_counts_of_exponential_buckets_need_not_be_packed(self):
+        counts = field_varint(2, 300) + b"\x10\x00" + field_bytes(2, bytes([1, 2])) + field_varint(2, 4)
+        point = fixed(3, NOW * 10 ** 9) + fixed(4, 307) + field_bytes(8, counts)
+        reply = self.send(request(metric("unpacked", 10, [point], "", CUMULATIVE)))
+        self.assertEqual((reply.status, reply.body), (200, b""))
+        (series,) = self.tide.query("unpacked", NOW)
+        self.assertEqual([bucket[2:] for bucket in series["histogram"][1]["buckets"]], [["2", "300"], ["8", "1"], ["16", "2"], ["32", "4"]])
+
     def test_json(self):
         point = {"timeUnixNano": str(NOW * 10 ** 9), "asInt": "7", "attributes": [{"key": "list", "value": {"arrayValue": {"values": [
             {"stringValue": "a"}, {"doubleValue": 0.5}]}}}]}

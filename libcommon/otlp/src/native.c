@@ -53,24 +53,48 @@ static enum tide_err check(const struct tide_histogram *h, uint64_t total, uint6
     return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
 }
 
+/* Gets the varints of the next field with counts of a message Buckets. That is a packed list or,
+ * as the SDK for .NET writes them, a single count. Returns false after the last one. */
+static bool next_counts(struct tide_wire *buckets, struct tide_wire *out)
+{
+    struct tide_slice counts;
+    uint32_t tag;
+
+    while (buckets->at < buckets->end && tide_wire_tag(buckets, &tag)) {
+        counts.ptr = buckets->at;
+        if (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES) ? !tide_wire_bytes(buckets, &counts)
+                                                     : !tide_wire_skip(buckets, tag))
+            return false;
+        if (TIDE_WIRE_FIELD(tag) == 2) {
+            *out =
+                tide_wire_of((struct tide_slice){counts.ptr, (size_t)(buckets->at - counts.ptr)});
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Reads the buckets of one sign. Merges groups of 2^shift of them. */
 static enum tide_err read_side(struct native *room, const struct buckets *side, unsigned shift,
                                uint64_t *total, const char **why)
 {
-    struct tide_wire m = tide_wire_of(side->counts);
+    struct tide_wire fields = tide_wire_of(side->record), m;
+    int64_t i = side->offset;
     enum tide_err err = TIDE_OK;
 
     room->buckets.span_count = room->buckets.count = 0;
-    for (int64_t i = side->offset; m.at < m.end && err == TIDE_OK; i++) {
-        uint64_t count;
+    while (err == TIDE_OK && next_counts(&fields, &m)) {
+        for (; m.at < m.end && err == TIDE_OK; i++) {
+            uint64_t count;
 
-        if (!tide_wire_uvarint(&m, &count)) {
-            *why = m.why;
-            return TIDE_ERR_INVALID;
+            if (!tide_wire_uvarint(&m, &count)) {
+                *why = m.why;
+                return TIDE_ERR_INVALID;
+            }
+            /* Bucket i of OTLP has the upper bound of Prometheus' bucket i + 1. Shifting rounds
+             * down, also below 0. */
+            err = add_bucket(room, (i >> shift) + 1, count, total, why);
         }
-        /* Bucket i of OTLP has the upper bound of Prometheus' bucket i + 1. Shifting rounds down,
-         * also below 0. */
-        err = add_bucket(room, (i >> shift) + 1, count, total, why);
     }
     return err;
 }

@@ -85,6 +85,7 @@ static bool read_buckets(struct tide_wire *w, struct buckets *out)
 
     if (!tide_wire_bytes(w, &record))
         return false;
+    out->record = record;
     m = tide_wire_of(record);
     while (m.at < m.end) {
         uint32_t tag;
@@ -93,8 +94,9 @@ static bool read_buckets(struct tide_wire *w, struct buckets *out)
         if (ok && tag == TIDE_WIRE_TAG(1, TIDE_WIRE_VARINT)) {
             ok = tide_wire_uvarint(&m, &v);
             out->offset = ok ? (int32_t)unzigzag(v) : 0;
-        } else if (ok && tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES)) {
-            ok = tide_wire_bytes(&m, &out->counts);
+        } else if (ok && (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES) ||
+                          tag == TIDE_WIRE_TAG(2, TIDE_WIRE_VARINT))) {
+            ok = tide_wire_skip(&m, tag); /* native.c reads the counts. */
         } else if (ok) {
             ok = tide_wire_other(&m, tag, 2);
         }

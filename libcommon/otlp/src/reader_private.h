@@ -115,7 +115,7 @@ struct exponential {
     uint64_t zero_count;
     struct buckets {
         int64_t offset;           /* Index of the first. */
-        struct tide_slice counts; /* Varints. */
+        struct tide_slice record; /* The message Buckets, which has been checked. */
     } positive, negative;
 };
 
