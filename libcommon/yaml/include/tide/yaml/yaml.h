@@ -1,5 +1,6 @@
 /* Reads YAML documents whose keys are known, and says where a mistake is. Nodes are borrowed until
- * tide_yaml_next() or tide_yaml_close(). Source: libyaml 0.2.5. */
+ * tide_yaml_next() or tide_yaml_close(). Callers see neither aliases nor merge keys (`<<`), only
+ * the nodes and pairs that they stand for. Nodes form no cycles. Source: libyaml 0.2.5. */
 #ifndef TIDE_YAML_YAML_H
 #define TIDE_YAML_YAML_H
 
@@ -10,12 +11,22 @@ struct yaml_node_s; /* A node of libyaml. */
 /* Limit of the memory for texts, as a multiple of the file's size, because an alias can repeat a
  * long text with few bytes. TIDE_YAML_ROOM_BYTES are added for the sake of small files. */
 #define TIDE_YAML_GROWTH_MAX 64u
-#define TIDE_YAML_ROOM_BYTES 65536u
+#define TIDE_YAML_ROOM_BYTES (1u << 20)
+/* A node counts as this many bytes, besides its text. */
+#define TIDE_YAML_NODE_BYTES 16u
+/* Most lists and mappings in each other, also by way of aliases. */
+#define TIDE_YAML_DEPTH_MAX 32u
+/* Most names of anchors in a document. */
+#define TIDE_YAML_ANCHORS_MAX 10000u
 
 struct tide_yaml {
     struct tide_yaml_parser *parser; /* NULL if it is not open. */
     struct tide_arena *arena;        /* Holds all texts. */
     size_t bytes_left;               /* Memory that texts may still take. */
+    /* Limit of the size of all nodes, with each alias counted like the node that it stands for. 0:
+     * the same limit as for texts. */
+    size_t expanded_bytes_max;
+    const char *path; /* The file, at whose directory relative paths start. NULL: none. */
     struct tide_diag *diag;
     char where[256]; /* Comes before messages, such as "group \"a\": ". */
 };
@@ -51,6 +62,8 @@ TIDE_CHECK_RESULT enum tide_err tide_yaml_keys(struct tide_yaml *yaml,
                                                const struct yaml_node_s *node,
                                                const struct tide_yaml_key *keys, size_t count,
                                                void *out);
+/* Returns whether a node is NULL, or YAML's null: nothing, `~` or `null`. */
+bool tide_yaml_is_null(const struct yaml_node_s *node);
 /* Returns the value of a key in a mapping that may have any keys, or NULL. node may be NULL. */
 const struct yaml_node_s *tide_yaml_member(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                            const char *name);
@@ -67,6 +80,10 @@ const struct yaml_node_s *tide_yaml_item(struct tide_yaml *yaml, const struct ya
 const struct yaml_node_s *tide_yaml_pair(struct tide_yaml *yaml, const struct yaml_node_s *mapping,
                                          size_t i, const struct yaml_node_s **name);
 
+/* Reads a number as YAML 1.1 writes it, such as 1_000, 0x1f, 1e3 or -.inf. Returns false if it is
+ * none. */
+bool tide_yaml_parse_number(struct tide_slice text, double *out);
+
 /* ---- For tide_yaml_key.read. `out` points to the member, whose type is named. ---- */
 
 enum tide_err tide_yaml_text(struct tide_yaml *yaml, const struct yaml_node_s *node,
@@ -77,6 +94,11 @@ enum tide_err tide_yaml_number(struct tide_yaml *yaml, const struct yaml_node_s 
                                void *out); /* uint32_t */
 enum tide_err tide_yaml_list(struct tide_yaml *yaml, const struct yaml_node_s *node,
                              void *out); /* struct tide_yaml_texts */
+/* These two put the directory of the file before relative paths. Patterns are for glob(). */
+enum tide_err tide_yaml_path(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                             void *out); /* struct tide_slice */
+enum tide_err tide_yaml_patterns(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                 void *out); /* struct tide_yaml_texts */
 enum tide_err tide_yaml_node(struct tide_yaml *yaml, const struct yaml_node_s *node,
                              void *out); /* const struct yaml_node_s *: for later. */
 
