@@ -87,7 +87,7 @@ static enum tide_err read_files(struct tide_yaml *yaml, const yaml_node_t *node,
                                 struct tide__lookup *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"files", tide_yaml_list, offsetof(struct tide__lookup, files)},
+        {"files", tide_yaml_patterns, offsetof(struct tide__lookup, files)},
         {"refresh_interval", tide__yaml_duration, offsetof(struct tide__lookup, refresh_ms)},
     };
     enum tide_err err;
@@ -117,9 +117,9 @@ static enum tide_err read_basic_auth(struct tide_yaml *yaml, const yaml_node_t *
 {
     static const struct tide_yaml_key keys[] = {
         {"username", tide_yaml_text, AT(username.text)},
-        {"username_file", tide_yaml_text, AT(username.path)},
+        {"username_file", tide_yaml_path, AT(username.path)},
         {"password", tide_yaml_text, AT(password.text)},
-        {"password_file", tide_yaml_text, AT(password.path)},
+        {"password_file", tide_yaml_path, AT(password.path)},
     };
 
     return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
@@ -130,7 +130,7 @@ static enum tide_err read_authorization(struct tide_yaml *yaml, const yaml_node_
     static const struct tide_yaml_key keys[] = {
         {"type", tide_yaml_text, AT(credentials_type)},
         {"credentials", tide_yaml_text, AT(credentials.text)},
-        {"credentials_file", tide_yaml_text, AT(credentials.path)},
+        {"credentials_file", tide_yaml_path, AT(credentials.path)},
     };
 
     return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
@@ -153,11 +153,11 @@ static enum tide_err read_tls(struct tide_yaml *yaml, const yaml_node_t *node, v
 {
     static const struct tide_yaml_key keys[] = {
         {"ca", tide_yaml_text, AT(ca.text)},
-        {"ca_file", tide_yaml_text, AT(ca.path)},
+        {"ca_file", tide_yaml_path, AT(ca.path)},
         {"cert", tide_yaml_text, AT(certificate.text)},
-        {"cert_file", tide_yaml_text, AT(certificate.path)},
+        {"cert_file", tide_yaml_path, AT(certificate.path)},
         {"key", tide_yaml_text, AT(key.text)},
-        {"key_file", tide_yaml_text, AT(key.path)},
+        {"key_file", tide_yaml_path, AT(key.path)},
         {"server_name", tide_yaml_text, AT(server_name)},
         {"insecure_skip_verify", tide_yaml_bool, AT(insecure)},
         {"min_version", read_tls_version, AT(tls_min)},
@@ -245,7 +245,7 @@ static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node
         {"basic_auth", read_basic_auth, 0},
         {"authorization", read_authorization, 0},
         {"bearer_token", tide_yaml_text, AT(credentials.text)},
-        {"bearer_token_file", tide_yaml_text, AT(credentials.path)},
+        {"bearer_token_file", tide_yaml_path, AT(credentials.path)},
         {"tls_config", read_tls, 0},
         {"follow_redirects", tide_yaml_bool, offsetof(struct config_node, follow_redirects)},
         {"enable_http2", tide_yaml_bool, offsetof(struct config_node, http2)},

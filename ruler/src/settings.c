@@ -15,6 +15,7 @@
 #define RESEND_MS_DEFAULT 60000
 #define WAIT_MS_DEFAULT 10000
 #define REPAIR_MS_DEFAULT 86400000
+#define CONFIG_FILE_BYTES_MAX (1u << 20)
 #define RULE_FILE_BYTES_MAX ((size_t)64 << 20)
 
 /* ---- The section of the configuration ---- */
@@ -41,8 +42,8 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
 {
     static const struct tide_yaml_key keys[] = {
         {"tenant", tide_yaml_text, offsetof(struct section, tenant)},
-        {"rule_files", tide_yaml_list, offsetof(struct section, rule_files)},
-        {"slo_files", tide_yaml_list, offsetof(struct section, slo_files)},
+        {"rule_files", tide_yaml_patterns, offsetof(struct section, rule_files)},
+        {"slo_files", tide_yaml_patterns, offsetof(struct section, slo_files)},
         {"alertmanagers", tide_yaml_node, offsetof(struct section, alertmanagers)},
         {"alert_relabel_configs", tide_yaml_node, offsetof(struct section, relabel)},
         {"evaluation_interval", tide__yaml_duration, offsetof(struct section, interval_ms)},
@@ -88,11 +89,12 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
     return err;
 }
 
-enum tide_err tide_ruler_settings_read(struct tide_slice text, struct tide_ruler_settings **out,
-                                       struct tide_diag *diag)
+/* path is that of the text, or NULL. */
+static enum tide_err read_settings(struct tide_slice text, const char *path,
+                                   struct tide_ruler_settings **out, struct tide_diag *diag)
 {
     struct tide_ruler_settings *settings = tide_mem_new(sizeof(*settings));
-    struct tide_yaml yaml = {.diag = diag, .where = "ruler: "};
+    struct tide_yaml yaml = {.path = path, .diag = diag, .where = "ruler: "};
     const yaml_node_t *root = NULL;
     enum tide_err err;
 
@@ -110,6 +112,28 @@ enum tide_err tide_ruler_settings_read(struct tide_slice text, struct tide_ruler
     }
     *out = settings;
     return TIDE_OK;
+}
+
+enum tide_err tide_ruler_settings_read(struct tide_slice text, struct tide_ruler_settings **out,
+                                       struct tide_diag *diag)
+{
+    return read_settings(text, NULL, out, diag);
+}
+
+enum tide_err tide_ruler_settings_load(const char *path, struct tide_ruler_settings **out,
+                                       struct tide_diag *diag)
+{
+    struct tide_diag why = {{0}};
+    struct tide_buf text = {0};
+    enum tide_err err =
+        path == NULL ? TIDE_OK : tide_file_read(path, CONFIG_FILE_BYTES_MAX, &text, diag);
+
+    if (err == TIDE_OK)
+        err = read_settings(tide_buf_view(&text), path, out, &why);
+    tide_buf_deinit(&text);
+    if (err != TIDE_OK && why.text[0] != '\0')
+        return tide_diag_err(diag, err, "%s: %s", path, why.text);
+    return err;
 }
 
 struct tide_ruler_settings *tide__settings_ref(struct tide_ruler_settings *settings)
@@ -184,7 +208,15 @@ static bool has_file(const Ruler__Files *files, const char *path)
     return false;
 }
 
-/* Appends all files that a pattern matches. */
+static bool has_wildcard(struct tide_slice pattern)
+{
+    for (size_t i = 0; i < pattern.len; i += pattern.ptr[i] == '\\' ? 2 : 1)
+        if (pattern.ptr[i] == '*' || pattern.ptr[i] == '?' || pattern.ptr[i] == '[')
+            return true;
+    return false;
+}
+
+/* Appends all files that a pattern matches. Only one with wildcards may match none. */
 static enum tide_err add_files(struct tide_slice text, struct tide_buf *known,
                                struct tide_arena *arena, Ruler__Files *out, struct tide_diag *diag)
 {
@@ -195,7 +227,10 @@ static enum tide_err add_files(struct tide_slice text, struct tide_buf *known,
     if (pattern == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (glob(pattern, 0, NULL, &paths) != 0)
-        return TIDE_OK; /* No file has such a name, which is no mistake. */
+        return has_wildcard(text)
+                   ? TIDE_OK
+                   : tide_diag_err(diag, TIDE_ERR_INVALID, "%s: cannot find the file \"%s\"",
+                                   known == NULL ? "rule_files" : "slo_files", pattern);
     for (size_t i = 0; i < paths.gl_pathc && err == TIDE_OK; i++)
         if (!has_file(out, paths.gl_pathv[i]))
             err = add_file(paths.gl_pathv[i], known, arena, out, diag);
@@ -236,11 +271,15 @@ enum tide_err tide__rules_load(const struct tide_ruler_settings *settings,
     return err;
 }
 
-enum tide_err tide_ruler_check(const struct tide_ruler_settings *settings, struct tide_diag *diag)
+enum tide_err tide_ruler_check(const struct tide_ruler_settings *settings, size_t *rule_count,
+                               struct tide_diag *diag)
 {
     struct tide__rule_set set = {.files = NULL};
     enum tide_err err = tide__rules_load(settings, &set, diag);
 
+    *rule_count = 0;
+    for (size_t i = 0; i < set.group_count; i++)
+        *rule_count += set.groups[i]->rule_count;
     tide__rule_set_deinit(&set);
     return err;
 }

@@ -67,22 +67,51 @@ static const struct tide_histogram *read_histogram(struct tide_slice text, struc
     return h != NULL && tide_histogram_check(h, &unused) == TIDE_OK ? h : NULL;
 }
 
-/* Reads `{{…}}`, `{{…}}x3` or `{{…}}+{{…}}x3`. */
+/* Returns the negated numbers in arena, or NULL if there is no memory. */
+static const double *negate_counts(const double *counts, size_t count, struct tide_arena *arena)
+{
+    double *negated = tide_arena_new_array(arena, count + 1, sizeof(*negated));
+
+    for (size_t i = 0; i < count && negated != NULL; i++)
+        negated[i] = -counts[i];
+    return negated;
+}
+
+/* Returns the histogram whose addition subtracts h, or NULL if there is no memory. */
+static const struct tide_histogram *negate(const struct tide_histogram *h, struct tide_arena *arena)
+{
+    struct tide_histogram *negated = tide_arena_alloc(arena, sizeof(*negated));
+
+    if (negated == NULL)
+        return NULL;
+    *negated = *h;
+    negated->count = -h->count;
+    negated->sum = -h->sum;
+    negated->zero_count = -h->zero_count;
+    negated->positive = negate_counts(h->positive, h->positive_count, arena);
+    negated->negative = negate_counts(h->negative, h->negative_count, arena);
+    return negated->positive == NULL || negated->negative == NULL ? NULL : negated;
+}
+
+/* Reads `{{…}}`, `{{…}}x3`, `{{…}}+{{…}}x3` or `{{…}}-{{…}}x3`. */
 static bool read_histograms(struct tide_slice word, struct tide_arena *arena,
                             struct tide__value_run *out)
 {
     uint64_t times = 0;
     const bool repeated = take_times(&word, &times);
-    const size_t plus = tide_slice_find(word, TIDE_SLICE("}}+{{"));
+    const size_t minus = tide_slice_find(word, TIDE_SLICE("}}-{{"));
+    const size_t sign = minus != SIZE_MAX ? minus : tide_slice_find(word, TIDE_SLICE("}}+{{"));
     struct tide_slice first = word;
 
     *out = (struct tide__value_run){.present = true, .count = times + 1};
-    if (plus != SIZE_MAX) {
-        const size_t step = plus + sizeof("}}+") - 1;
+    if (sign != SIZE_MAX) {
+        const size_t step = sign + sizeof("}}+") - 1;
 
-        first.len = plus + 2;
+        first.len = sign + 2;
         out->histogram_step =
             read_histogram((struct tide_slice){word.ptr + step, word.len - step}, arena);
+        if (out->histogram_step != NULL && minus != SIZE_MAX)
+            out->histogram_step = negate(out->histogram_step, arena);
         if (out->histogram_step == NULL || !repeated)
             return false;
     }
@@ -109,11 +138,11 @@ static bool read_run(struct tide_slice word, struct tide__value_run *out)
     }
     step = step_at(word);
     if (step < word.len &&
-        (!repeated ||
-         !tide_number_parse((struct tide_slice){word.ptr + step, word.len - step}, &out->step)))
+        (!repeated || !tide_yaml_parse_number((struct tide_slice){word.ptr + step, word.len - step},
+                                              &out->step)))
         return false;
     word.len = step;
-    return tide_number_parse(word, &out->first);
+    return tide_yaml_parse_number(word, &out->first);
 }
 
 static enum tide_err read_runs(struct tide_yaml *yaml, const yaml_node_t *node,
@@ -191,6 +220,8 @@ static enum tide_err read_series(struct tide_yaml *yaml, const yaml_node_t *node
     struct tide__test_series *series = out;
     enum tide_err err = tide_yaml_keys(yaml, node, keys, 2, &from);
 
+    if (tide_yaml_is_null(node))
+        return err;
     if (err == TIDE_OK && from.series.len == 0)
         return tide_yaml_fail(yaml, node, "an item of input_series needs a series");
     if (err == TIDE_OK)
@@ -199,6 +230,18 @@ static enum tide_err read_series(struct tide_yaml *yaml, const yaml_node_t *node
 }
 
 /* ---- Expectations ---- */
+
+/* Unlike other durations, it may be as long as times allow. */
+static enum tide_err read_eval_time(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide_slice text = {0};
+    const enum tide_err err = tide_yaml_text(yaml, node, &text);
+
+    if (err == TIDE_OK && text.len > 0 && !tide_duration_parse(text, out))
+        return tide_yaml_fail(yaml, node, "not a valid duration string: \"%.*s\"",
+                              TIDE_SLICE_ARGS(text));
+    return err;
+}
 
 static int compare_texts(const void *a, const void *b)
 {
@@ -230,8 +273,7 @@ enum tide_err tide__test_keep(struct tide_buf *text, struct tide_arena *arena,
 }
 
 struct alert_node {
-    struct tide__named_texts labels;
-    struct tide_labels annotations;
+    struct tide__named_texts labels, annotations;
 };
 
 static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
@@ -239,7 +281,7 @@ static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
 {
     static const struct tide_yaml_key keys[] = {
         {"exp_labels", tide__yaml_named_texts, offsetof(struct alert_node, labels)},
-        {"exp_annotations", tide__yaml_labels, offsetof(struct alert_node, annotations)},
+        {"exp_annotations", tide__yaml_named_texts, offsetof(struct alert_node, annotations)},
     };
     struct alert_node from = {.labels = {.count = 0}};
     enum tide_err err = tide_yaml_keys(yaml, node, keys, 2, &from);
@@ -249,18 +291,23 @@ static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
 
     if (err != TIDE_OK)
         return err;
-    pairs = tide_arena_new_array(yaml->arena, from.labels.count + 1, sizeof(*pairs));
+    pairs = tide_arena_new_array(yaml->arena, from.labels.count + from.annotations.count + 1,
+                                 sizeof(*pairs));
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < from.labels.count; i++) {
         const struct tide__text *label = &from.labels.list[i];
 
-        if (label->text.len > 0 && !tide_slice_eq(label->name, TIDE_SLICE("alertname")))
+        if (!tide_slice_eq(label->name, TIDE_SLICE("alertname")))
             pairs[count++] = (struct tide_label){label->name, label->text};
     }
     pairs[count++] = (struct tide_label){TIDE_SLICE("alertname"), name};
     tide_labels_sort(pairs, count);
-    tide__test_alert_print((struct tide_labels){pairs, count}, from.annotations, &text);
+    for (size_t i = 0; i < from.annotations.count; i++)
+        pairs[count + i] =
+            (struct tide_label){from.annotations.list[i].name, from.annotations.list[i].text};
+    tide__test_alert_print((struct tide_labels){pairs, count},
+                           (struct tide_labels){pairs + count, from.annotations.count}, &text);
     return tide__test_keep(&text, yaml->arena, out);
 }
 
@@ -273,7 +320,7 @@ struct alert_check_node {
 static enum tide_err read_alert_check(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"eval_time", tide__yaml_duration, offsetof(struct alert_check_node, time_ms)},
+        {"eval_time", read_eval_time, offsetof(struct alert_check_node, time_ms)},
         {"alertname", tide_yaml_text, offsetof(struct alert_check_node, name)},
         {"exp_alerts", tide_yaml_node, offsetof(struct alert_check_node, alerts)},
     };
@@ -304,24 +351,6 @@ struct sample_node {
     struct tide_slice labels, value, histogram;
 };
 
-/* Reads a number as YAML or PromQL writes it: infinity is .inf there and Inf here. */
-static bool read_number(struct tide_slice text, double *out)
-{
-    const bool negative = text.len > 0 && text.ptr[0] == '-';
-    const size_t dot = negative || (text.len > 0 && text.ptr[0] == '+') ? 1 : 0;
-
-    *out = 0;
-    if (text.len == 0)
-        return true;
-    if (text.len == dot + 4 && text.ptr[dot] == '.' && text.ptr[dot + 1] > '9') {
-        const bool ok = tide_number_parse((struct tide_slice){text.ptr + dot + 1, 3}, out);
-
-        *out = negative ? -*out : *out;
-        return ok;
-    }
-    return tide_number_parse(text, out);
-}
-
 static enum tide_err read_sample(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -344,7 +373,7 @@ static enum tide_err read_sample(struct tide_yaml *yaml, const yaml_node_t *node
         tide_promql_print_histogram(h, &text);
         err = tide__test_keep(&text, yaml->arena, &sample->histogram);
     }
-    if (err == TIDE_OK && !read_number(from.value, &sample->value))
+    if (err == TIDE_OK && from.value.len > 0 && !tide_yaml_parse_number(from.value, &sample->value))
         return tide_yaml_fail(yaml, node, "\"%.*s\" is no number", TIDE_SLICE_ARGS(from.value));
     if (err == TIDE_OK && from.labels.len > 0)
         err = parse_labels(yaml, node, from.labels, &labels);
@@ -371,7 +400,7 @@ struct query_node {
 static enum tide_err read_query_check(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"eval_time", tide__yaml_duration, offsetof(struct query_node, time_ms)},
+        {"eval_time", read_eval_time, offsetof(struct query_node, time_ms)},
         {"expr", tide_yaml_text, offsetof(struct query_node, expr)},
         {"exp_samples", tide_yaml_node, offsetof(struct query_node, samples)},
     };
@@ -415,6 +444,29 @@ static enum tide_err read_time(struct tide_yaml *yaml, const yaml_node_t *node, 
     return TIDE_OK;
 }
 
+static int compare_series(const void *a, const void *b)
+{
+    const struct tide__test_series *x = a, *y = b;
+    const int order = tide_labels_cmp(x->labels, y->labels);
+
+    return order != 0 ? order : (x->place > y->place) - (x->place < y->place);
+}
+
+/* Of several items with the same series only the last one counts, as in promtool. */
+static void drop_repeated_series(struct tide__unit_test *test)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < test->series_count; i++)
+        test->series[i].place = i;
+    qsort(test->series, test->series_count, sizeof(*test->series), compare_series);
+    for (size_t i = 0; i < test->series_count; i++)
+        if (i + 1 == test->series_count ||
+            !tide_labels_eq(test->series[i].labels, test->series[i + 1].labels))
+            test->series[kept++] = test->series[i];
+    test->series_count = kept;
+}
+
 static enum tide_err read_test(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -440,6 +492,8 @@ static enum tide_err read_test(struct tide_yaml *yaml, const yaml_node_t *node, 
         err = read_items(yaml, from.series, read_series, sizeof(*test->series),
                          (void **)&test->series, &test->series_count);
     if (err == TIDE_OK)
+        drop_repeated_series(test);
+    if (err == TIDE_OK)
         err = read_items(yaml, from.alerts, read_alert_check, sizeof(*test->alerts),
                          (void **)&test->alerts, &test->alert_count);
     if (err == TIDE_OK)
@@ -459,7 +513,7 @@ static enum tide_err read_file(struct tide_yaml *yaml, const yaml_node_t *root,
 {
     /* Values may always differ in their last digits, so fuzzy_compare changes nothing. */
     static const struct tide_yaml_key keys[] = {
-        {"rule_files", tide_yaml_list, offsetof(struct file_node, rule_files)},
+        {"rule_files", tide_yaml_patterns, offsetof(struct file_node, rule_files)},
         {"evaluation_interval", tide__yaml_duration, offsetof(struct file_node, interval_ms)},
         {"group_eval_order", tide_yaml_list, offsetof(struct file_node, group_order)},
         {"fuzzy_compare", tide_yaml_node, offsetof(struct file_node, fuzzy)},
@@ -475,6 +529,11 @@ static enum tide_err read_file(struct tide_yaml *yaml, const yaml_node_t *root,
     out->rule_file_count = from.rule_files.count;
     out->group_order = from.group_order.list;
     out->group_order_count = from.group_order.count;
+    for (size_t i = 0; i < from.group_order.count && err == TIDE_OK; i++)
+        for (size_t k = 0; k < i; k++)
+            if (tide_slice_eq(out->group_order[i], out->group_order[k]))
+                return tide_yaml_fail(yaml, root, "group_eval_order has \"%.*s\" twice",
+                                      TIDE_SLICE_ARGS(out->group_order[i]));
     if (err == TIDE_OK)
         err = read_items(yaml, from.tests, read_test, sizeof(*out->tests), (void **)&out->tests,
                          &out->test_count);
@@ -484,10 +543,10 @@ static enum tide_err read_file(struct tide_yaml *yaml, const yaml_node_t *root,
     return err;
 }
 
-enum tide_err tide__test_file_read(struct tide_slice text, struct tide__test_file *out,
-                                   struct tide_diag *diag)
+enum tide_err tide__test_file_read(struct tide_slice text, const char *path,
+                                   struct tide__test_file *out, struct tide_diag *diag)
 {
-    struct tide_yaml yaml = {.diag = diag, .arena = tide_arena_new(0)};
+    struct tide_yaml yaml = {.path = path, .diag = diag, .arena = tide_arena_new(0)};
     const yaml_node_t *root;
     enum tide_err err;
 

@@ -22,6 +22,7 @@ struct tide__test_series {
     struct tide_labels labels;
     struct tide__value_run *runs;
     size_t run_count;
+    size_t place; /* Its index in the file. */
 };
 
 /* The alerts of one name that fire at a time. Each text has labels and annotations. */
@@ -62,7 +63,7 @@ struct tide__unit_test {
 
 struct tide__test_file {
     struct tide_arena *arena;
-    struct tide_slice *rule_files; /* Patterns of paths, relative to the directory of the file. */
+    struct tide_slice *rule_files; /* Patterns of paths. */
     size_t rule_file_count;
     int64_t interval_ms;            /* Between evaluations. */
     struct tide_slice *group_order; /* Names of groups. */
@@ -71,15 +72,15 @@ struct tide__test_file {
     size_t test_count;
 };
 
-/* Reads a file of tests. The caller calls tide__test_file_deinit(), also after an error. Errors
- * with diag, which names line and column: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY.
- * Source: Prometheus documentation, "Unit testing for rules". */
-TIDE_CHECK_RESULT enum tide_err
-tide__test_file_read(struct tide_slice text, struct tide__test_file *out, struct tide_diag *diag);
+/* Reads a file of tests, whose text is from `path`. The caller calls tide__test_file_deinit(), also
+ * after an error. Errors with diag, which names line and column: TIDE_ERR_INVALID;
+ * TIDE_ERR_NO_MEMORY. Source: Prometheus documentation, "Unit testing for rules". */
+TIDE_CHECK_RESULT enum tide_err tide__test_file_read(struct tide_slice text, const char *path,
+                                                     struct tide__test_file *out,
+                                                     struct tide_diag *diag);
 void tide__test_file_deinit(struct tide__test_file *file);
 
-/* Appends an alert in the form of tide__alert_check.alerts. Labels with an empty value are left
- * out. */
+/* Appends an alert in the form of tide__alert_check.alerts. */
 void tide__test_alert_print(struct tide_labels labels, struct tide_labels annotations,
                             struct tide_buf *out);
 /* Copies the text of a buffer into arena, and frees the buffer. Errors: TIDE_ERR_NO_MEMORY. */

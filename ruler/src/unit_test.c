@@ -10,7 +10,6 @@
 #include "tide/base/number.h"
 #include "tide/promql/parse.h"
 
-#include <glob.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -129,9 +128,6 @@ static enum tide_err load_step(struct run *run, int64_t ts_ms)
                                 run->test->series[i].labels, run->cursors[i].value,
                                 run->cursors[i].histogram);
     }
-    if (err == TIDE_ERR_EXISTS)
-        return tide_diag_err(run->diag, TIDE_ERR_INVALID,
-                             "test %zu: input_series has a series twice", run->number);
     if (err == TIDE_OK && any)
         err = tide__outputs_write(&(struct tide__outputs *){&run->inputs}, 1, &run->env.store,
                                   run->tenant, run->test->start_ms + ts_ms, false, &refused,
@@ -155,7 +151,7 @@ static enum tide_err load_until(struct run *run, int64_t ts_ms)
 
 struct ordered {
     size_t place; /* In group_eval_order; 0 if it is not there. */
-    size_t index; /* In the set. */
+    const struct tide__group *group;
 };
 
 static int compare_ordered(const void *a, const void *b)
@@ -164,7 +160,9 @@ static int compare_ordered(const void *a, const void *b)
 
     if (x->place != y->place)
         return x->place < y->place ? -1 : 1;
-    return x->index < y->index ? -1 : x->index > y->index;
+    if (!tide_slice_eq(x->group->file, y->group->file))
+        return tide_slice_cmp(x->group->file, y->group->file);
+    return (x->group > y->group) - (x->group < y->group); /* A file has one array, in its order. */
 }
 
 static size_t place_of(const struct tide__test_file *file, struct tide_slice group)
@@ -186,12 +184,12 @@ static enum tide_err make_groups(struct run *run)
     if (order == NULL || run->groups == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        order[i] = (struct ordered){place_of(run->file, run->set.groups[i]->name), i};
+        order[i] =
+            (struct ordered){place_of(run->file, run->set.groups[i]->name), run->set.groups[i]};
     if (err == TIDE_OK)
         qsort(order, count, sizeof(*order), compare_ordered);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        err = tide__rule_group_state_init(&run->groups[run->group_count++],
-                                          run->set.groups[order[i].index]);
+        err = tide__rule_group_state_init(&run->groups[run->group_count++], order[i].group);
     tide_mem_free(order);
     return err;
 }
@@ -429,6 +427,9 @@ static enum tide_err run_steps(struct run *run)
     const int64_t last_ms = last_time(test), interval_ms = run->file->interval_ms;
     enum tide_err err = TIDE_OK;
 
+    if (test->start_ms + last_ms > INT64_MAX / 1000000)
+        return tide_diag_err(run->diag, TIDE_ERR_INVALID,
+                             "test %zu: an eval_time is after the year 2262", run->number);
     for (int64_t ts_ms = 0; err == TIDE_OK && ts_ms <= last_ms; ts_ms += interval_ms) {
         err =
             atomic_load(&run->tests->whole->canceled) ? TIDE_ERR_CANCELED : load_until(run, ts_ms);
@@ -473,41 +474,20 @@ static enum tide_err run_test(struct run *run, Ruler__Files *rules)
     return err;
 }
 
-static bool any_file(const char *pattern)
+/* Reads the rule files. Patterns that match none at all are an error: without its rules, a test
+ * that expects no alert would always pass. */
+static enum tide_err gather_rules(const struct tide__test_file *file, Ruler__Files *out,
+                                  struct tide_diag *diag)
 {
-    glob_t paths;
-    const bool any = glob(pattern, 0, NULL, &paths) == 0;
-
-    if (any)
-        globfree(&paths);
-    return any;
-}
-
-/* Reads the rule files, whose paths start at the directory of the tests. Each pattern must match a
- * file: without its rules, a test that expects no alert would always pass. */
-static enum tide_err gather_rules(const struct tide__test_file *file, const char *path,
-                                  Ruler__Files *out, struct tide_diag *diag)
-{
-    const char *slash = strrchr(path, '/');
-    const int folder = slash == NULL ? 0 : (int)(slash - path) + 1;
     const struct tide_ruler_settings settings = {.rule_files = file->rule_files,
                                                  .rule_file_count = file->rule_file_count,
                                                  .interval_ms = file->interval_ms};
+    const enum tide_err err = tide__rule_files_gather(&settings, file->arena, out, diag);
 
-    for (size_t i = 0; i < file->rule_file_count; i++) {
-        const struct tide_slice name = file->rule_files[i];
-        const bool is_absolute = name.len > 0 && name.ptr[0] == '/';
-        const char *whole = tide_arena_printf(file->arena, "%.*s%.*s", is_absolute ? 0 : folder,
-                                              path, TIDE_SLICE_ARGS(name));
-
-        if (whole == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        if (!any_file(whole))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "rule_files: no file is called \"%s\"",
-                                 whole);
-        file->rule_files[i] = tide_slice_str(whole);
-    }
-    return tide__rule_files_gather(&settings, file->arena, out, diag);
+    if (err == TIDE_OK && file->rule_file_count > 0 && out->n_files == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "rule_files: no file matches \"%.*s\"",
+                             TIDE_SLICE_ARGS(file->rule_files[0]));
+    return err;
 }
 
 enum tide_err tide_rule_tests_run(struct tide_rule_tests *tests, const char *path,
@@ -520,9 +500,9 @@ enum tide_err tide_rule_tests_run(struct tide_rule_tests *tests, const char *pat
     enum tide_err err = tide_file_read(path, TEST_FILE_BYTES_MAX, &text, &why);
 
     if (err == TIDE_OK)
-        err = tide__test_file_read(tide_buf_view(&text), &file, &why);
+        err = tide__test_file_read(tide_buf_view(&text), path, &file, &why);
     if (err == TIDE_OK)
-        err = gather_rules(&file, path, &rules, &why);
+        err = gather_rules(&file, &rules, &why);
     for (size_t i = 0; err == TIDE_OK && i < file.test_count; i++) {
         struct run run = {.tests = tests,
                           .file = &file,

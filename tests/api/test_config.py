@@ -93,8 +93,31 @@ class Config(unittest.TestCase):
             self.assertEqual(check(keys % tuple(names))[0], 0, check(keys % tuple(names))[1])
             self.assert_refused(keys % (names[0], names[1], names[0]), "cluster.tls", names[0], "private key")
 
-    def test_a_section_without_keys_is_named(self):
-        self.assert_refused("http:\n  # listen: ':9009'\nquery: {threads: 1}", "'http'", "a section has no keys: leave it out")
+    def test_sections_may_be_empty(self):
+        for text in ("http:\n  # listen: ':9009'\nquery: {threads: 1}", "---\n", "cluster:\nruler:\nblocks: {s3: ~}\nlimits:\n  tenants:\n"):
+            self.assertEqual(check(text)[0], 0, check(text)[1])
+        self.assertEqual(check("retention:\n")[0], 1)
+        self.assertEqual(check("limits: {tenants: [{name: a, retention_selectors: }]}")[0], 1)
+
+    def test_merge_keys(self):
+        tenants = "limits:\n  tenants:\n  - &small {name: a, series_max: %s}\n  - {<<: *small, name: b}\n  - {<<: *small, name: c, series_max: %s}\n"
+        self.assertEqual(check(tenants % (5, 6))[0], 0, check(tenants % (5, 6))[1])
+        self.assert_refused(tenants % (5, "many"), "series_max", "many")
+
+    def test_files_are_beside_the_configuration(self):
+        with tempfile.TemporaryDirectory(suffix="[1]") as folder:
+            def check_in_folder(text):
+                pathlib.Path(folder, "tidemark.yaml").write_text(text)
+                done = subprocess.run([PROGRAM, "check-config", folder + "/tidemark.yaml"], capture_output=True, text=True, timeout=60)
+                return done.returncode, (done.stdout + done.stderr).replace(folder, "")
+
+            pathlib.Path(folder, "good.yml").write_text("groups: [{name: g, rules: [{record: a, expr: b}, {alert: A, expr: b}]}]")
+            pathlib.Path(folder, "web.yml").write_text("unknown: 1")
+            self.assertEqual(check_in_folder("ruler: {rule_files: [good.yml, 'none/*.yml']}"), (0, "/tidemark.yaml is good: 2 rules found\n"))
+            for text, says in (("ruler: {rule_files: [missing.yml]}", "rule_files: cannot find the file"), ("ruler: {slo_files: [missing.yml]}", "missing.yml"),
+                               ("http: {web_config_file: web.yml}", 'unknown key "unknown"')):
+                status, said = check_in_folder(text)
+                self.assertEqual((status, says in said), (1, True), said)
 
     def test_http_listens_on_an_address(self):
         for listen in ("9009", "localhost", "localhost:99999", "localhost:", ":", "::1:9009", "[::1:9009", "[x]:1", "999.1.1.1:9009",

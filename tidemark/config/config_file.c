@@ -1,11 +1,13 @@
 #include "config_private.h"
 
 #include "tide/base/file.h"
+#include "tide/yaml/yaml.h"
 
 #include <cyaml/cyaml.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <yaml.h>
 
 #define CONFIG_FILE_BYTES_MAX (1u << 20)
 
@@ -293,43 +295,171 @@ static const struct cyaml_config *yaml_config(struct yaml_complaints *complaints
     return out;
 }
 
-static bool only_comments(struct tide_slice text)
-{
-    bool line_start = true;
+/* ---- YAML that libcyaml lacks ---- */
 
+/* Writes a document again without aliases, merge keys and empty sections. Each text stays in its
+ * line, so that libcyaml's messages name the lines of the file. */
+struct rewriter {
+    struct tide_yaml yaml;
+    struct tide_buf text;
+    size_t line; /* The current one of the text, from 0. */
+};
+
+static void write_quoted(struct tide_slice text, struct tide_buf *out)
+{
+    tide_buf_byte(out, '"');
     for (size_t i = 0; i < text.len; i++) {
-        if (line_start && text.ptr[i] == '#') {
-            while (i < text.len && text.ptr[i] != '\n')
-                i++;
-        } else if (strchr(" \t\r\n", text.ptr[i]) == NULL) {
-            return false;
-        }
-        line_start = i < text.len && (text.ptr[i] == '\n' || line_start);
+        const uint8_t c = text.ptr[i];
+
+        if (c == 0xc2 && i + 1 < text.len && text.ptr[i + 1] < 0xa0) /* U+0080 to U+009F. */
+            tide_buf_printf(out, "\\x%02x", text.ptr[++i]);
+        else if (c < 0x20 || c == 0x7f)
+            tide_buf_printf(out, "\\x%02x", c);
+        else
+            tide_buf_printf(out, "%s%c", c == '"' || c == '\\' ? "\\" : "", c);
     }
-    return true;
+    tide_buf_byte(out, '"');
+}
+
+/* Returns the schema of the value of a key, or NULL if it is not known. */
+static const cyaml_schema_value_t *schema_of(const cyaml_schema_value_t *mapping,
+                                             const yaml_node_t *key)
+{
+    if (mapping == NULL || mapping->type != CYAML_MAPPING || key->type != YAML_SCALAR_NODE)
+        return NULL;
+    for (const cyaml_schema_field_t *field = mapping->mapping.fields; field->key != NULL; field++)
+        if (strcmp(field->key, (const char *)key->data.scalar.value) == 0)
+            return &field->value;
+    return NULL;
+}
+
+/* Returns whether a key without a value means the same as no key. That is not so for texts, nor for
+ * lists that must have items: a value that was forgotten there could delete data. */
+static bool may_be_empty(const cyaml_schema_value_t *schema)
+{
+    return schema != NULL && (schema->type == CYAML_MAPPING ||
+                              (schema->type == CYAML_SEQUENCE && schema->sequence.min == 0));
+}
+
+static void go_to_line(struct rewriter *r, const yaml_node_t *node)
+{
+    for (; r->line < node->start_mark.line; r->line++)
+        tide_buf_byte(&r->text, '\n');
+}
+
+/* schema may be NULL. */
+static void rewrite(struct rewriter *r, const yaml_node_t *node, const cyaml_schema_value_t *schema)
+{
+    if (node->type == YAML_SCALAR_NODE) {
+        write_quoted((struct tide_slice){node->data.scalar.value, node->data.scalar.length},
+                     &r->text);
+    } else if (node->type == YAML_SEQUENCE_NODE) {
+        const bool is_known = schema != NULL && schema->type == CYAML_SEQUENCE;
+
+        tide_buf_byte(&r->text, '[');
+        for (size_t i = 0; &node->data.sequence.items.start[i] < node->data.sequence.items.top;
+             i++) {
+            const yaml_node_t *item = tide_yaml_item(&r->yaml, node, i);
+
+            go_to_line(r, item);
+            rewrite(r, item, is_known ? schema->sequence.entry : NULL);
+            tide_buf_byte(&r->text, ',');
+        }
+        tide_buf_byte(&r->text, ']');
+    } else {
+        tide_buf_byte(&r->text, '{');
+        for (size_t i = 0; &node->data.mapping.pairs.start[i] < node->data.mapping.pairs.top; i++) {
+            const yaml_node_t *key;
+            const yaml_node_t *value = tide_yaml_pair(&r->yaml, node, i, &key);
+
+            if (tide_yaml_is_null(value) && may_be_empty(schema_of(schema, key)))
+                continue;
+            go_to_line(r, key);
+            rewrite(r, key, NULL);
+            tide_buf_str(&r->text, ": ");
+            rewrite(r, value, schema_of(schema, key));
+            tide_buf_byte(&r->text, ',');
+        }
+        tide_buf_byte(&r->text, '}');
+    }
+}
+
+/* ---- The file ---- */
+
+static enum tide_err load(struct tide_slice text, struct config_file **out, struct tide_diag *diag)
+{
+    struct yaml_complaints complaints = {{0}, 0};
+    struct rewriter r = {.yaml = {.diag = diag}};
+    struct cyaml_config config;
+    const yaml_node_t *root;
+    enum tide_err err = tide_yaml_open(&r.yaml, text, &root);
+
+    if (err == TIDE_OK && !tide_yaml_is_null(root)) {
+        rewrite(&r, root, &file_schema);
+        err = tide_buf_ok(&r.text);
+    }
+    if (err == TIDE_OK && r.text.len > 0) {
+        const cyaml_err_t failure =
+            cyaml_load_data(r.text.ptr, r.text.len, yaml_config(&complaints, &config), &file_schema,
+                            (cyaml_data_t **)out, NULL);
+
+        if (failure != CYAML_OK)
+            err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s",
+                                complaints.len > 0 ? complaints.text : cyaml_strerror(failure));
+    }
+    tide_yaml_close(&r.yaml);
+    tide_buf_deinit(&r.text);
+    return err;
+}
+
+/* Puts the directory of the configuration file before a relative path, which may be NULL. */
+static enum tide_err resolve(const char *config_path, char **path)
+{
+    const char *slash = strrchr(config_path, '/');
+    size_t folder_len, bytes;
+    char *whole;
+
+    if (*path == NULL || (*path)[0] == '/' || slash == NULL)
+        return TIDE_OK;
+    folder_len = (size_t)(slash - config_path) + 1;
+    bytes = strlen(*path) + 1;
+    whole = cyaml_mem(NULL, *path, folder_len + bytes);
+    if (whole == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    memmove(whole + folder_len, whole, bytes);
+    memcpy(whole, config_path, folder_len);
+    *path = whole;
+    return TIDE_OK;
+}
+
+/* Resolves the paths of all files that are read. Directories of data are not among them: like the
+ * flags for them, they start at the working directory. */
+static enum tide_err resolve_all(const char *config_path, struct config_file *file)
+{
+    enum tide_err err = resolve(config_path, &file->http.web_config_file);
+
+    if (file->cluster != NULL) {
+        char **const paths[] = {&file->cluster->join_token_file, &file->cluster->tls.ca,
+                                &file->cluster->tls.cert, &file->cluster->tls.key};
+
+        for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]) && err == TIDE_OK; i++)
+            err = resolve(config_path, paths[i]);
+    }
+    return err;
 }
 
 enum tide_err config_file_read(const char *path, struct config_file **out, struct tide_diag *diag)
 {
-    struct yaml_complaints complaints = {{0}, 0};
-    struct cyaml_config yaml;
+    struct tide_diag why = {{0}};
     struct tide_buf text = {0};
-    cyaml_err_t yaml_err;
     enum tide_err err = tide_file_read(path, CONFIG_FILE_BYTES_MAX, &text, diag);
 
-    if (err == TIDE_OK && !only_comments(tide_buf_view(&text))) {
-        yaml_err = cyaml_load_data(text.ptr, text.len, yaml_config(&complaints, &yaml),
-                                   &file_schema, (cyaml_data_t **)out, NULL);
-        if (yaml_err != CYAML_OK)
-            err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s: %s%s", path,
-                                complaints.len > 0 ? complaints.text : cyaml_strerror(yaml_err),
-                                strstr(complaints.text, "Expecting MAPPING, got event: SCALAR") !=
-                                        NULL
-                                    ? "; a section has no keys: leave it out"
-                                    : "");
-    }
+    if (err == TIDE_OK)
+        err = load(tide_buf_view(&text), out, &why);
+    if (err == TIDE_OK && *out != NULL)
+        err = resolve_all(path, *out);
     tide_buf_deinit(&text);
-    return err;
+    return why.text[0] == '\0' ? err : tide_diag_err(diag, err, "%s: %s", path, why.text);
 }
 
 void config_file_free(struct config_file *file)
@@ -405,21 +535,6 @@ enum tide_err config_list_read(enum config_list kind, const char *key, const cha
     return TIDE_OK;
 }
 
-static void write_quoted(const char *text, struct tide_buf *out)
-{
-    tide_buf_byte(out, '"');
-    for (const char *c = text; *c != '\0'; c++) {
-        if ((unsigned char)*c < 0x20 || *c == 0x7f) {
-            tide_buf_printf(out, "\\x%02x", (unsigned)(unsigned char)*c);
-            continue;
-        }
-        if (*c == '"' || *c == '\\')
-            tide_buf_byte(out, '\\');
-        tide_buf_byte(out, (uint8_t)*c);
-    }
-    tide_buf_byte(out, '"');
-}
-
 /* Writes a field, unless it has its default value. */
 static void write_field(const cyaml_schema_field_t *field, const char *item, bool first,
                         struct tide_buf *out)
@@ -437,7 +552,7 @@ static void write_field(const cyaml_schema_field_t *field, const char *item, boo
     if (on)
         tide_buf_str(out, "true");
     else
-        write_quoted(text, out);
+        write_quoted(tide_slice_str(text), out);
 }
 
 void config_list_write(enum config_list kind, const void *from, struct tide_buf *out)

@@ -126,15 +126,16 @@ static int run_with_flags(int argc, char **argv)
 
 /* Checks the section `ruler` and the rule files that it names, also with the data of a store unless
  * it is NULL. */
-static enum tide_err check_rules(const char *path, const char *store, uint64_t *faults,
-                                 struct tide_diag *diag)
+static enum tide_err check_rules(const char *path, const char *store, size_t *rule_count,
+                                 uint64_t *faults, struct tide_diag *diag)
 {
     struct tide_ruler_settings *settings = NULL;
-    enum tide_err err = process_ruler_settings(path, &settings, diag);
+    enum tide_err err = tide_ruler_settings_load(path, &settings, diag);
 
     if (err == TIDE_OK)
-        err = store == NULL ? tide_ruler_check(settings, diag)
-                            : lint_rules(settings, store, faults, diag);
+        err = tide_ruler_check(settings, rule_count, diag);
+    if (err == TIDE_OK && store != NULL)
+        err = lint_rules(settings, store, faults, diag);
     tide_ruler_settings_free(settings);
     return err;
 }
@@ -147,6 +148,7 @@ static int check_config(int argc, char **argv)
     struct tide_diag diag = {{0}};
     struct config config;
     uint64_t faults = 0;
+    size_t rule_count = 0;
     int file_count = 0;
     enum tide_err err;
 
@@ -159,7 +161,7 @@ static int check_config(int argc, char **argv)
     flags.config_path = argv[1];
     err = config_load(&flags, &config, &diag);
     if (err == TIDE_OK) {
-        err = check_rules(flags.config_path, check.store, &faults, &diag);
+        err = check_rules(flags.config_path, check.store, &rule_count, &faults, &diag);
         if (err == TIDE_OK && config.web_config_file != NULL)
             err = tide_access_check(config.web_config_file, &diag);
         if (err != TIDE_OK)
@@ -169,7 +171,8 @@ static int check_config(int argc, char **argv)
         if (check.series != NULL)
             err = relabel_show(config.sieve, check.series, check.tenant, &diag);
         else if (faults == 0)
-            printf("%s is good\n", flags.config_path);
+            printf("%s is good: %zu rule%s found\n", flags.config_path, rule_count,
+                   rule_count == 1 ? "" : "s");
         config_deinit(&config);
     }
     if (err != TIDE_OK)

@@ -99,9 +99,6 @@ TIDE_CHECK_RESULT enum tide_err process_make_ruler(struct process *process, stru
 /* Reads the rules again. After an error the old ones stay in force. */
 TIDE_CHECK_RESULT enum tide_err process_reload_rules(struct process *process,
                                                      struct tide_diag *diag);
-/* Reads the section `ruler` of a configuration file, or its defaults if path is NULL. */
-TIDE_CHECK_RESULT enum tide_err
-process_ruler_settings(const char *path, struct tide_ruler_settings **out, struct tide_diag *diag);
 
 /* ---- tenant_usage.c ---- */
 

@@ -34,9 +34,8 @@ enum tide_err tide_promql_parse_series(struct tide_slice text, struct tide_arena
         const struct tide_matcher *matcher = &selector.root->u.selector.matchers[i];
 
         pairs[i] = (struct tide_label){matcher->name, matcher->value};
-        if (matcher->op != TIDE_MATCH_EQ || matcher->value.len == 0)
-            err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                                "label %.*s: a series has labels with = and a value",
+        if (matcher->op != TIDE_MATCH_EQ)
+            err = tide_diag_err(diag, TIDE_ERR_INVALID, "label %.*s: a series has labels with =",
                                 TIDE_SLICE_ARGS(matcher->name));
     }
     tide_promql_release(&selector);
@@ -47,6 +46,9 @@ enum tide_err tide_promql_parse_series(struct tide_slice text, struct tide_arena
         if (tide_slice_eq(pairs[i - 1].name, pairs[i].name))
             return tide_diag_err(diag, TIDE_ERR_INVALID, "label %.*s is there twice",
                                  TIDE_SLICE_ARGS(pairs[i].name));
-    *out = (struct tide_labels){pairs, count};
+    out->pairs = pairs;
+    for (size_t i = 0; i < count; i++)
+        if (pairs[i].value.len > 0)
+            pairs[out->count++] = pairs[i];
     return TIDE_OK;
 }

@@ -19,11 +19,16 @@ struct tide_ruler_settings;
 TIDE_CHECK_RESULT enum tide_err tide_ruler_settings_read(struct tide_slice text,
                                                          struct tide_ruler_settings **out,
                                                          struct tide_diag *diag);
+/* Does the same with a configuration file, at whose directory relative paths start. path may be
+ * NULL: there is none. Errors: the same, and those of tide_file_read(). diag names the file. */
+TIDE_CHECK_RESULT enum tide_err tide_ruler_settings_load(const char *path,
+                                                         struct tide_ruler_settings **out,
+                                                         struct tide_diag *diag);
 void tide_ruler_settings_free(struct tide_ruler_settings *settings); /* NULL is allowed. */
-/* Checks all rule files that the settings name. Errors with diag, which names the file: as
- * tide_ruler_settings_read(); TIDE_ERR_IO. */
+/* Checks all rule files that the settings name, and counts their rules. Errors with diag, which
+ * names the file: as tide_ruler_settings_read(), also if it is missing; TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_ruler_check(const struct tide_ruler_settings *settings,
-                                                 struct tide_diag *diag);
+                                                 size_t *rule_count, struct tide_diag *diag);
 /* Appends the rule file that a file of objectives becomes. Errors with diag, which names the file:
  * those of tide_ruler_check(). */
 TIDE_CHECK_RESULT enum tide_err tide_ruler_slo_rules(const char *path, struct tide_buf *out,
@@ -62,11 +67,14 @@ struct tide_ruler_options {
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
     const struct tide_documents *documents; /* Keep the state of the groups. */
-    bool is_shared; /* Other processes have rulers, too: they share the groups. */
-    bool evaluates; /* If not, the ruler only answers questions about the rules of others. */
-    uint32_t threads;
+    bool is_shared;   /* Other processes have rulers, too: they share the groups. */
+    bool evaluates;   /* If not, the ruler only answers questions about the rules of others. */
+    uint32_t threads; /* At least 2. One tenant never has all of them. */
     int64_t query_timeout_ms;
     uint64_t query_memory_bytes_max;
+    /* Memory for the alerts and results of the groups that clients of one tenant manage. It is
+     * raised to 16 MiB if it is less. */
+    uint64_t tenant_memory_bytes_max;
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);

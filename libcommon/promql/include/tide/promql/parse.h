@@ -52,8 +52,8 @@ TIDE_CHECK_RESULT enum tide_err tide_promql_parse_selector(struct tide_slice tex
                                                            struct tide_promql *out,
                                                            struct tide_diag *diag);
 
-/* Parses a series, such as `up{job="x"}` or `{}`. The labels are in arena, sorted by name. Errors:
- * those of tide_promql_parse(). */
+/* Parses a series, such as `up{job="x"}` or `{}`. The labels are in arena, sorted by name, and
+ * without those whose value is empty. Errors: those of tide_promql_parse(). */
 TIDE_CHECK_RESULT enum tide_err tide_promql_parse_series(struct tide_slice text,
                                                          struct tide_arena *arena,
                                                          struct tide_labels *out,
