@@ -78,6 +78,21 @@ static enum tide_err make_room(struct tide__alerts *alerts, size_t count)
     return err;
 }
 
+/* Keeps the first `count` alerts, and gives room back that the list had for many more. */
+static void shorten(struct tide__alerts *alerts, size_t count)
+{
+    const size_t capacity = 2 * count + 1;
+    void *list = alerts->capacity > 2 * capacity + 16
+                     ? tide_mem_realloc(alerts->list, capacity * sizeof(*alerts->list))
+                     : NULL;
+
+    alerts->count = count;
+    if (list != NULL) {
+        alerts->list = list;
+        alerts->capacity = capacity;
+    }
+}
+
 enum tide_err tide__alerts_found(struct tide__alerts *found, struct tide_labels labels,
                                  struct tide_labels annotations, double value)
 {
@@ -203,11 +218,26 @@ enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts
         active += alert->state != TIDE__ALERT_INACTIVE;
         alerts->list[kept++] = *alert;
     }
-    alerts->count = kept;
+    shorten(alerts, kept);
     if (limit == 0 || active <= limit)
         return TIDE_OK;
     tide__alerts_deinit(alerts);
     return TIDE_ERR_LIMIT;
+}
+
+void tide__alerts_forget_resolved(struct tide__alerts *alerts)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < alerts->count; i++) {
+        struct tide__alert *alert = &alerts->list[i];
+
+        if (alert->state == TIDE__ALERT_INACTIVE && alert->resolved_ns <= alert->sent_ns)
+            alert_deinit(alert);
+        else
+            alerts->list[kept++] = *alert;
+    }
+    shorten(alerts, kept);
 }
 
 bool tide__alert_due(struct tide__alert *alert, int64_t moment_ns, int64_t now_ns,

@@ -53,6 +53,8 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_step(struct tide__alerts *alerts,
                                                   struct tide__alerts *found,
                                                   const struct tide__rule *rule, int64_t moment_ns,
                                                   uint32_t limit);
+/* Forgets resolved alerts of which Alertmanagers have been told. */
+void tide__alerts_forget_resolved(struct tide__alerts *alerts);
 /* Returns whether Alertmanagers must hear of the alert now, and notes that they do. */
 bool tide__alert_due(struct tide__alert *alert, int64_t moment_ns, int64_t now_ns,
                      int64_t resend_ns, int64_t interval_ns);

@@ -1,5 +1,7 @@
 #include "answers_private.h"
 
+#include "tide/promql/parse.h"
+
 /* Results with more samples are not kept, nor are more results than this. */
 #define SAMPLES_MAX 1000u
 #define ANSWERS_MAX 64u
@@ -10,6 +12,32 @@ struct tide__answer {
     const struct tide_template_sample *samples;
     size_t count;
 };
+
+enum tide_err tide__answers_histogram(const struct tide_result_series *series,
+                                      struct tide_arena *arena,
+                                      const struct tide_template_histogram **out)
+{
+    const struct tide_histogram *h = series->histograms == NULL ? NULL : series->histograms[0];
+    struct tide_template_histogram *made;
+    struct tide_buf text = {0};
+
+    *out = NULL;
+    if (h == NULL)
+        return TIDE_OK;
+    tide_promql_print_histogram(h, &text);
+    made = text.failed ? NULL : tide_arena_alloc(arena, sizeof(*made));
+    if (made != NULL)
+        *made =
+            (struct tide_template_histogram){.text = tide_arena_copy(arena, tide_buf_view(&text)),
+                                             .schema = h->schema,
+                                             .zero_threshold = h->zero_threshold,
+                                             .zero_count = h->zero_count,
+                                             .count = h->count,
+                                             .sum = h->sum};
+    tide_buf_deinit(&text);
+    *out = made;
+    return made == NULL || made->text.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
 
 static enum tide_err copy_samples(const struct tide_engine_result *result, struct tide_arena *arena,
                                   const struct tide_template_sample **out, size_t *count)
@@ -24,6 +52,8 @@ static enum tide_err copy_samples(const struct tide_engine_result *result, struc
     for (size_t i = 0; i < result->series_count && err == TIDE_OK; i++) {
         samples[i].value = result->series[i].values[0];
         err = tide_labels_copy(arena, result->series[i].labels, &samples[i].labels);
+        if (err == TIDE_OK)
+            err = tide__answers_histogram(&result->series[i], arena, &samples[i].histogram);
     }
     *out = samples;
     *count = is_scalar ? 1 : result->series_count;
@@ -69,7 +99,8 @@ enum tide_err tide__answers_query(void *context, struct tide_slice expr, struct 
         err = tide_diag_err(diag, TIDE_ERR_EXECUTION, "query result is not a vector or scalar");
     if (err == TIDE_OK) {
         const bool keeps = answers->arena != NULL && answers->count < ANSWERS_MAX &&
-                           result->series_count <= SAMPLES_MAX;
+                           result->series_count <= SAMPLES_MAX &&
+                           tide_arena_bytes(answers->arena) < TIDE__ANSWERS_BYTES_MAX / 4;
 
         err = copy_samples(result, keeps ? answers->arena : arena, out, count);
         if (err == TIDE_OK && keeps)

@@ -20,13 +20,15 @@ void tide__runs_free(struct tide__run **runs, size_t count)
         if (runs[i] == NULL)
             continue;
         tide__rule_group_state_deinit(&runs[i]->state);
+        tide__quota_unref(runs[i]->quota);
         tide_mem_free(runs[i]);
     }
     tide_mem_free(runs);
 }
 
 /* Makes a run, whose state is loaded when it is due for the first time. */
-static enum tide_err run_new(const struct tide__group *group, struct tide__run **out)
+static enum tide_err run_new(struct tide_ruler *ruler, const struct tide__group *group,
+                             struct tide__run **out)
 {
     struct tide__run *run = tide_mem_new(sizeof(*run));
 
@@ -34,6 +36,12 @@ static enum tide_err run_new(const struct tide__group *group, struct tide__run *
     if (run == NULL)
         return TIDE_ERR_NO_MEMORY;
     run->bucket = tide__turns_bucket(group->tenant);
+    if (group->is_managed) {
+        run->quota = tide__quota_ref(&ruler->quotas, group->tenant,
+                                     ruler->options.tenant_memory_bytes_max, &ruler->budget);
+        if (run->quota == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
     return tide__rule_group_state_init(&run->state, group);
 }
 
@@ -47,7 +55,7 @@ static void leave_out_kept(struct tide__run **runs, size_t count)
 
 /* Makes the runs of a set. Groups that are in the present set as well keep theirs if `keeps` is
  * set. */
-static enum tide_err make_runs(const struct tide_ruler *ruler, const struct tide__rule_set *set,
+static enum tide_err make_runs(struct tide_ruler *ruler, const struct tide__rule_set *set,
                                bool keeps, struct tide__run ***out)
 {
     struct tide__run **runs = tide_mem_array(set->group_count + 1, sizeof(struct tide__run *));
@@ -61,7 +69,7 @@ static enum tide_err make_runs(const struct tide_ruler *ruler, const struct tide
             runs[i] = ruler->runs[k];
             runs[i]->kept = true;
         } else {
-            err = run_new(set->groups[i], &runs[i]);
+            err = run_new(ruler, set->groups[i], &runs[i]);
         }
     }
     if (err != TIDE_OK && runs != NULL) {
@@ -132,8 +140,11 @@ static void forget_managed(const struct tide_ruler *ruler, const struct tide__ru
     const struct tide_documents *documents = ruler->options.documents;
     char key[TIDE__STATE_KEY_BYTES];
 
-    if (!group->is_managed || run->state.version == 0 ||
+    if (!group->is_managed ||
         tide__rule_set_find(&ruler->set, group->tenant, group->file, group->name) != SIZE_MAX)
+        return;
+    (void)!tide__quarantine_forget(ruler, group);
+    if (run->state.version == 0)
         return;
     tide__state_key(group, key);
     /* If this fails, forget_states() removes it. */

@@ -32,15 +32,14 @@ bool tide__run_may_take_long(const struct tide__run *run)
     return run->state.evaluated_ns == 0 || run->state.took_ns > LONG_NS || run->failures > 0;
 }
 
-/* Returns whether the run has to wait although it is due. The last thread is not for long
- * evaluations of a tenant that has a thread already, or it could have them all, and others would
- * wait for its timeouts. */
+/* Returns whether the run has to wait although it is due. The last thread is not for a
+ * tenant that has one already. Any evaluation may turn out to be long, and other tenants, also new
+ * ones, would wait for its timeouts. */
 static bool has_to_wait(const struct tide_ruler *ruler, const struct tide__run *run)
 {
     const bool is_last = ruler->turns.busy_all + 1 >= ruler->options.threads;
 
-    return is_last && ruler->is_mixed && ruler->turns.busy[run->bucket] > 0 &&
-           tide__run_may_take_long(run);
+    return is_last && ruler->turns.busy[run->bucket] > 0;
 }
 
 /* Looks at the runs of a block. Returns when the first one is due. */

@@ -4,7 +4,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/promql/parse.h"
 
 #include <stdio.h>
 
@@ -25,6 +24,12 @@ TIDE_COUNTER(refused_samples, "tide_ruler_refused_samples_total", "",
 #define ANNOTATIONS_BYTES_MAX (12u << 20)
 /* Longest labels that a rule adds to all its alerts together. */
 #define LABELS_BYTES_MAX (64u << 20)
+/* Annotations that are not short may fill only this percentage of a tenant's quota, so that they
+ * displace no alerts. */
+#define ANNOTATIONS_PERCENT 50u
+#define SHORT_BYTES_MAX 128u
+/* An alert has its labels this many times: itself, and in two series. */
+#define LABEL_COPIES 3u
 
 /* One evaluation of a rule. */
 struct evaluation {
@@ -44,6 +49,8 @@ struct evaluation {
     struct tide__answers answers; /* To queries of the rule's templates. */
     size_t label_bytes;      /* The rule has added this much to the labels of all its alerts, */
     size_t annotation_bytes; /* and this much to their annotations. */
+    bool drops_annotations;  /* There is no room for more. */
+    uint64_t bytes;          /* What its alerts or results take so far. */
     struct tide_arena *arena;
     struct tide_diag *diag;
 };
@@ -63,11 +70,78 @@ void tide__rule_group_state_deinit(struct tide__group_state *state)
     for (size_t i = 0; state->rules != NULL && i < state->group->rule_count; i++) {
         tide__alerts_deinit(&state->rules[i].alerts);
         tide__outputs_deinit(&state->rules[i].outputs);
+        tide__charge_lower(&state->rules[i].charge, 0);
     }
     tide__reads_free(state->reads);
     tide_mem_free(state->rules);
     state->reads = NULL;
     state->rules = NULL;
+}
+
+/* ---- Limits ---- */
+
+/* Returns when a query, or the templates of a rule, must end if they begin now. */
+static int64_t deadline_of(const struct tide__environment *env)
+{
+    const int64_t own_ms = tide_clock_mono_ms() + env->timeout_ms;
+
+    return env->deadline_mono_ms != 0 && env->deadline_mono_ms < own_ms ? env->deadline_mono_ms
+                                                                        : own_ms;
+}
+
+static enum tide_err fail_quota(const struct evaluation *e)
+{
+    return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
+                         "the alerts and results of the tenant's rules take more than %llu MiB",
+                         (unsigned long long)(e->env->quota->bytes_max >> 20));
+}
+
+/* Counts memory for the rule's results, if the tenant then has at most `percent` of its quota. */
+static bool reserve(struct evaluation *e, uint64_t bytes, unsigned percent)
+{
+    const bool fits = tide__charge_raise(&e->state->charge, e->bytes + bytes, percent);
+
+    e->bytes += fits ? bytes : 0;
+    return fits;
+}
+
+/* Returns what an alert takes without annotations. Its notification has the rule's expression in a
+ * link, with up to three bytes for each. */
+static uint64_t alert_bytes(const struct tide__rule *rule, struct tide_labels labels)
+{
+    return LABEL_COPIES * tide__labels_bytes(labels) + 3 * rule->expr.len;
+}
+
+static uint64_t annotation_bytes(struct tide_label annotation)
+{
+    return sizeof(annotation) + annotation.name.len + annotation.value.len;
+}
+
+/* Counts the alerts of the rule, also those that are resolved or only kept firing. */
+static bool reserve_alerts(struct evaluation *e)
+{
+    const struct tide__alerts *alerts = &e->state->alerts;
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < alerts->count && e->env->quota != NULL; i++) {
+        bytes += alert_bytes(e->rule, alerts->list[i].labels);
+        for (size_t k = 0; k < alerts->list[i].annotations.count; k++)
+            bytes += annotation_bytes(alerts->list[i].annotations.pairs[k]);
+    }
+    e->bytes = 0;
+    return reserve(e, bytes, 100);
+}
+
+/* Keeps alerts whose labels change all the time from piling up. */
+static enum tide_err limit_alerts(struct evaluation *e)
+{
+    if (reserve_alerts(e))
+        return TIDE_OK;
+    tide__alerts_forget_resolved(&e->state->alerts);
+    if (reserve_alerts(e))
+        return TIDE_OK;
+    tide__alerts_deinit(&e->state->alerts); /* As with the limit of a group. */
+    return fail_quota(e);
 }
 
 /* ---- Queries ---- */
@@ -92,7 +166,9 @@ enum tide_err tide__rule_query(const struct tide__environment *env,
     if (atomic_load_explicit(&env->whole->canceled, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
     limits->whole = env->whole;
-    limits->deadline_mono_ms = tide_clock_mono_ms() + env->timeout_ms;
+    limits->deadline_mono_ms = deadline_of(env);
+    if (env->deadline_mono_ms != 0 && env->deadline_mono_ms <= tide_clock_mono_ms())
+        return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "the time for this evaluation is over");
     limits->memory_bytes_max = env->memory_bytes_max;
     limits->budget = env->budget;
     err = tide_engine_query(env->engine, params, source, limits, out, diag);
@@ -118,7 +194,7 @@ void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_r
 
 /* ---- Recording rules ---- */
 
-static enum tide_err record(const struct evaluation *e, struct tide_labels labels, double value,
+static enum tide_err record(struct evaluation *e, struct tide_labels labels, double value,
                             const struct tide_histogram *histogram)
 {
     enum tide_err err;
@@ -130,6 +206,8 @@ static enum tide_err record(const struct evaluation *e, struct tide_labels label
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
                              "a result has more than 1024 labels, or one that is longer than 65535 "
                              "bytes or not UTF-8");
+    if (!reserve(e, tide__labels_bytes(labels), 100))
+        return fail_quota(e);
     err = tide__outputs_add(&e->state->outputs, &e->env->store, e->group->tenant, labels, value,
                             histogram);
     if (err == TIDE_ERR_EXISTS)
@@ -139,7 +217,7 @@ static enum tide_err record(const struct evaluation *e, struct tide_labels label
     return err;
 }
 
-static enum tide_err record_all(const struct evaluation *e, const struct tide_engine_result *result)
+static enum tide_err record_all(struct evaluation *e, const struct tide_engine_result *result)
 {
     enum tide_err err = TIDE_OK;
 
@@ -157,7 +235,7 @@ static enum tide_err record_all(const struct evaluation *e, const struct tide_en
 /* ---- Alerting rules ---- */
 
 /* Returns the text of a label or an annotation. An error becomes part of the text, so that the
- * alert is sent all the same. */
+ * alert is sent all the same. TIDE_ERR_TIMEOUT is returned besides such a text. */
 static enum tide_err expand(const struct evaluation *e, const struct tide__text *text,
                             const struct tide_template_data *data, struct tide_slice *out)
 {
@@ -180,55 +258,93 @@ static enum tide_err expand(const struct evaluation *e, const struct tide__text 
         tide_buf_printf(&made, "<error expanding template: %s>", why.text);
     }
     *out = tide_arena_copy(e->arena, tide_buf_view(&made));
-    err = made.failed || (out->ptr == NULL && made.len > 0) ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    if (made.failed || out->ptr == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    else if (err != TIDE_ERR_TIMEOUT)
+        err = TIDE_OK;
     tide_buf_deinit(&made);
     return err;
 }
 
-/* value_text is the value if it is a histogram, else empty. */
-static enum tide_err find_alert(struct evaluation *e, struct tide_labels labels, double value,
-                                struct tide_slice value_text, struct tide__alerts *found)
+/* Sets the labels that the rule adds to an alert. */
+static enum tide_err expand_labels(struct evaluation *e, const struct tide_template_data *data,
+                                   struct tide__label_edit *edit)
 {
-    const struct tide_template_data data = {.labels = labels,
-                                            .external_labels = e->env->external_labels,
-                                            .external_url = e->env->external_url,
-                                            .value = value,
-                                            .value_text = value_text,
-                                            .now_ms = e->moment_ns / 1000000,
-                                            .query = tide__answers_query,
-                                            .context = &e->answers,
-                                            .canceled = &e->env->whole->canceled};
+    const struct tide__rule *rule = e->rule;
+    uint64_t bytes = 0;
+
+    tide__label_set(edit, TIDE_SLICE(TIDE_LABEL_METRIC), (struct tide_slice){0});
+    for (size_t i = 0; i < rule->label_count; i++) {
+        struct tide_slice text = {0};
+        const enum tide_err err = expand(e, &rule->labels[i], data, &text);
+
+        if (err == TIDE_ERR_TIMEOUT) /* With the error as a label, it would be another alert. */
+            return tide_diag_err(e->diag, err, "the templates of its labels take too long");
+        if (err != TIDE_OK)
+            return err;
+        e->label_bytes += text.len;
+        bytes += text.len;
+        if (e->label_bytes > LABELS_BYTES_MAX)
+            return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
+                                 "the labels of its alerts take more than 64 MiB");
+        if (!tide__charge_raise(&e->state->charge, e->bytes + bytes, 100))
+            return fail_quota(e);
+        tide__label_set(edit, rule->labels[i].name, text);
+    }
+    tide__label_set(edit, TIDE_SLICE("alertname"), rule->name);
+    return reserve(e, alert_bytes(rule, (struct tide_labels){edit->pairs, edit->count}), 100)
+               ? TIDE_OK
+               : fail_quota(e);
+}
+
+static enum tide_err expand_annotation(struct evaluation *e, const struct tide__text *text,
+                                       const struct tide_template_data *data,
+                                       struct tide_label *out)
+{
+    out->name = text->name;
+    if (!e->drops_annotations && e->annotation_bytes <= ANNOTATIONS_BYTES_MAX) {
+        const enum tide_err err = expand(e, text, data, &out->value);
+
+        if (err != TIDE_OK && err != TIDE_ERR_TIMEOUT)
+            return err;
+        e->annotation_bytes += out->value.len;
+        if (reserve(e, annotation_bytes(*out),
+                    out->value.len > SHORT_BYTES_MAX ? ANNOTATIONS_PERCENT : 100))
+            return TIDE_OK;
+        e->drops_annotations = true;
+    }
+    out->value = TIDE_SLICE("<left out: the annotations of these alerts are too long>");
+    return reserve(e, annotation_bytes(*out), 100) ? TIDE_OK : fail_quota(e);
+}
+
+static enum tide_err find_alert(struct evaluation *e, const struct tide_result_series *series,
+                                struct tide__alerts *found)
+{
+    const double value = series->values[0];
+    struct tide_template_data data = {.labels = series->labels,
+                                      .external_labels = e->env->external_labels,
+                                      .external_url = e->env->external_url,
+                                      .value = value,
+                                      .now_ms = e->moment_ns / 1000000,
+                                      .query = tide__answers_query,
+                                      .context = &e->answers,
+                                      .canceled = &e->env->whole->canceled,
+                                      .deadline_mono_ms = e->answers.env->deadline_mono_ms};
     const struct tide__rule *rule = e->rule;
     struct tide__label_edit edit;
     struct tide_label *notes;
     size_t note_count = rule->annotation_count;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     tide_arena_reset(e->arena);
     notes = tide_arena_new_array(e->arena, rule->annotation_count + 1, sizeof(*notes));
-    if (notes == NULL || !tide__labels_edit(labels, rule->label_count + 1, e->arena, &edit))
+    if (notes == NULL || !tide__labels_edit(data.labels, rule->label_count + 1, e->arena, &edit))
         return TIDE_ERR_NO_MEMORY;
-    tide__label_set(&edit, TIDE_SLICE(TIDE_LABEL_METRIC), (struct tide_slice){0});
-    for (size_t i = 0; i < rule->label_count && err == TIDE_OK; i++) {
-        struct tide_slice text = {0};
-
-        err = expand(e, &rule->labels[i], &data, &text);
-        e->label_bytes += text.len;
-        tide__label_set(&edit, rule->labels[i].name, text);
-    }
-    tide__label_set(&edit, TIDE_SLICE("alertname"), rule->name);
-    for (size_t i = 0; i < rule->annotation_count && err == TIDE_OK; i++) {
-        notes[i].name = rule->annotations[i].name;
-        if (e->annotation_bytes > ANNOTATIONS_BYTES_MAX) {
-            notes[i].value = TIDE_SLICE("<left out: the annotations of these alerts are too long>");
-            continue;
-        }
-        err = expand(e, &rule->annotations[i], &data, &notes[i].value);
-        e->annotation_bytes += notes[i].value.len;
-    }
-    if (err == TIDE_OK && e->label_bytes > LABELS_BYTES_MAX)
-        return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
-                             "the labels of its alerts take more than 64 MiB");
+    err = tide__answers_histogram(series, e->arena, &data.histogram);
+    if (err == TIDE_OK)
+        err = expand_labels(e, &data, &edit);
+    for (size_t i = 0; i < rule->annotation_count && err == TIDE_OK; i++)
+        err = expand_annotation(e, &rule->annotations[i], &data, &notes[i]);
     if (e->state->is_incomplete)
         notes[note_count++] =
             (struct tide_label){TIDE_SLICE("incomplete_data"),
@@ -240,24 +356,6 @@ static enum tide_err find_alert(struct evaluation *e, struct tide_labels labels,
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
                              "vector contains metrics with the same labelset after applying alert "
                              "labels");
-    return err;
-}
-
-static enum tide_err find_alert_of(struct evaluation *e, const struct tide_result_series *series,
-                                   struct tide__alerts *found)
-{
-    const struct tide_histogram *histogram =
-        series->histograms == NULL ? NULL : series->histograms[0];
-    struct tide_buf text = {0};
-    enum tide_err err = TIDE_OK;
-
-    if (histogram != NULL) {
-        tide_promql_print_histogram(histogram, &text);
-        err = tide_buf_ok(&text);
-    }
-    if (err == TIDE_OK)
-        err = find_alert(e, series->labels, series->values[0], tide_buf_view(&text), found);
-    tide_buf_deinit(&text);
     return err;
 }
 
@@ -298,22 +396,26 @@ static enum tide_err keep_alerts(struct tide__rule_state *state)
 
 static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_result *result)
 {
+    struct tide__environment of_templates = *e->env;
+    double scalar = result->scalar;
     struct tide__alerts found = {0};
     enum tide_err err = TIDE_OK;
 
     e->label_bytes = e->annotation_bytes = 0;
+    e->drops_annotations = false;
+    of_templates.deadline_mono_ms = deadline_of(e->env);
     /* These queries read the data of the moment, without the group's offset, as in Prometheus. */
-    e->answers =
-        (struct tide__answers){.env = e->env,
-                               .tenant = e->group->tenant,
-                               .time_ms = e->moment_ns / 1000000,
-                               .arena = result->series_count > 1 ? tide_arena_new(0) : NULL};
+    e->answers = (struct tide__answers){
+        .env = &of_templates,
+        .tenant = e->group->tenant,
+        .time_ms = e->moment_ns / 1000000,
+        .arena = result->series_count > 1 ? tide_arena_new(TIDE__ANSWERS_BYTES_MAX) : NULL};
     if (result->kind == TIDE_RESULT_SCALAR)
-        err =
-            find_alert(e, (struct tide_labels){0}, result->scalar, (struct tide_slice){0}, &found);
+        err = find_alert(e, &(struct tide_result_series){.values = &scalar}, &found);
     for (size_t i = 0; i < result->series_count && err == TIDE_OK; i++)
-        err = find_alert_of(e, &result->series[i], &found);
+        err = find_alert(e, &result->series[i], &found);
     tide_arena_free(e->answers.arena);
+    e->answers = (struct tide__answers){.env = NULL};
     if (err == TIDE_OK && e->env->has_moved != NULL &&
         tide__alerts_differ(&e->state->alerts, &found))
         err = keep_alerts(e->state);
@@ -323,6 +425,8 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
     if (err == TIDE_ERR_LIMIT)
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION, "exceeded limit of %u alerts",
                              e->group->limit);
+    if (err == TIDE_OK)
+        err = limit_alerts(e);
     return err == TIDE_OK ? show_alerts(e) : err;
 }
 
@@ -394,6 +498,7 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     struct tide_engine_result *result = NULL;
     struct tide_diag why = {{0}};
     const int64_t start_ns = tide_clock_mono_ns();
+    const uint64_t charged_bytes = e->state->charge.bytes;
     enum tide_err stored = TIDE_OK;
     enum tide_err err;
 
@@ -401,7 +506,11 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
         e->waiting_series > WAITING_SERIES_MAX)
         stored = store(e, diag);
     e->diag = &why;
+    e->bytes = 0;
+    e->state->charge.quota = e->env->quota;
     err = evaluate(e, &result, &limits);
+    /* After an error, the rule still has what it had before. */
+    tide__charge_lower(&e->state->charge, err == TIDE_OK ? e->bytes : charged_bytes);
     if (tide__rule_error_passes(err))
         stored =
             tide_diag_err(diag, err, "%s", why.text[0] != '\0' ? why.text : tide_err_text(err));
@@ -472,6 +581,13 @@ static void end_try(struct tide__group_state *state, bool takes_back)
     }
 }
 
+/* Returns whether what has been done since start_ns can be done again before the deadline. */
+static bool has_time(const struct tide__environment *env, int64_t start_ns)
+{
+    return env->deadline_mono_ms == 0 ||
+           2 * tide_clock_mono_ms() - start_ns / 1000000 < env->deadline_mono_ms;
+}
+
 enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
                                         const struct tide__environment *env, int64_t moment_ns,
                                         struct tide_diag *diag)
@@ -496,8 +612,9 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
     }
     e.reads = state->reads;
     err = evaluate_rules(&e, state, diag);
-    for (int tries = 1; tries < TRIES_MAX && err == TIDE_OK && have_alerts_changed(state) &&
-                        env->has_moved(env->has_moved_context, env, e.data_ms);
+    for (int tries = 1;
+         tries < TRIES_MAX && err == TIDE_OK && have_alerts_changed(state) &&
+         has_time(env, start_ns) && env->has_moved(env->has_moved_context, env, e.data_ms);
          tries++) {
         end_try(state, true);
         e.repeats = true;

@@ -4,6 +4,7 @@
 
 #include "alerts_private.h"
 #include "outputs_private.h"
+#include "quota_private.h"
 #include "reads_private.h"
 #include "spans_private.h"
 
@@ -18,7 +19,9 @@ struct tide__environment {
     struct tide__store store;
     struct tide_labels external_labels;
     struct tide_slice external_url;
-    int64_t timeout_ms;
+    int64_t timeout_ms;        /* For one query, and for all templates of a rule. */
+    int64_t deadline_mono_ms;  /* For all of them, by tide_clock_mono_ms(). 0: none. */
+    struct tide__quota *quota; /* For alerts and results. NULL: none. */
     uint64_t memory_bytes_max; /* The limit of one query. */
     struct tide_query_budget *budget;
     /* Queries that lack memory because other rules use it fail with TIDE_ERR_MEMORY_SHORT, so that
@@ -41,6 +44,7 @@ struct tide__rule_state {
     int64_t late_ns;    /* The last moment that lacked samples, for alerts; 0: none. */
     bool is_incomplete; /* The current moment probably lacks some, too. */
     struct tide__outputs outputs;
+    struct tide__charge charge;           /* For the alerts and the outputs. */
     char error[sizeof(struct tide_diag)]; /* Why the last evaluation failed; "": it did not. */
     int64_t evaluated_ns;                 /* Wall clock; 0: never. */
     uint64_t took_ns;

@@ -1,6 +1,5 @@
 /* Groups of rules that clients manage over HTTP. Each is a document. Another one is renewed after
  * each change: by its version, all processes notice that they must read the groups again. */
-#include "managed_yaml_private.h"
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
@@ -17,6 +16,7 @@
 #define GROUPS_MAX 2000u
 #define GROUP_BYTES_MAX (1u << 20)
 #define TENANT_BYTES_MAX ((uint64_t)16 << 20)
+#define TENANT_MEMORY_BYTES_MAX ((uint64_t)96 << 20)
 #define NAME_BYTES_MAX 1024u
 /* Limit for all tenants. A process keeps all groups in memory. */
 #define ALL_GROUPS_MAX 50000u
@@ -199,7 +199,7 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
     struct tide_arena *arena = tide_arena_new(0);
     const struct tide_slice all = {0};
     struct tide__managed_groups others;
-    uint64_t bytes = group->text.len;
+    uint64_t bytes = group->text.len, memory_bytes = group->memory_bytes;
     size_t count = 1, evaluated;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
                                       : tide__managed_list(ruler, tide_proto_slice(group->tenant),
@@ -210,6 +210,7 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
             continue;
         count++;
         bytes += others.list[i]->text.len;
+        memory_bytes += others.list[i]->memory_bytes;
     }
     tide_arena_free(arena);
     if (err != TIDE_OK)
@@ -221,6 +222,10 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "too many groups of rules: a tenant may have %u, with %llu MiB",
                              GROUPS_MAX, (unsigned long long)(TENANT_BYTES_MAX >> 20));
+    if (memory_bytes > TENANT_MEMORY_BYTES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "too many rules: those of a tenant may take %llu MiB of memory",
+                             (unsigned long long)(TENANT_MEMORY_BYTES_MAX >> 20));
     return TIDE_OK;
 }
 
@@ -231,10 +236,8 @@ static enum tide_err read_group(struct tide_slice tenant, struct tide_slice file
 {
     const struct tide__rule_defaults defaults = {
         .tenant = tenant, .file = file, .interval_ms = INTERVAL_MS_MIN, .is_managed = true};
-    enum tide_err err = tide__managed_yaml_check(text, diag);
+    const enum tide_err err = tide__rule_file_read(text, &defaults, out, diag);
 
-    if (err == TIDE_OK)
-        err = tide__rule_file_read(text, &defaults, out, diag);
     if (err == TIDE_OK && out->groups->name.len > NAME_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the name of the group is longer than %u bytes", NAME_BYTES_MAX);
@@ -286,6 +289,7 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, struct tide_slice tena
         group.file = tide_proto_bytes(file);
         group.name = tide_proto_bytes(parsed.groups->name);
         group.text = tide_proto_bytes(text);
+        group.memory_bytes = parsed.memory_bytes;
         err = check_room(ruler, &group, diag);
     }
     if (err == TIDE_OK)

@@ -1,80 +1,7 @@
 #include "managed_yaml_private.h"
+#include "yaml_private.h"
 
 #include "tide/proto/proto.h"
-
-#include <yaml.h>
-
-/* A group has four levels: its own mapping, the rules, a rule, and its labels. */
-#define DEPTH_MAX 8
-
-/* ---- Checks ---- */
-
-/* Directives are the only lines of a group that begin with %. */
-static bool has_directive(struct tide_slice text)
-{
-    return tide_slice_starts(text, TIDE_SLICE("%")) ||
-           tide_slice_find(text, TIDE_SLICE("\n%")) != SIZE_MAX ||
-           tide_slice_find(text, TIDE_SLICE("\r%")) != SIZE_MAX;
-}
-
-static bool has_anchor(const yaml_event_t *event)
-{
-    return event->type == YAML_ALIAS_EVENT ||
-           (event->type == YAML_SCALAR_EVENT && event->data.scalar.anchor != NULL) ||
-           (event->type == YAML_SEQUENCE_START_EVENT &&
-            event->data.sequence_start.anchor != NULL) ||
-           (event->type == YAML_MAPPING_START_EVENT && event->data.mapping_start.anchor != NULL);
-}
-
-static enum tide_err fail(const yaml_mark_t *mark, const char *why, struct tide_diag *diag)
-{
-    return tide_diag_err(diag, TIDE_ERR_INVALID, "%zu:%zu: %s", mark->line + 1, mark->column + 1,
-                         why);
-}
-
-/* Checks the next event. Returns TIDE_END after the last one of the first document. */
-static enum tide_err check_event(yaml_parser_t *parser, int *depth, struct tide_diag *diag)
-{
-    yaml_event_t event;
-    enum tide_err err = TIDE_OK;
-
-    if (yaml_parser_parse(parser, &event) == 0)
-        return parser->error == YAML_MEMORY_ERROR
-                   ? TIDE_ERR_NO_MEMORY
-                   : fail(&parser->problem_mark,
-                          parser->problem == NULL ? "not valid YAML" : parser->problem, diag);
-    if (has_anchor(&event))
-        err = fail(&event.start_mark, "anchors and aliases are not accepted", diag);
-    else if (event.type == YAML_SEQUENCE_START_EVENT || event.type == YAML_MAPPING_START_EVENT)
-        err = ++*depth > DEPTH_MAX ? fail(&event.start_mark, "nested too deeply", diag) : TIDE_OK;
-    else if (event.type == YAML_SEQUENCE_END_EVENT || event.type == YAML_MAPPING_END_EVENT)
-        --*depth;
-    else if (event.type == YAML_DOCUMENT_END_EVENT || event.type == YAML_STREAM_END_EVENT)
-        err = TIDE_END;
-    yaml_event_delete(&event);
-    return err;
-}
-
-enum tide_err tide__managed_yaml_check(struct tide_slice text, struct tide_diag *diag)
-{
-    yaml_parser_t parser;
-    int depth = 0;
-    enum tide_err err = TIDE_OK;
-
-    if (text.len == 0)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "expected a group of rules");
-    if (has_directive(text))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "YAML directives are not accepted");
-    if (yaml_parser_initialize(&parser) == 0)
-        return TIDE_ERR_NO_MEMORY;
-    yaml_parser_set_input_string(&parser, text.ptr, text.len);
-    while (err == TIDE_OK)
-        err = check_event(&parser, &depth, diag);
-    yaml_parser_delete(&parser);
-    return err == TIDE_END ? TIDE_OK : err;
-}
-
-/* ---- Answers ---- */
 
 static int append(void *context, unsigned char *bytes, size_t len)
 {
@@ -120,33 +47,50 @@ static enum tide_err end(struct writer *w, struct tide_buf *out)
     return w->failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(out);
 }
 
-/* Copies the first document of a text, as its client wrote it, but without comments. */
+static void copy_node(struct writer *w, struct tide_yaml *yaml, const yaml_node_t *node)
+{
+    yaml_event_t event;
+    const yaml_node_t *key;
+
+    if (node->type == YAML_SCALAR_NODE) {
+        emit(w,
+             yaml_scalar_event_initialize(&event, NULL, NULL, node->data.scalar.value,
+                                          (int)node->data.scalar.length, 1, 1,
+                                          node->data.scalar.style),
+             &event);
+    } else if (node->type == YAML_SEQUENCE_NODE) {
+        emit(w,
+             yaml_sequence_start_event_initialize(&event, NULL, NULL, 1, node->data.sequence.style),
+             &event);
+        for (size_t i = 0; &node->data.sequence.items.start[i] < node->data.sequence.items.top; i++)
+            copy_node(w, yaml, tide_yaml_item(yaml, node, i));
+        emit(w, yaml_sequence_end_event_initialize(&event), &event);
+    } else {
+        emit(w,
+             yaml_mapping_start_event_initialize(&event, NULL, NULL, 1, node->data.mapping.style),
+             &event);
+        for (size_t i = 0; &node->data.mapping.pairs.start[i] < node->data.mapping.pairs.top; i++) {
+            const yaml_node_t *value = tide_yaml_pair(yaml, node, i, &key);
+
+            copy_node(w, yaml, key);
+            copy_node(w, yaml, value);
+        }
+        emit(w, yaml_mapping_end_event_initialize(&event), &event);
+    }
+}
+
+/* Copies a group as its client wrote it, but without comments. Aliases and merge keys are written
+ * out, because several groups of an answer may have anchors of the same name. */
 static void copy_group(struct writer *w, const Ruler__Managed *group)
 {
-    const struct tide_slice text = tide_proto_slice(group->text);
-    yaml_parser_t parser;
-    yaml_event_type_t type = YAML_NO_EVENT;
+    struct tide_yaml yaml = {.parser = NULL};
+    const yaml_node_t *root;
 
-    if (yaml_parser_initialize(&parser) == 0) {
+    if (tide_yaml_open(&yaml, tide_proto_slice(group->text), &root) != TIDE_OK || root == NULL)
         w->failed = true;
-        return;
-    }
-    yaml_parser_set_input_string(&parser, text.ptr, text.len);
-    while (!w->failed && type != YAML_DOCUMENT_END_EVENT) {
-        yaml_event_t event;
-
-        if (yaml_parser_parse(&parser, &event) == 0) {
-            w->failed = true;
-            break;
-        }
-        type = event.type;
-        if (type == YAML_STREAM_START_EVENT || type == YAML_DOCUMENT_START_EVENT ||
-            type == YAML_DOCUMENT_END_EVENT)
-            yaml_event_delete(&event);
-        else
-            emit(w, 1, &event);
-    }
-    yaml_parser_delete(&parser);
+    else
+        copy_node(w, &yaml, root);
+    tide_yaml_close(&yaml);
 }
 
 static bool begins_namespace(const struct tide__managed_groups *groups, size_t i)

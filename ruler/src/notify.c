@@ -12,6 +12,10 @@
 #define BATCH 256u
 /* Most alerts that wait for one Alertmanager. */
 #define PENDING_MAX 200000u
+/* Most bytes of the alerts that wait there for the managed groups of one tenant. Each counts as at
+ * least a KiB, so that the tenant leaves most places to others. */
+#define TENANT_BYTES_MAX ((size_t)32 << 20)
+#define ALERT_BYTES_MIN 1024u
 #define RETRY_MS_MIN 500
 #define RETRY_MS_MAX 15000
 
@@ -23,7 +27,7 @@ TIDE_COUNTER(failed_requests, "tide_ruler_notification_failures_total", "",
 
 struct pending {
     struct tide_hash128 key;
-    uint64_t group;
+    struct tide__alert_origin origin;
     uint64_t serial; /* Tells whether the state has changed while it was sent. */
     uint8_t *json;
     size_t len;
@@ -40,6 +44,7 @@ struct manager {
     const struct tide__manager_config *config; /* One of the settings. */
     struct pending *list;                      /* By rising key. */
     size_t count, capacity;
+    size_t tenant_bytes[256]; /* For each bucket. */
     uint64_t serial;
     struct tide_hash128 after; /* Key of the alert that is sent next. */
 
@@ -78,25 +83,42 @@ static bool is_at(const struct manager *m, size_t at, struct tide_hash128 key)
     return at < m->count && tide_hash128_eq(m->list[at].key, key);
 }
 
+/* Returns what an alert counts against the limit of its tenant. */
+static size_t bytes_of(struct tide__alert_origin origin, size_t len)
+{
+    return !origin.is_managed ? 0 : len > ALERT_BYTES_MIN ? len : ALERT_BYTES_MIN;
+}
+
+static void release(struct manager *m, const struct pending *p)
+{
+    m->tenant_bytes[p->origin.bucket] -= bytes_of(p->origin, p->len);
+    tide_mem_free(p->json);
+}
+
 static void remove_at(struct manager *m, size_t at)
 {
-    tide_mem_free(m->list[at].json);
+    release(m, &m->list[at]);
     m->count--;
     memmove(&m->list[at], &m->list[at + 1], (m->count - at) * sizeof(*m->list));
 }
 
-static bool put_locked(struct manager *m, uint64_t group, struct tide_hash128 key,
+static bool put_locked(struct manager *m, struct tide__alert_origin origin, struct tide_hash128 key,
                        struct tide_slice json)
 {
     const size_t at = find(m, key);
-    uint8_t *copy = tide_mem_alloc(json.len + 1);
+    const size_t bytes = bytes_of(origin, json.len);
+    const size_t old_bytes = is_at(m, at, key) ? bytes_of(m->list[at].origin, m->list[at].len) : 0;
     void *list = m->list;
+    uint8_t *copy;
 
+    if (m->tenant_bytes[origin.bucket] + bytes > TENANT_BYTES_MAX + old_bytes)
+        return false;
+    copy = tide_mem_alloc(json.len + 1);
     if (copy == NULL)
         return false;
     memcpy(copy, json.ptr, json.len);
     if (is_at(m, at, key)) {
-        tide_mem_free(m->list[at].json);
+        release(m, &m->list[at]);
     } else {
         if (m->count >= PENDING_MAX ||
             tide_mem_grow(&list, &m->capacity, m->count + 1, sizeof(*m->list)) != TIDE_OK) {
@@ -107,12 +129,14 @@ static bool put_locked(struct manager *m, uint64_t group, struct tide_hash128 ke
         memmove(&m->list[at + 1], &m->list[at], (m->count - at) * sizeof(*m->list));
         m->count++;
     }
-    m->list[at] = (struct pending){key, group, ++m->serial, copy, json.len};
+    m->list[at] = (struct pending){key, origin, ++m->serial, copy, json.len};
+    m->tenant_bytes[origin.bucket] += bytes;
     return true;
 }
 
 void tide__notifier_add(struct tide__notifier *notifier, const struct tide__manager_config *config,
-                        uint64_t group, struct tide_hash128 key, struct tide_slice json)
+                        struct tide__alert_origin origin, struct tide_hash128 key,
+                        struct tide_slice json)
 {
     pthread_mutex_lock(&notifier->lock);
     for (struct manager *m = notifier->managers; m != NULL; m = m->next) {
@@ -120,7 +144,7 @@ void tide__notifier_add(struct tide__notifier *notifier, const struct tide__mana
 
         pthread_mutex_lock(&m->lock);
         if (config == NULL ? m->config->alert_relabel == NULL : m->config == config)
-            put = put_locked(m, group, key, json);
+            put = put_locked(m, origin, key, json);
         pthread_mutex_unlock(&m->lock);
         tide_metric_add(&refused_alerts, !put);
         tide_worker_wake(m->worker);
@@ -136,8 +160,8 @@ void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group)
 
         pthread_mutex_lock(&m->lock);
         for (size_t i = 0; i < m->count; i++) {
-            if (m->list[i].group == group)
-                tide_mem_free(m->list[i].json);
+            if (m->list[i].origin.group == group)
+                release(m, &m->list[i]);
             else
                 m->list[kept++] = m->list[i];
         }

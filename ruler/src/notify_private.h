@@ -29,14 +29,20 @@ void tide__notifier_free(struct tide__notifier *notifier);
 TIDE_CHECK_RESULT enum tide_err tide__notifier_set(struct tide__notifier *notifier,
                                                    const struct tide__manager_target *targets,
                                                    size_t count);
+/* The group that an alert is from. */
+struct tide__alert_origin {
+    uint64_t group;  /* Identifies it. */
+    bool is_managed; /* Its alerts count against the limit of its tenant in each list. */
+    uint8_t bucket;  /* The bucket of its tenant. */
+};
 /* Queues the state of an alert in place of an older one with this key.
  *
  * config   Its Alertmanagers hear of the alert. NULL: all that have no alert_relabel_configs of
  *          their own.
- * group    Identifies the group of its rule.
  * Threads: any. */
 void tide__notifier_add(struct tide__notifier *notifier, const struct tide__manager_config *config,
-                        uint64_t group, struct tide_hash128 key, struct tide_slice json);
+                        struct tide__alert_origin origin, struct tide_hash128 key,
+                        struct tide_slice json);
 /* Sends no more alerts of a group, because another ruler has it now. That one sends all of them
  * again. An Alertmanager that was down would else hear the older state after the newer one.
  * Threads: any. */

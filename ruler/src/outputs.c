@@ -317,6 +317,28 @@ static bool has_waiting(const struct tide__outputs *outputs)
     return false;
 }
 
+/* Gives most of the room back that a list had for many more series. */
+static void shrink(struct tide__outputs *outputs)
+{
+    size_t slot_count = 16;
+    void *list, *slots;
+
+    while (slot_count < 2 * (outputs->count + 1))
+        slot_count *= 2;
+    if (slot_count > outputs->slot_count / 4)
+        return;
+    list = tide_mem_realloc(outputs->list, slot_count / 2 * sizeof(*outputs->list));
+    if (list != NULL) {
+        outputs->list = list;
+        outputs->capacity = slot_count / 2;
+    }
+    slots = tide_mem_realloc(outputs->slots, slot_count * sizeof(*outputs->slots));
+    if (slots != NULL) {
+        outputs->slots = slots;
+        outputs->slot_count = slot_count;
+    }
+}
+
 /* Forgets series: those that the store has never had, or those that the evaluation lacks. */
 static void forget(struct tide__outputs *outputs, bool unknown)
 {
@@ -333,6 +355,7 @@ static void forget(struct tide__outputs *outputs, bool unknown)
     if (kept == outputs->count)
         return;
     outputs->count = kept;
+    shrink(outputs);
     fill_slots(outputs);
 }
 

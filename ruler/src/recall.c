@@ -143,12 +143,15 @@ static bool may_share(const struct tide__rule *a, const struct tide__rule *b)
 {
     if (a->alerts != b->alerts || !tide_slice_eq(a->name, b->name))
         return false;
-    for (size_t i = 0; i < a->label_count; i++)
-        for (size_t k = 0; k < b->label_count; k++)
-            if (tide_slice_eq(a->labels[i].name, b->labels[k].name) &&
-                !tide_slice_eq(a->labels[i].text, b->labels[k].text) &&
-                !is_template(&a->labels[i]) && !is_template(&b->labels[k]))
-                return false;
+    for (size_t i = 0, k = 0; i < a->label_count && k < b->label_count;) {
+        const int order = tide_slice_cmp(a->labels[i].name, b->labels[k].name);
+
+        if (order == 0 && !is_template(&a->labels[i]) && !is_template(&b->labels[k]) &&
+            !tide_slice_eq(a->labels[i].text, b->labels[k].text))
+            return false;
+        i += order <= 0;
+        k += order >= 0;
+    }
     return true;
 }
 

@@ -1,12 +1,28 @@
-#include "reads_private.h"
+#include "group_private.h"
 #include "yaml_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/regex.h"
 #include "tide/base/sort.h"
+#include "tide/model/tenant.h"
 #include "tide/promql/parse.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+
+/* Limits of a managed group: its rules, the labels and the annotations of each, its YAML with all
+ * aliases written out, and its memory. */
+#define MANAGED_RULES_MAX 2000u
+#define MANAGED_TEXTS_MAX 1024u
+#define MANAGED_EXPANDED_BYTES_MAX ((size_t)2 << 20)
+#define MEMORY_BYTES_MAX ((size_t)16 << 20)
+/* A file may have this much more memory for each byte: no template without aliases needs more. */
+#define MEMORY_BYTES_EACH 512u
+/* What a selector, and a byte and an instruction of a regular expression count as. They are not
+ * kept, but take time whenever the group is parsed. */
+#define SELECTOR_BYTES 256u
+#define PATTERN_BYTES 64u
+#define INSTRUCTION_BYTES 8u
 
 struct reader {
     struct tide_yaml yaml;
@@ -15,7 +31,22 @@ struct reader {
     size_t rule_count;              /* In the whole file. */
     size_t rule_number;             /* In its group, from 1. */
     struct tide_slice group;
+    size_t other_bytes; /* Memory that counts besides the arena. */
+    size_t memory_bytes_max;
 };
+
+static enum tide_err fail_memory(struct reader *r, const yaml_node_t *node)
+{
+    return tide_yaml_fail(&r->yaml, node, "the rules need more than %zu MiB of memory",
+                          r->memory_bytes_max >> 20);
+}
+
+static enum tide_err check_memory(struct reader *r, const yaml_node_t *node)
+{
+    return tide_arena_bytes(r->yaml.arena) + r->other_bytes > r->memory_bytes_max
+               ? fail_memory(r, node)
+               : TIDE_OK;
+}
 
 /* ---- Rules ---- */
 
@@ -26,16 +57,37 @@ static enum tide_err parse_templates(struct reader *r, const yaml_node_t *node, 
         struct tide_diag why = {{0}};
         enum tide_err err = TIDE_OK;
 
-        if (tide_slice_find(texts->list[i].text, TIDE_SLICE("{{")) != SIZE_MAX)
-            err = tide_template_new(texts->list[i].text, r->yaml.arena, &texts->list[i].t, &why);
-
+        if (texts->list[i].t != NULL ||
+            tide_slice_find(texts->list[i].text, TIDE_SLICE("{{")) == SIZE_MAX)
+            continue;
+        err = tide_template_new(texts->list[i].text, r->yaml.arena, &texts->list[i].t, &why);
         if (err == TIDE_ERR_INVALID)
             return tide_yaml_fail(&r->yaml, node, "%s \"%.*s\": %s", kind,
                                   TIDE_SLICE_ARGS(texts->list[i].name), why.text);
+        if (err == TIDE_OK)
+            err = check_memory(r, node);
         if (err != TIDE_OK)
             return err;
     }
     return TIDE_OK;
+}
+
+/* Parses the templates of the labels of an alert, which has got those of its group. Each of these
+ * is parsed once, for the first alert that does not replace it. */
+static enum tide_err parse_labels(struct reader *r, const yaml_node_t *node,
+                                  const struct tide__named_texts *of_group,
+                                  struct tide__named_texts *labels)
+{
+    const enum tide_err err = parse_templates(r, node, "label", labels);
+
+    for (size_t i = 0, k = 0; i < labels->count && k < of_group->count; i++) {
+        if (!tide_slice_eq(labels->list[i].name, of_group->list[k].name))
+            continue;
+        if (labels->list[i].text.ptr == of_group->list[k].text.ptr)
+            of_group->list[k].t = labels->list[i].t;
+        k++;
+    }
+    return err;
 }
 
 struct rule_node {
@@ -59,6 +111,21 @@ static enum tide_err keep_expr(struct reader *r, const struct tide_promql *query
     return err;
 }
 
+static size_t parsing_bytes(const struct tide_promql *query)
+{
+    size_t bytes = query->selector_count * SELECTOR_BYTES;
+
+    for (size_t i = 0; i < query->selector_count; i++) {
+        const struct tide_selector *selector = &query->selectors[i]->u.selector;
+
+        for (size_t k = 0; k < selector->matcher_count; k++)
+            if (selector->matchers[k].regex != NULL && !selector->matchers[k].borrows_regex)
+                bytes += selector->matchers[k].value.len * PATTERN_BYTES +
+                         tide_regex_instructions(selector->matchers[k].regex) * INSTRUCTION_BYTES;
+    }
+    return bytes;
+}
+
 static enum tide_err read_expr(struct reader *r, const yaml_node_t *node, struct tide_slice text,
                                struct tide__rule *out)
 {
@@ -69,11 +136,15 @@ static enum tide_err read_expr(struct reader *r, const yaml_node_t *node, struct
 
     if (text.len == 0)
         return tide_yaml_fail(&r->yaml, node, "field 'expr' must be set in rule");
-    nodes = tide_arena_new(0);
+    nodes = tide_arena_new(r->defaults->is_managed ? MEMORY_BYTES_MAX : 0);
     err = nodes == NULL ? TIDE_ERR_NO_MEMORY : tide_promql_parse(text, nodes, &query, &why);
     if (err == TIDE_ERR_INVALID)
         err = tide_yaml_fail(&r->yaml, node, "could not parse expression: %s", why.text);
+    if (err == TIDE_ERR_NO_MEMORY && nodes != NULL && r->defaults->is_managed &&
+        tide_arena_bytes(nodes) > MEMORY_BYTES_MAX / 2)
+        err = fail_memory(r, node);
     if (err == TIDE_OK) {
+        r->other_bytes += r->defaults->is_managed ? parsing_bytes(&query) : 0;
         err = keep_expr(r, &query, out);
         tide_promql_release(&query);
     }
@@ -135,11 +206,19 @@ static enum tide_err read_rule(struct reader *r, const yaml_node_t *node,
     out->label_count = from.labels.count;
     out->annotations = from.annotations.list;
     out->annotation_count = from.annotations.count;
+    if (err == TIDE_OK && r->defaults->is_managed &&
+        (out->label_count > MANAGED_TEXTS_MAX || out->annotation_count > MANAGED_TEXTS_MAX))
+        return tide_yaml_fail(&r->yaml, node, "the rule has more than %u labels or annotations",
+                              MANAGED_TEXTS_MAX);
     if (err == TIDE_OK && out->alerts)
-        err = parse_templates(r, node, "label", &from.labels);
+        err = parse_labels(r, node, group_labels, &from.labels);
     if (err == TIDE_OK && out->alerts)
         err = parse_templates(r, node, "annotation", &from.annotations);
-    return err;
+    r->other_bytes += sizeof(struct tide__rule_state);
+    /* The stored state has the labels of each rule, also those that it shares with its group. */
+    for (size_t i = 0; i < out->label_count; i++)
+        r->other_bytes += out->labels[i].name.len + out->labels[i].text.len;
+    return err == TIDE_OK ? check_memory(r, node) : err;
 }
 
 /* ---- Groups ---- */
@@ -174,6 +253,9 @@ static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struc
         err = tide_yaml_items(&r->yaml, from.rules, &count);
     if (err == TIDE_OK && (r->rule_count += count) > TIDE__RULES_MAX)
         return tide_yaml_fail(&r->yaml, node, "the file has more than %u rules", TIDE__RULES_MAX);
+    if (err == TIDE_OK && r->defaults->is_managed && count > MANAGED_RULES_MAX)
+        return tide_yaml_fail(&r->yaml, node, "the group has more than %u rules",
+                              MANAGED_RULES_MAX);
     *out = (struct tide__group){
         .tenant = r->tenant,
         .file = r->file,
@@ -187,11 +269,14 @@ static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struc
     if (err == TIDE_OK && out->rules == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        const yaml_node_t *item = tide_yaml_item(&r->yaml, from.rules, i);
+
+        if (tide_yaml_is_null(item))
+            continue;
         r->rule_number = i + 1;
         (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
                        "group \"%.*s\", rule %zu: ", TIDE_SLICE_ARGS(from.name), r->rule_number);
-        out->rule_count++;
-        err = read_rule(r, tide_yaml_item(&r->yaml, from.rules, i), &from.labels, &out->rules[i]);
+        err = read_rule(r, item, &from.labels, &out->rules[out->rule_count++]);
     }
     r->yaml.where[0] = '\0';
     return err;
@@ -235,8 +320,10 @@ static enum tide_err read_groups(struct reader *r, const yaml_node_t *root,
     if (err == TIDE_OK && out->groups == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-        out->group_count++;
-        err = read_group(r, tide_yaml_item(&r->yaml, groups, i), &out->groups[i]);
+        const yaml_node_t *item = tide_yaml_item(&r->yaml, groups, i);
+
+        if (!tide_yaml_is_null(item))
+            err = read_group(r, item, &out->groups[out->group_count++]);
     }
     return err == TIDE_OK ? check_names(r, root, out) : err;
 }
@@ -259,7 +346,7 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
                                    struct tide__rule_file *out, struct tide_diag *diag)
 {
     struct reader r = {.defaults = defaults, .yaml = {.diag = diag, .arena = tide_arena_new(0)}};
-    const yaml_node_t *root;
+    const yaml_node_t *root = NULL;
     enum tide_err err;
 
     *out = (struct tide__rule_file){.arena = r.yaml.arena};
@@ -269,9 +356,17 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
     r.tenant = tide_arena_copy(r.yaml.arena, defaults->tenant);
     if (r.file.len != defaults->file.len || r.tenant.len != defaults->tenant.len)
         return TIDE_ERR_NO_MEMORY;
-    err = tide_yaml_open(&r.yaml, text, &root);
+    r.memory_bytes_max =
+        MEMORY_BYTES_MAX + (defaults->is_managed ? 0 : MEMORY_BYTES_EACH * text.len);
+    r.yaml.expanded_bytes_max = defaults->is_managed ? MANAGED_EXPANDED_BYTES_MAX : 0;
+    err = defaults->is_managed ? tide_tenant_writable(defaults->tenant, diag) : TIDE_OK;
+    if (err == TIDE_OK)
+        err = tide_yaml_open(&r.yaml, text, &root);
     if (err == TIDE_OK)
         err = defaults->is_managed ? read_managed(&r, root, out) : read_groups(&r, root, out);
+    if (err == TIDE_OK && defaults->is_managed)
+        out->groups->text_hash = tide_hash64(text, 0);
+    out->memory_bytes = tide_arena_bytes(r.yaml.arena) + r.other_bytes;
     tide_yaml_close(&r.yaml);
     return err;
 }

@@ -30,6 +30,10 @@
 /* If other rules use the memory for queries, a group is tried again this many times, which takes
  * about ten seconds. */
 #define MEMORY_FAILURES_MOST 20u
+/* An evaluation of a managed group may take as long as this many queries. So the other rules are
+ * still evaluated if one of them times out. */
+#define GROUP_TIMEOUTS 2
+#define TENANT_MEMORY_BYTES_MIN ((uint64_t)16 << 20)
 
 TIDE_COUNTER(group_evaluations, "tide_ruler_group_evaluations_total", "",
              "Moments at which a group of rules was evaluated.");
@@ -247,12 +251,13 @@ static void send_news(const struct tide_ruler *ruler, const struct tide__group *
                       struct news *news)
 {
     const struct news_item *items = (const struct news_item *)(const void *)news->items.ptr;
-    const uint64_t id = group_id(group);
+    const struct tide__alert_origin origin = {group_id(group), group->is_managed,
+                                              tide__turns_bucket(group->tenant)};
 
     if (news->texts.failed || news->items.failed)
         return; /* They are sent again after the resend delay. */
     for (size_t i = 0; i < news->items.len / sizeof(*items); i++)
-        tide__notifier_add(ruler->notifier, items[i].config, id, items[i].key,
+        tide__notifier_add(ruler->notifier, items[i].config, origin, items[i].key,
                            (struct tide_slice){news->texts.ptr + items[i].start, items[i].len});
 }
 
@@ -280,6 +285,11 @@ struct tide__environment tide__run_environment(const struct tide_ruler *ruler,
     env.whole = &run->limits;
     env.readers = run->readers;
     env.waits_for_memory = run->failures < MEMORY_FAILURES_MOST;
+    if (run->quota != NULL) {
+        env.quota = run->quota;
+        env.budget = &run->quota->queries;
+        env.memory_bytes_max = run->quota->queries.memory_bytes_max;
+    }
     return env;
 }
 
@@ -296,10 +306,13 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
 
     env.has_moved = tide__run_has_moved;
     env.has_moved_context = run;
+    if (run->state.group->is_managed)
+        env.deadline_mono_ms = tide_clock_mono_ms() + GROUP_TIMEOUTS * env.timeout_ms;
     if (!run->state.recalled)
         err = tide__rule_group_recall(&run->state, &env, diag);
     if (err == TIDE_OK)
         err = tide__rule_group_evaluate(&run->state, &env, moment_ns, diag);
+    tide__quarantine_end(ruler, run);
     tells = err == TIDE_OK || (err != TIDE_ERR_CANCELED && run->failures >= FAILURES_MOST);
     if (tells)
         tide__rule_group_tell(&run->state, &env, moment_ns, add_news, &news);
@@ -362,6 +375,21 @@ static void use_pause(const struct tide_ruler *ruler, struct tide__run *run, int
         run->due_ns = now_ns;
 }
 
+/* Returns whether the group may be evaluated. If not, sets when to ask again. */
+static bool is_admitted(struct tide_ruler *ruler, struct tide__run *run, int64_t now_ns)
+{
+    const enum tide__admission admission = tide__quarantine_begin(ruler, run);
+    struct tide_diag diag = {{0}};
+
+    if (admission == TIDE__DELAYED)
+        run->due_ns = now_ns + RETRY_NS;
+    if (admission == TIDE__QUARANTINED) {
+        run->loaded = save(ruler, run, &diag) == TIDE_OK; /* Clients see the reason then. */
+        run->due_ns = now_ns + run->state.group->interval_ms * NS_MS;
+    }
+    return admission == TIDE__ADMITTED;
+}
+
 /* Does what is due for a run, and sets when it is due again. */
 static void work(struct tide_ruler *ruler, struct tide__run *run)
 {
@@ -388,6 +416,8 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             tide__run_repair(ruler, run, REPAIRS_EVERY_MS);
         err = tide__run_begin(ruler, run, moment_ns);
     }
+    if (err == TIDE_OK && !is_admitted(ruler, run, now_ns))
+        return;
     if (err == TIDE_OK)
         err = evaluate(ruler, run, moment_ns, &diag);
     if (err != TIDE_OK) {
@@ -438,7 +468,9 @@ static int64_t turn(void *context)
     next->repairs_first = ruler->repairs_hurry && next->repairs;
     if (next->repairs_first)
         ruler->repairs_ms = start_ns / NS_MS + REPAIRS_EVERY_MS;
-    if (tide__run_may_take_long(next)) /* The others have to know when the rest is due. */
+    /* The others have to know when the rest is due. Any evaluation may turn out to be long, which
+     * must not delay other tenants. */
+    if (ruler->is_mixed || tide__run_may_take_long(next))
         tide_worker_wake(ruler->worker);
     next->readers = tide__readers_ref(ruler->readers);
     tide__turns_begin(&ruler->turns, next->bucket);
@@ -489,6 +521,8 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     if (ruler == NULL)
         return TIDE_ERR_NO_MEMORY;
     ruler->options = *options;
+    if (options->tenant_memory_bytes_max < TENANT_MEMORY_BYTES_MIN)
+        ruler->options.tenant_memory_bytes_max = TENANT_MEMORY_BYTES_MIN;
     ruler->calls = tide__ruler_calls(ruler);
     ruler->started_ms = tide_clock_mono_ms();
     ruler->budget.memory_bytes_max = options->query_memory_bytes_max;

@@ -19,6 +19,15 @@
 /* Writes the key of a group's document, NUL-terminated. */
 void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_BYTES]);
 
+/* What a run knows of unfinished evaluations of its group: see quarantine.c. */
+struct tide__quarantine {
+    bool has_passed;  /* An evaluation has ended in this process. */
+    bool is_recorded; /* The document may still have that evaluation. */
+    bool is_suspect;  /* The run has set tide_ruler.has_suspect. */
+    uint32_t count;   /* Unfinished evaluations that it has found, */
+    int64_t since_ms; /* and when, by the monotonic clock. */
+};
+
 /* A group that is evaluated again and again. */
 struct tide__run {
     struct tide__group_state state;
@@ -49,6 +58,8 @@ struct tide__run {
     bool repairs_first;        /* Old results come first for a while, although a moment is due. */
     bool is_trimmed;           /* Nothing older than the data has to be computed again. */
 
+    struct tide__quota *quota; /* NULL: the group is from a file. */
+    struct tide__quarantine quarantine;
     struct tide_query_limits limits; /* Canceling these ends its evaluation. */
     struct tide__readers *readers;   /* While it is busy: those of the rules when it began. */
     bool kept;                       /* It goes on while the rules are changed. */
@@ -67,8 +78,10 @@ struct tide_ruler {
     struct tide_query_budget budget;
     uint64_t id; /* Random: tells whose documents are ours. */
     _Atomic bool stop;
+    _Atomic bool has_suspect;   /* A group with an unfinished evaluation is being evaluated. */
     int64_t started_ms;         /* Monotonic clock. */
     pthread_mutex_t apply_lock; /* Held while the rules are changed. */
+    struct tide__quotas quotas; /* Guarded by apply_lock. */
     int64_t missing_ms; /* For the follower. Monotonic clock: since then, there are rules, but no
                            ruler. 0: there is one. */
     _Atomic bool is_missing; /* This has been so for long. */
@@ -162,6 +175,21 @@ TIDE_CHECK_RESULT enum tide_err tide__run_hand_over(const struct tide_ruler *rul
 /* Call this if the state of a group was not the one that this ruler stored last. Returns true if
  * the former owner has only handed the group over. Then the state can be stored now. */
 bool tide__run_takes_over(const struct tide_ruler *ruler, struct tide__run *run);
+
+/* ---- quarantine.c: groups whose evaluation has ended or stalled a ruler ---- */
+
+enum tide__admission {
+    TIDE__ADMITTED,
+    TIDE__DELAYED,    /* Ask again soon. */
+    TIDE__QUARANTINED /* The errors of the rules say so. */
+};
+/* Returns whether a group may be evaluated now. If so, call tide__quarantine_end() afterwards,
+ * whatever the result is. */
+enum tide__admission tide__quarantine_begin(struct tide_ruler *ruler, struct tide__run *run);
+void tide__quarantine_end(struct tide_ruler *ruler, struct tide__run *run);
+/* Removes the record of a group's unfinished evaluations. Errors: those of documents. */
+TIDE_CHECK_RESULT enum tide_err tide__quarantine_forget(const struct tide_ruler *ruler,
+                                                        const struct tide__group *group);
 
 /* ---- follow.c: rulers of a cluster share the groups ---- */
 

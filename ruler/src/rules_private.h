@@ -39,13 +39,17 @@ struct tide__group {
     uint32_t limit;    /* Most results of a rule; 0: none. */
     struct tide__rule *rules;
     size_t rule_count;
-    bool is_managed; /* A client manages it over HTTP; else it is from a file. */
+    bool is_managed;    /* A client manages it over HTTP; else it is from a file. */
+    uint64_t text_hash; /* Hash of the YAML of a managed group. */
 };
 
 struct tide__rule_file {
     struct tide_arena *arena;
     struct tide__group *groups;
     size_t group_count;
+    /* About what a ruler needs for the groups, without alerts and results. For a managed group, it
+     * also stands for the time to parse it. */
+    size_t memory_bytes;
 };
 
 struct tide__rule_defaults {
@@ -57,7 +61,8 @@ struct tide__rule_defaults {
 };
 
 /* Reads a rule file. The caller calls tide__rule_file_deinit(), also after an error. Errors with
- * diag, which names line, column, group and rule: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY.
+ * diag, which names line, column, group and rule: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY;
+ * TIDE_ERR_FORBIDDEN, a managed group is for a tenant that can only be read.
  * Source: Prometheus documentation, "Defining recording rules" and "Alerting rules". */
 TIDE_CHECK_RESULT enum tide_err tide__rule_file_read(struct tide_slice text,
                                                      const struct tide__rule_defaults *defaults,

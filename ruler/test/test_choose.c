@@ -110,11 +110,32 @@ static void test_choose__evaluations_go_before_repairs(void **state)
     assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[1]);
 }
 
+/* Groups that have been quick so far may become slow together. */
+static void test_choose__the_last_thread_is_for_other_tenants(void **state)
+{
+    static struct world w;
+    const int64_t now_ns = 1000 * NS_S;
+    int64_t due_ns;
+
+    (void)state;
+    w = (struct world){
+        .group = {.interval_ms = 60000},
+        .ruler = {.options = {.threads = 2}, .runs = w.list, .set = {.group_count = 1}}};
+    w.list[0] = &w.runs[0];
+    w.runs[0] = (struct tide__run){
+        .state = {.group = &w.group, .evaluated_ns = 1}, .bucket = 7, .owned = true};
+    tide__turns_begin(&w.ruler.turns, 7);
+    assert_null(tide__run_choose(&w.ruler, now_ns, &due_ns));
+    w.runs[0].bucket = 8;
+    assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_choose__finds_the_first_run_that_is_due),
         cmocka_unit_test(test_choose__evaluations_go_before_repairs),
+        cmocka_unit_test(test_choose__the_last_thread_is_for_other_tenants),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,7 +7,9 @@
 #include <cmocka.h>
 
 #include "notify_private.h"
+
 #include "support_server.h"
+#include "tide/base/mem.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -89,8 +91,8 @@ static void add(struct sending *s, uint64_t group, uint64_t number)
     char json[8];
 
     (void)snprintf(json, sizeof(json), "%u", (unsigned)number);
-    tide__notifier_add(s->notifier, NULL, group, (struct tide_hash128){number, number},
-                       tide_slice_str(json));
+    tide__notifier_add(s->notifier, NULL, (struct tide__alert_origin){.group = group},
+                       (struct tide_hash128){number, number}, tide_slice_str(json));
 }
 
 static void wait_until(const bool *what, pthread_cond_t *cond, pthread_mutex_t *lock)
@@ -168,11 +170,44 @@ static void test_notify__alerts_of_a_lost_group_are_not_sent(void **state)
     end(&sending, &server);
 }
 
+static void test_notify__a_tenant_leaves_room_for_others(void **state)
+{
+    static struct slow s = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
+    struct support_server server = {.take = take_slowly, .context = &s};
+    struct sending sending = begin(&server);
+    const struct tide__alert_origin large = {.group = 1, .is_managed = true, .bucket = 1};
+    const struct tide__alert_origin other = {.group = 2, .is_managed = true, .bucket = 2};
+    const struct tide__alert_origin small = {.group = 3, .is_managed = true, .bucket = 1};
+    const size_t bytes = 32 << 20;
+    uint8_t *json = tide_mem_new(bytes);
+
+    (void)state;
+    add(&sending, 1, 1);
+    pthread_mutex_lock(&s.lock);
+    wait_until(&s.has_first, &s.changed, &s.lock);
+    pthread_mutex_unlock(&s.lock);
+    tide__notifier_add(sending.notifier, NULL, large, (struct tide_hash128){2, 2},
+                       (struct tide_slice){json, bytes});
+    tide__notifier_add(sending.notifier, NULL, small, (struct tide_hash128){3, 3}, TIDE_SLICE("3"));
+    tide__notifier_add(sending.notifier, NULL, other, (struct tide_hash128){4, 4}, TIDE_SLICE("4"));
+    tide__notifier_forget(sending.notifier, 1);
+    tide__notifier_add(sending.notifier, NULL, small, (struct tide_hash128){5, 5}, TIDE_SLICE("5"));
+    tide_mem_free(json);
+    pthread_mutex_lock(&s.lock);
+    s.goes_on = true;
+    pthread_cond_broadcast(&s.changed);
+    wait_until(&s.has_second, &s.changed, &s.lock);
+    assert_string_equal(s.second, "[4,5]");
+    pthread_mutex_unlock(&s.lock);
+    end(&sending, &server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_notify__a_bad_alert_takes_no_others_with_it),
         cmocka_unit_test(test_notify__alerts_of_a_lost_group_are_not_sent),
+        cmocka_unit_test(test_notify__a_tenant_leaves_room_for_others),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

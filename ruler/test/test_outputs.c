@@ -59,6 +59,12 @@ static void store_series(int series, int label_bytes)
         TIDE_OK);
     assert_int_equal(stored, series);
     assert_int_equal(refused, 0);
+    /* A rule that has no results any more keeps no room for them. */
+    tide__outputs_begin(&outputs);
+    assert_int_equal(
+        tide__outputs_write(&list, 1, &store, tenant, tide_clock_wall_ms(), false, &refused, NULL),
+        TIDE_OK);
+    assert_in_range(outputs.capacity + outputs.slot_count, 0, 100);
     tide__outputs_deinit(&outputs);
 }
 

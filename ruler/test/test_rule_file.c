@@ -164,6 +164,70 @@ static void test_parsed_expressions_are_not_kept(void **state)
     tide_buf_deinit(&text);
 }
 
+/* Reads a managed group whose text has `middle` many times. Returns the message of its error. */
+static const char *read_managed(const char *begin, const char *middle, int count, const char *end)
+{
+    static struct tide_diag diag;
+    const struct tide__rule_defaults defaults = {.interval_ms = 1000, .is_managed = true};
+    struct tide__rule_file file;
+    struct tide_buf text = {0};
+
+    diag.text[0] = '\0';
+    tide_buf_str(&text, begin);
+    for (int n = 0; n < count; n++)
+        tide_buf_str(&text, middle);
+    tide_buf_str(&text, end);
+    if (tide__rule_file_read(tide_buf_view(&text), &defaults, &file, &diag) == TIDE_OK)
+        assert_in_range(file.memory_bytes, 1, 16 << 20);
+    else
+        assert_string_not_equal(diag.text, "");
+    tide__rule_file_deinit(&file);
+    tide_buf_deinit(&text);
+    return diag.text;
+}
+
+#define TWENTY_MORE ",*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r,*r"
+
+static void test_managed_groups_are_bounded(void **state)
+{
+    (void)state;
+    assert_string_equal(read_managed("name: g\nrules:\n", "- {alert: a, expr: b}\n", 2000, ""), "");
+    assert_non_null(strstr(read_managed("name: g\nrules:\n", "- {alert: a, expr: b}\n", 2001, ""),
+                           "more than 2000 rules"));
+    assert_non_null(strstr(read_managed("name: g\nrules: [{alert: a, expr: b, labels: {x: '{{print",
+                                        " 1", 100000, "}}'}}]"),
+                           "more than 16 MiB"));
+    assert_non_null(
+        strstr(read_managed("name: g\nrules:\n",
+                            "- {record: a, expr: 'b{c=~\".{1000}.{1000}x\"}'}\n", 500, ""),
+               "more than 16 MiB"));
+    assert_non_null(strstr(
+        read_managed("name: g\nrules: [&r {record: a, expr: b}" TWENTY_MORE "]\nlabels: {x: ", "x",
+                     900000, "}"),
+        "more than 16 MiB"));
+    assert_non_null(strstr(read_managed("name: g\nrules: [", "a,", 200000, "]"), "2097152 bytes"));
+}
+
+static void test_labels_of_a_group_are_parsed_once(void **state)
+{
+    struct tide__rule_file file;
+    struct tide_diag diag;
+    const struct tide__rule *rules;
+
+    (void)state;
+    assert_int_equal(read_text("groups:\n- name: g\n  labels: {x: '{{ 1 }}'}\n  rules:\n"
+                               "  - {alert: a, expr: b, labels: {x: '{{ 2 }}'}}\n"
+                               "  - {alert: a, expr: b}\n"
+                               "  - {alert: a, expr: b, labels: {a: b}}\n",
+                               &file, &diag),
+                     TIDE_OK);
+    rules = file.groups->rules;
+    assert_ptr_not_equal(rules[0].labels[0].t, rules[1].labels[0].t);
+    assert_non_null(rules[1].labels[0].t);
+    assert_ptr_equal(rules[1].labels[0].t, rules[2].labels[1].t);
+    tide__rule_file_deinit(&file);
+}
+
 /* The moments of a group in a running Prometheus 3.5. */
 static void test_moments_are_those_of_prometheus(void **state)
 {
@@ -203,6 +267,8 @@ int main(void)
         cmocka_unit_test(test_names_mistakes),
         cmocka_unit_test(test_memory_follows_the_size_of_the_file),
         cmocka_unit_test(test_parsed_expressions_are_not_kept),
+        cmocka_unit_test(test_managed_groups_are_bounded),
+        cmocka_unit_test(test_labels_of_a_group_are_parsed_once),
         cmocka_unit_test(test_moments_are_those_of_prometheus),
         cmocka_unit_test(test_survives_each_failed_allocation),
     };

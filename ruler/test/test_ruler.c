@@ -80,6 +80,23 @@ static enum tide_err put(void *context, struct tide_slice key, struct tide_slice
     return err;
 }
 
+static enum tide_err remove_document(void *context, struct tide_slice key, uint64_t seen,
+                                     struct tide_diag *diag)
+{
+    struct world *w = context;
+    struct document *document;
+    bool is_current;
+
+    (void)diag;
+    pthread_mutex_lock(&w->lock);
+    document = find_locked(w, key);
+    is_current = document->version == seen;
+    if (is_current)
+        document->version = 0;
+    pthread_mutex_unlock(&w->lock);
+    return is_current ? TIDE_OK : TIDE_ERR_BUSY;
+}
+
 static enum tide_err list(void *context, struct tide_slice prefix, tide_document_sink sink,
                           void *sink_context, struct tide_diag *diag)
 {
@@ -190,7 +207,8 @@ static void run(struct world *w, const char *text,
 {
     const struct tide_source source = {.context = w, .select = query, .ask = ask};
     const struct tide_push_sink sink = {.shard_count = 1, .push = push};
-    const struct tide_documents documents = {.context = w, .put = put, .get = get, .list = list};
+    const struct tide_documents documents = {
+        .context = w, .put = put, .remove = remove_document, .get = get, .list = list};
     struct tide_ruler_options options = {.source = &source,
                                          .sink = &sink,
                                          .documents = &documents,
@@ -332,6 +350,49 @@ static void test_ruler__tells_of_alerts_when_a_shard_is_back(void **state)
     support_server_stop(&server);
 }
 
+/* Plays a ruler that has just started, and that ends while it evaluates a group, unless `ends`. */
+static enum tide__admission start(struct world *w, const struct tide__group *group,
+                                  int64_t waited_ms, bool ends)
+{
+    const struct tide_documents documents = {
+        .context = w, .put = put, .remove = remove_document, .get = get};
+    struct tide_ruler ruler = {.options = {.documents = &documents}};
+    struct tide__rule_state rule = {.error = ""};
+    struct tide__run run = {.state = {.group = group, .rules = &rule}};
+    enum tide__admission admission = tide__quarantine_begin(&ruler, &run);
+
+    if (admission != TIDE__ADMITTED) {
+        run.quarantine.since_ms -= waited_ms;
+        admission = tide__quarantine_begin(&ruler, &run);
+    }
+    assert_true(admission != TIDE__QUARANTINED || strstr(rule.error, "quarantined") != NULL);
+    if (admission == TIDE__ADMITTED && ends)
+        tide__quarantine_end(&ruler, &run);
+    return admission;
+}
+
+static void test_ruler__a_group_that_ends_rulers_is_quarantined(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    const int64_t hour_ms = 3600000;
+    struct tide__group group = {.name = TIDE_SLICE("g"), .rule_count = 1, .is_managed = true};
+
+    (void)state;
+    assert_int_equal(start(&w, &group, 0, true), TIDE__ADMITTED);
+    assert_int_equal(start(&w, &group, 0, false), TIDE__ADMITTED);
+    assert_int_equal(start(&w, &group, -hour_ms, false), TIDE__DELAYED);
+    assert_int_equal(start(&w, &group, hour_ms, true), TIDE__ADMITTED); /* It was harmless. */
+
+    assert_int_equal(start(&w, &group, 0, false), TIDE__ADMITTED);
+    assert_int_equal(start(&w, &group, hour_ms, false), TIDE__ADMITTED);
+    assert_int_equal(start(&w, &group, hour_ms, false), TIDE__QUARANTINED);
+    assert_int_equal(start(&w, &group, 25 * hour_ms, false), TIDE__ADMITTED);
+    assert_int_equal(start(&w, &group, hour_ms, false), TIDE__QUARANTINED);
+    group.text_hash++;
+    assert_int_equal(start(&w, &group, 0, true), TIDE__ADMITTED);
+    free_documents(&w);
+}
+
 /* A tenant with five groups, and another one with a single group. */
 static void test_ruler__states_of_a_tenant_leave_room_for_others(void **state)
 {
@@ -438,6 +499,7 @@ int main(void)
         cmocka_unit_test(test_ruler__a_group_goes_on_without_an_unreadable_state),
         cmocka_unit_test(test_ruler__hands_a_group_over_when_it_has_stopped),
         cmocka_unit_test(test_ruler__tells_of_alerts_when_a_shard_is_back),
+        cmocka_unit_test(test_ruler__a_group_that_ends_rulers_is_quarantined),
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),
         cmocka_unit_test(test_ruler__shows_alerts_without_the_states_of_others),
         cmocka_unit_test(test_ruler__shows_that_no_ruler_is_running),

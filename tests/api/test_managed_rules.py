@@ -15,11 +15,7 @@ rules:
 API = "/prometheus/config/v1/rules"
 
 
-class ManagedRules(unittest.TestCase):
-    def setUp(self):
-        self.tide = Tidemark().start()
-        self.addCleanup(self.tide.close)
-
+class Client(unittest.TestCase):
     def call(self, method, path="", body=None, tenant="a", prefix=API):
         return self.tide.request(method, prefix + path, body=body, headers={"X-Scope-OrgID": tenant})
 
@@ -48,6 +44,12 @@ class ManagedRules(unittest.TestCase):
         while not what():
             self.assertLess(time.monotonic(), deadline, self.tide.log())
             time.sleep(0.05)
+
+
+class ManagedRules(Client):
+    def setUp(self):
+        self.tide = Tidemark(config="storage: {memory_bytes_max: 8GiB}").start()  # The limits of a tenant follow from this.
+        self.addCleanup(self.tide.close)
 
     def test_groups_belong_to_a_tenant_and_stay(self):
         self.assertEqual(self.tide.get("/api/v1/status/buildinfo").json()["data"]["features"]["ruler_config_api"], "true")
@@ -126,6 +128,8 @@ class ManagedRules(unittest.TestCase):
             self.assertEqual(group.status, status)
             self.assertEqual(self.call("POST", "/team%20a%2Fb", body).status, 202)
         self.assertEqual(group.body, b"name: g\nrules:\n- record: a:b\n  expr: |\n    avg(\n      up\n    )\n")
+        self.assertEqual(self.call("POST", "/x", "name: g\nrules:\n- &a {record: a, expr: b}\n- {<<: *a, record: c}").status, 202)
+        self.assertEqual(self.call("GET", "/x/g").body, b"name: g\nrules:\n- {record: a, expr: b}\n- {record: c, expr: b}\n")
 
     def test_legacy_routes_of_mimirtool(self):
         """They are below a call of Prometheus, which still lists all rules."""
@@ -164,11 +168,72 @@ class ManagedRules(unittest.TestCase):
         self.refused("groups: []", b'1:1: unknown key "groups"')
         self.refused("name: g\ninterval: 10ms\nrules: []", b"shortest interval is 1s")
         self.refused("", b"expected a group")
+        self.assertEqual(self.call("POST", "/x", GROUP % ("g", 1), tenant="_tidemark").status, 403)
         # Such texts would take minutes.
         self.refused("[" * 1000000, b"nested too deeply")
-        self.refused("name: &a g\nrules: [*a]", b"anchors and aliases")
+        self.refused("name: g\nrules: [&a0 [x], %s]" % ", ".join("&a%d [*a%d, *a%d]" % (n + 1, n, n) for n in range(25)), b"aliases written out")
         self.refused("%TAG !a! b\n" * 50000, b"directives")
         self.refused("name: g\nrules: [{record: a, expr: '%s'}]" % ("1" * (1 << 20)), b"more than 1048576 bytes")
+
+
+class Limits(Client):
+    """Tenant a takes what it can get, and tenant b goes on."""
+
+    def start(self, config):
+        self.tide = Tidemark(config=config).start()
+        self.addCleanup(self.tide.close)
+
+    def post(self, name, rules, tenant="a", interval="1s"):
+        return self.call("POST", "/x", json.dumps({"name": name, "interval": interval, "rules": rules}), tenant)
+
+    def last_beat(self):
+        result = self.tide.query("beat", time.time(), tenant="b")
+        return float(result[0]["value"][1]) if result else 0
+
+    def test_memory_of_alerts_and_results(self):
+        self.start("storage: {memory_bytes_max: 320MiB}")
+        megabyte = {"x": '{{ printf "%999999d" 1 }}'}
+        made = self.evaluate([{"alert": "A%d" % n, "expr": "vector(1)", "annotations": megabyte} for n in range(12)] +
+                             [{"alert": "labels", "expr": "vector(1)", "labels": {name: megabyte["x"] for name in "abcd"}}])
+        self.assertEqual([len(made["A%d" % n]["alerts"][0]["annotations"]["x"]) > 100 for n in range(12)], [True] * 10 + [False] * 2)
+        self.assertIn("tenant's rules take more than 20 MiB", made["labels"]["lastError"])
+        self.assertEqual(self.post("g", [{"alert": "B", "expr": "vector(1)", "annotations": megabyte}], "b").status, 202)
+        alerts = lambda: self.tide.get("/api/v1/alerts", tenant="b").json()["data"]["alerts"]
+        self.until(alerts)
+        self.assertEqual(len(alerts()[0]["annotations"]["x"]), 999999)
+        # The memory is free again when the rules are gone.
+        self.assertEqual(self.call("DELETE", "/x/g", tenant="b").status, 202)
+        self.assertEqual(self.post("g", [{"alert": "after", "expr": "vector(1)", "annotations": megabyte}]).status, 202)
+        self.until(lambda: [len(a["annotations"]["x"]) for a in self.rules().get("after", {}).get("alerts", [])] == [999999])
+
+    def test_memory_of_rules(self):
+        self.start("")
+        large = [{"alert": "A", "expr": "none", "annotations": {"x": "{{print%s}}" % (" 1" * 60000)}}]
+        replies = [self.post("g%d" % n, large, interval="1h") for n in range(10)]
+        self.assertEqual((replies[0].status, replies[-1].status), (202, 400))
+        self.assertIn(b"those of a tenant may take 96 MiB", replies[-1].body)
+        self.assertEqual(self.post("g0", large, interval="1h").status, 202)  # In place of itself.
+        self.assertEqual(self.post("g0", large, "b", "1h").status, 202)
+
+    SLOW = '{{ range 3000 }}{{ $x := query "count_over_time(vector(1)[1d:100ms]) < 0" }}{{ end }}'
+
+    def test_threads(self):
+        self.start("query: {threads: 1, timeout: 10m}")
+        self.assertEqual(self.post("g", [{"record": "beat", "expr": "time()"}], "b").status, 202)
+        for name in "ghi":
+            self.assertEqual(self.post(name, [{"alert": name, "expr": "go", "annotations": {"x": self.SLOW}}]).status, 202)
+        self.until(lambda: [rule["health"] for rule in self.rules().values()] == ["ok"] * 3)
+        self.assertEqual(self.tide.write(v1_series({"__name__": "go"}, [(int(time.time() * 1000), 1)]), tenant="a").status, 204)
+        began = time.time()
+        self.until(lambda: self.last_beat() > began + 2)
+        self.assertEqual(self.call("DELETE", "/x").status, 202)
+        self.until(lambda: not self.names("a"))
+
+    def test_time_of_templates_and_groups(self):
+        self.start("query: {timeout: 300ms}")
+        self.assertEqual(self.post("g", [{"alert": "A%d" % n, "expr": "vector(1)", "annotations": {"x": self.SLOW}} for n in range(3)]).status, 202)
+        self.until(lambda: any("<error expanding" in alert["annotations"]["x"] for alert in self.rules().get("A0", {}).get("alerts", [])))
+        self.until(lambda: self.rules()["A2"].get("lastError") == "the time for this evaluation is over")
 
 
 if __name__ == "__main__":

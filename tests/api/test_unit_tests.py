@@ -85,6 +85,42 @@ class UnitTests(unittest.TestCase):
     def test_what_is_right_passes(self):
         self.assertEqual(self.run_tests(TESTS), (0, "3 tests, 0 failed\n", ""))
 
+    def test_merge_keys_and_empty_values(self):
+        (self.folder / "rules/a.yml").write_text("""groups:
+- name: g
+  rules:
+  - &full {alert: Full, expr: used > 0.8, labels: &team {team: a, severity: low}, annotations: {runbook: ''}}
+  - {<<: *full, labels: {<<: *team, severity: high}, annotations: {runbook: '{{ query "h" | first | value }}'}}
+  -
+-
+""")
+        tests = """rule_files: [rules/a.yml]
+tests:
+- input_series: [{series: 'used{disk=""}', values: 1}, {series: h, values: '{{count:3 sum:4.5 buckets:[3]}}'}]
+  promql_expr_test:
+  alert_rule_test:
+  - alertname: Full
+    exp_alerts:
+    - {exp_labels: &team {team: a, severity: low}, exp_annotations: {runbook: ''}}
+    - {exp_labels: {<<: *team, severity: high}, exp_annotations: {runbook: '{count:3, sum:4.5, (0.5,1]:3}'}}
+"""
+        self.assertEqual(self.run_tests(tests), (0, "1 tests, 0 failed\n", ""))
+        self.assertEqual(self.run_tests(tests.replace("{runbook: ''}", "{}"))[0], 1)
+
+    def test_rare_forms_of_input_series(self):
+        tests = """rule_files: [rules/*.yml, none/*.yml]
+tests:
+- input_series:
+  - {series: load, values: 1 1}
+  - {series: load, values: 1_000 0x1}
+  - {series: h, values: '{{count:5 sum:5 buckets:[5]}}-{{count:1 sum:1 buckets:[1]}}x2'}
+  promql_expr_test:
+  - {expr: load, exp_samples: [{labels: load, value: 1_000}]}
+  - {eval_time: 2m, expr: h, exp_samples: [{labels: h, histogram: '{{count:3 sum:3 buckets:[3]}}'}]}
+  - {expr: "sum:twice"}  # Its group is evaluated before that of sum:load, as in the file.
+"""
+        self.assertEqual(self.run_tests(tests), (0, "1 tests, 0 failed\n", ""))
+
     def test_says_what_differs(self):
         for right, wrong, says in (("is at 10, see", "is at 11, see", 'test 1 "one host" at 5m: alert "High"'),
                                    ("value: 16}", "value: 17}", 'test 1 "one host" at 4m: sum:twice\n    expected:\n        sum:twice 17\n    got:\n        sum:twice 16\n'),
@@ -101,9 +137,12 @@ class UnitTests(unittest.TestCase):
     def test_names_what_is_wrong_with_a_file(self):
         for text, says in ((TESTS.replace("alertname: High}", "alertnam: High}", 1), 'tests.yml: 11:24: unknown key "alertnam"'),
                            (TESTS.replace("rules/*.yml", "rules/*.yml, b.yml"), 'b.yml"'),
+                           (TESTS.replace("rules/*.yml", "rule/*.yml"), "no file matches"),
+                           (TESTS.replace("first, second", "first, first"), '"first" twice'),
                            (TESTS.replace("0+2x5", "0+2y5"), '"0+2y5" is not like'),
                            (TESTS.replace("0+2x5", "{{schema:10}}"), '"{{schema:10}}" is no valid histogram'),
                            (TESTS.replace("0+2x5", "{{z_bucket_w:1}}+{{z_bucket_w:2}}x5"), "cannot be added"),
+                           (TESTS.replace('5m, expr: "time()"', '280y, expr: "time()"'), "after the year 2262"),
                            (TESTS.replace("2024-01-01", "2024-13-01"), "is no time"),
                            ("tests: 5", "expected a list")):
             with self.subTest(says=says):

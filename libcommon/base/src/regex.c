@@ -15,6 +15,9 @@ struct tide_regex {
  * anchors. */
 #define ANCHOR_START "^(?:"
 #define ANCHOR_END ")$"
+/* Most classes such as \pL in a pattern. RE2 needs several KiB for each while it parses, before its
+ * limit of memory applies. */
+#define UNICODE_CLASSES_MAX 1000u
 
 /* Returns the index behind the character class that opens at pattern.ptr[at], or SIZE_MAX if it is
  * not closed. A `]` right after the opening is a member, and so is everything in `[:name:]`. */
@@ -139,6 +142,15 @@ static enum tide_err compile(struct tide_slice text, struct tide_regex **out,
 
 static enum tide_err check_length(struct tide_slice pattern, struct tide_diag *diag)
 {
+    size_t classes = 0;
+
+    for (size_t i = 0; i + 1 < pattern.len; i++)
+        if (pattern.ptr[i] == '\\')
+            classes += (pattern.ptr[++i] | 0x20) == 'p';
+    if (classes > UNICODE_CLASSES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "regular expression has %zu Unicode classes, at most %u are accepted",
+                             classes, UNICODE_CLASSES_MAX);
     if (pattern.len > TIDE_REGEX_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "regular expression has %zu bytes, at most %u are accepted",
@@ -340,12 +352,20 @@ static size_t next_search(struct tide_slice text, size_t at, size_t end)
     return at;
 }
 
+uint64_t tide_regex_cost(const struct tide_regex *regex, size_t bytes)
+{
+    /* At worst each instruction runs for each byte, and copies the bounds of all groups. */
+    return ((uint64_t)bytes + 1) * tide_regex_instructions(regex) *
+           (1 + (uint64_t)regex->group_count / 16);
+}
+
 void tide_regex_replace(const struct tide_regex *regex, struct tide_slice text,
-                        struct tide_slice template_text, size_t bytes_max, struct tide_buf *out)
+                        struct tide_slice template_text, const struct tide_regex_limits *limits,
+                        struct tide_buf *out)
 {
     struct tide__re2_text few[GROUPS_FEW];
     struct tide__re2_text *groups = groups_new(regex, few, out);
-    const size_t len_max = out->len + bytes_max;
+    const size_t len_max = out->len + limits->bytes_max;
     size_t copied = 0; /* The text up to here has been appended. */
     size_t at = 0;
 
@@ -353,12 +373,15 @@ void tide_regex_replace(const struct tide_regex *regex, struct tide_slice text,
         return;
     if (text.len == 0)
         text = TIDE_SLICE(""); /* It may be a null pointer, to which nothing can be added. */
-    while (at <= text.len && !out->failed &&
-           tide__re2_find(regex->re2, (const char *)text.ptr, text.len, at, groups,
-                          regex->group_count + 1)) {
-        size_t start = (size_t)(groups[0].ptr - (const char *)text.ptr);
-        size_t end = start + groups[0].len;
+    while (at <= text.len && !out->failed) {
+        size_t start, end;
 
+        out->failed = !limits->may_search(limits->context, text.len - at + template_text.len);
+        if (out->failed || !tide__re2_find(regex->re2, (const char *)text.ptr, text.len, at, groups,
+                                           regex->group_count + 1))
+            break;
+        start = (size_t)(groups[0].ptr - (const char *)text.ptr);
+        end = start + groups[0].len;
         tide_buf_add(out, text.ptr + copied, start - copied);
         /* An empty match right behind another one does not count. */
         if (end > copied || start == 0)

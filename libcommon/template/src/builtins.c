@@ -1,13 +1,8 @@
-/* The functions that text/template itself has. `call` is missing, since there are no functions as
- * values. */
+/* The functions that text/template itself has. */
 #include "exec_private.h"
+#include "rune_private.h"
 
 #include <inttypes.h>
-
-static struct tide__value make_bool(bool v)
-{
-    return (struct tide__value){.kind = TIDE__VALUE_BOOL, .u.integer = v};
-}
 
 enum tide_err tide__builtin_and_or(struct tide__run *run, const struct tide__value *args,
                                    size_t count, struct tide__value *out)
@@ -23,8 +18,18 @@ static enum tide_err call_not(struct tide__run *run, const struct tide__value *a
 {
     (void)run;
     (void)count;
-    *out = make_bool(!tide__value_truth(&args[0]));
+    *out = tide__bool(!tide__value_truth(&args[0]));
     return TIDE_OK;
+}
+
+/* No value of a template is a function. */
+static enum tide_err call_call(struct tide__run *run, const struct tide__value *args, size_t count,
+                               struct tide__value *out)
+{
+    (void)count;
+    (void)out;
+    return tide__run_fail(run, "error calling call: non-function of type %s",
+                          tide__value_type(&args[0]));
 }
 
 /* ---- Comparisons ---- */
@@ -57,14 +62,18 @@ static bool compare(const struct tide__value *a, const struct tide__value *b, in
 static enum tide_err equal(struct tide__run *run, const struct tide__value *a,
                            const struct tide__value *b, bool *out)
 {
-    bool unordered;
+    bool unordered = false;
     int order = 0;
 
     if (a->kind == TIDE__VALUE_NIL || b->kind == TIDE__VALUE_NIL) {
         *out = a->kind == b->kind;
         return TIDE_OK;
     }
-    if (!compare(a, b, &order, &unordered))
+    if (a->kind == b->kind && a->kind == TIDE__VALUE_SAMPLE)
+        order = a->u.sample != b->u.sample;
+    else if (a->kind == b->kind && a->kind == TIDE__VALUE_TIME)
+        order = a->u.time.s != b->u.time.s || a->u.time.ns != b->u.time.ns;
+    else if (!compare(a, b, &order, &unordered))
         return tide__run_fail(run, "incompatible types for comparison: %s and %s",
                               tide__value_type(a), tide__value_type(b));
     *out = order == 0 && !unordered;
@@ -80,7 +89,7 @@ static enum tide_err call_eq(struct tide__run *run, const struct tide__value *ar
 
     for (size_t i = 1; i < count && !same && err == TIDE_OK; i++)
         err = equal(run, &args[0], &args[i], &same);
-    *out = make_bool(same);
+    *out = tide__bool(same);
     return err;
 }
 
@@ -116,7 +125,7 @@ static enum tide_err call_lt(struct tide__run *run, const struct tide__value *ar
     enum tide_err err = order_of(run, args, 1, &order);
 
     (void)count;
-    *out = make_bool(order < 0);
+    *out = tide__bool(order < 0);
     return err;
 }
 
@@ -127,7 +136,7 @@ static enum tide_err call_le(struct tide__run *run, const struct tide__value *ar
     enum tide_err err = order_of(run, args, 1, &order);
 
     (void)count;
-    *out = make_bool(order <= 0);
+    *out = tide__bool(order <= 0);
     return err;
 }
 
@@ -155,25 +164,12 @@ static enum tide_err call_ge(struct tide__run *run, const struct tide__value *ar
 static enum tide_err call_len(struct tide__run *run, const struct tide__value *args, size_t count,
                               struct tide__value *out)
 {
-    size_t len;
+    const size_t len =
+        args[0].kind == TIDE__VALUE_STRING ? args[0].u.text.len : tide__value_count(&args[0]);
 
     (void)count;
-    switch (args[0].kind) {
-    case TIDE__VALUE_STRING:
-        len = args[0].u.text.len;
-        break;
-    case TIDE__VALUE_LABELS:
-        len = args[0].u.labels.count;
-        break;
-    case TIDE__VALUE_ARGS:
-        len = args[0].u.args.count;
-        break;
-    case TIDE__VALUE_SAMPLES:
-        len = args[0].u.samples.count;
-        break;
-    default:
+    if (len == SIZE_MAX)
         return tide__run_fail(run, "error calling len: len of type %s", tide__value_type(&args[0]));
-    }
     *out = (struct tide__value){.kind = TIDE__VALUE_INT, .u.integer = (int64_t)len};
     return TIDE_OK;
 }
@@ -184,9 +180,9 @@ static enum tide_err index_one(struct tide__run *run, const struct tide__value *
     size_t len = v->kind == TIDE__VALUE_STRING ? v->u.text.len : v->u.samples.count;
     int64_t at = key->u.integer;
 
-    if (v->kind == TIDE__VALUE_LABELS && key->kind == TIDE__VALUE_STRING) {
-        *v = (struct tide__value){.kind = TIDE__VALUE_STRING,
-                                  .u.text = tide_labels_get(v->u.labels, key->u.text)};
+    if ((v->kind == TIDE__VALUE_LABELS || v->kind == TIDE__VALUE_ARGS) &&
+        key->kind == TIDE__VALUE_STRING) {
+        *v = tide__value_lookup(v, key->u.text);
         return TIDE_OK;
     }
     if ((v->kind != TIDE__VALUE_STRING && v->kind != TIDE__VALUE_SAMPLES) ||
@@ -196,7 +192,7 @@ static enum tide_err index_one(struct tide__run *run, const struct tide__value *
     if (at < 0 || (uint64_t)at >= len)
         return tide__run_fail(run, "error calling index: index out of range: %" PRId64, at);
     if (v->kind == TIDE__VALUE_STRING)
-        *v = (struct tide__value){.kind = TIDE__VALUE_INT, .u.integer = v->u.text.ptr[at]};
+        *v = tide__int(TIDE__INT_BYTE, v->u.text.ptr[at]);
     else
         *v = (struct tide__value){.kind = TIDE__VALUE_SAMPLE, .u.sample = &v->u.samples.items[at]};
     return TIDE_OK;
@@ -219,21 +215,26 @@ static enum tide_err call_slice(struct tide__run *run, const struct tide__value 
 {
     bool is_text = args[0].kind == TIDE__VALUE_STRING;
     size_t len = is_text ? args[0].u.text.len : args[0].u.samples.count;
-    size_t bounds[2] = {0, len};
+    size_t bounds[3] = {0, len, len};
 
     if (!is_text && args[0].kind != TIDE__VALUE_SAMPLES)
         return tide__run_fail(run, "error calling slice: can't slice item of type %s",
                               tide__value_type(&args[0]));
+    if (is_text && count > 3)
+        return tide__run_fail(run, "error calling slice: cannot 3-index slice a string");
     for (size_t i = 1; i < count; i++) {
         if (args[i].kind != TIDE__VALUE_INT || args[i].u.integer < 0 ||
             (uint64_t)args[i].u.integer > len)
             return tide__run_fail(run, "error calling slice: index out of range");
         bounds[i - 1] = (size_t)args[i].u.integer;
     }
-    if (bounds[0] > bounds[1])
-        return tide__run_fail(run, "error calling slice: invalid slice index: %zu > %zu", bounds[0],
-                              bounds[1]);
+    for (size_t i = 0; i < 2; i++)
+        if (bounds[i] > bounds[i + 1])
+            return tide__run_fail(run, "error calling slice: invalid slice index: %zu > %zu",
+                                  bounds[i], bounds[i + 1]);
     *out = args[0];
+    if (len == 0) /* Its address may be NULL. */
+        return TIDE_OK;
     if (is_text) {
         out->u.text = (struct tide_slice){args[0].u.text.ptr + bounds[0], bounds[1] - bounds[0]};
     } else {
@@ -246,12 +247,14 @@ static enum tide_err call_slice(struct tide__run *run, const struct tide__value 
 /* ---- Text ---- */
 
 /* Appends the values as fmt.Sprint() does: with a space between two that are not texts. */
-static void print_all(const struct tide__value *args, size_t count, struct tide_buf *out)
+static void print_all(const struct tide__value *args, size_t count,
+                      void (*print)(const struct tide__value *v, struct tide_buf *out),
+                      struct tide_buf *out)
 {
     for (size_t i = 0; i < count && !tide__text_is_full(out); i++) {
         if (i > 0 && args[i].kind != TIDE__VALUE_STRING && args[i - 1].kind != TIDE__VALUE_STRING)
             tide_buf_byte(out, ' ');
-        tide__value_print(&args[i], out);
+        print(&args[i], out);
     }
 }
 
@@ -260,7 +263,7 @@ static enum tide_err call_print(struct tide__run *run, const struct tide__value 
 {
     struct tide_buf text = {0};
 
-    print_all(args, count, &text);
+    print_all(args, count, tide__value_print, &text);
     return tide__run_text(run, &text, out);
 }
 
@@ -289,21 +292,6 @@ static enum tide_err call_printf(struct tide__run *run, const struct tide__value
         return err;
     tide__value_printf(format, args + 1, count - 1, &text);
     return tide__run_text(run, &text, out);
-}
-
-/* Prints the values and replaces some characters of the text. */
-static enum tide_err escape(struct tide__run *run, const struct tide__value *args, size_t count,
-                            void (*put)(struct tide_buf *to, uint8_t c), struct tide__value *out)
-{
-    struct tide_buf text = {0};
-    struct tide_buf escaped = {0};
-
-    print_all(args, count, &text);
-    for (size_t i = 0; i < text.len; i++)
-        put(&escaped, text.ptr[i]);
-    escaped.failed = escaped.failed || text.failed;
-    tide_buf_deinit(&text);
-    return tide__run_text(run, &escaped, out);
 }
 
 static void put_html(struct tide_buf *to, uint8_t c)
@@ -353,6 +341,29 @@ static void put_query(struct tide_buf *to, uint8_t c)
         tide_buf_printf(to, "%%%02X", c);
 }
 
+/* Prints the values and replaces some characters of the text. */
+static enum tide_err escape(struct tide__run *run, const struct tide__value *args, size_t count,
+                            void (*put)(struct tide_buf *to, uint8_t c), struct tide__value *out)
+{
+    struct tide_buf text = {0};
+    struct tide_buf escaped = {0};
+
+    print_all(args, count, tide__value_show, &text);
+    for (size_t at = 0; at < text.len && !tide__text_is_full(&escaped);) {
+        const size_t start = at;
+        const uint32_t rune = tide__rune_get(tide_buf_view(&text), &at);
+
+        if (put == put_js && rune >= 0x80 && !tide__rune_is_printable(rune))
+            tide_buf_printf(&escaped, "\\u%04X", rune);
+        else
+            for (size_t i = start; i < at; i++)
+                put(&escaped, text.ptr[i]);
+    }
+    escaped.failed = escaped.failed || text.failed;
+    tide_buf_deinit(&text);
+    return tide__run_text(run, &escaped, out);
+}
+
 static enum tide_err call_html(struct tide__run *run, const struct tide__value *args, size_t count,
                                struct tide__value *out)
 {
@@ -375,6 +386,7 @@ static enum tide_err call_urlquery(struct tide__run *run, const struct tide__val
 
 static const struct tide__builtin builtins[] = {
     {"and", 1, SIZE_MAX, tide__builtin_and_or},
+    {"call", 1, SIZE_MAX, call_call},
     {"eq", 2, SIZE_MAX, call_eq},
     {"ge", 2, 2, call_ge},
     {"gt", 2, 2, call_gt},
@@ -390,7 +402,7 @@ static const struct tide__builtin builtins[] = {
     {"print", 0, SIZE_MAX, call_print},
     {"printf", 1, SIZE_MAX, call_printf},
     {"println", 0, SIZE_MAX, call_println},
-    {"slice", 1, 3, call_slice},
+    {"slice", 1, 4, call_slice},
     {"urlquery", 0, SIZE_MAX, call_urlquery},
 };
 

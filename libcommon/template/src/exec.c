@@ -1,6 +1,8 @@
 #include "exec_private.h"
 #include "tree_private.h"
 
+#include "tide/base/clock.h"
+
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -8,7 +10,10 @@
 /* Limits of one run. Templates come from users, and loops multiply. */
 #define STEPS_MAX 1000000
 #define MEMORY_BYTES_MAX (32u << 20)
-#define CALL_DEPTH_MAX 20
+/* Most lists and pipes in each other, through all calls of templates. It bounds the stack. */
+#define DEPTH_MAX 200
+/* The clock is read once in so many steps. */
+#define CLOCK_STEPS 256
 
 struct tide__variable {
     struct tide_slice name;
@@ -45,101 +50,68 @@ enum tide_err tide__run_text(struct tide__run *run, struct tide_buf *from, struc
     return failed ? tide__run_fail(run, "the template needs too much memory") : TIDE_OK;
 }
 
-static enum tide_err count_step(struct tide__run *run)
+enum tide_err tide__run_count(struct tide__run *run, size_t steps)
 {
-    const _Atomic bool *canceled = run->data->canceled;
+    const struct tide_template_data *data = run->data;
 
-    if (canceled != NULL && atomic_load_explicit(canceled, memory_order_relaxed))
+    if (data->canceled != NULL && atomic_load_explicit(data->canceled, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
-    if (++run->steps > STEPS_MAX)
+    run->steps += steps;
+    if (run->steps > STEPS_MAX)
         return tide__run_fail(run, "the template takes more than %d steps", STEPS_MAX);
     if (run->out->len - run->out_start > TIDE_TEMPLATE_OUTPUT_BYTES_MAX)
         return tide__run_fail(run, "the text is longer than %u bytes",
                               TIDE_TEMPLATE_OUTPUT_BYTES_MAX);
+    if (data->deadline_mono_ms == 0 || run->steps < run->clock_steps)
+        return TIDE_OK;
+    run->clock_steps = run->steps + CLOCK_STEPS;
+    if (tide_clock_mono_ms() >= data->deadline_mono_ms)
+        return tide_diag_err(run->diag, TIDE_ERR_TIMEOUT, "the time for templates is over");
+    return TIDE_OK;
+}
+
+/* Begins a list or a pipe. The caller lowers run->depth at its end, also after an error. */
+static enum tide_err descend(struct tide__run *run)
+{
+    if (++run->depth > DEPTH_MAX)
+        return tide__run_fail(run, "exceeded maximum template depth (%d)", DEPTH_MAX);
     return TIDE_OK;
 }
 
 /* ---- Fields ---- */
 
-static enum tide_err data_field(struct tide__run *run, struct tide_slice name,
-                                struct tide__value *out)
-{
-    const struct tide_template_data *data = run->data;
-
-    if (tide_slice_eq(name, TIDE_SLICE("Labels")))
-        *out = (struct tide__value){.kind = TIDE__VALUE_LABELS, .u.labels = data->labels};
-    else if (tide_slice_eq(name, TIDE_SLICE("ExternalLabels")))
-        *out = (struct tide__value){.kind = TIDE__VALUE_LABELS, .u.labels = data->external_labels};
-    else if (tide_slice_eq(name, TIDE_SLICE("ExternalURL")))
-        *out = (struct tide__value){.kind = TIDE__VALUE_STRING, .u.text = data->external_url};
-    else if (!tide_slice_eq(name, TIDE_SLICE("Value")))
-        return tide__run_fail(run, "can't evaluate field %.*s", TIDE_SLICE_ARGS(name));
-    else if (data->value_text.len > 0)
-        *out = (struct tide__value){.kind = TIDE__VALUE_STRING, .u.text = data->value_text};
-    else
-        *out = (struct tide__value){.kind = TIDE__VALUE_FLOAT, .u.number = data->value};
-    return TIDE_OK;
-}
-
-static void args_field(const struct tide__value *v, struct tide_slice name, struct tide__value *out)
-{
-    const struct tide__value from = *v;
-    char text[24];
-
-    *out = (struct tide__value){0};
-    for (size_t i = 0; i < from.u.args.count; i++) {
-        (void)snprintf(text, sizeof(text), "arg%zu", i);
-        if (tide_slice_eq(name, tide_slice_str(text)))
-            *out = from.u.args.items[i];
-    }
-}
-
-/* Replaces a value by one of its fields. */
+/* Replaces a value by one of its fields, or by the result of a method without arguments. */
 static enum tide_err take_field(struct tide__run *run, struct tide_slice name,
                                 struct tide__value *v)
 {
-    const struct tide_template_sample *sample;
+    struct tide__value field;
+    const char *known;
 
-    switch (v->kind) {
-    case TIDE__VALUE_TIME:
-        return tide__time_method(run, name, NULL, 0, v);
-    case TIDE__VALUE_DATA:
-        return data_field(run, name, v);
-    case TIDE__VALUE_LABELS:
-        *v = (struct tide__value){.kind = TIDE__VALUE_STRING,
-                                  .u.text = tide_labels_get(v->u.labels, name)};
-        return TIDE_OK;
-    case TIDE__VALUE_ARGS:
-        args_field(v, name, v);
-        return TIDE_OK;
-    case TIDE__VALUE_SAMPLE:
-        sample = v->u.sample;
-        if (tide_slice_eq(name, TIDE_SLICE("Labels"))) {
-            *v = (struct tide__value){.kind = TIDE__VALUE_LABELS, .u.labels = sample->labels};
-            return TIDE_OK;
-        }
-        if (tide_slice_eq(name, TIDE_SLICE("Value"))) {
-            *v = (struct tide__value){.kind = TIDE__VALUE_FLOAT, .u.number = sample->value};
-            return TIDE_OK;
-        }
-        break;
-    case TIDE__VALUE_NIL:
+    if (v->kind == TIDE__VALUE_NIL)
         return tide__run_fail(run, "nil data; no entry for key \"%.*s\"", TIDE_SLICE_ARGS(name));
-    default:
-        break;
+    if (v->kind == TIDE__VALUE_LABELS || v->kind == TIDE__VALUE_ARGS) {
+        *v = tide__value_lookup(v, name);
+        return TIDE_OK;
     }
-    return tide__run_fail(run, "can't evaluate field %.*s in type %s", TIDE_SLICE_ARGS(name),
-                          tide__value_type(v));
+    for (size_t i = 0; (known = tide__value_field(v, i, &field)) != NULL; i++)
+        if (tide_slice_eq(name, tide_slice_str(known))) {
+            *v = field;
+            return TIDE_OK;
+        }
+    return tide__method_call(run, name, NULL, 0, v);
 }
 
 /* ---- Expressions ---- */
 
-static struct tide__variable *find_variable(const struct tide__run *run, struct tide_slice name)
+static struct tide__variable *find_variable(struct tide__run *run, struct tide_slice name)
 {
-    for (struct tide__variable *v = run->variables; v != NULL; v = v->next)
-        if (tide_slice_eq(v->name, name))
-            return v;
-    return NULL;
+    struct tide__variable *v = run->variables;
+    size_t bytes = 0;
+
+    for (; v != NULL && !tide_slice_eq(v->name, name); v = v->next)
+        bytes += 16 + name.len;
+    run->steps += bytes / TIDE__STEP_BYTES;
+    return v;
 }
 
 static enum tide_err set_variable(struct tide__run *run, struct tide_slice name,
@@ -158,9 +130,11 @@ static enum tide_err run_operand(struct tide__run *run, const struct tide__opera
                                  const struct tide__value *dot, struct tide__value *out)
 {
     const struct tide__variable *variable;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = tide__run_count(run, 1 + operand->field_count);
 
     *out = (struct tide__value){0};
+    if (err != TIDE_OK)
+        return err;
     switch (operand->kind) {
     case TIDE__OPERAND_DOT:
         *out = *dot;
@@ -207,9 +181,6 @@ static enum tide_err run_and_or(struct tide__run *run, const struct tide__comman
     bool is_or = command->operands[0].function->name[0] == 'o';
     size_t count = command->operand_count - 1;
 
-    if (count == 0 && last == NULL)
-        return tide__run_fail(run, "wrong number of args for %s: want at least 1 got 0",
-                              command->operands[0].function->name);
     for (size_t i = 0; i < count; i++) {
         enum tide_err err = run_operand(run, &command->operands[i + 1], dot, out);
 
@@ -221,21 +192,38 @@ static enum tide_err run_and_or(struct tide__run *run, const struct tide__comman
     return TIDE_OK;
 }
 
-/* Calls a method with one argument: `$time.Format "15:04"`. Only times have methods. */
-static enum tide_err run_method(struct tide__run *run, const struct tide__command *command,
-                                const struct tide__value *dot, struct tide__value *out)
+/* Evaluates the arguments of a command, into the memory of the run. */
+static enum tide_err run_arguments(struct tide__run *run, const struct tide__command *command,
+                                   const struct tide__value *dot, const struct tide__value *last,
+                                   struct tide__value **out, size_t *count)
 {
-    struct tide__operand of = command->operands[0];
-    const struct tide_slice name = of.fields[--of.field_count];
-    struct tide__value arg;
-    enum tide_err err = run_operand(run, &of, dot, out);
+    struct tide__value *args =
+        tide_arena_new_array(run->arena, command->operand_count, sizeof(*args));
+    enum tide_err err = TIDE_OK;
 
-    if (err == TIDE_OK)
-        err = run_operand(run, &command->operands[1], dot, &arg);
-    if (err == TIDE_OK && (out->kind != TIDE__VALUE_TIME || command->operand_count > 2))
-        return tide__run_fail(run, "%.*s has arguments but cannot be invoked as function",
-                              TIDE_SLICE_ARGS(name));
-    return err == TIDE_OK ? tide__time_method(run, name, &arg, 1, out) : err;
+    if (args == NULL)
+        return tide__run_fail(run, "the template needs too much memory");
+    *out = args;
+    for (size_t i = 1; i < command->operand_count && err == TIDE_OK; i++)
+        err = run_operand(run, &command->operands[i], dot, &args[(*count)++]);
+    if (last != NULL)
+        args[(*count)++] = *last;
+    for (size_t i = 0; i < *count && err == TIDE_OK; i++)
+        err = tide__run_count(run, args[i].kind == TIDE__VALUE_STRING
+                                       ? 1 + args[i].u.text.len / TIDE__STEP_BYTES
+                                       : 1);
+    return err;
+}
+
+/* Calls the last field of an operand as a method: `$time.Format "15:04"`. */
+static enum tide_err run_method(struct tide__run *run, struct tide__operand of,
+                                const struct tide__value *dot, const struct tide__value *args,
+                                size_t count, struct tide__value *out)
+{
+    const struct tide_slice name = of.fields[--of.field_count];
+    const enum tide_err err = run_operand(run, &of, dot, out);
+
+    return err == TIDE_OK ? tide__method_call(run, name, args, count, out) : err;
 }
 
 /* Runs a command. `last` is the value of the command before it in the pipe, or NULL. */
@@ -243,71 +231,62 @@ static enum tide_err run_command(struct tide__run *run, const struct tide__comma
                                  const struct tide__value *dot, const struct tide__value *last,
                                  struct tide__value *out)
 {
-    const struct tide__builtin *function = command->operands[0].function;
-    size_t count = command->operand_count - 1;
-    struct tide__value *args;
-    enum tide_err err = count_step(run);
+    const struct tide__operand *first = &command->operands[0];
+    const struct tide__builtin *function = first->function;
+    struct tide__value *args = NULL;
+    size_t count = 0;
+    enum tide_err err;
 
-    if (err != TIDE_OK)
-        return err;
-    if (command->operands[0].kind != TIDE__OPERAND_FUNCTION) {
-        if (count > 0 && last == NULL)
-            return run_method(run, command, dot, out);
-        if (last != NULL)
-            return tide__run_fail(run, "can't give an argument to a value that is no function");
-        return run_operand(run, &command->operands[0], dot, out);
-    }
-    if (function->call == tide__builtin_and_or)
+    if (first->kind == TIDE__OPERAND_NIL)
+        return tide__run_fail(run, "nil is not a command");
+    if (command->operand_count == 1 && last == NULL)
+        return run_operand(run, first, dot, out);
+    if (first->field_count == 0 && first->kind != TIDE__OPERAND_FUNCTION)
+        return tide__run_fail(run, "can't give an argument to a value that is no function");
+    if (first->field_count == 0 && function->call == tide__builtin_and_or)
         return run_and_or(run, command, dot, last, out);
-    args = tide_arena_new_array(run->arena, count + 1, sizeof(*args));
-    if (args == NULL)
-        return tide__run_fail(run, "the template needs too much memory");
-    for (size_t i = 0; i < count && err == TIDE_OK; i++)
-        err = run_operand(run, &command->operands[i + 1], dot, &args[i]);
+    err = run_arguments(run, command, dot, last, &args, &count);
     if (err != TIDE_OK)
         return err;
-    if (last != NULL)
-        args[count++] = *last;
+    if (first->field_count > 0)
+        return run_method(run, *first, dot, args, count, out);
     if (count < function->args_min || count > function->args_max)
         return tide__run_fail(run, "wrong number of args for %s: got %zu", function->name, count);
-    err = function->call(run, args, count, out);
-    for (size_t i = 0; i < command->operands[0].field_count && err == TIDE_OK; i++)
-        err = take_field(run, command->operands[0].fields[i], out);
-    return err;
+    return function->call(run, args, count, out);
 }
 
-static enum tide_err run_pipe(struct tide__run *run, const struct tide__pipe *pipe,
-                              const struct tide__value *dot, struct tide__value *out)
-{
-    struct tide__value value = {0};
-
-    for (size_t i = 0; i < pipe->command_count; i++) {
-        struct tide__value last = value;
-        enum tide_err err =
-            run_command(run, &pipe->commands[i], dot, i == 0 ? NULL : &last, &value);
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    *out = value;
-    return TIDE_OK;
-}
-
-/* Sets the variable that a pipe declares or assigns. */
-static enum tide_err bind(struct tide__run *run, const struct tide__pipe *pipe,
+/* Declares or assigns variable i of a pipe. */
+static enum tide_err bind(struct tide__run *run, const struct tide__pipe *pipe, size_t i,
                           const struct tide__value *value)
 {
     struct tide__variable *variable;
 
-    if (pipe->variable_count == 0)
-        return TIDE_OK;
     if (!pipe->assigns)
-        return set_variable(run, pipe->variables[0], value);
-    variable = find_variable(run, pipe->variables[0]);
+        return set_variable(run, pipe->variables[i], value);
+    variable = find_variable(run, pipe->variables[i]);
     if (variable == NULL)
-        return tide__run_fail(run, "undefined variable: %.*s", TIDE_SLICE_ARGS(pipe->variables[0]));
+        return tide__run_fail(run, "undefined variable: %.*s", TIDE_SLICE_ARGS(pipe->variables[i]));
     variable->value = *value;
     return TIDE_OK;
+}
+
+/* Runs the commands of a pipe, and sets its variables to the result. */
+static enum tide_err run_pipe(struct tide__run *run, const struct tide__pipe *pipe,
+                              const struct tide__value *dot, struct tide__value *out)
+{
+    struct tide__value value = {0};
+    enum tide_err err = descend(run);
+
+    for (size_t i = 0; i < pipe->command_count && err == TIDE_OK; i++) {
+        const struct tide__value last = value;
+
+        err = run_command(run, &pipe->commands[i], dot, i == 0 ? NULL : &last, &value);
+    }
+    for (size_t i = 0; i < pipe->variable_count && err == TIDE_OK; i++)
+        err = bind(run, pipe, i, &value);
+    run->depth--;
+    *out = value;
+    return err;
 }
 
 /* ---- Nodes ---- */
@@ -317,76 +296,71 @@ static enum tide_err print_action(struct tide__run *run, const struct tide__valu
     struct tide_buf text = {0};
     bool failed;
 
-    if (value->kind == TIDE__VALUE_NIL)
-        tide_buf_str(&text, "<no value>");
-    else
-        tide__value_print(value, &text);
+    tide__value_show(value, &text);
     failed = tide__text_is_full(&text);
     tide_buf_slice(run->out, tide_buf_view(&text));
     tide_buf_deinit(&text);
     return failed ? tide__run_fail(run, "the template needs too much memory") : TIDE_OK;
 }
 
-/* Returns how many elements `range` has, and *item has element i. */
-static size_t range_item(const struct tide__value *v, size_t i, struct tide__value *key,
-                         struct tide__value *item)
+/* Moves to the next element of a map or list, or to the next number below an integer. */
+static bool next_item(const struct tide__value *v, struct tide__element *element)
 {
-    *key = (struct tide__value){.kind = TIDE__VALUE_INT, .u.integer = (int64_t)i};
-    *item = *key;
-    switch (v->kind) {
-    case TIDE__VALUE_INT:
-        return v->u.integer > 0 ? (size_t)v->u.integer : 0;
-    case TIDE__VALUE_SAMPLES:
-        if (i < v->u.samples.count)
-            *item = (struct tide__value){.kind = TIDE__VALUE_SAMPLE,
-                                         .u.sample = &v->u.samples.items[i]};
-        return v->u.samples.count;
-    case TIDE__VALUE_LABELS:
-        if (i < v->u.labels.count) {
-            *key = (struct tide__value){.kind = TIDE__VALUE_STRING,
-                                        .u.text = v->u.labels.pairs[i].name};
-            *item = (struct tide__value){.kind = TIDE__VALUE_STRING,
-                                         .u.text = v->u.labels.pairs[i].value};
+    if (v->kind != TIDE__VALUE_INT)
+        return v->kind != TIDE__VALUE_NIL && tide__value_next(v, element);
+    if ((int64_t)element->count >= v->u.integer)
+        return false;
+    element->value = tide__int(TIDE__INT, (int64_t)element->count++);
+    return true;
+}
+
+/* Sets the variables of a loop, which its pipe has declared. */
+static enum tide_err bind_item(struct tide__run *run, const struct tide__pipe *pipe,
+                               const struct tide__value *of, const struct tide__element *element)
+{
+    for (size_t i = 0; i < pipe->variable_count; i++) {
+        struct tide__value value = i + 1 < pipe->variable_count ? element->key : element->value;
+        struct tide__variable *variable = find_variable(run, pipe->variables[i]);
+
+        if (i + 1 < pipe->variable_count && of->kind == TIDE__VALUE_ARGS) {
+            value.u.text = tide_arena_copy(run->arena, value.u.text);
+            if (value.u.text.ptr == NULL)
+                return tide__run_fail(run, "the template needs too much memory");
         }
-        return v->u.labels.count;
-    default:
-        return SIZE_MAX;
+        if (variable != NULL)
+            variable->value = value;
     }
+    return TIDE_OK;
 }
 
 static enum tide_err run_range(struct tide__run *run, const struct tide__node *node,
                                const struct tide__value *dot, enum flow *flow)
 {
     struct tide__value value = {0};
-    struct tide__value key;
-    struct tide__value item;
-    const struct tide__pipe *pipe = node->pipe;
-    enum tide_err err = run_pipe(run, pipe, dot, &value);
-    size_t count;
+    struct tide__element element = {0};
+    enum tide_err err = run_pipe(run, node->pipe, dot, &value);
 
     if (err != TIDE_OK)
         return err;
-    count = value.kind == TIDE__VALUE_NIL ? 0 : range_item(&value, 0, &key, &item);
-    if (count == SIZE_MAX)
+    if (value.kind == TIDE__VALUE_INT && node->pipe->variable_count > 1)
+        return tide__run_fail(run, "can't use an integer to iterate over more than one variable");
+    if (value.kind != TIDE__VALUE_INT && value.kind != TIDE__VALUE_NIL &&
+        tide__value_count(&value) == SIZE_MAX)
         return tide__run_fail(run, "range can't iterate over a value of type %s",
                               tide__value_type(&value));
-    if (count == 0)
-        return run_list(run, node->otherwise, dot, flow);
-    for (size_t i = 0; i < count && err == TIDE_OK && *flow != FLOW_BREAK; i++) {
-        struct tide__variable *before = run->variables;
-
+    while (err == TIDE_OK && *flow != FLOW_BREAK && next_item(&value, &element)) {
         *flow = FLOW_ON;
-        (void)range_item(&value, i, &key, &item);
-        err = count_step(run);
-        if (err == TIDE_OK && pipe->variable_count == 2)
-            err = set_variable(run, pipe->variables[0], &key);
-        if (err == TIDE_OK && pipe->variable_count > 0)
-            err = set_variable(run, pipe->variables[pipe->variable_count - 1], &item);
+        err = tide__run_count(run, 1);
         if (err == TIDE_OK)
-            err = run_list(run, node->body, &item, flow);
-        run->variables = before;
+            err = bind_item(run, node->pipe, &value, &element);
+        if (err == TIDE_OK)
+            err = run_list(run, node->body, &element.value, flow);
     }
-    *flow = FLOW_ON;
+    if (element.count == 0)
+        err = run_list(run, node->otherwise, dot, flow);
+    /* In `else`, a break ends this loop, but a continue belongs to the one around it. */
+    if (element.count > 0 || *flow == FLOW_BREAK)
+        *flow = FLOW_ON;
     return err;
 }
 
@@ -394,39 +368,42 @@ static enum tide_err run_named(struct tide__run *run, const struct tide__node *n
                                const struct tide__value *dot)
 {
     const struct tide__named *named = tide__template_find(run->t, node->text);
-    struct tide__variable *before = run->variables;
+    struct tide__variable *before;
     struct tide__value value = {0};
     enum flow flow = FLOW_ON;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err =
+        tide__run_count(run, run->t->named_count * (16 + node->text.len) / TIDE__STEP_BYTES);
 
+    if (err == TIDE_OK && node->pipe != NULL)
+        err = run_pipe(run, node->pipe, dot, &value);
+    if (err != TIDE_OK)
+        return err;
     if (named == NULL)
         return tide__run_fail(run, "template \"%.*s\" not defined", TIDE_SLICE_ARGS(node->text));
-    if (++run->depth > CALL_DEPTH_MAX)
-        return tide__run_fail(run, "exceeded maximum template depth (%d)", CALL_DEPTH_MAX);
-    if (node->pipe != NULL)
-        err = run_pipe(run, node->pipe, dot, &value);
-    if (err == TIDE_OK)
-        err = set_variable(run, TIDE_SLICE("$"), &value);
+    before = run->variables;
+    run->variables = NULL;
+    err = set_variable(run, TIDE_SLICE("$"), &value);
     if (err == TIDE_OK)
         err = run_list(run, named->body, &value, &flow);
     run->variables = before;
-    run->depth--;
     return err;
 }
 
+/* Runs `if` or `with`. A chain of `else if` is a loop, so it may have any length. */
 static enum tide_err run_branch(struct tide__run *run, const struct tide__node *node,
                                 const struct tide__value *dot, enum flow *flow)
 {
-    struct tide__value value = {0};
-    enum tide_err err = run_pipe(run, node->pipe, dot, &value);
+    for (;; node = node->chained) {
+        struct tide__value value = {0};
+        const enum tide_err err = run_pipe(run, node->pipe, dot, &value);
 
-    if (err == TIDE_OK)
-        err = bind(run, node->pipe, &value);
-    if (err != TIDE_OK)
-        return err;
-    if (!tide__value_truth(&value))
-        return run_list(run, node->otherwise, dot, flow);
-    return run_list(run, node->body, node->kind == TIDE__NODE_WITH ? &value : dot, flow);
+        if (err != TIDE_OK)
+            return err;
+        if (tide__value_truth(&value))
+            return run_list(run, node->body, node->kind == TIDE__NODE_WITH ? &value : dot, flow);
+        if (node->chained == NULL)
+            return run_list(run, node->otherwise, dot, flow);
+    }
 }
 
 static enum tide_err run_node(struct tide__run *run, const struct tide__node *node,
@@ -444,7 +421,7 @@ static enum tide_err run_node(struct tide__run *run, const struct tide__node *no
         err = run_pipe(run, node->pipe, dot, &value);
         if (err == TIDE_OK && node->pipe->variable_count == 0)
             err = print_action(run, &value);
-        return err != TIDE_OK ? err : bind(run, node->pipe, &value);
+        return err;
     case TIDE__NODE_BREAK:
         *flow = FLOW_BREAK;
         return TIDE_OK;
@@ -467,13 +444,14 @@ static enum tide_err run_list(struct tide__run *run, const struct tide__node *no
                               const struct tide__value *dot, enum flow *flow)
 {
     struct tide__variable *before = run->variables;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = descend(run);
 
     for (; node != NULL && err == TIDE_OK && *flow == FLOW_ON; node = node->next) {
-        err = count_step(run);
+        err = run_node(run, node, dot, flow);
         if (err == TIDE_OK)
-            err = run_node(run, node, dot, flow);
+            err = tide__run_count(run, 1);
     }
+    run->depth--;
     run->variables = before;
     return err;
 }
@@ -506,11 +484,9 @@ enum tide_err tide_template_run(const struct tide_template *t,
                                 const struct tide_template_data *data, struct tide_buf *out,
                                 struct tide_diag *diag)
 {
-    static const char *const fields[][2] = {{"$labels", "Labels"},
-                                            {"$externalLabels", "ExternalLabels"},
-                                            {"$externalURL", "ExternalURL"},
-                                            {"$value", "Value"}};
-    const struct tide__value dot = {.kind = TIDE__VALUE_DATA};
+    /* The fields of the data, in their order. */
+    static const char *const names[] = {"$labels", "$externalLabels", "$externalURL", "$value"};
+    const struct tide__value dot = {.kind = TIDE__VALUE_DATA, .u.data = data};
     struct tide__run run = {.t = t,
                             .data = data,
                             .arena = tide_arena_new(MEMORY_BYTES_MAX),
@@ -524,10 +500,9 @@ enum tide_err tide_template_run(const struct tide_template *t,
     if (run.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = set_variable(&run, TIDE_SLICE("$"), &dot);
-    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]) && err == TIDE_OK; i++) {
-        err = data_field(&run, tide_slice_str(fields[i][1]), &value);
-        if (err == TIDE_OK)
-            err = set_variable(&run, tide_slice_str(fields[i][0]), &value);
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]) && err == TIDE_OK; i++) {
+        (void)tide__value_field(&dot, i, &value);
+        err = set_variable(&run, tide_slice_str(names[i]), &value);
     }
     if (err == TIDE_OK)
         err = run_list(&run, t->root, &dot, &flow);

@@ -13,11 +13,18 @@ struct tide__run {
     struct tide_diag *diag;
     struct tide__variable *variables; /* The innermost one first. */
     size_t steps; /* Nodes and commands that have run, and the work of functions with long texts. */
-    size_t depth;
+    size_t clock_steps; /* The deadline is checked next after so many steps. */
+    size_t depth;       /* Lists and pipes that are running. */
 };
 
 /* Reports why the template cannot go on. Returns TIDE_ERR_EXECUTION. */
 enum tide_err tide__run_fail(struct tide__run *run, const char *format, ...) TIDE_PRINTF(2, 3);
+
+/* Bytes of text that count as one step, because a function reads them. */
+#define TIDE__STEP_BYTES 256
+/* Counts work. Errors, which end the run: TIDE_ERR_EXECUTION, it has taken too many steps;
+ * TIDE_ERR_TIMEOUT; TIDE_ERR_CANCELED. */
+TIDE_CHECK_RESULT enum tide_err tide__run_count(struct tide__run *run, size_t steps);
 
 struct tide__builtin {
     const char *name;
@@ -35,9 +42,9 @@ enum tide_err tide__builtin_and_or(struct tide__run *run, const struct tide__val
 const struct tide__builtin *tide__template_builtin(struct tide_slice name);
 const struct tide__builtin *tide__template_function(struct tide_slice name);
 
-/* time.c. Replaces a time by the result of one of its methods. Errors: TIDE_ERR_EXECUTION, it has
- * no such method here. */
-enum tide_err tide__time_method(struct tide__run *run, struct tide_slice name,
+/* methods.c. Replaces a value by the result of one of its methods. Errors: TIDE_ERR_EXECUTION, it
+ * has no such method, or the arguments do not suit. */
+enum tide_err tide__method_call(struct tide__run *run, struct tide_slice name,
                                 const struct tide__value *args, size_t count,
                                 struct tide__value *v);
 

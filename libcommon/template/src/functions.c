@@ -8,18 +8,20 @@
 
 #include <arpa/inet.h>
 #include <inttypes.h>
-#include <locale.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <wctype.h>
 
 /* Seconds that fit into an int64 of nanoseconds, as Go has them. */
 #define SECONDS_MOST 9.2e9
 /* Most maps of args in each other. */
 #define ARGS_DEPTH_MAX 20
-/* Bytes of text that count as one step, because a function reads them. */
-#define STEP_BYTES 256
+/* Steps that a query counts as, so that the deadline is checked after each. */
+#define QUERY_STEPS 256
+/* Longest regular expression, and most work of one search, which cannot be interrupted: see
+ * tide_regex_cost(). That takes about a second. */
+#define PATTERN_BYTES_MAX (64u << 10)
+#define SEARCH_COST_MAX (UINT64_C(1) << 26)
 
 enum tide_err tide__arg_text(struct tide__run *run, const struct tide__value *arg,
                              struct tide_slice *out)
@@ -28,18 +30,7 @@ enum tide_err tide__arg_text(struct tide__run *run, const struct tide__value *ar
         return tide__run_fail(run, "wrong type for value; expected string; got %s",
                               tide__value_type(arg));
     *out = arg->u.text;
-    run->steps += out->len / STEP_BYTES;
     return TIDE_OK;
-}
-
-static struct tide__value make_text(struct tide_slice text)
-{
-    return (struct tide__value){.kind = TIDE__VALUE_STRING, .u.text = text};
-}
-
-static struct tide__value make_float(double v)
-{
-    return (struct tide__value){.kind = TIDE__VALUE_FLOAT, .u.number = v};
 }
 
 /* Gets a number from a number or from its text. */
@@ -50,10 +41,7 @@ static enum tide_err arg_number(struct tide__run *run, const struct tide__value 
         *out = arg->u.number;
         return TIDE_OK;
     case TIDE__VALUE_INT:
-        *out = (double)arg->u.integer;
-        return TIDE_OK;
-    case TIDE__VALUE_DURATION:
-        *out = (double)arg->u.time.s + (double)arg->u.time.ns / 1e9;
+        *out = (double)arg->u.integer / (arg->int_type == TIDE__INT_DURATION ? 1e9 : 1);
         return TIDE_OK;
     case TIDE__VALUE_STRING:
         if (tide_number_parse(arg->u.text, out))
@@ -74,6 +62,8 @@ static enum tide_err call_query(struct tide__run *run, const struct tide__value 
     enum tide_err err = tide__arg_text(run, &args[0], &expr);
 
     (void)count;
+    if (err == TIDE_OK)
+        err = tide__run_count(run, QUERY_STEPS);
     if (err != TIDE_OK)
         return err;
     if (run->data->query == NULL)
@@ -118,7 +108,7 @@ static enum tide_err call_value(struct tide__run *run, const struct tide__value 
 
     (void)count;
     if (sample != NULL)
-        *out = make_float(sample->value);
+        (void)tide__value_field(&args[0], 1, out);
     return err;
 }
 
@@ -133,7 +123,7 @@ static enum tide_err call_label(struct tide__run *run, const struct tide__value 
     if (err == TIDE_OK)
         err = arg_sample(run, &args[1], &sample);
     if (sample != NULL)
-        *out = make_text(tide_labels_get(sample->labels, name));
+        *out = tide__string(tide_labels_get(sample->labels, name));
     return err;
 }
 
@@ -145,7 +135,7 @@ static enum tide_err call_strvalue(struct tide__run *run, const struct tide__val
 
     (void)count;
     if (sample != NULL)
-        *out = make_text(tide_labels_get(sample->labels, TIDE_SLICE("__value__")));
+        *out = tide__string(tide_labels_get(sample->labels, TIDE_SLICE("__value__")));
     return err;
 }
 
@@ -218,7 +208,7 @@ static enum tide_err short_number(struct tide__run *run, const char *sign, doubl
                                   const char *unit, struct tide__value *out)
 {
     struct tide_buf text = {0};
-    struct tide__value value = make_float(v);
+    struct tide__value value = tide__float(v);
 
     tide_buf_str(&text, sign);
     tide__value_printf(TIDE_SLICE("%.4g"), &value, 1, &text);
@@ -383,9 +373,7 @@ static enum tide_err call_to_duration(struct tide__run *run, const struct tide__
                               "%g cannot be represented as a duration since it overflows "
                               "int64",
                               v);
-    *out = (struct tide__value){.kind = TIDE__VALUE_DURATION};
-    out->u.time.s = (int64_t)v;
-    out->u.time.ns = (int64_t)((v - trunc(v)) * 1e9);
+    *out = tide__int(TIDE__INT_DURATION, (int64_t)(v * 1e9));
     return TIDE_OK;
 }
 
@@ -394,7 +382,7 @@ static enum tide_err call_now(struct tide__run *run, const struct tide__value *a
 {
     (void)args;
     (void)count;
-    *out = make_float((double)run->data->now_ms / 1000);
+    *out = tide__float((double)run->data->now_ms / 1000);
     return TIDE_OK;
 }
 
@@ -403,123 +391,142 @@ static enum tide_err call_parse_duration(struct tide__run *run, const struct tid
 {
     struct tide_slice text = {0};
     int64_t ms = 0;
+    size_t sign;
     enum tide_err err = tide__arg_text(run, &args[0], &text);
 
     (void)count;
-    if (err == TIDE_OK && !tide_duration_parse(text, &ms))
+    if (err != TIDE_OK)
+        return err;
+    sign = text.len > 0 && text.ptr[0] == '-';
+    if (text.len == 0 ||
+        !tide_duration_parse((struct tide_slice){text.ptr + sign, text.len - sign}, &ms))
         return tide__run_fail(run, "not a valid duration string: \"%.*s\"", TIDE_SLICE_ARGS(text));
-    if (err == TIDE_OK)
-        *out = make_float((double)ms / 1000);
-    return err;
+    *out = tide__float((double)(sign > 0 ? -ms : ms) / 1000);
+    return TIDE_OK;
 }
 
 /* ---- Text ---- */
 
-/* Copies a text with each character changed by `change`, which also gets the one before it. Text
- * that is not UTF-8 is copied as it is. */
 static enum tide_err change_case(struct tide__run *run, const struct tide__value *arg,
-                                 wint_t (*change)(wint_t before, wint_t c, locale_t locale),
+                                 void (*change)(struct tide_slice text, struct tide_buf *out),
                                  struct tide__value *out)
 {
-    locale_t locale = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
     struct tide_buf made = {0};
     struct tide_slice text = {0};
-    wint_t before = ' ';
     enum tide_err err = tide__arg_text(run, arg, &text);
 
-    if (err == TIDE_OK && (locale == (locale_t)0 || !tide_slice_is_utf8(text)))
-        tide_buf_slice(&made, text);
-    else if (err == TIDE_OK)
-        for (size_t at = 0; at < text.len;) {
-            uint32_t c = tide__rune_get(text, &at);
-            uint8_t bytes[4];
-
-            tide_buf_add(&made, bytes, tide__rune_put(change(before, c, locale), bytes));
-            before = c;
-        }
-    if (locale != (locale_t)0)
-        freelocale(locale);
-    return err != TIDE_OK ? err : tide__run_text(run, &made, out);
-}
-
-static wint_t upper(wint_t before, wint_t c, locale_t locale)
-{
-    (void)before;
-    return towupper_l(c, locale);
-}
-
-static wint_t lower(wint_t before, wint_t c, locale_t locale)
-{
-    (void)before;
-    return towlower_l(c, locale);
-}
-
-static wint_t title(wint_t before, wint_t c, locale_t locale)
-{
-    return iswalnum_l(before, locale) || before == '_' || before == '\'' ? c
-                                                                         : towupper_l(c, locale);
+    if (err == TIDE_OK) /* Each character is looked up. */
+        err = tide__run_count(run, text.len / 4);
+    if (err != TIDE_OK)
+        return err;
+    change(text, &made);
+    return tide__run_text(run, &made, out);
 }
 
 static enum tide_err call_title(struct tide__run *run, const struct tide__value *args, size_t count,
                                 struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], title, out);
+    return change_case(run, &args[0], tide__append_title, out);
 }
 
 static enum tide_err call_to_upper(struct tide__run *run, const struct tide__value *args,
                                    size_t count, struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], upper, out);
+    return change_case(run, &args[0], tide__append_upper, out);
 }
 
 static enum tide_err call_to_lower(struct tide__run *run, const struct tide__value *args,
                                    size_t count, struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], lower, out);
+    return change_case(run, &args[0], tide__append_lower, out);
+}
+
+/* Checks that all arguments are texts, and compiles the first one if searching the others with it
+ * cannot take long. On TIDE_OK the caller frees *out. */
+static enum tide_err compile(struct tide__run *run, const struct tide__value *args, size_t count,
+                             struct tide_regex **out)
+{
+    struct tide_slice text = {0};
+    size_t bytes = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        err = tide__arg_text(run, &args[i], &text);
+        bytes += i > 0 ? text.len : 0;
+    }
+    if (err != TIDE_OK)
+        return err;
+    if (args[0].u.text.len > PATTERN_BYTES_MAX)
+        return tide__run_fail(run, "the regular expression is longer than %u bytes",
+                              PATTERN_BYTES_MAX);
+    err = tide_regex_new_search(args[0].u.text, out, run->diag);
+    if (err != TIDE_OK)
+        return err == TIDE_ERR_INVALID ? TIDE_ERR_EXECUTION : err;
+    if (tide_regex_cost(*out, bytes) > SEARCH_COST_MAX)
+        err = tide__run_fail(run, "the regular expression is too complex for a text of %zu bytes",
+                             bytes);
+    else
+        err = tide__run_count(run, 4 * args[0].u.text.len + tide_regex_instructions(*out));
+    if (err != TIDE_OK)
+        tide_regex_free(*out);
+    return err;
+}
+
+/* Counts a search in so many bytes. Most need far less than their cost, so they count less. */
+static enum tide_err count_search(struct tide__run *run, const struct tide_regex *regex,
+                                  size_t bytes)
+{
+    return tide__run_count(run, 1 + (size_t)(tide_regex_cost(regex, bytes) / 1024));
 }
 
 static enum tide_err call_match(struct tide__run *run, const struct tide__value *args, size_t count,
                                 struct tide__value *out)
 {
     struct tide_regex *regex = NULL;
-    struct tide_slice pattern = {0};
-    struct tide_slice text = {0};
-    enum tide_err err = tide__arg_text(run, &args[0], &pattern);
+    enum tide_err err = compile(run, args, count, &regex);
 
-    (void)count;
-    if (err == TIDE_OK)
-        err = tide__arg_text(run, &args[1], &text);
-    if (err == TIDE_OK)
-        err = tide_regex_new_search(pattern, &regex, run->diag);
     if (err != TIDE_OK)
-        return err == TIDE_ERR_INVALID ? TIDE_ERR_EXECUTION : err;
-    *out =
-        (struct tide__value){.kind = TIDE__VALUE_BOOL, .u.integer = tide_regex_found(regex, text)};
+        return err;
+    err = count_search(run, regex, args[1].u.text.len);
+    *out = tide__bool(err == TIDE_OK && tide_regex_found(regex, args[1].u.text));
     tide_regex_free(regex);
-    return TIDE_OK;
+    return err;
 }
 
+struct replacing {
+    struct tide__run *run;
+    struct tide_regex *regex;
+    enum tide_err err;
+};
+
+static bool may_search(void *context, size_t bytes)
+{
+    struct replacing *r = context;
+
+    r->err = count_search(r->run, r->regex, bytes);
+    return r->err == TIDE_OK;
+}
+
+/* The arguments are the pattern, the replacement and the text. */
 static enum tide_err call_re_replace_all(struct tide__run *run, const struct tide__value *args,
                                          size_t count, struct tide__value *out)
 {
-    struct tide_regex *regex = NULL;
+    struct replacing r = {.run = run};
+    const struct tide_regex_limits limits = {TIDE_TEMPLATE_OUTPUT_BYTES_MAX, may_search, &r};
     struct tide_buf made = {0};
-    struct tide_slice parts[3] = {{0}}; /* The pattern, the replacement, the text. */
-    enum tide_err err = TIDE_OK;
+    const enum tide_err err = compile(run, args, count, &r.regex);
 
-    (void)count;
-    for (size_t i = 0; i < 3 && err == TIDE_OK; i++)
-        err = tide__arg_text(run, &args[i], &parts[i]);
-    if (err == TIDE_OK)
-        err = tide_regex_new_search(parts[0], &regex, run->diag);
     if (err != TIDE_OK)
-        return err == TIDE_ERR_INVALID ? TIDE_ERR_EXECUTION : err;
-    tide_regex_replace(regex, parts[2], parts[1], TIDE_TEMPLATE_OUTPUT_BYTES_MAX, &made);
-    tide_regex_free(regex);
-    return tide__run_text(run, &made, out);
+        return err;
+    tide_regex_replace(r.regex, args[2].u.text, args[1].u.text, &limits, &made);
+    tide_regex_free(r.regex);
+    if (r.err == TIDE_OK)
+        return tide__run_text(run, &made, out);
+    tide_buf_deinit(&made);
+    return r.err;
 }
 
 static enum tide_err call_safe_html(struct tide__run *run, const struct tide__value *args,
@@ -579,7 +586,7 @@ static enum tide_err call_strip_port(struct tide__run *run, const struct tide__v
 
     (void)count;
     if (err == TIDE_OK)
-        *out = make_text(split_port(text, &host, &port) ? host : text);
+        *out = tide__string(split_port(text, &host, &port) ? host : text);
     return err;
 }
 
@@ -653,7 +660,7 @@ static enum tide_err call_external_url(struct tide__run *run, const struct tide_
 {
     (void)args;
     (void)count;
-    *out = make_text(run->data->external_url);
+    *out = tide__string(run->data->external_url);
     return TIDE_OK;
 }
 
@@ -667,11 +674,13 @@ static enum tide_err call_path_prefix(struct tide__run *run, const struct tide__
 
     (void)args;
     (void)count;
+    if (url.len == 0) /* Its address may be NULL. */
+        url = TIDE_SLICE("");
     while (at < url.len && url.ptr[at] != '/' && url.ptr[at] != '?' && url.ptr[at] != '#')
         at++;
     for (end = at; end < url.len && url.ptr[end] != '?' && url.ptr[end] != '#';)
         end++;
-    *out = make_text((struct tide_slice){url.ptr + at, end - at});
+    *out = tide__string((struct tide_slice){url.ptr + at, end - at});
     return TIDE_OK;
 }
 

@@ -4,6 +4,7 @@
 #include "tide/base/number.h"
 
 #include <ctype.h>
+#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -161,7 +162,7 @@ static size_t unescape(struct tide_slice *from, uint8_t quote, uint8_t *to)
         to[0] = (uint8_t)value;
         return 1;
     }
-    if (value > 0x10ffff || (value >= 0xd800 && value < 0xe000))
+    if (!tide__rune_is_valid(value))
         return 0;
     return tide__rune_put(value, to);
 }
@@ -179,11 +180,21 @@ static struct tide__token raw_string(struct tide__scan *lexer)
     return token;
 }
 
+/* Returns the length of a text up to its closing quote. No escape is shorter than its bytes. */
+static size_t quoted_length(struct tide_slice text)
+{
+    size_t len = 1;
+
+    while (len < text.len && text.ptr[len] != text.ptr[0])
+        len += text.ptr[len] == '\\' ? 2 : 1;
+    return len;
+}
+
 /* Reads a string in double quotes, or a character in single ones, whose value is an integer. */
 static struct tide__token quoted(struct tide__scan *lexer, uint8_t quote)
 {
     struct tide_slice rest = rest_of(lexer);
-    uint8_t *text = tide_arena_alloc(lexer->arena, rest.len + 4);
+    uint8_t *text = tide_arena_alloc(lexer->arena, quoted_length(rest));
     struct tide__token token = {.kind = TIDE__TOKEN_STRING};
     size_t len = 0;
 
@@ -210,47 +221,81 @@ static struct tide__token quoted(struct tide__scan *lexer, uint8_t quote)
     if (quote == '\'') {
         size_t at = 0;
 
-        if (len == 0 || !tide_slice_is_utf8(token.text))
+        if (len == 0)
             return error_token(lexer, "malformed character constant");
         token.kind = TIDE__TOKEN_INT;
         token.integer = tide__rune_get(token.text, &at);
+        if (len == 1) /* An escape may be any byte. */
+            token.integer = text[0];
         if (at != len)
             return error_token(lexer, "malformed character constant");
     }
     return token;
 }
 
+/* Reads an integer as Go writes it: with the prefix 0x, 0o, 0 or 0b, or without. */
+static bool parse_integer(const char *text, int64_t *out)
+{
+    const char *digits = text + (text[0] == '+' || text[0] == '-');
+    const int letter = digits[0] == '0' ? tolower((uint8_t)digits[1]) : 0;
+    const int base = letter == 'b' ? 2 : letter == 'o' ? 8 : 0;
+    unsigned long long size;
+    char *end;
+
+    digits += base != 0 ? 2 : 0;
+    if (!isdigit((uint8_t)digits[0]))
+        return false;
+    size = strtoull(digits, &end, base);
+    *out = (int64_t)(text[0] == '-' ? 0 - size : size);
+    return *end == '\0' && size <= (unsigned long long)INT64_MAX + (text[0] == '-');
+}
+
+/* Reads an integer or a float into a token. */
+static bool parse_number(struct tide_slice from, struct tide__token *out)
+{
+    char text[TIDE_NUMBER_TEXT_MAX];
+    size_t len = 0;
+    char *end;
+
+    if (from.len >= sizeof(text))
+        return false;
+    /* Underscores may separate digits. */
+    for (size_t i = 0; i < from.len; i++)
+        if (from.ptr[i] != '_' || i == 0 || i + 1 == from.len || !isalnum(from.ptr[i - 1]) ||
+            !isxdigit(from.ptr[i + 1]))
+            text[len++] = (char)from.ptr[i];
+    text[len] = '\0';
+    out->kind = TIDE__TOKEN_INT;
+    if (parse_integer(text, &out->integer))
+        return true;
+    out->kind = TIDE__TOKEN_FLOAT;
+    if (strpbrk(text, "xX") == NULL)
+        return strpbrk(text, ".eE") != NULL &&
+               tide_number_parse(tide_slice_str(text), &out->number) && isfinite(out->number);
+    out->number = strtod(text, &end);
+    return strpbrk(text, "pP") != NULL && *end == '\0' && isfinite(out->number);
+}
+
 static struct tide__token number(struct tide__scan *lexer)
 {
-    struct tide_slice rest = rest_of(lexer);
+    struct tide_slice text = rest_of(lexer);
     struct tide__token token = {.kind = TIDE__TOKEN_INT};
-    char text[64];
-    char *end;
     size_t len = 1;
 
-    while (len < rest.len &&
-           (isalnum(rest.ptr[len]) || rest.ptr[len] == '.' || rest.ptr[len] == '_' ||
-            ((rest.ptr[len] == '+' || rest.ptr[len] == '-') && tolower(rest.ptr[len - 1]) == 'e')))
-        len++;
-    if (len >= sizeof(text))
-        return error_token(lexer, "the number is too long");
-    memcpy(text, rest.ptr, len);
-    text[len] = '\0';
+    for (; len < text.len; len++) {
+        const uint8_t c = text.ptr[len];
+        const int before = tolower(text.ptr[len - 1]);
+
+        if (!isalnum(c) && c != '.' && c != '_' &&
+            ((c != '+' && c != '-') || (before != 'e' && before != 'p')))
+            break;
+    }
+    text.len = len;
     advance(lexer, len);
-    if (tide_number_parse_i64((struct tide_slice){rest.ptr, len}, &token.integer))
+    if (parse_number(text, &token))
         return token;
-    if (strpbrk(text, "xX") != NULL) {
-        token.integer = strtoll(text, &end, 16);
-        if (*end == '\0')
-            return token;
-    }
-    token.kind = TIDE__TOKEN_FLOAT;
-    if (strpbrk(text, ".eE") == NULL ||
-        !tide_number_parse((struct tide_slice){rest.ptr, len}, &token.number)) {
-        (void)tide__template_fail(lexer, "bad number syntax: \"%s\"", text);
-        return (struct tide__token){.kind = TIDE__TOKEN_ERROR};
-    }
-    return token;
+    (void)tide__template_fail(lexer, "bad number syntax: \"%.*s\"", TIDE_SLICE_ARGS(text));
+    return (struct tide__token){.kind = TIDE__TOKEN_ERROR};
 }
 
 /* ---- Tokens ---- */

@@ -3,8 +3,12 @@
 #include "exec_private.h"
 #include "lex_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/mem.h"
+
+#include <ctype.h>
+
+/* Most variables in a scope, and most named templates. Both are searched one by one. */
+#define NAMES_MAX 1000
 
 struct parser {
     struct tide__scan lexer;
@@ -14,8 +18,10 @@ struct parser {
     struct tide_slice *variables;
     size_t variable_count;
     size_t variable_capacity;
+    size_t variable_first; /* Those before it belong to the templates around a `define`. */
     size_t depth;
-    size_t ranges; /* Loops around the current node. */
+    bool begins_range; /* The next pipe is that of a loop. */
+    size_t ranges;     /* Loops around the current node. */
 };
 
 /* How a list of nodes ended. */
@@ -57,9 +63,12 @@ static enum tide_err unexpected(struct parser *p, const char *where)
 static enum tide_err declare(struct parser *p, struct tide_slice name)
 {
     void *variables = p->variables;
-    enum tide_err err = tide_mem_grow(&variables, &p->variable_capacity, p->variable_count + 1,
-                                      sizeof(*p->variables));
+    enum tide_err err;
 
+    if (p->variable_count == NAMES_MAX)
+        return tide__template_fail(&p->lexer, "more than %d variables", NAMES_MAX);
+    err = tide_mem_grow(&variables, &p->variable_capacity, p->variable_count + 1,
+                        sizeof(*p->variables));
     if (err != TIDE_OK)
         return err;
     p->variables = variables;
@@ -67,12 +76,12 @@ static enum tide_err declare(struct parser *p, struct tide_slice name)
     return TIDE_OK;
 }
 
-static enum tide_err check_variable(struct parser *p, struct tide_slice name)
+static bool is_declared(const struct parser *p, struct tide_slice name)
 {
-    for (size_t i = 0; i < p->variable_count; i++)
+    for (size_t i = p->variable_first; i < p->variable_count; i++)
         if (tide_slice_eq(p->variables[i], name))
-            return TIDE_OK;
-    return tide__template_fail(&p->lexer, "undefined variable \"%.*s\"", TIDE_SLICE_ARGS(name));
+            return true;
+    return false;
 }
 
 /* ---- Expressions ---- */
@@ -154,9 +163,10 @@ static enum tide_err parse_operand(struct parser *p, struct tide__operand *out, 
         return parse_fields(p, out);
     case TIDE__TOKEN_VARIABLE:
         out->kind = TIDE__OPERAND_VARIABLE;
-        err = check_variable(p, token.text);
-        if (err == TIDE_OK)
-            err = next(p);
+        if (!is_declared(p, token.text))
+            return tide__template_fail(&p->lexer, "undefined variable \"%.*s\"",
+                                       TIDE_SLICE_ARGS(token.text));
+        err = next(p);
         break;
     case TIDE__TOKEN_DOT:
         out->kind = TIDE__OPERAND_DOT;
@@ -203,19 +213,17 @@ static enum tide_err parse_command(struct parser *p, struct tide__command *out)
             return TIDE_ERR_NO_MEMORY;
         out->operands = operands;
         *slot = operand;
+        if (!p->token.spaced && p->token.kind != TIDE__TOKEN_END && !is_sign(p, '|') &&
+            !is_sign(p, ')'))
+            return unexpected(p, "operand");
     }
     if (out->operand_count == 0)
         return tide__template_fail(&p->lexer, "missing value for command");
-    /* Something with fields may turn out to be a method. */
-    if (out->operand_count > 1 && out->operands[0].kind != TIDE__OPERAND_FUNCTION &&
-        out->operands[0].field_count == 0)
-        return tide__template_fail(&p->lexer, "can't give an argument to something that is not a "
-                                              "function");
     return TIDE_OK;
 }
 
 /* Parses `$x :=`, `$x =` or `$i, $x :=`, if the pipe begins so. */
-static enum tide_err parse_declaration(struct parser *p, struct tide__pipe *pipe)
+static enum tide_err parse_declaration(struct parser *p, bool allows_two, struct tide__pipe *pipe)
 {
     struct tide__scan before = p->lexer;
     const struct tide__token first = p->token;
@@ -223,6 +231,8 @@ static enum tide_err parse_declaration(struct parser *p, struct tide__pipe *pipe
 
     pipe->variables[pipe->variable_count++] = first.text;
     if (err == TIDE_OK && is_sign(p, ',')) {
+        if (!allows_two)
+            return tide__template_fail(&p->lexer, "too many declarations");
         err = next(p);
         if (err == TIDE_OK && p->token.kind != TIDE__TOKEN_VARIABLE)
             return unexpected(p, "range");
@@ -244,6 +254,42 @@ static enum tide_err parse_declaration(struct parser *p, struct tide__pipe *pipe
     return TIDE_OK;
 }
 
+static bool is_constant(const struct tide__operand *operand)
+{
+    return operand->kind != TIDE__OPERAND_FUNCTION && operand->kind != TIDE__OPERAND_VARIABLE &&
+           operand->kind != TIDE__OPERAND_PIPE && operand->field_count == 0;
+}
+
+static bool is_close(const struct parser *p, char close)
+{
+    return close == 0 ? p->token.kind == TIDE__TOKEN_END : is_sign(p, close);
+}
+
+/* Parses the commands of a pipe. The last one may be followed by a bar. */
+static enum tide_err parse_commands(struct parser *p, char close, struct tide__pipe *pipe)
+{
+    enum tide_err err;
+
+    do {
+        void *commands = pipe->commands;
+        struct tide__command *command =
+            append(p, &commands, &pipe->command_count, sizeof(*command));
+
+        if (command == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        pipe->commands = commands;
+        err = parse_command(p, command);
+        if (err == TIDE_OK && pipe->command_count > 1 && command->operands != NULL &&
+            is_constant(command->operands))
+            return tide__template_fail(&p->lexer, "non executable command in pipeline stage %zu",
+                                       pipe->command_count);
+        if (err != TIDE_OK || !is_sign(p, '|'))
+            break;
+        err = next(p);
+    } while (err == TIDE_OK && !is_close(p, close));
+    return err;
+}
+
 /* Parses a pipe and its end: ')', or 0 for the end of the action. */
 static enum tide_err parse_pipe(struct parser *p, char close, struct tide__pipe **out)
 {
@@ -254,29 +300,16 @@ static enum tide_err parse_pipe(struct parser *p, char close, struct tide__pipe 
         return TIDE_ERR_NO_MEMORY;
     if (++p->depth > TIDE__TEMPLATE_DEPTH_MAX)
         return tide__template_fail(&p->lexer, "the template is nested too deeply");
-    pipe->line = p->lexer.line;
     if (p->token.kind == TIDE__TOKEN_VARIABLE)
-        err = parse_declaration(p, pipe);
-    while (err == TIDE_OK) {
-        void *commands = pipe->commands;
-        struct tide__command *command =
-            append(p, &commands, &pipe->command_count, sizeof(*command));
-
-        if (command == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        pipe->commands = commands;
-        err = parse_command(p, command);
-        if (err != TIDE_OK || !is_sign(p, '|'))
-            break;
-        err = next(p);
-    }
-    if (err != TIDE_OK)
-        return err;
-    if (close == 0 ? p->token.kind != TIDE__TOKEN_END : !is_sign(p, close))
-        return unexpected(p, "operand");
+        err = parse_declaration(p, p->begins_range, pipe);
+    p->begins_range = false;
     for (size_t i = 0; i < pipe->variable_count && err == TIDE_OK; i++)
-        err =
-            pipe->assigns ? check_variable(p, pipe->variables[i]) : declare(p, pipe->variables[i]);
+        if (!pipe->assigns || !is_declared(p, pipe->variables[i]))
+            err = declare(p, pipe->variables[i]);
+    if (err == TIDE_OK)
+        err = parse_commands(p, close, pipe);
+    if (err == TIDE_OK && !is_close(p, close))
+        err = unexpected(p, "operand");
     p->depth--;
     *out = pipe;
     return err == TIDE_OK && close != 0 ? next(p) : err;
@@ -293,46 +326,47 @@ static enum tide_err end_action(struct parser *p, const char *where)
     return err;
 }
 
-/* Parses what follows `if`, `with` or `range`, up to its `end`. */
-static enum tide_err parse_block(struct parser *p, struct tide__node *node)
+/* Parses the pipe that follows `if`, `with` or `range`, and the nodes up to `else` or `end`. */
+static enum tide_err parse_branch(struct parser *p, struct tide__node *node, enum list_end *end)
 {
-    const size_t variables = p->variable_count;
     const bool is_range = node->kind == TIDE__NODE_RANGE;
     struct tide__pipe *pipe = NULL;
-    enum list_end end = LIST_END;
     enum tide_err err = next(p);
 
+    p->begins_range = is_range;
     if (err == TIDE_OK)
         err = parse_pipe(p, 0, &pipe);
     if (err != TIDE_OK)
         return err;
-    TIDE_ASSERT(pipe != NULL);
-    if (pipe->variable_count > 1 && !is_range)
-        return tide__template_fail(&p->lexer, "too many declarations");
     node->pipe = pipe;
     p->ranges += is_range;
-    err = parse_list(p, &node->body, &end);
+    err = parse_list(p, &node->body, end);
     p->ranges -= is_range;
-    if (err == TIDE_OK && end == LIST_ELSE) {
-        err = next(p);
-        if (err == TIDE_OK && !is_range && (is_word(p, "if") || is_word(p, "with"))) {
-            struct tide__node *chained = tide_arena_new_array(p->out->arena, 1, sizeof(*chained));
+    return err == TIDE_OK && *end == LIST_ELSE ? next(p) : err;
+}
 
-            if (chained == NULL)
-                return TIDE_ERR_NO_MEMORY;
-            chained->kind = is_word(p, "if") ? TIDE__NODE_IF : TIDE__NODE_WITH;
-            if (chained->kind != node->kind)
-                return unexpected(p, "else");
-            node->otherwise = chained;
-            err = parse_block(p, chained); /* Its `end` also ends this one. */
-        } else if (err == TIDE_OK && p->token.kind != TIDE__TOKEN_END) {
-            err = unexpected(p, "else");
-        } else if (err == TIDE_OK) {
-            err = parse_list(p, &node->otherwise, &end);
-            if (err == TIDE_OK && end == LIST_ELSE)
-                err = tide__template_fail(&p->lexer, "expected end; found {{else}}");
-        }
+/* Parses what follows `if`, `with` or `range`, up to its `end`. */
+static enum tide_err parse_block(struct parser *p, struct tide__node *node)
+{
+    const size_t variables = p->variable_count;
+    const char *word = node->kind == TIDE__NODE_IF ? "if" : "with";
+    enum list_end end = LIST_END;
+    enum tide_err err = parse_branch(p, node, &end);
+
+    while (err == TIDE_OK && end == LIST_ELSE && node->kind != TIDE__NODE_RANGE &&
+           is_word(p, word)) {
+        node->chained = tide_arena_new_array(p->out->arena, 1, sizeof(*node));
+        if (node->chained == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        node->chained->kind = node->kind;
+        node = node->chained;
+        err = parse_branch(p, node, &end);
     }
+    if (err == TIDE_OK && end == LIST_ELSE)
+        err = p->token.kind == TIDE__TOKEN_END ? parse_list(p, &node->otherwise, &end)
+                                               : unexpected(p, "else");
+    if (err == TIDE_OK && end == LIST_ELSE)
+        err = tide__template_fail(&p->lexer, "expected end; found {{else}}");
     if (err == TIDE_OK && end == LIST_OF_TEXT)
         err = tide__template_fail(&p->lexer, "unexpected end of the template: {{end}} is missing");
     p->variable_count = variables;
@@ -349,14 +383,46 @@ static enum tide_err parse_name(struct parser *p, struct tide_slice *out)
     return err == TIDE_OK ? next(p) : err;
 }
 
+static bool is_blank(const struct tide__node *node)
+{
+    for (; node != NULL; node = node->next) {
+        if (node->kind != TIDE__NODE_TEXT)
+            return false;
+        for (size_t i = 0; i < node->text.len; i++)
+            if (!isspace(node->text.ptr[i]))
+                return false;
+    }
+    return true;
+}
+
+/* Adds a named template. A name may be defined several times if all but one body are blank. */
+static enum tide_err add_named(struct parser *p, struct tide__named *named)
+{
+    struct tide__named *same = tide__template_find(p->out, named->name);
+
+    if (same == NULL && p->out->named_count == NAMES_MAX)
+        return tide__template_fail(&p->lexer, "more than %d named templates", NAMES_MAX);
+    if (same == NULL) {
+        named->next = p->out->named;
+        p->out->named = named;
+        p->out->named_count++;
+    } else if (!is_blank(named->body)) {
+        if (!is_blank(same->body))
+            return tide__template_fail(&p->lexer, "multiple definition of template \"%.*s\"",
+                                       TIDE_SLICE_ARGS(named->name));
+        same->body = named->body;
+    }
+    return TIDE_OK;
+}
+
 /* Parses `define "name"`, and `block "name" pipe`, which also runs it. */
 static enum tide_err parse_define(struct parser *p, struct tide__node *node, bool is_block)
 {
     struct tide__named *named = tide_arena_new_array(p->out->arena, 1, sizeof(*named));
-    const size_t variables = p->variable_count;
+    const size_t first = p->variable_first;
     const size_t ranges = p->ranges;
     struct tide__pipe *pipe = NULL;
-    enum list_end end;
+    enum list_end end = LIST_END;
     enum tide_err err;
 
     if (named == NULL)
@@ -371,14 +437,17 @@ static enum tide_err parse_define(struct parser *p, struct tide__node *node, boo
     if (err != TIDE_OK)
         return err;
     p->ranges = 0;
-    p->variable_count = 1; /* Only `$`. */
-    err = parse_list(p, &named->body, &end);
+    p->variable_first = p->variable_count;
+    err = declare(p, TIDE_SLICE("$"));
+    if (err == TIDE_OK)
+        err = parse_list(p, &named->body, &end);
     if (err == TIDE_OK && end != LIST_END)
         err = tide__template_fail(&p->lexer, "unexpected end of a named template");
-    p->variable_count = variables;
+    if (err == TIDE_OK)
+        err = add_named(p, named);
+    p->variable_count = p->variable_first;
+    p->variable_first = first;
     p->ranges = ranges;
-    named->next = p->out->named;
-    p->out->named = named;
     node->kind = is_block ? TIDE__NODE_TEMPLATE : TIDE__NODE_TEXT;
     node->text = is_block ? named->name : (struct tide_slice){0};
     node->pipe = pipe;
@@ -445,13 +514,15 @@ static enum tide_err parse_list(struct parser *p, struct tide__node **out, enum 
         return tide__template_fail(&p->lexer, "the template is nested too deeply");
     for (;;) {
         enum tide__after_text after;
-        struct tide__node *node = tide_arena_new_array(p->out->arena, 1, sizeof(*node));
+        const struct tide_slice text = tide__template_text(&p->lexer, &after);
+        struct tide__node *node;
         enum tide_err err;
 
-        if (node == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        node->text = tide__template_text(&p->lexer, &after);
-        if (node->text.len > 0) {
+        if (text.len > 0) {
+            node = tide_arena_new_array(p->out->arena, 1, sizeof(*node));
+            if (node == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            node->text = text;
             *tail = node;
             tail = &node->next;
         }
@@ -474,9 +545,9 @@ static enum tide_err parse_list(struct parser *p, struct tide__node **out, enum 
     return TIDE_OK;
 }
 
-const struct tide__named *tide__template_find(const struct tide_template *t, struct tide_slice name)
+struct tide__named *tide__template_find(const struct tide_template *t, struct tide_slice name)
 {
-    for (const struct tide__named *named = t->named; named != NULL; named = named->next)
+    for (struct tide__named *named = t->named; named != NULL; named = named->next)
         if (tide_slice_eq(named->name, name))
             return named;
     return NULL;

@@ -4,28 +4,24 @@
 
 #include "tide/base/slice.h"
 
-/* Returns the character at *at of valid UTF-8, and moves *at behind it. */
-static inline uint32_t tide__rune_get(struct tide_slice text, size_t *at)
-{
-    uint8_t first = text.ptr[(*at)++];
-    size_t more = first < 0xc0 ? 0 : first < 0xe0 ? 1 : first < 0xf0 ? 2 : 3;
-    uint32_t rune = more == 0 ? first : first & (0x3fU >> more);
+/* Stands for a byte that is not valid UTF-8. */
+#define TIDE__RUNE_ERROR 0xfffdu
 
-    for (; more > 0; more--)
-        rune = rune << 6 | (text.ptr[(*at)++] & 0x3fU);
-    return rune;
-}
-
+/* Returns the character at *at, which must be in the text, and moves *at behind it. If the text is
+ * not valid UTF-8 there, returns TIDE__RUNE_ERROR and moves by one byte. */
+uint32_t tide__rune_get(struct tide_slice text, size_t *at);
 /* Writes a character, and returns its length. */
-static inline size_t tide__rune_put(uint32_t rune, uint8_t to[4])
-{
-    static const uint8_t marks[] = {0, 0xc0, 0xe0, 0xf0};
-    size_t more = rune < 0x80 ? 0 : rune < 0x800 ? 1 : rune < 0x10000 ? 2 : 3;
+size_t tide__rune_put(uint32_t rune, uint8_t to[4]);
+void tide__rune_append(uint32_t rune, struct tide_buf *out);
+/* Returns whether a number is a character: a code point that is no surrogate. */
+bool tide__rune_is_valid(int64_t rune);
+/* Returns whether a character is visible or the space, as Go's unicode.IsPrint() does. */
+bool tide__rune_is_printable(uint32_t rune);
 
-    to[0] = (uint8_t)(marks[more] | rune >> (6 * more));
-    for (size_t i = 1; i <= more; i++)
-        to[i] = (uint8_t)(0x80 | (rune >> (6 * (more - i)) & 0x3f));
-    return more + 1;
-}
+/* Append a text in upper case, in lower case, or with the first letter of each word in title case.
+ */
+void tide__append_upper(struct tide_slice text, struct tide_buf *out);
+void tide__append_lower(struct tide_slice text, struct tide_buf *out);
+void tide__append_title(struct tide_slice text, struct tide_buf *out);
 
 #endif

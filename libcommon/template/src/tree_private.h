@@ -47,7 +47,6 @@ struct tide__pipe {
     bool assigns; /* `=` instead of `:=`. */
     struct tide__command *commands;
     size_t command_count;
-    unsigned line;
 };
 
 enum tide__node_kind {
@@ -68,6 +67,7 @@ struct tide__node {
     const struct tide__pipe *pipe; /* NULL for TEXT, BREAK, CONTINUE, and TEMPLATE without one. */
     struct tide__node *body;
     struct tide__node *otherwise;
+    struct tide__node *chained; /* `else if` or `else with`, in place of `otherwise`. */
 };
 
 /* A template that `define` or `block` names. */
@@ -81,13 +81,13 @@ struct tide_template {
     struct tide_arena *arena; /* Borrowed. Has all of it. */
     struct tide__node *root;
     struct tide__named *named;
+    size_t named_count;
 };
 
 /* parse.c. Parses `text`, which lives as long as the template. */
 TIDE_CHECK_RESULT enum tide_err
 tide__template_parse(struct tide_slice text, struct tide_template *out, struct tide_diag *diag);
 /* Returns a template of this name, or NULL. */
-const struct tide__named *tide__template_find(const struct tide_template *t,
-                                              struct tide_slice name);
+struct tide__named *tide__template_find(const struct tide_template *t, struct tide_slice name);
 
 #endif

@@ -14,13 +14,30 @@ enum tide__value_kind {
     TIDE__VALUE_ARGS,   /* A map from arg0, arg1, … to values. */
     TIDE__VALUE_SAMPLE,
     TIDE__VALUE_SAMPLES,
+    TIDE__VALUE_HISTOGRAM,
     TIDE__VALUE_TIME,
-    TIDE__VALUE_DURATION,
-    TIDE__VALUE_DATA /* The data of the template: `.` outside of blocks. */
+    TIDE__VALUE_LOCATION, /* The time zone UTC. */
+    TIDE__VALUE_DATA      /* The data of the template: `.` outside of blocks. */
+};
+
+/* Go's types of integers. The last three are printed as texts, and have methods. */
+enum tide__int_type {
+    TIDE__INT,
+    TIDE__INT_64,
+    TIDE__INT_BYTE,
+    TIDE__INT_DURATION, /* In nanoseconds. */
+    TIDE__INT_MONTH,    /* 1 to 12. */
+    TIDE__INT_WEEKDAY   /* 0 is Sunday. */
+};
+
+struct tide__time {
+    int64_t s;  /* Since 1970, in UTC. At most a million years from then. */
+    int64_t ns; /* 0 to 999,999,999. */
 };
 
 struct tide__value {
     enum tide__value_kind kind;
+    enum tide__int_type int_type; /* TIDE__INT for other kinds. */
     union {
         int64_t integer; /* INT; BOOL as 0 or 1. */
         double number;
@@ -36,17 +53,62 @@ struct tide__value {
             const struct tide_template_sample *items;
             size_t count;
         } samples;
-        struct {
-            int64_t s;  /* TIME: seconds since 1970. DURATION: whole seconds. */
-            int64_t ns; /* With the sign of a duration. */
-        } time;
+        const struct tide_template_histogram *histogram;
+        struct tide__time time;
+        const struct tide_template_data *data;
     } u;
 };
+
+static inline struct tide__value tide__bool(bool v)
+{
+    return (struct tide__value){.kind = TIDE__VALUE_BOOL, .u.integer = v};
+}
+
+static inline struct tide__value tide__int(enum tide__int_type type, int64_t v)
+{
+    return (struct tide__value){.kind = TIDE__VALUE_INT, .int_type = type, .u.integer = v};
+}
+
+static inline struct tide__value tide__float(double v)
+{
+    return (struct tide__value){.kind = TIDE__VALUE_FLOAT, .u.number = v};
+}
+
+static inline struct tide__value tide__string(struct tide_slice v)
+{
+    return (struct tide__value){.kind = TIDE__VALUE_STRING, .u.text = v};
+}
+
+/* ---- value.c ---- */
 
 /* Returns the name of a value's type in Go, for messages. */
 const char *tide__value_type(const struct tide__value *v);
 /* Returns whether `if` takes the value for true: it is neither zero nor empty. */
 bool tide__value_truth(const struct tide__value *v);
+
+/* Gets field i of a structure. Returns its name, or NULL if there is no such field. */
+const char *tide__value_field(const struct tide__value *v, size_t i, struct tide__value *out);
+/* Returns the value of a key in a map, or the zero value of its elements. */
+struct tide__value tide__value_lookup(const struct tide__value *map, struct tide_slice key);
+/* Returns the number of elements of a map or list, or SIZE_MAX if the value is neither. */
+size_t tide__value_count(const struct tide__value *v);
+
+/* A place in a map or list. It begins zeroed. */
+struct tide__element {
+    size_t count; /* Elements so far. */
+    size_t arg;   /* The number in the key, for ARGS. */
+    char name[24];
+    struct tide__value key; /* An index, or a text that may point into `name`. */
+    struct tide__value value;
+};
+/* Moves to the next element, by rising key. Returns false if there is none. */
+bool tide__value_next(const struct tide__value *v, struct tide__element *element);
+
+/* Appends what the method String of the value returns. Returns false if it has none. */
+bool tide__value_string(const struct tide__value *v, struct tide_buf *out);
+
+/* ---- format.c ---- */
+
 /* Returns true if a text that is made of values is too long already. It cannot be used then, so
  * nothing more is appended. */
 static inline bool tide__text_is_full(const struct tide_buf *text)
@@ -55,9 +117,20 @@ static inline bool tide__text_is_full(const struct tide_buf *text)
 }
 /* Appends the value as Go's fmt.Print() does, to a text of its own. */
 void tide__value_print(const struct tide__value *v, struct tide_buf *out);
+/* Appends the value as an action of a template does. */
+void tide__value_show(const struct tide__value *v, struct tide_buf *out);
 /* Appends `format` with its verbs replaced, as Go's fmt.Printf() does. Mistakes such as a wrong
  * type do not fail; they show in the text, as in "%!d(float64=5)". */
 void tide__value_printf(struct tide_slice format, const struct tide__value *args, size_t count,
                         struct tide_buf *out);
+
+/* ---- time_format.c ---- */
+
+/* Appends a time in a layout of Go's Time.Format(), such as "2006-01-02". */
+void tide__time_format(struct tide__time time, struct tide_slice layout, struct tide_buf *out);
+/* Appends a duration as Go's Duration.String() does: "1h2m3.5s", "1.5ms". */
+void tide__duration_format(int64_t ns, struct tide_buf *out);
+const char *tide__month_name(int64_t month);
+const char *tide__weekday_name(int64_t day);
 
 #endif

@@ -27,10 +27,13 @@ static const struct tide_label pairs[] = {
 };
 static const struct tide_label a_pairs[] = {{TEXT("instance"), TEXT("b")}};
 static const struct tide_label b_pairs[] = {{TEXT("instance"), TEXT("a")}};
-static const struct tide_template_sample samples[] = {{{a_pairs, 1}, 11}, {{b_pairs, 1}, 21.5}};
+static const struct tide_template_histogram histogram = {
+    .text = TEXT("{count:3, sum:4.5, (0.5,1]:3}"), .count = 3, .sum = 4.5};
+static const struct tide_template_sample samples[] = {
+    {{a_pairs, 1}, 11, NULL}, {{b_pairs, 1}, 21.5, NULL}, {.histogram = &histogram}};
 
-/* Answers "none" with nothing, "bad" with an error, "all" with more than a run may hold, and all
- * others with two samples. */
+/* Answers "none" with nothing, "bad" with an error, "all" with more than a run may hold, "h" with
+ * a histogram, and all others with two samples. */
 static enum tide_err query(void *context, struct tide_slice expr, struct tide_arena *arena,
                            const struct tide_template_sample **out, size_t *count,
                            struct tide_diag *diag)
@@ -42,6 +45,10 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
         return TIDE_ERR_NO_MEMORY;
     *out = samples;
     *count = tide_slice_eq(expr, TIDE_SLICE("none")) ? 0 : 2;
+    if (tide_slice_eq(expr, TIDE_SLICE("h"))) {
+        *out = &samples[2];
+        *count = 1;
+    }
     return TIDE_OK;
 }
 
@@ -172,7 +179,7 @@ static void test_printf(void **state)
         {"{{ printf \"%*d\" 5 42 }}", 0, "   42"},
         {"{{ printf \"%f %5.1f\" $value $value }}", INFINITY, "+Inf  +Inf"},
         {"{{ printf \"%+.1f|% .1f|%05.1f|%+v\" $value $value $value $value }}", NAN,
-         "+NaN| NaN|  NaN|+NaN"},
+         "+NaN| NaN|  NaN|NaN"},
         {"{{ printf \"%+.1f|% .1f|%06.1f\" $value $value $value }}", INFINITY, "+Inf| Inf|  +Inf"},
         {"{{ $value | printf \"%.1f\" }}", 3.14, "3.1"},
         {"{{ printf \"%\" }}{{ printf \"%z\" 1 }}", 0, "%!(NOVERB)%!z(int=1)"},
@@ -231,6 +238,90 @@ static void test_functions(void **state)
     CHECK(examples);
 }
 
+static void test_rare_syntax(void **state)
+{
+    static const struct example examples[] = {
+        {"{{ 0b101 }} {{ 0o17 }} {{ 017 }} {{ 1_000 }} {{ 0x1p4 }} {{ '\\xff' }}", 0,
+         "5 15 15 1000 16 255"},
+        {"{{ $k := 0 }}{{ $v := 0 }}{{ range $k, $v = $labels }}{{ end }}{{ $k }} {{ $v }}", 0,
+         "job node"},
+        {"{{ range $x := query \"none\" }}{{ else }}{{ len $x }}{{ end }}", 0, "0"},
+        {"{{ range $k, $v := args 1 \"a\" }}{{ $k }}={{ $v }} {{ end }}{{ index (args 1 2) "
+         "\"arg1\" }}",
+         0, "arg0=1 arg1=a 2"},
+        {"{{ range args 0 1 2 3 4 5 6 7 8 9 10 11 }}{{ . }} {{ end }}", 0,
+         "0 1 10 11 2 3 4 5 6 7 8 9 "},
+        {"{{ print ($x := 5) }}{{ $x }}{{ 1 | print | }}", 0, "551"},
+        {"{{ define \"a\" }}{{ $b := 2 }}x{{ end }}{{ define \"a\" }} {{ end }}{{ template \"a\" "
+         "}}{{ $value }}",
+         1, "x1"},
+        {"{{ if false }}{{ call 1 }}{{ 5 6 }}{{ $x = 2 }}{{ end }}ok", 0, "ok"},
+        {"{{ define \"r\" }}{{ if . }}{{ template \"r\" (slice . 1) }}x{{ end }}{{ end }}{{ "
+         "template \"r\" (printf \"%30d\" 1) }}",
+         0, "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"},
+        {"{{ \"web-1.example.org a_b it's 1a a..b é-é\" | title }}", 0,
+         "Web-1.Example.org A_b It's 1A A..B É-É"},
+        {"{{ js \"a\\u2028é\" }} {{ html nil }}", 0, "a\\u2028é &lt;no value&gt;"},
+        {"{{ query \"h\" | first | value }} {{ (query \"h\" | first).Value.Sum }}", 0,
+         "{count:3, sum:4.5, (0.5,1]:3} 4.5"},
+    };
+
+    (void)state;
+    CHECK(examples);
+}
+
+static void test_rare_verbs(void **state)
+{
+    static const struct example examples[] = {
+        {"{{ printf \"%[1]s/%[1]s %[3]d %s\" \"a\" \"b\" }}", 0, "a/a %!d(BADINDEX) b"},
+        {"{{ printf \"%[2]*[1]d|%[3]*.[2]*[4]f|%[2]2d\" 1 4 9 2.5 }}", 0,
+         "   1|   2.5000|%!d(BADINDEX)"},
+        {"{{ printf \"%q|%#v\" $externalLabels $externalLabels }}", 0,
+         "map[\"instance\":\"b\"]|map[string]string{\"instance\":\"b\"}"},
+        {"{{ printf \"%c|%#U|%+q|%O|%#b|%6.3d|%#06x|% 05d|%.0d|%#o\" 233 233 233 8 5 7 255 3 0 8 "
+         "}}",
+         0, "é|U+00E9 'é'|'\\u00e9'|0o10|0b101|   007|0x0000ff| 0003||010"},
+        {"{{ printf \"%#q|% #X|%05s|%q\" \"a\" \"ab\" \"-a\" \"\\a\\xff\\u00a0\" }}", 0,
+         "`a`|0X61 0X62|000-a|\"\\a\\xff\\u00a0\""},
+        {"{{ printf \"%x|%b|%#g|%#.0f|%+v|% 06.1f|%G\" $value $value $value 1.0 $value $value "
+         "1e-10 }}",
+         1.5, "0x1.8p+00|6755399441055744p-52|1.50000|1.|1.5| 001.5|1E-10"},
+        {"{{ query \"q\" | first }} {{ query \"q\" | first | printf \"%+v\" }}", 0,
+         "{map[instance:b] 11} &{Labels:map[instance:b] Value:11}"},
+    };
+
+    (void)state;
+    CHECK(examples);
+}
+
+static void test_times(void **state)
+{
+    static const struct example examples[] = {
+        {"{{ ($value | toTime).UnixMilli }} {{ \"-1h\" | parseDuration }}", 1700000000,
+         "1700000000000 -3600"},
+        {"{{ (\"-30m\" | parseDuration | toDuration | ($value | toTime).Add).Unix }}", 1700000000,
+         "1699998200"},
+        {"{{ (($value | toTime).Add 28800e9).Format \"2006-01-02 15:04\" }}", 1700000000,
+         "2023-11-15 06:13"},
+        {"{{ $t := toTime $value }}{{ \"15:04 -07|-07:00:00|Z07|__2|_2006|Month|,000\" | $t.Format "
+         "}}",
+         1700000000, "22:13 +00|+00:00:00|Z|318|_2023|Month|,000"},
+        {"{{ $t := toTime $value }}{{ $t.AddDate 1 14 -40 }}|{{ $t.Truncate 604800e9 }}|{{ "
+         "($t.Round 6e10).Minute }}",
+         1700000020, "2025-12-05 22:13:40 +0000 UTC|2023-11-13 00:00:00 +0000 UTC|14"},
+        {"{{ $t := toTime $value }}{{ printf \"%02d %s\" $t.Month $t.Month }} {{ eq $t.Weekday 2 "
+         "}} {{ $t.After (toTime 5) }}",
+         1700000000, "11 November true true"},
+        {"{{ $d := (toTime 5400.5).Sub (toTime 0) }}{{ $d.Seconds }} {{ $d.Milliseconds }} {{ "
+         "$d.Round 1e9 }} {{ (1800 | toDuration).String }}",
+         0, "5400.5 5400500 1h30m1s 30m0s"},
+        {"{{ (toTime 0).AddDate 9e18 0 0 }}", 0, "error: the time is out of range"},
+    };
+
+    (void)state;
+    CHECK(examples);
+}
+
 static void test_errors(void **state)
 {
     static const char *const texts[] = {
@@ -272,6 +363,12 @@ static void test_errors(void **state)
         "{{ (toTime 5).Nope }}",
         "{{ $labels.job 5 }}",
         "{{ 1 | 2 }}",
+        "{{ 08 }}",
+        "{{ nil }}",
+        "{{ print\"a\" }}",
+        "{{ $x, $y := 1 }}",
+        "{{ (toTime 5).Add 1.5 }}",
+        "{{ define \"a\" }}x{{ end }}{{ define \"a\" }}y{{ end }}",
     };
 
     (void)state;
@@ -296,6 +393,57 @@ static void test_nested_too_deeply(void **state)
     for (size_t i = 0; i < 1000; i++)
         strcat(text, "(");
     assert_non_null(strstr(run(text, 0), "nested too deeply"));
+}
+
+/* Returns the text of a template that has `middle` many times. */
+static const char *run_repeated(const char *begin, const char *middle, size_t count,
+                                const char *end)
+{
+    struct tide_buf text = {0};
+    const char *result;
+
+    tide_buf_str(&text, begin);
+    for (size_t i = 0; i < count; i++)
+        tide_buf_str(&text, middle);
+    tide_buf_add(&text, end, strlen(end) + 1);
+    assert_int_equal(tide_buf_ok(&text), TIDE_OK);
+    result = run((const char *)text.ptr, 0);
+    tide_buf_deinit(&text);
+    return result;
+}
+
+static void test_long_chains_need_no_stack(void **state)
+{
+    (void)state;
+    assert_string_equal(run_repeated("{{if 0}}", "{{else if 0}}", 19000, "{{else}}x{{end}}"), "x");
+    assert_string_equal(run_repeated("{{define `a`}}{{if 0}}", "{{else if 0}}", 1000,
+                                     "{{else}}{{template `a`}}{{end}}{{end}}{{template `a`}}"),
+                        "error: exceeded maximum template depth (200)");
+}
+
+static void test_memory_follows_the_length_of_the_text(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_buf text = {0};
+    struct tide_template *t;
+
+    (void)state;
+    for (size_t i = 0; i < 5000; i++)
+        tide_buf_str(&text, "{{\"a\"}}");
+    assert_int_equal(tide_template_new(tide_buf_view(&text), arena, &t, NULL), TIDE_OK);
+    assert_in_range(tide_arena_bytes(arena), 0, 100 * text.len);
+    tide_buf_deinit(&text);
+    tide_arena_free(arena);
+}
+
+static void test_regular_expressions_are_bounded(void **state)
+{
+    (void)state;
+    assert_string_equal(run("{{ reReplaceAll ` *x| ` `` (printf `%99999d` 1) }}", 0),
+                        "error: the template takes more than 1000000 steps");
+    assert_string_equal(run("{{ reReplaceAll ` ` `` (printf `%9999d` 1) }}", 0), "1");
+    assert_non_null(strstr(run("{{ match `.{900}x` (printf `%999999d` 1) }}", 0), "too complex"));
+    assert_non_null(strstr(run_repeated("{{ match `", "\\pL", 2000, "` `` }}"), "Unicode classes"));
 }
 
 /* Values that contain others, and texts that are made of others, multiply in a few steps. */
@@ -323,7 +471,7 @@ static void test_multiplied_values(void **state)
         static const char *const calls[] = {"print", "println", "html", "printf \"\""};
 
         (void)snprintf(text, sizeof(text), "%s{{ $b := %s", begin, calls[call]);
-        for (size_t i = 0; i < 5000; i++)
+        for (size_t i = 0; i < 250; i++)
             strcat(text, " $a");
         strcat(text, " }}x");
         assert_string_equal(run(text, 0), memory);
@@ -352,6 +500,9 @@ static void test_ends_soon(void **state)
     assert_non_null(arena);
     assert_int_equal(tide_template_new(tide_slice_str(endless), arena, &t, &diag), TIDE_OK);
     assert_int_equal(tide_template_run(t, &data, &out, &diag), TIDE_ERR_CANCELED);
+    assert_int_equal(
+        tide_template_run(t, &(struct tide_template_data){.deadline_mono_ms = 1}, &out, &diag),
+        TIDE_ERR_TIMEOUT);
     tide_buf_deinit(&out);
     tide_arena_free(arena);
 }
@@ -375,7 +526,13 @@ int main(void)
         cmocka_unit_test(test_language),
         cmocka_unit_test(test_printf),
         cmocka_unit_test(test_functions),
+        cmocka_unit_test(test_rare_syntax),
+        cmocka_unit_test(test_rare_verbs),
+        cmocka_unit_test(test_times),
         cmocka_unit_test(test_errors),
+        cmocka_unit_test(test_long_chains_need_no_stack),
+        cmocka_unit_test(test_memory_follows_the_length_of_the_text),
+        cmocka_unit_test(test_regular_expressions_are_bounded),
         cmocka_unit_test(test_nested_too_deeply),
         cmocka_unit_test(test_multiplied_values),
         cmocka_unit_test(test_ends_soon),

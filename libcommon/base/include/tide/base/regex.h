@@ -28,16 +28,27 @@ bool tide_regex_match(const struct tide_regex *regex, struct tide_slice text);
 bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
                        struct tide_slice template_text, size_t bytes_max, struct tide_buf *out);
 /* Compiles a pattern that may match any part of a text, and whose dot does not match newlines, as
- * Go's regexp.Compile() does. Use it only with the two functions below; the rest is as for
+ * Go's regexp.Compile() does. Use it only with the three functions below; the rest is as for
  * tide_regex_new(). */
 TIDE_CHECK_RESULT enum tide_err
 tide_regex_new_search(struct tide_slice pattern, struct tide_regex **out, struct tide_diag *diag);
 bool tide_regex_found(const struct tide_regex *regex, struct tide_slice text);
+/* Returns an upper bound of the work of one search in so many bytes, in units of about 10 ns. */
+uint64_t tide_regex_cost(const struct tide_regex *regex, size_t bytes);
+
+struct tide_regex_limits {
+    size_t bytes_max; /* Most bytes that are appended. */
+    /* Returns whether to search for another match, which reads at most `bytes`. Each search may
+     * read the whole rest of the text, so all of them can take quadratic time. */
+    bool (*may_search)(void *context, size_t bytes);
+    void *context;
+};
 /* Appends text with each match replaced by template_text, whose references are replaced as by
- * tide_regex_expand(). If more than bytes_max bytes would be appended, sets out->failed. Source:
- * Go's Regexp.ReplaceAllString. */
+ * tide_regex_expand(). Sets out->failed if a limit is reached. Source: Go's
+ * Regexp.ReplaceAllString. */
 void tide_regex_replace(const struct tide_regex *regex, struct tide_slice text,
-                        struct tide_slice template_text, size_t bytes_max, struct tide_buf *out);
+                        struct tide_slice template_text, const struct tide_regex_limits *limits,
+                        struct tide_buf *out);
 /* Appends the bytewise bounds of all texts that can match: low <= text <= high. Returns false if no
  * useful bounds are known. */
 bool tide_regex_range(const struct tide_regex *regex, struct tide_buf *low, struct tide_buf *high);

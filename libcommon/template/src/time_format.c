@@ -1,6 +1,7 @@
-/* Methods of Go's time.Time that templates may call. All times are UTC. */
-#include "exec_private.h"
+/* Times and durations as text. Source: Go documentation of package time, "Constants". */
+#include "value_private.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -10,15 +11,26 @@ static const char *const months[] = {"January",   "February", "March",    "April
 static const char *const days[] = {"Sunday",   "Monday", "Tuesday", "Wednesday",
                                    "Thursday", "Friday", "Saturday"};
 
+const char *tide__month_name(int64_t month)
+{
+    return months[month - 1];
+}
+
+const char *tide__weekday_name(int64_t day)
+{
+    return days[day];
+}
+
 /* Appends the decimals that ".000" or ".999" stand for; the latter without zeros at the end. */
 static void put_decimals(int64_t ns, struct tide_slice format, struct tide_buf *out)
 {
     char text[16];
     int len = snprintf(text, sizeof(text), ".%09lld", (long long)ns);
 
+    text[0] = (char)format.ptr[0];
     if ((size_t)len > format.len)
         len = (int)format.len;
-    while (format.ptr[1] == '9' && len > 0 && (text[len - 1] == '0' || text[len - 1] == '.'))
+    while (format.ptr[1] == '9' && len > 0 && (text[len - 1] == '0' || len == 1))
         len--;
     tide_buf_add(out, text, (size_t)len);
 }
@@ -31,7 +43,7 @@ static size_t decimals_at(struct tide_slice layout)
     if (layout.len < 2 || (layout.ptr[0] != '.' && layout.ptr[0] != ',') ||
         (layout.ptr[1] != '0' && layout.ptr[1] != '9'))
         return 0;
-    while (len < layout.len && len < 10 && layout.ptr[len] == layout.ptr[1])
+    while (len < layout.len && layout.ptr[len] == layout.ptr[1])
         len++;
     return len < layout.len && layout.ptr[len] >= '0' && layout.ptr[len] <= '9' ? 0 : len;
 }
@@ -62,21 +74,47 @@ struct piece {
         NOON_SMALL,
         ZONE_NAME,
         ZONE_Z,
-        ZONE_COLON,
-        ZONE
+        ZONE_OFFSET,
+        YEAR_DAY_BLANK,
+        UNDERSCORE_YEAR
     } kind;
 };
 /* Longer pieces come before those that they begin with. */
 static const struct piece pieces[] = {
-    {"January", MONTH_NAME}, {"Jan", MONTH_SHORT}, {"Monday", DAY_NAME},
-    {"Mon", DAY_SHORT},      {"MST", ZONE_NAME},   {"002", YEAR_DAY},
-    {"01", MONTH_2},         {"02", DAY_2},        {"03", HOUR_2},
-    {"04", MINUTE_2},        {"05", SECOND_2},     {"06", YEAR_2},
-    {"15", HOUR_24},         {"1", MONTH},         {"2006", YEAR},
-    {"_2", DAY_BLANK},       {"2", DAY},           {"3", HOUR},
-    {"4", MINUTE},           {"5", SECOND},        {"PM", NOON},
-    {"pm", NOON_SMALL},      {"Z07:00", ZONE_Z},   {"Z0700", ZONE_Z},
-    {"-07:00", ZONE_COLON},  {"-0700", ZONE},
+    {"January", MONTH_NAME},
+    {"Jan", MONTH_SHORT},
+    {"Monday", DAY_NAME},
+    {"Mon", DAY_SHORT},
+    {"MST", ZONE_NAME},
+    {"002", YEAR_DAY},
+    {"01", MONTH_2},
+    {"02", DAY_2},
+    {"03", HOUR_2},
+    {"04", MINUTE_2},
+    {"05", SECOND_2},
+    {"06", YEAR_2},
+    {"15", HOUR_24},
+    {"1", MONTH},
+    {"2006", YEAR},
+    {"_2006", UNDERSCORE_YEAR},
+    {"__2", YEAR_DAY_BLANK},
+    {"_2", DAY_BLANK},
+    {"2", DAY},
+    {"3", HOUR},
+    {"4", MINUTE},
+    {"5", SECOND},
+    {"PM", NOON},
+    {"pm", NOON_SMALL},
+    {"Z07:00:00", ZONE_Z},
+    {"Z070000", ZONE_Z},
+    {"Z07:00", ZONE_Z},
+    {"Z0700", ZONE_Z},
+    {"Z07", ZONE_Z},
+    {"-07:00:00", ZONE_OFFSET},
+    {"-070000", ZONE_OFFSET},
+    {"-07:00", ZONE_OFFSET},
+    {"-0700", ZONE_OFFSET},
+    {"-07", ZONE_OFFSET},
 };
 
 static void put_piece(const struct piece *piece, const struct tm *tm, struct tide_buf *out)
@@ -106,11 +144,15 @@ static void put_piece(const struct piece *piece, const struct tm *tm, struct tid
     case YEAR_DAY:
         tide_buf_printf(out, "%03d", tm->tm_yday + 1);
         break;
+    case YEAR_DAY_BLANK:
+        tide_buf_printf(out, "%3d", tm->tm_yday + 1);
+        break;
     case YEAR:
-        tide_buf_printf(out, "%04d", tm->tm_year + 1900);
+    case UNDERSCORE_YEAR:
+        tide_buf_printf(out, "%s%.4d", piece->kind == YEAR ? "" : "_", tm->tm_year + 1900);
         break;
     case YEAR_2:
-        tide_buf_printf(out, "%02d", tm->tm_year % 100);
+        tide_buf_printf(out, "%02d", tm->tm_year < -1900 ? 0 : (tm->tm_year + 1900) % 100);
         break;
     case HOUR_24:
         tide_buf_printf(out, "%02d", tm->tm_hour);
@@ -139,28 +181,37 @@ static void put_piece(const struct piece *piece, const struct tm *tm, struct tid
     case ZONE_Z:
         tide_buf_str(out, "Z");
         break;
-    case ZONE_COLON:
-        tide_buf_str(out, "+00:00");
-        break;
-    case ZONE:
-        tide_buf_str(out, "+0000");
+    case ZONE_OFFSET:
+        tide_buf_printf(out, "+00%s", piece->text + strlen("-07"));
         break;
     }
 }
 
-/* Implements Time.Format. Source: Go documentation of package time, "Constants". */
-static void format_time(const struct tm *tm, int64_t ns, struct tide_slice layout,
-                        struct tide_buf *out)
+/* Returns whether a layout begins with the piece. "Jan" and "Mon" are none in "Janet" and "Month".
+ */
+static bool begins_with(struct tide_slice layout, const struct piece *piece)
 {
-    while (layout.len > 0) {
+    if (!tide_slice_starts(layout, tide_slice_str(piece->text)))
+        return false;
+    return (piece->kind != MONTH_SHORT && piece->kind != DAY_SHORT) || layout.len == 3 ||
+           layout.ptr[3] < 'a' || layout.ptr[3] > 'z';
+}
+
+void tide__time_format(struct tide__time time, struct tide_slice layout, struct tide_buf *out)
+{
+    const time_t seconds = (time_t)time.s;
+    struct tm tm = {0};
+
+    (void)gmtime_r(&seconds, &tm);
+    while (layout.len > 0 && !tide__text_is_full(out)) {
         size_t used = decimals_at(layout);
 
         if (used > 0)
-            put_decimals(ns, (struct tide_slice){layout.ptr, used}, out);
+            put_decimals(time.ns, (struct tide_slice){layout.ptr, used}, out);
         for (size_t i = 0; i < sizeof(pieces) / sizeof(pieces[0]) && used == 0; i++) {
-            if (!tide_slice_starts(layout, tide_slice_str(pieces[i].text)))
+            if (layout.ptr[0] != (uint8_t)pieces[i].text[0] || !begins_with(layout, &pieces[i]))
                 continue;
-            put_piece(&pieces[i], tm, out);
+            put_piece(&pieces[i], &tm, out);
             used = strlen(pieces[i].text);
         }
         if (used == 0) {
@@ -171,52 +222,31 @@ static void format_time(const struct tm *tm, int64_t ns, struct tide_slice layou
     }
 }
 
-static struct tide__value make_int(int64_t v)
+/* Appends a number of units of `unit_ns`, a power of ten up to a second, with its decimals. */
+static void put_units(uint64_t ns, uint64_t unit_ns, const char *unit, struct tide_buf *out)
 {
-    return (struct tide__value){.kind = TIDE__VALUE_INT, .u.integer = v};
+    tide_buf_printf(out, "%" PRIu64, ns / unit_ns);
+    put_decimals((int64_t)(ns % unit_ns * (1000000000 / unit_ns)), TIDE_SLICE(".999999999"), out);
+    tide_buf_str(out, unit);
 }
 
-static struct tide__value make_text(const char *text)
+void tide__duration_format(int64_t ns, struct tide_buf *out)
 {
-    return (struct tide__value){.kind = TIDE__VALUE_STRING, .u.text = tide_slice_str(text)};
-}
+    const uint64_t minute_ns = UINT64_C(60000000000);
+    const uint64_t size = ns < 0 ? 0 - (uint64_t)ns : (uint64_t)ns;
 
-enum tide_err tide__time_method(struct tide__run *run, struct tide_slice name,
-                                const struct tide__value *args, size_t count, struct tide__value *v)
-{
-    const time_t seconds = (time_t)v->u.time.s;
-    struct tide_buf text = {0};
-    struct tm tm;
-
-    if (gmtime_r(&seconds, &tm) == NULL)
-        return tide__run_fail(run, "the time is out of range");
-    if (tide_slice_eq(name, TIDE_SLICE("Format")) && count == 1 &&
-        args[0].kind == TIDE__VALUE_STRING) {
-        format_time(&tm, v->u.time.ns, args[0].u.text, &text);
-        return tide__run_text(run, &text, v);
-    }
-    if (count > 0)
-        return tide__run_fail(run, "can't call method %.*s with %zu arguments",
-                              TIDE_SLICE_ARGS(name), count);
-    if (tide_slice_eq(name, TIDE_SLICE("Year")))
-        *v = make_int(tm.tm_year + 1900);
-    else if (tide_slice_eq(name, TIDE_SLICE("Month")))
-        *v = make_text(months[tm.tm_mon]);
-    else if (tide_slice_eq(name, TIDE_SLICE("Day")))
-        *v = make_int(tm.tm_mday);
-    else if (tide_slice_eq(name, TIDE_SLICE("YearDay")))
-        *v = make_int(tm.tm_yday + 1);
-    else if (tide_slice_eq(name, TIDE_SLICE("Weekday")))
-        *v = make_text(days[tm.tm_wday]);
-    else if (tide_slice_eq(name, TIDE_SLICE("Hour")))
-        *v = make_int(tm.tm_hour);
-    else if (tide_slice_eq(name, TIDE_SLICE("Minute")))
-        *v = make_int(tm.tm_min);
-    else if (tide_slice_eq(name, TIDE_SLICE("Second")))
-        *v = make_int(tm.tm_sec);
-    else if (tide_slice_eq(name, TIDE_SLICE("Unix")))
-        *v = make_int(v->u.time.s);
-    else if (!tide_slice_eq(name, TIDE_SLICE("UTC")))
-        return tide__run_fail(run, "method %.*s of a time is not supported", TIDE_SLICE_ARGS(name));
-    return TIDE_OK;
+    if (ns < 0)
+        tide_buf_byte(out, '-');
+    if (size >= 60 * minute_ns)
+        tide_buf_printf(out, "%" PRIu64 "h", size / minute_ns / 60);
+    if (size >= minute_ns)
+        tide_buf_printf(out, "%" PRIu64 "m", size / minute_ns % 60);
+    if (size >= 1000000000 || size == 0)
+        put_units(size % minute_ns, 1000000000, "s", out);
+    else if (size >= 1000000)
+        put_units(size, 1000000, "ms", out);
+    else if (size >= 1000)
+        put_units(size, 1000, "µs", out);
+    else
+        put_units(size, 1, "ns", out);
 }
