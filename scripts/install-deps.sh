@@ -6,7 +6,7 @@ set -eu
 
 packages="
     cmake ninja-build lld gcc g++ clang clang-format clang-tidy libclang-rt-14-dev pkg-config git python3 curl
-    libsnappy-dev liblz4-dev zlib1g-dev libisal-dev libzstd-dev libevent-dev libxxhash-dev libroaring-dev
+    libsnappy-dev liblz4-dev zlib1g-dev libisal-dev libzstd-dev libevent-dev libnghttp2-dev libxxhash-dev libroaring-dev
     libre2-dev libcyaml-dev libyaml-dev libjansson-dev libjemalloc-dev libuv1-dev libcmocka-dev libgrpc-dev libssl-dev
     libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev protobuf-c-compiler
     iproute2 openssl python3-swift ca-certificates dpkg-dev mmdebstrap systemd

@@ -146,7 +146,6 @@ void tide_distributor_free(struct tide_distributor *distributor)
 {
     if (distributor == NULL)
         return;
-    tide__grpc_queue_free(distributor->grpc_queue);
     tide_worker_free(distributor->slow_worker);
     tide__stagers_free(distributor->stagers);
     tide__ref_cache_free(distributor->cache);

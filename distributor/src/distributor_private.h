@@ -12,7 +12,6 @@
 #include <pthread.h>
 
 struct write_request;
-struct tide__grpc_queue;
 
 struct tide_distributor {
     struct tide_distributor_options options;
@@ -28,11 +27,7 @@ struct tide_distributor {
 
     struct tide_worker *slow_worker;
     int64_t forget_ms; /* When the slow worker removes unused series from the cache; 0: not set. */
-    struct tide__grpc_queue *grpc_queue; /* NULL unless OTLP/gRPC is served. */
 };
-
-/* Frees the queue and its threads, after the server has stopped. NULL is allowed. */
-void tide__grpc_queue_free(struct tide__grpc_queue *queue);
 
 /* Ends a request that must be read again: to name a refused sample, or to send its labels. */
 void tide__write_finish_slow(struct write_request *request);

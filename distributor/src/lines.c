@@ -322,5 +322,7 @@ void tide__lines_take(struct tide_distributor *distributor, struct tide_http_exc
         err = head_read(head, &diag);
     if (err == TIDE_OK)
         err = read_extra_labels(head, &diag);
+    if (err == TIDE_OK)
+        err = tide_http_params_check(x, &diag);
     tide__write(distributor, &caller, &body, err, &diag);
 }

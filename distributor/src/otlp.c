@@ -447,11 +447,11 @@ const struct tide__door tide__otlp = {.stage = stage_body,
                                       .answer = answer_protobuf,
                                       .status_ok = 200,
                                       .may_store_part = true};
-const struct tide__door tide__otlp_grpc = {.stage = stage_body,
-                                           .print = print_point,
-                                           .answer = answer_grpc,
-                                           .status_ok = 200,
-                                           .may_store_part = true};
+static const struct tide__door grpc_door = {.stage = stage_body,
+                                            .print = print_point,
+                                            .answer = answer_grpc,
+                                            .status_ok = 200,
+                                            .may_store_part = true};
 const struct tide__door tide__otlp_json = {.stage = stage_json,
                                            .print = print_json,
                                            .answer = answer_json,
@@ -483,17 +483,36 @@ static enum tide_err choose_door(struct tide_slice type, struct tide__write_body
                          TIDE_SLICE_ARGS(tide_slice_cut_utf8(type, 100)));
 }
 
-void tide_distributor_otlp(void *context, struct tide_http_exchange *x)
+/* Takes a request whose door is chosen, or which is refused with err. */
+static void take(void *context, struct tide_http_exchange *x, struct tide__write_body *body,
+                 struct tide_slice encoding, enum tide_err err, struct tide_diag *diag)
 {
     const struct tide__write_caller caller = tide__http_caller(x);
-    const struct tide_slice encoding = tide_http_header(x, "Content-Encoding");
-    struct tide__write_body body = {.bytes = tide_http_body(x), .encoding = TIDE_ENCODING_IDENTITY};
-    struct tide_diag diag = {{0}};
-    enum tide_err err = choose_door(tide_http_header(x, "Content-Type"), &body, &diag);
 
+    body->bytes = tide_http_body(x);
+    body->encoding = TIDE_ENCODING_IDENTITY;
     if (err == TIDE_OK)
-        err = tide_tenant_of(x, &body.tenant, &diag);
+        err = tide_tenant_of(x, &body->tenant, diag);
+    if (err == TIDE_OK)
+        err = tide__refuse_extra_label(x, diag);
     if (err == TIDE_OK && encoding.len > 0)
-        err = tide__negotiate_encoding(encoding, &body.encoding, &diag);
-    tide__write(context, &caller, &body, err, &diag);
+        err = tide__negotiate_encoding(encoding, &body->encoding, diag);
+    tide__write(context, &caller, body, err, diag);
+}
+
+void tide_distributor_otlp(void *context, struct tide_http_exchange *x)
+{
+    struct tide__write_body body = {0};
+    struct tide_diag diag = {{0}};
+    const enum tide_err err = choose_door(tide_http_header(x, "Content-Type"), &body, &diag);
+
+    take(context, x, &body, tide_http_header(x, "Content-Encoding"), err, &diag);
+}
+
+void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x)
+{
+    struct tide__write_body body = {.door = &grpc_door};
+    struct tide_diag diag = {{0}};
+
+    take(context, x, &body, tide_http_grpc_encoding(x), TIDE_OK, &diag);
 }

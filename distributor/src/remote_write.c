@@ -454,6 +454,8 @@ void tide_distributor_write(void *context, struct tide_http_exchange *x)
     enum tide_err err = tide_tenant_of(x, &body.tenant, &diag);
 
     if (err == TIDE_OK)
+        err = tide__refuse_extra_label(x, &diag);
+    if (err == TIDE_OK)
         err = tide__negotiate_type(tide_http_header(x, "Content-Type"), &body.version, &diag);
     if (err == TIDE_OK)
         err = tide__negotiate_encoding(tide_http_header(x, "Content-Encoding"), &body.encoding,

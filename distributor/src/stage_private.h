@@ -35,7 +35,6 @@ struct tide__door {
 extern const struct tide__door tide__remote_write;
 extern const struct tide__door tide__otlp;
 extern const struct tide__door tide__otlp_json;
-extern const struct tide__door tide__otlp_grpc;
 
 /* The body of one request. Slices are borrowed. */
 struct tide__write_body {

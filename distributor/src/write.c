@@ -617,6 +617,18 @@ struct tide__write_caller tide__http_caller(struct tide_http_exchange *x)
                                        .traceparent = tide_http_header(x, "traceparent")};
 }
 
+enum tide_err tide__refuse_extra_label(const struct tide_http_exchange *x, struct tide_diag *diag)
+{
+    struct tide_slice label;
+
+    for (size_t at = 0; tide_http_param_next(x, "extra_label", &at, &label);)
+        if (label.len > 0)
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "the parameter extra_label is only supported for lines of text: "
+                                 "add the label in the sender, or with write_relabel_configs");
+    return TIDE_OK;
+}
+
 void tide__write(struct tide_distributor *distributor, const struct tide__write_caller *caller,
                  const struct tide__write_body *body, enum tide_err err,
                  const struct tide_diag *diag)

@@ -67,7 +67,7 @@ static struct tide_slice text_of(const struct tide_http_exchange *x)
 {
     struct tide_slice text;
 
-    if (!tide_http_param(x, "query", &text) && !tide_http_param(x, "match[]", &text))
+    if (!tide_http_param_peek(x, "query", &text) && !tide_http_param_peek(x, "match[]", &text))
         return (struct tide_slice){NULL, 0};
     if (text.len > TEXT_BYTES_MAX)
         text.len = TEXT_BYTES_MAX;

@@ -1,5 +1,6 @@
 """HTTPS, users and their rights, by a web configuration file in the format of Prometheus."""
 import base64
+import contextlib
 import hashlib
 import hmac
 import http.client
@@ -16,7 +17,7 @@ import unittest
 
 from certificates import authority, certificate
 from cluster import own_loopback
-from rpc import END_STREAM, Stream, call_together
+from rpc import END_STREAM, Connection, Stream
 from test_senders import new_vmagent, old_vmagent
 from tidemark import PROGRAM, Tidemark, free_port, snappy, v1_series
 
@@ -216,14 +217,15 @@ class Rights(Folder):
         self.assertTrue(tide.alive())
 
     def test_grpc_calls_that_wait_together(self):
-        """Calls with unknown tokens wait for two threads, one after the other."""
+        """A connection pauses for each call whose token is unknown."""
         address = "127.0.0.1:%d" % free_port()
         self.path("key", KEY.decode())
         tide = self.tide("jwt:\n  - {secret_file: key}\n", config="otlp: {grpc_listen: '%s'}\n" % address).start()
-        for turn in range(50):
+        for turn in range(5):
             tokens = [jwt(sub="%d-%d" % (turn, i), exp=NOW + 600, tenants=["*"], rights=["write"]) for i in range(120)]
-            calls = [[(b"authorization", b"Bearer " + token.encode())] for token in tokens]
-            self.assertEqual(call_together(address, EXPORT, calls), len(calls))
+            with Connection(address) as connection:
+                calls = [connection.call(EXPORT, b"", bearer(token)) for token in tokens]
+                self.assertEqual([connection.result(call) for call in calls], [(0, "")] * len(calls))
         self.assertTrue(tide.alive())
 
     def test_a_tenant_can_be_required(self):
@@ -351,13 +353,47 @@ class Https(Folder):
                     "users:\n  - {username: x, certificate: grafana, tenants: [a], rights: [write]}\n",
                     config="otlp: {grpc_listen: '%s'}\n" % address)
         self.assertTrue(export(address, {}, self.context("grafana", ["h2"])))
-        self.assertFalse(export(address, {}, self.context("printer", ["h2"])))
-        self.assertFalse(export(address, {}, self.context(None, ["h2"])))
-        self.assertFalse(export(address, {}), "without TLS")
-        try:
-            self.assertFalse(export(address, {}, self.context("stranger", ["h2"])))
-        except OSError:
-            pass  # The handshake failed already.
+        for i, context in enumerate([None] + [self.context(client, ["h2"]) for client in ("printer", None, "stranger")]):
+            with contextlib.suppress(ssl.SSLError, ConnectionError):  # The handshake has failed.
+                self.assertFalse(export(address, {}, context), i)
+
+    def test_grpc_needs_no_authority_of_clients(self):
+        address = "127.0.0.1:%d" % free_port()
+        self.launch("", config="otlp: {grpc_listen: '%s'}\n" % address)
+        self.assertTrue(export(address, {}, self.context(None, ["h2"])))
+
+    def test_grpc_knows_users_by_their_common_name(self):
+        address = "127.0.0.1:%d" % free_port()
+        certificate(self.path("writer"), self.path("ca"), 5, "writer", "RID:1.2.3")  # No alternative name that counts.
+        self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
+                    "users:\n  - {username: x, certificate: writer, tenants: [a], rights: [write]}\n",
+                    config="otlp: {grpc_listen: '%s'}\n" % address)
+        self.assertTrue(export(address, {}, self.context("writer", ["h2"])))
+
+    def test_changes_reach_open_connections(self):
+        """On both ports: a removed name or authority ends connections, and other clients keep theirs."""
+        address = "127.0.0.1:%d" % free_port()
+        web = "  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: %s\n  client_allowed_sans: [%s]\n"
+        self.path("both.pem", "".join(pathlib.Path(self.path(name)).read_text() for name in ("ca.pem", "other.pem")))
+        tide = self.launch(web % ("both.pem", "grafana, printer"), config="otlp: {grpc_listen: '%s'}\n" % address)
+        connections = {}
+        for client in ("grafana", "printer", "stranger"):
+            https = http.client.HTTPSConnection("localhost", tide.port, timeout=60, context=self.context(client))
+            self.addCleanup(https.close)
+            connections[client] = (https, self.enterContext(Connection(address, self.context(client))))
+
+        def served(https, grpc):
+            try:
+                https.request("GET", "/api/v1/labels")
+                by_https = https.getresponse().read() != b""
+            except OSError:
+                by_https = False
+            return by_https, grpc.result(grpc.call(EXPORT, b"")) == (0, "")
+
+        self.assertEqual([served(*pair) for pair in connections.values()], [(True, True)] * 3)
+        self.path("web.yaml", "tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n" + web % ("ca.pem", "grafana"))
+        self.assertEqual(self.ask(tide, "POST", "/-/reload", b"", client="grafana")[0], 200)
+        self.assertEqual([served(*pair) for pair in connections.values()], [(True, True), (False, False), (False, False)])
 
     def write_as_three_users(self, program, flags):
         """Runs a program until the tenants a, b and c have its samples."""

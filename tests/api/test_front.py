@@ -62,6 +62,30 @@ class Requests(unittest.TestCase):
         self.assertEqual(reply.status, 204, reply)
         self.assertEqual(self.tide.query("put", time.time()), [])
 
+    def test_a_bad_percent_escape_matters_only_where_it_is_read(self):
+        self.assertEqual(self.tide.request("GET", "/api/v1/query?query=1&source=100%&%zz=1").status, 200)
+        self.assertEqual(self.tide.request("GET", "/api/v1/labels?query=%zz").status, 200)
+        self.assertEqual(self.tide.request("POST", "/write?rp=%zz", b"escaped value=1").status, 204)
+        for method, path in (("GET", "/api/v1/query?query=1%zz"), ("GET", "/api/v1/metadata?metric=%zz"), ("POST", "/write?db=%zz"),
+                             ("POST", "/api/v1/admin/tsdb/delete_series?match[]={__name__=~%22escaped.*%22}&start=%zz")):
+            with self.subTest(path=path):
+                reply = self.tide.request(method, path, b"escaped value=2" if method == "POST" else None)
+                self.assertEqual(reply.status, 400)
+                self.assertIn(b"percent-encoding in the parameter", reply.body)
+        self.assertEqual([series["value"][1] for series in self.tide.query('{__name__=~"escaped.*"}', time.time() + 1)], ["1"])
+
+    def test_restrictions_of_other_stores_are_never_ignored(self):
+        for parameter in ("extra_label=team=a", "extra_filters[]={team=%22a%22}", "extra_filters%5B%5D={team=%22a%22}", "extra_filters={a=%zz}"):
+            for method, path in (("GET", "/api/v1/query?query=up"), ("GET", "/api/v1/labels?"), ("GET", "/federate?match[]=up"), ("POST", "/api/v1/read?"),
+                                 ("GET", "/api/v1/rules?"), ("POST", "/api/v1/admin/tsdb/delete_series?match[]=up"), ("POST", "/api/v1/write?"),
+                                 ("POST", "/v1/metrics?")):
+                with self.subTest(parameter=parameter, path=path):
+                    reply = self.tide.request(method, path + "&" + parameter, headers={"Content-Type": "application/x-protobuf"})
+                    self.assertEqual(reply.status, 400)
+                    self.assertIn(parameter[:11].encode(), reply.body)
+            self.assertEqual(self.tide.request("POST", "/api/v1/query", "query=up&" + parameter, FORM).status, 400)
+            self.assertEqual(self.tide.request("GET", "/-/ready?" + parameter).status, 200)
+
     def test_a_body_that_nobody_needs_does_no_harm(self):
         for method, path in (("GET", "/-/healthy"), ("GET", "/api/v1/status/buildinfo"), ("POST", "/-/reload")):
             with self.subTest(path=path):

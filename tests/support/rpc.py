@@ -2,10 +2,11 @@
 plain HTTP/2, so that a test can send any bytes. Uses only the standard library."""
 import socket
 import struct
+import urllib.parse
 
 from proto import message, take_uvarint, uvarint
 
-DATA, HEADERS, SETTINGS, PING, GOAWAY = 0, 1, 4, 6, 7
+DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, CONTINUATION = 0, 1, 3, 4, 6, 7, 9
 FRAME_BYTES_MAX = 16384
 END_STREAM, END_HEADERS, ACK = 1, 4, 1
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -99,22 +100,62 @@ def call(address, method, message):
         return stream.read()
 
 
-def call_together(address, method, calls, timeout=60):
-    """Calls a method with an empty message once for each item of `calls`, which has its headers: all at once on one connection. Returns how
-    many calls were answered and not refused."""
-    host, port = address.rsplit(":", 1)
-    sent = b"".join(beginning(2 * i + 1, method, headers) + frame(DATA, END_STREAM, 2 * i + 1, bytes(5)) for i, headers in enumerate(calls))
-    answered = ended = 0
-    with socket.create_connection((host, int(port)), timeout=timeout) as connection, connection.makefile("rb") as received:
-        connection.sendall(PREFACE + frame(SETTINGS, 0, 0, b"") + sent)
-        while ended < len(calls):
-            head = received.read(9)
+def value_of(block, name):
+    """Returns the value of a header that is written as a plain literal, or None."""
+    at = block.find(text(name))
+    if at < 0:
+        return None
+    at += len(name) + 2
+    size = block[at - 1]
+    if size == 127:
+        more, at = take_uvarint(block, at)
+        size += more
+    return urllib.parse.unquote(block[at:at + size].decode())
+
+
+class Connection:
+    """A connection with any number of unary calls. It waits for no window, so messages must be small."""
+
+    def __init__(self, address, context=None, timeout=60):
+        host, port = address.rsplit(":", 1)
+        self.socket = socket.create_connection((host, int(port)), timeout=timeout)
+        if context is not None:
+            self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
+        self.file, self.results, self.last = self.socket.makefile("rb"), {}, -1
+        self.socket.sendall(PREFACE + frame(SETTINGS, 0, 0, b""))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.file.close()
+        self.socket.close()
+
+    def call(self, method, message, headers=None, compressed=False):
+        """Sends a call and returns its stream. If message is None, only its head is sent."""
+        self.last += 2
+        sent = beginning(self.last, method, [(name.lower().encode(), value.encode()) for name, value in (headers or {}).items()])
+        data = b"" if message is None else struct.pack(">?I", compressed, len(message)) + message
+        for at in range(0, len(data), FRAME_BYTES_MAX):
+            sent += frame(DATA, END_STREAM if at + FRAME_BYTES_MAX >= len(data) else 0, self.last, data[at:at + FRAME_BYTES_MAX])
+        self.socket.sendall(sent)
+        return self.last
+
+    def result(self, stream):
+        """Waits for the end of a call. Returns its status and text, or None if the stream was reset or the connection closed."""
+        while stream not in self.results:
+            try:
+                head = self.file.read(9)
+            except ConnectionError:
+                head = b""
             if len(head) < 9:
-                break
-            received.read(int.from_bytes(head[:3], "big"))
-            answered += head[3] == DATA
-            ended += head[3] == HEADERS and bool(head[4] & END_STREAM)
-    return answered
+                return None
+            payload, of = self.file.read(int.from_bytes(head[:3], "big")), int.from_bytes(head[5:], "big")
+            if head[3] == HEADERS and head[4] & END_STREAM:
+                self.results[of] = (int(value_of(payload, b"grpc-status")), value_of(payload, b"grpc-message") or "")
+            elif head[3] == RST_STREAM:
+                self.results.setdefault(of, None)
+        return self.results[stream]
 
 
 class Pushes(Stream):

@@ -51,8 +51,6 @@ struct process {
     struct tide_backup *backup; /* NULL without the role of a querier. */
     struct tide_access *access; /* NULL: connections are plain, and there are no users. */
     struct tide_http_server *server;
-    struct tide_rpc_env *otlp_env; /* For OTLP/gRPC; both NULL without it. */
-    struct tide_rpc_server *otlp_server;
     struct tide_own_metrics *own_metrics; /* NULL: they are not stored. */
     bool memory_watched;
 };
@@ -83,8 +81,6 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
 /* Reads the web configuration file, if there is one. */
 TIDE_CHECK_RESULT enum tide_err process_open_access(struct process *process,
                                                     struct tide_diag *diag);
-/* Starts the server for OTLP/gRPC, if one is configured. */
-TIDE_CHECK_RESULT enum tide_err process_start_otlp(struct process *process, struct tide_diag *diag);
 
 /* ---- telemetry.c ---- */
 

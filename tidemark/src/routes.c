@@ -398,6 +398,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
     struct tide_diag not_found = {""};
     struct tide_http_options options = {
         .listen = c->http_listen,
+        .grpc_listen = process->distributor != NULL ? c->otlp_grpc_listen : NULL,
         .prefix = "/prometheus",
         .loop_threads = c->http_threads,
         .pool_threads = {[TIDE_HTTP_POOL_WRITE] = cores < 2 ? 1 : cores,
@@ -424,6 +425,11 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
                       c->role_names, others);
     if (process->distributor != NULL)
         count += add_write_routes(process, &routes[count]);
+    if (options.grpc_listen != NULL)
+        routes[count++] = (struct tide_http_route){
+            TIDE_HTTP_GRPC,       TIDE_DISTRIBUTOR_OTLP_METHOD, TIDE_HTTP_WRITE,
+            TIDE_HTTP_POOL_WRITE, c->write_body_bytes_max,      tide_distributor_otlp_grpc,
+            process->distributor};
     if (process->querier != NULL) {
         count += tide_querier_routes(process->querier, &routes[count]);
         options.patience_ms = tide_querier_patience_ms;

@@ -200,10 +200,8 @@ static void stop_all(struct process *process)
         process_lists_stop(process);
         stop_server(process);
     }
-    tide_rpc_server_stop(process->otlp_server, DRAIN_MS);
     member_end_writes(process->member);
     tide_own_metrics_free(process->own_metrics);
-    tide_rpc_env_free(process->otlp_env);
     tide_access_close(process->access);
     if (process->common !=
         NULL) /* Calls that wait for an unreachable store would delay the stop. */
@@ -254,8 +252,6 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
         err = process_make_roles(&process, diag);
     if (err == TIDE_OK)
         err = process_open_access(&process, diag);
-    if (err == TIDE_OK)
-        err = process_start_otlp(&process, diag);
     if (err == TIDE_OK)
         err = process_start_server(&process, diag);
     if (err == TIDE_OK) {

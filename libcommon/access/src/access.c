@@ -415,6 +415,39 @@ static enum tide_err check(struct tide_access *access, struct ward *ward,
     return err;
 }
 
+static enum tide_err may_guess(struct tide_access *access,
+                               const struct tide_credentials *credentials, struct tide_slice user,
+                               struct tide_diag *diag)
+{
+    if (tide__attempts_may(access->attempts, credentials->address, user, tide_clock_mono_ms()))
+        return TIDE_OK;
+    tide_metric_add(&slowed, 1);
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                         "too many wrong credentials were sent lately: wait some seconds");
+}
+
+/* Looks for a password among those that were right; *out stays NULL if it has to be checked. The
+ * cache tells right from wrong as well as the hash does, so each lookup counts as a guess. While
+ * one guess waits for its check, further ones wait behind it instead of asking the cache. */
+static enum tide_err find_password(struct tide_access *access, struct ward *ward,
+                                   const struct tide_credentials *credentials,
+                                   struct tide_slice user, bool thorough,
+                                   struct tide_identity **out, struct tide_diag *diag)
+{
+    const enum tide_err err = may_guess(access, credentials, user, diag);
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    if (err != TIDE_OK ||
+        (!thorough && tide__attempts_is_pending(access->attempts, credentials->address, user)))
+        return err;
+    *out = tide__logins_find(ward->logins, credentials->authorization, mono_s());
+    if (*out != NULL)
+        tide__attempts_note(access->attempts, credentials->address, user, true, now_ms);
+    else if (!thorough)
+        tide__attempts_begin(access->attempts, credentials->address, user, now_ms);
+    return TIDE_OK;
+}
+
 static enum tide_err find(struct tide_access *access, struct ward *ward,
                           const struct tide_credentials *credentials, bool thorough,
                           struct tide_identity **out, struct tide_diag *diag)
@@ -432,24 +465,21 @@ static enum tide_err find(struct tide_access *access, struct ward *ward,
     }
     if (credentials->authorization.len > CREDENTIALS_BYTES_MAX)
         return denied(diag, "the header Authorization is too long");
-    *out = tide__logins_find(ward->logins, credentials->authorization, mono_s());
-    if (*out != NULL)
-        return TIDE_OK;
     if (!parse(credentials->authorization, &shown))
         return denied(diag, "the header Authorization has neither Basic nor Bearer credentials");
     user = shown.token.len == 0 ? NULL : tide__users_by_token(&ward->users, shown.token);
     if (user != NULL) {
         *out = tide__identity_ref(user->identity);
-        tide__logins_add(ward->logins, credentials->authorization, *out, mono_s() + FOR_EVER_S);
         return TIDE_OK;
     }
-    if (!tide__attempts_may(access->attempts, credentials->address, shown.user,
-                            tide_clock_mono_ms())) {
-        tide_metric_add(&slowed, 1);
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "too many wrong credentials were sent lately: wait some seconds");
+    if (shown.has_password) {
+        err = find_password(access, ward, credentials, shown.user, thorough, out, diag);
+    } else { /* A signed token cannot be guessed, so one that was right is never delayed. */
+        *out = tide__logins_find(ward->logins, credentials->authorization, mono_s());
+        err = *out != NULL ? TIDE_OK : may_guess(access, credentials, shown.user, diag);
     }
-    err = thorough ? check(access, ward, credentials, &shown, out, diag) : TIDE_END;
+    if (err == TIDE_OK && *out == NULL)
+        err = thorough ? check(access, ward, credentials, &shown, out, diag) : TIDE_END;
     OPENSSL_cleanse(shown.room, sizeof(shown.room));
     return err;
 }
@@ -540,42 +570,26 @@ bool tide_access_has_tls(struct tide_access *access)
     return has_tls;
 }
 
-SSL_CTX *tide_access_tls(struct tide_access *access)
+SSL *tide_access_tls_new(struct tide_access *access, bool is_http2)
 {
     struct ward *ward = current(access);
-    SSL_CTX *ctx = ward->tls.ctx;
+    SSL *connection = ward->tls.ctx != NULL ? tide__tls_session(&ward->tls, is_http2) : NULL;
 
-    if (ctx != NULL)
-        SSL_CTX_up_ref(ctx);
     ward_unref(ward);
-    return ctx;
+    return connection;
 }
 
-bool tide_access_pems(struct tide_access *access, uint64_t *version, struct tide_buf *ca,
-                      struct tide_buf *cert, struct tide_buf *key)
+bool tide_access_admits(struct tide_access *access, SSL *connection, struct tide_access_peer *peer)
 {
     struct ward *ward = current(access);
-    const struct tide__tls *tls = &ward->tls;
-    /* If the file does not ask for TLS any more, the last certificate stays in use. */
-    bool changed = tls->ctx != NULL && ward->version != *version;
+    bool admits = true;
 
-    if (changed) {
-        tide_buf_slice(ca, tide_buf_view(&tls->ca));
-        tide_buf_slice(cert, tide_buf_view(&tls->cert));
-        tide_buf_slice(key, tide_buf_view(&tls->key));
-        changed = !ca->failed && !cert->failed && !key->failed;
+    if (peer->version != ward->version) {
+        tide_buf_reset(&peer->names);
+        admits = ward->tls.ctx == NULL ||
+                 (connection != NULL && tide__tls_admits(&ward->tls, connection, &peer->names));
+        peer->version = admits ? ward->version : 0;
     }
-    if (changed)
-        *version = ward->version;
-    ward_unref(ward);
-    return changed;
-}
-
-bool tide_access_admits(struct tide_access *access, struct tide_slice names)
-{
-    struct ward *ward = current(access);
-    const bool admits = ward->tls.ctx == NULL || tide__tls_admits(&ward->tls, names);
-
     ward_unref(ward);
     return admits;
 }

@@ -115,8 +115,11 @@ TIDE_CHECK_RESULT enum tide_err tide__tls_init(const struct tide__tls_settings *
 void tide__tls_deinit(struct tide__tls *tls);
 /* Returns whether clients need a certificate that client_ca has signed. */
 bool tide__tls_needs_client(const struct tide__tls *tls);
-/* Returns whether clients with these alternative names, each followed by a NUL, may connect. */
-bool tide__tls_admits(const struct tide__tls *tls, struct tide_slice names);
+/* Returns the session for a new connection, or NULL if there is no memory. */
+SSL *tide__tls_session(const struct tide__tls *tls, bool is_http2);
+/* Returns whether these settings admit the client of a connection, which may have been opened with
+ * others. Appends the names in its certificate if that is verified, each followed by a NUL. */
+bool tide__tls_admits(const struct tide__tls *tls, SSL *connection, struct tide_buf *names);
 
 /* ---- keys.c: keys that check signatures ---- */
 
@@ -207,6 +210,14 @@ void tide__attempts_free(struct tide__attempts *attempts);
  * credentials that name none. */
 bool tide__attempts_may(struct tide__attempts *attempts, struct tide_slice address,
                         struct tide_slice user, int64_t now_ms);
+/* Counts a password as wrong before it is checked, because its sender may not wait for the check.
+ * It is pending until tide__attempts_note(), and the limit of the user does not prevent that check.
+ */
+void tide__attempts_begin(struct tide__attempts *attempts, struct tide_slice address,
+                          struct tide_slice user, int64_t now_ms);
+bool tide__attempts_is_pending(struct tide__attempts *attempts, struct tide_slice address,
+                               struct tide_slice user);
+/* Counts the result of a check. */
 void tide__attempts_note(struct tide__attempts *attempts, struct tide_slice address,
                          struct tide_slice user, bool right, int64_t now_ms);
 

@@ -25,7 +25,8 @@ struct tide__attempts {
 
     pthread_mutex_t lock; /* Guards the fields below. */
     struct debt debts[PLACES];
-    uint64_t known[PLACES]; /* Addresses with users that have shown the right password. */
+    uint64_t known[PLACES];   /* Addresses with users that have shown the right password. */
+    uint64_t pending[PLACES]; /* Addresses with users whose guess is paid for, but not checked. */
 };
 
 struct tide__attempts *tide__attempts_new(void)
@@ -98,30 +99,64 @@ bool tide__attempts_may(struct tide__attempts *attempts, struct tide_slice addre
 {
     const struct keys keys = keys_of(attempts, address, user);
     const int64_t most_ms = (int64_t)(FREE_ATTEMPTS - 1) * ATTEMPT_MS;
-    bool may;
+    bool is_paid, may;
 
     pthread_mutex_lock(&attempts->lock);
+    is_paid = attempts->pending[keys.both % PLACES] == keys.both;
     if (attempts->known[keys.both % PLACES] == keys.both)
-        may = owed_ms(attempts, keys.both, now_ms) <= most_ms;
+        may = is_paid || owed_ms(attempts, keys.both, now_ms) <= most_ms;
     else
         may = owed_ms(attempts, keys.address, now_ms) <= most_ms &&
-              (user.len == 0 || owed_ms(attempts, keys.user, now_ms) <= most_ms);
+              (is_paid || user.len == 0 || owed_ms(attempts, keys.user, now_ms) <= most_ms);
     pthread_mutex_unlock(&attempts->lock);
     return may;
+}
+
+bool tide__attempts_is_pending(struct tide__attempts *attempts, struct tide_slice address,
+                               struct tide_slice user)
+{
+    const struct keys keys = keys_of(attempts, address, user);
+    bool is_pending;
+
+    pthread_mutex_lock(&attempts->lock);
+    is_pending = attempts->pending[keys.both % PLACES] == keys.both;
+    pthread_mutex_unlock(&attempts->lock);
+    return is_pending;
+}
+
+/* The address pays only after the check, because many users may log in through one proxy. */
+void tide__attempts_begin(struct tide__attempts *attempts, struct tide_slice address,
+                          struct tide_slice user, int64_t now_ms)
+{
+    const struct keys keys = keys_of(attempts, address, user);
+
+    pthread_mutex_lock(&attempts->lock);
+    attempts->pending[keys.both % PLACES] = keys.both;
+    owe(attempts, keys.both, now_ms);
+    owe(attempts, keys.user, now_ms);
+    pthread_mutex_unlock(&attempts->lock);
 }
 
 void tide__attempts_note(struct tide__attempts *attempts, struct tide_slice address,
                          struct tide_slice user, bool right, int64_t now_ms)
 {
     const struct keys keys = keys_of(attempts, address, user);
+    bool is_paid;
 
     pthread_mutex_lock(&attempts->lock);
+    is_paid = attempts->pending[keys.both % PLACES] == keys.both;
+    if (is_paid)
+        attempts->pending[keys.both % PLACES] = 0;
     if (right) {
         attempts->known[keys.both % PLACES] = keys.both;
+        /* The debt of address and user together stays: the pending guess may have been another. */
+        if (is_paid && owed_ms(attempts, keys.user, now_ms) > 0)
+            attempts->debts[keys.user % PLACES].paid_ms -= ATTEMPT_MS;
     } else {
         owe(attempts, keys.address, now_ms);
-        owe(attempts, keys.both, now_ms);
-        if (user.len > 0)
+        if (!is_paid)
+            owe(attempts, keys.both, now_ms);
+        if (!is_paid && user.len > 0)
             owe(attempts, keys.user, now_ms);
     }
     pthread_mutex_unlock(&attempts->lock);

@@ -395,16 +395,15 @@ static enum tide_err set_curves(SSL_CTX *ctx, const struct tide_yaml_texts *name
 
 /* ---- All together ---- */
 
-/* Agrees on HTTP/1.1 (ALPN, RFC 7301). */
+/* Agrees on the one protocol that tide__tls_session() has set (ALPN, RFC 7301). */
 static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len,
                            const unsigned char *in, unsigned int in_len, void *argument)
 {
-    static const unsigned char ours[] = "\x08http/1.1";
+    const unsigned char *ours = SSL_get_app_data(ssl);
     unsigned char *chosen = NULL;
 
-    (void)ssl;
     (void)argument;
-    if (SSL_select_next_proto(&chosen, out_len, ours, sizeof(ours) - 1, in, in_len) !=
+    if (SSL_select_next_proto(&chosen, out_len, ours, ours[0] + 1u, in, in_len) !=
         OPENSSL_NPN_NEGOTIATED)
         return SSL_TLSEXT_ERR_ALERT_FATAL;
     *out = chosen;
@@ -482,20 +481,31 @@ bool tide__tls_needs_client(const struct tide__tls *tls)
            (SSL_CTX_get_verify_mode(tls->ctx) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0;
 }
 
-bool tide__tls_admits(const struct tide__tls *tls, struct tide_slice names)
+SSL *tide__tls_session(const struct tide__tls *tls, bool is_http2)
 {
-    struct search search = {.rules = SSL_CTX_get_ex_data(tls->ctx, rules_index)};
+    static unsigned char http1[] = "\x08http/1.1", http2[] = "\x02h2";
+    SSL *connection = SSL_new(tls->ctx);
 
-    if (search.rules->san_bytes == 0)
-        return names.len > 0 ||
-               (SSL_CTX_get_verify_mode(tls->ctx) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) == 0;
-    while (names.len > 0) {
-        const size_t len = strlen((const char *)names.ptr);
-
-        look_for(&search, (struct tide_slice){names.ptr, len});
-        names = (struct tide_slice){names.ptr + len + 1, names.len - len - 1};
+    if (connection != NULL && SSL_set_app_data(connection, is_http2 ? http2 : http1) != 1) {
+        SSL_free(connection);
+        return NULL;
     }
-    return search.found;
+    return connection;
+}
+
+/* Returns whether a handshake with these settings would accept the certificate of a client. */
+static bool would_accept(const struct tide__tls *tls, SSL *connection, X509 *certificate)
+{
+    X509_STORE_CTX *context = X509_STORE_CTX_new();
+    const bool accepts = context != NULL &&
+                         X509_STORE_CTX_init(context, SSL_CTX_get_cert_store(tls->ctx), certificate,
+                                             SSL_get_peer_cert_chain(connection)) == 1 &&
+                         X509_STORE_CTX_set_default(context, "ssl_client") == 1 &&
+                         check_client(context, SSL_CTX_get_ex_data(tls->ctx, rules_index)) == 1;
+
+    X509_STORE_CTX_free(context);
+    ERR_clear_error();
+    return accepts;
 }
 
 static void append(void *context, struct tide_slice name)
@@ -504,15 +514,19 @@ static void append(void *context, struct tide_slice name)
     tide_buf_byte(context, '\0');
 }
 
-void tide_access_peer_names(SSL *connection, struct tide_buf *out)
+bool tide__tls_admits(const struct tide__tls *tls, SSL *connection, struct tide_buf *names)
 {
-    const struct client_rules *rules =
-        SSL_CTX_get_ex_data(SSL_get_SSL_CTX(connection), rules_index);
+    const struct client_rules *rules = SSL_CTX_get_ex_data(tls->ctx, rules_index);
     X509 *certificate = SSL_get0_peer_certificate(connection);
-    const struct names_sink sink = {out, append};
+    const struct names_sink sink = {names, append};
 
-    if (certificate == NULL || rules == NULL || !rules->verifies)
-        return;
-    common_name(certificate, &sink);
-    alternative_names(certificate, &sink);
+    if (certificate == NULL)
+        return (SSL_CTX_get_verify_mode(tls->ctx) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) == 0;
+    if (SSL_get_SSL_CTX(connection) != tls->ctx && !would_accept(tls, connection, certificate))
+        return false;
+    if (rules->verifies) {
+        common_name(certificate, &sink);
+        alternative_names(certificate, &sink);
+    }
+    return !names->failed;
 }

@@ -174,9 +174,48 @@ static void test_access__slows_down_who_guesses(void **state)
     assert_in_range(tried, 10, 40);
     /* The address has to wait, and so have strangers that try alice. */
     assert_int_equal(log_in("Basic Ym9iOnNlY3JldA=="), TIDE_ERR_UNAVAILABLE);
+    /* The right password looks like the others, although it is known. */
+    assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_ERR_UNAVAILABLE);
     /* Alice herself has not, even if the file was read again and her password must be hashed. */
     assert_int_equal(tide_access_reload(access_, &diag), TIDE_OK);
     assert_int_equal(ask(&alice), TIDE_OK);
+}
+
+/* An attacker need not wait for the checks: a password that is known would be answered at once. */
+static void test_access__guesses_count_before_they_are_checked(void **state)
+{
+    struct tide_credentials right = shows("Basic YWxpY2U6c2VjcmV0");
+    struct tide_credentials wrong = shows("Basic YWxpY2U6d3Jvbmc=");
+    struct tide_identity *nobody;
+    enum tide_err err = TIDE_END;
+    char address[32];
+
+    (void)state;
+    open_file("basic_auth_users:\n  alice: " SECRET "\n");
+    assert_int_equal(ask(&right), TIDE_OK);
+    assert_int_equal(tide_access_identify(access_, &wrong, &nobody, NULL), TIDE_END);
+    assert_int_equal(tide_access_identify(access_, &right, &nobody, NULL), TIDE_END);
+    assert_int_equal(ask(&right), TIDE_OK);
+    for (int i = 0; i < 200 && err == TIDE_END; i++) { /* One guess from each address. */
+        snprintf(address, sizeof(address), "198.51.100.%d", i);
+        wrong.address = tide_slice_str(address);
+        err = tide_access_identify(access_, &wrong, &nobody, NULL);
+    }
+    assert_int_equal(err, TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(ask(&right), TIDE_OK);
+}
+
+/* As after the start of a server with many senders. */
+static void test_access__many_requests_with_one_password_are_one_guess(void **state)
+{
+    const struct tide_credentials right = shows("Basic YWxpY2U6c2VjcmV0");
+
+    (void)state;
+    open_file("basic_auth_users:\n  alice: " SECRET "\n");
+    for (int i = 0; i < 100; i++)
+        assert_int_equal(tide_access_identify(access_, &right, &who, NULL), TIDE_END);
+    for (int i = 0; i < 100; i++)
+        assert_int_equal(ask(&right), TIDE_OK);
 }
 
 /* ---- The file ---- */
@@ -311,6 +350,9 @@ int main(void)
         cmocka_unit_test_teardown(test_access__knows_tokens_and_certificates, teardown),
         cmocka_unit_test_teardown(test_access__keeps_users_to_their_tenants, teardown),
         cmocka_unit_test_teardown(test_access__slows_down_who_guesses, teardown),
+        cmocka_unit_test_teardown(test_access__guesses_count_before_they_are_checked, teardown),
+        cmocka_unit_test_teardown(test_access__many_requests_with_one_password_are_one_guess,
+                                  teardown),
         cmocka_unit_test_teardown(test_access__errors_name_the_key, teardown),
         cmocka_unit_test_teardown(test_access__public_keys_are_no_secret, teardown),
         cmocka_unit_test_teardown(test_access__follows_the_file, teardown),

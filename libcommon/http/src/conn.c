@@ -1,4 +1,5 @@
-/* Handles one connection: reads its requests, one at a time, and passes them to their pools. */
+/* Handles one connection: reads its requests of HTTP/1.1, one at a time, and passes them to their
+ * pools. http2.c takes over connections for gRPC after their handshake. */
 #include "loop_private.h"
 
 #include "tide/base/assert.h"
@@ -7,9 +8,6 @@
 
 #include <unistd.h>
 
-/* Room allocated for a body before any of it has arrived. Content-Length is only a claim of the
- * sender. */
-#define BODY_BYTES_FIRST ((size_t)64 << 10)
 /* A refused body is read and discarded up to this size, so that the connection can be used
  * again. */
 #define DISCARD_BYTES_MAX ((size_t)1 << 20)
@@ -19,73 +17,13 @@
 #define READS_AT_ONCE 8
 /* Most bytes of a body in one read. Memory for them is reserved first. */
 #define BODY_BYTES_AT_ONCE ((size_t)128 << 10)
-/* A body that holds memory must bring at least this much in each sixth of the time allowed for a
- * whole request. */
-#define LEAST_BYTES ((size_t)16 << 10)
-#define LEAST_PARTS 6
 /* How long a client has to notice that the connection is ending. */
 #define LINGER_MS 2000
 /* A handler learns only after this time that its client has disconnected, because most answer
  * sooner. */
 #define GONE_MS 100
-/* While the server is stopping, requests that are being received get this much time to complete. */
-#define STOP_READ_MS 1000
 /* A client has this much time for the handshake of TLS. */
 #define HANDSHAKE_MS 10000
-
-/* ---- The body ---- */
-
-/* Makes room for len more bytes, and reserves memory for them. Grows with what has actually
- * arrived. Returns false if the request had to be refused. */
-static bool body_room(struct tide_http_exchange *x, size_t len)
-{
-    const size_t needed = x->body.len + len;
-    size_t wanted = x->body.capacity * 2;
-    uint8_t *moved;
-
-    if (!tide__http_share_grow(&x->share, x->text_held + needed)) {
-        tide__http_refuse(x, 503, "the memory for request bodies is used up");
-        return false;
-    }
-    if (needed <= x->body.capacity)
-        return true;
-    if (wanted < BODY_BYTES_FIRST)
-        wanted = BODY_BYTES_FIRST;
-    if (x->head.body_bytes > 0 && wanted > x->head.body_bytes)
-        wanted = (size_t)x->head.body_bytes;
-    if (wanted < needed)
-        wanted = needed;
-    /* Does not use the buffer's own doubling, which could exceed the announced size. */
-    moved = tide_mem_realloc(x->body.ptr, wanted);
-    if (moved == NULL) {
-        tide__http_refuse(x, 503, "out of memory");
-        return false;
-    }
-    x->body.ptr = moved;
-    x->body.capacity = wanted;
-    return true;
-}
-
-/* Returns the limit of the route, or the whole memory for bodies if that is less. Larger bodies can
- * never be accepted, so their senders must not be told to try again. */
-static size_t body_bytes_max(const struct tide_http_exchange *x)
-{
-    const size_t allowed = x->route->route.body_bytes_max;
-
-    return allowed < x->share.purse->bytes_max ? allowed : (size_t)x->share.purse->bytes_max;
-}
-
-static void body_add(struct tide_http_exchange *x, struct tide_slice bytes)
-{
-    if (x->refused == 0 && bytes.len > body_bytes_max(x) - x->body.len)
-        tide__http_refuse(x, 413, "request body has more than %zu bytes", body_bytes_max(x));
-    if (x->refused != 0 || !body_room(x, bytes.len)) {
-        x->discarded += bytes.len;
-        return;
-    }
-    memcpy(x->body.ptr + x->body.len, bytes.ptr, bytes.len);
-    x->body.len += bytes.len;
-}
 
 /* ---- Answers ---- */
 
@@ -129,6 +67,7 @@ static void cut(struct tide__http_conn *conn)
     if (conn->blocked)
         event_del(&conn->writable);
     conn->blocked = false;
+    tide__http2_close(conn);
     tide__http_io_close(conn);
     tide__http_loop_enter(conn, TIDE__HTTP_CUT);
     if (conn->x != NULL && conn->x->handed) {
@@ -194,13 +133,11 @@ static void answer_refusal(struct tide__http_conn *conn)
 static void reject(struct tide__http_conn *conn, int status, const char *why)
 {
     if (conn->x == NULL) {
-        conn->x = tide__http_exchange_new(conn->loop->server, (struct tide_slice){NULL, 0});
+        conn->x = tide__http_exchange_new(conn, (struct tide_slice){NULL, 0});
         if (conn->x == NULL) {
             cut(conn);
             return;
         }
-        conn->x->conn = conn;
-        conn->x->loop = conn->loop;
     }
     conn->x->refused = 0;
     conn->x->why.len = 0;
@@ -214,57 +151,10 @@ static void reject(struct tide__http_conn *conn, int status, const char *why)
 /* Passes a complete request to its pool, or answers it if it was refused. */
 static void dispatch(struct tide__http_conn *conn)
 {
-    struct tide_http_exchange *x = conn->x;
-    struct tide_http_server *server = x->server;
-
-    if (x->refused == 0) {
-        const enum tide_http_pool pool = x->route->route.pool;
-
-        x->queued_ns = tide_clock_mono_ns();
-        x->id = atomic_fetch_add_explicit(&server->last_id, 1, memory_order_relaxed) + 1;
+    if (tide__http_request_queue(conn->x))
         tide__http_loop_enter(conn, TIDE__HTTP_ANSWER);
-        x->state = TIDE__HTTP_RUNNING; /* No other thread has the exchange yet. */
-        x->handed = true;
-        if (tide__http_pool_push(&server->pools[pool], x))
-            return;
-        x->handed = false;
-        x->state = TIDE__HTTP_READING;
-        tide_metric_add(&tide__http_queue_full[pool], 1);
-        tide__http_refuse(x, 503, "too many requests are waiting");
-    }
-    answer_refusal(conn);
-}
-
-/* Determines whose share of memory the request uses: that of its tenant. A refused one, whose
- * sender may be a stranger, uses that of the client's address. */
-static void open_share(struct tide_http_exchange *x)
-{
-    const size_t text_bytes = x->head_bytes;
-    const bool writes = x->route != NULL && x->route->route.pool == TIDE_HTTP_POOL_WRITE;
-
-    x->share.purse = &x->server->purses[writes ? TIDE__HTTP_PURSE_WRITES : TIDE__HTTP_PURSE_OTHERS];
-    x->share.place =
-        x->refused != 0 ? x->conn->address : tide__http_purse_place(tide__http_payer(x));
-    if (text_bytes <= TIDE__HTTP_SCRATCH_BYTES)
-        return;
-    x->text_held = text_bytes;
-    if (!tide__http_share_grow(&x->share, text_bytes))
-        tide__http_refuse(x, 503, "the memory for long requests is used up");
-}
-
-static void check_request(struct tide_http_exchange *x)
-{
-    const uint64_t length = x->head.body_bytes;
-    size_t bytes_max;
-
-    tide__http_guard(x);
-    open_share(x);
-    if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0)
-        tide__http_refuse(x, 503, "shutting down");
-    bytes_max = x->route != NULL ? body_bytes_max(x) : 0;
-    if (length > bytes_max)
-        tide__http_refuse(x, 413, "request body has %llu bytes, at most %zu are accepted",
-                          (unsigned long long)length, bytes_max);
+    else
+        answer_refusal(conn);
 }
 
 /* Receives the body of a request whose sender is known. */
@@ -272,7 +162,7 @@ static void receive(struct tide__http_conn *conn)
 {
     struct tide_http_exchange *x = conn->x;
 
-    check_request(x);
+    tide__http_request_check(x);
     tide__http_loop_enter(conn, TIDE__HTTP_BODY);
     if (!x->head.is_chunked && x->body_left == 0) {
         dispatch(conn);
@@ -285,35 +175,11 @@ static void receive(struct tide__http_conn *conn)
     }
 }
 
-/* Has the credentials checked before anything else of the request is read. Meanwhile a long head
- * uses the share of the client's address. */
-static void log_in(struct tide__http_conn *conn)
-{
-    struct tide_http_exchange *x = conn->x;
-
-    x->share.purse = &x->server->purses[TIDE__HTTP_PURSE_OTHERS];
-    x->share.place = conn->address;
-    /* A stopping server waits for no further threads. */
-    if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0)
-        tide__http_refuse(x, 503, "shutting down");
-    else if (x->head_bytes > TIDE__HTTP_SCRATCH_BYTES &&
-             !tide__http_share_grow(&x->share, x->head_bytes))
-        tide__http_refuse(x, 503, "the memory for long requests is used up");
-    if (x->refused == 0) {
-        tide__http_loop_enter(conn, TIDE__HTTP_LOGIN);
-        x->handed = true;
-        if (tide__http_log_in(x))
-            return;
-        x->handed = false;
-        tide__http_refuse(x, 503, "too many passwords are being checked");
-    }
-    receive(conn);
-}
-
 /* Begins an exchange when the head of a request is complete. */
 static void begin(struct tide__http_conn *conn, struct tide_slice text)
 {
-    struct tide_http_exchange *x = tide__http_exchange_new(conn->loop->server, text);
+    struct tide_http_exchange *x =
+        tide__http_tls_admits(conn) ? tide__http_exchange_new(conn, text) : NULL;
     struct tide_diag diag = {""};
     int status;
 
@@ -322,12 +188,9 @@ static void begin(struct tide__http_conn *conn, struct tide_slice text)
         return;
     }
     conn->x = x;
-    x->conn = conn;
-    x->loop = conn->loop;
-    x->head_bytes = text.len;
     if (conn->phase == TIDE__HTTP_HEAD)
         x->started_ms = conn->since_ms;
-    status = tide__http_head_parse(tide__http_exchange_text(x, text.len), &x->head, &diag);
+    status = tide__http_head_parse(tide__http_exchange_text(x), &x->head, &diag);
     if (status != 0) {
         reject(conn, status, diag.text);
         return;
@@ -335,10 +198,11 @@ static void begin(struct tide__http_conn *conn, struct tide_slice text)
     x->closes = !x->head.keeps_alive;
     x->body_left = x->head.body_bytes;
     tide__http_route(x);
-    if (tide__http_identify(x))
-        receive(conn);
+    /* The credentials are checked before anything else of the request is read. */
+    if (!tide__http_identify(x) && tide__http_request_log_in(x))
+        tide__http_loop_enter(conn, TIDE__HTTP_LOGIN);
     else
-        log_in(conn);
+        receive(conn);
 }
 
 /* Takes a request head from the beginning of bytes. Returns its length, or 0 if it is
@@ -372,7 +236,7 @@ static size_t take_chunks(struct tide__http_conn *conn, struct tide_slice bytes)
 
     switch (tide__http_chunks_next(&x->chunks, bytes, &used, &data)) {
     case TIDE__HTTP_CHUNK_DATA:
-        body_add(x, data);
+        tide__http_body_add(x, data);
         break;
     case TIDE__HTTP_CHUNK_END:
         dispatch(conn);
@@ -397,7 +261,7 @@ static size_t take_body(struct tide__http_conn *conn, struct tide_slice bytes)
         used = take_chunks(conn, bytes);
     } else {
         used = bytes.len < x->body_left ? bytes.len : (size_t)x->body_left;
-        body_add(x, (struct tide_slice){bytes.ptr, used});
+        tide__http_body_add(x, (struct tide_slice){bytes.ptr, used});
         x->body_left -= used;
         if (x->body_left == 0)
             dispatch(conn);
@@ -463,8 +327,6 @@ static void take_kept(struct tide__http_conn *conn)
 /* Continues with a request whose credentials have been checked. */
 static void logged_in(struct tide__http_conn *conn)
 {
-    conn->x->state = TIDE__HTTP_READING; /* No other thread has the exchange any more. */
-    tide__http_share_drop(&conn->x->share);
     receive(conn);
     take_kept(conn);
     if (conn->phase == TIDE__HTTP_BODY)
@@ -510,14 +372,14 @@ static ssize_t read_body(struct tide__http_conn *conn, size_t *wanted)
     struct tide_http_exchange *x = conn->x;
     ssize_t got;
 
-    if (x->body.len == x->body.capacity && !body_room(x, 1))
+    if (x->body.len == x->body.capacity && !tide__http_body_room(x, 1))
         return -1; /* The request was refused, so the next read discards its body. */
     *wanted = x->body.capacity - x->body.len;
     if (*wanted > BODY_BYTES_AT_ONCE)
         *wanted = BODY_BYTES_AT_ONCE;
     if (*wanted > x->body_left)
         *wanted = (size_t)x->body_left;
-    if (!body_room(x, *wanted))
+    if (!tide__http_body_room(x, *wanted))
         return -1;
     got = tide__http_io_read(conn, x->body.ptr + x->body.len, *wanted);
     if (got <= 0)
@@ -559,12 +421,12 @@ static void settle(struct tide__http_conn *conn)
 {
     struct tide_http_server *server = conn->loop->server;
 
-    if (conn->phase != TIDE__HTTP_CUT || conn->x != NULL)
+    if (conn->phase != TIDE__HTTP_CUT || conn->x != NULL || conn->h2 != NULL)
         return;
     conn->link.prev->next = conn->link.next;
     conn->link.next->prev = conn->link.prev;
     tide_buf_deinit(&conn->in);
-    tide_buf_deinit(&conn->certificate);
+    tide_buf_deinit(&conn->client.names);
     tide__http_share_drop(&conn->share);
     atomic_fetch_sub_explicit(&server->addresses[conn->address], 1, memory_order_relaxed);
     atomic_fetch_sub_explicit(&server->connections, 1, memory_order_relaxed);
@@ -597,6 +459,25 @@ static bool shake_hands(struct tide__http_conn *conn)
     }
 }
 
+static bool speaks_http2(const struct tide__http_conn *conn)
+{
+    return conn->is_grpc && (conn->phase == TIDE__HTTP_IDLE || conn->phase == TIDE__HTTP_STREAMS);
+}
+
+/* Does what a connection of HTTP/2 needs next. */
+static void follow_http2(struct tide__http_conn *conn, enum tide__http2_next next)
+{
+    if (next != TIDE__HTTP2_END) {
+        watch_reads(conn, next == TIDE__HTTP2_READ);
+        read_rest(conn);
+    } else if (conn->blocked) {
+        cut(conn);
+    } else {
+        tide__http2_close(conn);
+        linger(conn);
+    }
+}
+
 static void on_readable(evutil_socket_t fd, short what, void *context)
 {
     struct tide__http_conn *conn = context;
@@ -604,6 +485,11 @@ static void on_readable(evutil_socket_t fd, short what, void *context)
     (void)fd;
     (void)what;
     if (conn->phase == TIDE__HTTP_HANDSHAKE && !shake_hands(conn)) {
+        settle(conn);
+        return;
+    }
+    if (speaks_http2(conn)) {
+        follow_http2(conn, tide__http2_serve(conn));
         settle(conn);
         return;
     }
@@ -634,7 +520,7 @@ static void on_writable(evutil_socket_t fd, short what, void *context)
     (void)fd;
     (void)what;
     conn->blocked = false;
-    if (conn->phase == TIDE__HTTP_HANDSHAKE) {
+    if (conn->phase == TIDE__HTTP_HANDSHAKE || conn->is_grpc) {
         on_readable(fd, what, context);
         return;
     }
@@ -644,7 +530,7 @@ static void on_writable(evutil_socket_t fd, short what, void *context)
 }
 
 bool tide__http_conn_open(struct tide__http_loop *loop, int fd, const struct sockaddr *peer,
-                          uint32_t address)
+                          uint32_t address, bool is_grpc)
 {
     struct tide__http_conn *conn = tide_mem_new(sizeof(*conn));
 
@@ -657,6 +543,7 @@ bool tide__http_conn_open(struct tide__http_loop *loop, int fd, const struct soc
     conn->loop = loop;
     conn->fd = fd;
     conn->address = address;
+    conn->is_grpc = is_grpc;
     tide__http_address_text(peer, conn->peer);
     tide_metric_add(&tide__http_connections, 1);
     event_assign(&conn->readable, loop->base, fd, EV_READ | EV_PERSIST, on_readable, conn);
@@ -667,11 +554,18 @@ bool tide__http_conn_open(struct tide__http_loop *loop, int fd, const struct soc
     return true;
 }
 
-void tide__http_conn_woken(struct tide__http_conn *conn, bool last)
+void tide__http_conn_woken(struct tide_http_exchange *x, bool last)
 {
+    struct tide__http_conn *conn = x->conn;
+
     if (last)
-        conn->x->handed = false;
-    if (conn->phase == TIDE__HTTP_LOGIN) {
+        x->handed = false;
+    if (conn->is_grpc) {
+        TIDE_ASSERT(last); /* A call has no streamed answer. */
+        tide__http2_woken(x);
+        if (speaks_http2(conn))
+            follow_http2(conn, tide__http2_serve(conn));
+    } else if (conn->phase == TIDE__HTTP_LOGIN) {
         logged_in(conn);
     } else if (conn->phase != TIDE__HTTP_CUT) {
         send_on(conn);
@@ -689,39 +583,14 @@ void tide__http_conn_cut(struct tide__http_conn *conn)
     settle(conn);
 }
 
-/* Returns whether a body arrives too slowly for the memory it holds, which others may need. */
-static bool is_too_slow(struct tide_http_exchange *x, int64_t now_ms)
-{
-    const size_t came = x->body.len - x->looked_len;
-
-    if (x->looked_ms == 0)
-        x->looked_ms = x->started_ms;
-    if (now_ms - x->looked_ms < (int64_t)x->server->options.request_timeout_s * 1000 / LEAST_PARTS)
-        return false;
-    x->looked_ms = now_ms;
-    x->looked_len = x->body.len;
-    return x->body.len > BODY_BYTES_FIRST && came < LEAST_BYTES;
-}
-
-/* Refuses a request that takes too long to arrive. If the server is stopping, that is not the
- * sender's fault, so the answer is 503, after which the sender tries again. */
+/* Refuses a request that takes too long to arrive. */
 static void check_reading(struct tide__http_conn *conn, int64_t now_ms)
 {
-    const struct tide_http_server *server = conn->loop->server;
-    const int64_t stopping_ms =
-        atomic_load_explicit(&server->draining_since_ms, memory_order_relaxed);
-    const int64_t began_ms = conn->x != NULL ? conn->x->started_ms : conn->since_ms;
-    const bool stops = stopping_ms > 0 && now_ms - stopping_ms > STOP_READ_MS;
+    const char *why;
+    const int status = tide__http_request_timeout(conn, conn->x, now_ms, &why);
 
-    const bool is_late = now_ms - began_ms > (int64_t)server->options.request_timeout_s * 1000;
-
-    if (!stops && !is_late && (conn->x == NULL || !is_too_slow(conn->x, now_ms)))
-        return;
-    tide_metric_add(&tide__http_timeouts, 1);
-    if (stops)
-        reject(conn, 503, "shutting down");
-    else
-        reject(conn, 408, "the request took too long to arrive");
+    if (status != 0)
+        reject(conn, status, why);
 }
 
 void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms)
@@ -744,6 +613,9 @@ void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms)
             cut(conn);
         else if (conn->ended && conn->x->handed && now_ms - conn->x->queued_ns / 1000000 > GONE_MS)
             tide__http_exchange_gone(conn->x);
+        break;
+    case TIDE__HTTP_STREAMS:
+        follow_http2(conn, tide__http2_check(conn, now_ms));
         break;
     case TIDE__HTTP_LINGER:
         if (now_ms - conn->since_ms > LINGER_MS)

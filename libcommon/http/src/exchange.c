@@ -15,9 +15,10 @@
 
 /* ---- Creating and freeing ---- */
 
-struct tide_http_exchange *tide__http_exchange_new(struct tide_http_server *server,
+struct tide_http_exchange *tide__http_exchange_new(struct tide__http_conn *conn,
                                                    struct tide_slice text)
 {
+    struct tide_http_server *server = conn->loop->server;
     struct tide_http_exchange *x = tide_mem_alloc(sizeof(*x) + text.len);
 
     if (x == NULL)
@@ -26,15 +27,18 @@ struct tide_http_exchange *tide__http_exchange_new(struct tide_http_server *serv
     if (text.len > 0)
         memcpy(x + 1, text.ptr, text.len);
     x->server = server;
+    x->conn = conn;
+    x->loop = conn->loop;
+    x->head_bytes = text.len;
     x->started_ms = tide_clock_mono_ms();
     pthread_mutex_init(&x->lock, NULL);
     atomic_fetch_add_explicit(&server->exchanges, 1, memory_order_relaxed);
     return x;
 }
 
-struct tide_slice tide__http_exchange_text(const struct tide_http_exchange *x, size_t len)
+struct tide_slice tide__http_exchange_text(const struct tide_http_exchange *x)
 {
-    return (struct tide_slice){(const uint8_t *)(x + 1), len};
+    return (struct tide_slice){(const uint8_t *)(x + 1), x->head_bytes};
 }
 
 static void body_free(struct tide_http_exchange *x)
@@ -214,10 +218,29 @@ static void set_head(struct tide_http_exchange *x, int status, const char *conte
         tide_http_add_header(x, "Content-Type", content_type);
 }
 
+/* Refuses the request if the handler has read a malformed parameter. Returns whether it did. */
+static bool refuse_malformed(struct tide_http_exchange *x)
+{
+    struct tide_diag diag = {""};
+
+    if (tide_http_params_check(x, &diag) == TIDE_OK)
+        return false;
+    tide_buf_reset(&x->headers); /* They describe the handler's answer. */
+    tide__http_cors(x);
+    x->refused = 400;
+    tide_buf_str(&x->why, diag.text);
+    return true;
+}
+
 void tide_http_respond(struct tide_http_exchange *x, int status, const char *content_type,
                        struct tide_buf *body)
 {
     body_free(x); /* Freed now, because a slow client may take long to read the answer. */
+    if (refuse_malformed(x)) {
+        tide_buf_deinit(body);
+        tide__http_answer_refusal(x);
+        return;
+    }
     tide__http_compress_whole(x, content_type, body);
     pthread_mutex_lock(&x->lock);
     set_head(x, status, content_type);
@@ -230,6 +253,10 @@ void tide_http_respond(struct tide_http_exchange *x, int status, const char *con
 
 void tide_http_begin(struct tide_http_exchange *x, int status, const char *content_type)
 {
+    TIDE_ASSERT(x->stream == NULL);
+    x->is_replaced = refuse_malformed(x);
+    if (x->is_replaced)
+        return;
     tide__http_compress_stream(x, content_type);
     pthread_mutex_lock(&x->lock);
     set_head(x, status, content_type);
@@ -340,11 +367,17 @@ static enum tide_err encode(struct tide_http_exchange *x, struct tide_slice byte
 
 enum tide_err tide_http_write(struct tide_http_exchange *x, struct tide_slice bytes)
 {
+    if (x->is_replaced)
+        return TIDE_ERR_CANCELED;
     return x->encoder != NULL ? encode(x, bytes, false) : hand_over(x, bytes);
 }
 
 void tide_http_end(struct tide_http_exchange *x, bool complete)
 {
+    if (x->is_replaced) {
+        tide__http_answer_refusal(x);
+        return;
+    }
     if (x->encoder != NULL && complete)
         complete = encode(x, (struct tide_slice){NULL, 0}, true) == TIDE_OK;
     tide__http_encoder_free(x->encoder);
@@ -389,7 +422,9 @@ static const char *refusal_body(struct tide_http_exchange *x, struct tide_buf *b
         tide_http_add_header(x, "Retry-After", "1");
     if (x->why.failed)
         return type;
-    if (x->server->options.error_body != NULL)
+    if (x->stream != NULL)
+        tide_buf_str(body, (const char *)x->why.ptr);
+    else if (x->server->options.error_body != NULL)
         x->server->options.error_body(x->refused, (const char *)x->why.ptr, body, &type);
     else
         tide_buf_printf(body, "%s\n", (const char *)x->why.ptr);
@@ -404,6 +439,7 @@ void tide__http_answer_refusal(struct tide_http_exchange *x)
     pthread_mutex_lock(&x->lock);
     set_head(x, x->refused, type);
     x->answer = body;
+    x->gone_fn = NULL;
     x->state = TIDE__HTTP_ANSWERED;
     if (x->handed)
         tide__http_loop_wake_unlock(x);

@@ -68,7 +68,9 @@ static bool decode_part(struct tide_http_exchange *x, struct tide_slice part,
     return true;
 }
 
-static enum tide_err parse(struct tide_http_exchange *x, struct tide_slice text)
+/* A malformed name is none that a handler reads. A malformed value is an error only if it is read.
+ */
+static void parse(struct tide_http_exchange *x, struct tide_slice text)
 {
     while (text.len > 0) {
         const uint8_t *amp = memchr(text.ptr, '&', text.len);
@@ -86,11 +88,13 @@ static enum tide_err parse(struct tide_http_exchange *x, struct tide_slice text)
             name.len = (size_t)(equals - pair.ptr);
             value = (struct tide_slice){equals + 1, pair.len - name.len - 1};
         }
-        if (!decode_part(x, name, &param->name) || !decode_part(x, value, &param->value))
-            return TIDE_ERR_INVALID;
+        if (!decode_part(x, name, &param->name))
+            continue;
+        param->is_malformed = !decode_part(x, value, &param->value);
+        if (param->is_malformed)
+            param->value = TIDE_SLICE("%");
         x->param_count++;
     }
-    return TIDE_OK;
 }
 
 /* Returns true if the Content-Type is `wanted`, with or without parameters. */
@@ -109,7 +113,6 @@ enum tide_err tide__http_params_parse(struct tide_http_exchange *x)
 {
     struct tide_slice form = {NULL, 0};
     size_t count;
-    enum tide_err err;
 
     /* Bodies of writes are no forms: curl calls everything a form unless told otherwise. */
     if (x->body.len > 0 && (x->route == NULL || x->route->route.pool != TIDE_HTTP_POOL_WRITE)) {
@@ -127,26 +130,63 @@ enum tide_err tide__http_params_parse(struct tide_http_exchange *x)
     if (x->params == NULL || tide_buf_reserve(&x->param_text, x->query.len + form.len) == NULL)
         return TIDE_ERR_NO_MEMORY;
     /* The form comes first, as in Go, so that it takes precedence over the query string. */
-    err = parse(x, form);
-    if (err == TIDE_OK)
-        err = parse(x, x->query);
-    return err;
+    parse(x, form);
+    parse(x, x->query);
+    return TIDE_OK;
+}
+
+void tide__http_params_unread(struct tide_http_exchange *x)
+{
+    for (size_t i = 0; i < x->param_count; i++)
+        x->params[i].was_read = false;
+}
+
+enum tide_err tide_http_params_check(const struct tide_http_exchange *x, struct tide_diag *diag)
+{
+    for (size_t i = 0; i < x->param_count; i++)
+        if (x->params[i].was_read)
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "malformed percent-encoding in the parameter %.*s",
+                                 TIDE_SLICE_ARGS(x->params[i].name));
+    return TIDE_OK;
+}
+
+static struct tide__http_param *find_next(const struct tide_http_exchange *x, const char *name,
+                                          size_t *at)
+{
+    const struct tide_slice wanted = tide_slice_str(name);
+
+    while (*at < x->param_count) {
+        struct tide__http_param *param = &x->params[(*at)++];
+
+        if (tide_slice_eq(param->name, wanted))
+            return param;
+    }
+    return NULL;
 }
 
 bool tide_http_param_next(const struct tide_http_exchange *x, const char *name, size_t *at,
                           struct tide_slice *out)
 {
-    const struct tide_slice wanted = tide_slice_str(name);
+    struct tide__http_param *param = find_next(x, name, at);
 
-    while (*at < x->param_count) {
-        const struct tide__http_param *param = &x->params[(*at)++];
+    if (param == NULL)
+        return false;
+    if (param->is_malformed)
+        param->was_read = true;
+    *out = param->value;
+    return true;
+}
 
-        if (tide_slice_eq(param->name, wanted)) {
-            *out = param->value;
-            return true;
-        }
-    }
-    return false;
+bool tide_http_param_peek(const struct tide_http_exchange *x, const char *name,
+                          struct tide_slice *out)
+{
+    size_t at = 0;
+    const struct tide__http_param *param = find_next(x, name, &at);
+
+    if (param != NULL)
+        *out = param->value;
+    return param != NULL;
 }
 
 bool tide_http_param(const struct tide_http_exchange *x, const char *name, struct tide_slice *out)

@@ -196,3 +196,27 @@ void tide__http_guard(struct tide_http_exchange *x)
         tide__http_refuse(x, 403, "pages of %.*s may not make this call",
                           TIDE_SLICE_ARGS(tide_http_header(x, "Origin")));
 }
+
+/* A proxy in front of VictoriaMetrics adds these parameters to keep a user to some series. If they
+ * were ignored, that user would see or delete all series. Handlers of writes decide about
+ * extra_label themselves, because some of them add the label. */
+void tide__http_guard_params(struct tide_http_exchange *x)
+{
+    const enum tide_http_needs need = x->route->route.needs;
+
+    for (size_t i = 0; i < x->param_count && need > TIDE_HTTP_FOR_USERS; i++) {
+        const struct tide_slice name = x->params[i].name;
+
+        if (x->params[i].value.len == 0 ||
+            (need == TIDE_HTTP_WRITE && tide_slice_eq(name, TIDE_SLICE("extra_label"))))
+            continue;
+        if (tide_slice_starts(name, TIDE_SLICE("extra_label")) ||
+            tide_slice_starts(name, TIDE_SLICE("extra_filters")))
+            tide__http_refuse(x, 400,
+                              "the parameter %s is not supported: use label matchers in the "
+                              "selectors, or tenants to separate users",
+                              tide_slice_starts(name, TIDE_SLICE("extra_label"))
+                                  ? "extra_label"
+                                  : "extra_filters[]");
+    }
+}

@@ -64,7 +64,7 @@ static struct tide_credentials credentials_of(const struct tide_http_exchange *x
                                               struct tide_buf *room)
 {
     return (struct tide_credentials){.authorization = authorization_of(x, room),
-                                     .certificate = tide_buf_view(&x->conn->certificate),
+                                     .certificate = tide_buf_view(&x->conn->client.names),
                                      .address = tide_http_peer(x)};
 }
 

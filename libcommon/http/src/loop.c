@@ -118,9 +118,22 @@ static bool set_options(int fd)
     return fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && fcntl(fd, F_SETFL, O_NONBLOCK) == 0;
 }
 
+/* Starts or stops accepting connections on all listeners. */
+static void set_accepting(struct tide__http_loop *loop, bool wanted)
+{
+    loop->accepting = wanted;
+    for (int i = 0; i < TIDE__HTTP_LISTENERS; i++) {
+        if (loop->accepts[i] != NULL && !wanted)
+            event_del(loop->accepts[i]);
+        else if (loop->accepts[i] != NULL && event_add(loop->accepts[i], NULL) != 0)
+            loop->accepting = false;
+    }
+}
+
 static void on_client(evutil_socket_t listener, short what, void *context)
 {
     struct tide__http_loop *loop = context;
+    const bool is_grpc = listener == loop->server->listeners[TIDE__HTTP_LISTENER_GRPC];
 
     (void)what;
     for (int i = 0; i < ACCEPTS_AT_ONCE; i++) {
@@ -134,8 +147,7 @@ static void on_client(evutil_socket_t listener, short what, void *context)
                 tell_refused(loop->server,
                              "cannot accept connections: no file descriptors are left");
                 /* Otherwise the event would fire all the time. The next tick adds it again. */
-                event_del(loop->accepts);
-                loop->accepting = false;
+                set_accepting(loop, false);
                 (void)tick_each(loop, TICK_MS);
             }
             return;
@@ -143,7 +155,7 @@ static void on_client(evutil_socket_t listener, short what, void *context)
         address = tide__http_purse_place(address_of(&peer));
         if (!set_options(fd) || !admit(loop->server, address))
             close(fd);
-        else if (!tide__http_conn_open(loop, fd, (struct sockaddr *)&peer, address))
+        else if (!tide__http_conn_open(loop, fd, (struct sockaddr *)&peer, address, is_grpc))
             return;
     }
 }
@@ -190,7 +202,7 @@ static void on_tick(evutil_socket_t fd, short what, void *context)
     (void)what;
     if (!loop->accepting &&
         atomic_load_explicit(&server->draining_since_ms, memory_order_relaxed) == 0)
-        loop->accepting = event_add(loop->accepts, NULL) == 0;
+        set_accepting(loop, true);
     cut_idle(loop, now_ms);
     check_all(&loop->busy, now_ms);
     tide__http_pool_expire(server);
@@ -282,9 +294,7 @@ static void stop_if_told(struct tide__http_loop *loop)
 
     if (atomic_load_explicit(&server->draining_since_ms, memory_order_relaxed) == 0)
         return;
-    if (loop->accepting)
-        event_del(loop->accepts);
-    loop->accepting = false;
+    set_accepting(loop, false);
     if (atomic_load_explicit(&server->cutting, memory_order_relaxed))
         cut_all(&loop->busy);
     if (atomic_load_explicit(&server->ending, memory_order_relaxed)) {
@@ -302,7 +312,7 @@ static void on_wake(evutil_socket_t fd, short what, void *context)
     (void)what;
     (void)!read(fd, bytes, sizeof(bytes));
     while ((x = next_woken(loop)) != NULL)
-        tide__http_conn_woken(x->conn, is_last(loop, x));
+        tide__http_conn_woken(x, is_last(loop, x));
     stop_if_told(loop);
 }
 
@@ -351,14 +361,20 @@ enum tide_err tide__http_loop_start(struct tide__http_loop *loop, struct tide_ht
     loop->base = new_base();
     if (!open_pipe(loop->wake_fds) || loop->scratch == NULL || loop->base == NULL)
         return TIDE_ERR_NO_MEMORY;
-    loop->accepts = event_new(loop->base, server->listener, EV_READ | EV_PERSIST, on_client, loop);
+    for (int i = 0; i < TIDE__HTTP_LISTENERS; i++) {
+        if (server->listeners[i] < 0)
+            continue;
+        loop->accepts[i] =
+            event_new(loop->base, server->listeners[i], EV_READ | EV_PERSIST, on_client, loop);
+        if (loop->accepts[i] == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
+    set_accepting(loop, true);
     loop->wakes = event_new(loop->base, loop->wake_fds[0], EV_READ | EV_PERSIST, on_wake, loop);
     loop->ticks = event_new(loop->base, -1, EV_PERSIST, on_tick, loop);
-    if (loop->accepts == NULL || loop->wakes == NULL || loop->ticks == NULL ||
-        event_add(loop->accepts, NULL) != 0 || event_add(loop->wakes, NULL) != 0 ||
-        !tick_each(loop, TICK_MS))
+    if (!loop->accepting || loop->wakes == NULL || loop->ticks == NULL ||
+        event_add(loop->wakes, NULL) != 0 || !tick_each(loop, TICK_MS))
         return TIDE_ERR_NO_MEMORY;
-    loop->accepting = true;
     if (pthread_create(&loop->thread, NULL, loop_main, loop) != 0)
         return TIDE_ERR_NO_MEMORY;
     loop->runs = true;
@@ -379,7 +395,8 @@ void tide__http_loop_stop(struct tide__http_loop *loop)
         pthread_join(loop->thread, NULL);
     while (atomic_load_explicit(&loop->pokes, memory_order_acquire) > 0)
         sched_yield(); /* A handler whose exchange has ended is still in tide__http_loop_poke(). */
-    free_event(loop->accepts);
+    for (int i = 0; i < TIDE__HTTP_LISTENERS; i++)
+        free_event(loop->accepts[i]);
     free_event(loop->wakes);
     free_event(loop->ticks);
     if (loop->base != NULL)

@@ -40,9 +40,7 @@ static void refuse_params(struct tide_http_exchange *x, enum tide_err err)
         tide__http_refuse(x, tide_err_http_status(err),
                           "forms of the type multipart/form-data are not supported: use "
                           "application/x-www-form-urlencoded");
-    refuse(x, tide_err_http_status(err),
-           err == TIDE_ERR_INVALID ? "malformed percent-encoding in the parameters"
-                                   : tide_err_text(err));
+    refuse(x, tide_err_http_status(err), tide_err_text(err));
 }
 
 static void run(struct tide_http_exchange *x)
@@ -57,10 +55,16 @@ static void run(struct tide_http_exchange *x)
         return;
     }
     err = parse_params(x);
-    if (err == TIDE_OK)
-        x->route->route.handler(x->route->route.context, x);
-    else
+    if (err != TIDE_OK) {
         refuse_params(x, err);
+        return;
+    }
+    tide__http_params_unread(x); /* Others have looked at them while the request waited. */
+    tide__http_guard_params(x);
+    if (x->refused != 0)
+        tide__http_answer_refusal(x);
+    else
+        x->route->route.handler(x->route->route.context, x);
 }
 
 /* ---- Threads ---- */

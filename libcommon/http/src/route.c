@@ -58,6 +58,7 @@ enum tide_err tide__http_routes_init(struct tide_http_server *server,
         route->route.methods = copy_text(&to, options->routes[i].methods);
         path = tide_slice_str(route->route.path);
         star = tide_slice_find(path, TIDE_SLICE("/*"));
+        route->is_grpc = strcmp(route->route.methods, TIDE_HTTP_GRPC) == 0;
         route->has_star = star != SIZE_MAX;
         route->before = route->has_star ? until(path, star + 1) : path;
         route->after = route->has_star ? from(path, star + 2) : TIDE_SLICE("");
@@ -215,7 +216,7 @@ void tide__http_route(struct tide_http_exchange *x)
     for (size_t i = 0; i < x->server->options.route_count; i++) {
         const struct tide__http_route *route = &x->server->routes[i];
 
-        if (!path_fits(route, x->path, &raw_arg))
+        if (route->is_grpc != (x->stream != NULL) || !path_fits(route, x->path, &raw_arg))
             continue;
         if (!method_fits(route->route.methods, x->head.method)) {
             if (x->allow.len > 0)
@@ -233,7 +234,9 @@ void tide__http_route(struct tide_http_exchange *x)
         x->path_arg = tide_buf_view(&x->path_arg_text);
         return;
     }
-    if (x->allow.len == 0) {
+    if (x->stream != NULL) {
+        tide__http_refuse(x, 404, "unknown method %.*s", TIDE_SLICE_ARGS(x->path));
+    } else if (x->allow.len == 0) {
         tide__http_refuse(x, 404, "%s", x->server->not_found);
     } else if (tide_slice_eq(x->head.method, TIDE_SLICE("OPTIONS"))) {
         tide__http_cors_preflight(x);

@@ -64,6 +64,7 @@ static enum tide_err init(struct tide_http_server *server, const struct tide_htt
 
     server->options = *options;
     server->options.listen = NULL;
+    server->options.grpc_listen = NULL;
     server->options.prefix = NULL;
     server->options.origins = NULL;
     server->options.not_found = NULL;
@@ -108,8 +109,9 @@ static void destroy(struct tide_http_server *server)
     for (uint32_t i = 0; i < server->loop_count; i++)
         tide__http_loop_stop(&server->loops[i]);
     tide_mem_free(server->loops);
-    if (server->listener >= 0)
-        close(server->listener);
+    for (int i = 0; i < TIDE__HTTP_LISTENERS; i++)
+        if (server->listeners[i] >= 0)
+            close(server->listeners[i]);
     for (int i = 0; i < TIDE_HTTP_POOL_COUNT; i++)
         tide__http_pool_stop(&server->pools[i]);
     tide__http_logins_stop(server);
@@ -127,11 +129,13 @@ enum tide_err tide_http_server_start(const struct tide_http_options *options,
                                      struct tide_http_server **out, struct tide_diag *diag)
 {
     struct tide_http_server *server = tide_mem_new(sizeof(*server));
+    const char *const addresses[TIDE__HTTP_LISTENERS] = {options->listen, options->grpc_listen};
     enum tide_err err;
 
     if (server == NULL)
         return TIDE_ERR_NO_MEMORY;
-    server->listener = -1;
+    for (int i = 0; i < TIDE__HTTP_LISTENERS; i++)
+        server->listeners[i] = -1;
     pthread_mutex_init(&server->lock, NULL);
     tide_cond_init(&server->none_left);
     signal(SIGPIPE, SIG_IGN); /* Otherwise a client that disconnects would end the process. */
@@ -139,8 +143,9 @@ enum tide_err tide_http_server_start(const struct tide_http_options *options,
     tide__http_metrics_register();
 
     err = init(server, options, diag);
-    if (err == TIDE_OK)
-        err = tide_listen(options->listen, &server->listener, &server->port, diag);
+    for (int i = 0; i < TIDE__HTTP_LISTENERS && err == TIDE_OK; i++)
+        if (addresses[i] != NULL)
+            err = tide_listen(addresses[i], &server->listeners[i], &server->ports[i], diag);
     if (err == TIDE_OK)
         err = start_loops(server, diag);
     if (err != TIDE_OK) {
@@ -153,7 +158,12 @@ enum tide_err tide_http_server_start(const struct tide_http_options *options,
 
 uint16_t tide_http_server_port(const struct tide_http_server *server)
 {
-    return server->port;
+    return server->ports[TIDE__HTTP_LISTENER_HTTP];
+}
+
+uint16_t tide_http_server_grpc_port(const struct tide_http_server *server)
+{
+    return server->ports[TIDE__HTTP_LISTENER_GRPC];
 }
 
 /* Waits until all exchanges have ended, or until until_ms (0: no limit). Checks periodically,
@@ -174,9 +184,11 @@ void tide_http_server_stop(struct tide_http_server *server, int64_t grace_ms)
     const int64_t now_ms = tide_clock_mono_ms();
 
     atomic_store(&server->draining_since_ms, now_ms);
-    /* From now on the kernel refuses new clients. The descriptor is closed later, because the event
-     * loops may still use it. */
-    shutdown(server->listener, SHUT_RDWR);
+    /* From now on the kernel refuses new clients. The descriptors are closed later, because the
+     * event loops may still use them. */
+    for (int i = 0; i < TIDE__HTTP_LISTENERS; i++)
+        if (server->listeners[i] >= 0)
+            shutdown(server->listeners[i], SHUT_RDWR);
     poke_all(server);
     wait_idle(server, now_ms + grace_ms);
     /* Closes the remaining connections, and tells their handlers. */

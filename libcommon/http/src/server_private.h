@@ -41,8 +41,11 @@ enum tide__http_purses {
     TIDE__HTTP_PURSES
 };
 
+enum { TIDE__HTTP_LISTENER_HTTP, TIDE__HTTP_LISTENER_GRPC, TIDE__HTTP_LISTENERS };
+
 struct tide__http_conn;
 struct tide__http_loop;
+struct tide__http_stream;
 
 enum tide__http_state {
     TIDE__HTTP_READING,
@@ -56,6 +59,8 @@ enum tide__http_state {
 struct tide__http_param {
     struct tide_slice name;
     struct tide_slice value;
+    bool is_malformed; /* The value has a bad percent escape, and was not decoded. */
+    bool was_read;     /* Set only if it is malformed. */
 };
 
 struct tide__http_route {
@@ -64,6 +69,7 @@ struct tide__http_route {
     struct tide_slice before;
     struct tide_slice after;
     bool has_star;
+    bool is_grpc;
     bool is_deep; /* `**`: the argument may have slashes. */
 };
 
@@ -71,6 +77,7 @@ struct tide_http_exchange {
     struct tide_http_server *server;
     /* Lives longer than the exchange. Only the event loop uses it, except for `peer`. */
     struct tide__http_conn *conn;
+    struct tide__http_stream *stream; /* The gRPC call; NULL for HTTP/1.1. Constant. */
     struct tide__http_loop *loop;
     int64_t started_ms; /* Monotonic time. */
     int64_t queued_ns;
@@ -90,10 +97,11 @@ struct tide_http_exchange {
     struct tide_slice tenant;       /* Borrowed from the head or the identity. */
     size_t head_bytes;
     struct tide_buf body;
+    struct tide_slice message_encoding; /* Returned by tide_http_grpc_encoding(). */
     uint64_t body_left; /* Bytes that are still to come, if Content-Length is known. */
     struct tide__http_chunks chunks;
     struct tide__http_share share; /* Memory that the request holds. */
-    size_t text_held;              /* The part of it for a long head. */
+    size_t text_held;              /* The part of it for a long head, or a gRPC call. */
     size_t discarded;
     int64_t looked_ms; /* Time of the last check whether the body arrives fast enough, and its
                           length then. */
@@ -113,6 +121,8 @@ struct tide_http_exchange {
     /* Used by the handler's side only. */
     struct tide__http_encoder *encoder; /* Compresses a stream; NULL if it is not compressed. */
     struct tide_buf encoded;
+    bool is_replaced; /* The handler's stream is discarded, because it has read a malformed
+                         parameter. */
 
     atomic_bool gone; /* Relaxed: only makes the handler stop early. */
 
@@ -211,8 +221,8 @@ struct tide_http_server {
     char *not_found; /* See options.not_found. */
     struct tide__http_route *routes;
     char *route_text;
-    uint16_t port;
-    int listener;
+    uint16_t ports[TIDE__HTTP_LISTENERS];
+    int listeners[TIDE__HTTP_LISTENERS]; /* -1: not used. */
     struct tide__http_loop *loops;
     uint32_t loop_count;
     struct tide__http_pool pools[TIDE_HTTP_POOL_COUNT];
@@ -257,6 +267,8 @@ void tide__http_route(struct tide_http_exchange *x);
 
 /* Refuses the request if its sender may not make it. Finds out whose data it concerns. */
 void tide__http_guard(struct tide_http_exchange *x);
+/* Refuses the request if a parameter asks for a restriction that would not be applied. */
+void tide__http_guard_params(struct tide_http_exchange *x);
 
 /* ---- login.c: who has sent a request ---- */
 
@@ -296,10 +308,12 @@ void tide__http_compress_stream(struct tide_http_exchange *x, const char *conten
 
 /* Returns the byte that the %XX at the beginning of text stands for, or -1 if it is malformed. */
 int tide__http_percent(struct tide_slice text);
-/* Parses the query string and the form body. Errors: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY,
+/* Parses the query string and the form body. Errors: TIDE_ERR_NO_MEMORY,
  * TIDE_ERR_MEDIA_TYPE for a multipart form, and TIDE_ERR_TOO_LARGE for more than
  * TIDE__HTTP_PARAMS_MAX parameters. */
 TIDE_CHECK_RESULT enum tide_err tide__http_params_parse(struct tide_http_exchange *x);
+/* Forgets which malformed parameters have been read. */
+void tide__http_params_unread(struct tide_http_exchange *x);
 
 /* ---- queue.c ---- */
 
@@ -342,9 +356,9 @@ void tide__http_pool_stop(struct tide__http_pool *pool);
 
 /* Creates an exchange for a request with this head, which is copied. text is empty if the head is
  * unreadable. */
-struct tide_http_exchange *tide__http_exchange_new(struct tide_http_server *server,
+struct tide_http_exchange *tide__http_exchange_new(struct tide__http_conn *conn,
                                                    struct tide_slice text);
-struct tide_slice tide__http_exchange_text(const struct tide_http_exchange *x, size_t len);
+struct tide_slice tide__http_exchange_text(const struct tide_http_exchange *x);
 void tide__http_exchange_free(struct tide_http_exchange *x);
 /* Returns the tenant whose share of memory and threads the request uses: the first of several, so
  * that other combinations of them bring no more. */

@@ -17,22 +17,25 @@ bool tide__http_tls_wanted(const struct tide_http_server *server)
     return server->options.access != NULL && tide_access_has_tls(server->options.access);
 }
 
+bool tide__http_tls_admits(struct tide__http_conn *conn)
+{
+    struct tide_access *access = conn->loop->server->options.access;
+
+    return access == NULL || tide_access_admits(access, conn->tls, &conn->client);
+}
+
 /* ---- The handshake ---- */
 
 /* Prepares a connection when its first bytes have arrived: one that sends nothing costs nothing. */
 static bool prepare(struct tide__http_conn *conn)
 {
     struct tide_http_server *server = conn->loop->server;
-    SSL_CTX *settings;
 
     conn->share.purse = &server->purses[TIDE__HTTP_PURSE_OTHERS];
     conn->share.place = conn->address;
     if (!tide__http_share_grow(&conn->share, HANDSHAKE_BYTES))
         return false;
-    settings = tide_access_tls(server->options.access);
-    if (settings != NULL)
-        conn->tls = SSL_new(settings);
-    SSL_CTX_free(settings);
+    conn->tls = tide_access_tls_new(server->options.access, conn->is_grpc);
     if (conn->tls == NULL || SSL_set_fd(conn->tls, conn->fd) != 1)
         return false;
     SSL_set_accept_state(conn->tls);
@@ -60,9 +63,7 @@ enum tide__http_shake tide__http_tls_shake(struct tide__http_conn *conn)
     result = SSL_accept(conn->tls);
     if (result == 1) {
         tide__http_share_drop(&conn->share);
-        tide_access_peer_names(conn->tls, &conn->certificate);
-        return tide_buf_ok(&conn->certificate) == TIDE_OK ? TIDE__HTTP_SHAKE_DONE
-                                                          : TIDE__HTTP_SHAKE_BROKEN;
+        return TIDE__HTTP_SHAKE_DONE;
     }
     switch (SSL_get_error(conn->tls, result)) {
     case SSL_ERROR_WANT_READ:

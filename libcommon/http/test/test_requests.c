@@ -129,8 +129,9 @@ static void test_requests__takes_heads_up_to_a_mebibyte(void **state)
 
 static void test_requests__refuses_malformed_percent_encoding(void **state)
 {
-    static const char *const bad[] = {"/echo?query=%",    "/echo?query=%4", "/echo?query=%zz",
-                                      "/echo?%=1",        "/echo?a=1&b=%1", "/label/%/values",
+    static const char *const bad[] = {"/echo?query=%",           "/echo?query=%4",
+                                      "/echo?query=%zz",         "/echo?match[]=a&match[]=%1",
+                                      "/stream?piece=1&bytes=%", "/label/%/values",
                                       "/label/%g0/values"};
     int fd = client_connect(port);
 
@@ -140,6 +141,8 @@ static void test_requests__refuses_malformed_percent_encoding(void **state)
         assert_int_equal(answer.status, 400);
         assert_non_null(strstr((const char *)answer.body.ptr, "percent-encoding"));
     }
+    client_call(fd, "GET", "/echo?%=1&unread=%1&query=a", "", no_body, &answer);
+    expect_body("echo GET /echo arg= tenant= query=a body=");
     client_call(fd, "POST", "/echo", "Content-Type: application/x-www-form-urlencoded\r\n",
                 TIDE_SLICE("query=%e"), &answer);
     assert_int_equal(answer.status, 400);

@@ -12,7 +12,6 @@
 #include "tide/model/write_request.h"
 #include "tide/otlp/otlp.h"
 #include "tide/relabel/sieve.h"
-#include "tide/rpc/rpc.h"
 
 struct tide_distributor;
 
@@ -57,16 +56,10 @@ void tide_distributor_write(void *context, struct tide_http_exchange *x);
  * is the distributor. Threads: any number at once. */
 void tide_distributor_otlp(void *context, struct tide_http_exchange *x);
 
-struct tide_otlp_door {
-    struct tide_rpc_server *server; /* Has not been started. */
-    uint32_t thread_count;          /* So many threads read the messages. */
-    struct tide_access *access;     /* Users and their rights. NULL: everybody may write. */
-    bool tenant_required;           /* Calls without a tenant are refused. */
-};
-/* Adds the method of OTLP/gRPC to a server. Call it at most once. The server must stop before
- * `access` is closed and the distributor is freed. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_distributor_serve_otlp(struct tide_distributor *distributor,
-                                                            const struct tide_otlp_door *door);
+/* The handler of the same by gRPC, and its method. Threads: any number at once. */
+#define TIDE_DISTRIBUTOR_OTLP_METHOD                                                               \
+    "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export"
+void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x);
 
 /* The handlers for lines of text, as docs/api.md describes them: Prometheus' text format and
  * OpenMetrics; the same for clients of a Pushgateway, whose path goes on with `**`, as in

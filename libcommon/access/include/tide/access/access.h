@@ -84,24 +84,25 @@ void tide_access_headers(struct tide_access *access, struct tide_slice present,
 
 /* ---- TLS ---- */
 
-struct ssl_ctx_st;
 struct ssl_st;
 
 /* Returns whether the file has a tls_server_config. */
 bool tide_access_has_tls(struct tide_access *access);
-/* Returns what OpenSSL needs for a new connection, or NULL if the file has no tls_server_config.
- * The caller calls SSL_CTX_free(). */
-struct ssl_ctx_st *tide_access_tls(struct tide_access *access);
-/* Gets the same as PEM texts, each with a NUL at its end, for servers that do not use an SSL_CTX:
- * the authorities of clients (or nothing), the certificate and its key. Returns false if they are
- * still those of *version, which is 0 at first and is set. The caller owns the buffers. */
-bool tide_access_pems(struct tide_access *access, uint64_t *version, struct tide_buf *ca,
-                      struct tide_buf *cert, struct tide_buf *key);
-/* Returns whether the file lets in a client whose verified certificate has these alternative names,
- * each followed by a NUL. For the same servers: with an SSL_CTX, the handshake checks that. */
-bool tide_access_admits(struct tide_access *access, struct tide_slice names);
-/* Appends the names in the client's certificate for tide_credentials, if that was verified: its
- * common name, and its DNS names, addresses, e-mail addresses and URIs. */
-void tide_access_peer_names(struct ssl_st *connection, struct tide_buf *out);
+/* Returns the TLS session for a new connection, which agrees on HTTP/2 or on HTTP/1.1. The caller
+ * calls SSL_free(). Returns NULL if the file has no tls_server_config, or if there is no memory. */
+struct ssl_st *tide_access_tls_new(struct tide_access *access, bool is_http2);
+
+/* What is known about the client of a connection. Zeroed at first. */
+struct tide_access_peer {
+    uint64_t version; /* The version of the file that has admitted it. */
+    /* For tide_credentials, if its certificate was verified: the common name, and the DNS names,
+     * addresses, e-mail addresses and URIs. The caller frees it. */
+    struct tide_buf names;
+};
+/* Returns whether the file still admits the client of a connection, and updates *peer. Call it for
+ * each request. After a change of the file it checks the client's certificate again, as a handshake
+ * would. connection has finished its handshake; NULL stands for a plain connection. */
+bool tide_access_admits(struct tide_access *access, struct ssl_st *connection,
+                        struct tide_access_peer *peer);
 
 #endif

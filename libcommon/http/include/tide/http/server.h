@@ -1,5 +1,6 @@
-/* An HTTP/1.1 server. Event loops read whole requests; worker pools with bounded queues run the
- * handlers; any thread may answer. Libevent is used only inside this library. */
+/* A server for HTTP/1.1 and, on a second port, for unary gRPC calls over HTTP/2. Event loops read
+ * whole requests; worker pools with bounded queues run the handlers; any thread may answer.
+ * Libevent and nghttp2 are used only inside this library. */
 #ifndef TIDE_HTTP_SERVER_H
 #define TIDE_HTTP_SERVER_H
 
@@ -44,8 +45,15 @@ enum tide_http_needs {
     TIDE_HTTP_NEEDS_COUNT
 };
 
+/* The `methods` of a route that is a unary gRPC method, with a path such as
+ * "/package.Service/Method". It is served only on the port for gRPC. The body of its request is the
+ * message without its prefix. Its handler answers with tide_http_respond(): with 200 and a message,
+ * or with another status and a text, which become grpc-status and grpc-message. Added headers are
+ * not sent. */
+#define TIDE_HTTP_GRPC "GRPC"
+
 struct tide_http_route {
-    const char *methods; /* Such as "GET,POST". */
+    const char *methods; /* Such as "GET,POST", or TIDE_HTTP_GRPC. */
     /* An exact path, or a pattern with one `*`, which stands for one segment:
      * "/api/v1/label/job/values" matches "/api/v1/label/" followed by `*` and "/values". At the end
      * of a pattern, `**` stands for one segment or more. */
@@ -61,7 +69,8 @@ struct tide_http_route {
 };
 
 struct tide_http_options {
-    const char *listen; /* "HOST:PORT", "[::1]:9009" or ":9009". Port 0 chooses a free one. */
+    const char *listen;      /* "HOST:PORT", "[::1]:9009" or ":9009". Port 0 chooses a free one. */
+    const char *grpc_listen; /* The same for gRPC; NULL for none. Both ports share all limits. */
     const char *prefix; /* Paths are also served below this prefix, such as "/prometheus". Copied;
                            NULL for none. */
     uint32_t loop_threads;
@@ -114,6 +123,7 @@ TIDE_CHECK_RESULT enum tide_err tide_http_server_start(const struct tide_http_op
                                                        struct tide_http_server **out,
                                                        struct tide_diag *diag);
 uint16_t tide_http_server_port(const struct tide_http_server *server);
+uint16_t tide_http_server_grpc_port(const struct tide_http_server *server); /* 0: none. */
 /* Stops accepting connections and waits up to grace_ms for current requests. Then closes the
  * remaining connections, whose handlers find their clients gone, and waits until each handler has
  * answered. Frees the server. */
@@ -136,6 +146,8 @@ struct tide_slice tide_http_path_arg(const struct tide_http_exchange *x);
 /* Returns the value of a header, or an empty slice. */
 struct tide_slice tide_http_header(const struct tide_http_exchange *x, const char *name);
 struct tide_slice tide_http_body(const struct tide_http_exchange *x);
+/* Returns how the message of a gRPC call is compressed, such as "gzip"; empty if it is not. */
+struct tide_slice tide_http_grpc_encoding(const struct tide_http_exchange *x);
 /* Returns the client's IP address as text: "192.0.2.7", "2001:db8::1". Behind a proxy, this is the
  * address of the proxy. Empty if unknown. */
 struct tide_slice tide_http_peer(const struct tide_http_exchange *x);
@@ -147,11 +159,19 @@ struct tide_slice tide_http_tenant(const struct tide_http_exchange *x);
 struct tide_slice tide_http_user(const struct tide_http_exchange *x);
 /* Gets the first parameter with this name, percent-decoded. Parameters of a form body
  * (application/x-www-form-urlencoded) come before those of the query string. Returns false if there
- * is none. */
+ * is none. A value with a bad percent escape is read as "%", which is no number, time or selector,
+ * and the server then replaces the handler's answer by 400. */
 bool tide_http_param(const struct tide_http_exchange *x, const char *name, struct tide_slice *out);
+/* Does the same for a parameter that is only shown to people: a bad escape in it is no error. */
+bool tide_http_param_peek(const struct tide_http_exchange *x, const char *name,
+                          struct tide_slice *out);
 /* Gets the next parameter with this name. Set *at to 0 for the first; the call advances it. */
 bool tide_http_param_next(const struct tide_http_exchange *x, const char *name, size_t *at,
                           struct tide_slice *out);
+/* Returns TIDE_ERR_INVALID with diag if a parameter that was read has a bad percent escape. Call it
+ * before changing anything by a parameter that may be any text. */
+TIDE_CHECK_RESULT enum tide_err tide_http_params_check(const struct tide_http_exchange *x,
+                                                       struct tide_diag *diag);
 /* Returns whether the client has disconnected, so that nobody will receive the answer. */
 bool tide_http_gone(const struct tide_http_exchange *x);
 /* Sets a function to call if the client disconnects before the answer is complete, which is noticed
