@@ -13,12 +13,8 @@
 /* Shortest time between two lines about refused calls. */
 #define REFUSED_MS 60000
 
-bool tide_rpc_call_is_gzip(const struct tide_rpc_call *call)
-{
-    return call->is_gzip;
-}
-
-struct tide_slice tide_rpc_call_header(const struct tide_rpc_call *call, const char *name)
+/* Returns the value of a header of the call, or an empty slice. */
+static struct tide_slice header_of(const struct tide_rpc_call *call, const char *name)
 {
     for (size_t i = 0; i < call->metadata.count; i++) {
         const grpc_metadata *header = &call->metadata.metadata[i];
@@ -30,22 +26,22 @@ struct tide_slice tide_rpc_call_header(const struct tide_rpc_call *call, const c
     return (struct tide_slice){0};
 }
 
-void tide__rpc_peer(grpc_call *call, char out[TIDE_RPC_ADDRESS_BYTES])
+void tide__rpc_peer(grpc_call *call, char out[TIDE__RPC_ADDRESS_BYTES], char port[8])
 {
     char *peer = grpc_call_get_peer(call); /* "ipv4:192.0.2.7:80" or "ipv6:%5B::1%5D:80". */
+    const char *colon = strrchr(peer, ':');
 
     if (sscanf(peer, "ipv4:%45[0-9.]", out) != 1 &&
         sscanf(peer, "ipv6:%%5B%45[0-9a-f:.]", out) != 1)
         out[0] = '\0';
+    if (port != NULL)
+        snprintf(port, 8, "%s", colon != NULL ? colon + 1 : "");
     gpr_free(peer);
 }
 
-void tide_rpc_call_address(const struct tide_rpc_call *call, char out[TIDE_RPC_ADDRESS_BYTES])
-{
-    tide__rpc_peer(call->call, out);
-}
-
-void tide_rpc_call_names(const struct tide_rpc_call *call, bool common, struct tide_buf *out)
+/* Appends the names in the caller's verified certificate, each followed by a NUL: its common name,
+ * or the alternative ones. */
+static void add_names(const struct tide_rpc_call *call, bool common, struct tide_buf *out)
 {
     grpc_auth_context *context = grpc_call_auth_context(call->call);
     grpc_auth_property_iterator names = grpc_auth_context_find_properties_by_name(
@@ -89,7 +85,7 @@ void tide__rpc_token_deinit(struct tide_rpc_env *env)
 /* Returns whether a call has one of the tokens. */
 static bool has_token(const struct tide_rpc_env *env, const struct tide_rpc_call *call)
 {
-    const struct tide_slice shown = tide_rpc_call_header(call, TOKEN_KEY);
+    const struct tide_slice shown = header_of(call, TOKEN_KEY);
     struct tide_slice rest = {GRPC_SLICE_START_PTR(env->tokens), GRPC_SLICE_LENGTH(env->tokens)};
     bool found = false;
 
@@ -112,8 +108,8 @@ static bool has_name(const struct tide_rpc_env *env, const struct tide_rpc_call 
     struct tide_buf names = {0};
     bool admitted;
 
-    tide_rpc_call_names(call, true, &names);
-    tide_rpc_call_names(call, false, &names);
+    add_names(call, true, &names);
+    add_names(call, false, &names);
     admitted = !names.failed && env->admits(env->admits_context, method, tide_buf_view(&names));
     tide_buf_deinit(&names);
     return admitted;
@@ -123,7 +119,7 @@ bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
 {
     struct tide_rpc_env *env = call->poller->env;
     const bool good_token = !env->has_token || has_token(env, call);
-    char address[TIDE_RPC_ADDRESS_BYTES];
+    char address[TIDE__RPC_ADDRESS_BYTES];
     int64_t now_ms, last_ms;
 
     if (good_token && (env->admits == NULL || has_name(env, call, method)))
@@ -132,7 +128,7 @@ bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
     last_ms = atomic_load_explicit(&env->refused_ms, memory_order_relaxed);
     if ((last_ms == 0 || now_ms - last_ms >= REFUSED_MS) &&
         atomic_compare_exchange_strong(&env->refused_ms, &last_ms, now_ms)) {
-        tide_rpc_call_address(call, address);
+        tide__rpc_peer(call->call, address, NULL);
         tide_log(TIDE_LOG_WARN, "rpc", "refused a call", "address=%s method=%s why=%s", address,
                  method,
                  good_token ? "the names in its certificate are not allowed"

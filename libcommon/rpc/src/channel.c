@@ -277,7 +277,7 @@ static void unary_done(void *owner, bool ok)
     if (err == TIDE_OK && call->response == NULL)
         err = tide_diag_err(&detail, TIDE_ERR_UNAVAILABLE, "answered without a message");
     if (call->response != NULL) {
-        enum tide_err unwrapped = tide__rpc_unwrap(call->response, &response, NULL);
+        enum tide_err unwrapped = tide__rpc_unwrap(call->response, &response);
 
         if (err == TIDE_OK && unwrapped != TIDE_OK)
             err = tide_diag_err(&detail, unwrapped, "answered with a message that cannot be read");
@@ -288,7 +288,7 @@ static void unary_done(void *owner, bool ok)
     grpc_slice_unref(call->message);
     tide__rpc_count_call(TIDE__RPC_CLIENT, err);
     if (call->peer != NULL)
-        tide__rpc_peer(call->outgoing.call, call->peer);
+        tide__rpc_peer(call->outgoing.call, call->peer, NULL);
     call->done(call->context, err, detail.text, &response);
     tide_buf_deinit(&response);
     /* This comes last, because tide_rpc_channel_free() waits for it and done() must have been
@@ -308,7 +308,7 @@ static void refuse(struct tide_buf *request, tide_rpc_done done, void *context, 
 
 void tide__rpc_call(struct tide_rpc_channel *channel, const char *method, struct tide_buf *request,
                     int64_t timeout_ms, tide_rpc_done done, void *context,
-                    char peer[TIDE_RPC_ADDRESS_BYTES])
+                    char peer[TIDE__RPC_ADDRESS_BYTES])
 {
     struct unary *call;
     enum tide_err err = tide_buf_ok(request);

@@ -109,7 +109,7 @@ void tide__directs_deinit(struct tide__directs *directs)
 /* ---- Client ---- */
 
 /* Begins to connect to an IP address. Returns the socket, or -1 and sets errno. */
-static int connect_to(const char address[TIDE_RPC_ADDRESS_BYTES], uint16_t port)
+static int connect_to(const char address[TIDE__RPC_ADDRESS_BYTES], uint16_t port)
 {
     const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV,
                                    .ai_socktype = SOCK_STREAM};

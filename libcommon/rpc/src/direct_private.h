@@ -65,7 +65,7 @@ struct tide__direct {
     struct tide__direct *next_owned, *prev_owned; /* Guarded by the owner's lock. */
     struct tide__direct *next_kicked;             /* Guarded by the loop's lock, like is_kicked. */
     bool is_kicked;
-    char peer[TIDE_RPC_ADDRESS_BYTES]; /* Client: IP address of the server. */
+    char peer[TIDE__RPC_ADDRESS_BYTES]; /* Client: IP address of the server. */
     struct tide__direct_socket socket;
 
     /* Only the loop's thread uses these. */

@@ -19,6 +19,11 @@
 /* How much a peer may send on a stream before it is read. By default gRPC measures what a
  * connection needs, with pings that were one in sixteen of the messages between busy nodes. */
 #define WINDOW_BYTES (4 << 20)
+/* Memory of a server for its calls and for messages that have not been read, finished or not.
+ * Beyond it gRPC cancels calls. */
+#define SERVER_BYTES_MAX ((size_t)512 << 20)
+/* Longest headers of a call. gRPC checks that after it has received them: see listener.c. */
+#define HEADERS_BYTES_MAX (8 << 10)
 #define TLS_CHECK_MS 10000
 /* gRPC logs each failed handshake, and anybody who reaches the port can cause one. */
 #define LOG_LINES_PER_SECOND 5
@@ -124,13 +129,8 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
         tide_mem_free(env);
         return err;
     }
-    if (options->public_bytes_max > 0) {
-        env->quota = grpc_resource_quota_create("public");
-        grpc_resource_quota_resize(env->quota, options->public_bytes_max);
-        env->public_connection_ms = (int)options->public_connection_ms;
-        env->certificates = options->certificates;
-        env->certificates_context = options->certificates_context;
-    }
+    env->quota = grpc_resource_quota_create("server");
+    grpc_resource_quota_resize(env->quota, SERVER_BYTES_MAX);
     env->direct_port = options->direct_port;
     env->admits = options->admits;
     env->admits_context = options->admits_context;
@@ -138,7 +138,7 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
     gpr_set_log_verbosity(GPR_LOG_SEVERITY_ERROR);
     tide__rpc_metrics_register();
     err = start_pollers(env, pollers);
-    if (err == TIDE_OK && env->quota == NULL)
+    if (err == TIDE_OK)
         err = tide__direct_loop_new(&env->direct);
     if (err != TIDE_OK) {
         tide_rpc_env_free(env);
@@ -158,8 +158,7 @@ void tide_rpc_env_free(struct tide_rpc_env *env)
     for (uint32_t i = 0; i < env->poller_count; i++)
         stop_poller(&env->pollers[i]);
     tide__direct_loop_free(env->direct);
-    if (env->quota != NULL)
-        grpc_resource_quota_unref(env->quota);
+    grpc_resource_quota_unref(env->quota);
     tide__rpc_token_deinit(env);
     grpc_shutdown();
     tide__rpc_tls_free(env->tls);
@@ -185,18 +184,17 @@ void tide__rpc_arg(grpc_channel_args *args, const char *key, int value)
 void tide__rpc_args_common(const struct tide_rpc_env *env, bool is_server, grpc_channel_args *args)
 {
     tide__rpc_arg(args, GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, env->message_bytes_max);
-    if (env->quota != NULL) {
+    tide__rpc_arg(args, GRPC_ARG_MAX_METADATA_SIZE, HEADERS_BYTES_MAX);
+    if (is_server)
         args->args[args->num_args++] =
             (grpc_arg){.type = GRPC_ARG_POINTER,
                        .key = (char *)(uintptr_t)GRPC_ARG_RESOURCE_QUOTA,
                        .value.pointer = {env->quota, grpc_resource_quota_arg_vtable()}};
-    } else {
-        tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_TIME_MS,
-                      is_server ? TIDE__RPC_KEEPALIVE_SERVER_MS : TIDE__RPC_KEEPALIVE_MS);
-        tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_TIMEOUT_MS, TIDE__RPC_KEEPALIVE_TIMEOUT_MS);
-        /* A client without calls waits for nothing, so it need not ping. */
-        tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, is_server);
-    }
+    tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_TIME_MS,
+                  is_server ? TIDE__RPC_KEEPALIVE_SERVER_MS : TIDE__RPC_KEEPALIVE_MS);
+    tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_TIMEOUT_MS, TIDE__RPC_KEEPALIVE_TIMEOUT_MS);
+    /* A client without calls waits for nothing, so it need not ping. */
+    tide__rpc_arg(args, GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, is_server);
     tide__rpc_arg(args, GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0); /* No bound. */
     tide__rpc_arg(args, GRPC_ARG_HTTP2_MAX_FRAME_SIZE, FRAME_BYTES);
     tide__rpc_arg(args, GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, WINDOW_BYTES);

@@ -1,4 +1,4 @@
-// The only C++ of this library, because Abseil has no C interface for this setting.
+// In C++, because Abseil has no C interface for this setting.
 #include <absl/synchronization/mutex.h>
 
 extern "C" void tide__rpc_locks_plain(void)

@@ -22,7 +22,7 @@ grpc_byte_buffer *tide__rpc_wrap(struct tide_buf *message)
     return bytes;
 }
 
-static enum tide_err flatten(grpc_byte_buffer *bytes, struct tide_buf *out, bool *gzip)
+static enum tide_err flatten(grpc_byte_buffer *bytes, struct tide_buf *out)
 {
     grpc_compression_algorithm compression = bytes->data.raw.compression;
     size_t len = grpc_byte_buffer_length(bytes);
@@ -30,10 +30,6 @@ static enum tide_err flatten(grpc_byte_buffer *bytes, struct tide_buf *out, bool
     grpc_slice slice;
 
     /* We never send compressed messages, and a small one may unpack to any size. */
-    if (gzip != NULL)
-        *gzip = compression == GRPC_COMPRESS_GZIP;
-    if (gzip != NULL && *gzip)
-        compression = GRPC_COMPRESS_NONE;
     if (bytes->type != GRPC_BB_RAW || compression != GRPC_COMPRESS_NONE)
         return TIDE_ERR_UNSUPPORTED;
     if (len == 0)
@@ -50,9 +46,9 @@ static enum tide_err flatten(grpc_byte_buffer *bytes, struct tide_buf *out, bool
     return TIDE_OK;
 }
 
-enum tide_err tide__rpc_unwrap(grpc_byte_buffer *bytes, struct tide_buf *out, bool *gzip)
+enum tide_err tide__rpc_unwrap(grpc_byte_buffer *bytes, struct tide_buf *out)
 {
-    enum tide_err err = flatten(bytes, out, gzip);
+    enum tide_err err = flatten(bytes, out);
 
     grpc_byte_buffer_destroy(bytes);
     if (err == TIDE_OK)

@@ -19,6 +19,7 @@
 #include <stdatomic.h>
 
 #define TIDE__RPC_POLLERS_MAX 16
+#define TIDE__RPC_ADDRESS_BYTES 46u /* The longest IP address, with its NUL. */
 /* Clients with open calls, and both sides of a direct stream, ping a silent connection once a
  * second, and close it if no answer comes within the timeout. So a stopped peer is noticed
  * within 2.5 s. A shorter timeout would close connections of peers that are only slow. */
@@ -53,16 +54,14 @@ struct tide__rpc_poller {
 };
 
 struct tide_rpc_env {
-    struct tide__direct_loop *direct; /* NULL: a public environment. */
+    struct tide__direct_loop *direct;
     struct tide__rpc_poller pollers[TIDE__RPC_POLLERS_MAX];
     uint32_t poller_count;
     int message_bytes_max;
     uint16_t direct_port;       /* See tide_rpc_options. */
     struct tide__rpc_tls *tls;  /* NULL: no TLS. */
-    grpc_resource_quota *quota; /* NULL: the peers are ours. */
+    grpc_resource_quota *quota; /* Bounds the memory of servers. */
     /* Copied from the options. */
-    bool (*certificates)(void *context, uint64_t *version, struct tide_rpc_pems *out);
-    void *certificates_context;
     bool (*admits)(void *context, const char *method, struct tide_slice names);
     void *admits_context;
     /* The accepted tokens, one in a line, and the token that is sent. */
@@ -70,7 +69,6 @@ struct tide_rpc_env {
     grpc_slice tokens;
     grpc_metadata token;
     atomic_int_fast64_t refused_ms; /* When a refused call was last logged. Relaxed. */
-    int public_connection_ms;       /* 0: no limit. */
     atomic_uint_fast32_t next;      /* Relaxed: only spreads calls over the pollers. */
     atomic_uint_fast32_t
         in_use; /* Servers and channels; relaxed, only asserted to be 0 at the end. */
@@ -99,10 +97,8 @@ void tide__rpc_locks_plain(void);
 
 /* Returns message as gRPC wants it. gRPC frees the bytes after sending them. */
 grpc_byte_buffer *tide__rpc_wrap(struct tide_buf *message);
-/* Copies received bytes into *out and frees them. Compressed ones are refused if gzip is NULL; else
- * *gzip tells whether they are. */
-TIDE_CHECK_RESULT enum tide_err tide__rpc_unwrap(grpc_byte_buffer *bytes, struct tide_buf *out,
-                                                 bool *gzip);
+/* Copies received bytes into *out and frees them. Compressed ones are refused. */
+TIDE_CHECK_RESULT enum tide_err tide__rpc_unwrap(grpc_byte_buffer *bytes, struct tide_buf *out);
 /* The form in which an error is sent: its name is in the trailing metadata, and its detail is the
  * message of the status. */
 struct tide__rpc_status {
@@ -135,8 +131,9 @@ const struct tide_rpc_streaming *tide__rpc_method_streaming(const struct tide__r
  * for tide__rpc_method_end() before it stops. */
 TIDE_CHECK_RESULT bool tide__rpc_method_begin(struct tide__rpc_method *method);
 void tide__rpc_method_end(struct tide__rpc_method *method);
-/* Writes the IP address of the other side of a call as text; "" if it has none. */
-void tide__rpc_peer(grpc_call *call, char out[TIDE_RPC_ADDRESS_BYTES]);
+/* Writes the IP address and the port of the other side of a call as text; "" if it has none. port
+ * may be NULL. */
+void tide__rpc_peer(grpc_call *call, char out[TIDE__RPC_ADDRESS_BYTES], char port[8]);
 
 /* A call that waits for a client or is under way. */
 struct tide_rpc_call {
@@ -152,7 +149,6 @@ struct tide_rpc_call {
     grpc_call_details details;
     grpc_byte_buffer *request;
     grpc_byte_buffer *response;
-    bool is_gzip;
     int canceled;
 };
 
@@ -161,6 +157,27 @@ void tide__rpc_token_set(struct tide_rpc_env *env, const char *tokens);
 void tide__rpc_token_deinit(struct tide_rpc_env *env);
 /* Returns whether the caller may use a method. Logs refused calls now and then. */
 bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method);
+
+/* ---- Connections of a server: listener.c, acceptor.cc ---- */
+
+struct tide__rpc_listener;
+
+/* Opens the port, and sets *port to its number. Errors with diag: TIDE_ERR_INVALID, TIDE_ERR_IO,
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rpc_listener_new(struct tide_rpc_env *env,
+                                                       const char *address, uint16_t *port,
+                                                       struct tide__rpc_listener **out,
+                                                       struct tide_diag *diag);
+/* Passes connections to the acceptor of a started gRPC server. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rpc_listener_start(struct tide__rpc_listener *listener,
+                                                         void *acceptor);
+/* Lifts the limits on the connection of a call that was admitted. */
+void tide__rpc_listener_trust(struct tide__rpc_listener *listener, grpc_call *call);
+/* Closes the port. Call it before the gRPC server shuts down, which frees its acceptor. */
+void tide__rpc_listener_shut(struct tide__rpc_listener *listener);
+void tide__rpc_listener_free(struct tide__rpc_listener *listener); /* NULL is allowed. */
+/* Gives an accepted, non-blocking socket to gRPC, which closes it. */
+void tide__rpc_acceptor_take(void *acceptor, int listener, int fd);
 
 /* ---- TLS: tls.c ---- */
 
@@ -179,9 +196,6 @@ grpc_channel_credentials *tide__rpc_tls_client(struct tide__rpc_tls *tls, uint64
 /* Returns the current certificates and updates *generation, or returns NULL if they have not
  * changed since *generation. */
 grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *tls,
-                                                         uint64_t *generation);
-/* Does the same with the certificates of a public server. */
-grpc_ssl_server_certificate_config *tide__rpc_tls_public(const struct tide_rpc_env *env,
                                                          uint64_t *generation);
 
 /* ---- Direct streams: direct_open.c ---- */
@@ -240,7 +254,7 @@ struct tide__direct_way *tide__direct_way(struct tide_rpc_channel *channel);
  * done() is called. */
 void tide__rpc_call(struct tide_rpc_channel *channel, const char *method, struct tide_buf *request,
                     int64_t timeout_ms, tide_rpc_done done, void *context,
-                    char peer[TIDE_RPC_ADDRESS_BYTES]);
+                    char peer[TIDE__RPC_ADDRESS_BYTES]);
 
 /* One connection of a channel. It is replaced when the certificates change, and freed after its
  * last call. */

@@ -22,6 +22,8 @@
 /* Streams and calls of one connection at a time; more wait at the client. */
 #define STREAMS_PER_CONNECTION_MAX 8192
 #define HANDSHAKE_TIMEOUT_MS 5000
+/* With such an address gRPC opens no port. It stores its acceptor in the argument of this name. */
+#define EXTERNAL_ADDRESS "external:listener"
 
 struct tide__rpc_method {
     struct tide__rpc_method *next;
@@ -40,6 +42,8 @@ struct tide_rpc_server {
     struct tide__rpc_method *methods;
     struct tide__rpc_method unknown;
     grpc_server *server; /* NULL until started. */
+    struct tide__rpc_listener *listener;
+    void *acceptor; /* Set and owned by gRPC. */
     uint16_t port;
     uint64_t tls_generation;        /* Guarded by gRPC's credentials. */
     struct tide__direct_door *door; /* NULL: all streams are calls. */
@@ -105,9 +109,9 @@ static void arm(struct tide_rpc_call *call)
         error = grpc_server_request_call(server, &call->call, &call->details, &call->metadata,
                                          queue, queue, &call->tag);
     else
-        error = grpc_server_request_registered_call(
-            server, method->handle, &call->call, &call->deadline, &call->metadata,
-            method->is_stream ? NULL : &call->request, queue, queue, &call->tag);
+        error = grpc_server_request_registered_call(server, method->handle, &call->call,
+                                                    &call->deadline, &call->metadata, NULL, queue,
+                                                    queue, &call->tag);
     TIDE_ASSERT(error == GRPC_CALL_OK);
 }
 
@@ -128,9 +132,6 @@ static void forget_request(struct tide_rpc_call *call)
 {
     grpc_metadata_array_destroy(&call->metadata);
     grpc_call_details_destroy(&call->details);
-    if (call->request != NULL)
-        grpc_byte_buffer_destroy(call->request);
-    call->request = NULL;
 }
 
 static void call_free(struct tide_rpc_call *call)
@@ -189,25 +190,52 @@ void tide_rpc_reply(struct tide_rpc_call *call, enum tide_err err, const char *d
 
 /* ---- Arrivals ---- */
 
-static void handle_unary(struct tide_rpc_call *call)
+/* Counts a call of its method. Refuses it and returns false if there are too many. */
+static bool enter(struct tide_rpc_call *call)
 {
+    char text[TIDE__RPC_DETAIL_BYTES_MAX];
+
+    call->counted = true;
+    if (count_in(call->method))
+        return true;
+    tide__rpc_count_refused();
+    snprintf(text, sizeof(text), "over %u calls of %s at once", (unsigned)call->method->max,
+             call->method->name);
+    tide_rpc_reply(call, TIDE_ERR_LIMIT, text, NULL);
+    return false;
+}
+
+static void handle_unary(void *owner, bool ok)
+{
+    struct tide_rpc_call *call = owner;
     struct tide__rpc_method *method = call->method;
     struct tide_buf request = {0};
     enum tide_err err;
 
+    (void)ok; /* After a failure there is no message. */
     if (call->request == NULL) {
         tide_rpc_reply(call, TIDE_ERR_INVALID, "a call without a message", NULL);
         return;
     }
-    err = tide__rpc_unwrap(call->request, &request,
-                           method->server->env->quota != NULL ? &call->is_gzip : NULL);
+    err = tide__rpc_unwrap(call->request, &request);
     call->request = NULL;
-    if (err != TIDE_OK) {
+    if (err != TIDE_OK)
         tide_rpc_reply(call, err, "the request cannot be read", NULL);
-        return;
-    }
-    method->unary.handle(method->unary.context, call, &request);
+    else if (enter(call))
+        method->unary.handle(method->unary.context, call, &request);
     tide_buf_deinit(&request);
+}
+
+/* Receives the message of a unary call. This comes after its admission, so that a stranger's
+ * message is never kept. The call is counted only afterwards, so that unfinished ones block no
+ * others. */
+static void receive_request(struct tide_rpc_call *call)
+{
+    const grpc_op op = {.op = GRPC_OP_RECV_MESSAGE,
+                        .data.recv_message.recv_message = &call->request};
+
+    call->tag.fn = handle_unary;
+    tide__rpc_start(call->call, &op, 1, &call->tag);
 }
 
 static void stream_over(void *context)
@@ -299,30 +327,15 @@ static void arrived(void *owner, bool ok)
     }
     grpc_call_details_destroy(&call->details); /* Empty: gRPC fills it for unknown methods only. */
     if (!tide__rpc_admits(call, method->name)) {
-        if (call->request != NULL)
-            grpc_byte_buffer_destroy(call->request);
-        call->request = NULL;
         tide_rpc_reply(call, TIDE_ERR_DENIED, "the join token or the certificate is not accepted",
                        NULL);
         return;
     }
-    call->counted = true;
-    if (count_in(method)) {
-        if (method->is_stream)
-            handle_stream(call);
-        else
-            handle_unary(call);
-        return;
-    }
-    tide__rpc_count_refused();
-    if (call->request != NULL)
-        grpc_byte_buffer_destroy(call->request);
-    call->request = NULL;
-    snprintf(text, sizeof(text), "over %u calls of %s at once", (unsigned)method->max,
-             method->name);
-    /* OpenTelemetry's clients send again only what was unavailable. */
-    tide_rpc_reply(call, method->server->env->quota != NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_LIMIT,
-                   text, NULL);
+    tide__rpc_listener_trust(method->server->listener, call->call);
+    if (!method->is_stream)
+        receive_request(call);
+    else if (enter(call))
+        handle_stream(call);
 }
 
 /* ---- Setting up ---- */
@@ -393,27 +406,41 @@ fetch_certificates(void *context, grpc_ssl_server_certificate_config **config)
 {
     struct tide_rpc_server *server = context;
 
-    *config = server->env->tls != NULL
-                  ? tide__rpc_tls_server(server->env->tls, &server->tls_generation)
-                  : tide__rpc_tls_public(server->env, &server->tls_generation);
+    *config = tide__rpc_tls_server(server->env->tls, &server->tls_generation);
     return *config == NULL ? GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED
                            : GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW;
 }
 
 static grpc_server_credentials *credentials_new(struct tide_rpc_server *server)
 {
-    if (server->env->tls == NULL && server->env->certificates == NULL)
+    if (server->env->tls == NULL)
         return grpc_insecure_server_credentials_create();
     server->tls_generation = 0;
     return grpc_ssl_server_credentials_create_with_options(
         grpc_ssl_server_credentials_create_options_using_config_fetcher(
-            server->env->tls != NULL ? GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY
-                                     : GRPC_SSL_REQUEST_CLIENT_CERTIFICATE_AND_VERIFY,
-            fetch_certificates, server));
+            GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY, fetch_certificates,
+            server));
+}
+
+static void *pointer_copy(void *pointer)
+{
+    return pointer;
+}
+
+static void pointer_destroy(void *pointer)
+{
+    (void)pointer;
+}
+
+static int pointer_compare(void *a, void *b)
+{
+    return ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
 }
 
 static void create(struct tide_rpc_server *server)
 {
+    static const grpc_arg_pointer_vtable borrowed = {pointer_copy, pointer_destroy,
+                                                     pointer_compare};
     grpc_arg room[TIDE__RPC_ARGS_MAX];
     grpc_channel_args args = {.args = room};
 
@@ -423,22 +450,15 @@ static void create(struct tide_rpc_server *server)
     tide__rpc_arg(&args, GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0); /* No bound. */
     tide__rpc_arg(&args, GRPC_ARG_MAX_CONCURRENT_STREAMS, STREAMS_PER_CONNECTION_MAX);
     tide__rpc_arg(&args, GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS);
-    if (server->env->public_connection_ms > 0) {
-        const int most_ms = server->env->public_connection_ms;
-
-        tide__rpc_arg(&args, GRPC_ARG_MAX_CONNECTION_IDLE_MS, most_ms);
-        tide__rpc_arg(&args, GRPC_ARG_MAX_CONNECTION_AGE_MS, most_ms);
-        tide__rpc_arg(&args, GRPC_ARG_MAX_CONNECTION_AGE_GRACE_MS, most_ms / 2);
-    }
-    /* Without this, two processes could listen on one port. */
-    tide__rpc_arg(&args, GRPC_ARG_ALLOW_REUSEPORT, 0);
+    room[args.num_args++] = (grpc_arg){.type = GRPC_ARG_POINTER,
+                                       .key = (char *)(uintptr_t)EXTERNAL_ADDRESS,
+                                       .value.pointer = {&server->acceptor, &borrowed}};
     server->server = grpc_server_create(&args, NULL);
     for (uint32_t i = 0; i < server->env->poller_count; i++)
         grpc_server_register_completion_queue(server->server, server->env->pollers[i].queue, NULL);
     for (struct tide__rpc_method *m = server->methods; m != NULL; m = m->next) {
-        m->handle = grpc_server_register_method(
-            server->server, m->name, NULL,
-            m->is_stream ? GRPC_SRM_PAYLOAD_NONE : GRPC_SRM_PAYLOAD_READ_INITIAL_BYTE_BUFFER, 0);
+        m->handle =
+            grpc_server_register_method(server->server, m->name, NULL, GRPC_SRM_PAYLOAD_NONE, 0);
         TIDE_ASSERT(m->handle != NULL); /* NULL: the same name twice. */
     }
 }
@@ -460,34 +480,30 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
 {
     grpc_server_credentials *credentials;
     struct tide_diag cause = {0};
-    char wildcard[32];
-    int port;
     enum tide_err err;
 
     TIDE_ASSERT(server->server == NULL);
-    if (strrchr(address, ':') == NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s: not HOST:PORT", address);
-    if (server->env->direct != NULL &&
-        tide__direct_door_new(server, server->env, address, &server->door, &cause) != TIDE_OK)
+    err = tide__rpc_listener_new(server->env, address, &server->port, &server->listener, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (tide__direct_door_new(server, server->env, address, &server->door, &cause) != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "rpc", "all streams go over gRPC, which takes more CPU time",
                  "error=%s", cause.text);
     create(server);
     credentials = credentials_new(server);
-    /* gRPC needs a host. It takes "[::]" for all addresses, also on machines without IPv6. */
-    snprintf(wildcard, sizeof(wildcard), "[::]%s", address);
-    port = grpc_server_add_http2_port(server->server, address[0] == ':' ? wildcard : address,
-                                      credentials);
+    (void)grpc_server_add_http2_port(server->server, EXTERNAL_ADDRESS, credentials);
     grpc_server_credentials_release(credentials);
-    if (port <= 0) {
+    if (server->acceptor == NULL) {
         grpc_server_destroy(server->server);
         server->server = NULL;
-        return tide_diag_err(diag, TIDE_ERR_IO, "cannot listen on %s", address);
+        return tide_diag_err(diag, TIDE_ERR_IO, "cannot start gRPC on %s", address);
     }
-    server->port = (uint16_t)port;
     grpc_server_start(server->server);
     err = arm_all(server, &server->unknown, ARMED_UNKNOWN);
     for (struct tide__rpc_method *m = server->methods; m != NULL && err == TIDE_OK; m = m->next)
         err = arm_all(server, m, m->is_stream ? ARMED_STREAMING : ARMED_UNARY);
+    if (err == TIDE_OK)
+        err = tide__rpc_listener_start(server->listener, server->acceptor);
     return err == TIDE_OK ? err : tide_diag_err(diag, err, "no memory to listen on %s", address);
 }
 
@@ -522,6 +538,7 @@ static void stop(struct tide_rpc_server *server, int64_t grace_ms)
     server->stopped_tag.fn = stopped;
     server->stopped_tag.owner = server;
     tide__rpc_tag_release(&server->stopped_tag);
+    tide__rpc_listener_shut(server->listener);
     tide__direct_door_shut(server->door);
     grpc_server_shutdown_and_notify(server->server, server->env->pollers[0].queue,
                                     &server->stopped_tag);
@@ -546,6 +563,7 @@ void tide_rpc_server_stop(struct tide_rpc_server *server, int64_t grace_ms)
         return;
     if (server->server != NULL)
         stop(server, grace_ms < 0 ? 0 : grace_ms);
+    tide__rpc_listener_free(server->listener);
     tide__direct_door_free(server->door);
     while (server->methods != NULL) {
         struct tide__rpc_method *method = server->methods;

@@ -266,7 +266,7 @@ static void received(void *owner, bool ok)
     bool ended = !ok || stream->received == NULL;
 
     if (stream->received != NULL)
-        err = tide__rpc_unwrap(stream->received, &message, NULL);
+        err = tide__rpc_unwrap(stream->received, &message);
     stream->received = NULL;
     pthread_mutex_lock(&stream->lock);
     /* A server that has finished needs no more messages. A client that has finished still receives

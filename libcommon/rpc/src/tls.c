@@ -10,6 +10,13 @@
 
 #define PEM_BYTES_MAX ((size_t)1 << 20)
 
+/* PEM texts, each with a NUL at its end. */
+struct pems {
+    struct tide_buf ca;
+    struct tide_buf cert;
+    struct tide_buf key;
+};
+
 struct tide__rpc_tls {
     char *ca_path;
     char *cert_path;
@@ -18,11 +25,11 @@ struct tide__rpc_tls {
 
     pthread_mutex_t lock; /* Guards the fields below; last in the order of locks. Taken during
                              gRPC's handshakes, so nothing is taken under it. */
-    struct tide_rpc_pems pems;
+    struct pems pems;
     uint64_t generation;
 };
 
-static void pems_deinit(struct tide_rpc_pems *pems)
+static void pems_deinit(struct pems *pems)
 {
     if (pems->key.len > 0)
         OPENSSL_cleanse(pems->key.ptr, pems->key.len);
@@ -31,7 +38,7 @@ static void pems_deinit(struct tide_rpc_pems *pems)
     tide_buf_deinit(&pems->key);
 }
 
-static bool pems_eq(const struct tide_rpc_pems *a, const struct tide_rpc_pems *b)
+static bool pems_eq(const struct pems *a, const struct pems *b)
 {
     return tide_slice_eq(tide_buf_view(&a->ca), tide_buf_view(&b->ca)) &&
            tide_slice_eq(tide_buf_view(&a->cert), tide_buf_view(&b->cert)) &&
@@ -74,7 +81,7 @@ static EVP_PKEY *private_key(const struct tide_buf *pem)
 }
 
 /* Checks the files first, because gRPC accepts anything and then fails at each handshake. */
-static enum tide_err check(const struct tide__rpc_tls *tls, const struct tide_rpc_pems *pems,
+static enum tide_err check(const struct tide__rpc_tls *tls, const struct pems *pems,
                            struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
@@ -99,8 +106,7 @@ static enum tide_err check(const struct tide__rpc_tls *tls, const struct tide_rp
     return err;
 }
 
-static enum tide_err load(const struct tide__rpc_tls *tls, struct tide_rpc_pems *out,
-                          struct tide_diag *diag)
+static enum tide_err load(const struct tide__rpc_tls *tls, struct pems *out, struct tide_diag *diag)
 {
     enum tide_err err = read_pem(tls->ca_path, &out->ca, diag);
 
@@ -175,8 +181,8 @@ enum tide_err tide_rpc_tls_check(const struct tide_rpc_tls *files, struct tide_d
 
 void tide__rpc_tls_reload(struct tide__rpc_tls *tls)
 {
-    struct tide_rpc_pems fresh = {0};
-    struct tide_rpc_pems old = {0};
+    struct pems fresh = {0};
+    struct pems old = {0};
     struct tide_diag diag = {0};
     bool changed = false;
     enum tide_err err = load(tls, &fresh, &diag);
@@ -192,7 +198,7 @@ void tide__rpc_tls_reload(struct tide__rpc_tls *tls)
     if (!pems_eq(&fresh, &tls->pems)) {
         old = tls->pems;
         tls->pems = fresh;
-        fresh = (struct tide_rpc_pems){0};
+        fresh = (struct pems){0};
         tls->generation++;
         changed = true;
     }
@@ -232,24 +238,12 @@ grpc_channel_credentials *tide__rpc_tls_client(struct tide__rpc_tls *tls, uint64
     return credentials;
 }
 
-static grpc_ssl_server_certificate_config *config_of(const struct tide_rpc_pems *pems)
+static grpc_ssl_server_certificate_config *config_of(const struct pems *pems)
 {
     grpc_ssl_pem_key_cert_pair pair = {.private_key = (const char *)pems->key.ptr,
                                        .cert_chain = (const char *)pems->cert.ptr};
 
     return grpc_ssl_server_certificate_config_create((const char *)pems->ca.ptr, &pair, 1);
-}
-
-grpc_ssl_server_certificate_config *tide__rpc_tls_public(const struct tide_rpc_env *env,
-                                                         uint64_t *generation)
-{
-    struct tide_rpc_pems pems = {0};
-    grpc_ssl_server_certificate_config *config = NULL;
-
-    if (env->certificates(env->certificates_context, generation, &pems))
-        config = config_of(&pems);
-    pems_deinit(&pems);
-    return config;
 }
 
 grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *tls,
@@ -299,7 +293,7 @@ static bool show(SSL_CTX *ctx, X509 *certificate, int at)
                     : SSL_CTX_add1_chain_cert(ctx, certificate)) == 1;
 }
 
-static bool use_pems(SSL_CTX *ctx, const struct tide_rpc_pems *pems)
+static bool use_pems(SSL_CTX *ctx, const struct pems *pems)
 {
     EVP_PKEY *key = private_key(&pems->key);
     const bool good = key != NULL && each_certificate(&pems->ca, ctx, trust) &&

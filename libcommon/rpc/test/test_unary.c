@@ -220,38 +220,6 @@ static void test_unary__refuses_more_than_allowed_at_once(void **state)
     rig_gate_deinit(&outcomes.gate);
 }
 
-static void test_public_server__asks_to_call_again(void **state)
-{
-    struct rig public;
-    struct tide_buf response = {0};
-
-    (void)state;
-    rig_start(&public, &(struct tide_rpc_options){.public_bytes_max = 1 << 20});
-    for (int i = 0; i < 4; i++)
-        (void)rig_call(&public, "/test.Rig/Hold", TIDE_SLICE("x"), 50, &response, NULL);
-    rig_wait_held(&public, 4);
-    assert_int_equal(rig_call(&public, "/test.Rig/Hold", TIDE_SLICE("x"), 5000, &response, NULL),
-                     TIDE_ERR_UNAVAILABLE);
-    rig_release(&public);
-    rig_stop(&public);
-    tide_buf_deinit(&response);
-}
-
-static void test_public_server__ends_connections(void **state)
-{
-    struct rig public;
-    struct rig_client client;
-
-    (void)state;
-    rig_start(&public,
-              &(struct tide_rpc_options){.public_bytes_max = 1 << 20, .public_connection_ms = 100});
-    rig_client_open(&client, &public, "/test.Rig/Sink", 0);
-    rig_client_wait_closed(&client);
-    assert_int_not_equal(client.err, TIDE_OK);
-    rig_client_deinit(&client);
-    rig_stop(&public);
-}
-
 static void *call_many(void *context)
 {
     struct outcomes *outcomes = context;
@@ -466,8 +434,6 @@ int main(void)
         cmocka_unit_test(test_unary__keeps_the_deadline_and_passes_it_on),
         cmocka_unit_test(test_unary__refuses_more_than_allowed_at_once),
         cmocka_unit_test(test_unary__takes_many_at_once_from_many_threads),
-        cmocka_unit_test(test_public_server__asks_to_call_again),
-        cmocka_unit_test(test_public_server__ends_connections),
         cmocka_unit_test(test_unary__refuses_messages_over_the_bound),
         cmocka_unit_test(test_channel__ends_its_calls_as_canceled),
         cmocka_unit_test(test_server__stop_lets_calls_end_within_the_grace),

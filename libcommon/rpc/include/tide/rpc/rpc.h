@@ -27,29 +27,11 @@ struct tide_rpc_tls {
 TIDE_CHECK_RESULT enum tide_err tide_rpc_tls_check(const struct tide_rpc_tls *files,
                                                    struct tide_diag *diag);
 
-/* PEM texts, each with a NUL at its end. */
-struct tide_rpc_pems {
-    struct tide_buf ca; /* Authorities of clients; empty: there are none. */
-    struct tide_buf cert;
-    struct tide_buf key;
-};
-
 struct tide_rpc_options {
     uint32_t pollers;           /* Number of poller threads, 1 to 16; 0: 1. */
     uint32_t message_bytes_max; /* Longest message received; 0: 80 MiB. */
     struct tide_rpc_tls tls;
     uint16_t direct_port; /* Port of a server for direct streams; 0: any free one. */
-    /* For a server that other programs call: it leaves idle connections alone, and the memory for
-     * all messages that are being received is limited to this many bytes. 0: all peers are ours. */
-    uint64_t public_bytes_max;
-    /* For the same: after this time a client has to connect again. Its calls have half as long to
-     * end, also those whose message never arrives. 0: no limit. */
-    uint32_t public_connection_ms;
-    /* For the same, instead of `tls`: clients need no certificate, but if they show one, it must
-     * come from the authorities. Called for each new connection, by any thread. If the certificates
-     * are not those of *version, sets it, gets them and returns true. NULL: plain connections. */
-    bool (*certificates)(void *context, uint64_t *version, struct tide_rpc_pems *out);
-    void *certificates_context;
     /* Secrets that all processes share, one in a line: the first is sent with every call, and
      * servers refuse calls that have none of them. Copied. NULL: none. */
     const char *tokens;
@@ -119,8 +101,6 @@ void tide_rpc_stream_cancel(struct tide_rpc_stream *stream);
 struct tide_rpc_server;
 struct tide_rpc_call;
 
-#define TIDE_RPC_ADDRESS_BYTES 46u /* The longest IP address, with its NUL. */
-
 TIDE_CHECK_RESULT enum tide_err tide_rpc_server_new(struct tide_rpc_env *env,
                                                     struct tide_rpc_server **out);
 
@@ -140,17 +120,6 @@ TIDE_CHECK_RESULT enum tide_err tide_rpc_server_unary(struct tide_rpc_server *se
  * NULL. */
 void tide_rpc_reply(struct tide_rpc_call *call, enum tide_err err, const char *detail,
                     struct tide_buf *response);
-/* Returns whether the request is compressed with gzip. Only public servers take such messages, and
- * leave it to the handler to decompress them. */
-bool tide_rpc_call_is_gzip(const struct tide_rpc_call *call);
-/* Returns the value of a header of the call, or an empty slice. name is in lower case. The value is
- * valid until the reply. */
-struct tide_slice tide_rpc_call_header(const struct tide_rpc_call *call, const char *name);
-/* Gets the IP address of the caller as text, without port; "" if it has none. */
-void tide_rpc_call_address(const struct tide_rpc_call *call, char out[TIDE_RPC_ADDRESS_BYTES]);
-/* Appends the names in the caller's verified certificate, each followed by a NUL: its common name,
- * or the alternative ones. */
-void tide_rpc_call_names(const struct tide_rpc_call *call, bool common, struct tide_buf *out);
 /* Returns how many milliseconds are left until the caller gives up; INT64_MAX: it does not. */
 int64_t tide_rpc_call_left_ms(const struct tide_rpc_call *call);
 

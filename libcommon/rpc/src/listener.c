@@ -1,0 +1,340 @@
+/* Accepts the connections of a gRPC server, and bounds them. gRPC 1.51 does not: it stops accepting
+ * for good after one failure (CVE-2023-4785), takes any number of connections, and keeps a header
+ * of any length (CVE-2023-33953). A connection is untrusted until one of its calls has been
+ * admitted. The listener keeps a second descriptor of each socket, to watch it and to shut it down.
+ */
+#define _GNU_SOURCE /* accept4() */
+
+#include "direct_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/listen.h"
+#include "tide/base/mem.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/tcp.h>
+#include <netdb.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+/* More connections are closed at once. A process has only a few to each other one. */
+#define CONNECTIONS_MAX 8192u
+/* Most untrusted connections. A new one replaces the oldest, so that they keep no member out. */
+#define UNTRUSTED_MAX 256u
+#define UNTRUSTED_OF_ADDRESS_MAX 64u
+/* A connection is closed if it is still untrusted some time after it has sent this much. The time
+ * is for members whose first message is long, and arrives before their call is handled. */
+#define UNTRUSTED_BYTES_MAX ((int64_t)256 << 10)
+#define UNTRUSTED_GRACE_MS 1000
+/* Interval of the timer, which runs while there are untrusted connections or accepting fails. */
+#define TICK_MS 250
+/* Number of connections accepted before the streams of the loop get their turn. */
+#define ACCEPTS_AT_ONCE 64
+
+struct connection {
+    struct tide__direct_socket socket; /* Must be the first member. */
+    struct tide__rpc_listener *listener;
+    struct connection *next; /* The next older one. */
+    char address[TIDE__RPC_ADDRESS_BYTES];
+    char port[8];
+    bool is_untrusted; /* False also once it is shut down. */
+    int64_t over_ms;   /* When it was seen to have sent too much (monotonic); 0: not yet. */
+};
+
+struct tide__rpc_listener {
+    struct tide__direct_socket socket; /* Must be the first member. */
+    struct tide__direct_socket timer;
+    struct tide__direct_loop *loop;
+    void *acceptor;
+
+    pthread_mutex_t lock; /* Guards what follows, and is_untrusted of the connections. */
+    struct connection *newest;
+    uint32_t count;
+    atomic_uint untrusted; /* Also read without the lock, to skip the search for a connection. */
+};
+
+static bool watch(const struct tide__rpc_listener *listener, int operation,
+                  struct tide__direct_socket *socket, uint32_t events)
+{
+    struct epoll_event event = {.events = events, .data.ptr = socket};
+
+    return epoll_ctl(listener->loop->epoll, operation, socket->fd, &event) == 0;
+}
+
+static void start_timer(const struct tide__rpc_listener *listener)
+{
+    const struct itimerspec once = {.it_value.tv_nsec = TICK_MS * 1000000L};
+    struct itimerspec left;
+
+    if (timerfd_gettime(listener->timer.fd, &left) != 0 || left.it_value.tv_nsec == 0)
+        (void)timerfd_settime(listener->timer.fd, 0, &once, NULL);
+}
+
+/* ---- Connections ---- */
+
+static void forget_untrusted_locked(struct connection *connection)
+{
+    if (connection->is_untrusted)
+        atomic_fetch_sub(&connection->listener->untrusted, 1);
+    connection->is_untrusted = false;
+}
+
+/* Makes gRPC and this listener notice the end of the connection, and close their descriptors. */
+static void shut_locked(struct connection *connection)
+{
+    (void)shutdown(connection->socket.fd, SHUT_RDWR);
+    forget_untrusted_locked(connection);
+}
+
+static void connection_free(struct connection *connection)
+{
+    /* Closing alone does not end the watch while gRPC has its descriptor. */
+    (void)watch(connection->listener, EPOLL_CTL_DEL, &connection->socket, 0);
+    (void)close(connection->socket.fd);
+    tide_mem_free(connection);
+}
+
+/* Called when the client has closed its side, or the socket was shut down. */
+static void on_hangup(struct tide__direct_socket *socket, uint32_t events)
+{
+    struct connection *connection = (struct connection *)(void *)socket;
+    struct tide__rpc_listener *listener = connection->listener;
+    struct connection **at = &listener->newest;
+
+    (void)events;
+    pthread_mutex_lock(&listener->lock);
+    while (*at != connection)
+        at = &(*at)->next;
+    *at = connection->next;
+    listener->count--;
+    forget_untrusted_locked(connection);
+    pthread_mutex_unlock(&listener->lock);
+    connection_free(connection);
+}
+
+/* Makes room for another untrusted connection of this address. */
+static void evict_locked(struct tide__rpc_listener *listener, const char *address)
+{
+    struct connection *oldest = NULL, *oldest_of_address = NULL;
+    uint32_t of_address = 0;
+
+    for (struct connection *at = listener->newest; at != NULL; at = at->next) {
+        if (!at->is_untrusted)
+            continue;
+        oldest = at;
+        if (strcmp(at->address, address) == 0) {
+            oldest_of_address = at;
+            of_address++;
+        }
+    }
+    if (of_address >= UNTRUSTED_OF_ADDRESS_MAX)
+        shut_locked(oldest_of_address);
+    else if (oldest != NULL && atomic_load(&listener->untrusted) >= UNTRUSTED_MAX)
+        shut_locked(oldest);
+}
+
+/* Writes address and port as gRPC does: IPv4 without the prefix of IPv6, and no scope. */
+static bool name_peer(struct connection *connection, const struct sockaddr *peer, socklen_t len)
+{
+    static const char mapped[] = "::ffff:";
+    char host[NI_MAXHOST];
+    const char *address = host;
+
+    if (getnameinfo(peer, len, host, sizeof(host), connection->port, sizeof(connection->port),
+                    NI_NUMERICHOST | NI_NUMERICSERV) != 0)
+        return false;
+    if (strncmp(host, mapped, strlen(mapped)) == 0 && strchr(host, '.') != NULL)
+        address += strlen(mapped);
+    snprintf(connection->address, sizeof(connection->address), "%.*s", (int)strcspn(address, "%"),
+             address);
+    return true;
+}
+
+/* Starts to watch a new connection. Returns false if it must be closed. */
+static bool add(struct tide__rpc_listener *listener, int fd, const struct sockaddr *peer,
+                socklen_t peer_len)
+{
+    struct connection *connection = tide_mem_new(sizeof(*connection));
+    bool fits;
+
+    if (connection == NULL)
+        return false;
+    connection->listener = listener;
+    connection->socket = (struct tide__direct_socket){on_hangup, fcntl(fd, F_DUPFD_CLOEXEC, 0)};
+    connection->is_untrusted = true;
+    pthread_mutex_lock(&listener->lock);
+    fits = listener->count < CONNECTIONS_MAX && connection->socket.fd >= 0 &&
+           name_peer(connection, peer, peer_len) &&
+           watch(listener, EPOLL_CTL_ADD, &connection->socket, EPOLLRDHUP);
+    if (fits) {
+        evict_locked(listener, connection->address);
+        connection->next = listener->newest;
+        listener->newest = connection;
+        listener->count++;
+        atomic_fetch_add(&listener->untrusted, 1);
+    }
+    pthread_mutex_unlock(&listener->lock);
+    if (fits)
+        return true;
+    if (connection->socket.fd >= 0)
+        (void)close(connection->socket.fd);
+    tide_mem_free(connection);
+    return false;
+}
+
+void tide__rpc_listener_trust(struct tide__rpc_listener *listener, grpc_call *call)
+{
+    char address[TIDE__RPC_ADDRESS_BYTES], port[8];
+
+    if (atomic_load(&listener->untrusted) == 0)
+        return;
+    tide__rpc_peer(call, address, port);
+    pthread_mutex_lock(&listener->lock);
+    for (struct connection *at = listener->newest; at != NULL; at = at->next)
+        if (at->is_untrusted && strcmp(at->port, port) == 0 && strcmp(at->address, address) == 0)
+            forget_untrusted_locked(at);
+    pthread_mutex_unlock(&listener->lock);
+}
+
+/* ---- Events; on the loop's thread ---- */
+
+/* Sets what gRPC sets for the sockets that it accepts itself. */
+static void set_options(int fd)
+{
+    const int one = 1, timeout_ms = TIDE__RPC_KEEPALIVE_TIMEOUT_MS;
+
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+}
+
+static void on_client(struct tide__direct_socket *socket, uint32_t events)
+{
+    struct tide__rpc_listener *listener = (struct tide__rpc_listener *)(void *)socket;
+
+    (void)events;
+    start_timer(listener);
+    for (int i = 0; i < ACCEPTS_AT_ONCE; i++) {
+        struct sockaddr_storage peer;
+        socklen_t len = sizeof(peer);
+        const int fd =
+            accept4(socket->fd, (struct sockaddr *)&peer, &len, SOCK_CLOEXEC | SOCK_NONBLOCK);
+
+        if (fd < 0) {
+            /* Without free descriptors the event would fire all the time. The timer tries again. */
+            if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED)
+                (void)watch(listener, EPOLL_CTL_MOD, socket, 0);
+            return;
+        }
+        set_options(fd);
+        if (add(listener, fd, (struct sockaddr *)&peer, len))
+            tide__rpc_acceptor_take(listener->acceptor, socket->fd, fd);
+        else
+            (void)close(fd);
+    }
+}
+
+/* Returns how many bytes gRPC has read from a socket. */
+static int64_t bytes_read(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof(info);
+    int unread = 0;
+
+    (void)ioctl(fd, FIONREAD, &unread);
+    (void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len);
+    return (int64_t)info.tcpi_bytes_received - unread;
+}
+
+static void on_tick(struct tide__direct_socket *timer, uint32_t events)
+{
+    struct tide__rpc_listener *listener =
+        (struct tide__rpc_listener *)(void *)((char *)timer -
+                                              offsetof(struct tide__rpc_listener, timer));
+    const int64_t now_ms = tide_clock_mono_ms();
+    uint64_t ticks;
+
+    (void)events;
+    (void)!read(timer->fd, &ticks, sizeof(ticks));
+    (void)watch(listener, EPOLL_CTL_MOD, &listener->socket, EPOLLIN);
+    pthread_mutex_lock(&listener->lock);
+    for (struct connection *at = listener->newest; at != NULL; at = at->next) {
+        if (at->is_untrusted && at->over_ms == 0 && bytes_read(at->socket.fd) > UNTRUSTED_BYTES_MAX)
+            at->over_ms = now_ms;
+        if (at->is_untrusted && at->over_ms != 0 && now_ms - at->over_ms >= UNTRUSTED_GRACE_MS)
+            shut_locked(at);
+    }
+    pthread_mutex_unlock(&listener->lock);
+    if (atomic_load(&listener->untrusted) > 0)
+        start_timer(listener);
+}
+
+/* ---- Starting and stopping ---- */
+
+enum tide_err tide__rpc_listener_new(struct tide_rpc_env *env, const char *address, uint16_t *port,
+                                     struct tide__rpc_listener **out, struct tide_diag *diag)
+{
+    struct tide__rpc_listener *listener = tide_mem_new(sizeof(*listener));
+    enum tide_err err;
+
+    if (listener == NULL)
+        return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "no memory to listen on %s", address);
+    listener->loop = env->direct;
+    listener->socket = (struct tide__direct_socket){on_client, -1};
+    listener->timer = (struct tide__direct_socket){
+        on_tick, timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
+    pthread_mutex_init(&listener->lock, NULL);
+    err = listener->timer.fd >= 0 ? tide_listen(address, &listener->socket.fd, port, diag)
+                                  : tide_diag_err(diag, TIDE_ERR_IO, "cannot listen on %s: %s",
+                                                  address, strerror(errno));
+    if (err == TIDE_OK)
+        *out = listener;
+    else
+        tide__rpc_listener_free(listener);
+    return err == TIDE_ERR_BUSY ? TIDE_ERR_IO : err;
+}
+
+enum tide_err tide__rpc_listener_start(struct tide__rpc_listener *listener, void *acceptor)
+{
+    listener->acceptor = acceptor;
+    return watch(listener, EPOLL_CTL_ADD, &listener->timer, EPOLLIN) &&
+                   watch(listener, EPOLL_CTL_ADD, &listener->socket, EPOLLIN)
+               ? TIDE_OK
+               : TIDE_ERR_NO_MEMORY;
+}
+
+void tide__rpc_listener_shut(struct tide__rpc_listener *listener)
+{
+    if (listener->socket.fd < 0)
+        return;
+    (void)watch(listener, EPOLL_CTL_DEL, &listener->socket, 0);
+    (void)watch(listener, EPOLL_CTL_DEL, &listener->timer, 0);
+    tide__direct_loop_wait(listener->loop); /* Its thread may be accepting a connection. */
+    (void)close(listener->socket.fd);
+    listener->socket.fd = -1;
+}
+
+void tide__rpc_listener_free(struct tide__rpc_listener *listener)
+{
+    if (listener == NULL)
+        return;
+    tide__rpc_listener_shut(listener);
+    pthread_mutex_lock(&listener->lock);
+    for (struct connection *at = listener->newest; at != NULL; at = at->next)
+        (void)watch(listener, EPOLL_CTL_DEL, &at->socket, 0);
+    pthread_mutex_unlock(&listener->lock);
+    tide__direct_loop_wait(listener->loop); /* Its thread may be in on_hangup(). */
+    for (struct connection *at = listener->newest, *next; at != NULL; at = next) {
+        next = at->next;
+        connection_free(at);
+    }
+    if (listener->timer.fd >= 0)
+        (void)close(listener->timer.fd);
+    pthread_mutex_destroy(&listener->lock);
+    tide_mem_free(listener);
+}
