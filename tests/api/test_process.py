@@ -167,6 +167,13 @@ class Life(unittest.TestCase):
         with Tidemark(prefix=["prlimit", "--nofile=64:2000"]) as tide:
             self.assertEqual(tide.metrics()["process_max_fds"], 2000)
 
+    def test_closed_standard_descriptors_are_not_reused(self):
+        """Otherwise log lines would be written into a file of the data directory."""
+        with Tidemark(prefix=["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh"]) as tide:
+            self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 1.0)])).status, 204)
+            self.assertEqual([os.readlink("/proc/%d/fd/%d" % (tide.process.pid, fd)) for fd in range(3)], ["/dev/null"] * 3)
+            self.assertEqual(tide.stop(), 0)
+
     def test_second_start_is_refused(self):
         with Tidemark() as tide:
             second = subprocess.run([PROGRAM, "run", "--data-dir", tide.data_dir, "--http-listen", "127.0.0.1:0"],

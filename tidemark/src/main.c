@@ -7,8 +7,10 @@
 #include "process.h"
 #include "run.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 static const char usage_text[] =
     "tidemark: a durable time-series store that Prometheus writes to and PromQL reads from\n"
@@ -179,6 +181,23 @@ static int check_config(int argc, char **argv)
         return failure(err, &diag);
     return faults == 0 ? 0 : 1;
 }
+
+/* Opens the standard descriptors that are closed. Otherwise a file or a socket would get their
+ * number, and log lines would be written into it. */
+static void open_standard_descriptors(int argc, char **argv, char **environment)
+{
+    (void)argc;
+    (void)argv;
+    (void)environment;
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        /* open() takes the lowest free number. Without /dev, writes to a directory just fail. */
+        if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) < 0)
+            (void)!open("/", O_RDONLY);
+}
+
+/* Shared libraries open descriptors before main(), so this has to run before their constructors. */
+static void (*const before_libraries)(int, char **, char **)
+    __attribute__((section(".preinit_array"), used)) = open_standard_descriptors;
 
 int main(int argc, char **argv)
 {
