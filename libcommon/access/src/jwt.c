@@ -14,6 +14,8 @@
 #define TOKEN_BYTES_MAX 16384u
 /* Most tenants in one token. */
 #define TENANTS_MAX 1000u
+/* Deepest nesting of JSON. The parser recurses, and reads a token before its signature is known. */
+#define DEPTH_MAX 32
 /* Clocks may differ by this much. */
 #define CLOCKS_S 10
 #define AGAIN_S 3600
@@ -29,12 +31,30 @@ static enum tide_err denied(struct tide_diag *diag, const char *why)
     return tide_diag_err(diag, TIDE_ERR_DENIED, "the token is not accepted: %s", why);
 }
 
+static bool is_too_deep(struct tide_slice json)
+{
+    bool in_string = false;
+    int depth = 0;
+
+    for (size_t i = 0; i < json.len && depth <= DEPTH_MAX; i++) {
+        const uint8_t c = json.ptr[i];
+
+        if (c == '"')
+            in_string = !in_string;
+        else if (in_string)
+            i += c == '\\';
+        else
+            depth += (c == '[' || c == '{') - (c == ']' || c == '}');
+    }
+    return depth > DEPTH_MAX;
+}
+
 static json_t *decode(struct tide_slice text, struct tide_arena *arena)
 {
     struct tide_slice json;
     json_t *value;
 
-    if (!tide__base64url(text, arena, &json))
+    if (!tide__base64url(text, arena, &json) || is_too_deep(json))
         return NULL;
     value = json_loadb((const char *)json.ptr, json.len, JSON_REJECT_DUPLICATES, NULL);
     if (json_is_object(value))
