@@ -167,7 +167,10 @@ static void name_sender(struct tide__stager *s, const struct tide_write_item *it
 
     if (!tide_sieve_is_shared(&s->rules, replica, cluster))
         replica = cluster = (struct tide_slice){NULL, 0};
-    tide_push_sender(&stage->builder, cluster, replica);
+    /* These labels are not stored, or need not be, so nothing else has checked their length. */
+    tide_push_sender(&stage->builder,
+                     tide_slice_cut_utf8(cluster, s->stored_limits.label_value_bytes_max),
+                     tide_slice_cut_utf8(replica, s->stored_limits.label_value_bytes_max));
     s->staged_bytes += stage->builder.senders.len - before;
 }
 

@@ -10,6 +10,9 @@
 /* Limit for the encoded pushes of one request together. A remote_write 2.0 body names strings by
  * number, so that a few of its bytes may stand for many thousands. */
 #define STAGED_BYTES_MAX ((size_t)4 * TIDE_PUSH_BYTES_MAX)
+/* Limit for the labels of one request before relabelling, where those of a series may be very long.
+ * Each time that a body names a symbol, it is compared and hashed again. */
+#define SENT_LABEL_BYTES_MAX ((size_t)1 << 30)
 
 struct tide__stagers {
     pthread_mutex_t lock; /* Guards what follows. */
@@ -162,21 +165,6 @@ void tide__stagers_sieve_set(struct tide__stagers *all, struct tide_sieve *sieve
     tide_sieve_unref(before);
 }
 
-/* Sets the limits for the tenant whose request begins. */
-static void limits_begin(struct tide__stager *s)
-{
-    const struct tide_tenant_limits own =
-        tide_limits_get(s->options.tenant_limits, s->body->tenant);
-
-    s->limits = s->options.limits;
-    if (own.labels_per_series_max != 0)
-        s->limits.labels_per_series_max = own.labels_per_series_max;
-    if (own.label_name_bytes_max != 0)
-        s->limits.label_name_bytes_max = own.label_name_bytes_max;
-    if (own.label_value_bytes_max != 0)
-        s->limits.label_value_bytes_max = own.label_value_bytes_max;
-}
-
 /* ---- Relabelling ---- */
 
 /* Returns whether series may be stored with other labels than those that were sent. */
@@ -202,17 +190,41 @@ static void rules_begin(struct tide__stager *s)
     s->wire_seed = s->label_seed ^ s->key_salt;
 }
 
+/* Sets the limits for the tenant whose request begins, after its rules. */
+static void limits_begin(struct tide__stager *s)
+{
+    const struct tide_tenant_limits own =
+        tide_limits_get(s->options.tenant_limits, s->body->tenant);
+
+    s->limits = s->options.limits;
+    if (own.labels_per_series_max != 0)
+        s->limits.labels_per_series_max = own.labels_per_series_max;
+    if (own.label_name_bytes_max != 0)
+        s->limits.label_name_bytes_max = own.label_name_bytes_max;
+    if (own.label_value_bytes_max != 0)
+        s->limits.label_value_bytes_max = own.label_value_bytes_max;
+    s->stored_limits = s->limits;
+    if (!changes_labels(s))
+        return;
+    s->limits.truncated_bytes_max = s->limits.label_value_bytes_max;
+    s->limits.label_bytes_max = SENT_LABEL_BYTES_MAX;
+    s->limits.labels_per_series_max = TIDE_RELABEL_LABELS_MAX;
+    s->limits.label_name_bytes_max = TIDE_RELABEL_VALUE_BYTES_MAX;
+    s->limits.label_value_bytes_max = TIDE_RELABEL_VALUE_BYTES_MAX;
+}
+
 /* Returns what rules may have done to labels so that they cannot be stored, or NULL. */
 static const char *fault_of(const struct tide_write_limits *limits, struct tide_labels labels)
 {
     if (labels.count > limits->labels_per_series_max)
-        return "makes too many labels";
+        return "leaves too many labels (write.labels_per_series_max)";
     for (size_t i = 0; i < labels.count; i++) {
         if (labels.pairs[i].name.len == 0)
             return "makes a label without a name";
-        if (labels.pairs[i].name.len > limits->label_name_bytes_max ||
-            labels.pairs[i].value.len > limits->label_value_bytes_max)
-            return "makes a label that is too long";
+        if (labels.pairs[i].name.len > limits->label_name_bytes_max)
+            return "leaves a label name that is too long (write.label_name_bytes_max)";
+        if (labels.pairs[i].value.len > limits->label_value_bytes_max)
+            return "leaves a label value that is too long (write.label_value_bytes_max)";
     }
     return tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC)).len == 0 ? "leaves no metric name"
                                                                            : NULL;
@@ -249,7 +261,7 @@ static enum tide_err relabel(struct tide__stager *s, struct tide_labels *labels,
         return refuse_relabelled(before, "makes labels that are too long or too many", diag);
     if (err != TIDE_OK)
         return err;
-    fault = fault_of(&s->limits, *labels);
+    fault = fault_of(&s->stored_limits, *labels);
     if (fault != NULL)
         return refuse_relabelled(before, fault, diag);
     s->new_metric = tide_labels_get(*labels, TIDE_SLICE(TIDE_LABEL_METRIC));
@@ -454,8 +466,8 @@ enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__writ
     s->lookup_count = 0;
     for (uint32_t i = 0; i < s->options.shard_count; i++)
         s->stages[i].builder.replaces = body->replaces;
-    limits_begin(s);
     rules_begin(s);
+    limits_begin(s);
     err = body_open(s, body, &outcome->diag);
     if (err == TIDE_OK)
         err = body->door->stage(s, tide_buf_view(&s->decoded));
@@ -472,6 +484,7 @@ void tide__stage_print(struct tide__stagers *stagers, const struct tide__write_b
 
     if (s != NULL) {
         s->body = body;
+        rules_begin(s);
         limits_begin(s);
     }
     if (s == NULL || body_open(s, body, NULL) != TIDE_OK ||

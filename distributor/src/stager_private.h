@@ -41,8 +41,10 @@ struct tide__stager {
     /* For the request that is being staged. */
     const struct tide__write_body *body;
     struct tide__write_outcome *outcome;
-    struct tide_write_limits limits; /* The tenant's limits. */
-    size_t staged_bytes;             /* Labels, histograms, exemplars and metadata. */
+    struct tide_write_limits stored_limits; /* The tenant's limits. */
+    /* The limits for readers of bodies. Those of labels are wider if labels may still change. */
+    struct tide_write_limits limits;
+    size_t staged_bytes;  /* Labels, histograms, exemplars and metadata. */
     uint32_t first_stage; /* Where series are added: 0, or the number of shards for increments. */
     /* Seeds the keys that series have in the cache. It differs for each version of the tenant's
      * relabelling rules, and so does key_salt. */

@@ -54,6 +54,34 @@ class Relabel(unittest.TestCase):
             reply = self.tide.request("POST", "/-/reload")
             self.assertIn(b"write_relabel_configs: tenant team, rule 1: 'regex' is invalid: missing )", reply.body)
 
+    def test_limits_of_labels_apply_after_the_rules(self):
+        rules = [{"regex": "extra.*", "action": "labeldrop"}, RULES[0]]
+        extras = [{"extra": "x" * 100000}, {"extra" + "x" * 2000: "v"}, {"extra%d" % i: "v" for i in range(300)}]
+
+        def send(protocol, name, labels):
+            if protocol == "1.0":
+                return tide.write(v1_series(dict(labels, __name__=name), [(1000, 1.0)]))
+            if protocol == "2.0":
+                return tide.write(v2_request([(dict(labels, __name__=name), [(1000, 1.0)], [], None)]), content_type=V2)
+            if protocol == "text":
+                return tide.request("POST", "/api/v1/import/prometheus", "%s{%s} 1 1000\n" % (name, ",".join('%s="%s"' % pair for pair in labels.items())))
+            point = {"timeUnixNano": "1000000000", "asInt": "1", "attributes": [{"key": k, "value": {"stringValue": v}} for k, v in labels.items()]}
+            body = {"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": name, "gauge": {"dataPoints": [point]}}]}]}]}
+            return tide.request("POST", "/v1/metrics", json.dumps(body), {"Content-Type": "application/json"})
+
+        with Tidemark(config=config(rules)) as tide:
+            for p, protocol in enumerate(("1.0", "2.0", "text", "otlp")):
+                with self.subTest(protocol):
+                    for i, labels in enumerate(extras + [{"drop": "yes", "kept": "x" * 5000}]):
+                        reply = send(protocol, "p%d" % p, dict(labels, i=str(i)))
+                        self.assertIn((reply.status, reply.body), ((204, b""), (200, b""), (200, b"{}")))
+                    self.assertEqual(sorted(s["metric"]["i"] for s in tide.query("p%d[1h]" % p, 1001)), ["0", "1", "2"])
+                    self.assertIn(b"write.label_value_bytes_max", send(protocol, "refused", {"kept": "x" * 5000}).body)
+                    self.assertIn(b"write.labels_per_series_max", send(protocol, "refused", {"kept%d" % i: "v" for i in range(64)}).body)
+            self.assertEqual(tide.query("refused[1h]", 1001), [])
+            long = dict.fromkeys(("extra%d" % i for i in range(2000)), "x" * 1000000)  # One symbol, which makes 2 GB.
+            self.assertEqual(send("2.0", "refused", long).status, 413)
+
     def send(self, version, replica, ms, value, tenant=None, **labels):
         labels = dict({"__name__": "x", "__replica__": replica}, **labels)
         body = v2_request([(labels, [(ms, float(value))], [], None)]) if version == 2 else v1_series(labels, [(ms, float(value))])

@@ -259,6 +259,15 @@ static const struct tide_slice *tidy(struct tide_label *pairs, size_t *count)
     return NULL;
 }
 
+static enum tide_err too_long_together(struct tide_diag *diag)
+{
+    if (diag != NULL)
+        diag->text[0] = '\0'; /* A bad series is not why the body is refused. */
+    return tide_diag_err(
+        diag, TIDE_ERR_TOO_LARGE,
+        "the labels of this request are too long together: send fewer in one request");
+}
+
 /* Reads the labels as they were sent into scanner->pairs, and sets in scanner->repairs what must be
  * corrected. */
 static enum tide_err read_labels(struct tide_write_scanner *scanner,
@@ -284,6 +293,10 @@ static enum tide_err read_labels(struct tide_write_scanner *scanner,
         fault = tide__label_fault(&source, label);
         if (fault != NULL)
             return tide__bad_label(subject, diag, &label.name, fault);
+        scanner->label_bytes += label.name.len + label.value.len;
+        if (scanner->limits->label_bytes_max != 0 &&
+            scanner->label_bytes > scanner->limits->label_bytes_max)
+            return too_long_together(diag);
         empty += label.value.len == 0;
         if (count == used_max * TIDE__LABELS_SENT_FACTOR || count - empty + 1 > used_max)
             return tide__bad_label(subject, diag, NULL, TIDE__TOO_MANY_LABELS);

@@ -36,13 +36,13 @@ bool tide__write_metadata_v1(const struct tide_write_limits *limits, struct tide
     out->kind = metric_kind(kind);
     if (out->metric.len == 0)
         *why = "no metric name";
-    else if (out->metric.len > limits->label_value_bytes_max)
+    else if (out->metric.len > tide_write_truncated_bytes(limits))
         *why = "the metric name is too long";
     else if (!tide_slice_is_utf8(out->metric) || !tide_slice_is_utf8(out->help) ||
              !tide_slice_is_utf8(out->unit))
         *why = "text that is not valid UTF-8";
-    out->help = tide_slice_cut_utf8(out->help, limits->label_value_bytes_max);
-    out->unit = tide_slice_cut_utf8(out->unit, limits->label_value_bytes_max);
+    out->help = tide_slice_cut_utf8(out->help, tide_write_truncated_bytes(limits));
+    out->unit = tide_slice_cut_utf8(out->unit, tide_write_truncated_bytes(limits));
     return true;
 }
 
@@ -67,7 +67,7 @@ static struct tide_slice metadata_symbol(const struct tide_write_scanner *scanne
         return (struct tide_slice){0};
     }
     return tide_slice_cut_utf8((struct tide_slice){symbol->ptr, symbol->len},
-                               scanner->limits->label_value_bytes_max);
+                               tide_write_truncated_bytes(scanner->limits));
 }
 
 bool tide__write_metadata_v2(const struct tide_write_scanner *scanner, struct tide_wire *w,

@@ -116,6 +116,7 @@ enum tide_err tide_write_scanner_start(struct tide_write_scanner *scanner,
     scanner->series_index = 0;
     scanner->metadata_index = 0;
     scanner->sample_total = 0;
+    scanner->label_bytes = 0;
     scanner->symbol_count = 0;
     scanner->exemplar_cursor = (struct write_cursor){0};
     scanner->histogram_cursor = (struct write_cursor){0};

@@ -61,6 +61,7 @@ struct tide_write_scanner {
     uint32_t series_index;
     uint32_t metadata_index;
     size_t sample_total; /* Samples read from the body so far. */
+    size_t label_bytes;  /* The same for the names and values of labels. */
 
     struct tide_sample *samples; /* Samples of the current item. */
     size_t sample_capacity;

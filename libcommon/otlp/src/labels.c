@@ -8,7 +8,7 @@
 
 /* Most attributes of a resource, a scope or a data point. A series has fewer labels. */
 #define ATTRIBUTES_MAX 1024u
-/* Longest value of an attribute: no limit for labels is higher. */
+/* Longest value of an attribute: no limit for stored labels is higher. */
 #define VALUE_BYTES_MAX 65535u
 /* Most bytes of labels that are made of one body, refused ones included. It is more than a request
  * may send to all shards. */
@@ -47,7 +47,7 @@ static bool is_promoted(const struct tide_otlp_options *options, struct tide_sli
  * If a name repeats, one of them counts.
  * of_resource  NULL, unless the message is a resource. Its attributes whose values cannot be read
  *              are left out, if these options make them labels of target_info alone. */
-static enum tide_err read_attributes(struct tide_slice message, uint32_t field,
+static enum tide_err read_attributes(struct tide_slice message, uint32_t field, size_t bytes_max,
                                      const struct tide_otlp_options *of_resource,
                                      struct tide_arena *arena, struct attributes *out,
                                      const char **why)
@@ -78,7 +78,7 @@ static enum tide_err read_attributes(struct tide_slice message, uint32_t field,
             return err;
         if (!tide__otlp_key_value(&m, &out->items[out->count].name, &value))
             goto malformed;
-        err = tide__otlp_value(value, VALUE_BYTES_MAX, arena, &out->items[out->count].value, why);
+        err = tide__otlp_value(value, bytes_max, arena, &out->items[out->count].value, why);
         if (err == TIDE_ERR_INVALID && of_resource != NULL &&
             !is_identifying(out->items[out->count].name) &&
             !is_promoted(of_resource, out->items[out->count].name)) {
@@ -144,8 +144,8 @@ static enum tide_err read_resource(struct tide_otlp_reader *r)
     tide_arena_reset(resource->arena);
     resource->fault = NULL;
     resource->job = resource->instance = (struct tide_slice){0};
-    err = read_attributes(resource->record, 1, r->options, resource->arena, &attributes,
-                          &resource->fault);
+    err = read_attributes(resource->record, 1, VALUE_BYTES_MAX, r->options, resource->arena,
+                          &attributes, &resource->fault);
     resource->attributes = attributes.items;
     resource->attribute_capacity = attributes.capacity;
     resource->attribute_count = err == TIDE_OK ? attributes.count : 0;
@@ -306,7 +306,7 @@ static enum tide_err add_scope(struct tide_otlp_reader *r, const struct tide_otl
     }
     if (name.len == 0)
         return TIDE_OK;
-    err = read_attributes(metric->scope, 3, NULL, r->arena, &attributes, why);
+    err = read_attributes(metric->scope, 3, VALUE_BYTES_MAX, NULL, r->arena, &attributes, why);
     r->attributes = attributes.items;
     r->attribute_capacity = attributes.capacity;
     if (err == TIDE_OK)
@@ -326,8 +326,12 @@ static enum tide_err add_point(struct tide_otlp_reader *r, const struct tide_otl
 {
     struct attributes attributes = {r->attributes, 0, r->attribute_capacity};
     size_t kept = 0;
-    enum tide_err err = read_attributes(series->attributes, series->attributes_field, NULL,
-                                        r->arena, &attributes, why);
+    /* The limit is higher before relabelling. */
+    const size_t bytes_max = r->limits->label_value_bytes_max > VALUE_BYTES_MAX
+                                 ? r->limits->label_value_bytes_max
+                                 : VALUE_BYTES_MAX;
+    enum tide_err err = read_attributes(series->attributes, series->attributes_field, bytes_max,
+                                        NULL, r->arena, &attributes, why);
 
     r->attributes = attributes.items;
     r->attribute_capacity = attributes.capacity;
@@ -358,7 +362,7 @@ static enum tide_err add_target_info(struct tide_otlp_reader *r, const char **wh
     /* A command line may be longer than a label. */
     for (size_t i = 0; i < r->pair_count; i++)
         r->pairs[i].value =
-            tide_slice_cut_utf8(r->pairs[i].value, r->limits->label_value_bytes_max);
+            tide_slice_cut_utf8(r->pairs[i].value, tide_write_truncated_bytes(r->limits));
     return err;
 }
 
@@ -559,7 +563,7 @@ enum tide_err tide_otlp_labels(struct tide_otlp_reader *r, const struct tide_otl
 bool tide_otlp_metadata(struct tide_otlp_reader *r, const struct tide_otlp_metric *metric,
                         struct tide_metadata *out)
 {
-    const size_t bytes_max = r->limits->label_value_bytes_max;
+    const size_t bytes_max = tide_write_truncated_bytes(r->limits);
 
     read_name(r, metric);
     if (r->name.fault != NULL || r->name.text.failed || r->name.text.len > bytes_max ||
@@ -617,7 +621,8 @@ static enum tide_err exemplar_labels(struct tide_otlp_reader *r, struct tide_sli
     size_t chars = 0, count = 0;
     struct tide_label *pairs;
     const char *ignored = NULL;
-    enum tide_err err = read_attributes(record, 7, NULL, r->exemplar_arena, &attributes, &ignored);
+    enum tide_err err =
+        read_attributes(record, 7, VALUE_BYTES_MAX, NULL, r->exemplar_arena, &attributes, &ignored);
 
     r->attributes = attributes.items;
     r->attribute_capacity = attributes.capacity;

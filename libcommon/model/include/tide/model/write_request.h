@@ -17,8 +17,20 @@ struct tide_write_limits {
     uint32_t label_value_bytes_max; /* Default 4096. */
     uint32_t symbols_max;           /* Version 2.0: entries of the symbol table. */
     uint32_t samples_max;           /* Limit for one body, native histograms included. */
+    /* Texts that are truncated rather than refused, such as help, get this length. 0:
+     * label_value_bytes_max. */
+    uint32_t truncated_bytes_max;
+    /* Limit for all that tide_write_labels() reads of one body; beyond it, that fails with
+     * TIDE_ERR_TOO_LARGE. 0: none. */
+    size_t label_bytes_max;
 };
 extern const struct tide_write_limits tide_write_limits_default;
+
+static inline uint32_t tide_write_truncated_bytes(const struct tide_write_limits *limits)
+{
+    return limits->truncated_bytes_max != 0 ? limits->truncated_bytes_max
+                                            : limits->label_value_bytes_max;
+}
 
 enum tide_write_encoding {
     TIDE_ENCODING_SNAPPY,
