@@ -71,6 +71,7 @@ struct write_request {
     uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
                                refused; UINT32_MAX: none. */
     enum tide_err refused_why;
+    enum tide_err info_why;         /* Why a shard refused a sample of target_info. */
     struct tide_buf refused_points; /* If parts may be stored: a bit for each item of the body. */
 };
 
@@ -206,6 +207,29 @@ static void answer_partial(struct write_request *request, enum tide_err err)
         answer(request, door->status_ok, request->outcome.diag.text);
     else
         answer_err(request, err);
+}
+
+/* Answers a request of which no sample of the sender was refused. If the protocol has warnings, the
+ * answer says what else was dropped. */
+static void answer_stored(struct write_request *request)
+{
+    const struct tide__write_outcome *outcome = &request->outcome;
+    const uint64_t exemplars = outcome->faults.counts[TIDE__FAULT_EXEMPLAR_REFUSED];
+    struct tide_diag warning = {{0}};
+
+    if (request->body.door->may_store_part) {
+        /* Only target_info belongs to no data point. */
+        if (outcome->samples_refused > 0)
+            tide_diag_set(&warning, "%llu samples of target_info refused: %s",
+                          (unsigned long long)outcome->samples_refused,
+                          tide_err_text(request->info_why));
+        if (exemplars > 0)
+            tide_diag_set(&warning,
+                          "%llu exemplars dropped: they are out of order, too old or too new",
+                          (unsigned long long)exemplars);
+        tide_diag_set(&warning, "%s", outcome->faults.first.text);
+    }
+    answer(request, request->body.door->status_ok, warning.text[0] != '\0' ? warning.text : NULL);
 }
 
 /* ---- Room ---- */
@@ -392,6 +416,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
         request->outcome.faults.counts[tide__fault_of(reject->why)]++;
         if (request->body.door->may_store_part)
             count_refused_point(request, push->items[reject->index]);
+        if (push->items[reject->index] == UINT32_MAX)
+            request->info_why = reject->why;
         if (goes_first(request, push->items[reject->index], reject->why)) {
             request->first_refused = push->items[reject->index];
             request->refused_why = reject->why;
@@ -524,7 +550,7 @@ static void finish(struct write_request *request)
     } else if (request->outcome.series_refused > 0 || request->outcome.diag.text[0] != '\0') {
         answer_partial(request, TIDE_ERR_INVALID);
     } else {
-        answer(request, request->body.door->status_ok, NULL);
+        answer_stored(request);
     }
 }
 
