@@ -1,5 +1,6 @@
 #include "tide/maintenance/backup.h"
 
+#include "backup_pushes_private.h"
 #include "home_private.h"
 
 #include "tide/base/clock.h"
@@ -131,6 +132,18 @@ static enum tide_err add_rules(const struct tide_backup *backup, struct tide_sli
     return err;
 }
 
+static void add_rule_state(void *context, const struct tide_document *document)
+{
+    Store__Document state = STORE__DOCUMENT__INIT, *states = &state;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+
+    state.key = tide_proto_bytes(document->key);
+    state.value = tide_proto_bytes(document->value);
+    message.n_rule_states = 1;
+    message.rule_states = &states;
+    tide_proto_write(&message, context);
+}
+
 /* Reads the parameter "shard": *first and *end stay as they are if there is none. */
 static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t *first, uint32_t *end,
                                  struct tide_diag *diag)
@@ -173,6 +186,31 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     message.identity_seed = backup->options.identity_seed;
     message.shards = backup->options.shard_count;
     message.tenant = tide_proto_bytes(filter.tenant);
+    tide_proto_write(&message, &body);
+    respond(x, err, &diag, &body);
+}
+
+/* Answers with a Backup that has the metadata and exemplars of the parameter "tenant", or without
+ * it the states of all groups of rules. */
+static void handle_state(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_options *options = &((const struct tide_backup *)context)->options;
+    const struct tide_documents *documents = options->documents;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    struct tide_slice tenant;
+    enum tide_err err;
+
+    if (!tide_http_param(x, "tenant", &tenant)) {
+        err =
+            documents->list(documents->context, options->rule_states, add_rule_state, &body, &diag);
+    } else {
+        err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
+        if (err == TIDE_OK)
+            err = tide__backup_pushes_write(options, tenant, &body, &diag);
+    }
+    message.shards = options->shard_count; /* So the answer is never empty. */
     tide_proto_write(&message, &body);
     respond(x, err, &diag, &body);
 }
@@ -369,6 +407,64 @@ static void handle_add(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
+/* ---- Adding metadata, exemplars and states of rules ---- */
+
+static void handle_add_push(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup *backup = context;
+    struct tide_slice tenant = {NULL, 0};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    (void)tide_http_param(x, "tenant", &tenant);
+    err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
+    if (err == TIDE_OK)
+        err = tide__backup_push_restore(&backup->options, tenant, tide_http_body(x), &diag);
+    respond(x, err, &diag, &body);
+}
+
+static void take_version(void *context, const struct tide_document *document)
+{
+    *(uint64_t *)context = document->version;
+}
+
+/* Writes the state of a group. A ruler that evaluates the group reads it when it fails to store its
+ * own. replaces: also if the group has a state. */
+static enum tide_err put_rule_state(const struct tide_documents *documents, struct tide_slice key,
+                                    struct tide_slice value, bool replaces, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_ERR_BUSY;
+
+    for (int i = 0; i < TRIES && err == TIDE_ERR_BUSY; i++) {
+        uint64_t version = 0;
+
+        diag->text[0] = '\0';
+        err = documents->get(documents->context, key, take_version, &version, diag);
+        if (err == TIDE_OK && (version == 0 || replaces))
+            err = documents->put(documents->context, key, value, version, &version, diag);
+    }
+    return err;
+}
+
+static void handle_add_rule_state(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup *backup = context;
+    struct tide_slice key = {NULL, 0}, replace = {NULL, 0};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    (void)tide_http_param(x, "key", &key);
+    (void)tide_http_param(x, "replace", &replace);
+    if (tide_slice_starts(key, backup->options.rule_states))
+        err = put_rule_state(backup->options.documents, key, tide_http_body(x),
+                             tide_slice_eq(replace, TIDE_SLICE("true")), &diag);
+    else
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "\"key\" does not name the state of a group");
+    respond(x, err, &diag, &body);
+}
+
 /* ---- Life ---- */
 
 enum tide_err tide_backup_new(const struct tide_backup_options *options, struct tide_backup **out)
@@ -402,6 +498,12 @@ size_t tide_backup_routes(struct tide_backup *backup,
          FORM_BYTES_MAX, handle_block, backup},
         {"POST", "/api/v1/admin/restore/block", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          TIDE_BACKUP_ADDED_BYTES_MAX, handle_add, backup},
+        {"POST", "/api/v1/admin/backup/state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_state, backup},
+        {"POST", "/api/v1/admin/restore/push", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         TIDE_PUSH_BYTES_MAX, handle_add_push, backup},
+        {"POST", "/api/v1/admin/restore/rule_state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         TIDE_DOCUMENT_VALUE_BYTES_MAX, handle_add_rule_state, backup},
     };
     const size_t count = sizeof(all) / sizeof(all[0]);
 

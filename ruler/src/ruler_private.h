@@ -13,7 +13,7 @@
 #include <pthread.h>
 
 /* Keys of the documents with the states of groups. */
-#define TIDE__STATES_PREFIX "ruler/state/"
+#define TIDE__STATES_PREFIX TIDE_RULER_STATE_KEYS
 #define TIDE__STATE_KEY_BYTES (sizeof(TIDE__STATES_PREFIX) + 32)
 
 /* Writes the key of a group's document, NUL-terminated. */

@@ -13,7 +13,7 @@ import unittest
 import object_store
 from backups import check_steps, run, start
 from steps import Load
-from tidemark import STALE_BITS, Tidemark, histogram, v1_series
+from tidemark import STALE_BITS, Tidemark, histogram, v1_metadata, v1_series
 
 HOUR = 3600
 DAY = 24 * HOUR
@@ -94,6 +94,50 @@ class Backups(unittest.TestCase):
                     self.assertEqual(samples(other, tenant), expected[tenant])
                 write(other, "a", START + 30 * DAY, START + 30 * DAY + HOUR, 3)
                 self.assertGreater(len(samples(other, "a")['{"__name__": "h"}'][1]), len(expected["a"]['{"__name__": "h"}'][1]))
+
+    def test_metadata_exemplars_and_alerts_come_back(self):
+        group = "{name: g, interval: 1s, rules: [{alert: %s, expr: vector(1), for: 6h}]}"
+        rule_file = os.path.join(tempfile.mkdtemp(prefix="tidemark-rules-"), "rules.yml")
+        self.addCleanup(shutil.rmtree, os.path.dirname(rule_file))
+        with open(rule_file, "w", encoding="utf-8") as f:
+            f.write("groups: [%s]" % (group % "InFile"))
+        config = "ruler: {rule_files: [%s]}\nshards: " % rule_file
+
+        def data(tide, path, tenant=None, **params):
+            return tide.get("/api/v1/" + path, tenant=tenant, **params).json()["data"]
+
+        def alerts(tide, are_right):
+            """Returns when each alert began, as soon as that is right."""
+            deadline = time.monotonic() + 120
+            while True:
+                began = {alert["labels"]["alertname"]: alert["activeAt"] for alert in data(tide, "alerts")["alerts"]}
+                if are_right(began):
+                    return began
+                self.assertLess(time.monotonic(), deadline, began)
+                time.sleep(0.1)
+
+        def exemplars(tide, tenant):
+            return sorted(data(tide, "query_exemplars", tenant, query="paid"), key=lambda series: series["seriesLabels"]["i"])
+
+        tide = self.start(config + "2")
+        self.assertEqual(tide.request("POST", "/config/v1/rules/team", group % "Managed").status, 202)
+        body = b"".join(v1_series({"__name__": "paid", "i": str(i)}, [(START * 1000, 1.0)], [({"id": str(k)}, k, START * 1000 + k) for k in range(3)])
+                        for i in range(20))
+        self.assertEqual(tide.write(body + v1_metadata("paid", 1, "Paid.") + v1_metadata("open", 2, "Old."), tenant="a").status, 204)
+        began = alerts(tide, lambda began: len(began) == 2)
+        run("backup", tide, self.place)
+
+        other = self.start(config + "3")
+        self.assertEqual(other.write(v1_metadata("open", 2, "New."), tenant="a").status, 204)
+        self.assertNotEqual(alerts(other, len)["InFile"], began["InFile"])
+        run("restore", other, self.place)
+        alerts(other, lambda now: now == began)
+        self.assertEqual({name: entries[0]["help"] for name, entries in data(other, "metadata", "a").items()}, {"paid": "Paid.", "open": "New."})
+        run("restore", other, self.place, "--tenant", "a", "--as", "b")
+        self.assertEqual(data(other, "metadata", "b"), data(tide, "metadata", "a"))
+        self.assertEqual([len(series["exemplars"]) for series in exemplars(tide, "a")], [3] * 20)
+        for tenant in "ab":
+            self.assertEqual(exemplars(other, tenant), exemplars(tide, "a"))
 
     def test_one_tenant_into_a_store_in_use(self):
         tide = self.start("shards: 2\n")

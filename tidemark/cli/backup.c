@@ -11,6 +11,8 @@
 #include "tide/maintenance/backup.h"
 #include "tide/model/tenant.h"
 
+#include "ruler.pb-c.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,9 +47,9 @@ static const char usage_text[] =
     "  --timeout DURATION  how long a request is tried again while the server cannot answer it\n"
     "                      (default: 5m)\n"
     "Access to S3 comes from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and\n"
-    "AWS_ENDPOINT_URL, or from the role of the pod or machine. Exemplars, metadata of metrics,\n"
-    "states of alerts and the configuration are not in a backup. tidemark restore brings it\n"
-    "back. Exit code 3: blocks are damaged, and left out.\n";
+    "AWS_ENDPOINT_URL, or from the role of the pod or machine. The configuration and rule files\n"
+    "are not in a backup. tidemark restore brings it back.\n"
+    "Exit code 3: blocks are damaged, and left out.\n";
 
 struct backup {
     struct backup_place place;
@@ -317,6 +319,77 @@ static enum tide_err copy_all(struct backup *backup, struct tide_diag *diag)
     return err == TIDE_OK ? tide_buf_ok(&backup->lost) : err;
 }
 
+/* ---- Metadata, exemplars and states of rules ---- */
+
+/* Appends what the server has of a tenant to state, or for an empty name the states of rules. */
+static enum tide_err ask_state(struct backup *backup, struct tide_slice tenant,
+                               struct tide_buf *state, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    tide_buf_reset(&backup->request);
+    tide_buf_str(&backup->request, tenant.len == 0 ? "rules=true" : "tenant=");
+    tide_buf_slice(&backup->request, tenant); /* It has only characters that need no escapes. */
+    err = ask(backup, "/api/v1/admin/backup/state", &backup->request, LIST_BYTES_MAX, diag);
+    if (err == TIDE_OK)
+        tide_buf_slice(state, tide_buf_view(&backup->answer));
+    return err == TIDE_OK ? tide_buf_ok(state) : err;
+}
+
+/* Removes the states of other tenants' rules from the list. */
+static enum tide_err keep_own_states(struct backup *backup)
+{
+    Backup__Backup *list = backup->list;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < list->n_rule_states; i++) {
+        enum tide_err err;
+        const Ruler__Group *group =
+            tide_proto_read(&ruler__group__descriptor,
+                            tide_proto_slice(list->rule_states[i]->value), backup->arena, &err);
+
+        if (err == TIDE_ERR_NO_MEMORY)
+            return err;
+        if (group != NULL &&
+            tide_slice_eq(tide_proto_slice(group->tenant), tide_slice_str(backup->tenant)))
+            list->rule_states[kept++] = list->rule_states[i];
+    }
+    list->n_rule_states = kept;
+    return TIDE_OK;
+}
+
+/* Adds all this to the list, whose blocks are sorted by tenant. */
+static enum tide_err copy_state(struct backup *backup, struct tide_diag *diag)
+{
+    Backup__Backup *list = backup->list;
+    const Backup__Backup *state = NULL;
+    struct tide_slice last = tide_slice_str(backup->tenant == NULL ? "" : backup->tenant);
+    struct tide_buf bytes = {0};
+    enum tide_err err = ask_state(backup, TIDE_SLICE(""), &bytes, diag);
+
+    if (err == TIDE_OK && last.len > 0)
+        err = ask_state(backup, last, &bytes, diag);
+    for (size_t i = 0; err == TIDE_OK && i < list->n_blocks; i++) {
+        const struct tide_slice tenant = tide_proto_slice(list->blocks[i]->tenant);
+
+        if (!tide_slice_eq(tenant, last))
+            err = ask_state(backup, tenant, &bytes, diag);
+        last = tenant;
+    }
+    if (err == TIDE_OK)
+        state = tide_proto_read(&backup__backup__descriptor, tide_buf_view(&bytes), backup->arena,
+                                &err);
+    tide_buf_deinit(&bytes);
+    if (state == NULL)
+        return tide_diag_err(diag, err, "cannot copy metadata, exemplars and states of alerts: %s",
+                             tide_err_text(err));
+    list->n_pushes = state->n_pushes;
+    list->pushes = state->pushes;
+    list->n_rule_states = state->n_rule_states;
+    list->rule_states = state->rule_states;
+    return backup->tenant == NULL ? TIDE_OK : keep_own_states(backup);
+}
+
 /* ---- Older backups ---- */
 
 /* Notes which objects a backup needs. */
@@ -437,6 +510,8 @@ static int run(const struct flags *flags)
         err = get_list(&backup, &diag);
     if (err == TIDE_OK)
         err = copy_all(&backup, &diag);
+    if (err == TIDE_OK)
+        err = copy_state(&backup, &diag);
     if (err == TIDE_OK)
         err = write_backup(&backup, &diag);
     if (err == TIDE_OK && flags->keep > 0 && backup.left_out == 0)

@@ -205,20 +205,16 @@ static enum tide_err take_answer(void *context, struct tide_slice bytes, struct 
     return tide_buf_ok(answer);
 }
 
-/* Asks how the store divides its series among shards. */
+/* Asks how the store divides its series among shards, and which blocks it has. */
 static enum tide_err meet_store(struct restore *restore, const struct http_client_options *options,
                                 struct tide_diag *diag)
 {
     struct http_client *client = NULL;
     struct tide_buf bytes = {0};
     const struct http_sink sink = {begin_answer, take_answer, &bytes};
-    struct tide_arena *arena = tide_arena_new(0);
     struct http_answer answer;
-    Backup__Backup *store = NULL;
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    enum tide_err err = http_client_new(options, &client, diag);
 
-    if (err == TIDE_OK)
-        err = http_client_new(options, &client, diag);
     if (err == TIDE_OK)
         err = http_client_post(client, "/api/v1/admin/backup?archive=false", TIDE_SLICE("-"), &sink,
                                &answer, diag);
@@ -226,14 +222,14 @@ static enum tide_err meet_store(struct restore *restore, const struct http_clien
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server answers with status %ld: %s",
                             answer.status, answer.text);
     if (err == TIDE_OK)
-        store = tide_proto_read(&backup__backup__descriptor, tide_buf_view(&bytes), arena, &err);
-    if (store != NULL) {
-        restore->identity_seed = store->identity_seed;
-        restore->shard_count = store->shards;
+        restore->store = tide_proto_read(&backup__backup__descriptor, tide_buf_view(&bytes),
+                                         restore->arena, &err);
+    if (restore->store != NULL) {
+        restore->identity_seed = restore->store->identity_seed;
+        restore->shard_count = restore->store->shards;
     }
     http_client_free(client);
     tide_buf_deinit(&bytes);
-    tide_arena_free(arena);
     return err == TIDE_OK && restore->shard_count == 0
                ? tide_diag_err(diag, TIDE_ERR_INVALID, "the server has no shards")
                : err;
@@ -322,6 +318,9 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
 
     if (err == TIDE_OK)
         err = restore_blocks(restore, &flags->client, diag);
+    /* Before the groups are created, so that their first evaluation finds their alerts. */
+    if (err == TIDE_OK)
+        err = restore_state(restore, &flags->client, diag);
     if (err == TIDE_OK && flags->as == NULL)
         err = restore_rules(restore, flags, &groups, diag);
     printf("restored %" PRIu64 " samples and %zu groups of rules\n", restore->samples, groups);

@@ -1,4 +1,4 @@
-/* Sends blocks of a backup to a Tidemark, which may have other shards. */
+/* Sends a backup to a Tidemark, which may have other shards. */
 #ifndef TIDEMARK_RESTORE_H
 #define TIDEMARK_RESTORE_H
 
@@ -20,6 +20,7 @@ struct restore {
     size_t tombstone_count;
 
     /* The store that gets them. */
+    const Backup__Backup *store; /* What it had before. */
     uint64_t identity_seed;
     uint32_t shard_count;
 
@@ -36,6 +37,12 @@ struct restore {
 TIDE_CHECK_RESULT enum tide_err restore_blocks(struct restore *restore,
                                                const struct http_client_options *client,
                                                struct tide_diag *diag);
+
+/* Sends metadata, exemplars and the states of rules. Errors with diag: TIDE_ERR_CORRUPT; those of
+ * the server. */
+TIDE_CHECK_RESULT enum tide_err restore_state(const struct restore *restore,
+                                              const struct http_client_options *options,
+                                              struct tide_diag *diag);
 
 /* Prints how far a long step is, but not too often. */
 void restore_tell(struct restore *restore, const char *what, size_t done);

@@ -209,8 +209,9 @@ static enum tide_err open_remote(struct member *member)
                                                       .local_node = number};
     enum tide_err err = TIDE_OK;
 
-    /* Each process may write its own metrics. */
-    if ((member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER)) != 0 ||
+    /* Queriers restore metadata and exemplars. Each process may write its own metrics. */
+    if ((member->config->roles &
+         (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER)) != 0 ||
         member->config->metrics_interval_ms > 0)
         err = tide_remote_sink_new(&sink, &member->sink);
     if (err == TIDE_OK && (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)

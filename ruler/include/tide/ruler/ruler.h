@@ -101,6 +101,8 @@ const struct tide_querier_rules *tide_ruler_calls(const struct tide_ruler *ruler
 /* Keys of the documents with groups that clients manage begin with this and the tenant. Each value
  * is a message Managed of proto/ruler.proto. */
 #define TIDE_RULER_MANAGED_KEYS "ruler/managed/"
+/* The same for the states of all groups. Each value is a ruler.Group. */
+#define TIDE_RULER_STATE_KEYS "ruler/state/"
 
 #define TIDE_RULER_ROUTES_MAX 11
 /* Writes the routes by which clients manage groups of rules, and returns their number. Source:
