@@ -41,6 +41,8 @@ enum tide__fault tide__fault_of(enum tide_err err)
     switch (err) {
     case TIDE_ERR_DUPLICATE_TIMESTAMP:
         return TIDE__FAULT_DUPLICATE_TIMESTAMP;
+    case TIDE_ERR_OUT_OF_ORDER:
+        return TIDE__FAULT_OUT_OF_ORDER;
     case TIDE_ERR_TOO_OLD:
         return TIDE__FAULT_TOO_OLD;
     case TIDE_ERR_TOO_NEW:

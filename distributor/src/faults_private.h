@@ -19,6 +19,7 @@
     X(LABELS_INVALID, "labels_invalid")                                                            \
     X(HISTOGRAM_INVALID, "histogram_invalid")                                                      \
     X(DUPLICATE_TIMESTAMP, "duplicate_timestamp")                                                  \
+    X(OUT_OF_ORDER, "out_of_order")                                                                \
     X(TOO_OLD, "too_old")                                                                          \
     X(TOO_NEW, "too_new")                                                                          \
     X(LIMIT, "limit")                                                                              \

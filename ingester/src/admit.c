@@ -11,7 +11,7 @@
 
 /* Limits in percent of the memory that may be used. From here on, the largest tenants get no new
  * series, */
-#define LARGE_PERCENT 85u
+#define LARGE_PERCENT TIDE__MEMORY_REFUSES_PERCENT
 /* no tenant gets new series, */
 #define NEW_PERCENT 93u
 /* and the pushes of the largest tenants are refused. At 100 all writes are: tidemark/src/memory.c.

@@ -95,7 +95,7 @@ static enum tide_err propose_seal(struct shard *shard, int64_t cut_ms, uint64_t 
     return tide__shard_propose_wait(shard, &item, index);
 }
 
-static enum tide_err propose_publish(const struct tide__making *m, uint64_t seal,
+static enum tide_err propose_publish(const struct tide__making *m, uint64_t seal, bool evicts,
                                      int64_t started_ms, struct tide_diag *diag)
 {
     Store__Publish publish = STORE__PUBLISH__INIT;
@@ -105,6 +105,7 @@ static enum tide_err propose_publish(const struct tide__making *m, uint64_t seal
         return tide_diag_err(diag, TIDE_ERR_TIMEOUT,
                              "putting the blocks into the store took too long");
     publish.seal = seal;
+    publish.evicts = evicts;
     tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
     item.failed = item.failed || m->blocks.failed;
@@ -121,7 +122,7 @@ static void end_seal(struct shard *shard)
 /* Moves all samples before cut_ms from the heads of a shard into blocks. After a failure, the sweep
  * removes blocks that were put into the store but not published. */
 static enum tide_err archive_shard(struct archive *archive, struct shard *shard, int64_t cut_ms,
-                                   struct tide_diag *diag)
+                                   bool evicts, struct tide_diag *diag)
 {
     struct tide__making m = {
         .shard = shard, .cut_ms = cut_ms, .dir = archive->dir, .stop = &archive->stop};
@@ -139,7 +140,7 @@ static enum tide_err archive_shard(struct archive *archive, struct shard *shard,
     if (err == TIDE_OK && m.count > 0)
         err = prove_store(archive, diag);
     if (err == TIDE_OK)
-        err = propose_publish(&m, seal, start_ns / 1000000, diag);
+        err = propose_publish(&m, seal, evicts, start_ns / 1000000, diag);
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
     if (err == TIDE_OK)
         shard->archived_ms = tide_clock_mono_ms();
@@ -171,7 +172,7 @@ static enum tide_err archive_due(struct archive *archive)
         struct shard *shard = tide__looks_use(&archive->looks, ingester, id);
         struct tide_diag cause = {{0}};
         int64_t cut_ms = INT64_MIN;
-        bool soon;
+        bool soon, evicts = false;
 
         if (shard == NULL)
             continue;
@@ -181,13 +182,13 @@ static enum tide_err archive_due(struct archive *archive)
             tide_raft_node_health(ingester->node) == TIDE_OK) {
             if (tide__seal_is_left(shard))
                 end_seal(shard);
-            cut_ms = tide__due_before(shard, &soon);
+            cut_ms = tide__due_before(shard, &soon, &evicts);
         }
         /* Look at this shard again in the next turn, even if it rests. */
         if (soon && !tide__shard_is_empty(shard))
             archive->looks.seen[id] = 0;
         if (cut_ms != INT64_MIN)
-            err = archive_shard(archive, shard, cut_ms, &cause);
+            err = archive_shard(archive, shard, cut_ms, evicts, &cause);
         tide__shard_release(shard);
         if (err == TIDE_ERR_CANCELED || err == TIDE_ERR_NOT_LEADER)
             err = TIDE_OK; /* Another replica will do it. */
@@ -339,7 +340,7 @@ enum tide_err tide_ingester_archive(struct tide_ingester *ingester, uint32_t id,
     if (err != TIDE_OK)
         return err;
     pthread_mutex_lock(&ingester->archive->lock);
-    err = archive_shard(ingester->archive, shard, INT64_MAX, diag);
+    err = archive_shard(ingester->archive, shard, INT64_MAX, false, diag);
     ingester->archive->sweep_ms = 0; /* The next turn also removes unused objects. */
     pthread_mutex_unlock(&ingester->archive->lock);
     tide__shard_release(shard);

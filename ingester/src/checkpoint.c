@@ -34,7 +34,7 @@ struct frozen_tenant {
     struct tide_head_frozen *deferred_head;
     struct tide_buf exemplars;
     struct tide_buf metadata;
-    struct tide_buf merged;
+    struct tide_buf tables[TENANT_TABLES];
 };
 
 struct frozen_shard {
@@ -56,7 +56,8 @@ static void frozen_free(struct frozen_shard *frozen)
         tide__deferred_unref(frozen->tenants[i].deferred);
         tide_buf_deinit(&frozen->tenants[i].exemplars);
         tide_buf_deinit(&frozen->tenants[i].metadata);
-        tide_buf_deinit(&frozen->tenants[i].merged);
+        for (size_t k = 0; k < TENANT_TABLES; k++)
+            tide_buf_deinit(&frozen->tenants[i].tables[k]);
         tide__tenant_unref(frozen->tenants[i].tenant);
     }
     tide_buf_deinit(&frozen->header);
@@ -71,12 +72,13 @@ static enum tide_err freeze_tenant(struct tenant *tenant, struct frozen_tenant *
     out->tenant = tide__tenant_ref(tenant);
     tide_exemplars_write(atomic_load(&tenant->exemplars), &out->exemplars);
     tide_metadata_store_write(atomic_load(&tenant->metadata), &out->metadata);
-    tide__merged_write(&tenant->merged, &out->merged);
     err = tide_buf_ok(&out->exemplars);
     if (err == TIDE_OK)
         err = tide_buf_ok(&out->metadata);
-    if (err == TIDE_OK)
-        err = tide_buf_ok(&out->merged);
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++) {
+        tide__series_table_write(&tenant->tables[i], &out->tables[i]);
+        err = tide_buf_ok(&out->tables[i]);
+    }
     if (err == TIDE_OK)
         err = tide_head_freeze(tenant->head, &out->head);
     if (err == TIDE_OK && tenant->deferred != NULL) {
@@ -171,11 +173,13 @@ static enum tide_err write_section(struct tide_file_writer *writer, const struct
 static enum tide_err write_tenant(struct tide_file_writer *writer,
                                   const struct frozen_tenant *tenant, struct tide_diag *diag)
 {
-    const uint8_t more = (uint8_t)((tenant->deferred != NULL ? TIDE__TENANT_DEFERRED : 0u) |
-                                   (tenant->merged.len > 0 ? TIDE__TENANT_MERGED : 0u));
+    uint8_t more = tenant->deferred != NULL ? TIDE__TENANT_DEFERRED : 0u;
     struct tide_buf start = {0};
     enum tide_err err;
 
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        if (tenant->tables[i].len > 0)
+            more |= (uint8_t)TIDE__TENANT_TABLE(i);
     tide_buf_bytes(&start, tenant->tenant->name);
     tide_buf_u32(&start, tenant->tenant->ref_base);
     err = tide_buf_ok(&start);
@@ -192,8 +196,9 @@ static enum tide_err write_tenant(struct tide_file_writer *writer,
         err = tide_file_writer_add(writer, (struct tide_slice){&more, 1}, diag);
     if (err == TIDE_OK && tenant->deferred != NULL)
         err = tide_head_frozen_write(tenant->deferred_head, writer, diag);
-    if (err == TIDE_OK && tenant->merged.len > 0)
-        err = write_section(writer, &tenant->merged, diag);
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
+        if (tenant->tables[i].len > 0)
+            err = write_section(writer, &tenant->tables[i], diag);
     return err;
 }
 

@@ -31,7 +31,7 @@ enum tide_err tide__delete_select(struct tide_head *head, const struct tide_tomb
                                        .mint_ms = t->min_ms,
                                        .maxt_ms = t->max_ms};
 
-    return tide_head_select(head, &select, limits, out);
+    return tide_head_select_with_empty(head, &select, limits, out);
 }
 
 static bool is_touched(const struct tide_head_extent *extent, const struct tide_tombstone *t)
@@ -50,7 +50,7 @@ uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct ti
 
     tide_head_extent(head, ref, &extent);
     if (!is_touched(&extent, t))
-        return 0;
+        return extent.samples == 0 ? SERIES_SAMPLES : 1;
     return SERIES_SAMPLES + (is_covered(&extent, t) ? 0 : extent.samples);
 }
 
@@ -98,49 +98,62 @@ static enum tide_err cut_series(struct tide_head *head, uint32_t ref,
     return err;
 }
 
-static enum tide_err delete_in_set(struct tide_head *head, struct tide_series_set *set,
-                                   const struct tide_tombstone *t, struct keys keys,
-                                   struct tide_batch *batch)
+/* A deletion in one head. */
+struct deleting {
+    struct tide_head *head;
+    struct tenant *tenant; /* NULL: the head has the samples that are kept apart. */
+    const struct tide_tombstone *t;
+    struct tide_batch batch;
+    uint32_t removed[SLICE_SERIES]; /* Series of which nothing stays. */
+    size_t removed_count;
+};
+
+static enum tide_err remove_series(struct deleting *d)
 {
-    uint32_t removed[SLICE_SERIES];
-    size_t count = 0;
-    enum tide_err err = TIDE_OK;
+    const size_t count = d->removed_count;
 
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        const uint32_t ref = tide_head_set_ref(set, i), key = set->ops->order_key(set, i);
-        struct tide_head_extent extent;
-
-        if (key < keys.first || key > keys.last)
-            continue;
-        tide_head_extent(head, ref, &extent);
-        if (!is_touched(&extent, t))
-            continue;
-        if (is_covered(&extent, t))
-            removed[count++] = ref;
-        else
-            err = cut_series(head, ref, t, batch);
-        if (err == TIDE_OK && count == SLICE_SERIES) {
-            err = tide_head_remove(head, removed, count);
-            count = 0;
-        }
-    }
-    return err == TIDE_OK ? tide_head_remove(head, removed, count) : err;
+    d->removed_count = 0;
+    return d->tenant == NULL ? tide_head_remove(d->head, d->removed, count)
+                             : tide__tenant_remove(d->tenant, d->removed, count);
 }
 
-static enum tide_err delete_in_head(struct tide_head *head, const struct tide_tombstone *t,
-                                    struct keys keys)
+static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
 {
-    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    const struct tide_tombstone *t = d->t;
+    struct tide_head_extent extent;
+    enum tide_err err = TIDE_OK;
+
+    tide_head_extent(d->head, ref, &extent);
+    if ((is_touched(&extent, t) && is_covered(&extent, t)) ||
+        (d->tenant != NULL && tide__idle_ends_within(d->tenant, ref, t->min_ms, t->max_ms))) {
+        d->removed[d->removed_count++] = ref;
+        return d->removed_count == SLICE_SERIES ? remove_series(d) : TIDE_OK;
+    }
+    if (d->tenant != NULL)
+        err = tide__merged_delete(&d->tenant->tables[TABLE_MERGED], ref, t->min_ms, t->max_ms);
+    return err == TIDE_OK && is_touched(&extent, t) ? cut_series(d->head, ref, t, &d->batch) : err;
+}
+
+static enum tide_err delete_in_head(struct tide_head *head, struct tenant *tenant,
+                                    const struct tide_tombstone *t, struct keys keys)
+{
+    struct deleting d = {.head = head, .tenant = tenant, .t = t, .batch.arena = tide_arena_new(0)};
     struct tide_series_set *set = NULL;
-    enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    enum tide_err err = d.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     if (err == TIDE_OK)
         err = tide__delete_select(head, t, NULL, &set);
-    if (err == TIDE_OK) {
-        err = delete_in_set(head, set, t, keys, &batch);
-        set->ops->free(set);
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        const uint32_t key = set->ops->order_key(set, i);
+
+        if (key >= keys.first && key <= keys.last)
+            err = delete_in_series(&d, tide_head_set_ref(set, i));
     }
-    tide_arena_free(batch.arena);
+    if (err == TIDE_OK)
+        err = remove_series(&d);
+    if (set != NULL)
+        set->ops->free(set);
+    tide_arena_free(d.batch.arena);
     return err == TIDE_OK ? tide_head_repack(head) : err;
 }
 
@@ -153,9 +166,9 @@ static enum tide_err delete_in_memory(struct shard_state *state, const struct ti
     enum tide_err err = TIDE_OK;
 
     if (tenant != NULL)
-        err = delete_in_head(tenant->head, t, keys);
+        err = delete_in_head(tenant->head, tenant, t, keys);
     if (err == TIDE_OK && tenant != NULL && tenant->deferred != NULL)
-        err = delete_in_head(tenant->deferred->head, t, keys);
+        err = delete_in_head(tenant->deferred->head, NULL, t, keys);
     if (err == TIDE_OK && tenant != NULL && tide_head_series_count(tenant->head) == 0)
         tide__state_sweep(state);
     return err;

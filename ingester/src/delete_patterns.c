@@ -117,8 +117,6 @@ static enum tide_err delete_series(struct part *part, struct tide_head *head,
         const uint64_t own = tide__delete_cost(head, tide_head_set_ref(set, i), part->all);
         const uint32_t key = set->ops->order_key(set, i);
 
-        if (own == 0)
-            continue;
         if (part->series > 0 && key != part->last &&
             (is_full(part) || cost + own > TIDE__DELETE_PART_COST)) {
             err = part_end(part);

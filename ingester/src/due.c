@@ -26,12 +26,14 @@
 #define WAIT_PERCENT 50u
 /* From this percentage of memory in use on, samples of any age go into blocks. The limits below say
  * how many samples a shard and a series must have, so that this is worth it: series that are still
- * written come back with their next sample. When all writes are refused it is done in any case, but
- * only once in FULL_MS. */
+ * written come back with their next sample. As soon as new series are refused, it is done in any
+ * case, and evicts series (idle.c), but only once in EVICT_MS, which is longer than the usual
+ * scrape interval.
+ */
 #define SHORT_PERCENT 75u
 #define SAMPLES_SHORT 200000u
 #define SERIES_SAMPLES_SHORT 10u
-#define FULL_MS 30000
+#define EVICT_MS 20000
 /* A seal that nobody works on is ended after this time, as the log counts it. */
 #define LEFT_MS 30000
 
@@ -156,7 +158,7 @@ bool tide__due_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms)
 
 /* Ages are measured from the time of the log, so a clock that is wrong for a moment does not make
  * samples old. */
-static int64_t due_before(struct shard *shard, struct shard_state *state, bool *soon)
+static int64_t due_before(struct shard *shard, struct shard_state *state, bool *soon, bool *evicts)
 {
     const struct tide_ingester_options *options = &shard->ingester->options;
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
@@ -166,6 +168,7 @@ static int64_t due_before(struct shard *shard, struct shard_state *state, bool *
     int64_t old_ms;
 
     *soon = used >= WAIT_PERCENT;
+    *evicts = false;
     if (now_ms == INT64_MIN || published_ms == INT64_MIN)
         return INT64_MIN;
     old_ms = old_before(shard, now_ms);
@@ -182,9 +185,12 @@ static int64_t due_before(struct shard *shard, struct shard_state *state, bool *
     if (used < SHORT_PERCENT)
         return INT64_MIN;
     held = held_before(state, INT64_MAX);
-    if ((held.samples < SAMPLES_SHORT || held.samples / SERIES_SAMPLES_SHORT < held.series) &&
-        (used < 100 || !held.some || tide_clock_mono_ms() < shard->archived_ms + FULL_MS))
-        return INT64_MIN;
+    if (held.samples < SAMPLES_SHORT || held.samples / SERIES_SAMPLES_SHORT < held.series) {
+        *evicts =
+            used >= TIDE__MEMORY_REFUSES_PERCENT && held.series > 0 &&
+            (shard->archived_ms == 0 || tide_clock_mono_ms() >= shard->archived_ms + EVICT_MS);
+        return *evicts ? INT64_MAX : INT64_MIN;
+    }
     return held_before(state, partition_begin(now_ms)).samples >= held.samples / 2
                ? partition_begin(now_ms)
                : INT64_MAX;
@@ -217,10 +223,10 @@ bool tide__due_are_many(struct shard *shard)
     return many;
 }
 
-int64_t tide__due_before(struct shard *shard, bool *soon)
+int64_t tide__due_before(struct shard *shard, bool *soon, bool *evicts)
 {
     struct shard_state *state = tide__shard_state(shard);
-    const int64_t cut_ms = due_before(shard, state, soon);
+    const int64_t cut_ms = due_before(shard, state, soon, evicts);
 
     tide__state_unref(state);
     return cut_ms;

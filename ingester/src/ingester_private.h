@@ -44,6 +44,14 @@ struct deferred {
     struct tide_head *head;
 };
 
+/* What a tenant has for single series, beside their samples. Checkpoints have this order. */
+enum tenant_table {
+    TABLE_MERGED, /* Series that several senders write: senders.c. */
+    TABLE_DELTAS, /* Sums of deltas: increments.c. */
+    TABLE_IDLE,   /* Series that stay without samples: idle.c. */
+    TENANT_TABLES
+};
+
 /* The data of one tenant in one shard. It begins with the first push of the tenant and ends when
  * nothing is left in memory or in blocks. Reference-counted: the state and all readers have one
  * each. */
@@ -60,9 +68,8 @@ struct tenant {
      * thread may read the pointers; their order is the default one, because that happens rarely. */
     _Atomic(struct tide_exemplars *) exemplars;
     _Atomic(struct tide_metadata_store *) metadata;
-    struct deferred *deferred; /* For the applier alone; NULL: there are none. */
-    struct tide__merged_table
-        merged; /* Series that several senders write. For the applier alone. */
+    struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
+    struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
 };
 
 /* Samples that are on their way into blocks. */
@@ -468,8 +475,6 @@ struct tenant *tide__state_tenant(struct shard_state *state, struct tide_slice n
 struct tenant *tide__state_tenant_use(struct shard_state *state, struct tide_slice name);
 struct tenant *tide__tenant_ref(struct tenant *tenant);
 void tide__tenant_unref(struct tenant *tenant); /* NULL is allowed. */
-/* Drops what tide_head_truncate() drops, and what is known of series that have ended. */
-TIDE_CHECK_RESULT enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms);
 /* Get the store of a tenant, and create it if necessary. For the applier. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__tenant_exemplars(const struct shard_state *state,
@@ -501,6 +506,13 @@ struct shard_state *tide__shard_state(struct shard *shard);
 bool tide__shard_is_empty(struct shard *shard);
 /* Replaces the state and takes over the reference to the new one. For the applier. */
 void tide__shard_state_set(struct shard *shard, struct shard_state *state);
+/* Appends the samples of a push. Sets shard->rejects. For the applier. Errors: those of
+ * tide_head_append(). */
+struct tide__resolved;
+TIDE_CHECK_RESULT enum tide_err tide__shard_append(struct shard *shard, struct tenant *tenant,
+                                                   const struct tide_push *push,
+                                                   const struct tide__resolved *refs,
+                                                   const struct tide_head_span *span);
 /* Proposes a push or another item. Calls done once. If the item was applied, *index is its log
  * index by then; index may be NULL. */
 void tide__shard_propose(struct shard *shard, struct tide_buf *item, tide_push_done done,
@@ -751,20 +763,34 @@ tide__apply_replace(struct shard *shard, const Store__Replace *change, enum tide
 
 /* ---- increments.c ---- */
 
-/* The sum of an increment and what came before. */
-struct tide__sum {
-    struct tide_arena *arena; /* For temporary memory. */
-    bool is_new;              /* If not, it is not newer than the newest sample: it is left out. */
-    struct tide_push push;    /* Holds just the sum. It borrows the fields below. */
-    int64_t ts_ms, start_ms;
-    uint64_t bits;
-    struct tide_slice histogram;
-    struct tide_buf encoded;
-};
-/* Makes the sum for sample `index` of a push of increments; histograms follow the floats. ref is
- * the series in the head. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
-TIDE_CHECK_RESULT enum tide_err tide__sum_make(struct tide_head *head, const struct tide_push *push,
-                                               uint32_t index, uint32_t ref, struct tide__sum *out);
+extern const struct series_table_type tide__deltas_type;
+/* Appends the sums that a push of increments makes. Sets shard->rejects. Errors:
+ * TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__deltas_append(struct shard *shard, struct tenant *tenant,
+                                                    const struct tide_push *push,
+                                                    const struct tide__resolved *refs,
+                                                    const struct tide_head_span *span);
+/* Copies the sum of a series, if it has one, before its samples leave the head. Errors: the same.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__deltas_save_sum(struct tenant *tenant, uint32_t ref);
+
+/* ---- idle.c: for the applier. After TIDE_ERR_NO_MEMORY the state is unusable. ---- */
+
+extern const struct series_table_type tide__idle_type;
+/* Drops the samples before the seal, which are in blocks now. Keeps the series that later writes
+ * depend on. evicts: memory is short, so idle series are evicted. */
+TIDE_CHECK_RESULT enum tide_err tide__tenant_flush(const struct shard_state *state,
+                                                   struct tenant *tenant, bool evicts);
+/* Drops what tide_head_truncate() drops, and the idle series that have no later sample. */
+TIDE_CHECK_RESULT enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms);
+/* Removes series like tide_head_remove(), and all that the tenant has for them. */
+TIDE_CHECK_RESULT enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs,
+                                                    size_t count);
+/* Returns whether a series is idle, and its newest sample is between these times. */
+bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t min_ms,
+                            int64_t max_ms);
+/* Removes the idle series that have expired by the time of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__idle_expire(struct shard_state *state);
 
 /* ---- results.c ---- */
 
@@ -794,6 +820,8 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct shard *shard, uint64_t in
 
 /* ---- admit.c ---- */
 
+/* From this percentage of the memory limit on, new series are refused, and idle ones evicted. */
+#define TIDE__MEMORY_REFUSES_PERCENT 85u
 /* Returns TIDE_OK if a push may be proposed. While memory is short, it may mark the push so that it
  * brings no new series. Errors: TIDE_ERR_UNAVAILABLE: try later; TIDE_ERR_NO_MEMORY. Threads: any.
  */
@@ -813,9 +841,9 @@ void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t
 /* Limit for the cost of one part of a deletion, in samples that are read and written again: some
  * milliseconds. */
 #define TIDE__DELETE_PART_COST 100000u
-/* Returns the cost of the deletion for one series; 0: nothing of it is deleted. */
+/* Returns the cost of the deletion for one series, which is at least 1. */
 uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct tide_tombstone *t);
-/* Selects the series that the tombstone is for. Errors: as tide_head_select(). */
+/* Selects the series that the tombstone is for, also idle ones. Errors: as tide_head_select(). */
 TIDE_CHECK_RESULT enum tide_err tide__delete_select(struct tide_head *head,
                                                     const struct tide_tombstone *t,
                                                     struct tide_query_limits *limits,
@@ -882,9 +910,9 @@ bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min);
 /* ---- due.c ---- */
 
 /* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
- * *soon to whether samples are due, or may become due before the shard changes. The caller holds
- * archive.lock. */
-int64_t tide__due_before(struct shard *shard, bool *soon);
+ * *soon to whether samples are due, or may become due before the shard changes, and *evicts to
+ * whether this flush has to evict idle series (idle.c). The caller holds archive.lock. */
+int64_t tide__due_before(struct shard *shard, bool *soon, bool *evicts);
 /* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
  * such a seal ends, samples are kept apart, and at some point refused. The caller holds
  * archive.lock, so no blocks are being built. */
@@ -918,7 +946,7 @@ void tide__former_stop(struct tide_ingester *ingester);
 #define TIDE__CHECKPOINT_PREFIX "checkpoint-"
 /* Bits that say which parts follow the head of a tenant in a checkpoint. */
 #define TIDE__TENANT_DEFERRED 1u
-#define TIDE__TENANT_MERGED 2u
+#define TIDE__TENANT_TABLE(table) (2u << (table))
 
 /* Appends all that a checkpoint holds beside the tenants: a State and a Catalog, each behind its
  * length. Equal states give equal bytes. The applier. */

@@ -93,12 +93,14 @@ void tide__published_begin(struct shard_state *state)
 static enum tide_err apply_clock(struct shard *shard, const Store__Clock *clock)
 {
     struct shard_state *state = shard->state;
+    enum tide_err err;
 
     tide__time_tell(&state->time, clock->clock_ms, clock->passed_ms);
     atomic_store_explicit(&state->now_ms, state->time.now_ms, memory_order_relaxed);
     tide__published_begin(state);
     tide__standing_advance(shard);
-    return tide__retention_apply(shard);
+    err = tide__idle_expire(state);
+    return err == TIDE_OK ? tide__retention_apply(shard) : err;
 }
 
 /* ---- All of them ---- */

@@ -47,18 +47,18 @@ static uint32_t sender_of(struct walk *w, uint32_t i)
 static enum tide_err find_or_begin(const struct tide__merging *m, uint32_t ref, uint32_t sender,
                                    struct tide__merged **out)
 {
-    struct tide_head_newest newest;
+    void *item;
     enum tide_err err;
 
-    *out = tide__merged_find(m->table, ref);
-    if (*out != NULL || ref >= tide_head_ref_count(m->head))
+    *out = tide__series_table_find(m->table, ref);
+    if (*out != NULL || !tide_head_contains(m->head, ref))
         return TIDE_OK;
-    err = tide_head_newest(m->head, ref, m->arena, &newest);
-    if (err == TIDE_OK)
-        err = tide__merged_add(m->table, ref, out);
-    if (err == TIDE_OK)
-        tide__merged_begin(*out, sender, newest.is_there ? newest.ts_ms : INT64_MIN);
-    return err;
+    err = tide__series_table_add(m->table, ref, &item);
+    if (err != TIDE_OK)
+        return err;
+    *out = item;
+    tide__merged_begin(*out, sender);
+    return TIDE_OK;
 }
 
 /* Decides about one sample. Those without a named sender are taken, and so are those that the head
@@ -75,7 +75,7 @@ static enum tide_err decide(const struct tide__merging *m, uint32_t sender, uint
         return TIDE_OK;
     err = find_or_begin(m, ref, sender, &series);
     if (err == TIDE_OK && series != NULL)
-        *taken = tide__merged_take(series, sender, ts_ms, stale);
+        err = tide__merged_take(series, sender, ts_ms, stale, taken);
     return err;
 }
 
@@ -136,7 +136,7 @@ static void choose_exemplars(const struct tide__merging *m, uint32_t *places, ui
 
     for (uint32_t i = 0; i < push->exemplar_count; i++) {
         const uint32_t ref = push->exemplars[i].ref, sender = sender_of(&walk, i);
-        const struct tide__merged *series = tide__merged_find(
+        const struct tide__merged *series = tide__series_table_find(
             m->table,
             (ref & TIDE_PUSH_NEW) != 0 ? m->new_refs[ref & ~TIDE_PUSH_NEW] : ref - m->ref_base);
 

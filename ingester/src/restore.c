@@ -75,12 +75,14 @@ static enum tide_err restore_tenant(struct shard_state *state, struct tide_reade
         return err;
     }
     tenant->ref_base = ref_base;
-    more = tide_get_kind(r, TIDE__TENANT_DEFERRED | TIDE__TENANT_MERGED);
+    more = tide_get_kind(r, TIDE__TENANT_TABLE(TENANT_TABLES) - 1);
     err = tide_get_ok(r);
     if (err == TIDE_OK && (more & TIDE__TENANT_DEFERRED) != 0)
         err = restore_deferred(state, tenant, r, diag);
-    if (err == TIDE_OK && (more & TIDE__TENANT_MERGED) != 0)
-        err = tide__merged_restore(&tenant->merged, tide_get_bytes(r), tide_head_ref_count(head));
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
+        if ((more & TIDE__TENANT_TABLE(i)) != 0)
+            err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r),
+                                             tide_head_ref_count(head));
     return err == TIDE_OK ? restore_stores(state, tenant, exemplars, metadata) : err;
 }
 

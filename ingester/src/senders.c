@@ -11,15 +11,30 @@
 
 /* ---- One series ---- */
 
-/* Returns how much newer than the last sample that of another sender must be to follow it: the
- * scrape interval less a sixteenth, because scrapes are not quite punctual. */
+/* Returns a scrape interval less a sixteenth, because scrapes are not quite punctual. */
+static int64_t reach_for(uint32_t interval_ms)
+{
+    return interval_ms == 0 ? REACH_UNKNOWN_MS : (int64_t)interval_ms - interval_ms / 16;
+}
+
+/* Returns how far from a sample that of another sender must be. */
 static int64_t reach_of(const struct tide__merged *m)
 {
     const uint32_t a = m->steps_ms[0], b = m->steps_ms[1], c = m->steps_ms[2];
     const uint32_t low = a < b ? a : b, high = a < b ? b : a;
-    const uint32_t median = c < low ? low : c > high ? high : c;
 
-    return median == 0 ? REACH_UNKNOWN_MS : (int64_t)median - median / 16;
+    return reach_for(c < low ? low : c > high ? high : c);
+}
+
+/* Returns whether another sample may fit between two. It goes by the shortest recent distance,
+ * because two gaps in a row make the median too long. */
+static bool is_gap(const struct tide__merged *m, int64_t from_ms, int64_t to_ms)
+{
+    uint32_t shortest_ms = m->steps_ms[0];
+
+    for (size_t i = 1; i < TIDE__MERGED_STEPS; i++)
+        shortest_ms = m->steps_ms[i] < shortest_ms ? m->steps_ms[i] : shortest_ms;
+    return to_ms - from_ms >= 2 * reach_for(shortest_ms);
 }
 
 static void learn(struct tide__merged *m, int64_t step_ms)
@@ -48,7 +63,7 @@ static void note_other(struct tide__merged *m, uint32_t sender, int64_t ts_ms, b
 /* Returns whether a value that is newer than all others follows them. */
 static bool value_follows(const struct tide__merged *m, uint32_t sender, int64_t ts_ms)
 {
-    return sender == m->sender || m->marked || ts_ms - m->last_ms >= reach_of(m);
+    return sender == m->sender || m->marked || ts_ms - m->newest.to_ms >= reach_of(m);
 }
 
 /* Returns whether a stale marker ends the series: it does so if the series has ended for every
@@ -61,157 +76,233 @@ static bool marker_ends(struct tide__merged *m, uint32_t sender, int64_t ts_ms)
     return m->other_ms == INT64_MIN || ts_ms - m->other_ms > LIVES_INTERVALS * reach_of(m);
 }
 
-/* Returns whether nobody else has written the series. Then its samples may come in any order. */
-static bool is_alone(const struct tide__merged *m, uint32_t sender)
+/* ---- The time ranges of a series ---- */
+
+/* All ranges of a series while they change, with room for one too many. */
+struct ranges {
+    struct tide__merged_range list[TIDE__MERGED_GAPS_MAX + 2];
+    size_t count;
+};
+
+static struct tide__merged_range joined(struct tide__merged_range a, struct tide__merged_range b)
 {
-    return sender == m->sender && m->other == 0;
+    return (struct tide__merged_range){a.from_ms, b.to_ms, a.first, b.last,
+                                       a.mixed || b.mixed || a.last != b.first};
 }
 
-/* Returns whether a late value fits into the last gap, at a distance at which nobody can tell that
- * the senders read the counter at different moments. Values come in the order of time, so the gap
- * goes on behind it. */
-static bool fills_gap(struct tide__merged *m, int64_t ts_ms)
+static void ranges_get(const struct tide__merged *m, struct ranges *out)
 {
-    const int64_t reach = reach_of(m);
-
-    if (ts_ms - m->gap_from_ms < reach || m->gap_to_ms - ts_ms < reach)
-        return false;
-    m->gap_from_ms = ts_ms;
-    return true;
+    out->count = m->older_count;
+    if (out->count > 0)
+        memcpy(out->list, m->older, out->count * sizeof(*out->list));
+    if (m->newest.last != 0)
+        out->list[out->count++] = m->newest;
 }
 
-void tide__merged_begin(struct tide__merged *m, uint32_t sender, int64_t newest_ms)
+/* Joins range i and the next one. */
+static void ranges_join(struct ranges *r, size_t i)
 {
-    /* Samples that are too far from 1970 to be merged do not count. */
-    const bool counts =
-        newest_ms >= -TIDE__MERGED_TIME_MS_MAX && newest_ms <= TIDE__MERGED_TIME_MS_MAX;
-    const int64_t last_ms = counts ? newest_ms : -TIDE__MERGED_TIME_MS_MAX;
+    r->list[i] = joined(r->list[i], r->list[i + 1]);
+    r->count--;
+    memmove(&r->list[i + 1], &r->list[i + 2], (r->count - i - 1) * sizeof(*r->list));
+}
 
-    /* Anybody may go on with samples that no named sender has written. */
+/* Returns the range after which the gap is missed least: the shortest one. Gaps come last whose
+ * loss would keep a sender from adding to its own range. */
+static size_t least_gap(const struct ranges *r)
+{
+    uint64_t least = UINT64_MAX;
+    size_t at = 0;
+
+    for (size_t i = 0; i + 1 < r->count; i++) {
+        const struct tide__merged_range a = r->list[i], b = r->list[i + 1];
+        const bool mixes = joined(a, b).mixed && !(a.mixed && b.mixed);
+        const uint64_t weight = (uint64_t)mixes << 63 | (uint64_t)(b.from_ms - a.to_ms);
+
+        if (weight < least) {
+            least = weight;
+            at = i;
+        }
+    }
+    return at;
+}
+
+/* Replaces the ranges of a series. There must be at least one. */
+static enum tide_err ranges_set(struct tide__merged *m, struct ranges *r)
+{
+    size_t older_count;
+
+    TIDE_ASSERT(r->count > 0);
+    if (r->count > TIDE__MERGED_GAPS_MAX + 1)
+        ranges_join(r, least_gap(r));
+    older_count = r->count - 1;
+    if (older_count != m->older_count) {
+        void *older = older_count == 0 ? NULL : tide_mem_alloc(older_count * sizeof(*m->older));
+
+        if (older == NULL && older_count > 0)
+            return TIDE_ERR_NO_MEMORY;
+        tide_mem_free(m->older);
+        m->older = older;
+        m->older_count = (uint32_t)older_count;
+    }
+    if (older_count > 0)
+        memcpy(m->older, r->list, older_count * sizeof(*m->older));
+    m->newest = r->list[older_count];
+    return TIDE_OK;
+}
+
+/* Adds a sample that is in no range, and comes before range `at`. */
+static enum tide_err ranges_add(struct tide__merged *m, size_t at, struct tide__merged_range sample)
+{
+    struct ranges r;
+
+    ranges_get(m, &r);
+    memmove(&r.list[at + 1], &r.list[at], (r.count++ - at) * sizeof(*r.list));
+    r.list[at] = sample;
+    if (at + 1 < r.count && !is_gap(m, sample.to_ms, r.list[at + 1].from_ms))
+        ranges_join(&r, at);
+    if (at > 0 && !is_gap(m, r.list[at - 1].to_ms, sample.from_ms))
+        ranges_join(&r, at - 1);
+    return ranges_set(m, &r);
+}
+
+/* Returns the index of the first range that ends at or after ts_ms, or else of the newest one. */
+static size_t range_at(const struct tide__merged *m, int64_t ts_ms)
+{
+    size_t low = 0, high = m->older_count;
+
+    if (ts_ms >= m->newest.from_ms) /* Usual for the sender whose samples are not taken. */
+        return high;
+    while (low < high) {
+        const size_t middle = (low + high) / 2;
+
+        if (m->older[middle].to_ms < ts_ms)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* ---- Samples ---- */
+
+/* Decides about a sample that is not newer than all others. At the distance of an interval, nobody
+ * can tell that two senders read a counter at different moments. */
+static enum tide_err take_out_of_order(struct tide__merged *m, uint32_t sender, int64_t ts_ms,
+                                       bool *taken)
+{
+    const size_t at = range_at(m, ts_ms);
+    const struct tide__merged_range *next = at < m->older_count ? &m->older[at] : &m->newest;
+    const struct tide__merged_range *previous = at > 0 ? &m->older[at - 1] : NULL;
+
+    if (ts_ms >= next->from_ms) {
+        *taken = !next->mixed && next->first == sender;
+        return TIDE_OK;
+    }
+    *taken =
+        (next->first == sender || next->from_ms - ts_ms >= reach_of(m)) &&
+        (previous == NULL || previous->last == sender || ts_ms - previous->to_ms >= reach_of(m));
+    if (!*taken)
+        return TIDE_OK;
+    return ranges_add(m, at, (struct tide__merged_range){ts_ms, ts_ms, sender, sender, false});
+}
+
+void tide__merged_begin(struct tide__merged *m, uint32_t sender)
+{
+    /* Anybody may write the first sample, at any time. */
     *m = (struct tide__merged){.sender = sender,
-                               .last_ms = last_ms,
+                               .newest.to_ms = -TIDE__MERGED_TIME_MS_MAX - 1,
                                .other_ms = INT64_MIN,
-                               .gap_from_ms = last_ms,
-                               .gap_to_ms = last_ms,
                                .ended = true,
                                .marked = true};
 }
 
-bool tide__merged_take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale)
+void tide__merged_deinit(struct tide__merged *m)
 {
-    const bool newer = ts_ms > m->last_ms;
+    tide_mem_free(m->older);
+}
+
+enum tide_err tide__merged_take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale,
+                                bool *taken)
+{
+    const struct tide__merged_range sample = {ts_ms, ts_ms, sender, sender, false};
+    const int64_t last_ms = m->newest.to_ms;
 
     if (sender != m->sender)
         note_other(m, sender, ts_ms, stale);
-    else if (newer && !m->marked)
-        learn(m, ts_ms - m->last_ms);
-    if (!newer)
-        return is_alone(m, sender) || (!stale && fills_gap(m, ts_ms));
-    if (stale ? !marker_ends(m, sender, ts_ms) : !value_follows(m, sender, ts_ms))
-        return false;
+    else if (ts_ms > last_ms && !m->marked)
+        learn(m, ts_ms - last_ms);
+    if (ts_ms <= last_ms)
+        return take_out_of_order(m, sender, ts_ms, taken);
+    *taken = stale ? marker_ends(m, sender, ts_ms) : value_follows(m, sender, ts_ms);
+    if (!*taken)
+        return TIDE_OK;
     if (sender != m->sender) {
         m->other = m->sender;
-        m->other_ms = m->ended ? INT64_MIN : m->last_ms;
+        m->other_ms = m->ended ? INT64_MIN : last_ms;
         m->sender = sender;
     }
-    if (ts_ms - m->last_ms >= 2 * reach_of(m)) {
-        m->gap_from_ms = m->last_ms;
-        m->gap_to_ms = ts_ms;
-    }
-    m->last_ms = ts_ms;
     m->ended = stale;
     m->marked = stale;
-    return true;
+    if (m->newest.last != 0 && is_gap(m, last_ms, ts_ms))
+        return ranges_add(m, m->older_count + 1, sample);
+    m->newest = m->newest.last == 0 ? sample : joined(m->newest, sample);
+    return TIDE_OK;
 }
 
 /* ---- The series of a tenant ---- */
 
-void tide__merged_deinit(struct tide__merged_table *table)
+enum tide_err tide__merged_delete(struct series_table *table, uint32_t ref, int64_t min_ms,
+                                  int64_t max_ms)
 {
-    for (size_t i = 0; i < table->page_count; i++)
-        tide_mem_free(table->pages[i]);
-    tide_mem_free(table->pages);
-    *table = (struct tide__merged_table){0};
-}
+    struct tide__merged *m = tide__series_table_find(table, ref);
+    struct ranges before, left;
 
-struct tide__merged *tide__merged_find(const struct tide__merged_table *table, uint32_t ref)
-{
-    const size_t page = ref / TIDE__MERGED_PAGE;
-    struct tide__merged *m;
+    if (m == NULL || min_ms > max_ms)
+        return TIDE_OK;
+    ranges_get(m, &before);
+    left.count = 0;
+    for (size_t i = 0; i < before.count; i++) {
+        const struct tide__merged_range range = before.list[i];
 
-    if (page >= table->page_count || table->pages[page] == NULL)
-        return NULL;
-    m = &table->pages[page][ref % TIDE__MERGED_PAGE];
-    return m->sender == 0 ? NULL : m;
-}
-
-enum tide_err tide__merged_add(struct tide__merged_table *table, uint32_t ref,
-                               struct tide__merged **out)
-{
-    const size_t page = ref / TIDE__MERGED_PAGE;
-    enum tide_err err =
-        tide_mem_grow((void **)&table->pages, &table->page_capacity, page + 1, sizeof(void *));
-
-    if (err != TIDE_OK)
-        return err;
-    while (table->page_count <= page)
-        table->pages[table->page_count++] = NULL;
-    if (table->pages[page] == NULL)
-        table->pages[page] = tide_mem_array(TIDE__MERGED_PAGE, sizeof(struct tide__merged));
-    if (table->pages[page] == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    *out = &table->pages[page][ref % TIDE__MERGED_PAGE];
-    return TIDE_OK;
-}
-
-void tide__merged_expire(struct tide__merged_table *table, int64_t before_ms)
-{
-    for (size_t i = 0; i < table->page_count; i++) {
-        struct tide__merged *page = table->pages[i];
-        size_t left = 0;
-
-        for (size_t k = 0; page != NULL && k < TIDE__MERGED_PAGE; k++) {
-            if (page[k].last_ms < before_ms)
-                page[k].sender = 0;
-            left += page[k].sender != 0;
+        if (range.from_ms < min_ms) {
+            left.list[left.count] = range;
+            left.list[left.count++].to_ms = range.to_ms < min_ms ? range.to_ms : min_ms - 1;
         }
-        if (left == 0) {
-            tide_mem_free(page);
-            table->pages[i] = NULL;
+        if (range.to_ms > max_ms) {
+            left.list[left.count] = range;
+            left.list[left.count++].from_ms = range.from_ms > max_ms ? range.from_ms : max_ms + 1;
         }
     }
+    if (left.count > 0)
+        return ranges_set(m, &left);
+    tide__series_table_remove(table, ref);
+    return TIDE_OK;
 }
 
 /* ---- Checkpoints ---- */
 
 enum { FLAG_ENDED = 1, FLAG_MARKED = 2, FLAGS_ALL = 3 };
 
-static void write_one(const struct tide__merged *m, uint32_t gap, struct tide_buf *out)
+static void write_series(const void *item, struct tide_buf *out)
 {
-    tide_buf_uvarint(out, gap);
+    const struct tide__merged *m = item;
+    struct ranges r;
+
     tide_buf_u32(out, m->sender);
     tide_buf_u32(out, m->other);
     tide_buf_byte(out, (uint8_t)((m->ended ? FLAG_ENDED : 0u) | (m->marked ? FLAG_MARKED : 0u)));
-    tide_buf_varint(out, m->last_ms);
     tide_buf_varint(out, m->other_ms);
-    tide_buf_varint(out, m->gap_from_ms);
-    tide_buf_varint(out, m->gap_to_ms);
     for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
         tide_buf_uvarint(out, m->steps_ms[i]);
-}
-
-void tide__merged_write(const struct tide__merged_table *table, struct tide_buf *out)
-{
-    const uint32_t end = (uint32_t)(table->page_count * TIDE__MERGED_PAGE);
-    uint32_t next = 0;
-
-    for (uint32_t ref = 0; ref < end; ref++) {
-        const struct tide__merged *m = tide__merged_find(table, ref);
-
-        if (m == NULL)
-            continue;
-        write_one(m, ref - next, out);
-        next = ref + 1;
+    ranges_get(m, &r);
+    tide_buf_uvarint(out, r.count);
+    for (size_t i = 0; i < r.count; i++) {
+        tide_buf_varint(out, r.list[i].from_ms);
+        tide_buf_varint(out, r.list[i].to_ms);
+        tide_buf_u32(out, r.list[i].first);
+        tide_buf_u32(out, r.list[i].last);
+        tide_buf_byte(out, r.list[i].mixed);
     }
 }
 
@@ -220,43 +311,48 @@ static bool is_time(int64_t ts_ms)
     return ts_ms >= -TIDE__MERGED_TIME_MS_MAX && ts_ms <= TIDE__MERGED_TIME_MS_MAX;
 }
 
-static enum tide_err read_one(struct tide_reader *r, struct tide__merged *m)
+static enum tide_err read_ranges(struct tide_reader *reader, struct tide__merged *m)
 {
+    struct ranges r;
+
+    r.count = (size_t)tide_get_uvarint_max(reader, TIDE__MERGED_GAPS_MAX + 1);
+    if (r.count == 0)
+        return m->ended && m->marked ? TIDE_OK : TIDE_ERR_CORRUPT;
+    for (size_t i = 0; i < r.count; i++) {
+        struct tide__merged_range *range = &r.list[i];
+
+        range->from_ms = tide_get_varint(reader);
+        range->to_ms = tide_get_varint(reader);
+        range->first = tide_get_u32(reader);
+        range->last = tide_get_u32(reader);
+        range->mixed = tide_get_kind(reader, 1) == 1;
+        if (!is_time(range->from_ms) || !is_time(range->to_ms) || range->from_ms > range->to_ms ||
+            range->last == 0 || (i > 0 && r.list[i - 1].to_ms >= range->from_ms))
+            return TIDE_ERR_CORRUPT;
+    }
+    return ranges_set(m, &r);
+}
+
+static enum tide_err read_series(struct tide_reader *r, void *item)
+{
+    struct tide__merged *m = item;
     uint8_t flags;
 
-    m->sender = tide_get_u32(r);
+    tide__merged_begin(m, tide_get_u32(r));
     m->other = tide_get_u32(r);
     flags = tide_get_kind(r, FLAGS_ALL);
     m->ended = (flags & FLAG_ENDED) != 0;
     m->marked = (flags & FLAG_MARKED) != 0;
-    m->last_ms = tide_get_varint(r);
     m->other_ms = tide_get_varint(r);
-    m->gap_from_ms = tide_get_varint(r);
-    m->gap_to_ms = tide_get_varint(r);
     for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
         m->steps_ms[i] = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
-    if (m->sender == 0 || !is_time(m->last_ms) || !is_time(m->gap_from_ms) ||
-        !is_time(m->gap_to_ms) || (m->other_ms != INT64_MIN && !is_time(m->other_ms)))
-        return TIDE_ERR_CORRUPT;
-    return tide_get_ok(r);
+    return m->other_ms == INT64_MIN || is_time(m->other_ms) ? read_ranges(r, m) : TIDE_ERR_CORRUPT;
 }
 
-enum tide_err tide__merged_restore(struct tide__merged_table *table, struct tide_slice bytes,
-                                   uint32_t ref_count)
+static void deinit_series(void *item)
 {
-    struct tide_reader r = tide_reader(bytes);
-    enum tide_err err = TIDE_OK;
-    uint64_t ref = 0;
-
-    for (; err == TIDE_OK && r.rest.len > 0; ref++) {
-        struct tide__merged *m;
-
-        ref += tide_get_uvarint_max(&r, UINT32_MAX);
-        if (ref >= ref_count)
-            return TIDE_ERR_CORRUPT;
-        err = tide__merged_add(table, (uint32_t)ref, &m);
-        if (err == TIDE_OK)
-            err = read_one(&r, m);
-    }
-    return err;
+    tide__merged_deinit(item);
 }
+
+const struct series_table_type tide__merged_type = {sizeof(struct tide__merged), deinit_series,
+                                                    write_series, read_series};

@@ -5,14 +5,17 @@
  * A series takes the samples of one sender at a time. Another one takes over when its sample is
  * nearly a scrape interval newer than the last one taken. So neighbouring samples are less than two
  * intervals apart while any sender lives. A scrape may take at most one interval, so the counter
- * was read again after the last sample taken, and cannot seem to go back. As long as only one
- * sender is known, its samples may come in any order.
+ * was read again after the last sample taken, and cannot seem to go back.
+ *
+ * Older samples may be in blocks, so each series remembers the time ranges that its samples cover.
+ * An out-of-order sample is taken if it is outside of these ranges and an interval away from
+ * samples of other senders, or within a range that only its own sender has written.
  *
  * Decisions depend on the log alone, and what they need is in checkpoints. */
 #ifndef TIDE_INGESTER_SENDERS_PRIVATE_H
 #define TIDE_INGESTER_SENDERS_PRIVATE_H
 
-#include "tide/head/head.h"
+#include "series_table_private.h"
 
 #include <pthread.h>
 
@@ -24,49 +27,45 @@
 /* Samples farther from 1970 are not merged, so that differences of times do not overflow. */
 #define TIDE__MERGED_TIME_MS_MAX (TIDE_HEAD_TIME_MS_MAX / 2)
 
+/* Most gaps that a series remembers. Beyond that, the shortest one counts as covered. */
+#define TIDE__MERGED_GAPS_MAX 255u
+
+/* Samples that were taken, without a gap that another one would fit into. */
+struct tide__merged_range {
+    int64_t from_ms, to_ms; /* Both inclusive. */
+    uint32_t first, last;   /* The senders of these two samples. */
+    bool mixed;             /* The samples are of several senders. */
+};
+
 /* A series that several senders write. Senders are known by a hash of their names. */
 struct tide__merged {
     uint32_t sender;  /* Its samples are taken. 0: this record is unused. */
     uint32_t other;   /* A sender whose samples are not taken; 0: none is known. */
-    int64_t last_ms;  /* The newest sample taken. */
     int64_t other_ms; /* The newest sample of the other one; INT64_MIN: it says that the series has
                          ended. */
-    int64_t gap_from_ms, gap_to_ms;        /* The last gap between two samples that were taken. */
+    struct tide__merged_range newest; /* Its senders are 0 until a sample is taken. */
+    struct tide__merged_range *older; /* By rising time. */
+    uint32_t older_count;
     uint32_t steps_ms[TIDE__MERGED_STEPS]; /* 0: not known yet. */
     bool ended;                            /* For its sender the series has ended. */
     bool marked;                           /* The newest sample taken is a stale marker. */
 };
 
-/* Begins a series with the first sample of a named sender. newest_ms is the newest sample that the
- * series has already, or INT64_MIN. */
-void tide__merged_begin(struct tide__merged *m, uint32_t sender, int64_t newest_ms);
-/* Decides whether a sample is stored. stale: it is a stale marker. */
-bool tide__merged_take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale);
+/* Begins a series for the first sample of a named sender. */
+void tide__merged_begin(struct tide__merged *m, uint32_t sender);
+void tide__merged_deinit(struct tide__merged *m);
+/* Decides whether a sample is stored. stale: it is a stale marker. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__merged_take(struct tide__merged *m, uint32_t sender,
+                                                  int64_t ts_ms, bool stale, bool *taken);
 
 /* ---- The series of a tenant ---- */
 
-#define TIDE__MERGED_PAGE 1024u
-
-/* A zeroed table is empty. For the applier alone. */
-struct tide__merged_table {
-    struct tide__merged **pages; /* By reference in the head; NULL: a page without series. */
-    size_t page_count, page_capacity;
-};
-
-void tide__merged_deinit(struct tide__merged_table *table);
-/* Returns the series, or NULL if no named sender has written it. */
-struct tide__merged *tide__merged_find(const struct tide__merged_table *table, uint32_t ref);
-/* Adds a series, zeroed unless it is there. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__merged_add(struct tide__merged_table *table, uint32_t ref,
-                                                 struct tide__merged **out);
-/* Forgets the series whose newest sample is before before_ms. */
-void tide__merged_expire(struct tide__merged_table *table, int64_t before_ms);
-/* Appends the table for checkpoints and digests: docs/format/checkpoint.md. */
-void tide__merged_write(const struct tide__merged_table *table, struct tide_buf *out);
-/* Fills an empty table for a head with ref_count references. Errors: TIDE_ERR_CORRUPT,
+/* For a table of struct tide__merged. */
+extern const struct series_table_type tide__merged_type;
+/* Makes a gap of a time range whose samples are deleted, if the table has the series. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__merged_restore(struct tide__merged_table *table,
-                                                     struct tide_slice bytes, uint32_t ref_count);
+TIDE_CHECK_RESULT enum tide_err tide__merged_delete(struct series_table *table, uint32_t ref,
+                                                    int64_t min_ms, int64_t max_ms);
 
 /* ---- Pushes ---- */
 
@@ -79,7 +78,7 @@ struct tide__taken {
 
 /* The push that is merged, with what is known of it. */
 struct tide__merging {
-    struct tide__merged_table *table;
+    struct series_table *table;
     struct tide_head *head;
     const struct tide_push *push;
     const uint32_t *refs, *histogram_refs; /* References of the head. */

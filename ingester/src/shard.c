@@ -16,10 +16,8 @@ TIDE_COUNTER(applied_pushes, "tide_ingester_pushes_applied_total", "",
 TIDE_COUNTER(
     refused_pushes, "tide_ingester_pushes_refused_total", "",
     "Pushes from other processes that were refused because replicas could not apply them.");
-TIDE_COUNTER(
-    late_increments, "tide_ingester_increments_late_total", "",
-    "Increments that were left out, because their series has a sample of the same time or a newer "
-    "one.");
+TIDE_COUNTER(dropped_metadata, "tide_ingester_metadata_dropped_total", "",
+             "Metadata records that were dropped: too many metrics, or a name that is too long.");
 
 /* Log at most one refused push in this time, so that a broken sender does not fill the log. */
 #define COMPLAIN_MS 60000
@@ -207,8 +205,11 @@ static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_pus
 
     if (push->metadata_count > 0)
         err = tide__tenant_metadata(tenant, &store);
-    for (uint32_t i = 0; err != TIDE_ERR_NO_MEMORY && i < push->metadata_count; i++)
+    for (uint32_t i = 0; err != TIDE_ERR_NO_MEMORY && i < push->metadata_count; i++) {
         err = tide_metadata_store_set(store, &push->metadata[i]);
+        if (err != TIDE_OK)
+            tide_metric_add(&dropped_metadata, 1);
+    }
     return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK;
 }
 
@@ -243,10 +244,9 @@ static enum tide_err accept_zeros(struct shard *shard, struct tenant *tenant,
     return err;
 }
 
-/* Appends the samples of a push. Sets shard->rejects. */
-static enum tide_err append(struct shard *shard, struct tenant *tenant,
-                            const struct tide_push *push, const struct tide__resolved *refs,
-                            const struct tide_head_span *span)
+enum tide_err tide__shard_append(struct shard *shard, struct tenant *tenant,
+                                 const struct tide_push *push, const struct tide__resolved *refs,
+                                 const struct tide_head_span *span)
 {
     enum tide_err err;
 
@@ -264,43 +264,6 @@ static enum tide_err append(struct shard *shard, struct tenant *tenant,
                                              : err;
 }
 
-/* Appends the sums that a push of increments makes: one by one, because a series may have several.
- * Sets shard->rejects like append(). */
-static enum tide_err append_increments(struct shard *shard, struct tenant *tenant,
-                                       const struct tide_push *push,
-                                       const struct tide__resolved *refs,
-                                       const struct tide_head_span *span)
-{
-    struct tide_arena *arena = tide_arena_new(0);
-    struct tide_head_rejects rejects = {0};
-    struct tide__sum sum = {.arena = arena};
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    for (uint32_t i = 0; err == TIDE_OK && i < push->sample_count + push->histogram_count; i++) {
-        const bool is_float = i < push->sample_count;
-        const uint32_t *ref =
-            is_float ? &refs->samples[i] : &refs->histograms[i - push->sample_count];
-
-        err = tide__sum_make(tenant->head, push, i, *ref, &sum);
-        if (err == TIDE_OK && !sum.is_new)
-            tide_metric_add(&late_increments, 1);
-        if (err != TIDE_OK || !sum.is_new)
-            continue;
-        err = append(shard, tenant, &sum.push, &(struct tide__resolved){ref, ref}, span);
-        if (err == TIDE_OK && shard->rejects.count > 0)
-            err = tide_mem_grow((void **)&rejects.items, &rejects.capacity, rejects.count + 1,
-                                sizeof(*rejects.items));
-        if (err == TIDE_OK && shard->rejects.count > 0)
-            rejects.items[rejects.count++] =
-                (struct tide_push_reject){.index = i, .why = shard->rejects.items[0].why};
-    }
-    tide_mem_free(shard->rejects.items);
-    shard->rejects = rejects;
-    tide_buf_deinit(&sum.encoded);
-    tide_arena_free(arena);
-    return err;
-}
-
 /* Appends the samples and exemplars of a push that names no senders. */
 static enum tide_err append_all(struct shard *shard, struct tenant *tenant,
                                 const struct tide_push *push, const struct tide__resolved *refs,
@@ -310,8 +273,8 @@ static enum tide_err append_all(struct shard *shard, struct tenant *tenant,
     enum tide_err err = push->replaces ? tide__hide_removals(shard, push, &shown.samples) : TIDE_OK;
 
     if (err == TIDE_OK)
-        err = push->increments ? append_increments(shard, tenant, push, &shown, span)
-                               : append(shard, tenant, push, &shown, span);
+        err = push->increments ? tide__deltas_append(shard, tenant, push, &shown, span)
+                               : tide__shard_append(shard, tenant, push, &shown, span);
     if (err == TIDE_OK && push->replaces)
         err = tide__replace_samples(shard, tenant, push, refs->samples, refs->histograms);
     if (err == TIDE_OK)
@@ -325,7 +288,7 @@ static enum tide_err append_merged(struct shard *shard, struct tenant *tenant,
                                    const struct tide_head_span *span,
                                    struct tide_push_result *result)
 {
-    const struct tide__merging merging = {.table = &tenant->merged,
+    const struct tide__merging merging = {.table = &tenant->tables[TABLE_MERGED],
                                           .head = tenant->head,
                                           .push = push,
                                           .refs = refs->samples,
@@ -340,8 +303,8 @@ static enum tide_err append_merged(struct shard *shard, struct tenant *tenant,
 
     if (err == TIDE_OK) {
         tide__sender_counts_add(&shard->ingester->sender_counts, push, &taken);
-        err = append(shard, tenant, &taken.push,
-                     &(struct tide__resolved){taken.refs, taken.histogram_refs}, span);
+        err = tide__shard_append(shard, tenant, &taken.push,
+                                 &(struct tide__resolved){taken.refs, taken.histogram_refs}, span);
     }
     for (size_t i = 0; err == TIDE_OK && i < shard->rejects.count; i++)
         shard->rejects.items[i].index = taken.places[shard->rejects.items[i].index];

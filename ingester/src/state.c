@@ -59,14 +59,9 @@ void tide__tenant_unref(struct tenant *tenant)
     tide_exemplars_free(atomic_load(&tenant->exemplars));
     tide_metadata_store_free(atomic_load(&tenant->metadata));
     tide__deferred_unref(tenant->deferred);
-    tide__merged_deinit(&tenant->merged);
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        tide__series_table_deinit(&tenant->tables[i]);
     tide_mem_free(tenant);
-}
-
-enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms)
-{
-    tide__merged_expire(&tenant->merged, before_ms);
-    return tide_head_truncate(tenant->head, before_ms);
 }
 
 struct shard_state *tide__state_ref(struct shard_state *state)
@@ -151,6 +146,9 @@ enum tide_err tide__state_tenant_add(struct shard_state *state, struct tide_slic
     if (tenant == NULL)
         return TIDE_ERR_NO_MEMORY;
     atomic_init(&tenant->refs, 1);
+    tenant->tables[TABLE_MERGED].type = &tide__merged_type;
+    tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
+    tenant->tables[TABLE_IDLE].type = &tide__idle_type;
     tenant->ref_base = state->ref_bases[bucket];
     memcpy(tenant + 1, name.ptr, name.len);
     tenant->name = (struct tide_slice){(const uint8_t *)(tenant + 1), name.len};

@@ -8,6 +8,8 @@
 
 #include "support_archive.h"
 
+#include "tide/base/clock.h"
+
 #define SECOND_MS 1000
 #define START_MS ((int64_t)5000000)
 #define DAY_MS (24 * 60 * MINUTE_MS)
@@ -76,7 +78,7 @@ static void test_due__short_memory_takes_all_old_samples(void **state)
     struct store store;
     struct request request;
     struct outcome out;
-    bool soon;
+    bool soon, evicts;
     struct shard *shard;
     uint32_t id;
 
@@ -97,12 +99,44 @@ static void test_due__short_memory_takes_all_old_samples(void **state)
     store_clock_set(&store, day_ms + 5 * DAY_MS);
     shard = tide__shard_use(store.ingester, id);
     used_percent = 10; /* The samples wait for more, and only the clock ends that. */
-    assert_int_equal(tide__due_before(shard, &soon), INT64_MIN);
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
     assert_true(soon);
     used_percent = 60;
-    assert_int_equal(tide__due_before(shard, &soon), day_ms);
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), day_ms);
     used_percent = 80;
-    assert_int_equal(tide__due_before(shard, &soon), day_ms + 4 * DAY_MS);
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), day_ms + 4 * DAY_MS);
+    tide__shard_release(shard);
+    store_close(&store);
+    store_deinit(&store);
+}
+
+/* A flush of so few samples is not worth it until new series are refused. */
+static void test_due__series_are_evicted_when_new_series_are_refused(void **state)
+{
+    const int64_t now_ms = INT64_C(21000) * DAY_MS;
+    struct store store;
+    struct request request;
+    bool soon, evicts;
+    struct shard *shard;
+    uint32_t id;
+
+    (void)state;
+    used_percent = 84;
+    store_init(&store);
+    store.options.memory_percent = memory_percent;
+    store_open(&store);
+    store_clock_set(&store, now_ms);
+    request_init(&request, &store, "t");
+    request_series(&request, "x", 0, &id);
+    request_deinit(&request);
+    write_one(&store, "t", "x", 0, now_ms, 1);
+    shard = tide__shard_use(store.ingester, id);
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
+    used_percent = 85;
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MAX);
+    assert_true(evicts);
+    shard->archived_ms = tide_clock_mono_ms() + DAY_MS; /* The last flush is never long ago. */
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -240,6 +274,7 @@ int main(void)
         cmocka_unit_test(test_due__samples_that_vanish_change_nothing),
         cmocka_unit_test(test_due__the_next_backfill_is_awaited_again),
         cmocka_unit_test(test_due__short_memory_takes_all_old_samples),
+        cmocka_unit_test(test_due__series_are_evicted_when_new_series_are_refused),
         cmocka_unit_test(test_due__a_seal_that_is_left_ends),
         cmocka_unit_test_setup_teardown(test_due__old_samples_put_a_checkpoint_off, archive_setup,
                                         archive_teardown),

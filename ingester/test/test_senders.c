@@ -12,6 +12,14 @@
 
 #include <stdlib.h>
 
+static bool take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale)
+{
+    bool taken = false;
+
+    assert_int_equal(tide__merged_take(m, sender, ts_ms, stale, &taken), TIDE_OK);
+    return taken;
+}
+
 /* ---- Simulated senders ---- */
 
 #define SENDERS 2
@@ -100,10 +108,11 @@ static void check_run(int64_t interval_ms)
     count += scrape(1, interval_ms, period_ms, 20 * interval_ms, 32 * interval_ms, points);
     count += scrape(2, interval_ms, period_ms, 50 * interval_ms, 70 * interval_ms, points + count);
     qsort(points, count, sizeof(points[0]), by_arrival);
-    tide__merged_begin(&m, points[0].sender, INT64_MIN);
+    tide__merged_begin(&m, points[0].sender);
     for (size_t i = 0; i < count; i++)
-        if (tide__merged_take(&m, points[i].sender, points[i].ts_ms, false))
+        if (take(&m, points[i].sender, points[i].ts_ms, false))
             taken[kept++] = points[i];
+    tide__merged_deinit(&m);
     qsort(taken, kept, sizeof(taken[0]), by_time);
     assert_true(kept >= SCRAPES / 2);
     assert_true(taken[0].ts_ms < 2 * interval_ms);
@@ -133,22 +142,23 @@ static void test_senders__a_marker_ends_the_series_when_all_say_so(void **state)
     struct tide__merged m;
 
     (void)state;
-    tide__merged_begin(&m, 1, INT64_MIN);
+    tide__merged_begin(&m, 1);
     for (int64_t t = 0; t < 100; t += 10) {
-        assert_true(tide__merged_take(&m, 1, t, false));
-        assert_false(tide__merged_take(&m, 2, t + 5, false));
+        assert_true(take(&m, 1, t, false));
+        assert_false(take(&m, 2, t + 5, false));
     }
     /* The target is gone for the first sender only: the second goes on. */
-    assert_false(tide__merged_take(&m, 1, 100, true));
-    assert_true(tide__merged_take(&m, 2, 105, false));
-    assert_true(tide__merged_take(&m, 2, 115, false));
+    assert_false(take(&m, 1, 100, true));
+    assert_true(take(&m, 2, 105, false));
+    assert_true(take(&m, 2, 115, false));
     /* The first is back, and then the target is gone for both. */
-    assert_false(tide__merged_take(&m, 1, 120, false));
-    assert_false(tide__merged_take(&m, 1, 130, true));
-    assert_true(tide__merged_take(&m, 2, 125, true));
-    assert_false(tide__merged_take(&m, 2, 135, true));
+    assert_false(take(&m, 1, 120, false));
+    assert_false(take(&m, 1, 130, true));
+    assert_true(take(&m, 2, 125, true));
+    assert_false(take(&m, 2, 135, true));
     /* Either may begin again. */
-    assert_true(tide__merged_take(&m, 1, 136, false));
+    assert_true(take(&m, 1, 136, false));
+    tide__merged_deinit(&m);
 }
 
 static void test_senders__a_lone_sender_loses_nothing(void **state)
@@ -156,20 +166,64 @@ static void test_senders__a_lone_sender_loses_nothing(void **state)
     struct tide__merged m;
 
     (void)state;
-    tide__merged_begin(&m, 7, 1000);
-    assert_true(tide__merged_take(&m, 7, 1001, false));
-    assert_true(tide__merged_take(&m, 7, 1002, false));
-    assert_true(tide__merged_take(&m, 7, 900000, false));
-    assert_true(tide__merged_take(&m, 7, 900001, true));
-    assert_true(tide__merged_take(&m, 7, 900002, false));
+    tide__merged_begin(&m, 7);
+    assert_true(take(&m, 7, 1001, false));
+    assert_true(take(&m, 7, 1002, false));
+    assert_true(take(&m, 7, 900000, false));
+    assert_true(take(&m, 7, 900001, true));
+    assert_true(take(&m, 7, 900002, false));
     /* Late ones, in any order and however close. */
-    assert_true(tide__merged_take(&m, 7, 500, false));
-    assert_true(tide__merged_take(&m, 7, 899999, false));
-    assert_true(tide__merged_take(&m, 7, 899998, false));
-    assert_true(tide__merged_take(&m, 7, 1003, true));
-    /* Once another one writes the series, they could fall between its samples. */
-    assert_false(tide__merged_take(&m, 8, 900002, false));
-    assert_false(tide__merged_take(&m, 7, 499, false));
+    assert_true(take(&m, 7, 500, false));
+    assert_true(take(&m, 7, 899999, false));
+    assert_true(take(&m, 7, 899998, false));
+    assert_true(take(&m, 7, 1003, true));
+    /* Another sender changes nothing about that. */
+    assert_false(take(&m, 8, 900002, false));
+    assert_true(take(&m, 7, 499, false));
+    tide__merged_deinit(&m);
+}
+
+/* The first sender misses four of each ten scrapes. The second one sends all later. */
+static void test_senders__a_backfill_fills_every_gap(void **state)
+{
+    (void)state;
+    for (int backwards = 0; backwards < 2; backwards++) {
+        struct tide__merged m;
+
+        tide__merged_begin(&m, 1);
+        for (int64_t i = 0; i < 1006; i++)
+            if (i % 10 < 6)
+                assert_true(take(&m, 1, i * 15000, false));
+        for (int64_t k = 0; k < 1005; k++) {
+            const int64_t i = backwards ? 1004 - k : k;
+
+            /* The last scrape of a gap is too close to the next one of the first sender. */
+            assert_int_equal(take(&m, 2, i * 15000 + 4000, false), i % 10 >= 6 && i % 10 < 9);
+        }
+        tide__merged_deinit(&m);
+    }
+}
+
+/* The past may have another interval. With a longer one, it has more gaps than are remembered. */
+static void test_senders__an_import_of_the_past_loses_nothing(void **state)
+{
+    static const int64_t steps_ms[] = {5000, 15000, 60000};
+
+    (void)state;
+    for (size_t run = 0; run < 6; run++) {
+        const int64_t step_ms = steps_ms[run % 3];
+        struct tide__merged m;
+
+        tide__merged_begin(&m, 1);
+        for (int64_t i = 0; i < 20; i++)
+            assert_true(take(&m, i < 10 ? 1 : 2, (i < 15 ? i : i + 4) * 15000, false));
+        for (int64_t k = 0; k < 1000; k++)
+            assert_true(
+                take(&m, 1, -60000 - (run < 3 ? 999 - k : k * 377 % 1000) * step_ms, false));
+        assert_in_range(m.older_count, 1, TIDE__MERGED_GAPS_MAX);
+        assert_true(take(&m, 1, 16 * 15000, false));
+        tide__merged_deinit(&m);
+    }
 }
 
 /* ---- In a store ---- */
@@ -276,6 +330,8 @@ int main(void)
         cmocka_unit_test(test_senders__one_in_trouble_leaves_no_trace),
         cmocka_unit_test(test_senders__a_marker_ends_the_series_when_all_say_so),
         cmocka_unit_test(test_senders__a_lone_sender_loses_nothing),
+        cmocka_unit_test(test_senders__a_backfill_fills_every_gap),
+        cmocka_unit_test(test_senders__an_import_of_the_past_loses_nothing),
         cmocka_unit_test_setup_teardown(test_senders__are_remembered_by_log_and_checkpoint,
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(test_senders__go_on_after_times_far_away, store_setup,

@@ -207,6 +207,15 @@ class Otlp(unittest.TestCase):
             self.assertEqual(self.send(request(metric("f", 5, [number(1.0, second)]), resource=resource)).status, 200)
         self.assertEqual(len(self.series('target_info{job="future"}')), 1)
 
+    def test_warnings_name_what_is_dropped_beside_data_points(self):
+        crowded = dict({"a%d" % i: "v" for i in range(70)}, **{"service.name": "crowded"})
+        exemplars = b"".join(field_bytes(5, fixed(2, second * 10 ** 9) + field_double(3, 1.0)) for second in (NOW, NOW - 1))
+        for body, words in ((request(metric("of_crowded", 5, [number(1.0)]), resource=crowded), "target_info: it has too many"),
+                            (request(metric("traced", 7, [number(1.0) + exemplars], "", CUMULATIVE)), "1 exemplars dropped")):
+            rejected, message = partial(self.send(body).body)
+            self.assertEqual(rejected, 0)
+            self.assertIn(words, message)
+
     def test_refused_requests(self):
         good = request(metric("x", 5, [number(1.0)]))
         for body, content_type, headers, status in ((good[:-3], PROTOBUF, {}, 400), (b"\xff\xfe", PROTOBUF, {}, 400), (b"[1]", JSON, {}, 400),
@@ -248,13 +257,25 @@ class Deltas(unittest.TestCase):
         self.tide.launch()
         self.tide.wait_for("/-/ready")
         self.export_changes(NOW - 3, 5)  # The same, much later.
-        self.assertGreaterEqual(self.tide.metrics()["tide_ingester_increments_late_total"], 2)
+        self.assertGreaterEqual(self.tide.metrics()["tide_ingester_increments_repeated_total"], 2)
         self.export_changes(NOW - 1, 1)
         (series,) = self.tide.query("changes_total[1m]", NOW)
         self.assertEqual([value for _, value in series["values"]], ["5", "7", "8"])
         (series,) = self.tide.query("native[1m]", NOW)
         self.assertEqual([(h["count"], h["sum"], [bucket[3] for bucket in h["buckets"]]) for _, h in series["histograms"]],
                          [("15", "1", ["5", "10"]), ("21", "2", ["7", "14"]), ("24", "3", ["8", "16"])])
+
+    def test_each_point_is_added_or_reported(self):
+        def send(*seconds):
+            return partial(self.export(request(metric("ordered", 7, [number(1.0, NOW + second) for second in seconds], "", DELTA, True))))
+        self.assertEqual(send(-3, -4, -6), (0, ""))
+        self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        rejected, message = send(-5, -4, -2)  # Overtaken, sent again, and new.
+        self.assertEqual(rejected, 1)
+        self.assertIn("out of order", message)
+        (series,) = self.tide.query("ordered_total[1m]", NOW)
+        self.assertEqual([value for _, value in series["values"]], ["1", "2", "3", "4"])
+        self.assertEqual(self.tide.metrics()['tide_distributor_faults_total{fault="out_of_order"}'], 1)
 
     def test_a_sum_begins_anew(self):
         """After a stale marker, and before a histogram has too many buckets."""

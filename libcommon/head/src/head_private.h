@@ -93,6 +93,7 @@ struct tide_head {
     int64_t moved_ms;   /* All later moves contained only samples before this time. */
     struct tide__late_table late;
     uint64_t open_samples;
+    bool has_empty;              /* The index may have series without samples. */
     int64_t min_ms, max_ms;      /* INT64_MAX and INT64_MIN if there are no samples. */
     struct tide_changes changes; /* Also of the tenant's blocks: see tide_head_changed(). */
 

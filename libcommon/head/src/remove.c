@@ -119,7 +119,8 @@ enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs, siz
         struct tide__record *r = tide__record(&head->records, refs[removed]);
 
         if (r != NULL && (r->open.owner & TIDE__LIVE) != 0) {
-            note_all_locked(head);
+            if (r->count > 0 || (r->open.owner & TIDE__HISTOGRAMS) != 0)
+                note_all_locked(head);
             err = clear_locked(head, refs[removed], r);
             if (err != TIDE_OK)
                 break;

@@ -585,6 +585,16 @@ static enum tide_err read_all(struct input *in, struct tide_reader *r)
     return err;
 }
 
+static bool has_empty(struct tide_head *head)
+{
+    int64_t newest_ms;
+
+    for (uint32_t ref = 0; ref < head->records.count; ref++)
+        if (tide_head_contains(head, ref) && !tide_head_newest_ms(head, ref, &newest_ms))
+            return true;
+    return false;
+}
+
 enum tide_err tide_head_restore(const struct tide_head_options *options, struct tide_reader *reader,
                                 struct tide_head **out, struct tide_diag *diag)
 {
@@ -603,6 +613,7 @@ enum tide_err tide_head_restore(const struct tide_head_options *options, struct 
         tide_head_free(in.head);
         return err;
     }
+    in.head->has_empty = has_empty(in.head);
     *reader = r;
     *out = in.head;
     return TIDE_OK;

@@ -145,10 +145,10 @@ struct tide_index_lock tide__head_index_lock(struct tide_head *head)
     return (struct tide_index_lock){lock_take, lock_release, head};
 }
 
-/* Drops series whose newest sample is before mint_ms. Errors: TIDE_ERR_UNAVAILABLE, samples have
- * moved into blocks since the selection. */
+/* Drops series whose newest sample is before mint_ms, and those without samples unless with_empty
+ * is set. Errors: TIDE_ERR_UNAVAILABLE, samples have moved into blocks since the selection. */
 static enum tide_err keep_living(struct tide_head *head, uint64_t moves,
-                                 struct tide_index_refs *refs, int64_t mint_ms)
+                                 struct tide_index_refs *refs, int64_t mint_ms, bool with_empty)
 {
     size_t kept = 0;
     bool moved = false;
@@ -168,8 +168,9 @@ static enum tide_err keep_living(struct tide_head *head, uint64_t moves,
                 if (later != NULL)
                     __builtin_prefetch(&later->column);
             }
-            if (r != NULL && tide__newest_ms(head, refs->refs[i], r, &newest_ms) &&
-                newest_ms >= mint_ms)
+            if (r != NULL &&
+                (tide__newest_ms(head, refs->refs[i], r, &newest_ms) ? newest_ms >= mint_ms
+                                                                     : with_empty))
                 refs->refs[kept++] = refs->refs[i];
         }
         moved = tide__head_moved(head, moves, mint_ms);
@@ -226,8 +227,9 @@ static enum tide_err keep_present(struct set *set, const struct tide_select *sel
     return err;
 }
 
-enum tide_err tide_head_select(struct tide_head *head, const struct tide_select *select,
-                               struct tide_query_limits *limits, struct tide_series_set **out)
+static enum tide_err select_series(struct tide_head *head, const struct tide_select *select,
+                                   bool with_empty, struct tide_query_limits *limits,
+                                   struct tide_series_set **out)
 {
     const struct tide_index_lock lock = tide__head_index_lock(head);
     struct set *set = tide_mem_new(sizeof(*set));
@@ -248,7 +250,7 @@ enum tide_err tide_head_select(struct tide_head *head, const struct tide_select 
         err = TIDE_ERR_UNAVAILABLE;
     tide__head_unlock(head);
     if (err == TIDE_OK)
-        err = keep_living(head, set->moves, &set->refs, select->mint_ms);
+        err = keep_living(head, set->moves, &set->refs, select->mint_ms, with_empty);
     if (err == TIDE_OK && (!select->any_order || select->limit > 0))
         err = set_sort(&set->base);
     if (err == TIDE_OK && select->present)
@@ -265,4 +267,17 @@ enum tide_err tide_head_select(struct tide_head *head, const struct tide_select 
     set->base.count = set->refs.count;
     *out = &set->base;
     return TIDE_OK;
+}
+
+enum tide_err tide_head_select(struct tide_head *head, const struct tide_select *select,
+                               struct tide_query_limits *limits, struct tide_series_set **out)
+{
+    return select_series(head, select, false, limits, out);
+}
+
+enum tide_err tide_head_select_with_empty(struct tide_head *head, const struct tide_select *select,
+                                          struct tide_query_limits *limits,
+                                          struct tide_series_set **out)
+{
+    return select_series(head, select, true, limits, out);
 }

@@ -248,13 +248,13 @@ static enum tide_err strings_of_present(struct tide_head *head, const struct tid
     return err;
 }
 
-/* Returns whether the range contains all samples of the head, so that every series counts. */
+/* Returns whether every series counts, because it has samples, and the range contains them all. */
 static bool holds_all(struct tide_head *head, const struct tide_select *select)
 {
     bool all;
 
     tide__head_lock_read(head);
-    all = select->mint_ms <= head->min_ms && select->maxt_ms >= head->max_ms;
+    all = !head->has_empty && select->mint_ms <= head->min_ms && select->maxt_ms >= head->max_ms;
     tide__head_unlock(head);
     return all;
 }

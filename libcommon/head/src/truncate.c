@@ -10,6 +10,18 @@
  * they can be used again. That is rare, because it means walking along all chains. */
 #define DEAD_SLABS_MAX (TIDE__SLABS_MAX / 4)
 
+/* Chooses the series that stay without samples. */
+struct keeping {
+    bool (*keeps)(void *context, uint32_t ref); /* NULL: none do. */
+    void *context;
+    bool some; /* A series has stayed so. */
+};
+
+static bool is_kept(const struct keeping *keeping, uint32_t ref)
+{
+    return keeping->keeps != NULL && keeping->keeps(keeping->context, ref);
+}
+
 /* Drops the sealed chunks of partitions before cut_ms. Nothing refers to their memory any more, so
  * it is freed without the lock. */
 static enum tide_err drop_sealed(struct tide_head *head, int64_t cut_ms)
@@ -43,7 +55,8 @@ static bool stays(const struct tide_head *head, const struct tide__record *r, in
 
 /* Replaces the index by an empty one if no series stays, as after an import. Removing the series
  * one by one takes about a microsecond for each. */
-static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms)
+static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms,
+                                const struct keeping *keeping)
 {
     struct tide_index *empty;
     enum tide_err err;
@@ -53,7 +66,7 @@ static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms)
     for (uint32_t ref = 0; ref < head->records.count; ref++) {
         const struct tide__record *r = tide__record(&head->records, ref);
 
-        if (r != NULL && stays(head, r, cut_ms))
+        if (r != NULL && (stays(head, r, cut_ms) || is_kept(keeping, ref)))
             return TIDE_OK;
     }
     err = tide_index_new_after(tide__head_index(head), &empty);
@@ -64,7 +77,8 @@ static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms)
 
 /* Drops open chunks before cut_ms together with their series: all other chunks of these series are
  * older still. Stops after SLICE_REMOVED series. Returns the next reference to check. */
-static uint32_t drop_open(struct tide_head *head, uint32_t first, uint32_t end, int64_t cut_ms)
+static uint32_t drop_open(struct tide_head *head, uint32_t first, uint32_t end, int64_t cut_ms,
+                          struct keeping *keeping)
 {
     uint32_t removed[SLICE_REMOVED];
     size_t count = 0;
@@ -86,6 +100,10 @@ static uint32_t drop_open(struct tide_head *head, uint32_t first, uint32_t end, 
         /* The series stays, because it still has histograms. */
         if (r->open.owner & TIDE__HISTOGRAMS)
             continue;
+        if (is_kept(keeping, ref)) {
+            head->has_empty = keeping->some = true;
+            continue;
+        }
         tide__head_record_remove(head, ref);
         removed[count++] = ref;
     }
@@ -163,6 +181,13 @@ void tide_head_move_end(struct tide_head *head)
 
 enum tide_err tide_head_truncate(struct tide_head *head, int64_t before_ms)
 {
+    return tide_head_truncate_keeping(head, before_ms, NULL, NULL);
+}
+
+enum tide_err tide_head_truncate_keeping(struct tide_head *head, int64_t before_ms,
+                                         bool (*keeps)(void *context, uint32_t ref), void *context)
+{
+    struct keeping keeping = {keeps, context, false};
     int64_t cut_ms;
     enum tide_err err;
 
@@ -187,19 +212,20 @@ enum tide_err tide_head_truncate(struct tide_head *head, int64_t before_ms)
     if (err == TIDE_OK)
         err = drop_sealed(head, cut_ms);
     if (err == TIDE_OK)
-        err = drop_index(head, cut_ms);
+        err = drop_index(head, cut_ms, &keeping);
     for (uint32_t ref = 0; ref < head->records.count && err == TIDE_OK;) {
         uint32_t end =
             head->records.count - ref < SLICE_SERIES ? head->records.count : ref + SLICE_SERIES;
 
         tide__head_lock_write(head);
-        ref = drop_open(head, ref, end, cut_ms);
+        ref = drop_open(head, ref, end, cut_ms, &keeping);
         tide__head_unlock(head);
     }
     if (err != TIDE_OK)
         return err;
     tide__head_lock_write(head);
     err = drop_columns(head, cut_ms);
+    head->has_empty = keeping.some;
     head->floor_ms = INT64_MIN; /* From now on, samples of any age are accepted again. */
     head->epoch++;
     if (head->open_samples == 0 && head->histograms.series == 0) {

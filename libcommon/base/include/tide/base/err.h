@@ -23,6 +23,7 @@
     X(NOT_FOUND, 404, "not found")                                                                 \
     X(EXISTS, 409, "exists already")                                                               \
     X(DUPLICATE_TIMESTAMP, 400, "duplicate sample for timestamp with another value")               \
+    X(OUT_OF_ORDER, 400, "out of order: a newer delta was added to the sum before")                \
     X(TOO_OLD, 400, "sample is older than the retention")                                          \
     X(TOO_NEW, 400, "timestamp is too far in the future (limits.ahead_max)")                       \
     X(LIMIT, 429, "over a limit")                                                                  \

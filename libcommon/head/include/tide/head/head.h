@@ -101,6 +101,19 @@ tide_head_append_histograms(struct tide_head *head, const uint32_t *refs, const 
  * is unusable. */
 TIDE_CHECK_RESULT enum tide_err tide_head_truncate(struct tide_head *head, int64_t before_ms);
 
+/* Does the same, but the series for which keeps() returns true stay without samples. They keep
+ * their references and count as series, but selections leave them out. keeps() is called under the
+ * lock of the head. */
+TIDE_CHECK_RESULT enum tide_err
+tide_head_truncate_keeping(struct tide_head *head, int64_t before_ms,
+                           bool (*keeps)(void *context, uint32_t ref), void *context);
+
+/* Returns whether the head has a series with this reference. Only for the writer. */
+bool tide_head_contains(struct tide_head *head, uint32_t ref);
+/* Gets the time of the newest sample of a series. Returns false if it has none, or does not exist.
+ * Only for the writer. */
+bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms);
+
 /* Number and time range of a series' samples. */
 struct tide_head_extent {
     uint64_t samples; /* Includes histograms. If 0, the times have no meaning. */
@@ -192,6 +205,11 @@ TIDE_CHECK_RESULT enum tide_err tide_head_select(struct tide_head *head,
                                                  const struct tide_select *select,
                                                  struct tide_query_limits *limits,
                                                  struct tide_series_set **out);
+/* Does the same, but also selects series that have no samples. */
+TIDE_CHECK_RESULT enum tide_err tide_head_select_with_empty(struct tide_head *head,
+                                                            const struct tide_select *select,
+                                                            struct tide_query_limits *limits,
+                                                            struct tide_series_set **out);
 /* Gives the values of a label, or all label names if name is empty, of the selected series to a
  * listing. One that several heads use makes them faster: no series is searched for what the listing
  * has. No lock is held while its sink is called. */

@@ -53,8 +53,8 @@ struct tide_push_span {
  * tide_push_builder_reset() makes it reusable. One thread at a time. */
 struct tide_push_builder {
     /* The samples and histograms are increments: the shard adds each to the newest one of its
-     * series. It leaves out those that are not newer, so that a push can be sent again. Stays set
-     * after a reset. */
+     * series. It leaves out those that it has added before, so that a push can be sent again, and
+     * refuses others that are not newer with TIDE_ERR_OUT_OF_ORDER. Stays set after a reset. */
     bool increments;
     /* The samples are results of rules, so they tell nothing about how samples arrive. */
     bool results;
