@@ -47,6 +47,12 @@ def name_of_info(query, ours, theirs, difference):
     return re.search(r"\binfo\s*\(", query) and difference.kind == "series" and without_names(ours) == without_names(theirs)
 
 
+def name_of_comparison(query, ours, theirs, difference):
+    operators = re.sub(r"\{[^}]*\}", "", query)
+    return (re.search(r"(==|!=|[<>]=?)(?!=|\s*bool)", operators) and difference.kind == "series"
+            and without_names(ours) == without_names(theirs))
+
+
 def time_of_info(query, ours, theirs, difference):
     return (re.search(r"\binfo\s*\(.*(@|\boffset\b)", query, re.S)
             and difference.kind in ("series", "timestamps", "only Tidemark fails", "only Prometheus fails"))
@@ -329,6 +335,7 @@ RULES = (
     ("newer than 3.5: last_over_time of a subquery keeps no name that is to go", last_of_subquery),
     ("newer than 3.5: names among the sides of `or`, where one is to go", name_of_either),
     ("newer than 3.5: info() lets names go that are to go", name_of_info),
+    ("only with promql-delayed-name-removal, a comparison of vectors brings back a name that a function has removed", name_of_comparison),
     ("newer than 3.5: info() looks at info series at the time of `@` and `offset`", time_of_info),
     ("newer than 3.5: what a comparison filters away has been matched", filtered_matches),
     ("newer than 3.5: label_replace, label_join and names that go merge series of disjoint steps", merged_labels),

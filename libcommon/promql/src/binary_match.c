@@ -357,6 +357,15 @@ static size_t count_results(const struct match *m)
     return count;
 }
 
+/* Returns whether group_left or group_right takes the metric name from the "one" side. */
+static bool includes_name(const struct match *m)
+{
+    for (size_t i = 0; i < m->matching->include_count; i++)
+        if (tide__is_metric_name(m->matching->include[i]))
+            return true;
+    return false;
+}
+
 /* Gets a row for the next result. Without included labels all partners of a row give the same
  * labels, so the row before is used again. */
 static enum tide_err result_row(struct match *m, const struct tide__row *many,
@@ -365,10 +374,10 @@ static enum tide_err result_row(struct match *m, const struct tide__row *many,
     if (*row != NULL && m->matching->include_count == 0)
         return TIDE_OK;
     *row = &m->out->rows[m->out->row_count++];
-    /* As in Prometheus, a comparison restores a metric name that a function marked for removal:
-     * `rate(x) > y` has the name x again. Arithmetic removes the name right away, with the labels
-     * below. */
-    (*row)->drop_name = m->binary->return_bool;
+    /* A name that a function has marked for removal stays marked: `rate(x) > y` has no name.
+     * Arithmetic removes the name right away, with the labels below. */
+    (*row)->drop_name = m->binary->return_bool ||
+                        (many->drop_name && !drops_name(m->binary->op) && !includes_name(m));
     return result_labels(m, many->labels, one, &(*row)->labels);
 }
 
