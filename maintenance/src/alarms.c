@@ -36,6 +36,8 @@ static const struct {
     [TIDE_ALARM_NO_COMPACTOR] = {"no_compactor",
                                  "ingesters that no compactor has asked for blocks for "
                                  "minutes: is one running?"},
+    [TIDE_ALARM_NO_RULER] = {"no_ruler", "processes that know of rules, but no ruler is running: "
+                                         "start a process with the role ruler"},
     [TIDE_ALARM_DIFFERING_SETTINGS] = {"differing_settings",
                                        "processes whose configuration differs from the cluster's"},
     [TIDE_ALARM_DELETED_SAMPLES] = {"deleted_samples",
@@ -52,6 +54,7 @@ ALARM_GAUGE(missing_blocks);
 ALARM_GAUGE(filling_memory);
 ALARM_GAUGE(filling_disk);
 ALARM_GAUGE(no_compactor);
+ALARM_GAUGE(no_ruler);
 ALARM_GAUGE(differing_settings);
 ALARM_GAUGE(deleted_samples);
 
@@ -63,6 +66,7 @@ static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_FILLING_MEMORY] = &filling_memory,
     [TIDE_ALARM_FILLING_DISK] = &filling_disk,
     [TIDE_ALARM_NO_COMPACTOR] = &no_compactor,
+    [TIDE_ALARM_NO_RULER] = &no_ruler,
     [TIDE_ALARM_DIFFERING_SETTINGS] = &differing_settings,
     [TIDE_ALARM_DELETED_SAMPLES] = &deleted_samples,
 };
@@ -124,6 +128,22 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
         counts[TIDE_ALARM_NO_COMPACTOR] = 0;
 }
 
+/* Returns how many processes know of rules, or 0 if one of all processes is a ruler. */
+static uint64_t count_without_ruler(const Cluster__Status *known)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < known->n_processes; i++) {
+        const Cluster__Process *process = known->processes[i];
+
+        /* No other name of a role contains these words. */
+        if (strstr(process->roles, "ruler") != NULL || strstr(process->roles, "all") != NULL)
+            return 0;
+        count += process->has_rules != 0;
+    }
+    return count;
+}
+
 void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts[TIDE_ALARM_COUNT])
 {
     memset(counts, 0, TIDE_ALARM_COUNT * sizeof(counts[0]));
@@ -134,6 +154,7 @@ void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts
         counts[TIDE_ALARM_FEW_REPLICAS] += state.voters_live < status->map->replication;
     }
     count_nodes(status, counts);
+    counts[TIDE_ALARM_NO_RULER] = count_without_ruler(status->known);
 }
 
 bool tide_alarms_any(const struct tide_cluster_status *status)

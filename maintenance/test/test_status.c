@@ -120,6 +120,26 @@ static void test_status__deleted_samples_are_for_information(void **state)
     assert_false(tide_alarms_any(&status));
 }
 
+static void test_status__rules_need_a_ruler(void **state)
+{
+    char querier[] = "querier", ruler[] = "compactor,ruler", all[] = "all";
+    Cluster__Process processes[] = {CLUSTER__PROCESS__INIT, CLUSTER__PROCESS__INIT};
+    Cluster__Process *list[] = {&processes[0], &processes[1]};
+
+    (void)state;
+    known.processes = list;
+    known.n_processes = 2;
+    processes[0].roles = processes[1].roles = querier;
+    assert_int_equal(alarm_count(TIDE_ALARM_NO_RULER), 0);
+    processes[0].has_rules = true;
+    assert_int_equal(alarm_count(TIDE_ALARM_NO_RULER), 1);
+    assert_true(tide_alarms_any(&status));
+    processes[1].roles = ruler;
+    assert_int_equal(alarm_count(TIDE_ALARM_NO_RULER), 0);
+    processes[1].roles = all;
+    assert_int_equal(alarm_count(TIDE_ALARM_NO_RULER), 0);
+}
+
 static void test_status__a_disk_is_told_a_month_before_it_is_full(void **state)
 {
     const int64_t day_ms = (int64_t)24 * 3600 * 1000;
@@ -240,6 +260,7 @@ int main(void)
                                         stop),
         cmocka_unit_test_setup_teardown(test_status__of_two_leaders_the_later_one_counts, start,
                                         stop),
+        cmocka_unit_test_setup_teardown(test_status__rules_need_a_ruler, start, stop),
         cmocka_unit_test_setup_teardown(test_status__deleted_samples_are_for_information, start,
                                         stop),
         cmocka_unit_test_setup_teardown(test_status__a_disk_is_told_a_month_before_it_is_full,

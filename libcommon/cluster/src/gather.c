@@ -164,13 +164,13 @@ static void pass_on_locked(struct tide_control *control, struct tide__gather *ga
 
 static void begin(struct tide_control *control, struct tide__gather *gather)
 {
-    const Cluster__Process *own = tide__cluster_view_process(control->view);
+    const Cluster__Process own = tide__cluster_view_process(control->view);
     /* Once it is in the list, another thread may free the question. */
     const Cluster__Question question = *gather->request->question;
     struct tide_buf text = {0};
     bool asks_itself, ended, is_complete;
 
-    asks_itself = add(gather, own, true);
+    asks_itself = add(gather, &own, true);
     if (asks_itself) {
         tide__question_answer(control->view, &question, &text);
         if (tide_buf_ok(&text) != TIDE_OK)
@@ -191,7 +191,7 @@ static void begin(struct tide_control *control, struct tide__gather *gather)
     if (ended || is_complete)
         finish(gather);
     else if (asks_itself)
-        take(control, question.id, own->id, tide_buf_view(&text));
+        take(control, question.id, own.id, tide_buf_view(&text));
     tide_buf_deinit(&text);
 }
 

@@ -87,7 +87,7 @@ static void add(struct list *list, const Cluster__Process *process, int64_t sile
 enum tide_err tide__processes(struct tide_control *control, const struct tide_cluster_map *map,
                               struct tide__process **out, size_t *count)
 {
-    const Cluster__Process *own = tide__cluster_view_process(control->view);
+    const Cluster__Process own = tide__cluster_view_process(control->view);
     const int64_t now_ms = tide_clock_mono_ms();
     size_t room = 1 + map->node_count;
     struct list list = {0};
@@ -97,8 +97,8 @@ enum tide_err tide__processes(struct tide_control *control, const struct tide_cl
         room++;
     list.items = tide_mem_array(room, sizeof(*list.items));
     if (list.items != NULL) {
-        if (own->id != 0)
-            add(&list, own, 0); /* It does not watch itself. */
+        if (own.id != 0)
+            add(&list, &own, 0); /* It does not watch itself. */
         for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
             if (w->process.message.id != 0)
                 add(&list, &w->process.message, w->stream != NULL ? 0 : now_ms - w->gone_ms);

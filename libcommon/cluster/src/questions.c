@@ -54,7 +54,7 @@ void tide__question_take(struct tide_cluster_view *view, struct tide_rpc_channel
     tide__question_answer(view, question, &text);
     cluster__answer__init(&answer);
     answer.question = question->id;
-    answer.process = tide__cluster_view_process(view)->id;
+    answer.process = tide_cluster_view_process_id(view);
     answer.text = tide_proto_bytes(tide_buf_view(&text));
     tide_proto_write(&answer, &message);
     if (tide_buf_ok(&text) == TIDE_OK && tide_buf_ok(&message) == TIDE_OK)
@@ -138,7 +138,7 @@ void tide_cluster_ask(struct tide_cluster_view *view, const struct tide_cluster_
     message.item = tide_proto_bytes(question->item);
     cluster__gather_request__init(&request);
     request.role = (char *)(uintptr_t)question->role;
-    request.process = tide__cluster_view_process(view)->id;
+    request.process = tide_cluster_view_process_id(view);
     request.question = &message;
     tide_proto_write(&request, &bytes);
     if (kept == NULL || tide_buf_ok(&bytes) != TIDE_OK || channel == NULL) {

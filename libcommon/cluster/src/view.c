@@ -71,7 +71,7 @@ struct tide_cluster_view {
     void *context;
     char **seeds;
     uint32_t seed_count;
-    struct tide__process process; /* This one. Its field differing is not used. */
+    struct tide__process process; /* This one. Without differing and has_rules. */
     struct tide__answerer answerer;
     struct tide_worker *worker;
     int64_t tick_at_ms; /* Used by the worker only: when it may look after the streams again. */
@@ -88,6 +88,7 @@ struct tide_cluster_view {
     struct leader leaders[LEADERS]; /* One for each shard; the last one is the leader of group 0. */
     uint32_t self;
     uint32_t differing; /* How many settings of this process differ from those of the cluster. */
+    _Atomic bool has_rules; /* Changed under the lock. */
     bool map_is_old; /* The map was read from dir, and no ingester has confirmed its cluster yet. */
     bool pinned;
     bool dirty; /* changed() must be called. */
@@ -483,7 +484,7 @@ static void watch_request(void *context, struct tide_buf *out)
     const uint8_t *cluster = view->pinned                             ? view->pin
                              : view->map != NULL && !view->map_is_old ? view->map->cluster_id
                                                                       : NULL;
-    Cluster__Process process = view->process.message;
+    Cluster__Process process = tide__cluster_view_process(view);
     Cluster__WatchRequest request;
 
     if (watch->told_all)
@@ -516,16 +517,30 @@ static const struct tide_rpc_link_owner watch_owner = {.method = TIDE__CLUSTER_W
                                                        .message = watch_message,
                                                        .closed = watch_closed};
 
+/* Sends the description of this process to all ingesters again. */
+static void send_process_locked(struct tide_cluster_view *view)
+{
+    for (struct watch *watch = view->watches; watch != NULL; watch = watch->next) {
+        watch->told_all = false;
+        tide_rpc_link_flush(&watch->link);
+    }
+}
+
 void tide_cluster_view_differing(struct tide_cluster_view *view, uint32_t count)
 {
     pthread_mutex_lock(&view->lock);
     if (view->differing != count) {
         view->differing = count;
-        for (struct watch *watch = view->watches; watch != NULL; watch = watch->next) {
-            watch->told_all = false;
-            tide_rpc_link_flush(&watch->link);
-        }
+        send_process_locked(view);
     }
+    pthread_mutex_unlock(&view->lock);
+}
+
+void tide_cluster_view_has_rules(struct tide_cluster_view *view, bool has_rules)
+{
+    pthread_mutex_lock(&view->lock);
+    if (atomic_exchange(&view->has_rules, has_rules) != has_rules)
+        send_process_locked(view);
     pthread_mutex_unlock(&view->lock);
 }
 
@@ -766,9 +781,12 @@ void tide__cluster_view_hook(struct tide_cluster_view *view, void (*fn)(void *co
     pthread_mutex_unlock(&view->lock);
 }
 
-const Cluster__Process *tide__cluster_view_process(const struct tide_cluster_view *view)
+Cluster__Process tide__cluster_view_process(const struct tide_cluster_view *view)
 {
-    return &view->process.message;
+    Cluster__Process process = view->process.message;
+
+    process.has_rules = view->has_rules;
+    return process;
 }
 
 uint64_t tide_cluster_view_process_id(const struct tide_cluster_view *view)

@@ -17,7 +17,7 @@ void tide__cluster_view_pin(struct tide_cluster_view *view, const uint8_t cluste
  * empty, by an older map. */
 void tide__cluster_view_self(struct tide_cluster_view *view, uint32_t node);
 /* Returns what this process tells of itself; its id is 0 if it takes no part in the cluster. */
-const Cluster__Process *tide__cluster_view_process(const struct tide_cluster_view *view);
+Cluster__Process tide__cluster_view_process(const struct tide_cluster_view *view);
 /* Has fn called on the thread of the view after each new map. NULL ends that, and waits for a call
  * that is under way. */
 void tide__cluster_view_hook(struct tide_cluster_view *view, void (*fn)(void *context),

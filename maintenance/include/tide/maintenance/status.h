@@ -48,6 +48,7 @@ enum tide_alarm {
     TIDE_ALARM_FULL_DISK,
     TIDE_ALARM_MISSING_BLOCKS,
     TIDE_ALARM_NO_COMPACTOR,
+    TIDE_ALARM_NO_RULER,
     TIDE_ALARM_DIFFERING_SETTINGS,
     /* The alarms below are only for information, since they may be intended. */
     TIDE_ALARM_FILLING_MEMORY,

@@ -64,6 +64,8 @@ bool tide_cluster_view_lost(struct tide_cluster_view *view, uint32_t shard);
 /* Tells all ingesters how many settings in the configuration of this process differ from those of
  * the cluster. */
 void tide_cluster_view_differing(struct tide_cluster_view *view, uint32_t count);
+/* Tells all ingesters whether this process knows of rules, which need a ruler. */
+void tide_cluster_view_has_rules(struct tide_cluster_view *view, bool has_rules);
 
 /* Returns the connection to a node, which is opened at the first call and lives as long as the
  * view. NULL: the map does not have the node, or there is no memory. */
