@@ -159,12 +159,13 @@ ruler:
   rule_files: []               # paths, which may have * and ?
   slo_files: []                # paths of files with objectives (objectives.md)
   alertmanagers: []            # such as ["http://alertmanager:9093"], or with discovery, TLS and passwords as in Prometheus; each gets every alert
-  evaluation_interval: 1m      # for groups that do not set their own
+  evaluation_interval: 1m      # for groups that do not set their own, and the default step of subqueries
   query_offset: 0s             # how long before its moment a group reads the data
   wait_max: 10s                # longest time to wait for samples that usually come late
-  repair_past: 1d              # recording rules are computed again for late samples, and for the past of new rules, so far back
+  repair_past: 1d              # recording rules are computed again for late samples, and new objectives are backfilled, so far back
+  outage_grace_period: 5m      # longest time that alerts wait for senders after an outage
   resend_delay: 1m             # a firing alert is sent again after this time
-  external_url: ""             # the address under which people reach this page, for links in alerts
+  external_url: ""             # the address under which people reach this page, for links in alerts; default: that of http.listen
   external_labels: {}          # added to alerts that lack them, such as {region: eu}
   alert_relabel_configs: []    # change or drop alerts before they are sent, as in Prometheus
   tenant: anonymous            # whose data the rules read and write

@@ -328,6 +328,8 @@ struct tide_ingester {
     struct archive *archive;   /* NULL: everything stays in memory. */
     struct replaced *replaced; /* NULL like archive. */
     struct readers readers;
+    /* Up to when rules have read the samples of the tenants with a hash; 0: none have. */
+    _Atomic int64_t watched_ms[256];
     struct pace *pace; /* Pushes of old samples that wait for queries. */
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
     _Atomic int64_t old_ms;
@@ -794,10 +796,10 @@ TIDE_CHECK_RESULT enum tide_err tide__idle_expire(struct shard_state *state);
 
 /* ---- results.c ---- */
 
-/* Makes the head refuse the samples that a push only has in order to remove others: copies *refs,
- * without their references. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err
-tide__hide_removals(struct shard *shard, const struct tide_push *push, const uint32_t **refs);
+/* Returns the item of tide_ingester.watched_ms for a tenant. */
+_Atomic int64_t *tide__watched_ms(struct tide_ingester *ingester, struct tide_slice tenant);
+/* Makes a new head note late samples from its first push on, if rules read its tenant. */
+void tide__watch_new_head(struct shard *shard, struct tenant *tenant);
 /* Returns TIDE_ERR_LIMIT if a push with a span cannot be applied now: blocks with its time are
  * being built, or there are too many tombstones. Both can take long. After TIDE_ERR_UNAVAILABLE,
  * clients would repeat the push at once, and each attempt is in the log. */

@@ -17,14 +17,12 @@ static void resolve_column(const struct tenant *tenant, const uint32_t *refs, ui
                                                 : refs[i] - tenant->ref_base;
 }
 
-/* Marks the new series that have a sample to keep: sets their references to 0.
- * removals  The bits of the samples, if samples that remove others need no series; else NULL. */
-static void mark_needed(const uint32_t *refs, const int64_t *times_ms, const uint64_t *removals,
-                        uint32_t count, struct tide_head_span span, uint32_t *new_refs)
+/* Marks the new series that have a sample to keep: sets their references to 0. */
+static void mark_needed(const uint32_t *refs, const int64_t *times_ms, uint32_t count,
+                        struct tide_head_span span, uint32_t *new_refs)
 {
     for (uint32_t i = 0; i < count; i++)
-        if ((refs[i] & TIDE_PUSH_NEW) != 0 && (removals == NULL || removals[i] != TIDE_GONE_BITS) &&
-            tide_head_span_check(&span, times_ms[i]) == TIDE_OK)
+        if ((refs[i] & TIDE_PUSH_NEW) != 0 && tide_head_span_check(&span, times_ms[i]) == TIDE_OK)
             new_refs[refs[i] & ~TIDE_PUSH_NEW] = 0;
 }
 
@@ -51,11 +49,8 @@ static enum tide_err resolve_new(struct shard *shard, struct tenant *tenant,
 {
     for (uint32_t i = 0; i < push->series_count; i++)
         new_refs[i] = TIDE_PUSH_NEW;
-    /* Only for pushes with a span, because a replay of older pushes must create the same series as
-     * before. */
-    mark_needed(push->refs, push->times_ms, push->span == NULL ? NULL : push->bits,
-                push->sample_count, span, new_refs);
-    mark_needed(push->histogram_refs, push->histogram_times_ms, NULL, push->histogram_count, span,
+    mark_needed(push->refs, push->times_ms, push->sample_count, span, new_refs);
+    mark_needed(push->histogram_refs, push->histogram_times_ms, push->histogram_count, span,
                 new_refs);
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_push_series *series = &push->series[i];

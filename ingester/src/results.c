@@ -15,37 +15,12 @@ TIDE_COUNTER(replaced_samples, "tide_ingester_samples_replaced_total", "",
 /* Tombstones of replaced results get half of the room for tombstones: the rest is for deletions. */
 #define SPANS_PART 2u
 
-/* A sample whose place has another value, or that is to go. */
+/* A sample whose place has another value. */
 struct change {
     uint32_t ref;
     uint32_t index; /* In the push, like struct tide_push_reject. */
     int64_t ts_ms;
 };
-
-static bool is_removal(const struct tide_push *push, uint32_t index)
-{
-    return index < push->sample_count && push->bits[index] == TIDE_GONE_BITS;
-}
-
-enum tide_err tide__hide_removals(struct shard *shard, const struct tide_push *push,
-                                  const uint32_t **refs)
-{
-    uint32_t *hidden = NULL;
-
-    for (uint32_t i = 0; i < push->sample_count; i++) {
-        if (!is_removal(push, i))
-            continue;
-        if (hidden == NULL) {
-            hidden = tide_arena_alloc(shard->arena, push->sample_count * sizeof(*hidden));
-            if (hidden == NULL)
-                return TIDE_ERR_NO_MEMORY;
-            memcpy(hidden, *refs, push->sample_count * sizeof(*hidden));
-            *refs = hidden;
-        }
-        hidden[i] = TIDE_PUSH_NEW;
-    }
-    return TIDE_OK;
-}
 
 static int compare_changes(const void *a, const void *b)
 {
@@ -107,18 +82,6 @@ static enum tide_err copy_samples(const struct tide_series_samples *from, struct
     return TIDE_OK;
 }
 
-static void remove_sample(struct samples *s, size_t at)
-{
-    const size_t rest = --s->count - at;
-
-    memmove(s->times_ms + at, s->times_ms + at + 1, rest * sizeof(*s->times_ms));
-    memmove(s->values + at, s->values + at + 1, rest * sizeof(*s->values));
-    memmove(s->histograms + at, s->histograms + at + 1,
-            rest * sizeof(const struct tide_histogram *));
-    if (s->starts_ms != NULL)
-        memmove(s->starts_ms + at, s->starts_ms + at + 1, rest * sizeof(*s->starts_ms));
-}
-
 /* Sets the value of one sample to that of the push. */
 static enum tide_err change_sample(struct samples *s, const struct tide_push *push,
                                    const struct change *change)
@@ -131,10 +94,6 @@ static enum tide_err change_sample(struct samples *s, const struct tide_push *pu
         at++;
     if (at == s->count || s->times_ms[at] != change->ts_ms)
         return TIDE_OK;
-    if (is_removal(push, change->index)) {
-        remove_sample(s, at);
-        return TIDE_OK;
-    }
     if (s->starts_ms != NULL)
         s->starts_ms[at] = 0;
     if (change->index < push->sample_count) {
@@ -175,19 +134,9 @@ static enum tide_err change_series(struct tide_head *head, const struct tide_pus
         err = tide_head_replace(head, changes[0].ref, &with, changes[0].ts_ms,
                                 changes[count - 1].ts_ms);
     }
-    if (err == TIDE_OK && samples.count == 0)
-        err = tide_head_remove(head, &changes[0].ref, 1);
     tide_arena_free(batch.arena);
     tide_arena_free(samples.arena);
     return err;
-}
-
-static bool has_samples(struct tide_head *head, uint32_t ref)
-{
-    struct tide_head_extent extent;
-
-    tide_head_extent(head, ref, &extent);
-    return extent.samples > 0;
 }
 
 static int64_t time_of(const struct tide_push *push, uint32_t index)
@@ -197,24 +146,18 @@ static int64_t time_of(const struct tide_push *push, uint32_t index)
 }
 
 /* Moves the rejects of samples from begin_ms on to `out`, because these samples can be replaced. */
-static size_t take_changes(struct shard *shard, const struct tenant *tenant,
-                           const struct tide_push *push, const uint32_t *refs,
+static size_t take_changes(struct shard *shard, const struct tide_push *push, const uint32_t *refs,
                            const uint32_t *histogram_refs, int64_t begin_ms, struct change *out)
 {
     size_t kept = 0, count = 0;
 
     for (size_t i = 0; i < shard->rejects.count; i++) {
-        struct tide_push_reject reject = shard->rejects.items[i];
+        const struct tide_push_reject reject = shard->rejects.items[i];
         const bool is_float = reject.index < push->sample_count;
         const int64_t ts_ms = time_of(push, reject.index);
         const uint32_t ref =
             is_float ? refs[reject.index] : histogram_refs[reject.index - push->sample_count];
 
-        if (is_removal(push, reject.index)) {
-            if (!has_samples(tenant->head, ref))
-                continue;
-            reject.why = TIDE_ERR_DUPLICATE_TIMESTAMP;
-        }
         if (reject.why == TIDE_ERR_DUPLICATE_TIMESTAMP && ts_ms >= begin_ms)
             out[count++] = (struct change){ref, reject.index, ts_ms};
         else
@@ -238,7 +181,7 @@ static enum tide_err replace_in_head(struct shard *shard, const struct tenant *t
     changes = tide_mem_array(shard->rejects.count, sizeof(*changes));
     if (changes == NULL)
         return TIDE_ERR_NO_MEMORY;
-    count = take_changes(shard, tenant, push, refs, histogram_refs, begin_ms, changes);
+    count = take_changes(shard, push, refs, histogram_refs, begin_ms, changes);
     qsort(changes, count, sizeof(*changes), compare_changes);
     for (size_t i = 0, end; i < count && err == TIDE_OK; i = end) {
         for (end = i + 1; end < count && changes[end].ref == changes[i].ref;)
@@ -326,6 +269,26 @@ enum tide_err tide__span_check(const struct shard_state *state, const struct tid
         return TIDE_ERR_LIMIT;
     return tide__tombstones_accept(&state->blocks, push->tenant, SPANS_PART) ? TIDE_OK
                                                                              : TIDE_ERR_LIMIT;
+}
+
+/* ---- Late samples ---- */
+
+_Atomic int64_t *tide__watched_ms(struct tide_ingester *ingester, struct tide_slice tenant)
+{
+    const size_t count = sizeof(ingester->watched_ms) / sizeof(ingester->watched_ms[0]);
+
+    return &ingester->watched_ms[tide_hash64(tenant, 0) % count];
+}
+
+void tide__watch_new_head(struct shard *shard, struct tenant *tenant)
+{
+    const int64_t watched_ms = atomic_load(tide__watched_ms(shard->ingester, tenant->name));
+    struct tide_arrivals none;
+
+    /* If this fails, the ruler still learns the times of the samples, but not their metrics. */
+    if (watched_ms != 0)
+        (void)!tide_head_arrivals(tenant->head, watched_ms, (struct tide_slice){0}, shard->arena,
+                                  &none);
 }
 
 /* ---- All of them ---- */

@@ -269,12 +269,9 @@ static enum tide_err append_all(struct shard *shard, struct tenant *tenant,
                                 const struct tide_push *push, const struct tide__resolved *refs,
                                 const struct tide_head_span *span, struct tide_push_result *result)
 {
-    struct tide__resolved shown = *refs;
-    enum tide_err err = push->replaces ? tide__hide_removals(shard, push, &shown.samples) : TIDE_OK;
+    enum tide_err err = push->increments ? tide__deltas_append(shard, tenant, push, refs, span)
+                                         : tide__shard_append(shard, tenant, push, refs, span);
 
-    if (err == TIDE_OK)
-        err = push->increments ? tide__deltas_append(shard, tenant, push, &shown, span)
-                               : tide__shard_append(shard, tenant, push, &shown, span);
     if (err == TIDE_OK && push->replaces)
         err = tide__replace_samples(shard, tenant, push, refs->samples, refs->histograms);
     if (err == TIDE_OK)
@@ -315,6 +312,22 @@ static enum tide_err append_merged(struct shard *shard, struct tenant *tenant,
     return err;
 }
 
+/* Tells the head what rulers need to know of how a push has arrived. */
+static void note_arrival(const struct shard *shard, struct tide_head *head,
+                         const struct tide_push *push)
+{
+    if (push->results) {
+        tide_head_origin(head, push->replaces ? TIDE_HEAD_LATE_RESULTS : TIDE_HEAD_RESULTS);
+        return;
+    }
+    tide_head_origin(head, TIDE_HEAD_SENDERS);
+    tide_head_arrived(head, push->now_ms, push->times_ms, push->sample_count);
+    if (shard->answering != 0) {
+        tide_head_received(head, push->times_ms, push->sample_count);
+        tide_head_received(head, push->histogram_times_ms, push->histogram_count);
+    }
+}
+
 /* Applies a push to the head of its tenant. known: without creating series. */
 static enum tide_err apply_push(struct shard *shard, struct tenant *tenant,
                                 const struct tide_push *push, bool known,
@@ -326,9 +339,7 @@ static enum tide_err apply_push(struct shard *shard, struct tenant *tenant,
     struct tide__resolved refs;
     enum tide_err err;
 
-    tide_head_results(tenant->head, push->results && !push->replaces);
-    if (!push->results)
-        tide_head_arrived(tenant->head, push->now_ms, push->times_ms, push->sample_count);
+    note_arrival(shard, tenant->head, push);
     err = tide__resolve(shard, tenant, push, span, known, &refs);
     if (err == TIDE_OK)
         err = push->sender_count > 0 ? append_merged(shard, tenant, push, &refs, &span, result)
@@ -403,6 +414,8 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
         if (err != TIDE_OK)
             return err;
         tide__published_begin(shard->state);
+        if (token != NULL)
+            tide__watch_new_head(shard, tenant);
     }
     tide__pace_note(shard->ingester, &push);
     shard->answering = token != NULL ? index : 0;

@@ -232,6 +232,8 @@ static enum tide_err source_ask(void *context, const struct tide_question *quest
 
     if (err != TIDE_OK)
         return err;
+    if (question->ask == TIDE_ASK_ARRIVALS) /* For shards that do not have the tenant yet. */
+        atomic_store(tide__watched_ms(context, question->select.tenant), question->select.maxt_ms);
     err = tide__hiding_begin(context, &question->select, &cover, &hiding);
     if (err == TIDE_OK)
         err = tell_begin(&cover, &question->select, &looks);

@@ -36,7 +36,7 @@ static void send(struct request *request, int64_t now_ms, uint32_t rejects)
     request_deinit(request);
 }
 
-/* The value at each minute; 0: none, or it was removed. Those divisible by 7 are histograms. */
+/* The value at each minute; 0: none. Those divisible by 7 are histograms. */
 struct model {
     int values[SERIES][MINUTES];
     int next;
@@ -52,12 +52,6 @@ static void model_write(struct model *model, struct store *store)
     for (int left = 1 + rand() % 40; left > 0 && minute < MINUTES; left--) {
         const int value = rand() % 4 == 0 ? model->values[n][minute] : 0;
 
-        if (rand() % 8 == 0) {
-            model->values[n][minute] = 0;
-            request_sample(&request, "x", n, minute * MINUTE_MS, tide_value(TIDE_GONE_BITS));
-            minute += 1;
-            continue;
-        }
         model->values[n][minute] = value != 0 ? value : ++model->next;
         if (model->values[n][minute] % 7 == 0)
             request_histogram(&request, "x", n, minute * MINUTE_MS, model->values[n][minute], 1);
@@ -195,12 +189,9 @@ static enum tide_err write_span(struct results *r, int first, int last)
         request.builders[i].span = &span;
     for (int n = 0; n < RESULTS; n++)
         for (int m = first; m <= last; m++) {
-            values[n][m] = rand() % 3 == 0 ? 0 : 1 + rand() % 1000;
+            values[n][m] = r->values[n][m] == 0 && rand() % 3 == 0 ? 0 : 1 + rand() % 1000;
             if (values[n][m] > 0)
                 request_sample(&request, "x", n, r->first_ms + m * MINUTE_MS, values[n][m]);
-            else if (r->values[n][m] > 0) /* The result may be in memory. */
-                request_sample(&request, "x", n, r->first_ms + m * MINUTE_MS,
-                               tide_value(TIDE_GONE_BITS));
         }
     request_send(&request, archive_now_ms, &out);
     assert_int_equal(out.reject_count, 0);

@@ -145,6 +145,31 @@ bool tide__alerts_differ(const struct tide__alerts *alerts, const struct tide__a
     return at < found->count;
 }
 
+static bool is_due_to_fire(const struct tide__alert *alert, const struct tide__rule *rule,
+                           int64_t moment_ns)
+{
+    return alert->state == TIDE__ALERT_PENDING &&
+           moment_ns - alert->active_ns >= rule->for_ms * 1000000;
+}
+
+bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct tide__alerts *found,
+                               const struct tide__rule *rule, int64_t moment_ns)
+{
+    size_t at = 0;
+
+    for (size_t i = 0; i < alerts->count; i++) {
+        const struct tide__alert *alert = &alerts->list[i];
+
+        if (alert->state == TIDE__ALERT_INACTIVE)
+            continue;
+        if (at == found->count || !tide_labels_eq(found->list[at].labels, alert->labels) ||
+            is_due_to_fire(alert, rule, moment_ns))
+            return true;
+        at++;
+    }
+    return at < found->count;
+}
+
 /* Puts a found alert into the list. One that was resolved begins anew. */
 static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t moment_ns)
 {
@@ -210,8 +235,7 @@ enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts
             alert_deinit(alert);
             continue;
         }
-        if (alert->state == TIDE__ALERT_PENDING &&
-            moment_ns - alert->active_ns >= rule->for_ms * 1000000) {
+        if (is_due_to_fire(alert, rule, moment_ns)) {
             alert->state = TIDE__ALERT_FIRING;
             alert->fired_ns = moment_ns;
         }

@@ -41,6 +41,9 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_found(struct tide__alerts *found,
                                                    struct tide_labels annotations, double value);
 /* Returns whether these are other alerts than the last evaluation found. */
 bool tide__alerts_differ(const struct tide__alerts *alerts, const struct tide__alerts *found);
+/* Returns whether an alert would begin, fire or end if these were found at `moment_ns`. */
+bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct tide__alerts *found,
+                               const struct tide__rule *rule, int64_t moment_ns);
 /* Copies a list to an empty one. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__alerts_copy(const struct tide__alerts *from,
                                                   struct tide__alerts *to);

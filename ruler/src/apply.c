@@ -101,6 +101,7 @@ static void pause_runs(struct tide_ruler *ruler)
     while (is_busy(ruler))
         pthread_cond_wait(&ruler->idle, &ruler->lock);
     ruler->paused = true;
+    atomic_store(&ruler->backfills.canceled, true);
     while (ruler->reader_count > 0)
         pthread_cond_wait(&ruler->idle, &ruler->lock);
     pthread_mutex_unlock(&ruler->lock);
@@ -110,6 +111,7 @@ static void go_on(struct tide_ruler *ruler)
 {
     pthread_mutex_lock(&ruler->lock);
     ruler->paused = false;
+    atomic_store(&ruler->backfills.canceled, atomic_load(&ruler->stop));
     for (size_t i = 0; i < ruler->set.group_count; i++) {
         ruler->runs[i]->held = false;
         atomic_store(&ruler->runs[i]->limits.canceled, atomic_load(&ruler->stop));
@@ -120,65 +122,85 @@ static void go_on(struct tide_ruler *ruler)
     tide_worker_wake(ruler->worker);
 }
 
+/* Returns whether a rule of an old group goes on: in this group, or unchanged in another one of a
+ * file (orphans.c). */
 static bool has_rule(const struct tide__rule_set *set, const struct tide__group *group,
                      const struct tide__rule *rule)
 {
-    const size_t at = tide__rule_set_find(set, group->tenant, group->file, group->name);
-    const struct tide__group *now = at == SIZE_MAX ? NULL : set->groups[at];
+    size_t end;
 
-    for (size_t i = 0; now != NULL && i < now->rule_count; i++)
-        if (tide__rule_same(&now->rules[i], rule))
+    for (size_t i = tide__rule_set_named(set, group->tenant, tide_late_metric(rule->name), &end);
+         i < end; i++) {
+        const struct tide__group *now = set->groups[set->named[i].group];
+
+        if (tide__rule_same(set->named[i].rule, rule) &&
+            (tide__group_cmp(now, group) == 0 ||
+             (!group->is_managed && !now->is_managed &&
+              tide_slice_eq(set->named[i].rule->expr, rule->expr))))
             return true;
+    }
     return false;
 }
 
-/* Removes the state of a group that a client has removed: clients may use new names all the time.
- */
-static void forget_managed(const struct tide_ruler *ruler, const struct tide__run *run)
+/* Marks the state of a group that the set no longer has. Removes that of a managed group, because
+ * clients may use new names all the time. If either fails, forget_states() removes it later. */
+static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
 {
     const struct tide__group *group = run->state.group;
     const struct tide_documents *documents = ruler->options.documents;
+    struct tide_diag diag = {{0}};
     char key[TIDE__STATE_KEY_BYTES];
 
-    if (!group->is_managed ||
-        tide__rule_set_find(&ruler->set, group->tenant, group->file, group->name) != SIZE_MAX)
+    if (tide__rule_set_find(&ruler->set, group->tenant, group->file, group->name) != SIZE_MAX)
         return;
-    (void)!tide__quarantine_forget(ruler, group);
+    if (group->is_managed)
+        (void)!tide__quarantine_forget(ruler, group);
     if (run->state.version == 0)
         return;
     tide__state_key(group, key);
-    /* If this fails, forget_states() removes it. */
-    (void)!documents->remove(documents->context, tide_slice_str(key), run->state.version, NULL);
+    run->state.is_retired = true;
+    if (group->is_managed)
+        (void)!documents->remove(documents->context, tide_slice_str(key), run->state.version, NULL);
+    else
+        (void)!tide__run_save(ruler, run, &diag);
 }
 
-/* Writes staleness markers for the series of rules that the ruler no longer has, right behind their
- * last samples, so that another rule may go on with them. */
-static void retire_rules(struct tide_ruler *ruler, struct tide__run *const *runs, size_t count)
+/* Writes staleness markers for the series of a group's rules that the ruler no longer has, right
+ * behind their last samples, so that another rule may go on with them. */
+static enum tide_err end_series(const struct tide_ruler *ruler, struct tide__group_state *state)
 {
+    const struct tide__group *group = state->group;
     uint64_t refused = 0;
     enum tide_err err = TIDE_OK;
 
-    for (size_t g = 0; g < count && err == TIDE_OK; g++) {
-        struct tide__run *run = runs[g];
-        const struct tide__group *group;
-        int64_t last_ms;
+    for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++) {
+        struct tide__outputs *outputs = &state->rules[i].outputs;
+        const int64_t stored_ns = state->rules[i].stored_ns;
+        const int64_t last_ns = stored_ns > state->moment_ns ? stored_ns : state->moment_ns;
 
-        if (run == NULL || !run->owned || !run->loaded)
+        if (atomic_load(&ruler->stop) || has_rule(&ruler->set, group, &group->rules[i]))
             continue;
-        group = run->state.group;
-        last_ms = run->state.moment_ns / NS_MS - group->offset_ms;
-        for (size_t i = 0; i < group->rule_count; i++) {
-            struct tide__outputs *outputs = &run->state.rules[i].outputs;
-
-            if (err != TIDE_OK || atomic_load(&ruler->stop) ||
-                has_rule(&ruler->set, group, &group->rules[i]))
-                continue;
-            tide__outputs_begin(outputs);
-            /* If this fails, the series end after the lookback. */
+        if (!state->recalled) /* The group has not been evaluated since it was loaded. */
+            err = tide__rule_group_recall(state, &ruler->environment, NULL);
+        tide__outputs_begin(outputs);
+        if (err == TIDE_OK)
             err = tide__outputs_write(&outputs, 1, &ruler->environment.store, group->tenant,
-                                      last_ms + 1, true, &refused, NULL);
-        }
-        forget_managed(ruler, run);
+                                      last_ns / NS_MS - group->offset_ms + 1, true, &refused, NULL);
+    }
+    return err;
+}
+
+/* Ends the rules and groups of old runs that the ruler no longer has. If this fails, their series
+ * end after the lookback. */
+static void retire_rules(struct tide_ruler *ruler, struct tide__run *const *runs, size_t count)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t g = 0; g < count && err == TIDE_OK; g++) {
+        if (runs[g] == NULL || !runs[g]->owned || !runs[g]->loaded)
+            continue;
+        err = end_series(ruler, &runs[g]->state);
+        retire_state(ruler, runs[g]);
     }
 }
 
@@ -230,6 +252,8 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
 {
     tide_ruler_settings_free(ruler->settings);
     ruler->settings = settings;
+    if (settings->external_url.len == 0)
+        settings->external_url = tide_slice_str(ruler->options.url);
     ruler->environment.external_labels = settings->external_labels;
     ruler->environment.external_url = settings->external_url;
     ruler->environment.resend_ms = settings->resend_ms;
@@ -284,9 +308,16 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
         pause_runs(ruler);
         if (has_rules)
             swap_rules(ruler, &set, &runs, &readers);
+        if (files != NULL) {
+            tide__orphans_invalidate(ruler->orphans);
+            /* For all queries of the process, as in Prometheus. */
+            tide_engine_set_subquery_step(ruler->options.engine, files->interval_ms);
+        }
         if (settings != NULL)
             apply_settings(ruler, settings);
         go_on(ruler);
+        if (ruler->options.report_rules != NULL)
+            ruler->options.report_rules(ruler->options.report_context, ruler->set.group_count > 0);
         if (ruler->options.evaluates)
             retire_rules(ruler, runs, set.group_count);
         if (ruler->options.evaluates && files != NULL && runs != NULL)
@@ -320,14 +351,20 @@ enum tide_err tide_ruler_reload(struct tide_ruler *ruler, struct tide_ruler_sett
                                 struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    const bool is_follower = ruler->follower != NULL && !settings->given;
+    /* Only rulers publish files. Other processes may have the configuration without the files. */
+    const bool is_follower =
+        ruler->follower != NULL && (!settings->given || !ruler->options.evaluates);
     Ruler__Files files;
     enum tide_err err =
         arena == NULL ? TIDE_ERR_NO_MEMORY : tide__rule_files_gather(settings, arena, &files, diag);
 
+    if (err != TIDE_OK && err != TIDE_ERR_NO_MEMORY && is_follower) {
+        files.n_files = 0;
+        err = TIDE_OK;
+    }
     if (err == TIDE_OK && ruler->follower != NULL)
         err = check_size(&files, diag);
-    /* Without rules of its own, a process keeps those of the cluster. */
+    /* A follower shows its own files only until it has those of the cluster. */
     if (err == TIDE_OK)
         err = tide__ruler_apply(ruler, is_follower && ruler->runs != NULL ? NULL : &files, NULL,
                                 settings, diag);

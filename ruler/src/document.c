@@ -27,6 +27,31 @@ bool tide__rule_same(const struct tide__rule *a, const struct tide__rule *b)
     return same;
 }
 
+bool tide__rule_has_key(const struct tide__rule *rule, const Ruler__Rule *message)
+{
+    struct tide_reader key = tide_reader(tide_proto_slice(message->key));
+    bool same = tide_get_byte(&key) == (rule->alerts ? 'a' : 'r') &&
+                tide_slice_eq(tide_get_bytes(&key), rule->name);
+
+    for (size_t i = 0; i < rule->label_count && same; i++)
+        same = tide_slice_eq(tide_get_bytes(&key), rule->labels[i].name) &&
+               tide_slice_eq(tide_get_bytes(&key), rule->labels[i].text);
+    return same && key.rest.len == 0;
+}
+
+bool tide__rule_has_expr(const struct tide__rule *rule, const Ruler__Rule *message)
+{
+    return tide_hash64(rule->expr, 0) == message->expr_hash;
+}
+
+struct tide_slice tide__rule_message_name(const Ruler__Rule *message)
+{
+    struct tide_reader key = tide_reader(tide_proto_slice(message->key));
+
+    (void)tide_get_byte(&key);
+    return tide_get_bytes(&key);
+}
+
 static bool write_spans(const struct tide__spans *spans, struct tide_arena *arena,
                         Ruler__Span ***out, size_t *count)
 {
@@ -68,9 +93,11 @@ static enum tide_err write_rule(const struct tide__rule *rule, const struct tide
     out->evaluated_ns = state->evaluated_ns;
     out->took_ns = state->took_ns;
     out->stored_ns = state->stored_ns;
+    out->expr_hash = tide_hash64(rule->expr, 0);
+    out->since_ms = state->since_ms;
     out->names = tide_proto_bytes(tide_buf_view(&state->outputs.names));
     if (!write_spans(&state->wrong, arena, &out->wrong, &out->n_wrong) ||
-        !write_spans(&state->before, arena, &out->before, &out->n_before))
+        !write_spans(&state->foreign, arena, &out->foreign, &out->n_foreign))
         return TIDE_ERR_NO_MEMORY;
     return tide__alerts_write(&state->alerts, annotations, arena, &out->alerts, &out->n_alerts);
 }
@@ -96,6 +123,14 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     message.evaluated_ns = state->evaluated_ns;
     message.took_ns = state->took_ns;
     message.owner = owner;
+    message.late_seen = state->late_seen;
+    message.interval_ms = group->interval_ms;
+    message.offset_ms = group->offset_ms;
+    message.is_managed = group->is_managed;
+    message.is_retired = state->is_retired;
+    message.outage_start_ms = state->outage.start_ms;
+    message.outage_end_ms = state->outage.end_ms;
+    message.outage_extends_ms = state->outage.extends_ms;
     for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++) {
         err = write_rule(&group->rules[i], &state->rules[i], annotations, arena, &rules[i]);
         list[i] = &rules[i];
@@ -110,24 +145,73 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     return err;
 }
 
-static enum tide_err read_rule(struct tide__rule_state *state, const Ruler__Rule *message)
+/* Returns whether the group goes on at the same moments as the stored one, without a break. */
+static bool continues(const struct tide__group *group, const Ruler__Group *stored)
 {
-    (void)snprintf(state->error, sizeof(state->error), "%.*s",
+    return !stored->is_retired && stored->interval_ms == group->interval_ms &&
+           stored->offset_ms == group->offset_ms &&
+           tide_slice_eq(tide_proto_slice(stored->file), group->file) &&
+           tide_slice_eq(tide_proto_slice(stored->name), group->name);
+}
+
+enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
+                                    const Ruler__Group *group, const Ruler__Rule *message)
+{
+    struct tide__rule_state *rule = &state->rules[i];
+
+    tide__alerts_deinit(&rule->alerts);
+    tide__outputs_deinit(&rule->outputs);
+    *rule = (struct tide__rule_state){.evaluated_ns = message->evaluated_ns,
+                                      .took_ns = message->took_ns,
+                                      .stored_ns = message->stored_ns,
+                                      .is_known = true};
+    (void)snprintf(rule->error, sizeof(rule->error), "%.*s",
                    TIDE_SLICE_ARGS(tide_proto_slice(message->error)));
+    tide_buf_slice(&rule->outputs.names, tide_proto_slice(message->names));
+    /* Otherwise the stored results are history, which is never computed again. */
+    if (continues(state->group, group) && tide__rule_has_expr(&state->group->rules[i], message)) {
+        rule->since_ms = message->since_ms;
+        read_spans(message->wrong, message->n_wrong, &rule->wrong);
+        read_spans(message->foreign, message->n_foreign, &rule->foreign);
+    }
+    return tide__alerts_read(&rule->alerts, message->alerts, message->n_alerts);
+}
+
+void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group *message)
+{
+    state->moment_ns = message->moment_ns;
     state->evaluated_ns = message->evaluated_ns;
     state->took_ns = message->took_ns;
-    state->stored_ns = message->stored_ns;
-    tide_buf_reset(&state->outputs.names);
-    tide_buf_slice(&state->outputs.names, tide_proto_slice(message->names));
-    state->is_known = true;
-    read_spans(message->wrong, message->n_wrong, &state->wrong);
-    read_spans(message->before, message->n_before, &state->before);
-    return tide__alerts_read(&state->alerts, message->alerts, message->n_alerts);
+    state->owner = message->owner;
+    state->late_seen = message->late_seen;
+    state->is_retired = message->is_retired;
+    state->outage = (struct tide__outage){message->outage_start_ms, message->outage_end_ms,
+                                          message->outage_extends_ms};
+}
+
+/* Gives each rule that has no state yet the first one with its key that is not taken.
+ * needs_expr  The expression must be the same, too. */
+static enum tide_err read_rules(struct tide__group_state *state, const Ruler__Group *message,
+                                bool needs_expr, bool *taken)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < state->group->rule_count && err == TIDE_OK; i++) {
+        const struct tide__rule *rule = &state->group->rules[i];
+
+        for (size_t k = 0; k < message->n_rules && !state->rules[i].is_known; k++) {
+            if (taken[k] || !tide__rule_has_key(rule, message->rules[k]) ||
+                (needs_expr && !tide__rule_has_expr(rule, message->rules[k])))
+                continue;
+            taken[k] = true; /* Two equal rules get a state each. */
+            err = tide__rule_state_read(state, i, message, message->rules[k]);
+        }
+    }
+    return err;
 }
 
 enum tide_err tide__rule_group_read(struct tide__group_state *state, struct tide_slice bytes)
 {
-    const struct tide__group *group = state->group;
     struct tide_arena *arena;
     enum tide_err err;
     const Ruler__Group *message =
@@ -139,25 +223,11 @@ enum tide_err tide__rule_group_read(struct tide__group_state *state, struct tide
         tide_arena_free(arena);
         return message == NULL ? err : TIDE_ERR_NO_MEMORY;
     }
-    for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++) {
-        struct tide_buf key = {0};
-
-        write_key(&group->rules[i], &key);
-        for (size_t k = 0; k < message->n_rules && err == TIDE_OK; k++) {
-            if (taken[k] ||
-                !tide_slice_eq(tide_proto_slice(message->rules[k]->key), tide_buf_view(&key)))
-                continue;
-            taken[k] = true; /* Two equal rules get a state each. */
-            err = read_rule(&state->rules[i], message->rules[k]);
-            break;
-        }
-        tide_buf_deinit(&key);
-    }
-    if (err == TIDE_OK) {
-        state->moment_ns = message->moment_ns;
-        state->evaluated_ns = message->evaluated_ns;
-        state->took_ns = message->took_ns;
-    }
+    err = read_rules(state, message, true, taken);
+    if (err == TIDE_OK)
+        err = read_rules(state, message, false, taken);
+    if (err == TIDE_OK)
+        tide__rule_group_resume(state, message);
     tide_arena_free(arena);
     return err;
 }

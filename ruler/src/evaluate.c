@@ -78,10 +78,21 @@ void tide__rule_group_state_deinit(struct tide__group_state *state)
     state->rules = NULL;
 }
 
+enum tide_err tide__rule_group_reads(struct tide__group_state *state,
+                                     const struct tide__environment *env)
+{
+    const int64_t lookback_ms = tide_engine_lookback_ms(env->engine);
+
+    if (state->reads != NULL && state->reads->lookback_ms == lookback_ms)
+        return TIDE_OK;
+    tide__reads_free(state->reads);
+    state->reads = NULL;
+    return tide__reads_new(state->group, lookback_ms, &state->reads);
+}
+
 /* ---- Limits ---- */
 
-/* Returns when a query, or the templates of a rule, must end if they begin now. */
-static int64_t deadline_of(const struct tide__environment *env)
+int64_t tide__rule_deadline(const struct tide__environment *env)
 {
     const int64_t own_ms = tide_clock_mono_ms() + env->timeout_ms;
 
@@ -166,7 +177,7 @@ enum tide_err tide__rule_query(const struct tide__environment *env,
     if (atomic_load_explicit(&env->whole->canceled, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
     limits->whole = env->whole;
-    limits->deadline_mono_ms = deadline_of(env);
+    limits->deadline_mono_ms = tide__rule_deadline(env);
     if (env->deadline_mono_ms != 0 && env->deadline_mono_ms <= tide_clock_mono_ms())
         return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "the time for this evaluation is over");
     limits->memory_bytes_max = env->memory_bytes_max;
@@ -394,6 +405,15 @@ static enum tide_err keep_alerts(struct tide__rule_state *state)
     return tide__alerts_copy(&state->alerts, &state->alerts_before);
 }
 
+/* Returns whether the alerts would change, but have to wait for senders. */
+static bool are_held(const struct evaluation *e, const struct tide__alerts *found)
+{
+    return e->env->holds_alerts != NULL &&
+           tide__alerts_would_change(&e->state->alerts, found, e->rule, e->moment_ns) &&
+           e->env->holds_alerts(e->env->holds_context, e->env, (size_t)(e->rule - e->group->rules),
+                                e->data_ms);
+}
+
 static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_result *result)
 {
     struct tide__environment of_templates = *e->env;
@@ -403,7 +423,7 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
 
     e->label_bytes = e->annotation_bytes = 0;
     e->drops_annotations = false;
-    of_templates.deadline_mono_ms = deadline_of(e->env);
+    of_templates.deadline_mono_ms = tide__rule_deadline(e->env);
     /* These queries read the data of the moment, without the group's offset, as in Prometheus. */
     e->answers = (struct tide__answers){
         .env = &of_templates,
@@ -416,6 +436,11 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
         err = find_alert(e, &result->series[i], &found);
     tide_arena_free(e->answers.arena);
     e->answers = (struct tide__answers){.env = NULL};
+    if (err == TIDE_OK && are_held(e, &found)) {
+        tide__alerts_deinit(&found);
+        err = limit_alerts(e);
+        return err == TIDE_OK ? show_alerts(e) : err;
+    }
     if (err == TIDE_OK && e->env->has_moved != NULL &&
         tide__alerts_differ(&e->state->alerts, &found))
         err = keep_alerts(e->state);
@@ -436,8 +461,10 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
 static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **result,
                               struct tide_query_limits *limits)
 {
-    const struct tide_engine_params params = {
-        .expr = e->rule->expr, .tenant = e->group->tenant, .instant = true, .start_ms = e->data_ms};
+    const struct tide_engine_params params = {.expr = e->rule->query,
+                                              .tenant = e->group->tenant,
+                                              .instant = true,
+                                              .start_ms = e->data_ms};
     const size_t rule = (size_t)(e->rule - e->group->rules);
     enum tide_err err;
 
@@ -603,8 +630,8 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
         .arena = tide_arena_new(0)};
     enum tide_err err = e.arena == NULL || e.waiting == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    if (err == TIDE_OK && state->reads == NULL)
-        err = tide__reads_new(group, tide_engine_lookback_ms(env->engine), &state->reads);
+    if (err == TIDE_OK)
+        err = tide__rule_group_reads(state, env);
     if (err != TIDE_OK) {
         tide_mem_free(e.waiting);
         tide_arena_free(e.arena);

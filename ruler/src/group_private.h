@@ -35,6 +35,11 @@ struct tide__environment {
      * last call. NULL: this is not known. */
     bool (*has_moved)(void *context, const struct tide__environment *env, int64_t data_ms);
     void *has_moved_context;
+    /* Returns whether the alerts of the group's rule i must stay as they are for this time, because
+     * senders have not caught up after an outage. NULL: they never must. */
+    bool (*holds_alerts)(void *context, const struct tide__environment *env, size_t i,
+                         int64_t data_ms);
+    void *holds_context;
 };
 
 struct tide__rule_state {
@@ -52,9 +57,25 @@ struct tide__rule_state {
     bool is_known;     /* The document has the rule. */
     /* For recording rules: times of data whose results have to be computed again. */
     struct tide__spans wrong;
-    /* Times before the start of the rule for which others have stored results, or may have. Where
-     * the rule has none, they stay. */
-    struct tide__spans before;
+    /* Times for which others have stored results, or may have. There, results are only added. */
+    struct tide__spans foreign;
+    int64_t since_ms; /* Results before this time are not those of this expression; 0: not set. */
+    /* For alerting rules: since this time of data, senders have caught up; 0: not known. */
+    int64_t caught_up_ms;
+};
+
+/* A time in which senders may not have reached the store. All are 0 if there was none. */
+struct tide__outage {
+    int64_t start_ms; /* The last moment that was evaluated before it. */
+    int64_t end_ms;
+    int64_t extends_ms; /* An outage that starts before this time is part of this one. */
+};
+
+/* What repairs have done. */
+struct tide__repair_counts {
+    uint64_t written; /* Results that were sent to the store, */
+    uint64_t refused; /* and samples that it has refused for good. */
+    uint64_t failed;  /* Evaluations of a rule at one moment that failed. */
 };
 
 struct tide__group_state {
@@ -68,6 +89,11 @@ struct tide__group_state {
     struct tide__reads *reads; /* NULL: not known yet. */
     uint8_t repair_halvings;   /* How often fewer moments were computed again at once, for lack of
                                   time. */
+    struct tide__repair_counts repaired;
+    uint64_t owner;     /* The ruler that wrote the document from which the state was read. */
+    uint64_t late_seen; /* Late samples of that ruler's watch that the group has heard of. */
+    bool is_retired;    /* The group was removed after its last moment. */
+    struct tide__outage outage;
 };
 
 /* Receives alerts of a rule that Alertmanagers must hear of. */
@@ -78,6 +104,9 @@ typedef void (*tide__tell_alert)(void *context, const struct tide__rule *rule,
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_state_init(struct tide__group_state *state,
                                                             const struct tide__group *group);
 void tide__rule_group_state_deinit(struct tide__group_state *state);
+/* Makes state->reads fit the lookback of the engine. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rule_group_reads(struct tide__group_state *state,
+                                                       const struct tide__environment *env);
 
 /* Evaluates all rules of the group at a moment, and stores their results. A rule that fails keeps
  * its error, and the others go on. Errors, after which the same moment is evaluated again: results
@@ -92,6 +121,8 @@ void tide__rule_group_tell(struct tide__group_state *state, const struct tide__e
 /* Makes those alerts due again that tide__rule_group_tell() gave for this moment. */
 void tide__rule_group_untell(struct tide__group_state *state, int64_t moment_ns);
 
+/* Returns when a query, or the templates of a rule, must end if they begin now. */
+int64_t tide__rule_deadline(const struct tide__environment *env);
 /* Evaluates an expression for rules. Parameters and errors are those of tide_engine_query(); on
  * TIDE_OK the caller ends the query. TIDE_ERR_CANCELED: the ruler stops. */
 TIDE_CHECK_RESULT enum tide_err
@@ -115,8 +146,8 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_late(struct tide__group_state *
                                                       size_t count);
 /* Returns whether results have to be computed again. */
 bool tide__rule_group_is_wrong(const struct tide__group_state *state);
-/* Computes some of them, the newest first, and replaces those that were wrong. Never touches
- * alerts, because people have been told of them.
+/* Computes some of them, the newest first, and adds or replaces those that were wrong. Never
+ * removes a result. Never touches alerts, because people have been told of them.
  *
  * until_ms  A time of tide_clock_mono_ms(). The call ends then, except that it computes at least
  *           one moment of a rule.
@@ -136,6 +167,14 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_recall(struct tide__group_state
  * by it. Otherwise nothing is recalled, since a staleness marker of one rule could come before a
  * value of the other. */
 bool tide__writes_alone(const struct tide__group *group, size_t i);
+
+/* Returns whether sample i of a series is a staleness marker. */
+static inline bool tide__sample_is_marker(const struct tide_series_samples *s, size_t i)
+{
+    return s->histograms == NULL || s->histograms[i] == NULL
+               ? tide_value_is_stale(s->values[i])
+               : tide_histogram_is_stale(s->histograms[i]);
+}
 
 /* The series that a rule has written, and what they depend on. */
 struct tide__written {
@@ -167,7 +206,20 @@ bool tide__rule_same(const struct tide__rule *a, const struct tide__rule *b);
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_write(const struct tide__group_state *state,
                                                        uint64_t owner, bool annotations,
                                                        struct tide_buf *out);
-/* Takes over what such a message says about the rules that the group has. */
+/* Returns whether the message of a rule has the kind, name and labels of this one. */
+bool tide__rule_has_key(const struct tide__rule *rule, const Ruler__Rule *message);
+/* Returns whether it has the same expression. */
+bool tide__rule_has_expr(const struct tide__rule *rule, const Ruler__Rule *message);
+/* Returns the name in the message of a rule. */
+struct tide_slice tide__rule_message_name(const Ruler__Rule *message);
+/* Replaces the state of rule i with that of a rule of a stored group, which may be another one.
+ * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
+                                                      const Ruler__Group *group,
+                                                      const Ruler__Rule *message);
+/* Goes on after the last moment of a stored group, which may be another one. */
+void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group *message);
+/* Takes over what a message Group says about the rules that the group has. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_read(struct tide__group_state *state,
                                                       struct tide_slice message);
 

@@ -25,28 +25,30 @@ static int64_t data_ms(const struct tide__group *group, int64_t moment_ns)
     return moment_ns / NS_MS - group->offset_ms;
 }
 
-enum tide_err tide__run_review(const struct tide_ruler *ruler, struct tide__run *run)
+enum tide_err tide__run_watch(const struct tide_ruler *ruler, struct tide__run *run)
 {
     struct tide__group_state *state = &run->state;
     const struct tide__group *group = state->group;
-    const int64_t last_ms = data_ms(group, state->moment_ns);
-    const struct tide_late_samples any = {0, last_ms - TIDE__REVIEW_MS, last_ms};
+    const int64_t next_ms = data_ms(group, state->moment_ns) + 1;
 
     run->watch = tide__watch_of(ruler->watches, group->tenant);
     if (run->watch == NULL)
         return TIDE_ERR_NO_MEMORY;
-    run->late_seen = tide__watch_recent(run->watch);
+    if (state->owner != ruler->id)
+        state->late_seen = tide__watch_recent(run->watch);
     run->is_trimmed = false;
-    run->repeats = true;
     for (size_t i = 0; i < group->rule_count; i++) {
         struct tide__rule_state *rule = &state->rules[i];
 
-        if (group->rules[i].alerts || rule->is_known || rule->stored_ns != 0)
+        if (group->rules[i].alerts || rule->since_ms != 0)
             continue;
-        tide__spans_add(&rule->wrong, last_ms - ruler->environment.repair_ms, last_ms);
-        rule->before = rule->wrong;
+        /* Without a past, the long windows of a new objective would only have its first minutes. */
+        rule->since_ms =
+            next_ms - (group->is_slo && !rule->is_known ? ruler->environment.repair_ms : 0);
+        tide__spans_add(&rule->wrong, rule->since_ms, next_ms);
+        rule->foreign = rule->wrong;
     }
-    return tide__rule_group_late(state, &ruler->environment, &any, 1);
+    return TIDE_OK;
 }
 
 int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run *run,
@@ -59,6 +61,18 @@ int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run 
     const int64_t pause_ms = tide__watch_pause_ms(run->watch, data_ms(run->state.group, moment_ns));
 
     return due_ns > now_ns || pause_ms == 0 ? due_ns : now_ns + pause_ms * NS_MS;
+}
+
+/* Notes that all recording rules have to be evaluated again from from_ms until before to_ms. */
+static void note_wrong(struct tide__group_state *state, int64_t from_ms, int64_t to_ms)
+{
+    for (size_t i = 0; i < state->group->rule_count; i++) {
+        struct tide__rule_state *rule = &state->rules[i];
+
+        if (!state->group->rules[i].alerts)
+            tide__spans_add(&rule->wrong, from_ms > rule->since_ms ? from_ms : rule->since_ms,
+                            to_ms);
+    }
 }
 
 enum tide_err tide__run_begin(const struct tide_ruler *ruler, struct tide__run *run,
@@ -75,10 +89,15 @@ enum tide_err tide__run_begin(const struct tide_ruler *ruler, struct tide__run *
 
     /* If this fails, rules are evaluated all the same: some of them may be alerts about the reason.
      */
-    (void)!tide__watch_begin(run->watch, env->source, time_ms, ASK_TIMEOUT_MS, NULL);
+    if (tide__watch_begin(run->watch, env->source, time_ms, ASK_TIMEOUT_MS, NULL) != TIDE_OK) {
+        run->unwatched_ms = run->unwatched_ms != 0 ? run->unwatched_ms : time_ms;
+    } else if (run->unwatched_ms != 0) {
+        note_wrong(&run->state, run->unwatched_ms, time_ms);
+        run->unwatched_ms = 0;
+    }
     (void)tide__watch_wait_ms(run->watch, ruler->settings->wait_ms, &is_partial);
     tide_metric_add(&partial_evaluations, is_partial);
-    tide__watch_late(run->watch, &run->late_seen, &late);
+    tide__watch_late(run->watch, &run->state.late_seen, &late);
     list = (const struct tide_late_samples *)(const void *)late.ptr;
     count = late.len / sizeof(*list);
     for (size_t i = 0; i < count; i++) /* It may reach back to before the first sample. */
@@ -87,16 +106,15 @@ enum tide_err tide__run_begin(const struct tide_ruler *ruler, struct tide__run *
     if (err == TIDE_OK)
         err = tide__rule_group_late(&run->state, env, list, count);
     /* The store keeps the results that it has. They are compared with new ones afterwards. */
-    for (size_t i = 0; i < group->rule_count && run->repeats; i++)
-        if (!group->rules[i].alerts)
-            tide__spans_add(&run->state.rules[i].wrong, time_ms, time_ms + 1);
+    if (run->repeats)
+        note_wrong(&run->state, time_ms, time_ms + 1);
     for (size_t i = 0; i < group->rule_count; i++) {
         struct tide__rule_state *rule = &run->state.rules[i];
 
         rule->is_incomplete =
             is_partial && rule->late_ns != 0 && moment_ns - rule->late_ns <= INCOMPLETE_NS;
     }
-    run->moved_seen = run->late_seen;
+    run->moved_seen = run->state.late_seen;
     tide_buf_deinit(&late);
     return err;
 }
@@ -142,8 +160,8 @@ static bool take_stats(void *context, const union tide_answer *answer)
     return true;
 }
 
-/* Forgets repairs of times before the first sample of the tenant. Rules such as `vector(1)` would
- * have results there. */
+/* Keeps the backfill of an objective from times before the first sample of the tenant. Rules such
+ * as `vector(1)` would have results there. */
 static enum tide_err trim(const struct tide_ruler *ruler, struct tide__run *run,
                           struct tide_diag *diag)
 {
@@ -156,10 +174,8 @@ static enum tide_err trim(const struct tide_ruler *ruler, struct tide__run *run,
     enum tide_err err = source->ask(source->context, &question, &limits,
                                     (struct tide_answer_sink){&stats, take_stats}, diag);
 
-    for (size_t i = 0; i < run->state.group->rule_count && err == TIDE_OK; i++) {
+    for (size_t i = 0; i < run->state.group->rule_count && err == TIDE_OK; i++)
         tide__spans_remove(&run->state.rules[i].wrong, INT64_MIN, stats.min_ms);
-        tide__spans_remove(&run->state.rules[i].before, INT64_MIN, stats.min_ms);
-    }
     run->is_trimmed = err == TIDE_OK;
     return err;
 }
@@ -176,7 +192,7 @@ void tide__run_repair(const struct tide_ruler *ruler, struct tide__run *run, int
         run->repairs = false;
         return;
     }
-    if (!run->is_trimmed)
+    if (!run->is_trimmed && run->state.group->is_slo)
         err = trim(ruler, run, &diag);
     if (err == TIDE_OK)
         err = tide__rule_group_repair(&run->state, &env, until_ms, &diag);

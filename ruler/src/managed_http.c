@@ -63,8 +63,8 @@ static enum tide_err read_names(const struct tide_ruler *ruler, const struct tid
 
 /* ---- Answers ---- */
 
-static void answer_error(struct tide_http_exchange *x, enum tide_err err,
-                         const struct tide_diag *diag)
+void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
+                        const struct tide_diag *diag)
 {
     const int status = tide_err_http_status(err);
     struct tide_buf body = {0};
@@ -86,7 +86,7 @@ static void answer_change(struct tide_http_exchange *x, enum tide_err err, struc
         tide_buf_str(&body, "{\"status\":\"success\"}");
         tide_http_respond(x, 202, "application/json", &body);
     } else {
-        answer_error(x, err, &names->diag);
+        tide__answer_error(x, err, &names->diag);
     }
     names_deinit(names);
 }
@@ -113,7 +113,7 @@ static void handle_get(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         tide_http_respond(x, 200, YAML_TYPE, &body);
     } else {
-        answer_error(x, err, &names.diag);
+        tide__answer_error(x, err, &names.diag);
         tide_buf_deinit(&body);
     }
     names_deinit(&names);
@@ -165,6 +165,10 @@ size_t tide_ruler_routes(struct tide_ruler *ruler,
          handle_post, NULL},
         {"DELETE", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
          handle_delete, NULL},
+        {"GET", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_QUERY, 0,
+         tide__backfill_list, NULL},
+        {"POST", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_ADMIN, 0,
+         tide__backfill_step, NULL},
     };
 
     for (size_t i = 0; i < TIDE_RULER_ROUTES_MAX; i++) {

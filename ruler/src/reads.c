@@ -163,6 +163,7 @@ enum tide_err tide__reads_new(const struct tide__group *group, int64_t lookback_
 
     if (reads != NULL) {
         reads->arena = arena;
+        reads->lookback_ms = lookback_ms;
         reads->rules = tide_arena_new_array(arena, group->rule_count + 1, sizeof(*reads->rules));
     }
     if (reads == NULL || reads->rules == NULL)

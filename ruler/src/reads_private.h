@@ -38,6 +38,7 @@ bool tide__rule_sees(const struct tide__rule *rule, const struct tide__rule_read
 
 struct tide__reads {
     struct tide_arena *arena;
+    int64_t lookback_ms;
     struct tide__rule_reads *rules; /* One for each rule of the group. */
     bool reads_back;                /* One of the recording rules does. */
 };

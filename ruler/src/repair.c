@@ -1,6 +1,7 @@
 /* Computes results of recording rules again, after samples came late. A range query gives the
  * results of many moments at once. They are compared with those that are stored, and only the
- * differences are written. */
+ * differences are written. Only results that the same expression has written are replaced, and none
+ * is removed: a result that is missing now may only lack its deleted input. */
 #include "repair_private.h"
 
 #include "tide/base/clock.h"
@@ -14,7 +15,8 @@
 #define BATCH 256u
 
 TIDE_COUNTER(repaired_moments, "tide_ruler_rule_repairs_total", "",
-             "Moments for which recording rules were evaluated again, because samples came late.");
+             "Moments for which recording rules were evaluated again, because samples came late, "
+             "or were backfilled.");
 
 /* Returns the moment that has data of this time, or SIZE_MAX. */
 static size_t moment_at(const struct tide__repair *r, int64_t time_ms)
@@ -114,29 +116,98 @@ static enum tide_err add_results(struct tide__repair *r, const struct tide_engin
 
 /* ---- Stored results ---- */
 
-static void see_sample(const struct tide__repair *r, struct tide__column *column,
-                       const struct tide_series_samples *s, size_t i)
+/* Compares a stored sample with the result of its moment. */
+static enum tide_err see_sample(const struct tide__repair *r, struct tide__column *column,
+                                const struct tide_series_samples *s, size_t i)
 {
     const struct tide_histogram *h = s->histograms == NULL ? NULL : s->histograms[i];
     const size_t m = moment_at(r, s->times_ms[i]);
-    const bool is_marker =
-        h == NULL ? tide_value_is_stale(s->values[i]) : tide_histogram_is_stale(h);
+    const bool is_marker = tide__sample_is_marker(s, i);
+    struct tide_histogram *copy;
 
     /* A rule of another group may have the same name. Its results have other times, and go on. */
     if (s->times_ms[i] < r->first_ms)
-        column->had_value =
-            !is_marker && (r->first_ms - s->times_ms[i]) % r->group->interval_ms == 0;
+        column->had_value = !is_marker && s->times_ms[i] == r->first_ms - r->group->interval_ms;
     if (m == SIZE_MAX)
-        return;
+        return TIDE_OK;
     column->flags[m] |= is_marker ? TIDE__IS_STORED | TIDE__IS_MARKER : TIDE__IS_STORED;
-    if ((column->flags[m] & TIDE__HAS_RESULT) != 0 &&
-        (h == NULL) == (column->histograms[m] == NULL) &&
-        (h == NULL ? tide_value_bits(s->values[i]) == column->bits[m]
-                   : tide_histogram_eq(h, column->histograms[m])))
-        column->flags[m] |= TIDE__IS_SAME;
-    else if ((column->flags[m] & TIDE__HAS_RESULT) != 0 &&
-             tide_sample_wins(tide_value(column->bits[m]), column->histograms[m], s->values[i], h))
-        column->flags[m] |= TIDE__IS_LOWER;
+    if ((column->flags[m] & TIDE__HAS_RESULT) != 0 && !r->failed[m]) {
+        if ((h == NULL) == (column->histograms[m] == NULL) &&
+            (h == NULL ? tide_value_bits(s->values[i]) == column->bits[m]
+                       : tide_histogram_eq(h, column->histograms[m])))
+            column->flags[m] |= TIDE__IS_SAME;
+        else if (tide_sample_wins(tide_value(column->bits[m]), column->histograms[m], s->values[i],
+                                  h))
+            column->flags[m] |= TIDE__IS_LOWER;
+        return TIDE_OK;
+    }
+    /* The sample stays. It has to be written again if a tombstone hides its block (rewrite.c). */
+    column->bits[m] = tide_value_bits(s->values[i]);
+    column->histograms[m] = NULL;
+    if (h == NULL)
+        return TIDE_OK;
+    column->histograms[m] = copy = tide_arena_new_array(r->arena, 1, sizeof(*copy));
+    return copy == NULL ? TIDE_ERR_NO_MEMORY : tide_histogram_copy(r->arena, h, copy);
+}
+
+/* Returns whether the step from sample i to the next one is about as long as one beside it. Then it
+ * is the interval of whoever wrote the series, and no gap. */
+static bool is_regular_step(const struct tide_series_samples *s, size_t i)
+{
+    const int64_t step_ms = s->times_ms[i + 1] - s->times_ms[i];
+    const int64_t beside_ms[] = {i > 0 ? s->times_ms[i] - s->times_ms[i - 1] : 0,
+                                 i + 2 < s->count ? s->times_ms[i + 2] - s->times_ms[i + 1] : 0};
+
+    for (size_t k = 0; k < 2; k++)
+        if (2 * step_ms < 3 * beside_ms[k] && 2 * beside_ms[k] < 3 * step_ms)
+            return true;
+    return false;
+}
+
+/* Marks the moments for which a stored series has results, also if these have other milliseconds or
+ * a longer interval. More results there would change sums over time. */
+static void see_cover(const struct tide__repair *r, struct tide__column *column,
+                      const struct tide_series_samples *s)
+{
+    const int64_t interval_ms = r->group->interval_ms;
+    size_t m = 0;
+
+    for (size_t i = 0; i < s->count; i++) {
+        int64_t end_ms = s->times_ms[i] + interval_ms;
+
+        if (tide__sample_is_marker(s, i))
+            continue;
+        if (i + 1 < s->count && s->times_ms[i + 1] > end_ms && is_regular_step(s, i))
+            end_ms = s->times_ms[i + 1];
+        for (; m < r->moments && tide__repair_time(r, m) < end_ms; m++)
+            if (tide__repair_time(r, m) > s->times_ms[i] - interval_ms) {
+                column->flags[m] |= TIDE__IS_COVERED;
+                *r->has_others = true;
+            }
+    }
+}
+
+static enum tide_err see_series(struct tide__repair *r, struct tide_labels labels,
+                                const struct tide_series_samples *s)
+{
+    struct tide__column *column = find_column(r, labels);
+    enum tide_err err = column == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = 0; i < s->count && err == TIDE_OK; i++)
+        err = see_sample(r, column, s, i);
+    if (err == TIDE_OK && r->is_foreign)
+        see_cover(r, column, s);
+    return err;
+}
+
+/* Returns the times of the stored samples that matter for the moments. */
+static struct tide__span stored_times(const struct tide__repair *r)
+{
+    const int64_t around_ms =
+        r->group->interval_ms + (r->is_foreign ? tide_engine_lookback_ms(r->env->engine) : 0);
+
+    return (struct tide__span){r->first_ms - around_ms,
+                               tide__repair_time(r, r->moments - 1) + around_ms};
 }
 
 /* Returns whether others have written a stored series. */
@@ -145,13 +216,13 @@ static bool is_foreign(struct tide__repair *r, struct tide_labels labels)
     const struct tide_label *label = tide__names_lack(&r->state->outputs.names, labels);
 
     if (label != NULL)
-        tide__names_add(&r->foreign, (struct tide_labels){label, 1});
+        tide__names_add(&r->foreign_names, (struct tide_labels){label, 1});
     return label != NULL;
 }
 
 static enum tide_err see_stored(struct tide__repair *r, struct tide_series_set *set)
 {
-    const int64_t before_ms = r->first_ms - tide_engine_lookback_ms(r->env->engine);
+    const struct tide__span times = stored_times(r);
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < r->column_count; i++)
@@ -160,24 +231,17 @@ static enum tide_err see_stored(struct tide__repair *r, struct tide_series_set *
         const size_t count = set->count - first < BATCH ? set->count - first : BATCH;
         struct tide_batch batch = {.arena = tide_arena_new(0)};
 
-        err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY
-                                  : set->ops->read(set, first, count, before_ms + 1,
-                                                   tide__repair_time(r, r->moments - 1), &batch);
+        err = batch.arena == NULL
+                  ? TIDE_ERR_NO_MEMORY
+                  : set->ops->read(set, first, count, times.from_ms, times.to_ms - 1, &batch);
         for (size_t i = 0; i < count && err == TIDE_OK; i++) {
             struct tide_labels labels;
-            struct tide__column *column = NULL;
 
             if (batch.series[i].count == 0)
                 continue;
             err = set->ops->labels(set, first + i, r->arena, &labels);
-            if (err == TIDE_OK && is_foreign(r, labels))
-                continue;
-            if (err == TIDE_OK)
-                column = find_column(r, labels);
-            for (size_t k = 0; k < batch.series[i].count && column != NULL; k++)
-                see_sample(r, column, &batch.series[i], k);
-            if (err == TIDE_OK && column == NULL)
-                err = TIDE_ERR_NO_MEMORY;
+            if (err == TIDE_OK && !is_foreign(r, labels))
+                err = see_series(r, labels, &batch.series[i]);
         }
         tide_batch_end(&batch);
         tide_arena_free(batch.arena);
@@ -204,12 +268,11 @@ static enum tide_err remember_last(const struct tide__repair *r)
 static enum tide_err compare_and_write(struct tide__repair *r,
                                        const struct tide_engine_result *result)
 {
-    const bool alone = tide__writes_alone(r->group, r->rule);
     const struct tide__rule *rule = &r->group->rules[r->rule];
-    const int64_t before_ms = r->first_ms - tide_engine_lookback_ms(r->env->engine);
+    const struct tide__span times = stored_times(r);
     struct tide__written written;
-    enum tide_err err = tide__written_open(&written, r->group, rule, r->env, before_ms + 1,
-                                           tide__repair_time(r, r->moments - 1), r->diag);
+    enum tide_err err = tide__written_open(&written, r->group, rule, r->env, times.from_ms,
+                                           times.to_ms - 1, r->diag);
 
     /* The rule may have had more results then than it has now. */
     if (err == TIDE_OK && r->moments > 1 && written.set->count > VALUES_MAX / r->moments * 4)
@@ -218,17 +281,16 @@ static enum tide_err compare_and_write(struct tide__repair *r,
     if (err == TIDE_OK && r->result_counts == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
-        err = make_columns(r, written.set->count + (result == NULL ? 0 : result->series_count + 1));
-    if (err == TIDE_OK && result != NULL)
+        err = make_columns(r, written.set->count + result->series_count + 1);
+    if (err == TIDE_OK)
         err = add_results(r, result);
-    /* Series that another rule may have written stay as they are. */
-    if (err == TIDE_OK && alone)
+    if (err == TIDE_OK)
         err = see_stored(r, written.set);
     if (err == TIDE_OK)
         err = tide__repair_write(r);
-    if (err == TIDE_OK && alone)
+    if (err == TIDE_OK && tide__writes_alone(r->group, r->rule))
         err = remember_last(r);
-    tide_buf_deinit(&r->foreign);
+    tide_buf_deinit(&r->foreign_names);
     tide__written_close(&written);
     return err;
 }
@@ -256,11 +318,12 @@ static int64_t timeout_of(const struct tide__repair *r, size_t moments)
     return moments == 1 || left_ms > r->env->timeout_ms ? r->env->timeout_ms : left_ms;
 }
 
-/* Returns whether a rule has no result because of the data. Other errors say nothing about the
- * results that are stored: the machine may be busy. */
-static bool is_of_data(enum tide_err err)
+/* Leaves the results of a moment as they are, because the rule fails there. */
+static enum tide_err skip_moment(const struct tide__repair *r)
 {
-    return err == TIDE_ERR_EXECUTION || err == TIDE_ERR_INVALID || err == TIDE_ERR_UNSUPPORTED;
+    r->counts->failed++;
+    *r->has_others = true;
+    return TIDE_OK;
 }
 
 static enum tide_err repair_moments(const struct tide__repair *of, int64_t first_ms, size_t moments)
@@ -271,7 +334,7 @@ static enum tide_err repair_moments(const struct tide__repair *of, int64_t first
     struct tide__earlier earlier;
     struct tide_query_limits limits = {0};
     struct tide_engine_result *result = NULL;
-    struct tide_engine_params params = {.expr = rule->expr,
+    struct tide_engine_params params = {.expr = rule->query,
                                         .tenant = of->group->tenant,
                                         .instant = moments == 1,
                                         .start_ms = first_ms,
@@ -295,27 +358,22 @@ static enum tide_err repair_moments(const struct tide__repair *of, int64_t first
     /* A rule may fail at some of the moments only. */
     if (err != TIDE_OK && moments > 1)
         return repair_halves(of, first_ms, moments);
-    if (err != TIDE_OK && !is_of_data(err)) {
-        *r.has_others = true;
-        return TIDE_OK; /* The results stay as they are. */
-    }
     if (err == TIDE_OK && moments == 1 && result->kind != TIDE_RESULT_VECTOR &&
-        result->kind != TIDE_RESULT_SCALAR)
-        err = TIDE_ERR_EXECUTION;
+        result->kind != TIDE_RESULT_SCALAR) {
+        tide__rule_query_end(&limits, result);
+        err = tide_diag_err(r.diag, TIDE_ERR_EXECUTION, "rule result is not a vector or scalar");
+    }
+    if (err != TIDE_OK)
+        return skip_moment(&r);
     r.arena = tide_arena_new(0);
     r.failed = r.arena == NULL ? NULL : tide_arena_new_array(r.arena, moments, sizeof(*r.failed));
-    if (r.failed != NULL)
-        r.failed[0] = err != TIDE_OK;
-    err = r.failed == NULL ? TIDE_ERR_NO_MEMORY
-                           : compare_and_write(&r, err == TIDE_OK ? result : NULL);
+    err = r.failed == NULL ? TIDE_ERR_NO_MEMORY : compare_and_write(&r, result);
+    for (size_t m = 0; m < moments && err == TIDE_OK; m++)
+        r.counts->failed += r.failed[m];
     tide_arena_free(r.arena);
     tide__rule_query_end(&limits, result);
-    if (err == TIDE_ERR_TOO_LARGE && moments > 1)
-        return repair_halves(of, first_ms, moments);
-    if (err == TIDE_ERR_TOO_LARGE) {
-        *r.has_others = true;
-        return TIDE_OK;
-    }
+    if (err == TIDE_ERR_TOO_LARGE)
+        return moments > 1 ? repair_halves(of, first_ms, moments) : skip_moment(&r);
     tide_metric_add(&repaired_moments, (int64_t)moments);
     return err;
 }
@@ -334,42 +392,52 @@ static int64_t moment_from(const struct tide__group *group, int64_t time_ms)
            group->interval_ms * 1000000;
 }
 
+/* Notes what late samples mean for the results of recording rule i. */
+static void note_late(struct tide__group_state *state, size_t i, int64_t repair_ms,
+                      const struct tide_late_samples *late)
+{
+    const struct tide__group *group = state->group;
+    const struct tide__rule_reads *reads = &state->reads->rules[i];
+    struct tide__rule_state *rule = &state->rules[i];
+    const int64_t last_ms = data_ms(group, state->moment_ns);
+    const int64_t oldest_ms =
+        last_ms - repair_ms > rule->since_ms ? last_ms - repair_ms : rule->since_ms;
+    int64_t from_ms = late->min_ms, to_ms = late->max_ms;
+
+    /* Somebody has imported results, for example. */
+    if (late->from_senders && late->metric == tide__rule_metric(&group->rules[i]) &&
+        to_ms < INT64_MAX)
+        tide__spans_add(&rule->foreign, from_ms > oldest_ms ? from_ms : oldest_ms, to_ms + 1);
+    if (from_ms > last_ms + reads->needs.after_ms || to_ms < from_ms ||
+        !tide__rule_reads(&group->rules[i], late->metric))
+        return;
+    if (from_ms < oldest_ms - reads->needs.before_ms)
+        from_ms = oldest_ms - reads->needs.before_ms;
+    /* The moment after them may need a staleness marker. */
+    to_ms = !reads->is_steady || to_ms > last_ms
+                ? last_ms
+                : to_ms + reads->needs.before_ms + group->interval_ms;
+    from_ms -= reads->needs.after_ms;
+    tide__spans_add(&rule->wrong, from_ms > oldest_ms ? from_ms : oldest_ms,
+                    (to_ms < last_ms ? to_ms : last_ms) + 1);
+}
+
 enum tide_err tide__rule_group_late(struct tide__group_state *state,
                                     const struct tide__environment *env,
                                     const struct tide_late_samples *late, size_t count)
 {
     const struct tide__group *group = state->group;
     const int64_t last_ms = data_ms(group, state->moment_ns);
-    const int64_t oldest_ms = last_ms - env->repair_ms;
-    enum tide_err err = TIDE_OK;
+    const enum tide_err err = count == 0 ? TIDE_OK : tide__rule_group_reads(state, env);
 
-    if (count == 0)
-        return TIDE_OK;
-    if (state->reads == NULL)
-        err = tide__reads_new(group, tide_engine_lookback_ms(env->engine), &state->reads);
-    for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++) {
-        const struct tide__rule_reads *reads = &state->reads->rules[i];
-
-        for (size_t k = 0; k < count && group->rules[i].alerts; k++)
-            if (tide__rule_sees(&group->rules[i], reads, &late[k], last_ms))
+    for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++)
+        for (size_t k = 0; k < count; k++) {
+            if (!group->rules[i].alerts && env->repair_ms > 0)
+                note_late(state, i, env->repair_ms, &late[k]);
+            else if (group->rules[i].alerts &&
+                     tide__rule_sees(&group->rules[i], &state->reads->rules[i], &late[k], last_ms))
                 state->rules[i].late_ns = state->moment_ns;
-        for (size_t k = 0; k < count && !group->rules[i].alerts && env->repair_ms > 0; k++) {
-            int64_t from_ms = late[k].min_ms, to_ms = late[k].max_ms;
-
-            if (from_ms > last_ms + reads->needs.after_ms || to_ms < from_ms ||
-                !tide__rule_reads(&group->rules[i], late[k].metric))
-                continue;
-            if (from_ms < oldest_ms - reads->needs.before_ms)
-                from_ms = oldest_ms - reads->needs.before_ms;
-            /* The moment after them may need a staleness marker. */
-            to_ms = !reads->is_steady || to_ms > last_ms
-                        ? last_ms
-                        : to_ms + reads->needs.before_ms + group->interval_ms;
-            from_ms -= reads->needs.after_ms;
-            tide__spans_add(&state->rules[i].wrong, from_ms > oldest_ms ? from_ms : oldest_ms,
-                            (to_ms < last_ms ? to_ms : last_ms) + 1);
         }
-    }
     return err;
 }
 
@@ -393,14 +461,18 @@ bool tide__rule_group_is_wrong(const struct tide__group_state *state)
     return false;
 }
 
-/* Returns how many of these moments are before the start of the rule, if the first one is;
- * otherwise how many are after it. */
+static bool has_time(const struct tide__spans *spans, int64_t time_ms)
+{
+    return tide__spans_overlap(spans, time_ms, time_ms + 1);
+}
+
+/* Returns how many moments from the first one on are wrong, and as foreign as the first one. */
 static size_t moments_alike(const struct tide__repair *r, size_t moments)
 {
     size_t count = 1;
 
-    while (count < moments && tide__spans_overlap(&r->state->before, tide__repair_time(r, count),
-                                                  tide__repair_time(r, count) + 1) == r->is_before)
+    while (count < moments && has_time(&r->state->wrong, tide__repair_time(r, count)) &&
+           has_time(&r->state->foreign, tide__repair_time(r, count)) == r->is_foreign)
         count++;
     return count;
 }
@@ -422,6 +494,7 @@ static enum tide_err repair_rules(struct tide__group_state *state,
                                  .rule = i,
                                  .state = &state->rules[i],
                                  .has_others = &has_others,
+                                 .counts = &state->repaired,
                                  .until_ms = until_ms,
                                  .diag = diag};
         size_t step = 1;
@@ -430,19 +503,21 @@ static enum tide_err repair_rules(struct tide__group_state *state,
             int64_t to_ms;
 
             r.first_ms = first_ms + (int64_t)m * interval_ms;
-            r.is_before = tide__spans_overlap(&r.state->before, r.first_ms, r.first_ms + 1);
+            step = 1;
+            if (!has_time(&r.state->wrong, r.first_ms))
+                continue;
+            r.is_foreign = has_time(&r.state->foreign, r.first_ms);
             step = state->reads->rules[i].is_steady ? moments_alike(&r, moments - m) : 1;
             to_ms = tide__repair_time(&r, step - 1) + 1;
-            if (!tide__spans_overlap(&r.state->wrong, r.first_ms, to_ms))
-                continue;
             has_others = false;
             err = repair_moments(&r, r.first_ms, step);
             if (err != TIDE_OK)
                 break;
             /* Finished repairs are kept if the rest has to wait. */
             tide__spans_remove(&r.state->wrong, r.first_ms - interval_ms + 1, to_ms);
-            if (!has_others) /* From now on, all results there are those of the rule. */
-                tide__spans_remove(&r.state->before, r.first_ms - interval_ms + 1, to_ms);
+            if (r.is_foreign &&
+                !has_others) /* From now on, all results there are those of the rule. */
+                tide__spans_remove(&r.state->foreign, r.first_ms - interval_ms + 1, to_ms);
             if (tide_clock_mono_ms() >= until_ms)
                 err = TIDE_END;
         }
@@ -476,10 +551,8 @@ enum tide_err tide__rule_group_repair(struct tide__group_state *state,
                                : data_ms(group, state->moment_ns) + 1;
     size_t moments = first_ms < end_ms ? (size_t)((end_ms - 1 - first_ms) / interval_ms) + 1 : 0;
     int64_t done_ms = wrong.to_ms;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = tide__rule_group_reads(state, env);
 
-    if (state->reads == NULL)
-        err = tide__reads_new(group, tide_engine_lookback_ms(env->engine), &state->reads);
     if (moments > moments_at_once(state)) {
         moments = moments_at_once(state);
         done_ms = first_ms + (int64_t)moments * interval_ms;

@@ -11,14 +11,15 @@ enum {
     TIDE__IS_STORED = 2,  /* The store has a sample. */
     TIDE__IS_MARKER = 4,  /* The stored sample is a staleness marker. */
     TIDE__IS_SAME = 8,    /* The stored sample equals the value of the evaluation. */
-    TIDE__IS_LOWER = 16   /* The value of the evaluation wins over it (tide_sample_wins()). */
+    TIDE__IS_LOWER = 16,  /* The value of the evaluation wins over it (tide_sample_wins()). */
+    TIDE__IS_COVERED = 32 /* Results that may be those of others stand for this moment. */
 };
 
 struct tide__column {
     struct tide_hash128 identity;
     struct tide_labels labels;
     uint8_t *flags; /* One for each moment, like the following. */
-    uint64_t *bits;
+    uint64_t *bits; /* The result, or the stored value if there is none. */
     const struct tide_histogram **histograms;
     bool had_value; /* The series had a value at the last moment before them. */
 };
@@ -31,10 +32,11 @@ struct tide__repair {
     struct tide__rule_state *state;
     int64_t first_ms; /* The first moment. All times are those of the data. */
     size_t moments;
-    /* The rule had not begun yet at these moments, so that results may be stored that are not its
-     * own. They stay where it has none. */
-    bool is_before;
+    /* Results may be stored for these moments that are not those of the rule. So only gaps are
+     * filled. */
+    bool is_foreign;
     bool *has_others; /* Set if there are such results, or if this is not known. */
+    struct tide__repair_counts *counts;
     struct tide_arena *arena;
     struct tide__column *columns;
     size_t column_count;
@@ -43,7 +45,7 @@ struct tide__repair {
     uint32_t *result_counts; /* Number of results at each moment. */
     bool *failed;            /* The rule fails at this moment: no results, no markers. */
     /* Names that stored series of others have, but none of the results. */
-    struct tide_buf foreign;
+    struct tide_buf foreign_names;
     int64_t until_ms; /* Monotonic clock: the repair ends then. */
     struct tide_diag *diag;
 };

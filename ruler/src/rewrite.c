@@ -2,13 +2,13 @@
  *
  * First, only the differences are written. The shards replace results that are in memory, and
  * report if old ones may be in blocks. There, the higher one of two values counts, so a correction
- * that lowers or removes a result has no effect. In this case, all results of the rule for this
+ * that lowers a result has no effect. In this case, all results of the rule for this
  * time are written again, and the shards hide those in blocks. */
 #include "repair_private.h"
 
 #include "tide/base/format.h"
 
-enum change { KEEP, SET, END, REMOVE };
+enum change { KEEP, SET, END };
 
 /* Returns what must be done with a series at a moment.
  * had_value  It had a value at the last moment without a failure. */
@@ -16,27 +16,20 @@ static enum change change_of(const struct tide__repair *r, const struct tide__co
                              size_t m, bool had_value)
 {
     const uint8_t flags = column->flags[m];
-    const bool has_result = (flags & TIDE__HAS_RESULT) != 0 && !r->failed[m];
 
-    if (!has_result && (flags & TIDE__IS_STORED) != 0 && r->is_before) {
-        *r->has_others = *r->has_others || (flags & TIDE__IS_MARKER) == 0;
+    if (r->failed[m] || (flags & TIDE__IS_COVERED) != 0)
         return KEEP;
-    }
-    if (r->failed[m])
-        return (flags & TIDE__IS_STORED) != 0 ? REMOVE : KEEP;
     if ((flags & TIDE__HAS_RESULT) != 0)
         return (flags & TIDE__IS_SAME) != 0 ? KEEP : SET;
-    if (had_value)
-        return (flags & TIDE__IS_MARKER) != 0 ? KEEP : END;
-    /* A marker that is not needed does no harm. */
-    return (flags & (TIDE__IS_STORED | TIDE__IS_MARKER)) == TIDE__IS_STORED ? REMOVE : KEEP;
+    /* A marker in place of a stored result would delete it. */
+    return had_value && (flags & TIDE__IS_STORED) == 0 ? END : KEEP;
 }
 
 /* Returns whether a change in memory is not enough if a block has the stored result. */
 static bool is_held_by_blocks(const struct tide__column *column, size_t m, enum change change)
 {
-    return change != KEEP && (column->flags[m] & TIDE__IS_STORED) != 0 &&
-           (change != SET || (column->flags[m] & TIDE__IS_LOWER) == 0);
+    return change == SET &&
+           (column->flags[m] & (TIDE__IS_STORED | TIDE__IS_LOWER)) == TIDE__IS_STORED;
 }
 
 struct writing {
@@ -71,9 +64,13 @@ static enum tide_err begin(struct writing *w)
         bool had_value = column->had_value;
 
         for (size_t m = 0; m < r->moments; m++) {
-            w->changes[i * r->moments + m] = (uint8_t)change_of(r, column, m, had_value);
+            const enum change change = change_of(r, column, m, had_value);
+
+            w->changes[i * r->moments + m] = (uint8_t)change;
+            r->counts->written += change == SET;
             if (!r->failed[m])
-                had_value = (column->flags[m] & TIDE__HAS_RESULT) != 0;
+                had_value =
+                    (column->flags[m] & (TIDE__HAS_RESULT | TIDE__IS_COVERED)) == TIDE__HAS_RESULT;
         }
     }
     return TIDE_OK;
@@ -104,12 +101,14 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
             const int64_t ts_ms = sample_time(&w->builders[shard], result->rejects[i].index);
 
             w->old_ms[shard] = ts_ms > w->old_ms[shard] ? ts_ms : w->old_ms[shard];
+        } else {
+            w->r->counts->refused++;
         }
     }
 }
 
 /* Adds the changes of a series from moment `first` to `last` to the push. If `all` is set, also
- * adds the samples that are right. */
+ * adds the stored samples that stay. */
 static void add_column(const struct writing *w, size_t i, size_t first, size_t last, bool all)
 {
     const struct tide__repair *r = w->r;
@@ -121,7 +120,7 @@ static void add_column(const struct writing *w, size_t i, size_t first, size_t l
         const enum change change = (enum change)w->changes[i * r->moments + m];
         const int64_t time_ms = tide__repair_time(r, m);
         const bool is_value =
-            change == SET || (change == KEEP && (column->flags[m] & TIDE__HAS_RESULT) != 0);
+            change == SET || (change == KEEP && (column->flags[m] & TIDE__IS_MARKER) == 0);
 
         if (change == KEEP && (!all || (column->flags[m] & TIDE__IS_STORED) == 0))
             continue;
@@ -131,9 +130,7 @@ static void add_column(const struct writing *w, size_t i, size_t first, size_t l
             tide_push_add_histogram(builder, ref, time_ms, column->histograms[m]);
         else
             tide_push_add_sample(builder, ref, time_ms,
-                                 is_value           ? column->bits[m]
-                                 : change == REMOVE ? TIDE_GONE_BITS
-                                                    : TIDE_STALE_BITS);
+                                 is_value ? column->bits[m] : TIDE_STALE_BITS);
     }
 }
 
@@ -169,7 +166,7 @@ static bool find_spans(const struct writing *w)
 static enum tide_err span_labels(const struct tide__repair *r, struct tide_labels *out)
 {
     const struct tide__rule *rule = &r->group->rules[r->rule];
-    const struct tide_reader foreign = tide_reader(tide_buf_view(&r->foreign));
+    const struct tide_reader foreign = tide_reader(tide_buf_view(&r->foreign_names));
     size_t count = 1 + rule->label_count;
     struct tide_label *pairs;
 
@@ -225,8 +222,8 @@ enum tide_err tide__repair_write(const struct tide__repair *r)
         add_column(&w, i, 0, r->moments - 1, false);
     err = tide__push_all(&r->env->store, r->group->tenant, true, w.builders, take_result, &w);
     /* Below this format level, only results in memory can be replaced. */
-    if (err == TIDE_OK && !r->is_before && tide_format() >= TIDE_FORMAT_SPANS &&
-        tide__names_complete(&r->foreign) && find_spans(&w))
+    if (err == TIDE_OK && !r->is_foreign && tide_format() >= TIDE_FORMAT_SPANS &&
+        tide__names_complete(&r->foreign_names) && find_spans(&w))
         err = write_spans(&w);
     for (uint32_t s = 0; s < w.shard_count; s++)
         tide_push_builder_deinit(&w.builders[s]);

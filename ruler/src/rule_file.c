@@ -145,7 +145,8 @@ static enum tide_err read_expr(struct reader *r, const yaml_node_t *node, struct
         err = fail_memory(r, node);
     if (err == TIDE_OK) {
         r->other_bytes += r->defaults->is_managed ? parsing_bytes(&query) : 0;
-        err = keep_expr(r, &query, out);
+        out->query = tide_arena_copy(r->yaml.arena, text);
+        err = out->query.ptr == NULL ? TIDE_ERR_NO_MEMORY : keep_expr(r, &query, out);
         tide_promql_release(&query);
     }
     tide_arena_free(nodes);
@@ -265,6 +266,7 @@ static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struc
         .limit = from.limit,
         .rules = tide_arena_new_array(r->yaml.arena, count + 1, sizeof(*out->rules)),
         .is_managed = r->defaults->is_managed,
+        .is_slo = r->defaults->is_slo,
     };
     if (err == TIDE_OK && out->rules == NULL)
         err = TIDE_ERR_NO_MEMORY;

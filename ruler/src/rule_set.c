@@ -3,6 +3,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/model/arrivals.h"
 #include "tide/proto/proto.h"
 
 #include <stdlib.h>
@@ -23,6 +24,7 @@ static struct tide_hash128 digest_of(struct tide_slice text,
     struct tide_hash128 digest;
 
     tide_buf_byte(&all, defaults->is_managed);
+    tide_buf_byte(&all, defaults->is_slo);
     tide_buf_bytes(&all, defaults->tenant);
     tide_buf_bytes(&all, defaults->file);
     tide_buf_u64(&all, (uint64_t)defaults->interval_ms);
@@ -104,7 +106,8 @@ static enum tide_err add_files(struct tide__rule_set *set, const struct tide__ru
                                                      .file =
                                                          tide_proto_slice(files->files[i]->path),
                                                      .interval_ms = files->interval_ms,
-                                                     .offset_ms = files->offset_ms};
+                                                     .offset_ms = files->offset_ms,
+                                                     .is_slo = files->files[i]->is_slo};
 
         err = add_text(set, old, tide_proto_slice(files->files[i]->text), &defaults, diag);
     }
@@ -205,6 +208,55 @@ size_t tide__rule_set_find(const struct tide__rule_set *set, struct tide_slice t
     return SIZE_MAX;
 }
 
+/* ---- Rules by name ---- */
+
+static int compare_named(const void *a, const void *b)
+{
+    const struct tide__named_rule *x = a, *y = b;
+
+    return (x->key > y->key) - (x->key < y->key);
+}
+
+static enum tide_err index_rules(struct tide__rule_set *set)
+{
+    size_t count = 0;
+
+    for (size_t g = 0; g < set->group_count; g++)
+        count += set->groups[g]->rule_count;
+    set->named = tide_mem_array(count + 1, sizeof(*set->named));
+    if (set->named == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t g = 0; g < set->group_count; g++) {
+        const struct tide__group *group = set->groups[g];
+
+        for (size_t i = 0; i < group->rule_count; i++)
+            set->named[set->named_count++] = (struct tide__named_rule){
+                tide_hash64(group->tenant, tide_late_metric(group->rules[i].name)), g,
+                &group->rules[i]};
+    }
+    qsort(set->named, count, sizeof(*set->named), compare_named);
+    return TIDE_OK;
+}
+
+size_t tide__rule_set_named(const struct tide__rule_set *set, struct tide_slice tenant,
+                            uint64_t name, size_t *end)
+{
+    const uint64_t key = tide_hash64(tenant, name);
+    size_t low = 0, high = set->named_count;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (set->named[middle].key < key)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    for (*end = low; *end < set->named_count && set->named[*end].key == key;)
+        ++*end;
+    return low;
+}
+
 /* ---- Sets ---- */
 
 enum tide_err tide__rule_set_make(const struct tide__rule_set *old, const Ruler__Files *files,
@@ -230,7 +282,9 @@ enum tide_err tide__rule_set_make(const struct tide__rule_set *old, const Ruler_
     else if (err == TIDE_OK)
         err = add_managed(out, old, managed);
     qsort(out->files, out->file_count, sizeof(struct tide__set_file *), compare_files);
-    return err == TIDE_OK ? list_groups(out) : err;
+    if (err == TIDE_OK)
+        err = list_groups(out);
+    return err == TIDE_OK ? index_rules(out) : err;
 }
 
 void tide__rule_set_deinit(struct tide__rule_set *set)
@@ -239,6 +293,7 @@ void tide__rule_set_deinit(struct tide__rule_set *set)
         release(set->files[i]);
     tide_mem_free(set->files);
     tide_mem_free(set->groups);
+    tide_mem_free(set->named);
     *set = (struct tide__rule_set){0};
 }
 

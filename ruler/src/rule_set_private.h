@@ -8,11 +8,19 @@
 
 struct tide__set_file; /* A parsed file or managed group, which several sets may share. */
 
+struct tide__named_rule {
+    uint64_t key; /* Hash of the tenant and the rule's name. */
+    size_t group; /* Index in the set. */
+    const struct tide__rule *rule;
+};
+
 struct tide__rule_set {
     struct tide__set_file **files;
     size_t file_count;
     struct tide__group **groups; /* By file, name and tenant. Each occurs once. */
     size_t group_count;
+    struct tide__named_rule *named; /* All rules, by rising key. */
+    size_t named_count;
     int64_t interval_ms, offset_ms; /* For groups that do not set them. */
 };
 
@@ -44,5 +52,9 @@ int tide__group_cmp(const struct tide__group *a, const struct tide__group *b);
 /* Returns the index of the group with these names, or SIZE_MAX if the set has none. */
 size_t tide__rule_set_find(const struct tide__rule_set *set, struct tide_slice tenant,
                            struct tide_slice file, struct tide_slice name);
+/* Finds the rules of a tenant by tide_late_metric() of their name. They are the items of set->named
+ * from the returned index until before *end. */
+size_t tide__rule_set_named(const struct tide__rule_set *set, struct tide_slice tenant,
+                            uint64_t name, size_t *end);
 
 #endif

@@ -12,8 +12,8 @@
 #define NS_MS INT64_C(1000000)
 /* After a failure the same moment is evaluated again, after this time. */
 #define RETRY_NS (500 * NS_MS)
-/* Moments that were missed for longer than this are left out, such as those before a long stop. */
-#define CATCH_UP_NS (3600000 * NS_MS)
+/* If a group is evaluated later than this, the store may have been away. */
+#define OUTAGE_NS (5000 * NS_MS)
 /* A group leaves moments out after so many slow evaluations in a row. A few may have waited for a
  * new leader of a shard. */
 #define SLOW_MOST 10u
@@ -69,7 +69,6 @@ static void take_document(void *context, const struct tide_document *document)
 
     loading->run->state.version = document->version;
     atomic_store_explicit(&loading->run->stored_bytes, document->value.len, memory_order_relaxed);
-    loading->run->stored_hash = tide_hash64(document->value, 0);
     loading->err = tide__rule_group_read(&loading->run->state, document->value);
 }
 
@@ -89,13 +88,14 @@ static enum tide_err begin_anew(struct tide__run *run)
     return err;
 }
 
-/* Gets the state of the group from its document, if there is one. */
-static enum tide_err load(const struct tide_ruler *ruler, struct tide__run *run,
-                          struct tide_diag *diag)
+/* Gets the state of the group from its document, if there is one, and from those of groups that had
+ * its rules before. */
+static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struct tide_diag *diag)
 {
     const struct tide__group *group = run->state.group;
     struct loading loading = {run, TIDE_OK};
     char key[TIDE__STATE_KEY_BYTES];
+    bool adopted = false;
     enum tide_err err;
 
     /* An evaluation must come first, because it tells the shards which data was read. */
@@ -108,18 +108,28 @@ static enum tide_err load(const struct tide_ruler *ruler, struct tide__run *run,
     err = ruler->options.documents->get(ruler->options.documents->context, tide_slice_str(key),
                                         take_document, &loading, diag);
     if (err == TIDE_OK)
-        err = loading.err == TIDE_ERR_CORRUPT ? begin_anew(run) : loading.err;
-    if (err == TIDE_OK && run->state.moment_ns == 0) {
-        /* A new group begins with the next moment. */
+        err = loading.err;
+    if (err == TIDE_OK && !group->is_managed)
+        err = tide__orphans_adopt(ruler, &run->state, &adopted, diag);
+    if (err == TIDE_ERR_CORRUPT)
+        err = begin_anew(run);
+    if (err != TIDE_OK)
+        return err;
+    if (run->state.moment_ns == 0 || run->state.is_retired) {
+        /* A new group begins with the next moment, and so does one that was removed for a while. */
+        run->state.recalled = run->state.moment_ns == 0;
         run->state.moment_ns = tide__rule_group_moment(group, tide_clock_wall_ms() * NS_MS);
-        run->state.recalled = true;
+        run->state.is_retired = false;
+    } else if (run->state.owner != ruler->id) {
+        tide__outage_note(&run->state, ruler->settings->grace_ms, tide_clock_wall_ms());
     }
     /* Nobody knows what the last ruler still sent, so all alerts are sent again. */
     for (size_t i = 0; i < group->rule_count; i++)
         for (size_t k = 0; k < run->state.rules[i].alerts.count; k++)
             run->state.rules[i].alerts.list[k].sent_ns = 0;
-    if (err == TIDE_OK)
-        err = tide__run_review(ruler, run);
+    err = tide__run_watch(ruler, run);
+    if (err == TIDE_OK && adopted) /* The API shows the alerts of the stored state. */
+        err = tide__run_save(ruler, run, diag);
     run->loaded = err == TIDE_OK;
     return err;
 }
@@ -135,6 +145,7 @@ static void follow_clock(struct tide__run *run, int64_t now_ns)
              "file=%.*s group=%.*s", TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name));
     run->state.moment_ns = tide__rule_group_moment(group, now_ns);
     run->state.recalled = true;
+    run->state.outage = (struct tide__outage){0};
     for (size_t i = 0; i < group->rule_count; i++)
         tide__alerts_clock(&run->state.rules[i].alerts, now_ns);
 }
@@ -160,8 +171,8 @@ bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, siz
     return sum <= TENANT_BYTES_MAX;
 }
 
-/* Stores the state of the group. TIDE_ERR_BUSY: another ruler has stored one since. */
-static enum tide_err save(struct tide_ruler *ruler, struct tide__run *run, struct tide_diag *diag)
+enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
+                             struct tide_diag *diag)
 {
     const struct tide_documents *documents = ruler->options.documents;
     struct tide_buf bytes = {0};
@@ -175,17 +186,11 @@ static enum tide_err save(struct tide_ruler *ruler, struct tide__run *run, struc
             err = tide_diag_err(diag, TIDE_ERR_LIMIT, "the tenant has too many alerts");
     }
     tide__state_key(run->state.group, key);
-    for (int tries = 0; err == TIDE_OK && tries < 2; tries++) {
+    if (err == TIDE_OK)
         err = documents->put(documents->context, tide_slice_str(key), tide_buf_view(&bytes),
                              run->state.version, &run->state.version, diag);
-        if (err != TIDE_ERR_BUSY || tries > 0 || !tide__run_takes_over(ruler, run))
-            break;
-        err = TIDE_OK;
-    }
-    if (err == TIDE_OK) {
+    if (err == TIDE_OK)
         atomic_store_explicit(&run->stored_bytes, bytes.len, memory_order_relaxed);
-        run->stored_hash = tide_hash64(tide_buf_view(&bytes), 0);
-    }
     tide_buf_deinit(&bytes);
     if (err != TIDE_ERR_TOO_LARGE && err != TIDE_ERR_LIMIT) {
         run->is_unsaved = run->is_unsaved && err != TIDE_OK;
@@ -268,8 +273,8 @@ static int64_t next_moment(const struct tide__group_state *state, int64_t now_ns
     const int64_t interval_ns = group->interval_ms * NS_MS;
     int64_t moment_ns = tide__rule_group_moment(group, state->moment_ns + interval_ns);
 
-    if (now_ns - moment_ns > CATCH_UP_NS) {
-        const int64_t first_ns = tide__rule_group_moment(group, now_ns - CATCH_UP_NS);
+    if (now_ns - moment_ns > TIDE__CATCH_UP_NS) {
+        const int64_t first_ns = tide__rule_group_moment(group, now_ns - TIDE__CATCH_UP_NS);
 
         tide_metric_add(&missed_evaluations, (first_ns - moment_ns) / interval_ns);
         moment_ns = first_ns;
@@ -277,20 +282,41 @@ static int64_t next_moment(const struct tide__group_state *state, int64_t now_ns
     return moment_ns > state->moment_ns ? moment_ns : moment_ns + interval_ns;
 }
 
+struct tide__environment tide__quota_environment(const struct tide_ruler *ruler,
+                                                 struct tide__quota *quota)
+{
+    struct tide__environment env = ruler->environment;
+
+    if (quota != NULL) {
+        env.quota = quota;
+        env.budget = &quota->queries;
+        env.memory_bytes_max = quota->queries.memory_bytes_max;
+    }
+    return env;
+}
+
 struct tide__environment tide__run_environment(const struct tide_ruler *ruler,
                                                const struct tide__run *run)
 {
-    struct tide__environment env = ruler->environment;
+    struct tide__environment env = tide__quota_environment(ruler, run->quota);
 
     env.whole = &run->limits;
     env.readers = run->readers;
     env.waits_for_memory = run->failures < MEMORY_FAILURES_MOST;
-    if (run->quota != NULL) {
-        env.quota = run->quota;
-        env.budget = &run->quota->queries;
-        env.memory_bytes_max = run->quota->queries.memory_bytes_max;
-    }
     return env;
+}
+
+struct holding {
+    struct tide_ruler *ruler;
+    struct tide__group_state *state;
+};
+
+static bool holds_alerts(void *context, const struct tide__environment *env, size_t i,
+                         int64_t data_ms)
+{
+    const struct holding *holding = context;
+
+    return tide__outage_holds(holding->ruler, holding->state, env, i, data_ms);
 }
 
 /* Evaluates the group, stores its state, and tells Alertmanagers, in this order: so nobody hears of
@@ -300,12 +326,15 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
                               struct tide_diag *diag)
 {
     struct tide__environment env = tide__run_environment(ruler, run);
+    struct holding holding = {ruler, &run->state};
     struct news news = {.settings = ruler->settings, .tenant = run->state.group->tenant};
     enum tide_err err = TIDE_OK;
     bool tells;
 
     env.has_moved = tide__run_has_moved;
     env.has_moved_context = run;
+    env.holds_alerts = holds_alerts;
+    env.holds_context = &holding;
     if (run->state.group->is_managed)
         env.deadline_mono_ms = tide_clock_mono_ms() + GROUP_TIMEOUTS * env.timeout_ms;
     if (!run->state.recalled)
@@ -317,7 +346,7 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     if (tells)
         tide__rule_group_tell(&run->state, &env, moment_ns, add_news, &news);
     if (err == TIDE_OK)
-        err = save(ruler, run, diag);
+        err = tide__run_save(ruler, run, diag);
     if (err == TIDE_ERR_BUSY)
         run->loaded = false; /* The document says where to go on. */
     if (err == TIDE_OK || (tells && err != TIDE_ERR_BUSY && run->failures >= FAILURES_MOST))
@@ -384,10 +413,18 @@ static bool is_admitted(struct tide_ruler *ruler, struct tide__run *run, int64_t
     if (admission == TIDE__DELAYED)
         run->due_ns = now_ns + RETRY_NS;
     if (admission == TIDE__QUARANTINED) {
-        run->loaded = save(ruler, run, &diag) == TIDE_OK; /* Clients see the reason then. */
+        run->loaded =
+            tide__run_save(ruler, run, &diag) == TIDE_OK; /* Clients see the reason then. */
         run->due_ns = now_ns + run->state.group->interval_ms * NS_MS;
     }
     return admission == TIDE__ADMITTED;
+}
+
+/* Returns whether the group has stood still: the process was suspended, or shards were away. */
+static bool has_stalled(const struct tide__run *run, int64_t now_ns)
+{
+    return run->state.evaluated_ns != 0 && now_ns - run->due_ns > OUTAGE_NS &&
+           now_ns - run->state.evaluated_ns > run->state.group->interval_ms * NS_MS + OUTAGE_NS;
 }
 
 /* Does what is due for a run, and sets when it is due again. */
@@ -410,6 +447,8 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             return;
         }
         run->next_ns = 0;
+        if (has_stalled(run, now_ns))
+            tide__outage_note(&run->state, ruler->settings->grace_ms, now_ns / NS_MS);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();
         if (run->repairs_first && run->repairs)
@@ -422,7 +461,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
         err = evaluate(ruler, run, moment_ns, &diag);
     if (err != TIDE_OK) {
         note_failure(run, err, &diag);
-        run->repeats = true;
+        run->repeats = run->loaded;
         run->due_ns = now_ns + RETRY_NS;
         return;
     }
@@ -437,12 +476,11 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
 
 /* ---- Threads ---- */
 
-/* Stops sending the alerts of a group, and tells the new owner that this ruler has stopped. */
+/* Stops sending the alerts of a group that has another owner. */
 static void leave(const struct tide_ruler *ruler, struct tide__run *run)
 {
     tide__notifier_forget(ruler->notifier, group_id(run->state.group));
-    run->hands_over = tide__run_hand_over(ruler, run) != TIDE_OK;
-    run->due_ns = tide_clock_wall_ms() * NS_MS + RETRY_NS;
+    run->hands_over = false;
 }
 
 static int64_t turn(void *context)
@@ -542,6 +580,8 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     if (err == TIDE_OK)
         err = tide__watches_new(&ruler->watches);
     if (err == TIDE_OK)
+        err = tide__orphans_new(&ruler->orphans);
+    if (err == TIDE_OK)
         err = tide__discovery_new(ruler->notifier, &ruler->discovery);
     if (err == TIDE_OK && options->is_shared)
         err = tide__follower_new(ruler, &ruler->follower);
@@ -569,6 +609,7 @@ void tide_ruler_stop(struct tide_ruler *ruler)
     if (ruler == NULL)
         return;
     atomic_store(&ruler->stop, true);
+    atomic_store(&ruler->backfills.canceled, true);
     pthread_mutex_lock(&ruler->lock);
     for (size_t i = 0; i < ruler->set.group_count; i++)
         atomic_store(&ruler->runs[i]->limits.canceled, true);
@@ -592,6 +633,7 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide__rule_set_deinit(&ruler->set);
     tide__readers_unref(ruler->readers);
     tide__watches_free(ruler->watches);
+    tide__orphans_free(ruler->orphans);
     tide_ruler_settings_free(ruler->settings);
     pthread_cond_destroy(&ruler->idle);
     pthread_mutex_destroy(&ruler->lock);

@@ -12,6 +12,9 @@
 
 #include <pthread.h>
 
+/* Moments that were missed for longer than this are left out, such as those before a long stop. */
+#define TIDE__CATCH_UP_NS (INT64_C(3600) * 1000000000)
+
 /* Keys of the documents with the states of groups. */
 #define TIDE__STATES_PREFIX TIDE_RULER_STATE_KEYS
 #define TIDE__STATE_KEY_BYTES (sizeof(TIDE__STATES_PREFIX) + 32)
@@ -43,20 +46,19 @@ struct tide__run {
     uint64_t failures; /* In a row. */
     int64_t tried_ns;  /* Monotonic clock: the first attempt at the current moment. */
     uint64_t slow;     /* Moments in a row that took longer than the interval. */
-    /* Results of the next moment may be there already, of an attempt that failed or of another
-     * ruler.
-     */
+    /* Results of the next moment may be there already, of an attempt that failed. */
     bool repeats;
     bool is_unsaved;               /* Its state is too large to be stored. */
     _Atomic uint64_t stored_bytes; /* Size of its document. Relaxed: it orders nothing. */
-    uint64_t stored_hash;          /* Hash of its document. */
-    bool hands_over;           /* The next owner must still be told that this ruler has stopped. */
+    bool hands_over;           /* It has another owner, but its alerts are still sent from here. */
     struct tide__watch *watch; /* Tells how its data arrives. NULL: the state is not loaded. */
-    uint64_t late_seen;        /* Late samples that it has heard of, */
-    uint64_t moved_seen;       /* and those that the current evaluation knows. */
-    bool repairs;              /* Old results are computed again until the next moment is due. */
-    bool repairs_first;        /* Old results come first for a while, although a moment is due. */
-    bool is_trimmed;           /* Nothing older than the data has to be computed again. */
+    uint64_t moved_seen;       /* Late samples that the current evaluation knows. */
+    /* From this time on, data was read although the shards did not note late samples; 0: none was.
+     */
+    int64_t unwatched_ms;
+    bool repairs;       /* Old results are computed again until the next moment is due. */
+    bool repairs_first; /* Old results come first for a while, although a moment is due. */
+    bool is_trimmed;    /* Nothing older than the data has to be computed again. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
     struct tide__quarantine quarantine;
@@ -75,6 +77,8 @@ struct tide_ruler {
     struct tide_worker *worker;
     struct tide__follower *follower; /* NULL: there is no other ruler. */
     struct tide__managed *managed;
+    struct tide__orphans *orphans;
+    struct tide_query_limits backfills; /* Canceling these ends all calls that backfill. */
     struct tide_query_budget budget;
     uint64_t id; /* Random: tells whose documents are ours. */
     _Atomic bool stop;
@@ -104,6 +108,9 @@ struct tide_ruler {
     size_t peer_count;
 };
 
+/* Returns the environment of the ruler within a tenant's quota, which may be NULL. */
+struct tide__environment tide__quota_environment(const struct tide_ruler *ruler,
+                                                 struct tide__quota *quota);
 /* Returns the environment of the ruler, with limits by which this run can be ended. */
 struct tide__environment tide__run_environment(const struct tide_ruler *ruler,
                                                const struct tide__run *run);
@@ -116,6 +123,11 @@ void tide__run_keep_up(struct tide__run *run, int64_t now_ns);
 /* Returns whether there is room for a document of this size. Large states of the groups that
  * clients of one tenant manage may take a quarter of the room that a shard has for those of all. */
 bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, size_t bytes);
+
+/* Stores the state of a group. Errors with diag: those of documents; TIDE_ERR_BUSY, another ruler
+ * has stored one since. */
+TIDE_CHECK_RESULT enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
+                                               struct tide_diag *diag);
 
 /* Begin and end reading the settings and the set, which stay as they are in between. */
 void tide__ruler_read_begin(struct tide_ruler *ruler);
@@ -150,10 +162,10 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
 
 /* ---- late.c: a group and the arrival of its data ---- */
 
-/* Call this when the state of a group has been loaded. Another ruler may not have heard of all late
- * samples, and new rules have no results yet. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__run_review(const struct tide_ruler *ruler,
-                                                 struct tide__run *run);
+/* Call this when the state of a group has been loaded. Finds its watch, and notes from when
+ * on the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__run_watch(const struct tide_ruler *ruler,
+                                                struct tide__run *run);
 /* Returns when to evaluate a moment: once its data has arrived, as far as that is known. */
 int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run *run,
                          int64_t moment_ns, int64_t now_ns);
@@ -166,15 +178,40 @@ bool tide__run_has_moved(void *run, const struct tide__environment *env, int64_t
  * Sets run->repairs. */
 void tide__run_repair(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms);
 
-/* ---- hand_over.c: a group gets another owner ---- */
+/* ---- orphans.c: rules whose file or group was renamed ---- */
 
-/* Call this once this ruler writes nothing more for a group that it has lost. Errors, after which
- * to try again: those of documents. */
-TIDE_CHECK_RESULT enum tide_err tide__run_hand_over(const struct tide_ruler *ruler,
-                                                    const struct tide__run *run);
-/* Call this if the state of a group was not the one that this ruler stored last. Returns true if
- * the former owner has only handed the group over. Then the state can be stored now. */
-bool tide__run_takes_over(const struct tide_ruler *ruler, struct tide__run *run);
+struct tide__orphans;
+
+TIDE_CHECK_RESULT enum tide_err tide__orphans_new(struct tide__orphans **out);
+void tide__orphans_free(struct tide__orphans *orphans); /* NULL is allowed. */
+/* Call this when the rule files have changed. It takes no lock. */
+void tide__orphans_invalidate(struct tide__orphans *orphans);
+/* Call this when the document of a group has been read. Its rules get the states that they had in
+ * groups that no longer have them. *adopted says whether any did. Errors with diag: those of
+ * documents, and of tide__rule_state_read(). */
+TIDE_CHECK_RESULT enum tide_err tide__orphans_adopt(struct tide_ruler *ruler,
+                                                    struct tide__group_state *state, bool *adopted,
+                                                    struct tide_diag *diag);
+
+/* ---- outage.c: alerts wait for senders ---- */
+
+/* Notes that the group was not evaluated from its last moment until now. */
+void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t now_ms);
+/* Implements tide__environment.holds_alerts. */
+bool tide__outage_holds(struct tide_ruler *ruler, struct tide__group_state *state,
+                        const struct tide__environment *env, size_t i, int64_t data_ms);
+
+/* ---- backfill.c: fills the past of recording rules on request ---- */
+
+/* Handlers of HTTP calls, whose context is the ruler: docs/api.md, "Backfilling rules". */
+void tide__backfill_list(void *context, struct tide_http_exchange *x);
+void tide__backfill_step(void *context, struct tide_http_exchange *x);
+
+/* ---- managed_http.c ---- */
+
+/* Answers with an error in plain text. */
+void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
+                        const struct tide_diag *diag);
 
 /* ---- quarantine.c: groups whose evaluation has ended or stalled a ruler ---- */
 

@@ -18,8 +18,11 @@ struct tide__text {
 struct tide__rule {
     bool alerts; /* An alerting rule, not a recording one. */
     struct tide_slice name;
-    struct tide_slice expr; /* In its canonical form. */
-    uint64_t *metrics;      /* Metrics that the rule reads: tide_late_metric() of each. */
+    struct tide_slice expr; /* In its canonical form, which people see. */
+    /* The expression as it was written, which is evaluated. The canonical form sorts matchers, but
+     * the labels of absent() depend on their order. */
+    struct tide_slice query;
+    uint64_t *metrics; /* Metrics that the rule reads: tide_late_metric() of each. */
     size_t metric_count;
     bool any_metric; /* It may read others, too. */
     int64_t for_ms;
@@ -41,6 +44,7 @@ struct tide__group {
     size_t rule_count;
     bool is_managed;    /* A client manages it over HTTP; else it is from a file. */
     uint64_t text_hash; /* Hash of the YAML of a managed group. */
+    bool is_slo;        /* It was made from a file of objectives. */
 };
 
 struct tide__rule_file {
@@ -58,6 +62,7 @@ struct tide__rule_defaults {
     int64_t interval_ms;
     int64_t offset_ms;
     bool is_managed; /* The text is a single group, which a client manages over HTTP. */
+    bool is_slo;     /* The text was made from a file of objectives. */
 };
 
 /* Reads a rule file. The caller calls tide__rule_file_deinit(), also after an error. Errors with

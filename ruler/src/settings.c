@@ -15,6 +15,7 @@
 #define RESEND_MS_DEFAULT 60000
 #define WAIT_MS_DEFAULT 10000
 #define REPAIR_MS_DEFAULT 86400000
+#define GRACE_MS_DEFAULT 300000
 #define CONFIG_FILE_BYTES_MAX (1u << 20)
 #define RULE_FILE_BYTES_MAX ((size_t)64 << 20)
 
@@ -24,7 +25,7 @@ struct section {
     struct tide_slice tenant, external_url;
     struct tide_yaml_texts rule_files, slo_files;
     const yaml_node_t *alertmanagers, *relabel;
-    int64_t interval_ms, offset_ms, resend_ms, wait_ms, repair_ms;
+    int64_t interval_ms, offset_ms, resend_ms, wait_ms, repair_ms, grace_ms;
     struct tide_labels external_labels;
 };
 
@@ -51,12 +52,14 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
         {"resend_delay", tide__yaml_duration, offsetof(struct section, resend_ms)},
         {"wait_max", tide__yaml_duration, offsetof(struct section, wait_ms)},
         {"repair_past", tide__yaml_duration, offsetof(struct section, repair_ms)},
+        {"outage_grace_period", tide__yaml_duration, offsetof(struct section, grace_ms)},
         {"external_url", tide_yaml_text, offsetof(struct section, external_url)},
         {"external_labels", tide__yaml_labels, offsetof(struct section, external_labels)},
     };
     struct section from = {.interval_ms = INTERVAL_MS_DEFAULT,
                            .resend_ms = RESEND_MS_DEFAULT,
                            .wait_ms = WAIT_MS_DEFAULT,
+                           .grace_ms = GRACE_MS_DEFAULT,
                            .repair_ms = REPAIR_MS_DEFAULT};
     struct tide_diag why = {{0}};
     enum tide_err err = TIDE_OK;
@@ -85,6 +88,7 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
     out->resend_ms = from.resend_ms;
     out->wait_ms = from.wait_ms;
     out->repair_ms = from.repair_ms;
+    out->grace_ms = from.grace_ms;
     out->external_url = without_slash(from.external_url);
     return err;
 }
@@ -187,6 +191,7 @@ static enum tide_err add_file(const char *path, struct tide_buf *known, struct t
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK) {
         ruler__files__file__init(file);
+        file->is_slo = known != NULL;
         file->path = tide_proto_bytes(tide_slice_str(tide_arena_printf(arena, "%s", path)));
         copy = tide_arena_copy(arena, tide_buf_view(&text));
         file->text = tide_proto_bytes(copy);

@@ -503,6 +503,8 @@ enum tide_err tide_rule_tests_run(struct tide_rule_tests *tests, const char *pat
         err = tide__test_file_read(tide_buf_view(&text), path, &file, &why);
     if (err == TIDE_OK)
         err = gather_rules(&file, &rules, &why);
+    if (err == TIDE_OK)
+        tide_engine_set_subquery_step(tests->engine, file.interval_ms);
     for (size_t i = 0; err == TIDE_OK && i < file.test_count; i++) {
         struct run run = {.tests = tests,
                           .file = &file,

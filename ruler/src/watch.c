@@ -5,8 +5,8 @@
 
 #include <pthread.h>
 
-/* Late samples that are remembered until all groups have heard of them. Then the older half goes.
- */
+/* Late samples that are remembered until all groups have heard of them. Then the older half
+ * becomes one item. */
 #define LATE_MAX 65536u
 /* Shards are not asked more often than this. */
 #define PAUSE_MS 100
@@ -23,13 +23,12 @@ struct tide__watch {
     struct tide__watch *next;
     struct tide_buf tenant;
 
-    pthread_mutex_t lock; /* Guards the fields below. Held while the shards are asked. */
-    int64_t until_ms;     /* Late samples are known up to this time. */
-    int64_t asked_ms;     /* Monotonic clock. */
-    int64_t silent_ms;    /* Monotonic clock: no questions until then. */
-    bool is_unsure;       /* Rules have read data since then, although the shards did not answer. */
-    int64_t unsure_ms;    /* Latest time of that data. */
-    uint64_t delays;      /* Copied from struct tide_arrivals. */
+    pthread_mutex_t lock;   /* Guards the fields below. Held while the shards are asked. */
+    int64_t until_ms;       /* Late samples are known up to this time. */
+    int64_t asked_ms;       /* Monotonic clock. */
+    int64_t silent_ms;      /* Monotonic clock: no questions until then. */
+    bool has_failed;        /* The last question got no answer. */
+    uint64_t delays;        /* Copied from struct tide_arrivals. */
     struct tide_buf places; /* struct tide_arrivals_place, of the last answers. */
     struct tide_late_samples *late;
     size_t late_count, late_capacity;
@@ -123,29 +122,31 @@ struct asking {
     struct tide__watch *watch;
     struct tide_buf places;
     uint64_t delays;
-    bool complete;
 };
 
-/* Forgets the oldest late samples. Those who have not heard of them find their numbers gone. */
-static void drop_late(struct tide__watch *watch, size_t count)
+/* Joins the oldest late samples into one item for any metrics. count is above 0. */
+static void join_late(struct tide__watch *watch, size_t count)
 {
-    watch->late_first += count;
-    watch->late_count -= count;
-    memmove(watch->late, watch->late + count, watch->late_count * sizeof(*watch->late));
+    struct tide_late_samples *all = &watch->late[count - 1];
+
+    for (size_t i = 0; i + 1 < count; i++) {
+        all->min_ms = watch->late[i].min_ms < all->min_ms ? watch->late[i].min_ms : all->min_ms;
+        all->max_ms = watch->late[i].max_ms > all->max_ms ? watch->late[i].max_ms : all->max_ms;
+    }
+    all->metric = 0;
+    watch->late_first += count - 1;
+    watch->late_count -= count - 1;
+    memmove(watch->late, all, watch->late_count * sizeof(*watch->late));
 }
 
+/* Without memory, the samples lead to no corrections. */
 static void add_late(struct tide__watch *watch, struct tide_late_samples late)
 {
     if (watch->late_count == LATE_MAX)
-        drop_late(watch, LATE_MAX / 2);
+        join_late(watch, LATE_MAX / 2);
     if (tide_mem_grow((void **)&watch->late, &watch->late_capacity, watch->late_count + 1,
-                      sizeof(late)) == TIDE_OK) {
+                      sizeof(late)) == TIDE_OK)
         watch->late[watch->late_count++] = late;
-        return;
-    }
-    if (watch->late_count > 0)
-        drop_late(watch, watch->late_count);
-    watch->late_first++;
 }
 
 static bool take_answer(void *context, const union tide_answer *answer)
@@ -156,7 +157,6 @@ static bool take_answer(void *context, const union tide_answer *answer)
 
     tide_buf_add(&asking->places, &place, sizeof(place));
     asking->delays |= a->delays;
-    asking->complete = asking->complete && a->complete;
     for (size_t i = 0; i < a->late_count; i++)
         add_late(asking->watch, a->late[i]);
     return true;
@@ -178,7 +178,7 @@ static enum tide_err ask(struct tide__watch *watch, const struct tide_source *so
         .ask = TIDE_ASK_ARRIVALS,
         .select = {.tenant = tide_buf_view(&watch->tenant), .maxt_ms = until_ms},
         .name = tide_buf_view(&watch->places)};
-    struct asking asking = {.watch = watch, .complete = true};
+    struct asking asking = {.watch = watch};
     const int64_t start_ms = tide_clock_mono_ms();
     struct tide_query_limits limits = {.deadline_mono_ms = start_ms + timeout_ms};
     const struct tide_answer_sink sink = {&asking, take_answer};
@@ -191,19 +191,14 @@ static enum tide_err ask(struct tide__watch *watch, const struct tide_source *so
     if (err != TIDE_OK) {
         if (tide_clock_mono_ms() - start_ms >= timeout_ms / 2)
             watch->silent_ms = tide_clock_mono_ms() + SILENCE_MS;
-        watch->is_unsure = true;
+        watch->has_failed = true;
         tide_buf_deinit(&asking.places);
         return err;
     }
-    if (!asking.complete)
-        add_late(watch, (struct tide_late_samples){0, until_ms - TIDE__REVIEW_MS, until_ms});
-    else if (watch->is_unsure)
-        add_late(watch, (struct tide_late_samples){0, watch->until_ms, until_ms});
     tide_buf_deinit(&watch->places);
     watch->places = asking.places;
     watch->delays = asking.delays;
-    watch->is_unsure = false;
-    watch->unsure_ms = INT64_MIN;
+    watch->has_failed = false;
     watch->until_ms = until_ms;
     watch->asked_ms = tide_clock_mono_ms();
     return TIDE_OK;
@@ -213,20 +208,15 @@ enum tide_err tide__watch_begin(struct tide__watch *watch, const struct tide_sou
                                 int64_t data_ms, int64_t timeout_ms, struct tide_diag *diag)
 {
     const int64_t now_ms = tide_clock_wall_ms();
-    int64_t until_ms = data_ms > now_ms - BEHIND_MS ? data_ms : now_ms - BEHIND_MS;
+    const int64_t until_ms = data_ms > now_ms - BEHIND_MS ? data_ms : now_ms - BEHIND_MS;
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&watch->lock);
-    /* Groups are not always evaluated in the order of their times. */
-    if (watch->is_unsure && watch->unsure_ms > until_ms && watch->unsure_ms <= now_ms + AHEAD_MS)
-        until_ms = watch->unsure_ms;
     if (tide_clock_mono_ms() < watch->silent_ms)
         err = TIDE_ERR_UNAVAILABLE;
     /* The clock may have been ahead. */
     else if (data_ms > watch->until_ms || watch->until_ms > now_ms + AHEAD_MS)
         err = ask(watch, source, until_ms, timeout_ms, diag);
-    if (err != TIDE_OK && data_ms > watch->unsure_ms)
-        watch->unsure_ms = data_ms;
     pthread_mutex_unlock(&watch->lock);
     return err;
 }
@@ -237,7 +227,7 @@ enum tide_err tide__watch_again(struct tide__watch *watch, const struct tide_sou
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
     pthread_mutex_lock(&watch->lock);
-    if (watch->asked_ms != 0 && !watch->is_unsure)
+    if (watch->asked_ms != 0 && !watch->has_failed)
         err = ask(watch, source, watch->until_ms, timeout_ms, diag);
     pthread_mutex_unlock(&watch->lock);
     return err;
@@ -256,14 +246,9 @@ uint64_t tide__watch_recent(struct tide__watch *watch)
 void tide__watch_late(struct tide__watch *watch, uint64_t *seen, struct tide_buf *out)
 {
     pthread_mutex_lock(&watch->lock);
-    if (*seen < watch->late_first) {
-        const struct tide_late_samples any = {0, watch->until_ms - TIDE__REVIEW_MS,
-                                              watch->until_ms};
-
-        tide_buf_add(out, &any, sizeof(any));
+    if (*seen < watch->late_first)
         *seen = watch->late_first;
-    }
-    if (watch->late_count > 0)
+    if (*seen < watch->late_first + watch->late_count)
         tide_buf_add(out, watch->late + (*seen - watch->late_first),
                      (watch->late_first + watch->late_count - *seen) * sizeof(*watch->late));
     *seen = watch->late_first + watch->late_count;

@@ -9,9 +9,6 @@
 /* The longest time that shards can tell apart from longer ones. */
 #define TIDE__WATCH_WAIT_MS_MAX ((int64_t)63 * TIDE_DELAY_MS)
 
-/* If it is unknown which samples came late, they may be any of this time. */
-#define TIDE__REVIEW_MS 600000
-
 struct tide__watch;
 struct tide__watches;
 TIDE_CHECK_RESULT enum tide_err tide__watches_new(struct tide__watches **out);

@@ -11,6 +11,7 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/proto/proto.h"
 
 #define INTERVAL_MS INT64_C(10000)
 
@@ -33,6 +34,7 @@ struct world {
     struct tide_query_budget budget;
     int64_t left_bytes; /* Each selection charges them, and does not give them back. */
     bool fails;
+    bool is_away; /* Questions get no answer. */
 };
 
 static enum tide_err ask(void *context, const struct tide_question *question,
@@ -41,17 +43,18 @@ static enum tide_err ask(void *context, const struct tide_question *question,
 {
     struct world *w = context;
     const struct tide_late_samples late = {tide_late_metric(TIDE_SLICE("m")), w->coming_ms,
-                                           w->coming_ms};
+                                           w->coming_ms, true};
     const union tide_answer answer = {.arrivals = {.memory = 1,
                                                    .place = ++w->place,
                                                    .delays = w->delays,
-                                                   .complete = true,
                                                    .late = &late,
                                                    .late_count = w->coming_ms != 0}};
 
     (void)limits;
     (void)diag;
     assert_int_equal(question->ask, TIDE_ASK_ARRIVALS);
+    if (w->is_away)
+        return TIDE_ERR_UNAVAILABLE;
     if (w->coming_ms != 0)
         support_series_append(support_source_series(w->data, "m"), w->coming_ms, 1);
     w->coming_ms = 0;
@@ -96,6 +99,9 @@ static int setup(void **state)
     w.sink = (struct tide_push_sink){.context = &w, .shard_count = 1, .push = push};
     w.settings.wait_ms = 10000;
     w.ruler.settings = &w.settings;
+    w.ruler.id = 1;
+    pthread_mutex_init(&w.ruler.lock, NULL);
+    pthread_cond_init(&w.ruler.idle, NULL);
     w.ruler.environment = (struct tide__environment){.source = &w.source,
                                                      .store = {&w.sink, 1},
                                                      .timeout_ms = 60000,
@@ -122,6 +128,9 @@ static int teardown(void **state)
     tide__rule_group_state_deinit(&w->run.state);
     tide__rule_file_deinit(&w->file);
     tide__watches_free(w->ruler.watches);
+    tide__rule_set_deinit(&w->ruler.set);
+    pthread_mutex_destroy(&w->ruler.lock);
+    pthread_cond_destroy(&w->ruler.idle);
     tide_engine_free(w->ruler.environment.engine);
     support_source_free(w->data);
     return 0;
@@ -198,42 +207,181 @@ static void test_late__the_next_ruler_knows_of_old_samples(void **state)
     w->coming_ms = old_ms;
     assert_int_equal(tide__watch_begin(w->run.watch, &w->source, last_ms, 1000, NULL), TIDE_OK);
     w->run.state.moment_ns = w->moment_ns;
-    w->run.state.rules[2].is_known = true;
-    assert_int_equal(tide__run_review(&w->ruler, &w->run), TIDE_OK);
+    w->run.state.rules[2].since_ms = old_ms - INTERVAL_MS;
+    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
     assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->moment_ns + INTERVAL_MS * 1000000),
                      TIDE_OK);
     assert_int_equal(wrong->list[0].from_ms, old_ms);
 }
 
-static enum tide_err get_state(void *context, struct tide_slice key, tide_document_sink sink,
-                               void *sink_context, struct tide_diag *diag)
-{
-    const struct tide_document document = {key, tide_slice_str(context), 7};
-
-    (void)diag;
-    sink(sink_context, &document);
-    return TIDE_OK;
-}
-
-/* When the former owner of a group has stopped, the last results are computed again, because it may
- * have overwritten newer ones. */
-static void test_late__results_are_reviewed_when_the_former_owner_has_stopped(void **state)
+static void test_late__only_a_new_objective_gets_a_past(void **state)
 {
     struct world *w = *state;
-    const struct tide_documents same = {.context = "state", .get = get_state};
-    const struct tide_documents other = {.context = "other state", .get = get_state};
+    struct tide__rule_state *rule = &w->run.state.rules[2];
 
     w->ruler.environment.repair_ms = 7200000;
     w->run.state.moment_ns = w->moment_ns;
-    w->run.state.rules[2].is_known = true;
-    w->run.stored_hash = tide_hash64(TIDE_SLICE("state"), 0);
-    w->ruler.options.documents = &other;
-    assert_false(tide__run_takes_over(&w->ruler, &w->run));
-    assert_false(tide__rule_group_is_wrong(&w->run.state));
-    w->ruler.options.documents = &same;
-    assert_true(tide__run_takes_over(&w->ruler, &w->run));
-    assert_int_equal(w->run.state.version, 7);
+    for (int i = 0; i < 3; i++) {
+        w->file.groups[0].is_slo = i > 0;
+        *rule = (struct tide__rule_state){.is_known = i == 1};
+        assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
+        assert_int_equal(tide__rule_group_is_wrong(&w->run.state), i == 2);
+    }
+    assert_int_equal(rule->foreign.list[0].from_ms, w->moment_ns / 1000000 + 1 - 7200000);
+}
+
+/* Stores the state, and loads it as a reload does, with this expression for `r`. */
+static void reload(struct world *w, const char *expr)
+{
+    struct tide_buf document = {0};
+
+    assert_int_equal(tide__rule_group_write(&w->run.state, w->ruler.id, true, &document), TIDE_OK);
+    tide__rule_group_state_deinit(&w->run.state);
+    w->file.groups[0].rules[2].expr = tide_slice_str(expr);
+    assert_int_equal(tide__rule_group_state_init(&w->run.state, w->file.groups), TIDE_OK);
+    assert_int_equal(tide__rule_group_read(&w->run.state, tide_buf_view(&document)), TIDE_OK);
+    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
+    tide_buf_deinit(&document);
+}
+
+static void test_late__an_edit_ends_the_corrections_of_old_results(void **state)
+{
+    struct world *w = *state;
+    const int64_t interval_ns = INTERVAL_MS * 1000000;
+
+    w->ruler.environment.repair_ms = 7200000;
+    w->run.state.moment_ns = w->moment_ns - 2 * interval_ns;
+    reload(w, "m");
+    evaluate(w, w->moment_ns - interval_ns);
+    w->coming_ms = w->moment_ns / 1000000 - 2 * INTERVAL_MS;
+    evaluate(w, w->moment_ns);
+    reload(w, "m");
     assert_true(tide__rule_group_is_wrong(&w->run.state));
+    reload(w, "2 * m");
+    w->coming_ms = w->moment_ns / 1000000;
+    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->moment_ns + interval_ns), TIDE_OK);
+    assert_int_equal(w->coming_ms, 0);
+    assert_false(tide__rule_group_is_wrong(&w->run.state));
+}
+
+/* Samples that came late for them have not been noted. */
+static void test_late__moments_that_shards_did_not_watch_are_checked(void **state)
+{
+    struct world *w = *state;
+    const struct tide__spans *wrong = &w->run.state.rules[2].wrong;
+
+    w->is_away = true;
+    evaluate(w, w->moment_ns - INTERVAL_MS * 1000000);
+    w->is_away = false;
+    evaluate(w, w->moment_ns);
+    assert_int_equal(wrong->count, 1);
+    assert_int_equal(wrong->list[0].from_ms, w->moment_ns / 1000000 - INTERVAL_MS);
+}
+
+/* ---- Outages ---- */
+
+#define OUTAGE 100 /* Its length in intervals. */
+#define GRACE 30
+
+static bool holds_alerts(void *context, const struct tide__environment *env, size_t i,
+                         int64_t data_ms)
+{
+    struct world *w = context;
+
+    return tide__outage_holds(&w->ruler, &w->run.state, env, i, data_ms);
+}
+
+/* Returns the time of a moment. The outage begins after moment 0. */
+static int64_t time_of(const struct world *w, int moment)
+{
+    return w->moment_ns / 1000000 + moment * INTERVAL_MS;
+}
+
+static void send_samples(struct world *w, const char *series, int first, int last, double value)
+{
+    for (int i = first; i <= last; i++)
+        support_series_append(support_source_series(w->data, series), time_of(w, i), value);
+}
+
+/* Evaluates the moments up to this one. Returns the state of the first alert of rule 0. */
+static enum tide__alert_state evaluate_until(struct world *w, int moment)
+{
+    const struct tide__alerts *alerts = &w->run.state.rules[0].alerts;
+
+    while (w->run.state.moment_ns / 1000000 < time_of(w, moment))
+        assert_int_equal(tide__rule_group_evaluate(&w->run.state, &w->ruler.environment,
+                                                   w->run.state.moment_ns + INTERVAL_MS * 1000000,
+                                                   NULL),
+                         TIDE_OK);
+    return alerts->count == 0 ? TIDE__ALERT_INACTIVE : alerts->list[0].state;
+}
+
+/* Evaluates moment 0 of the first group of a rule file, and notes the outage after it. */
+static void begin_outage(struct world *w, const char *text)
+{
+    Ruler__Files__File file = RULER__FILES__FILE__INIT, *list = &file;
+    Ruler__Files files = RULER__FILES__INIT;
+
+    file.path = files.tenant = tide_proto_bytes(TIDE_SLICE("t"));
+    file.text = tide_proto_bytes(tide_slice_str(text));
+    files.files = &list;
+    files.n_files = 1;
+    files.interval_ms = INTERVAL_MS;
+    assert_int_equal(
+        tide__rule_set_make(&(struct tide__rule_set){0}, &files, NULL, &w->ruler.set, NULL),
+        TIDE_OK);
+    tide__rule_group_state_deinit(&w->run.state);
+    assert_int_equal(tide__rule_group_state_init(&w->run.state, w->ruler.set.groups[0]), TIDE_OK);
+    w->settings.grace_ms = GRACE * INTERVAL_MS;
+    w->ruler.environment.holds_alerts = holds_alerts;
+    w->ruler.environment.holds_context = w;
+    w->run.state.moment_ns = time_of(w, -1) * 1000000;
+    (void)evaluate_until(w, 0);
+    tide__outage_note(&w->run.state, w->settings.grace_ms, time_of(w, OUTAGE));
+}
+
+/* Another sender is back at once. A second short outage does not end the wait. */
+static void test_outage__alerts_wait_for_a_sender_that_is_away(void **state)
+{
+    struct world *w = *state;
+
+    send_samples(w, "m{job=\"away\"}", -5, 0, 1);
+    send_samples(w, "m{job=\"back\"}", -5, 2 * OUTAGE, 1);
+    begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: 'count(m) < 2'}]}]");
+    assert_int_equal(evaluate_until(w, OUTAGE + 5), TIDE__ALERT_INACTIVE);
+    tide__outage_note(&w->run.state, w->settings.grace_ms, time_of(w, OUTAGE + 6));
+    assert_int_equal(evaluate_until(w, OUTAGE + 6 + GRACE - 1), TIDE__ALERT_INACTIVE);
+    assert_int_equal(evaluate_until(w, OUTAGE + 6 + GRACE), TIDE__ALERT_FIRING);
+}
+
+/* The samples of the outage never come. A series that had ended before it does not count. */
+static void test_outage__alerts_go_on_when_senders_have_caught_up(void **state)
+{
+    struct world *w = *state;
+
+    send_samples(w, "m{job=\"ended\"}", -20, -10, 0);
+    for (int i = -5; i <= OUTAGE + 1; i = i == 0 ? OUTAGE : i + 1)
+        send_samples(w, "m", i, i, i);
+    send_samples(w, "m", OUTAGE + 2, OUTAGE + 5, OUTAGE + 1);
+    begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: 'idelta(m[25s]) > 0'}]}]");
+    assert_int_equal(evaluate_until(w, OUTAGE + 1), TIDE__ALERT_FIRING);
+    assert_int_equal(w->run.state.rules[0].alerts.list[0].active_ns, time_of(w, 0) * 1000000);
+    assert_int_equal(evaluate_until(w, OUTAGE + 2), TIDE__ALERT_INACTIVE);
+}
+
+/* The other group has ended its series, and needs an interval to see that the sender is back. */
+static void test_outage__alerts_wait_for_the_input_of_recording_rules(void **state)
+{
+    struct world *w = *state;
+
+    send_samples(w, "m", -5, 0, 1);
+    send_samples(w, "m", OUTAGE + 10, OUTAGE + 20, 1);
+    send_samples(w, "r", -5, 3, 1);
+    send_samples(w, "r", 4, 4, tide_value(TIDE_STALE_BITS));
+    begin_outage(w, "groups: [{name: a, rules: [{alert: A, expr: r}]},"
+                    " {name: b, rules: [{record: r, expr: 'm > 0'}]}]");
+    assert_int_equal(evaluate_until(w, OUTAGE + 11), TIDE__ALERT_FIRING);
+    assert_int_equal(evaluate_until(w, OUTAGE + 12), TIDE__ALERT_INACTIVE);
 }
 
 /* Or after a while no rule could be evaluated any more. */
@@ -302,8 +450,18 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late__the_next_ruler_knows_of_old_samples, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(
-            test_late__results_are_reviewed_when_the_former_owner_has_stopped, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_late__only_a_new_objective_gets_a_past, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_late__an_edit_ends_the_corrections_of_old_results,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_late__moments_that_shards_did_not_watch_are_checked,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_outage__alerts_wait_for_a_sender_that_is_away, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_outage__alerts_go_on_when_senders_have_caught_up,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_outage__alerts_wait_for_the_input_of_recording_rules,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_late__groups_that_always_wait_leave_moments_out, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_evaluate__no_query_keeps_memory, setup, teardown),

@@ -21,12 +21,12 @@
 struct store {
     struct tide_push_sink sink;
     size_t set;          /* Samples that got a value. */
-    size_t removed;      /* Samples that were removed. */
     size_t markers;      /* Staleness markers, which `set` counts, too. */
     enum tide_err why;   /* Why it refuses all samples; TIDE_OK: it does not. */
     bool has_blocks;     /* Blocks have results of all times. */
     size_t spans;        /* Pushes that replaced them, */
-    size_t span_samples; /* and their samples. */
+    size_t span_samples; /* their samples, */
+    double span_sum;     /* and the sum of these. */
     size_t lacking;      /* Labels that their series must not have. */
     int64_t first_ms, last_ms;
 };
@@ -54,12 +54,14 @@ static void take_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
         store->last_ms = push.span->max_ms;
         store->spans++;
         store->span_samples += push.sample_count;
+        for (uint32_t i = 0; i < push.sample_count; i++)
+            store->span_sum += tide_value(push.bits[i]);
     }
     for (uint32_t i = 0; i < push.sample_count && push.span == NULL; i++) {
         if (store->why != TIDE_OK)
             rejects[result.reject_count++] = (struct tide_push_reject){i, store->why};
         else
-            *(push.bits[i] == TIDE_GONE_BITS ? &store->removed : &store->set) += 1;
+            store->set++;
         store->markers += push.bits[i] == TIDE_STALE_BITS;
         if (store->has_blocks && store->why == TIDE_OK)
             rejects[result.reject_count++] = (struct tide_push_reject){i, TIDE_ERR_EXISTS};
@@ -146,7 +148,7 @@ static int set_up(void **state, int64_t age_ms, double m)
     for (int64_t i = MOMENTS; i > 0; i--)
         support_series_append(series, last_ms - (i - 1) * INTERVAL_MS, 1);
     tide__names_add(&w.state.rules[0].outputs.names, (struct tide_labels){&metric, 1});
-    late = (struct tide_late_samples){0, last_ms - (MOMENTS - 1) * INTERVAL_MS, last_ms};
+    late = (struct tide_late_samples){0, last_ms - (MOMENTS - 1) * INTERVAL_MS, last_ms, false};
     assert_int_equal(tide__rule_group_late(&w.state, &w.env, &late, 1), TIDE_OK);
     *state = &w;
     return 0;
@@ -216,7 +218,6 @@ static void test_repair__corrects_results(void **state)
 
     assert_int_equal(repair_all(w, 60000), 1);
     assert_int_equal(w->store.set, MOMENTS);
-    assert_int_equal(w->store.removed, 0);
 }
 
 /* Other rules use half of the memory all the time. */
@@ -276,17 +277,36 @@ static void test_repair__results_of_prometheus_stay(void **state)
     tide_format_set(TIDE_FORMAT_SPANS);
     repair_all(w, 60000);
     tide_format_set(1);
-    assert_int_equal(w->store.removed, 0);
     assert_int_equal(w->store.span_samples, MOMENTS);
     assert_int_equal(w->store.lacking, 1);
 }
 
-static void test_repair__removes_results(void **state)
+/* The input has been deleted, and then other samples come late. */
+static void test_repair__results_outlive_their_input(void **state)
 {
     struct world *w = *state;
 
     repair_all(w, 60000);
-    assert_int_equal(w->store.removed, MOMENTS);
+    assert_int_equal(w->store.set, 0);
+}
+
+/* The tombstone for lower results also hides a series whose input is gone. */
+static void test_repair__a_tombstone_hides_no_result_that_stays(void **state)
+{
+    struct world *w = *state;
+    struct support_series *series = support_source_series(w->data, "r{job=\"gone\"}");
+    const struct tide_label job = {TIDE_SLICE("job"), TIDE_SLICE("gone")};
+    const int64_t last_ms = w->state.moment_ns / 1000000;
+
+    for (int64_t i = 10; i > 0; i--)
+        support_series_append(series, last_ms - i * INTERVAL_MS, 7);
+    tide__names_add(&w->state.rules[0].outputs.names, (struct tide_labels){&job, 1});
+    w->store.has_blocks = true;
+    tide_format_set(TIDE_FORMAT_SPANS);
+    repair_all(w, 60000);
+    tide_format_set(1);
+    assert_int_equal(w->store.span_samples, MOMENTS + 10);
+    assert_int_equal(w->store.span_sum, 10 * 7);
 }
 
 /* The rule fails, as in an evaluation. Otherwise all corrections of its group would be refused. */
@@ -294,26 +314,63 @@ static void test_repair__labels_may_be_impossible(void **state)
 {
     struct world *w = *state;
 
-    w->file.groups[0].rules[0].expr = TIDE_SLICE("label_replace(m, \"a\", \"\\xff\", \"\", \"\")");
+    w->file.groups[0].rules[0].query = TIDE_SLICE("label_replace(m, \"a\", \"\\xff\", \"\", \"\")");
     repair_all(w, 60000);
     assert_int_equal(w->store.set, 0);
-    assert_int_equal(w->store.removed, MOMENTS);
+    assert_int_equal(w->state.repaired.failed, MOMENTS);
 }
 
-/* Others have written what is stored, and maybe the data for it was never here. So it also stays if
- * samples come late for times that were computed before. */
-static void test_repair__a_new_rule_removes_nothing(void **state)
+static void come_late(struct world *w, const char *metric)
+{
+    const int64_t last_ms = w->state.moment_ns / 1000000;
+    const struct tide_late_samples late = {tide_late_metric(tide_slice_str(metric)),
+                                           last_ms - (MOMENTS - 1) * INTERVAL_MS, last_ms, true};
+
+    assert_int_equal(tide__rule_group_late(&w->state, &w->env, &late, 1), TIDE_OK);
+}
+
+/* The expression was changed ten moments ago. */
+static void test_repair__results_of_another_expression_stay(void **state)
 {
     struct world *w = *state;
-    const struct tide__spans wrong = w->state.rules[0].wrong;
 
-    w->state.rules[0].before = wrong;
+    w->state.rules[0].wrong.count = 0;
+    w->state.rules[0].since_ms = w->state.moment_ns / 1000000 - 10 * INTERVAL_MS + 1;
+    restart(w);
+    come_late(w, "m");
+    repair_all(w, 60000);
+    assert_int_equal(w->store.set, 10);
+}
+
+/* They have the series and the moments of the rule. */
+static void test_repair__imported_results_stay(void **state)
+{
+    struct world *w = *state;
+
+    come_late(w, "r");
     for (int i = 0; i < 2; i++) {
-        w->state.rules[0].wrong = wrong;
         restart(w);
+        come_late(w, "m");
         repair_all(w, 60000);
-        assert_int_equal(w->store.removed + w->store.set, 0);
+        assert_int_equal(w->store.set, 0);
     }
+}
+
+/* The stored results have other milliseconds and three times the interval, with one gap. */
+static void test_repair__a_backfill_only_fills_gaps(void **state)
+{
+    struct world *w = *state;
+    struct support_series *series = support_source_series(w->data, "r");
+    const int64_t first_ms = w->state.moment_ns / 1000000 - (MOMENTS - 1) * INTERVAL_MS;
+
+    series->count = 0;
+    for (int64_t i = 0; i < MOMENTS; i += 3)
+        if (i <= 30 || i >= 60)
+            support_series_append(series, first_ms + i * INTERVAL_MS + 1, 1);
+    w->state.rules[0].foreign = w->state.rules[0].wrong;
+    repair_all(w, 60000);
+    assert_int_equal(w->store.set, 59 - 32 + 1);
+    assert_int_equal(w->store.markers, 0);
 }
 
 /* Older replicas could not read a push with a span. */
@@ -337,7 +394,7 @@ static void test_repair__keeps_results_that_it_cannot_compute(void **state)
     w->env.timeout_ms = -1000;
     repair_all(w, 60000);
     assert_int_equal(w->store.set, 0);
-    assert_int_equal(w->store.removed, 0);
+    assert_int_equal(w->state.repaired.failed, MOMENTS);
 }
 
 /* Without any time it goes on in small steps, so that evaluations do not wait for it. */
@@ -401,16 +458,6 @@ static void test_repair__other_queries_still_have_parts(void **state)
     assert_int_equal(w->parts_asked, 1);
 }
 
-/* A Prometheus that has the same rule and other data sends results. */
-static void test_repair__a_rule_without_results_removes_nothing(void **state)
-{
-    struct world *w = *state;
-
-    tide_buf_reset(&w->state.rules[0].outputs.names);
-    repair_all(w, 60000);
-    assert_int_equal(w->store.removed + w->store.set, 0);
-}
-
 /* A rule of another group may have the same name, and other moments. */
 static void test_repair__series_of_other_groups_go_on(void **state)
 {
@@ -424,7 +471,7 @@ static void test_repair__series_of_other_groups_go_on(void **state)
     tide__names_add(&w->state.rules[0].outputs.names, (struct tide_labels){&job, 1});
     repair_all(w, 60000);
     assert_int_equal(w->store.set, MOMENTS);
-    assert_int_equal(w->store.markers + w->store.removed, 0);
+    assert_int_equal(w->store.markers, 0);
 }
 
 /* After a restart, the series that have a sample of the last moment are looked up. Those that the
@@ -463,10 +510,15 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_repair__results_of_prometheus_stay, setup_lowered,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_repair__removes_results, setup_gone, teardown),
-        cmocka_unit_test_setup_teardown(test_repair__labels_may_be_impossible, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_repair__a_new_rule_removes_nothing, setup_gone,
+        cmocka_unit_test_setup_teardown(test_repair__results_outlive_their_input, setup_gone,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_repair__a_tombstone_hides_no_result_that_stays,
+                                        setup_lowered, teardown),
+        cmocka_unit_test_setup_teardown(test_repair__results_of_another_expression_stay, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_repair__imported_results_stay, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_repair__a_backfill_only_fills_gaps, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_repair__labels_may_be_impossible, setup, teardown),
         cmocka_unit_test_setup_teardown(test_repair__waits_for_older_programs, setup_lowered,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_repair__keeps_results_that_it_cannot_compute, setup,
@@ -479,8 +531,6 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_repair__other_queries_still_have_parts, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_repair__a_rule_without_results_removes_nothing,
-                                        setup_gone, teardown),
         cmocka_unit_test_setup_teardown(test_repair__series_of_other_groups_go_on, setup, teardown),
         cmocka_unit_test_setup_teardown(test_recall__series_of_prometheus_go_on, setup, teardown),
     };

@@ -36,8 +36,6 @@ struct world {
     bool released;   /* The slow ones may end. */
     int failures;    /* States that are not stored yet because a shard is away. */
     int told;        /* Requests to the Alertmanager. */
-    int stored;      /* States of groups that were stored, */
-    int handed_over; /* and those that were the same as before. */
 };
 
 /* ---- Documents in memory ---- */
@@ -66,11 +64,6 @@ static enum tide_err put(void *context, struct tide_slice key, struct tide_slice
         w->failures--;
         err = TIDE_ERR_UNAVAILABLE;
     } else if (document->version == seen) {
-        if (tide_slice_starts(key, TIDE_SLICE(TIDE__STATES_PREFIX))) {
-            w->stored++;
-            w->handed_over += seen != 0 && tide_slice_eq(tide_buf_view(&document->value), value);
-            pthread_cond_broadcast(&w->changed);
-        }
         tide_buf_reset(&document->value);
         tide_buf_slice(&document->value, value);
         *version = document->version = ++w->versions;
@@ -289,32 +282,6 @@ static void test_ruler__a_group_goes_on_without_an_unreadable_state(void **state
     run(&w, "", one_group);
 }
 
-static void other_owner(struct world *w, struct tide_ruler *ruler)
-{
-    add_group(ruler, "quick", 0, "record: r, expr: m");
-    wait_for(w, &w->stored, 1);
-    pthread_mutex_lock(&ruler->lock);
-    ruler->peer_count = 1;
-    while (ruler->runs[0]->owned) {
-        ruler->peers[0]++;
-        tide__ruler_share(ruler);
-    }
-    pthread_mutex_unlock(&ruler->lock);
-    tide_worker_wake(ruler->worker);
-    wait_for(w, &w->handed_over, 1);
-}
-
-/* A former owner may have written older results than the new owner, so it must report when it has
- * stopped. */
-static void test_ruler__hands_a_group_over_when_it_has_stopped(void **state)
-{
-    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
-                             .changed = PTHREAD_COND_INITIALIZER};
-
-    (void)state;
-    run(&w, "", other_owner);
-}
-
 static bool take_alerts(void *context, const char *body)
 {
     struct world *w = context;
@@ -497,7 +464,6 @@ int main(void)
         cmocka_unit_test(test_ruler__slow_groups_leave_a_thread_to_other_tenants),
         cmocka_unit_test(test_ruler__an_unreadable_group_stops_no_others),
         cmocka_unit_test(test_ruler__a_group_goes_on_without_an_unreadable_state),
-        cmocka_unit_test(test_ruler__hands_a_group_over_when_it_has_stopped),
         cmocka_unit_test(test_ruler__tells_of_alerts_when_a_shard_is_back),
         cmocka_unit_test(test_ruler__a_group_that_ends_rulers_is_quarantined),
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),

@@ -89,7 +89,8 @@ class Rules(unittest.TestCase):
         self.rules(RULES.replace("name: g", "name: h"))
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.tide.get("/api/v1/rules").json()["data"]["groups"][0]["name"], "h")
-        self.until(lambda: self.tide.query("load:double", time.time()))
+        self.until(lambda: self.tide.get("/api/v1/rules").json()["data"]["groups"][0]["rules"][0]["health"] == "ok")
+        self.assertTrue(self.tide.query("load:double", time.time()))
         self.rules("groups: []")
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.tide.query("load:double", time.time()), [])  # It ends at once, not after the lookback.

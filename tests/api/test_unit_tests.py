@@ -121,6 +121,17 @@ tests:
 """
         self.assertEqual(self.run_tests(tests), (0, "1 tests, 0 failed\n", ""))
 
+    def test_rules_are_evaluated_as_in_prometheus(self):
+        """Subqueries have steps of the evaluation interval, and the labels of absent() depend on the order of the matchers."""
+        (self.folder / "rules/b.yml").write_text("""groups: [{name: c, rules: [{record: steps, expr: 'count_over_time(vector(1)[5m:])'},
+                                                                  {alert: Gone, expr: 'absent(x{ns="a", job="b", job!~".*_test"})'}]}]""")
+        self.assertEqual(self.run_tests("""rule_files: [rules/b.yml]
+evaluation_interval: 15s
+tests:
+- promql_expr_test: [{eval_time: 1m, expr: steps, exp_samples: [{labels: steps, value: 20}]}]
+  alert_rule_test: [{eval_time: 1m, alertname: Gone, exp_alerts: [{exp_labels: {ns: a}}]}]
+"""), (0, "1 tests, 0 failed\n", ""))
+
     def test_says_what_differs(self):
         for right, wrong, says in (("is at 10, see", "is at 11, see", 'test 1 "one host" at 5m: alert "High"'),
                                    ("value: 16}", "value: 17}", 'test 1 "one host" at 4m: sum:twice\n    expected:\n        sum:twice 17\n    got:\n        sum:twice 16\n'),

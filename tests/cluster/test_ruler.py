@@ -4,6 +4,7 @@ import os
 import tempfile
 import time
 import unittest
+import urllib.parse
 
 from alertmanager import Alertmanager
 from cluster import Cluster
@@ -33,6 +34,28 @@ class Ruler(unittest.TestCase):
                 f.write("groups:\n" + "".join(GROUP % (n, n, n) for n in range(GROUPS - 1)))
             with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, more=MORE % (path, manager.url)) as cluster:
                 self.run_with(cluster, manager)
+
+    def test_only_rulers_publish_files_and_a_missing_ruler_is_an_alarm(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        path = os.path.join(folder, "rules.yml")
+        with open(path, "w") as f:
+            f.write("groups:\n" + GROUP % (0, 0, 0))
+        cluster = self.enterContext(Cluster(ingesters=1, distributors=0, queriers=1, shards=1, replication=1,
+                                            more="ruler: {rule_files: ['%s/*.yml'], evaluation_interval: 1s}" % folder))
+        querier = cluster.queriers[0]
+        alarms = lambda: [alarm["alarm"] for alarm in cluster.status()["alarms"]]
+        self.until(lambda: "no_ruler" in alarms())
+        ruler = cluster.add("r1", "ruler").start()
+        self.until(lambda: "no_ruler" not in alarms() and self.values(querier, 0))
+        os.remove(path)  # Only the ruler has had the file.
+        querier.stop()
+        querier.start()
+        self.until(lambda: querier.get("/api/v1/rules").json().get("data", {}).get("groups"))
+        self.assertEqual(len(ruler.get("/api/v1/ruler/backfill").json()["data"]["groups"]), 1)
+        step = "/api/v1/ruler/backfill?" + urllib.parse.urlencode({"file": path, "group": "g0", "start": int(time.time()) - 3660,
+                                                                  "end": int(time.time()) - 3600})
+        self.until(lambda: querier.request("POST", step).status == 200)
+        self.assertTrue(querier.query("r:0", time.time() - 3600))
 
     def until(self, what, seconds=120):
         deadline = time.monotonic() + seconds

@@ -65,7 +65,19 @@ enum tide_err api_get(struct api *api, const char *path, struct tide_diag *diag)
     return end(api, err);
 }
 
-static void put_escaped(struct tide_buf *out, const char *text)
+enum tide_err api_post(struct api *api, const char *path, struct tide_diag *diag)
+{
+    const struct http_sink sink = {begin, take, api};
+    struct http_answer answer;
+    enum tide_err err = http_client_post(api->client, path, TIDE_SLICE(""), &sink, &answer, diag);
+
+    if (err == TIDE_OK && answer.status >= 300)
+        err = tide_diag_err(diag, TIDE_ERR_EXECUTION, "status %ld: %.200s", answer.status,
+                            answer.text);
+    return end(api, err);
+}
+
+void api_escape(struct tide_buf *out, const char *text)
 {
     for (; *text != '\0'; text++)
         tide_buf_printf(out, "%%%02X", (unsigned char)*text);
@@ -83,7 +95,7 @@ enum tide_err api_query(struct api *api, const char *query, const struct api_ran
                    range->step_s > 0 ? "_range" : "");
     tide_buf_reset(&api->request);
     tide_buf_str(&api->request, "query=");
-    put_escaped(&api->request, query);
+    api_escape(&api->request, query);
     if (range->step_s > 0)
         tide_buf_printf(&api->request, "&start=%.3f&end=%.3f&step=%.3f", range->start_s,
                         range->end_s, range->step_s);

@@ -28,6 +28,9 @@ int backup_cli(int argc, char **argv);
 int restore_cli(int argc, char **argv);
 /* tidemark test-rules: runs unit tests of rules. Returns 1 also if a test fails. */
 int test_rules_cli(int argc, char **argv);
+/* tidemark backfill-rules: fills the past of recording rules. Returns 3 if evaluations failed, or
+ * results were refused. */
+int backfill_rules_cli(int argc, char **argv);
 /* tidemark slo: prints the rules that a file of objectives becomes. */
 int slo_cli(int argc, char **argv);
 

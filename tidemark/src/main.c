@@ -39,6 +39,8 @@ static const char usage_text[] =
     "      --store http://HOST:PORT checks the rules with the data of a running Tidemark.\n"
     "  tidemark test-rules FILE…\n"
     "      Runs unit tests of rules, in the format of promtool.\n"
+    "  tidemark backfill-rules --url http://HOST:PORT --from TIME [options]\n"
+    "      Fills the past of recording rules; tidemark backfill-rules --help tells more.\n"
     "  tidemark bench http://HOST:PORT [options]\n"
     "      Finds out how much load a Prometheus, VictoriaMetrics, Mimir or Tidemark bears.\n"
     "  tidemark slo FILE\n"
@@ -235,6 +237,8 @@ int main(int argc, char **argv)
         return block_cli(argc - 1, argv + 1);
     if (strcmp(command, "test-rules") == 0)
         return test_rules_cli(argc - 1, argv + 1);
+    if (strcmp(command, "backfill-rules") == 0)
+        return backfill_rules_cli(argc - 1, argv + 1);
     if (strcmp(command, "slo") == 0)
         return slo_cli(argc - 1, argv + 1);
     if (strcmp(command, "check-config") == 0)

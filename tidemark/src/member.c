@@ -85,11 +85,8 @@ static struct node *node_set(struct member *member, struct node *node)
 
 /* ---- Opening ---- */
 
-/* Writes where people find this process: its address in the cluster, or that of its HTTP server,
- * with the machine's name in place of "all addresses". */
-static void address_write(const struct config *c, char out[TIDE_CLUSTER_ADDRESS_BYTES])
+void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTES])
 {
-    const char *listen = c->advertise != NULL ? c->advertise : c->http_listen;
     const char *port = strrchr(listen, ':');
     const size_t host_bytes = (size_t)(port - listen);
     char machine[128] = "";
@@ -113,7 +110,7 @@ static enum tide_err open_view(struct member *member, struct tide_diag *diag)
                                              .context = member};
     enum tide_err err = tide_rpc_env_new(&rpc, &member->env, diag);
 
-    address_write(c, address);
+    member_address_write(c->advertise != NULL ? c->advertise : c->http_listen, address);
     view.env = member->env;
     if (err != TIDE_OK)
         return err;
@@ -209,7 +206,8 @@ static enum tide_err open_remote(struct member *member)
                                                       .local_node = number};
     enum tide_err err = TIDE_OK;
 
-    /* Queriers restore metadata and exemplars. Each process may write its own metrics. */
+    /* Queriers backfill rules, and restore metadata and exemplars. Each process may write its own
+     * metrics. */
     if ((member->config->roles &
          (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER)) != 0 ||
         member->config->metrics_interval_ms > 0)

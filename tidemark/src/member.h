@@ -19,6 +19,9 @@ TIDE_CHECK_RESULT enum tide_err member_open(const struct config *config, struct 
                                             struct tide_diag *diag);
 /* Tells the cluster how many settings differ here, after the configuration was read again. */
 void member_differing_tell(struct member *member);
+/* Writes where people find a listener: HOST:PORT, with the machine's name in place of "all
+ * addresses". */
+void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTES]);
 /* Has writes wait for a leader no longer than a second. Call it when the answers to all requests
  * are sent. NULL is allowed. */
 void member_end_writes(struct member *member);

@@ -74,6 +74,8 @@ static void apply(struct process *process, const struct config *config)
         tide_distributor_limits_set(process->distributor, &write);
         tide_distributor_sieve_set(process->distributor, config->sieve);
     }
+    if (process->engine != NULL)
+        tide_engine_set_lookback(process->engine, config->query_lookback_ms);
     if (process->querier != NULL)
         tide_querier_bounds_set(process->querier, &query);
 }

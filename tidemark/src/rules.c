@@ -1,13 +1,22 @@
 #include "process.h"
 
+#include <stdio.h>
+
 /* The alerts and results of a tenant may take this part of the memory. While they are evaluated,
  * stored and sent, there are several copies. */
 #define TENANT_MEMORY_PART 16
+
+static void report_rules(void *member, bool has_rules)
+{
+    tide_cluster_view_has_rules(member_view(member), has_rules);
+}
 
 enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag)
 {
     const struct config *c = process->config;
     const bool is_shared = process->member != NULL;
+    const bool has_tls = process->access != NULL && tide_access_has_tls(process->access);
+    char address[TIDE_CLUSTER_ADDRESS_BYTES];
     struct tide_ruler_settings *settings = NULL;
     struct tide_ruler_options options = {
         .engine = process->engine,
@@ -22,11 +31,16 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .query_timeout_ms = c->query_timeout_ms,
         .query_memory_bytes_max = c->query_memory_bytes_max,
         .tenant_memory_bytes_max = c->memory_bytes_max / TENANT_MEMORY_PART,
-        .tenant = tide_tenant_of};
+        .tenant = tide_tenant_of,
+        .report_rules = is_shared ? report_rules : NULL,
+        .report_context = process->member};
     enum tide_err err = tide_ruler_settings_load(process->flags->config_path, &settings, diag);
 
     if (err != TIDE_OK)
         return err;
+    member_address_write(c->http_listen, address);
+    (void)snprintf(options.url, sizeof(options.url), "%s://%s", has_tls ? "https" : "http",
+                   address);
     err = tide_ruler_new(&options, settings, &process->ruler, diag);
     if (err != TIDE_OK)
         tide_ruler_settings_free(settings);

@@ -249,9 +249,9 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
     if (err == TIDE_OK)
         err = process_usage_start(&process, diag);
     if (err == TIDE_OK)
-        err = process_make_roles(&process, diag);
-    if (err == TIDE_OK)
         err = process_open_access(&process, diag);
+    if (err == TIDE_OK)
+        err = process_make_roles(&process, diag);
     if (err == TIDE_OK)
         err = process_start_server(&process, diag);
     if (err == TIDE_OK) {

@@ -3,6 +3,7 @@
  * are neither in checkpoints nor the same on all replicas. */
 #include "head_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
 
@@ -14,6 +15,9 @@
 #define DELAY_SAMPLES 16
 /* The times of two questions differ by less, if their clocks are right. */
 #define WATCHED_MS 120000
+/* A ruler that asks for the first time also gets notes that others got within this time. Older ones
+ * would make it compute results again only because it was restarted. */
+#define TOLD_MS 60000
 
 void tide__arrivals_deinit(struct tide__arrivals *arrivals)
 {
@@ -37,17 +41,25 @@ static void make_room(struct tide__late_notes *notes)
             all.samples.max_ms = note.samples.max_ms;
         if (note.place + PLACES_MAX > notes->place)
             notes->list[kept++] = note;
-        else if (note.place >= notes->complete_from)
-            notes->complete_from = note.place + 1;
     }
     notes->count = kept;
     if (kept > TIDE__LATE_NOTES_MAX / 2) {
         all.samples.metric = 0;
+        all.samples.from_senders = false;
         all.place = notes->place;
         notes->list[0] = all;
         notes->count = 1;
     }
     memset(notes->slots, 0, sizeof(notes->slots));
+}
+
+/* Adds a note for the next answer, and returns its index. */
+static size_t add_note(struct tide__late_notes *notes, struct tide_late_samples samples)
+{
+    if (notes->count == TIDE__LATE_NOTES_MAX)
+        make_room(notes);
+    notes->list[notes->count] = (struct tide__late_note){.samples = samples, .place = notes->place};
+    return notes->count++;
 }
 
 void tide__late_note(struct tide_head *head, uint32_t ref, int64_t ts_ms)
@@ -59,16 +71,29 @@ void tide__late_note(struct tide_head *head, uint32_t ref, int64_t ts_ms)
     struct tide__late_note *note = *slot == 0 ? NULL : &notes->list[*slot - 1];
 
     if (note == NULL || note->samples.metric != metric || note->place != notes->place) {
-        if (notes->count == TIDE__LATE_NOTES_MAX)
-            make_room(notes);
-        *slot = (uint16_t)(notes->count + 1);
-        note = &notes->list[notes->count++];
-        *note = (struct tide__late_note){{metric, ts_ms, ts_ms}, notes->place};
+        const size_t at = add_note(notes, (struct tide_late_samples){metric, ts_ms, ts_ms, false});
+
+        *slot = (uint16_t)(at + 1);
+        note = &notes->list[at];
     }
+    if (head->arrivals.origin == TIDE_HEAD_SENDERS)
+        note->samples.from_senders = true;
     if (ts_ms < note->samples.min_ms)
         note->samples.min_ms = ts_ms;
     if (ts_ms > note->samples.max_ms)
         note->samples.max_ms = ts_ms;
+}
+
+void tide_head_received(struct tide_head *head, const int64_t *times_ms, size_t count)
+{
+    int64_t oldest_ms = INT64_MAX;
+
+    for (size_t i = 0; i < count; i++)
+        oldest_ms = times_ms[i] < oldest_ms ? times_ms[i] : oldest_ms;
+    /* A question between the load and the store loses nothing: it comes before the samples are
+     * appended, so they get notes of their own. */
+    if (oldest_ms < atomic_load(&head->arrivals.oldest_ms))
+        atomic_store(&head->arrivals.oldest_ms, oldest_ms);
 }
 
 /* ---- Delays ---- */
@@ -114,9 +139,9 @@ static uint64_t usual_delays(const struct tide__arrivals *a)
 
 /* ---- Telling ---- */
 
-void tide_head_results(struct tide_head *head, bool are_results)
+void tide_head_origin(struct tide_head *head, enum tide_head_origin origin)
 {
-    head->arrivals.are_results = are_results; /* No lock: only the writer reads it. */
+    head->arrivals.origin = origin; /* No lock: only the writer reads it. */
 }
 
 /* Returns the place of an earlier answer, or 0 if none of the listed ones came from here. */
@@ -144,27 +169,40 @@ static enum tide_err begin_notes(struct tide__late_notes **out)
         tide_mem_free(notes);
         return err;
     }
-    notes->place = notes->complete_from = 1;
+    notes->place = 1;
     *out = notes;
     return TIDE_OK;
 }
 
 /* Answers with the notes after the place of the last answer, and begins the next place. */
-static enum tide_err tell_notes(struct tide__late_notes *notes, struct tide_slice places,
-                                struct tide_arena *arena, struct tide_arrivals *out)
+static enum tide_err tell_notes(struct tide__arrivals *a, int64_t until_ms,
+                                struct tide_slice places, struct tide_arena *arena,
+                                struct tide_arrivals *out)
 {
+    struct tide__late_notes *notes = a->notes;
     const uint64_t since = place_of(notes->memory, places);
+    const int64_t now_ms = tide_clock_mono_ms();
     struct tide_late_samples *late = tide_arena_new_array(arena, notes->count + 1, sizeof(*late));
+    int64_t oldest_ms;
 
     if (late == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *out = (struct tide_arrivals){.memory = notes->memory,
-                                  .place = notes->place,
-                                  .complete = since != 0 && since + 1 >= notes->complete_from,
-                                  .late = late};
-    for (size_t i = 0; i < notes->count; i++)
-        if (notes->list[i].place > since)
-            late[out->late_count++] = notes->list[i].samples;
+    oldest_ms = atomic_exchange(&a->oldest_ms, INT64_MAX);
+    /* Samples up to watched_ms have notes already. */
+    if (since == 0 && oldest_ms <= until_ms && a->watched_ms < until_ms)
+        (void)add_note(notes, (struct tide_late_samples){.min_ms = oldest_ms > a->watched_ms
+                                                                       ? oldest_ms
+                                                                       : a->watched_ms + 1,
+                                                         .max_ms = until_ms});
+    *out = (struct tide_arrivals){.memory = notes->memory, .place = notes->place, .late = late};
+    for (size_t i = 0; i < notes->count; i++) {
+        struct tide__late_note *note = &notes->list[i];
+
+        if (note->place == notes->place)
+            note->told_ms = now_ms;
+        if (since != 0 ? note->place > since : now_ms - note->told_ms < TOLD_MS)
+            late[out->late_count++] = note->samples;
+    }
     notes->place++;
     return TIDE_OK;
 }
@@ -179,7 +217,7 @@ enum tide_err tide_head_arrivals(struct tide_head *head, int64_t until_ms, struc
     if (a->notes == NULL)
         err = begin_notes(&a->notes);
     if (err == TIDE_OK)
-        err = tell_notes(a->notes, places, arena, out);
+        err = tell_notes(a, until_ms, places, arena, out);
     /* If a clock was ahead, new samples do not stay late for ever. */
     if (err == TIDE_OK &&
         (until_ms > a->watched_ms || distance(until_ms, a->watched_ms) > WATCHED_MS))

@@ -2,6 +2,7 @@
 #ifndef TIDE_HEAD_ARRIVALS_PRIVATE_H
 #define TIDE_HEAD_ARRIVALS_PRIVATE_H
 
+#include "tide/head/head.h"
 #include "tide/model/arrivals.h"
 
 #include <stdatomic.h>
@@ -10,13 +11,13 @@
 
 struct tide__late_note {
     struct tide_late_samples samples;
-    uint64_t place; /* The answer that tells it first. */
+    uint64_t place;  /* The answer that tells it first. */
+    int64_t told_ms; /* Monotonic clock: when it did. */
 };
 
 struct tide__late_notes {
-    uint64_t memory;        /* Random. */
-    uint64_t place;         /* The place of the next answer. */
-    uint64_t complete_from; /* Notes for earlier places have been dropped. */
+    uint64_t memory; /* Random. */
+    uint64_t place;  /* The place of the next answer. */
     size_t count;
     struct tide__late_note list[TIDE__LATE_NOTES_MAX];
     uint16_t slots[TIDE__LATE_NOTES_MAX]; /* By metric: the index of a note plus 1, or 0. */
@@ -26,16 +27,18 @@ struct tide__late_notes {
 struct tide__arrivals {
     struct tide__late_notes *notes; /* NULL: nobody has asked yet. */
     int64_t watched_ms;             /* Rules have read the samples up to this time. */
+    /* The time of the oldest sample that tide_head_received() has seen since the last question;
+     * INT64_MAX: none. Needs no lock. */
+    _Atomic int64_t oldest_ms;
 
     /* Delays in the current period and in the two before it. Relaxed: statistics. */
     _Atomic uint64_t delays[3];
     int64_t delays_since_ms; /* For the writer alone, like the next one. */
-    bool are_results;        /* The samples are results of rules. */
+    enum tide_head_origin origin;
 };
 
 void tide__arrivals_deinit(struct tide__arrivals *arrivals);
 /* Notes a sample that was just stored, with a time that rules have read. */
-struct tide_head;
 void tide__late_note(struct tide_head *head, uint32_t ref, int64_t ts_ms);
 
 #endif

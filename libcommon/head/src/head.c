@@ -81,6 +81,7 @@ enum tide_err tide_head_new(const struct tide_head_options *options, struct tide
     head->min_ms = INT64_MAX;
     head->max_ms = INT64_MIN;
     head->arrivals.watched_ms = INT64_MIN;
+    atomic_init(&head->arrivals.oldest_ms, INT64_MAX);
     tide_changes_init(&head->changes);
     err = tide_index_new(&index);
     if (err != TIDE_OK) {

@@ -142,7 +142,7 @@ static inline bool tide__head_moved(const struct tide_head *head, uint64_t moves
 /* Returns the time up to which new samples are late: rules have read it. For the writer. */
 static inline int64_t tide__late_until(const struct tide_head *head)
 {
-    return head->arrivals.are_results ? INT64_MIN : head->arrivals.watched_ms;
+    return head->arrivals.origin == TIDE_HEAD_RESULTS ? INT64_MIN : head->arrivals.watched_ms;
 }
 
 /* Notes that a sample was stored, with the time range and the changes. The caller holds the lock.

@@ -64,34 +64,61 @@ static void test_arrivals__late_samples_are_told_to_everybody_who_asks(void **st
 
     (void)state;
     append(head, "early", 100);
-    assert_false(ask(head, 1000, &one, arena).complete); /* Nobody knows what came before. */
+    assert_int_equal(ask(head, 1000, &one, arena).late_count, 0); /* As in a replay of the log. */
     (void)ask(head, 1000, &other, arena);
     append(head, "x", 1000);
     append(head, "x", 400);
     append(head, "y", 700);
     append(head, "y", 1001); /* In time. */
     a = ask(head, 2000, &one, arena);
-    assert_true(a.complete);
     assert_int_equal(a.late_count, 2);
+    assert_true(a.late[0].from_senders);
     assert_late(&a, 0, "x", 400, 1000);
     assert_late(&a, 1, "y", 700, 700);
     append(head, "y", 1500);
     a = ask(head, 2000, &one, arena);
-    assert_true(a.complete);
     assert_int_equal(a.late_count, 1);
     assert_late(&a, 0, "y", 1500, 1500);
     a = ask(head, 2000, &other, arena);
-    assert_true(a.complete);
     assert_int_equal(a.late_count, 3);
     assert_int_equal(ask(head, 2000, &one, arena).late_count, 0);
-    tide_head_results(head, true);
+    tide_head_origin(head, TIDE_HEAD_RESULTS);
     append(head, "result", 1);
     assert_int_equal(ask(head, 2000, &one, arena).late_count, 0);
+    tide_head_origin(head, TIDE_HEAD_LATE_RESULTS);
+    append(head, "result", 2);
+    a = ask(head, 2000, &one, arena);
+    assert_late(&a, 0, "result", 2, 2);
+    assert_false(a.late[0].from_senders);
     tide_arena_free(arena);
     tide_head_free(head);
 }
 
-/* Returns whether an answer lists this sample, or says that it does not list all. */
+/* They may be the first samples of a tenant in this shard, or the first after a restart. */
+static void test_arrivals__samples_before_the_first_question_may_be_late(void **state)
+{
+    static const int64_t times_ms[] = {900, 300, 5000};
+    struct tide_head *head = new_head();
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_arrivals_place places[2] = {{0, 0}, {0, 0}};
+
+    (void)state;
+    tide_head_received(head, times_ms, 3);
+    for (size_t i = 0; i < 2; i++) { /* Two rulers. */
+        const struct tide_arrivals a = ask(head, 1000, &places[i], arena);
+
+        assert_int_equal(a.late_count, 1);
+        assert_int_equal(a.late[0].metric, 0);
+        assert_int_equal(a.late[0].min_ms, 300);
+        assert_int_equal(a.late[0].max_ms, 1000);
+    }
+    tide_head_received(head, times_ms + 2, 1); /* In time. */
+    assert_int_equal(ask(head, 6000, &places[0], arena).late_count, 0);
+    tide_arena_free(arena);
+    tide_head_free(head);
+}
+
+/* Returns whether an answer lists this sample. */
 static bool tells(const struct tide_arrivals *a, int i, int64_t ts_ms)
 {
     char metric[16];
@@ -102,7 +129,7 @@ static bool tells(const struct tide_arrivals *a, int i, int64_t ts_ms)
              a->late[k].metric == tide_late_metric(tide_slice_str(metric))) &&
             a->late[k].min_ms <= ts_ms && a->late[k].max_ms >= ts_ms)
             return true;
-    return !a->complete;
+    return false;
 }
 
 static void test_arrivals__none_of_many_metrics_is_lost(void **state)
@@ -126,14 +153,13 @@ static void test_arrivals__none_of_many_metrics_is_lost(void **state)
             append(head, metric, ts_ms + i);
         }
         a = ask(head, 1000000, &place, arena);
-        assert_true(a.complete);
         for (int i = 0; i < count; i += 17)
             assert_true(tells(&a, i, ts_ms + i));
         ts_ms += count;
         tide_arena_reset(arena);
     }
     a = ask(head, 1000000, &old, arena);
-    assert_true(tells(&a, 0, 1));
+    assert_true(tells(&a, 0, ts_ms - (1 + 99 * 50)));
     tide_arena_free(arena);
     tide_head_free(head);
 }
@@ -183,6 +209,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_arrivals__late_samples_are_told_to_everybody_who_asks),
+        cmocka_unit_test(test_arrivals__samples_before_the_first_question_may_be_late),
         cmocka_unit_test(test_arrivals__none_of_many_metrics_is_lost),
         cmocka_unit_test(test_arrivals__usual_delays_are_those_that_last),
         cmocka_unit_test(test_arrivals__any_time_may_come),

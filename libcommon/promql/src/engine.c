@@ -19,8 +19,8 @@
 
 struct tide_engine {
     struct tide__pool *pool;
-    int64_t lookback_ms;
-    int64_t subquery_step_ms;
+    _Atomic int64_t lookback_ms;
+    _Atomic int64_t subquery_step_ms;
     bool has_rows;
     bool has_parts;
     bool use_start_timestamps;
@@ -218,6 +218,18 @@ void tide_engine_result_free(struct tide_engine_result *answer)
     tide_arena_free(eval->arena);
     (void)pthread_mutex_destroy(&eval->fail_lock);
     tide_mem_free(result);
+}
+
+void tide_engine_set_lookback(struct tide_engine *engine, int64_t lookback_ms)
+{
+    TIDE_ASSERT(lookback_ms > 0);
+    engine->lookback_ms = lookback_ms;
+}
+
+void tide_engine_set_subquery_step(struct tide_engine *engine, int64_t step_ms)
+{
+    TIDE_ASSERT(step_ms > 0);
+    engine->subquery_step_ms = step_ms;
 }
 
 int64_t tide_engine_lookback_ms(const struct tide_engine *engine)

@@ -179,13 +179,13 @@ static bool arrivals_write(const struct tide_arrivals *from, struct tide_arena *
     out->memory = from->memory;
     out->place = from->place;
     out->delays = from->delays;
-    out->complete = from->complete;
     out->n_late = from->late_count;
     for (size_t i = 0; i < from->late_count; i++) {
         read__arrivals__late__init(&late[i]);
         late[i].metric = from->late[i].metric;
         late[i].min_ms = from->late[i].min_ms;
         late[i].max_ms = from->late[i].max_ms;
+        late[i].from_senders = from->late[i].from_senders;
         out->late[i] = &late[i];
     }
     return true;
@@ -200,11 +200,10 @@ static enum tide_err arrivals_of(const Read__Arrivals *from, struct tide_arena *
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < from->n_late; i++)
         late[i] = (struct tide_late_samples){from->late[i]->metric, from->late[i]->min_ms,
-                                             from->late[i]->max_ms};
+                                             from->late[i]->max_ms, from->late[i]->from_senders};
     *out = (struct tide_arrivals){.memory = from->memory,
                                   .place = from->place,
                                   .delays = from->delays,
-                                  .complete = from->complete,
                                   .late = late,
                                   .late_count = from->n_late};
     return TIDE_OK;

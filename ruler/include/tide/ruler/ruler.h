@@ -78,6 +78,10 @@ struct tide_ruler_options {
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);
+    char url[288]; /* The default of external_url: where people reach this process. */
+    /* Learns after each change of the rules whether there are any. May be NULL. */
+    void (*report_rules)(void *context, bool has_rules);
+    void *report_context;
 };
 
 /* Starts a ruler, which takes over the settings on TIDE_OK. Errors with diag: those of
@@ -104,8 +108,8 @@ const struct tide_querier_rules *tide_ruler_calls(const struct tide_ruler *ruler
 /* The same for the states of all groups. Each value is a ruler.Group. */
 #define TIDE_RULER_STATE_KEYS "ruler/state/"
 
-#define TIDE_RULER_ROUTES_MAX 11
-/* Writes the routes by which clients manage groups of rules, and returns their number. Source:
+#define TIDE_RULER_ROUTES_MAX 13
+/* Writes the routes by which clients manage and backfill rules, and returns their number. Source:
  * Mimir's HTTP API, "Ruler". */
 size_t tide_ruler_routes(struct tide_ruler *ruler,
                          struct tide_http_route routes[TIDE_RULER_ROUTES_MAX]);

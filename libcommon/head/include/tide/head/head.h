@@ -185,9 +185,17 @@ uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t b
 /* Notes how long after their time samples arrive. For the writer. */
 void tide_head_arrived(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
                        size_t count);
-/* Tells whether the samples that follow are results of rules, which are never late. For the writer.
- */
-void tide_head_results(struct tide_head *head, bool are_results);
+/* Notes the times of samples that a sender has sent just now, which excludes a replay of the log.
+ * The next ruler that is new to this head learns how old they were, since it may have read their
+ * time before a restart, or at another replica. For the writer. */
+void tide_head_received(struct tide_head *head, const int64_t *times_ms, size_t count);
+enum tide_head_origin {
+    TIDE_HEAD_SENDERS,
+    TIDE_HEAD_RESULTS,     /* Results of rules, which never count as late. */
+    TIDE_HEAD_LATE_RESULTS /* Results that other rules may have missed. */
+};
+/* Tells where the samples that follow come from. For the writer. */
+void tide_head_origin(struct tide_head *head, enum tide_head_origin origin);
 /* Answers TIDE_ASK_ARRIVALS. What it lists is in arena. Threads: any. Errors: TIDE_ERR_NO_MEMORY,
  * TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_head_arrivals(struct tide_head *head, int64_t until_ms,

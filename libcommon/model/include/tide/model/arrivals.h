@@ -11,6 +11,7 @@
 struct tide_late_samples {
     uint64_t metric; /* tide_late_metric() of its name; 0: any metrics. */
     int64_t min_ms, max_ms;
+    bool from_senders; /* Some of them are known not to be results of a ruler. */
 };
 static inline uint64_t tide_late_metric(struct tide_slice name)
 {
@@ -25,7 +26,8 @@ struct tide_arrivals {
     uint64_t memory; /* Random: what has noted the late samples. */
     uint64_t place;  /* Increases with each answer. A later question tells it. */
     uint64_t delays; /* The usual ones, of the last minute. */
-    bool complete;   /* All late samples since the place in the question are listed. */
+    /* Those since the place in the question. If it has none of this memory, those of about the last
+     * minute, and those that nobody has heard of. */
     const struct tide_late_samples *late;
     size_t late_count;
 };

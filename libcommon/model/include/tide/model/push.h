@@ -59,7 +59,7 @@ struct tide_push_builder {
     /* The samples are results of rules, so they tell nothing about how samples arrive. */
     bool results;
     /* They are results, too. The samples and histograms replace those of the same time, if these
-     * are not in blocks yet; TIDE_GONE_BITS removes one. If a block may have another value, the
+     * are not in blocks yet. If a block may have another value, the
      * sample is stored beside it and refused with TIDE_ERR_EXISTS. Not together with increments.
      * Stays set after a reset. */
     bool replaces;

@@ -7,8 +7,6 @@
 /* The NaN that marks a series as stale. Values are stored and copied as bits, because a signalling
  * NaN may not survive a float register. Source: Prometheus model/value/value.go. */
 #define TIDE_STALE_BITS 0x7ff0000000000002ULL
-/* In pushes that replace samples (push.h): there shall be no sample at this time. */
-#define TIDE_GONE_BITS 0x7ff0000000000003ULL
 /* The NaN that results from arithmetic. */
 #define TIDE_NAN_BITS 0x7ff8000000000001ULL
 

@@ -35,6 +35,10 @@ TIDE_CHECK_RESULT enum tide_err tide_engine_new(const struct tide_engine_options
 void tide_engine_free(struct tide_engine *engine);
 /* Frees the memory of the results that are kept. Threads: any. */
 void tide_engine_forget(struct tide_engine *engine);
+/* Change these two options, to a value above 0, for the queries that begin afterwards. Threads:
+ * any. */
+void tide_engine_set_lookback(struct tide_engine *engine, int64_t lookback_ms);
+void tide_engine_set_subquery_step(struct tide_engine *engine, int64_t step_ms);
 /* Returns the maximum age of the newest sample in an instant vector. */
 int64_t tide_engine_lookback_ms(const struct tide_engine *engine);
 /* Returns how many threads may work on one query, the caller included. */

@@ -1,0 +1,218 @@
+#include "cli.h"
+
+#include "api.h"
+#include "options.h"
+#include "tide/base/clock.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define PATH "/api/v1/ruler/backfill"
+#define BAR_WIDTH 30
+/* How often the progress is printed if standard error is no terminal. */
+#define PROGRESS_MS 10000
+
+enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_INCOMPLETE = 3 };
+
+static const char usage_text[] =
+    "tidemark backfill-rules: fills the past of recording rules\n"
+    "\n"
+    "Usage: tidemark backfill-rules --url http://HOST:PORT --from TIME [options]\n"
+    "  Evaluates the recording rules of a running Tidemark for past times, and adds results where\n"
+    "  there are none. Stored results never change, so the command can be repeated.\n"
+    "\n"
+    "Options:\n"
+    "  --url URL           a Tidemark; in a cluster, a querier or a ruler\n"
+    "  --from TIME         the start: 2026-01-31T00:00:00Z, or seconds since 1970\n"
+    "  --to TIME           the time before which it ends (default: now)\n"
+    "  --tenant NAME       whose rules\n"
+    "  --file PATH         only the rules of this file or namespace, as /api/v1/rules shows it\n"
+    "  --group NAME        only the rules of groups with this name\n"
+    "  --rule NAME         only the rules that record this metric\n"
+    "  --http-config-file FILE  credentials and certificates, in the format of promtool; without "
+    "it\n"
+    "                      TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD are used\n"
+    "  --timeout DURATION  how long a request is retried while the server cannot answer it\n"
+    "                      (default: 5m)\n"
+    "Exits with 3 if some evaluations failed, or the store refused some results.\n";
+
+struct backfill {
+    struct http_client_options client;
+    const char *file, *group, *rule; /* Empty: all. */
+    int64_t from_ms, to_ms;
+
+    struct api api;
+    size_t group_count, groups_done;
+    int64_t printed_ms; /* When the progress was last printed. */
+    uint64_t written, refused, failed;
+    struct tide_diag last_error; /* Of an evaluation. */
+};
+
+static void show_progress(struct backfill *b, int64_t next_ms)
+{
+    const double part = (double)(next_ms - b->from_ms) / (double)(b->to_ms - b->from_ms);
+    const double done = ((double)b->groups_done + part) / (double)b->group_count;
+    const bool is_terminal = isatty(STDERR_FILENO);
+    const int64_t now_ms = tide_clock_mono_ms();
+    char bar[BAR_WIDTH + 1] = "";
+
+    if (!is_terminal && done < 1 && now_ms - b->printed_ms < PROGRESS_MS)
+        return;
+    b->printed_ms = now_ms;
+    for (int i = 0; i < BAR_WIDTH; i++)
+        bar[i] = i + 1 <= done * BAR_WIDTH ? '#' : '-';
+    fprintf(stderr, "[%s] %3d%%  group %zu of %zu%c", bar, (int)(done * 100), b->groups_done + 1,
+            b->group_count, is_terminal && done < 1 ? '\r' : '\n');
+}
+
+/* Sends a request about these groups, and parses the answer. The caller frees *root.
+ * start_ms  The start of the next step; negative: the groups are listed. */
+static enum tide_err request(struct backfill *b, const char *file, const char *group,
+                             int64_t start_ms, json_t **root, struct tide_diag *diag)
+{
+    struct tide_buf path = {0};
+    enum tide_err err;
+
+    tide_buf_str(&path, PATH "?file=");
+    api_escape(&path, file);
+    tide_buf_str(&path, "&group=");
+    api_escape(&path, group);
+    tide_buf_str(&path, "&rule=");
+    api_escape(&path, b->rule);
+    if (start_ms >= 0)
+        tide_buf_printf(&path, "&start=%.3f&end=%.3f", (double)start_ms / 1000,
+                        (double)b->to_ms / 1000);
+    tide_buf_byte(&path, '\0');
+    err = tide_buf_ok(&path);
+    if (err == TIDE_OK)
+        err = (start_ms >= 0 ? api_post : api_get)(&b->api, (const char *)path.ptr, diag);
+    tide_buf_deinit(&path);
+    *root = err == TIDE_OK ? json_loadb((const char *)b->api.answer.ptr, b->api.answer.len, 0, NULL)
+                           : NULL;
+    return err;
+}
+
+static const json_t *field(const json_t *root, const char *name)
+{
+    return json_object_get(json_object_get(root, "data"), name);
+}
+
+static enum tide_err fill_group(struct backfill *b, const char *file, const char *name,
+                                struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (int64_t next_ms = b->from_ms; next_ms < b->to_ms && err == TIDE_OK;) {
+        const int64_t start_ms = next_ms;
+        json_t *root;
+
+        err = request(b, file, name, start_ms, &root, diag);
+        next_ms = json_integer_value(field(root, "nextMs"));
+        if (err == TIDE_OK && next_ms <= start_ms)
+            err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server makes no progress");
+        b->written += (uint64_t)json_integer_value(field(root, "written"));
+        b->refused += (uint64_t)json_integer_value(field(root, "refused"));
+        b->failed += (uint64_t)json_integer_value(field(root, "failed"));
+        if (json_is_string(field(root, "lastError")))
+            tide_diag_set(&b->last_error, "group \"%s\": %s", name,
+                          json_string_value(field(root, "lastError")));
+        json_decref(root);
+        if (err == TIDE_OK)
+            show_progress(b, next_ms);
+    }
+    return err;
+}
+
+static enum tide_err fill_groups(struct backfill *b, struct tide_diag *diag)
+{
+    json_t *root;
+    enum tide_err err = request(b, b->file, b->group, -1, &root, diag);
+    const json_t *groups = field(root, "groups");
+
+    b->group_count = json_array_size(groups);
+    if (err == TIDE_OK && b->group_count == 0)
+        err =
+            tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
+                          "no recording rule matches: check --tenant, --file, --group and --rule");
+    for (; b->groups_done < b->group_count && err == TIDE_OK; b->groups_done++) {
+        const json_t *group = json_array_get(groups, b->groups_done);
+        const char *file = json_string_value(json_object_get(group, "file"));
+        const char *name = json_string_value(json_object_get(group, "name"));
+
+        err = file == NULL || name == NULL
+                  ? tide_diag_err(diag, TIDE_ERR_CORRUPT, "the list of groups is invalid")
+                  : fill_group(b, file, name, diag);
+    }
+    json_decref(root);
+    return err;
+}
+
+static enum tide_err read_arguments(int argc, char **argv, struct backfill *b,
+                                    struct tide_diag *diag)
+{
+    const struct option_row rows[] = {
+        {"--url", OPTION_TEXT, &b->client.url},
+        {"--from", OPTION_MOMENT, &b->from_ms},
+        {"--to", OPTION_MOMENT, &b->to_ms},
+        {"--tenant", OPTION_TEXT, &b->client.tenant},
+        {"--file", OPTION_TEXT, &b->file},
+        {"--group", OPTION_TEXT, &b->group},
+        {"--rule", OPTION_TEXT, &b->rule},
+        {"--timeout", OPTION_TIME, &b->client.retry_for_ms},
+        {"--http-config-file", OPTION_TEXT, &b->client.login},
+    };
+    const int64_t now_ms = tide_clock_wall_ms();
+    const enum tide_err err =
+        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (b->client.url == NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the server is missing: --url http://HOST:PORT");
+    if (b->from_ms < 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the start is missing: --from TIME, from 1970 on");
+    if (b->to_ms == INT64_MAX)
+        b->to_ms = now_ms;
+    if (b->from_ms >= b->to_ms)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--from must be before --to, whose default is now");
+    return TIDE_OK;
+}
+
+int backfill_rules_cli(int argc, char **argv)
+{
+    struct backfill b = {.client = {.command = "backfill-rules", .retry_for_ms = 300000},
+                         .file = "",
+                         .group = "",
+                         .rule = "",
+                         .from_ms = -1,
+                         .to_ms = INT64_MAX,
+                         .printed_ms = tide_clock_mono_ms()};
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (options_help(argc, argv, usage_text))
+        return EXIT_DONE;
+    if (read_arguments(argc, argv, &b, &diag) != TIDE_OK)
+        return options_failure(argv[0], diag.text);
+    err = api_open(&b.client, "", &b.api, &diag);
+    if (err == TIDE_OK)
+        err = fill_groups(&b, &diag);
+    api_close(&b.api);
+    printf("wrote %" PRIu64 " results\n", b.written);
+    if (b.refused > 0)
+        printf("the store refused %" PRIu64
+               " samples: they are older than the retention, or exceed a limit\n",
+               b.refused);
+    if (b.failed > 0)
+        printf("%" PRIu64 " evaluations failed, the last one in %s\n", b.failed, b.last_error.text);
+    if (err != TIDE_OK) {
+        fprintf(stderr, "tidemark backfill-rules: %s\n",
+                diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+        return EXIT_FAILED;
+    }
+    return b.refused > 0 || b.failed > 0 ? EXIT_INCOMPLETE : EXIT_DONE;
+}
