@@ -276,8 +276,9 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
 static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_options *options = &ingester->options;
-    char log_dir[4096];
+    char log_dir[4096], manifest[4096];
     struct tide_raft_options raft_options = {.dir = log_dir,
+                                             .manifest = manifest,
                                              .loop_threads = options->loop_threads,
                                              .disk_free_bytes_min = options->disk_free_bytes_min,
                                              .queue_bytes_max = 32u << 20,
@@ -297,6 +298,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
         return err;
     ingester->rules_level = tide_format();
     snprintf(log_dir, sizeof(log_dir), "%s/log", ingester->data_dir);
+    snprintf(manifest, sizeof(manifest), "%s/segments", ingester->data_dir);
     err = tide__pace_start(ingester);
     if (err == TIDE_OK)
         err = tide__quotas_start(ingester);

@@ -120,6 +120,10 @@ static void test_checkpoint__without_its_log_it_keeps_the_store_from_opening(voi
     snprintf(log, sizeof(log), "%s/log", store->dir);
     snprintf(aside, sizeof(aside), "%s/aside", store->dir);
     assert_int_equal(rename(log, aside), 0);
+    assert_int_equal(store_open_err(store, &diag), TIDE_ERR_CORRUPT);
+    assert_non_null(strstr(diag.text, "0000000001.log is missing"));
+    snprintf(path, sizeof(path), "%s/segments", store->dir);
+    assert_int_equal(unlink(path), 0);
     for (int round = 0; round < 2;
          round++) { /* The empty log that the first try made is no help. */
         assert_int_equal(store_open_err(store, &diag), TIDE_ERR_CORRUPT);

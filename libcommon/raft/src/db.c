@@ -45,7 +45,7 @@ static enum tide_err replay(void *context, const struct tide__batch_view *batch,
                                           (unsigned)batch->segment, tide_err_text(err));
 }
 
-enum tide_err tide__db_open(const char *dir, bool sync, struct tide__db **out,
+enum tide_err tide__db_open(const char *dir, const char *manifest, bool sync, struct tide__db **out,
                             struct tide_diag *diag)
 {
     struct tide__db *db = tide_mem_new(sizeof(*db));
@@ -55,7 +55,7 @@ enum tide_err tide__db_open(const char *dir, bool sync, struct tide__db **out,
     if (db == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&db->lock, NULL);
-    err = tide__segments_open(dir, sync, &to, &db->segments, diag);
+    err = tide__segments_open(dir, manifest, sync, &to, &db->segments, diag);
     if (err != TIDE_OK) {
         tide__db_close(db);
         return err;

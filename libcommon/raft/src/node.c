@@ -43,6 +43,7 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
                                   struct tide_raft_node **out, struct tide_diag *diag)
 {
     struct tide__wal_options wal_options = {.dir = options->dir,
+                                            .manifest = options->manifest,
                                             .sync = options->sync,
                                             .disk_free_bytes_min = options->disk_free_bytes_min,
                                             .hooks = tide__loop_wal_hooks};
@@ -55,7 +56,8 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
     if (node == NULL)
         return TIDE_ERR_NO_MEMORY;
     node->options = *options;
-    node->options.dir = NULL; /* Borrowed from the caller; the log has its own copy. */
+    /* Borrowed from the caller; the log has its own copies. */
+    node->options.dir = node->options.manifest = NULL;
     if (node->options.queue_bytes_max == 0)
         node->options.queue_bytes_max = QUEUE_BYTES_MAX_DEFAULT;
     if (node->options.election_timeout_ms == 0)

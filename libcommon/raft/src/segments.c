@@ -68,6 +68,19 @@ static enum tide_err corrupt(struct tide_diag *diag, const char *path, size_t at
     return tide_diag_err(diag, TIDE_ERR_CORRUPT, "raft log: %s is damaged at byte %zu", path, at);
 }
 
+static enum tide_err lost(const struct tide__segments *segments, uint32_t number,
+                          struct tide_diag *diag)
+{
+    char path[PATH_BYTES];
+
+    path_of(segments->dir, number, path);
+    return tide_diag_err(
+        diag, TIDE_ERR_CORRUPT,
+        "raft log: %s is missing or empty, and it had acknowledged writes: put it back, "
+        "or restore a backup into an empty directory",
+        path);
+}
+
 /* Finds the segments in the folder. */
 static enum tide_err find_segments(struct tide__segments *segments, struct tide_diag *diag)
 {
@@ -102,6 +115,10 @@ static enum tide_err find_segments(struct tide__segments *segments, struct tide_
                              "raft log: files are missing between %s/%010u"
                              ".log and %010u.log",
                              segments->dir, (unsigned)least, (unsigned)most);
+    if (segments->manifest.last > 0 && least > segments->manifest.first)
+        return lost(segments, segments->manifest.first, diag);
+    if (most < segments->manifest.last)
+        return lost(segments, segments->manifest.last, diag);
     segments->list = tide_mem_array((size_t)count + 1, sizeof(*segments->list));
     if (segments->list == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -175,6 +192,8 @@ static enum tide_err finish_last(struct tide__segments *segments, const char *pa
                                  struct tide_slice file, size_t start, size_t end,
                                  struct tide_diag *diag)
 {
+    if (start == 0 && segments->first + segments->count - 1 <= segments->manifest.last)
+        return lost(segments, segments->manifest.last, diag);
     if (end < file.len)
         tide_log(TIDE_LOG_WARN, "raft", "removed an incomplete batch from the end of the log",
                  "file=%s bytes=%zu", path, file.len - end);
@@ -265,13 +284,13 @@ static enum tide_err replay_segment(struct tide__segments *segments, size_t i,
     return err;
 }
 
-enum tide_err tide__segments_open(const char *dir, bool sync,
+enum tide_err tide__segments_open(const char *dir, const char *manifest, bool sync,
                                   const struct tide__segments_replay *replay,
                                   struct tide__segments *out, struct tide_diag *diag)
 {
     enum tide_err err;
 
-    *out = (struct tide__segments){.sync = sync, .lock = -1, .fd = -1, .seq = 1};
+    *out = (struct tide__segments){.sync = sync, .lock = -1, .fd = -1, .seq = 1, .manifest.fd = -1};
     out->dir = tide_mem_alloc(strlen(dir) + 1);
     if (out->dir == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -279,6 +298,8 @@ enum tide_err tide__segments_open(const char *dir, bool sync,
     err = tide_file_mkdirs(dir, diag);
     if (err == TIDE_OK)
         err = tide_file_lock(dir, &out->lock, diag);
+    if (err == TIDE_OK)
+        err = tide__manifest_open(manifest, &out->manifest, diag);
     if (err == TIDE_OK)
         err = find_segments(out, diag);
     for (size_t i = 0; err == TIDE_OK && i < out->count; i++)
@@ -290,6 +311,7 @@ void tide__segments_close(struct tide__segments *segments)
 {
     if (segments->fd >= 0)
         (void)close(segments->fd);
+    tide__manifest_close(&segments->manifest);
     if (segments->lock >= 0)
         tide_file_unlock(segments->lock);
     tide_mem_free(segments->dir);
@@ -402,6 +424,8 @@ enum tide_err tide__segments_append(struct tide__segments *segments, struct tide
 {
     struct tide__segment *last = &segments->list[segments->count - 1];
     const size_t bytes = batch->records.len + batch->values.len;
+    const uint32_t number = segments->first + (uint32_t)segments->count - 1;
+    enum tide_err err;
 
     if (tide_buf_ok(&batch->records) != TIDE_OK || tide_buf_ok(&batch->values) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
@@ -412,10 +436,14 @@ enum tide_err tide__segments_append(struct tide__segments *segments, struct tide
     if (!write_both(segments->fd, tide_buf_view(&batch->records), tide_buf_view(&batch->values)) ||
         (segments->sync && fdatasync(segments->fd) != 0))
         return tide_file_failure(diag, "write the log in", segments->dir, errno);
+    /* After the first batch of a segment is durable, and before it is acknowledged. */
+    err = tide__manifest_set(&segments->manifest, segments->first, number, segments->sync, diag);
+    if (err != TIDE_OK)
+        return err;
     *out = (struct tide__batch_view){
         .records = {batch->records.ptr + HEAD_BYTES, batch->records.len - HEAD_BYTES},
         .values = tide_buf_view(&batch->values),
-        .segment = segments->first + (uint32_t)segments->count - 1,
+        .segment = number,
         .values_at = last->bytes + (uint32_t)batch->records.len};
     last->bytes += (uint32_t)bytes;
     segments->seq++;
@@ -425,8 +453,13 @@ enum tide_err tide__segments_append(struct tide__segments *segments, struct tide
 enum tide_err tide__segments_drop_first(struct tide__segments *segments, struct tide_diag *diag)
 {
     char path[PATH_BYTES];
+    enum tide_err err;
 
     TIDE_ASSERT(segments->count > 1);
+    err = tide__manifest_set(&segments->manifest, segments->first + 1, segments->manifest.last,
+                             segments->sync, diag);
+    if (err != TIDE_OK)
+        return err;
     path_of(segments->dir, segments->first, path);
     if (unlink(path) != 0)
         return tide_file_failure(diag, "remove", path, errno);

@@ -4,6 +4,8 @@
 #ifndef TIDE_RAFT_SEGMENTS_PRIVATE_H
 #define TIDE_RAFT_SEGMENTS_PRIVATE_H
 
+#include "manifest_private.h"
+
 #include "tide/base/slice.h"
 
 struct tide__segment {
@@ -22,6 +24,7 @@ struct tide__segments {
     uint32_t first;
     struct tide__segment *list;
     size_t count, capacity;
+    struct tide__manifest manifest;
 };
 
 /* A batch that is being made. Both buffers are kept for the next one. */
@@ -47,10 +50,11 @@ struct tide__segments_replay {
 
 /* Opens the segments in dir, and replays them. An incomplete batch at the very end is removed,
  * because it was never acknowledged. out->list is complete before the first batch is replayed. The
- * caller closes *out also after an error. Errors, with the reason in diag: TIDE_ERR_CORRUPT;
- * TIDE_ERR_UNSUPPORTED, the format has another version; TIDE_ERR_BUSY, another process uses dir;
- * those of the file system. */
-TIDE_CHECK_RESULT enum tide_err tide__segments_open(const char *dir, bool sync,
+ * caller closes *out also after an error. manifest may be NULL. Errors, with the reason in diag:
+ * TIDE_ERR_CORRUPT, also if the manifest names segments that are missing; TIDE_ERR_UNSUPPORTED, the
+ * format has another version; TIDE_ERR_BUSY, another process uses dir; those of the file system. */
+TIDE_CHECK_RESULT enum tide_err tide__segments_open(const char *dir, const char *manifest,
+                                                    bool sync,
                                                     const struct tide__segments_replay *replay,
                                                     struct tide__segments *out,
                                                     struct tide_diag *diag);

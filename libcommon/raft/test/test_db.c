@@ -89,7 +89,7 @@ static struct tide__db *db_open(const char *dir)
     struct tide_diag diag = {""};
     struct tide__db *db;
 
-    if (tide__db_open(dir, true, &db, &diag) != TIDE_OK)
+    if (tide__db_open(dir, NULL, true, &db, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
     return db;
 }
@@ -343,7 +343,7 @@ static enum tide_err try_open(const char *dir, uint64_t *last)
     struct tide_diag diag = {""};
     struct tide__stored stored;
     struct tide__db *db;
-    enum tide_err err = tide__db_open(dir, false, &db, &diag);
+    enum tide_err err = tide__db_open(dir, NULL, false, &db, &diag);
 
     if (err != TIDE_OK) {
         assert_true(diag.text[0] != 0);
@@ -616,7 +616,7 @@ static void test_db__has_what_was_written(void **state)
             fail_msg("%s", diag.text);
         if (step % 250 == 249) {
             tide__db_close(db);
-            assert_int_equal(tide__db_open(dir, false, &db, &diag), TIDE_OK);
+            assert_int_equal(tide__db_open(dir, NULL, false, &db, &diag), TIDE_OK);
             for (uint32_t i = 0; i < GROUPS; i++)
                 model_check(db, i, &models[i]);
         }

@@ -409,7 +409,7 @@ static void write_old_log(const char *dir)
     assert_int_equal(tide__conf_encode(&self, &conf), TIDE_OK);
     entry.payload = tide__payload_of_buf(&conf);
     append.entries = &entry;
-    assert_int_equal(tide__db_open(dir, true, &db, &diag), TIDE_OK);
+    assert_int_equal(tide__db_open(dir, NULL, true, &db, &diag), TIDE_OK);
     assert_int_equal(tide__db_write(db, &meta, NULL, &diag), TIDE_OK);
     tide__db_close(db);
     tide__payload_unref(entry.payload);

@@ -60,7 +60,7 @@ static void append(const char *dir, uint64_t last, uint64_t term, struct tide__p
 
     for (uint32_t i = 0; i < count; i++)
         entries[i] = (struct tide__entry){term, TIDE__ENTRY_COMMAND, payloads[i]};
-    assert_int_equal(tide__db_open(dir, true, &db, &diag), TIDE_OK);
+    assert_int_equal(tide__db_open(dir, NULL, true, &db, &diag), TIDE_OK);
     assert_int_equal(tide__db_write(db, &op, NULL, &diag), TIDE_OK);
     tide__db_close(db);
     for (uint32_t i = 0; i < count; i++)

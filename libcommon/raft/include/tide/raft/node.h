@@ -27,7 +27,10 @@ struct tide_raft_options {
     int64_t election_timeout_ms; /* A follower that hears nothing for this long starts an election.
                                     0 means 1000. Heartbeats are sent ten times as often. */
     const char *dir;             /* Folder of the log. Created if necessary. */
-    uint32_t loop_threads;       /* 1 to 16. A group runs on the thread (id modulo this). */
+    /* Path of a file outside dir that says which segments the log has, so that it is not opened
+     * after some or all of them were lost. Created if necessary. NULL: there is none. */
+    const char *manifest;
+    uint32_t loop_threads; /* 1 to 16. A group runs on the thread (id modulo this). */
     /* With less free space, proposals fail with TIDE_ERR_DISK_FULL. */
     uint64_t disk_free_bytes_min;
     uint64_t queue_bytes_max; /* Limit for waiting proposals of a group, beyond which they fail with
