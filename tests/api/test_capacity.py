@@ -105,6 +105,12 @@ class Capacity(unittest.TestCase):
         self.assertAlmostEqual(two["eachNode"]["diskBytes"] / year["eachNode"]["diskBytes"], 2, delta=0.1)
         self.assertEqual(two["eachNode"]["memoryBytes"], year["eachNode"]["memoryBytes"])
 
+    def test_a_retention_may_be_in_months_but_not_in_minutes(self):
+        self.assertEqual(ask("--series", "1M", "--retention", "13mo")["load"]["retentionSeconds"]["value"], 13 * 31 * 86400)
+        done = run("--series", "1M", "--retention", "13m")
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("13mo for months", done.stderr)
+
     def test_every_figure_says_where_it_is_from(self):
         plan = ask("--series", "1M", "--queries", "0")
         self.assertEqual({key: field["from"] for key, field in plan["load"].items()},

@@ -183,6 +183,13 @@ class Config(unittest.TestCase):
         self.assert_refused("tracing: {sample_percent: 101}", "tracing.sample_percent", "100")
         self.assertEqual(check("tracing: {endpoint: 'https://a:4318/x', sample_percent: 0}")[0], 0)
 
+    def test_a_retention_in_minutes_is_probably_meant_as_months(self):
+        for config in ("retention: %s", "blocks: {retention_1h: %s}", "limits: {tenants: [{name: a, retention: %s}]}",
+                       "retention_selectors: [{match: a, retention: %s}]"):
+            self.assert_refused(config % "13m", "retention", "means minutes", "13mo", "13m0s")
+            for good in ("13mo", "13m0s", "780s"):
+                self.assertEqual(check(config % good)[0], 0, config % good)
+
     def test_retention_of_tenants(self):
         good = "retention: 30d\nretention_bytes: 1GiB\nlimits: {tenants: [{name: b, retention: 0s}, {name: a, retention_bytes: 0}]}"
         self.assertEqual(check(good)[0], 0, check(good)[1])

@@ -74,9 +74,10 @@ static bool read_value(const struct option_row *row, const char *value)
         *(uint64_t *)row->to = (uint64_t)number;
         return true;
     case OPTION_TIME:
-        return tide_duration_parse(text, row->to);
+        return tide_duration_parse_months(text, row->to);
     case OPTION_DURATION:
-        return tide_duration_parse(text, &whole) && whole > 0 && (*(int64_t *)row->to = whole) > 0;
+        return tide_duration_parse_months(text, &whole) && whole > 0 &&
+               (*(int64_t *)row->to = whole) > 0;
     case OPTION_MOMENT:
         return tide_time_parse(text, row->to);
     case OPTION_NUMBER:

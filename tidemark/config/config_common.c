@@ -14,7 +14,7 @@
 /* KEY of the longest tenant's name, and some more. */
 #define KEY_BYTES 256u
 
-enum kind { TEXT, DURATION, BYTES, COUNT, SWITCH, SELECTORS, BLOCKED };
+enum kind { TEXT, DURATION, RETENTION, BYTES, COUNT, SWITCH, SELECTORS, BLOCKED };
 
 struct common_key {
     const char *name;
@@ -28,8 +28,8 @@ struct common_key {
 static const struct common_key keys[] = {
     {"blocks.after", DURATION, AT(blocks.after), "1h"},
     {"blocks.downsample", SWITCH, AT(blocks.downsample), "false"},
-    {"blocks.retention_1h", DURATION, AT(blocks.retention_1h), NULL},
-    {"blocks.retention_5m", DURATION, AT(blocks.retention_5m), NULL},
+    {"blocks.retention_1h", RETENTION, AT(blocks.retention_1h), NULL},
+    {"blocks.retention_5m", RETENTION, AT(blocks.retention_5m), NULL},
     {"blocks.s3.endpoint", TEXT, AT(blocks.s3.endpoint), NULL},
     {"blocks.s3.path_style", SWITCH, AT(blocks.s3.path_style), "false"},
     {"blocks.s3.region", TEXT, AT(blocks.s3.region), NULL},
@@ -44,7 +44,7 @@ static const struct common_key keys[] = {
     {"limits.series_per_metric_max", COUNT, AT(limits.series_per_metric_max), "0"},
     {"limits.series_per_tenant_max", COUNT, AT(limits.series_per_tenant_max), "0"},
     {"limits.tenants_max", COUNT, AT(limits.tenants_max), "10000"},
-    {"retention", DURATION, AT(retention), "0s"},
+    {"retention", RETENTION, AT(retention), "0s"},
     {"retention_bytes", BYTES, AT(retention_bytes), "0"},
     {"retention_selectors", SELECTORS, AT(retention_selectors), NULL},
 };
@@ -61,9 +61,9 @@ static const struct common_key tenant_keys[] = {
     {"query_samples_max", COUNT, AT(query_samples_max), NULL},
     {"query_series_max", COUNT, AT(query_series_max), NULL},
     {"query_threads", COUNT, AT(query_threads), NULL},
-    {"retention", DURATION, AT(retention), NULL},
-    {"retention_1h", DURATION, AT(retention_1h), NULL},
-    {"retention_5m", DURATION, AT(retention_5m), NULL},
+    {"retention", RETENTION, AT(retention), NULL},
+    {"retention_1h", RETENTION, AT(retention_1h), NULL},
+    {"retention_5m", RETENTION, AT(retention_5m), NULL},
     {"retention_bytes", BYTES, AT(retention_bytes), NULL},
     {"retention_selectors", SELECTORS, AT(retention_selectors), NULL},
     {"samples_burst_max", COUNT, AT(samples_burst_max), NULL},
@@ -123,6 +123,17 @@ static enum tide_err settle_value(const char *name, enum kind kind, const char *
         err = config_settle_duration(name, text, NULL, 0, &n, diag);
         if (err == TIDE_OK)
             tide_buf_add(out, duration, tide_duration_format(n, duration));
+        break;
+    case RETENTION:
+        err = config_settle_retention_time(name, text, &n, diag);
+        if (err == TIDE_OK) {
+            const struct tide_slice usual = {(const uint8_t *)duration,
+                                             tide_duration_format(n, duration)};
+
+            /* The usual form is read again, and must not be refused then. */
+            tide_buf_printf(out, "%.*s%s", TIDE_SLICE_ARGS(usual),
+                            tide_duration_is_minutes(usual) ? "0s" : "");
+        }
         break;
     case BYTES:
         err = config_settle_bytes(name, text, NULL, 0, &bytes, diag);

@@ -29,6 +29,10 @@ void config_list_write(enum config_list kind, const void *list, struct tide_buf 
 TIDE_CHECK_RESULT enum tide_err config_settle_duration(const char *key, const char *text,
                                                        const char *fallback, int64_t min_ms,
                                                        int64_t *out, struct tide_diag *diag);
+/* Reads a duration for which data is kept. Minutes alone are refused: tide_duration_is_minutes().
+ */
+TIDE_CHECK_RESULT enum tide_err config_settle_retention_time(const char *key, const char *text,
+                                                             int64_t *out, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err config_settle_bytes(const char *key, const char *text,
                                                     const char *fallback, uint64_t min,
                                                     uint64_t *out, struct tide_diag *diag);

@@ -33,7 +33,7 @@ static enum tide_err settle_rows(const char *key_prefix, const struct given *giv
         if (given->rows[i] != NULL) {
             snprintf(key, sizeof(key), "%sretention_%s",
                      key_prefix[0] == '\0' ? "blocks." : key_prefix, names[i]);
-            err = config_settle_duration(key, given->rows[i], NULL, 0, &out->rows_ms[i], diag);
+            err = config_settle_retention_time(key, given->rows[i], &out->rows_ms[i], diag);
             if (err == TIDE_OK && out->rows_ms[i] == 0)
                 out->rows_ms[i] = TIDE_ROWS_FOR_EVER;
         }
@@ -73,7 +73,7 @@ static enum tide_err settle(const char *key_prefix, const struct given *given,
     *out = *fallback;
     if (time != NULL) {
         snprintf(key, sizeof(key), "%sretention", key_prefix);
-        err = config_settle_duration(key, time, NULL, 0, &out->time_ms, diag);
+        err = config_settle_retention_time(key, time, &out->time_ms, diag);
     }
     if (err == TIDE_OK)
         err = settle_rows(key_prefix, given, out, diag);

@@ -51,7 +51,7 @@ static struct parsed *parse(struct config_selectors *memory, const char *key,
     if (p == NULL)
         return NULL;
     snprintf(place, sizeof(place), "%s.retention", key);
-    *err = config_settle_duration(place, from->retention, NULL, 0, &p->time_ms, diag);
+    *err = config_settle_retention_time(place, from->retention, &p->time_ms, diag);
     if (*err != TIDE_OK)
         return NULL;
     *err =

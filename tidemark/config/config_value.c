@@ -10,12 +10,21 @@ enum tide_err config_settle_duration(const char *key, const char *text, const ch
 {
     if (text == NULL)
         text = fallback;
-    if (!tide_duration_parse(tide_slice_str(text), out) || *out < min_ms)
+    if (!tide_duration_parse_months(tide_slice_str(text), out) || *out < min_ms)
         return tide_diag_err(
             diag, TIDE_ERR_INVALID,
-            "%s: \"%s\" is not a duration of at least %lld ms, such as 90s, 2h or 15d", key, text,
-            (long long)min_ms);
+            "%s: \"%s\" is not a duration of at least %lld ms, such as 90s, 2h, 15d or 13mo", key,
+            text, (long long)min_ms);
     return TIDE_OK;
+}
+
+enum tide_err config_settle_retention_time(const char *key, const char *text, int64_t *out,
+                                           struct tide_diag *diag)
+{
+    if (tide_duration_is_minutes(tide_slice_str(text)))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, TIDE_RETENTION_IN_MINUTES, key, text, text,
+                             text);
+    return config_settle_duration(key, text, NULL, 0, out, diag);
 }
 
 static bool bytes_parse(const char *text, uint64_t *out)

@@ -294,6 +294,7 @@ static const struct unit {
     bool exact; /* Only used if nothing is left over: 90d reads better than 12w6d. */
 } units[] = {
     {"y", 365LL * 86400000, true},
+    {"mo", 31LL * 86400000, true},
     {"w", 7LL * 86400000, true},
     {"d", 86400000, false},
     {"h", 3600000, false},
@@ -302,11 +303,12 @@ static const struct unit {
     {"ms", 1, false},
 };
 #define UNIT_COUNT (sizeof(units) / sizeof(units[0]))
+#define UNIT_MONTHS 1u
 
 /* Prometheus stores durations in nanoseconds: about 292 years. */
 #define DURATION_MS_MAX (INT64_MAX / 1000000)
 
-bool tide_duration_parse(struct tide_slice text, int64_t *out_ms)
+static bool duration_parse(struct tide_slice text, bool months, int64_t *out_ms)
 {
     int64_t total = 0;
     size_t next_unit = 0;
@@ -335,7 +337,8 @@ bool tide_duration_parse(struct tide_slice text, int64_t *out_ms)
             if (tide_slice_eq((struct tide_slice){text.ptr + name_at, name_end - name_at},
                               tide_slice_str(units[unit].name)))
                 break;
-        if (unit == UNIT_COUNT || count > (DURATION_MS_MAX - total) / units[unit].ms)
+        if (unit == UNIT_COUNT || (unit == UNIT_MONTHS && !months) ||
+            count > (DURATION_MS_MAX - total) / units[unit].ms)
             return false;
         total += count * units[unit].ms;
         next_unit = unit + 1;
@@ -343,6 +346,24 @@ bool tide_duration_parse(struct tide_slice text, int64_t *out_ms)
     }
     *out_ms = total;
     return true;
+}
+
+bool tide_duration_parse(struct tide_slice text, int64_t *out_ms)
+{
+    return duration_parse(text, false, out_ms);
+}
+
+bool tide_duration_parse_months(struct tide_slice text, int64_t *out_ms)
+{
+    return duration_parse(text, true, out_ms);
+}
+
+bool tide_duration_is_minutes(struct tide_slice text)
+{
+    int64_t count;
+
+    return text.len > 1 && text.ptr[text.len - 1] == 'm' &&
+           tide_number_parse_i64((struct tide_slice){text.ptr, text.len - 1}, &count) && count > 0;
 }
 
 size_t tide_duration_format(int64_t ms, char *text)
@@ -353,7 +374,7 @@ size_t tide_duration_format(int64_t ms, char *text)
     for (size_t i = 0; i < UNIT_COUNT && ms > 0; i++) {
         int64_t count = ms / units[i].ms;
 
-        if (count == 0 || (units[i].exact && ms % units[i].ms != 0))
+        if (count == 0 || i == UNIT_MONTHS || (units[i].exact && ms % units[i].ms != 0))
             continue;
         to = tide_number_put_u64(to, (uint64_t)count);
         for (const char *name = units[i].name; *name != '\0'; name++)

@@ -316,6 +316,25 @@ static void test_duration__parses_falling_units(void **state)
             fail_msg("accepted %s", bad[i]);
 }
 
+static void test_duration__has_months_only_in_settings(void **state)
+{
+    const int64_t day_ms = 86400000;
+    char text[64];
+    int64_t ms;
+
+    (void)state;
+    assert_true(tide_duration_parse_months(TIDE_SLICE("13mo"), &ms) && ms == 403 * day_ms);
+    assert_true(tide_duration_parse_months(TIDE_SLICE("1y1mo1d1m"), &ms) &&
+                ms == 397 * day_ms + 60000);
+    assert_false(tide_duration_parse_months(TIDE_SLICE("1d1mo"), &ms));
+    assert_false(tide_duration_parse(TIDE_SLICE("13mo"), &ms));
+    assert_memory_equal(text, "31d", tide_duration_format(31 * day_ms, text));
+    assert_true(tide_duration_is_minutes(TIDE_SLICE("13m")));
+    assert_false(tide_duration_is_minutes(TIDE_SLICE("0m")));
+    assert_false(tide_duration_is_minutes(TIDE_SLICE("1h30m")));
+    assert_false(tide_duration_is_minutes(TIDE_SLICE("13m0s")));
+}
+
 static void test_duration__prints_what_it_parses(void **state)
 {
     static const struct {
@@ -353,6 +372,7 @@ int main(void)
         cmocka_unit_test(test_number__parses_gos_syntax),
         cmocka_unit_test(test_number__parses_integers_in_range_only),
         cmocka_unit_test(test_duration__parses_falling_units),
+        cmocka_unit_test(test_duration__has_months_only_in_settings),
         cmocka_unit_test(test_duration__prints_what_it_parses),
     };
 

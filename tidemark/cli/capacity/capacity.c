@@ -55,10 +55,11 @@ struct arguments {
 static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
                                     struct tide_diag *diag)
 {
+    const char *retention = NULL;
     const struct option_row rows[] = {
         {"--series", OPTION_COUNT, &a->series},
         {"--interval", OPTION_DURATION, &a->interval_ms},
-        {"--retention", OPTION_DURATION, &a->retention_ms},
+        {"--retention", OPTION_TEXT, &retention},
         {"--churn", OPTION_NUMBER, &a->churn},
         {"--queries", OPTION_NUMBER, &a->queries},
         {"--samples-read", OPTION_NUMBER, &a->samples_read},
@@ -80,6 +81,15 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
 
     if (err != TIDE_OK)
         return err;
+    if (retention != NULL && tide_duration_is_minutes(tide_slice_str(retention)))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, TIDE_RETENTION_IN_MINUTES, "--retention",
+                             retention, retention, retention);
+    if (retention != NULL &&
+        (!tide_duration_parse_months(tide_slice_str(retention), &a->retention_ms) ||
+         a->retention_ms == 0))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--retention: \"%s\" is not a duration, such as 90d or 13mo",
+                             retention);
     if (a->series == 0 && a->from.count == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "say how large the load is: --series, or --from a running server");

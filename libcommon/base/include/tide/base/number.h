@@ -34,6 +34,17 @@ bool tide_number_parse_i64(struct tide_slice text, int64_t *out);
  * Returns false if the text is invalid, negative, or longer than 292 years (int64 nanoseconds,
  * Prometheus' own limit). */
 bool tide_duration_parse(struct tide_slice text, int64_t *out_ms);
+/* Reads a duration of the configuration or the command line. It may also have months after the
+ * years, as in "13mo" or "1y6mo". A month has 31 days, so that no month is cut short. PromQL and
+ * rule files have no months, as in Prometheus. */
+bool tide_duration_parse_months(struct tide_slice text, int64_t *out_ms);
+/* Returns whether a duration consists of minutes alone, such as "13m". As a retention that is
+ * nearly always meant as months. */
+bool tide_duration_is_minutes(struct tide_slice text);
+/* The format of the error for such a retention. The arguments are the key, then three times the
+ * text. */
+#define TIDE_RETENTION_IN_MINUTES                                                                  \
+    "%s: \"%s\" means minutes: write %so for months, or %s0s if you do mean minutes"
 /* Writes a duration as Prometheus' model.Duration prints it: "1d2h", "0s". ms must not be negative.
  * Returns the length, at most 64 bytes. */
 size_t tide_duration_format(int64_t ms, char *text);
