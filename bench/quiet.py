@@ -123,7 +123,7 @@ def measure_gone(options):
     from clocks import PASSED_TIME, Clock
     from tidemark import Tidemark, field_bytes, field_double, field_varint, snappy, v1_labels
 
-    clock = Clock(ROOT + "/" + PASSED_TIME)
+    clock = Clock(os.path.join(ROOT, PASSED_TIME))
     with Tidemark(env=clock.env) as node:
         before = allocated_bytes(node)
         sample = field_bytes(2, field_double(1, 1.0) + field_varint(2, int(time.time() * 1000)))

@@ -2,7 +2,7 @@
 #   tidemark run --config FILE
 # To check a file without starting Tidemark:
 #   tidemark check-config FILE
-# Durations have the form 90s, 5m, 2h, 15d or 1y. Sizes have the form 4096, 64MiB or 2GiB.
+# Durations have the form 90s, 5m, 2h, 15d, 13mo or 1y. Sizes have the form 4096, 64MiB or 2GiB.
 
 # The data directory. Only one process can use it at a time.
 data_dir: data
@@ -15,7 +15,7 @@ role: all
 # * The number of shards. It cannot change once the data directory or the cluster is in use.
 shards: 4                    # in a cluster 16; use at least as many as the cluster will ever have ingesters
 
-# * Older samples are rejected and deleted. 0 keeps all samples.
+# * Older samples are rejected and deleted. 0 keeps all samples. A change deletes existing data only after an hour.
 retention: 0s
 # * If the blocks of a tenant are larger in total, the oldest are deleted. 0 means no limit.
 retention_bytes: 0

@@ -187,8 +187,7 @@ static enum tide_err tombstones_take(struct compaction *c)
     if (c->tombstones == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < survey->tombstone_count; i++) {
-        if (!survey->tombstones[i].waits &&
-            tide_slice_eq(survey->tombstones[i].tombstone.tenant, c->entries[0]->tenant))
+        if (tide_slice_eq(survey->tombstones[i].tombstone.tenant, c->entries[0]->tenant))
             tombstone_add(c, &survey->tombstones[i].tombstone);
     }
     return TIDE_OK;

@@ -21,8 +21,7 @@
  * samples would give a block each. */
 #define TIDE__SPARSE_BYTES ((uint64_t)64 << 10)
 
-/* Deletions often come in groups. Those that arrive within this time are erased together. A
- * retention by selector waits as long, so that a wrong one can be corrected. */
+/* Deletions often come in groups. Those that arrive within this time are erased together. */
 #define TIDE__ERASE_WAIT_MS (INT64_C(3600) * 1000)
 
 /* Returns the number of the range that contains a time. */

@@ -19,12 +19,9 @@ static uint64_t key_of_block(struct tide_slice name)
     return tide_hash64(name, 1);
 }
 
-/* With the tenant, since a retention by selector has the same index for all tenants. */
 static uint64_t key_of_tombstone(const struct tide_tombstone *t)
 {
-    return tide_hash64(
-        t->tenant,
-        tide_hash64((struct tide_slice){(const uint8_t *)&t->index, sizeof(t->index)}, 2));
+    return tide_hash64((struct tide_slice){(const uint8_t *)&t->index, sizeof(t->index)}, 2);
 }
 
 static int by_key(const void *a, const void *b)
@@ -117,8 +114,6 @@ static void tombstone_look(void *context, const struct tide_tombstone *tombstone
         return;
     to = &s->tombstones[s->tombstone_count];
     to->known = known_find(look, key_of_tombstone(tombstone));
-    to->waits = tide_tombstone_stands(tombstone) && !s->all &&
-                look->mono_ms - to->known.seen_ms < TIDE__ERASE_WAIT_MS;
     look->err = tide_tombstone_copy(s->arena, tombstone, &to->tombstone);
     s->tombstone_count += look->err == TIDE_OK;
 }
@@ -346,7 +341,7 @@ static uint64_t standing_in(const struct tide__survey *survey, const struct tide
         const struct tide_tombstone *t = &survey->tombstones[i].tombstone;
         const uint64_t until[2] = {t->index, t->max_ms < entry->max_ms ? (uint64_t)t->max_ms : 0};
 
-        if (!tide_tombstone_stands(t) || survey->tombstones[i].waits ||
+        if (!tide_tombstone_stands(t) ||
             t->max_ms < (survey->all ? entry->min_ms : entry->max_ms) ||
             !tide_slice_eq(t->tenant, entry->tenant))
             continue;

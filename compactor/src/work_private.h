@@ -58,7 +58,6 @@ struct tide__survey_block {
 struct tide__survey_tombstone {
     struct tide_tombstone tombstone;
     struct tide__known known;
-    bool waits; /* It is standing and new: merges do not erase by it yet. */
 };
 
 /* The blocks of a shard at one time. Initialise it with zeros. */

@@ -76,7 +76,7 @@ static void test_survey__rewrites_a_block_once_all_of_it_is_past_the_retention(v
     struct shard shard = {.hidden_until_ms = BEGIN_MS + 5, .setting = 1};
 
     (void)state;
-    /* A new setting waits for an hour. Until the whole block is past it, merges are enough. */
+    /* Until the whole block is past it, merges are enough. */
     assert_false(is_due(&shard, HOUR_MS, false));
     assert_false(is_due(&shard, 2 * HOUR_MS, false));
     shard.hidden_until_ms = BEGIN_MS + TIDE__DAY_MS;
@@ -88,8 +88,10 @@ static void test_survey__rewrites_a_block_once_all_of_it_is_past_the_retention(v
     assert_false(is_due(&shard, 30 * HOUR_MS, false));
     /* Another setting hides other series. */
     shard.setting = 2;
+    shard.is_others = true;
     assert_false(is_due(&shard, 31 * HOUR_MS, false));
-    assert_true(is_due(&shard, 32 * HOUR_MS, false));
+    shard.is_others = false;
+    assert_true(is_due(&shard, 31 * HOUR_MS, false));
     tide__survey_deinit(&shard.survey);
     tide_mem_free(shard.work.job.blocks);
 }
@@ -110,29 +112,11 @@ static void test_survey__a_request_to_merge_everything_does_not_wait(void **stat
     tide_mem_free(shard.work.job.blocks);
 }
 
-/* The list for all tenants has the same index for each. If somebody deletes a tenant's own list by
- * mistake, there is an hour left to correct it. */
-static void test_survey__a_setting_is_new_for_a_tenant_that_did_not_have_it(void **state)
-{
-    struct shard shard = {
-        .hidden_until_ms = BEGIN_MS + TIDE__DAY_MS, .setting = 1, .is_others = true};
-
-    (void)state;
-    assert_false(is_due(&shard, HOUR_MS, false));
-    assert_false(is_due(&shard, 10 * HOUR_MS, false));
-    shard.is_others = false;
-    assert_false(is_due(&shard, 11 * HOUR_MS, false));
-    assert_true(is_due(&shard, 12 * HOUR_MS, false));
-    tide__survey_deinit(&shard.survey);
-    tide_mem_free(shard.work.job.blocks);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_survey__rewrites_a_block_once_all_of_it_is_past_the_retention),
         cmocka_unit_test(test_survey__a_request_to_merge_everything_does_not_wait),
-        cmocka_unit_test(test_survey__a_setting_is_new_for_a_tenant_that_did_not_have_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,6 +3,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
+#include "tide/block/name.h"
 
 #include <stdlib.h>
 
@@ -12,6 +13,7 @@
 /* The strings of the entry follow it. */
 struct block {
     struct tide_block_entry entry;
+    bool expired; /* For tide__blocks_expire(). */
 };
 
 struct tombstone {
@@ -239,13 +241,6 @@ static int64_t fitting_since(struct block *const *list, size_t count, bool rows,
     return low;
 }
 
-static int64_t time_before(int64_t now_ms, int64_t time_ms)
-{
-    return time_ms == 0 || time_ms == TIDE_ROWS_FOR_EVER || now_ms < INT64_MIN + time_ms
-               ? INT64_MIN
-               : now_ms - time_ms;
-}
-
 /* Blocks of a tenant are kept if they have a sample at this time or later. */
 struct kept_since {
     int64_t samples_ms;
@@ -259,12 +254,13 @@ static int64_t later(int64_t a_ms, int64_t b_ms)
 
 static struct kept_since kept_in_time(const struct tide_retention *retention, int64_t now_ms)
 {
-    struct kept_since since = {.samples_ms = time_before(now_ms, retention->time_ms)};
+    struct kept_since since = {.samples_ms = tide__time_before(now_ms, retention->time_ms)};
     int64_t *const longest_ms = &since.rows_ms[TIDE_ROW_LENGTHS - 1];
 
     for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
-        since.rows_ms[i] = retention->rows_ms[i] == 0 ? since.samples_ms
-                                                      : time_before(now_ms, retention->rows_ms[i]);
+        since.rows_ms[i] = retention->rows_ms[i] == 0
+                               ? since.samples_ms
+                               : tide__time_before(now_ms, retention->rows_ms[i]);
     /* Samples without any rows would be made into rows again. */
     *longest_ms = *longest_ms < since.samples_ms ? *longest_ms : since.samples_ms;
     return since;
@@ -299,39 +295,110 @@ static bool is_kept(const struct tide_block_entry *entry, const struct kept_sinc
     return entry->max_ms >= since_ms;
 }
 
-/* Frees those blocks from first to end, all of one tenant, that are not kept, and moves the others
- * to *kept. */
-static void expire_tenant(struct blocks *blocks, size_t first, size_t end,
-                          const struct tide_retention *retention, const struct expiry *expiry,
-                          size_t *kept)
+/* What one set of rules keeps of the blocks of one tenant. */
+struct policy {
+    struct block *const *list;
+    size_t count;
+    struct kept_since in_time, since; /* By age alone, and by age and size. */
+    bool waits;                       /* Samples stay until they are downsampled. */
+};
+
+/* Returns the policy for the tenant whose blocks begin at first. Names begin with the tenant, so
+ * the blocks of one stand together. */
+static struct policy policy_at(const struct blocks *blocks, size_t first,
+                               const struct shard_rules *rules, const struct expiry *expiry)
 {
-    const struct kept_since in_time = kept_in_time(retention, expiry->now_ms);
-    const struct kept_since since =
-        retention->bytes_max == 0 ? in_time
-                                  : kept_in_size(&blocks->list[first], end - first,
-                                                 retention->bytes_max, expiry->newest_ms, in_time);
-    struct block *last = NULL; /* The last removed block: its tenant's name is still needed. */
-    struct gone_blocks gone[2] = {{.newest_ms = INT64_MIN}, {.newest_ms = INT64_MIN}};
+    const struct tide_slice tenant = blocks->list[first]->entry.tenant;
+    const struct tide_retention retention = tide__rules_retention(rules, tenant);
+    struct policy p = {.list = &blocks->list[first],
+                       .in_time = kept_in_time(&retention, expiry->now_ms),
+                       .waits = tide__rules_downsampling_wait(rules, tenant) > 0};
 
-    for (size_t i = first; i < end; i++) {
-        const struct tide_block_entry *entry = &blocks->list[i]->entry;
-        struct gone_blocks *of = &gone[is_kept(entry, &in_time)];
+    while (first + p.count < blocks->count && tide_slice_eq(p.list[p.count]->entry.tenant, tenant))
+        p.count++;
+    p.since = retention.bytes_max == 0 ? p.in_time
+                                       : kept_in_size(p.list, p.count, retention.bytes_max,
+                                                      expiry->newest_ms, p.in_time);
+    return p;
+}
 
-        if (is_kept(entry, &since)) {
-            blocks->list[(*kept)++] = blocks->list[i];
-            continue;
-        }
-        of->blocks++;
-        of->samples += entry->samples;
-        of->bytes += entry->bytes;
-        of->newest_ms = later(of->newest_ms, entry->max_ms);
-        block_free(blocks, last);
-        last = blocks->list[i];
+/* Returns whether `late` has samples that compaction will add to the block. Compacted blocks that
+ * span several fortnights stay apart. */
+static bool joins(const struct tide_block_entry *late, const struct tide_block_entry *block)
+{
+    return late != block && !has_rows(late) && late->min_ms <= block->max_ms &&
+           late->max_ms >= block->min_ms &&
+           (late->level == 0 ||
+            (uint64_t)late->max_ms - (uint64_t)late->min_ms < (uint64_t)TIDE_BLOCK_FORTNIGHT_MS);
+}
+
+/* Returns whether rows that are kept stand for all samples of the block's time. Rows cannot take up
+ * late samples once the block is gone. */
+static bool is_downsampled(const struct policy *p, const struct tide_block_entry *block)
+{
+    bool found = false;
+
+    for (size_t i = 0; i < p->count; i++) {
+        const struct tide_block_entry *other = &p->list[i]->entry;
+
+        if (joins(other, block))
+            return false;
+        found = found || (is_made_of(other, block) && is_kept(other, &p->since));
+    }
+    return found;
+}
+
+static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
+{
+    if (is_kept(entry, &p->since))
+        return true;
+    for (size_t i = 0; p->waits && !has_rows(entry) && i < TIDE_ROW_LENGTHS; i++)
+        if (entry->max_ms >= p->since.rows_ms[i])
+            return !is_downsampled(p, entry);
+    return false;
+}
+
+/* Returns whether an expired block has a replacement: it has samples that are downsampled, or rows
+ * that go together with such samples. */
+static bool is_replaced(const struct policy *p, const struct tide_block_entry *entry)
+{
+    for (size_t i = 0; has_rows(entry) && i < p->count; i++)
+        if (is_made_of(entry, &p->list[i]->entry))
+            return !keeps(p, &p->list[i]->entry) && is_downsampled(p, &p->list[i]->entry);
+    return !has_rows(entry) && is_downsampled(p, entry);
+}
+
+/* Returns whether the block stays only for the grace period. */
+static bool has_grace(const struct policy *p, const struct policy *previous,
+                      const struct tide_block_entry *entry)
+{
+    return !keeps(p, entry) && keeps(previous, entry) && !is_replaced(p, entry);
+}
+
+static void gone_add(struct gone_blocks *gone, const struct tide_block_entry *entry)
+{
+    gone->newest_ms = gone->blocks == 0 ? entry->max_ms : later(gone->newest_ms, entry->max_ms);
+    gone->blocks++;
+    gone->samples += entry->samples;
+    gone->bytes += entry->bytes;
+}
+
+/* Marks the blocks of one tenant that are not kept, and reports them. */
+static void mark_expired(const struct policy *p, const struct policy *previous,
+                         const struct expiry *expiry)
+{
+    struct gone_blocks gone[2] = {{0}, {0}};
+
+    for (size_t i = 0; i < p->count; i++) {
+        const struct tide_block_entry *entry = &p->list[i]->entry;
+
+        p->list[i]->expired = !keeps(p, entry) && !has_grace(p, previous, entry);
+        if (p->list[i]->expired)
+            gone_add(&gone[is_kept(entry, &p->in_time)], entry);
     }
     for (int by_size = 0; by_size < 2 && expiry->gone != NULL; by_size++)
         if (gone[by_size].blocks > 0)
-            expiry->gone(expiry->context, last->entry.tenant, &gone[by_size], by_size == 1);
-    block_free(blocks, last);
+            expiry->gone(expiry->context, p->list[0]->entry.tenant, &gone[by_size], by_size == 1);
 }
 
 void tide__blocks_expire(struct blocks *blocks, const struct shard_rules *rules,
@@ -339,19 +406,46 @@ void tide__blocks_expire(struct blocks *blocks, const struct shard_rules *rules,
 {
     size_t kept = 0;
 
-    /* Names begin with the tenant, so those of one stand together. */
-    for (size_t first = 0, end; first < blocks->count; first = end) {
-        const struct tide_slice tenant = blocks->list[first]->entry.tenant;
-        struct tide_retention retention;
+    for (size_t first = 0; first < blocks->count;) {
+        const struct policy p = policy_at(blocks, first, rules, expiry);
+        const struct policy previous =
+            expiry->previous == NULL ? p : policy_at(blocks, first, expiry->previous, expiry);
 
-        end = first + 1;
-        while (end < blocks->count && tide_slice_eq(blocks->list[end]->entry.tenant, tenant))
-            end++;
-        retention = tide__rules_retention(rules, tenant);
-        expire_tenant(blocks, first, end, &retention, expiry, &kept);
+        mark_expired(&p, &previous, expiry);
+        first += p.count;
+    }
+    for (size_t i = 0; i < blocks->count; i++) {
+        if (blocks->list[i]->expired)
+            block_free(blocks, blocks->list[i]);
+        else
+            blocks->list[kept++] = blocks->list[i];
     }
     blocks->count = kept;
     tide__tombstones_expire(blocks);
+}
+
+void tide__blocks_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
+                               const struct expiry *expiry)
+{
+    for (size_t first = 0; first < blocks->count;) {
+        const struct tide_slice tenant = blocks->list[first]->entry.tenant;
+        const struct policy p = policy_at(blocks, first, rules, expiry),
+                            previous = policy_at(blocks, first, expiry->previous, expiry);
+        const int64_t selected_ms = tide__time_before(
+            expiry->now_ms, tide__rules_new_selector_time(expiry->previous, rules, tenant));
+        struct gone_blocks risk = {0};
+
+        for (size_t i = 0; i < p.count; i++) {
+            const struct tide_block_entry *entry = &p.list[i]->entry;
+
+            if (has_grace(&p, &previous, entry) ||
+                (entry->min_ms < selected_ms && keeps(&p, entry)))
+                gone_add(&risk, entry);
+        }
+        if (risk.blocks > 0)
+            expiry->gone(expiry->context, tenant, &risk, false);
+        first += p.count;
+    }
 }
 
 /* ---- Tombstones ---- */

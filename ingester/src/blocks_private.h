@@ -71,6 +71,8 @@ struct gone_blocks {
 struct expiry {
     int64_t now_ms;    /* Ages are measured from this time. INT64_MIN: nothing is too old. */
     int64_t newest_ms; /* Samples after it are in the future, and make no other block an old one. */
+    /* During a grace period: the rules whose blocks stay, too, unless they are downsampled. */
+    const struct shard_rules *previous;
     /* Called once for each tenant and reason with the blocks that were removed. May be NULL. */
     void (*gone)(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
                  bool by_size);
@@ -79,9 +81,14 @@ struct expiry {
 
 /* Removes the blocks that the rules no longer keep: those whose samples are all too old, and the
  * oldest ones of tenants that exceed their size limit. Then removes the tombstones that no block
- * needs any more. Rows may be kept longer than the samples they were made of. */
+ * needs any more. Rows may be kept longer than the samples they were made of; then samples stay
+ * until they are downsampled. */
 void tide__blocks_expire(struct blocks *blocks, const struct shard_rules *rules,
                          const struct expiry *expiry);
+/* Removes nothing, but gives expiry->gone the blocks that stay only because of expiry->previous,
+ * and those in which new selectors may erase samples. For the applier. */
+void tide__blocks_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
+                               const struct expiry *expiry);
 /* Removes tombstones for which there is no older block. */
 void tide__tombstones_expire(struct blocks *blocks);
 /* Returns whether a block that exists or is being built may have samples that the tombstone

@@ -101,6 +101,10 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     message.shard = shard;
     message.index = index;
     message.rules = arena == NULL ? NULL : tide__rules_to_message(&state->rules, 1, arena);
+    if (state->grace.active && told) {
+        message.previous_rules = tide__rules_to_message(&state->grace.previous, 1, arena);
+        told = message.previous_rules != NULL;
+    }
     message.now_ms = state->time.now_ms;
     message.newest_ms = state->time.newest_ms;
     message.ahead_ms = state->time.ahead_ms;

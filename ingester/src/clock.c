@@ -111,7 +111,7 @@ void tide__clock_tell(struct shard *shard, int64_t passed_ms)
     tell(shard, passed_ms, 0);
 }
 
-bool tide__clock_tell_due(struct shard *shard)
+bool tide__clock_tell_due(struct shard *shard, bool now)
 {
     const int64_t mono_ms = tide_clock_mono_ms();
     const uint64_t term = atomic_load_explicit(&shard->term, memory_order_relaxed);
@@ -126,7 +126,7 @@ bool tide__clock_tell_due(struct shard *shard)
         return !first;
     /* A clock that was set back is told at once. Until then, new samples that go into blocks are
      * deleted if they are older than the retention by the time before. */
-    if (!first && now_ms - mono_ms >= shard->clock_lead_ms - JUMP_MS &&
+    if (!first && !now && now_ms - mono_ms >= shard->clock_lead_ms - JUMP_MS &&
         (passed_ms < TELL_MS || (passed_ms < TELL_EMPTY_MS && tide__shard_is_empty(shard))))
         return true;
     /* An entry counts for at most TIDE__TIME_STEP_MS_MAX, so a longer time needs several. If even

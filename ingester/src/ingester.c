@@ -112,9 +112,12 @@ static void tell_shards(struct tide_ingester *ingester)
         if (shard == NULL)
             continue;
         if (tide__shard_proposes(shard) &&
-            (is_new_level || atomic_load_explicit(&shard->rules_failed, memory_order_relaxed)))
+            (is_new_level || atomic_load_explicit(&shard->rules_failed, memory_order_relaxed))) {
+            /* The time since the last reading must not count towards a grace period. */
+            (void)tide__clock_tell_due(shard, true);
             tide__shard_rules_propose(shard);
-        if (!tide__clock_tell_due(shard))
+        }
+        if (!tide__clock_tell_due(shard, false))
             looks->seen[i] = 0;
         tide__shard_release(shard);
     }
@@ -211,6 +214,7 @@ static void collect(void *context, struct tide_buf *out)
         tide__shard_release(shard);
     }
     collect_needs(ingester, out);
+    tide__grace_print(ingester, out);
     tide__sender_counts_print(&ingester->sender_counts, out);
     tide__series_counts_print(ingester, out);
     tide_metrics_family(out, "tide_head_series", "gauge", "Series in the heads.");

@@ -79,6 +79,16 @@ struct seal {
     uint64_t deferred_samples;
 };
 
+/* The hour in which a change of the retention deletes nothing; see grace.c. */
+struct grace {
+    bool active;
+    struct shard_rules previous; /* What these rules keep stays, too. */
+    bool reported;               /* This process has logged what will be deleted. */
+    /* For metrics. Relaxed. */
+    _Atomic int64_t left_ms;
+    _Atomic uint64_t samples;
+};
+
 #define TENANT_BUCKETS 256u
 /* Limit for ref_base. A tenant whose successor would exceed it is kept, even if it is empty. */
 #define TIDE__REF_BASE_MAX (TIDE_PUSH_NEW / 2)
@@ -106,7 +116,9 @@ struct shard_state {
     /* For the applier alone: the loop thread of the shard, or the thread that restores it before
      * that. */
     uint64_t next_index; /* The next item is of this entry of the log, or of a later one. */
+    /* These two change under tenants_lock, so that readers may look at their selectors. */
     struct shard_rules rules;
+    struct grace grace;
     struct shard_time time;
     int64_t truncated_ms; /* Time of the log when retention last deleted samples, in steps of ten
                              minutes. */
@@ -605,9 +617,9 @@ int64_t tide__clock_now(const struct shard *shard);
 /* Writes the time into the shard's log, passed_ms after it was last written. */
 void tide__clock_tell(struct shard *shard, int64_t passed_ms);
 /* Does the same if this node leads the shard: at once when leadership is new or the clock was set
- * back, then once a minute. Returns false if that was not possible yet because the time is not
- * known. For the background worker. */
-bool tide__clock_tell_due(struct shard *shard);
+ * back or if `now` is set, else once a minute. Returns false if that was not possible yet because
+ * the time is not known. For the background worker. */
+bool tide__clock_tell_due(struct shard *shard, bool now);
 /* Returns whether the clock of a node has been set, or is known or unknown since the last call. For
  * the leading worker. */
 bool tide__clocks_were_set(struct replicas *replicas);
@@ -634,6 +646,10 @@ void tide__disk_watch(struct tide_ingester *ingester);
  * young by the log. */
 int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slice tenant,
                                int64_t clock_ms);
+/* Returns the time before which these rules delete the tenant's samples in memory; INT64_MIN: they
+ * keep all. */
+int64_t tide__retention_head_cut(const struct shard_rules *rules, struct tide_slice tenant,
+                                 int64_t now_ms);
 /* Deletes samples that retention no longer keeps. Does nothing within ten minutes of the last time.
  */
 TIDE_CHECK_RESULT enum tide_err tide__retention_apply(struct shard *shard);
@@ -645,6 +661,17 @@ void tide__retention_blocks(struct shard *shard);
 /* Returns the last step; INT64_MIN: the time is not known. */
 int64_t tide__retention_step(int64_t now_ms);
 
+/* ---- grace.c ---- */
+
+/* Puts new rules in force, and begins, continues or ends the grace period. Takes over rules. For
+ * the applier. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__grace_rules_set(struct shard *shard,
+                                                      const struct shard_rules *rules);
+/* Ends the grace period if its time is over. For the applier, after the time has advanced. */
+void tide__grace_advance(struct shard *shard);
+/* Appends the metrics of the grace periods of all shards. */
+void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out);
+
 /* ---- standing.c: retention by selector ---- */
 
 /* Copies the selectors of the options. *out is NULL if there are none. Errors: TIDE_ERR_NO_MEMORY.
@@ -654,7 +681,9 @@ TIDE_CHECK_RESULT enum tide_err tide__standing_new(const struct tide_ingester_op
 /* Returns the selectors in force with a reference for the caller; NULL: there are none. */
 struct standing *tide__standing_use(struct tide_ingester *ingester);
 void tide__standing_unref(struct standing *standing); /* NULL is allowed. */
-/* Returns a hash of the selectors in force; 0: there are none. */
+/* Returns the selectors, which are borrowed. standing may be NULL. */
+struct selector_table tide__standing_table(const struct standing *standing);
+/* Returns a hash of the selectors of the options; 0: there are none. */
 uint64_t tide__standing_hash(struct tide_ingester *ingester);
 /* Moves the tombstones of a shard on with the time in its log. For the applier. */
 void tide__standing_advance(struct shard *shard);

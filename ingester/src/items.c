@@ -50,34 +50,13 @@ bool tide__shard_rules_differ(const struct shard *shard)
     return differ;
 }
 
-/* Returns whether the shard has nothing that retention could delete. */
-static bool is_empty(const struct shard_state *state)
-{
-    return state->tenant_count == 0 && state->blocks.count == 0;
-}
-
 static enum tide_err apply_rules(struct shard *shard, const Store__Rules *message)
 {
-    struct shard_state *state = shard->state;
-    struct shard_rules rules, before = state->rules;
+    struct shard_rules rules;
     enum tide_err err = tide__rules_from_message(message, &rules);
 
-    if (err != TIDE_OK)
-        return err;
-    /* Somebody may have given a wrong value to one of several ingesters. An hour is left to correct
-     * it. */
-    if (shard->ingester->replicas != NULL && !is_empty(state) &&
-        tide__rules_keep_less(&state->rules, &rules)) {
-        tide__time_pause(&state->time);
-        if (before.tenants_max != TIDE__TENANTS_MAX_NONE) /* The first rules change nothing. */
-            tide_log(TIDE_LOG_WARN, "ingester",
-                     "the retention is shorter now: it deletes nothing for an hour", "shard=%u",
-                     shard->id);
-    }
-    state->rules = rules;
-    state->truncated_ms = INT64_MIN; /* Under other rules, older samples may have come since. */
-    err = tide__quotas_rules_changed(shard, &before);
-    tide__rules_deinit(&before);
+    if (err == TIDE_OK)
+        err = tide__grace_rules_set(shard, &rules);
     return err == TIDE_OK ? tide__retention_apply(shard) : err;
 }
 
@@ -98,6 +77,7 @@ static enum tide_err apply_clock(struct shard *shard, const Store__Clock *clock)
     tide__time_tell(&state->time, clock->clock_ms, clock->passed_ms);
     atomic_store_explicit(&state->now_ms, state->time.now_ms, memory_order_relaxed);
     tide__published_begin(state);
+    tide__grace_advance(shard);
     tide__standing_advance(shard);
     err = tide__idle_expire(state);
     return err == TIDE_OK ? tide__retention_apply(shard) : err;

@@ -144,6 +144,9 @@ static enum tide_err read_state(struct shard_state *state, uint32_t shard, uint6
                              message->shard, (unsigned long long)message->index, shard,
                              (unsigned long long)index);
     err = restore_state(state, message, catalog);
+    state->grace.active = message->pause_ms > 0;
+    if (err == TIDE_OK && message->previous_rules != NULL)
+        err = tide__rules_from_message(message->previous_rules, &state->grace.previous);
     return err == TIDE_OK ? tide__rules_from_message(message->rules, &state->rules) : err;
 }
 

@@ -33,19 +33,36 @@ static const char *time_text(int64_t ms, char text[TIME_TEXT_BYTES])
     return text;
 }
 
-static int64_t oldest_at(const struct shard_state *state, struct tide_slice tenant, int64_t now_ms)
+static int64_t accepted_since(const struct shard_rules *rules, struct tide_slice tenant,
+                              int64_t now_ms)
 {
-    const int64_t time_ms = tide__rules_retention(&state->rules, tenant).time_ms;
+    return tide__time_before(now_ms, tide__rules_retention(rules, tenant).time_ms);
+}
 
-    return time_ms == 0 || state->time.pause_ms > 0 || now_ms < INT64_MIN + time_ms
-               ? INT64_MIN
-               : now_ms - time_ms;
+int64_t tide__retention_head_cut(const struct shard_rules *rules, struct tide_slice tenant,
+                                 int64_t now_ms)
+{
+    const int64_t wait_ms = tide__rules_downsampling_wait(rules, tenant);
+
+    return wait_ms > 0 ? tide__time_before(now_ms, wait_ms) : accepted_since(rules, tenant, now_ms);
+}
+
+/* Returns what `cut` says for the rules in force, or for the previous ones if that is earlier. */
+static int64_t earliest(const struct shard_state *state, struct tide_slice tenant, int64_t now_ms,
+                        int64_t (*cut)(const struct shard_rules *, struct tide_slice, int64_t))
+{
+    const int64_t cut_ms = cut(&state->rules, tenant, now_ms);
+    const int64_t previous_ms =
+        state->grace.active ? cut(&state->grace.previous, tenant, now_ms) : cut_ms;
+
+    return previous_ms < cut_ms ? previous_ms : cut_ms;
 }
 
 int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slice tenant,
                                int64_t clock_ms)
 {
-    return oldest_at(state, tenant, clock_ms < state->time.now_ms ? clock_ms : state->time.now_ms);
+    return earliest(state, tenant, clock_ms < state->time.now_ms ? clock_ms : state->time.now_ms,
+                    accepted_since);
 }
 
 /* ---- Samples in memory ---- */
@@ -53,7 +70,8 @@ int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slic
 static enum tide_err drop_samples(const struct shard *shard, struct tenant *tenant)
 {
     const struct shard_state *state = shard->state;
-    const int64_t oldest_ms = oldest_at(state, tenant->name, state->time.now_ms);
+    const int64_t oldest_ms =
+        earliest(state, tenant->name, state->time.now_ms, tide__retention_head_cut);
     const uint64_t samples = tide_head_sample_count(tenant->head);
     const uint32_t series = tide_head_series_count(tenant->head);
     char time[TIME_TEXT_BYTES], retention[64];
@@ -104,11 +122,10 @@ void tide__retention_blocks(struct shard *shard)
     struct shard_state *state = shard->state;
     const struct expiry expiry = {.now_ms = state->time.now_ms,
                                   .newest_ms = state->time.newest_ms,
+                                  .previous = state->grace.active ? &state->grace.previous : NULL,
                                   .gone = tell_gone,
                                   .context = shard};
 
-    if (state->time.pause_ms > 0)
-        return;
     pthread_rwlock_wrlock(&state->tenants_lock);
     tide__blocks_expire(&state->blocks, &state->rules, &expiry);
     pthread_rwlock_unlock(&state->tenants_lock);
@@ -128,7 +145,7 @@ enum tide_err tide__retention_apply(struct shard *shard)
     const int64_t now_ms = state->time.now_ms;
     int64_t step_ms;
 
-    if (now_ms == INT64_MIN || state->time.pause_ms > 0)
+    if (now_ms == INT64_MIN)
         return TIDE_OK;
     step_ms = tide__retention_step(now_ms);
     if (step_ms <= state->truncated_ms) {

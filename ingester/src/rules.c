@@ -1,5 +1,8 @@
 #include "rules_private.h"
 
+#include "tide/base/hash.h"
+#include "tide/base/search.h"
+
 void tide__rules_deinit(struct shard_rules *rules)
 {
     tide_arena_free(rules->arena);
@@ -32,16 +35,93 @@ struct tide_retention tide__rules_retention(const struct shard_rules *rules,
     return tide_retention_of(rules->tenants, rules->tenant_count, rules->retention, tenant);
 }
 
+int64_t tide__rules_downsampling_wait(const struct shard_rules *rules, struct tide_slice tenant)
+{
+    const struct tide_retention retention = tide__rules_retention(rules, tenant);
+    int64_t longest_ms = 0;
+
+    for (size_t i = 0; rules->downsamples && i < TIDE_ROW_LENGTHS; i++)
+        longest_ms = retention.rows_ms[i] > longest_ms ? retention.rows_ms[i] : longest_ms;
+    return longest_ms == TIDE_ROWS_FOR_EVER ||
+                   (retention.time_ms > 0 && longest_ms > retention.time_ms)
+               ? longest_ms
+               : 0;
+}
+
 /* Returns whether after is a lower limit than before. 0 means no limit. */
 static bool is_less(uint64_t after, uint64_t before)
 {
     return after != 0 && (before == 0 || after < before);
 }
 
-static bool keeps_less(struct tide_retention before, struct tide_retention after)
+/* ---- Selectors ---- */
+
+const struct tenant_selectors *tide__selectors_of(const struct selector_table *table,
+                                                  struct tide_slice tenant)
 {
+    static const struct tenant_selectors none;
+    size_t at = 0, high = table->count;
+
+    if (table->count == 0)
+        return &none;
+    TIDE_SEARCH(at, high, mid, tide_slice_cmp(table->list[mid].tenant, tenant) < 0);
+    return &table
+                ->list[at < table->count && tide_slice_eq(table->list[at].tenant, tenant) ? at : 0];
+}
+
+int64_t tide__selector_time(const struct tenant_selectors *selectors, uint64_t hash)
+{
+    int64_t time_ms = 0;
+
+    for (size_t i = 0; i < selectors->count; i++)
+        if (selectors->list[i].hash == hash &&
+            is_less((uint64_t)selectors->list[i].time_ms, (uint64_t)time_ms))
+            time_ms = selectors->list[i].time_ms;
+    return time_ms;
+}
+
+uint64_t tide__selectors_hash(const struct selector_table *table)
+{
+    uint64_t hash = 0;
+
+    for (size_t i = 0; i < table->count; i++) {
+        const struct tenant_selectors *own = &table->list[i];
+
+        hash = tide_hash64(own->tenant, hash);
+        for (size_t k = 0; k < own->count; k++)
+            hash = (hash * 31 + own->list[k].hash) * 31 + (uint64_t)own->list[k].time_ms;
+    }
+    return hash;
+}
+
+int64_t tide__rules_new_selector_time(const struct shard_rules *before,
+                                      const struct shard_rules *after, struct tide_slice tenant)
+{
+    const struct tenant_selectors *old = tide__selectors_of(&before->selectors, tenant),
+                                  *new = tide__selectors_of(&after->selectors, tenant);
+    int64_t shortest_ms = 0;
+
+    for (size_t i = 0; i < new->count; i++) {
+        const uint64_t time_ms = (uint64_t) new->list[i].time_ms;
+
+        if (is_less(time_ms, (uint64_t)tide__selector_time(old, new->list[i].hash)) &&
+            is_less(time_ms, (uint64_t)shortest_ms))
+            shortest_ms = (int64_t)time_ms;
+    }
+    return shortest_ms;
+}
+
+/* ---- Comparing ---- */
+
+static bool keeps_less(const struct shard_rules *old, const struct shard_rules *new,
+                       struct tide_slice tenant)
+{
+    const struct tide_retention before = tide__rules_retention(old, tenant),
+                                after = tide__rules_retention(new, tenant);
     bool less = is_less((uint64_t)after.time_ms, (uint64_t)before.time_ms) ||
-                is_less(after.bytes_max, before.bytes_max);
+                is_less(after.bytes_max, before.bytes_max) ||
+                (tide__rules_downsampling_wait(old, tenant) > 0 && !new->downsamples) ||
+                tide__rules_new_selector_time(old, new, tenant) > 0;
 
     for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++) {
         const int64_t rows_before = before.rows_ms[i] == 0 ? before.time_ms : before.rows_ms[i];
@@ -54,14 +134,13 @@ static bool keeps_less(struct tide_retention before, struct tide_retention after
 
 bool tide__rules_keep_less(const struct shard_rules *before, const struct shard_rules *after)
 {
-    bool less = keeps_less(before->retention, after->retention);
+    const struct shard_rules *const both[] = {before, after};
+    bool less = keeps_less(before, after, (struct tide_slice){NULL, 0});
 
-    for (size_t i = 0; i < before->tenant_count; i++)
-        less = less || keeps_less(before->tenants[i].retention,
-                                  tide__rules_retention(after, before->tenants[i].tenant));
-    for (size_t i = 0; i < after->tenant_count; i++)
-        less = less || keeps_less(tide__rules_retention(before, after->tenants[i].tenant),
-                                  after->tenants[i].retention);
+    /* Tenants with selectors of their own are in these lists, too. */
+    for (size_t k = 0; k < 2; k++)
+        for (size_t i = 0; i < both[k]->tenant_count; i++)
+            less = less || keeps_less(before, after, both[k]->tenants[i].tenant);
     return less;
 }
 
@@ -128,6 +207,34 @@ static bool add_series(const struct tide_limits_table *table, struct tide_arena 
     return true;
 }
 
+/* Adds the selectors to a message. Returns false if there is no memory. */
+static bool add_selectors(const struct selector_table *table, struct tide_arena *arena,
+                          Store__Rules *out)
+{
+    out->selectors = tide_arena_new_array(arena, table->count, sizeof(Store__TenantSelectors *));
+    out->n_selectors = table->count;
+    for (size_t i = 0; out->selectors != NULL && i < table->count; i++) {
+        const struct tenant_selectors *own = &table->list[i];
+        Store__TenantSelectors *message = tide_arena_alloc(arena, sizeof(*message));
+
+        if (message == NULL)
+            return false;
+        store__tenant_selectors__init(message);
+        message->tenant = tide_proto_bytes(own->tenant);
+        message->n_hashes = message->n_times_ms = own->count;
+        message->hashes = tide_arena_new_array(arena, own->count, sizeof(*message->hashes));
+        message->times_ms = tide_arena_new_array(arena, own->count, sizeof(*message->times_ms));
+        if (message->hashes == NULL || message->times_ms == NULL)
+            return false;
+        for (size_t k = 0; k < own->count; k++) {
+            message->hashes[k] = own->list[k].hash;
+            message->times_ms[k] = own->list[k].time_ms;
+        }
+        out->selectors[i] = message;
+    }
+    return out->selectors != NULL;
+}
+
 Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t shards,
                                      struct tide_arena *arena)
 {
@@ -155,7 +262,10 @@ Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t s
     out->ahead_max_ms = rules->ahead_max_ms;
     out->n_tenants = count;
     out->tenants = list;
-    return add_series(&rules->series, arena, out) ? out : NULL;
+    out->downsamples = rules->downsamples;
+    return add_series(&rules->series, arena, out) && add_selectors(&rules->selectors, arena, out)
+               ? out
+               : NULL;
 }
 
 void tide__rules_write(const struct shard_rules *rules, uint32_t shards, struct tide_buf *out)
@@ -238,21 +348,55 @@ static enum tide_err take_series(const Store__Rules *message, struct shard_rules
     return TIDE_OK;
 }
 
+static enum tide_err take_selectors(const Store__Rules *message, struct shard_rules *rules)
+{
+    struct tenant_selectors *list =
+        tide_arena_new_array(rules->arena, message->n_selectors, sizeof(*list));
+
+    if (list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < message->n_selectors; i++) {
+        const Store__TenantSelectors *from = message->selectors[i];
+        const struct tide_slice name = tide_proto_slice(from->tenant);
+
+        if (from->n_hashes != from->n_times_ms ||
+            (i == 0 ? name.len > 0 : tide_slice_cmp(list[i - 1].tenant, name) >= 0))
+            return TIDE_ERR_CORRUPT;
+        list[i].tenant = tide_arena_copy(rules->arena, name);
+        list[i].count = from->n_hashes;
+        list[i].list = tide_arena_new_array(rules->arena, from->n_hashes, sizeof(*list[i].list));
+        if (list[i].list == NULL || (list[i].tenant.ptr == NULL && name.len > 0))
+            return TIDE_ERR_NO_MEMORY;
+        for (size_t k = 0; k < from->n_hashes; k++) {
+            if (from->times_ms[k] <= 0)
+                return TIDE_ERR_CORRUPT;
+            list[i].list[k] =
+                (struct selector_rule){.hash = from->hashes[k], .time_ms = from->times_ms[k]};
+        }
+    }
+    rules->selectors = (struct selector_table){list, message->n_selectors};
+    return TIDE_OK;
+}
+
 enum tide_err tide__rules_from_message(const Store__Rules *message, struct shard_rules *out)
 {
     struct shard_rules rules = {.tenants_max = message->tenants_max,
                                 .series_max = message->series_max,
-                                .ahead_max_ms = message->ahead_max_ms};
+                                .ahead_max_ms = message->ahead_max_ms,
+                                .downsamples = message->downsamples};
     enum tide_err err = retention_from_message(message->retention, &rules.retention);
 
     if (err == TIDE_OK && rules.ahead_max_ms < 0)
         err = TIDE_ERR_CORRUPT;
-    if (err == TIDE_OK && (message->n_tenants > 0 || message->series != NULL)) {
+    if (err == TIDE_OK &&
+        (message->n_tenants > 0 || message->series != NULL || message->n_selectors > 0)) {
         rules.arena = tide_arena_new(0);
         err = rules.arena == NULL ? TIDE_ERR_NO_MEMORY : tenants_from_message(message, &rules);
     }
     if (err == TIDE_OK && message->series != NULL)
         err = take_series(message, &rules);
+    if (err == TIDE_OK && message->n_selectors > 0)
+        err = take_selectors(message, &rules);
     if (err == TIDE_OK)
         *out = rules;
     else

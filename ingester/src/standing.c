@@ -1,7 +1,8 @@
 /* Retention by selector. Series that match a selector are hidden from the time on at which they are
  * past their retention, as if they had been deleted: the selectors become tombstones whose end
- * advances with the time in the shard's log. These are in no log and no checkpoint. They follow
- * from the options, so they end with them, and samples that no merge has erased are visible again.
+ * advances with the time in the shard's log. They follow from the options, so they end with them,
+ * and samples that no merge has erased are visible again. The log has only a hash and the time of
+ * each selector: a selector begins to hide when the log has it and its grace period is over.
  *
  * Blocks get the tombstones together with the list of blocks (tide_catalog_sink). In heads the
  * samples are left out here, which costs something only if a head has samples that old. */
@@ -13,27 +14,11 @@
 /* Rows have times up to this long after their samples, and are hidden as a whole. */
 #define ROW_MS_MAX tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1]
 
-struct entry {
-    const struct tide_matcher *matchers;
-    size_t matcher_count;
-    int64_t time_ms;
-    uint64_t hash;
-};
-
-/* The selectors of one tenant. */
-struct owner {
-    struct tide_slice tenant;
-    struct entry *list;
-    size_t count;
-};
-
 /* Immutable. Reference-counted, since readers use it while others are set. */
 struct standing {
     atomic_uint_fast32_t refs;
     struct tide_arena *arena;
-    struct owner *owners; /* The first is for all tenants that are not among the others. */
-    size_t owner_count;
-    uint64_t hash;
+    struct selector_table table;
 };
 
 /* ---- Life ---- */
@@ -43,10 +28,10 @@ void tide__standing_unref(struct standing *standing)
     /* acq_rel: the thread that drops the last reference sees what all others wrote. */
     if (standing == NULL || atomic_fetch_sub_explicit(&standing->refs, 1, memory_order_acq_rel) > 1)
         return;
-    for (size_t i = 0; standing->owners != NULL && i < standing->owner_count; i++)
-        for (size_t k = 0; k < standing->owners[i].count; k++)
-            tide_matchers_release(standing->owners[i].list[k].matchers,
-                                  standing->owners[i].list[k].matcher_count);
+    for (size_t i = 0; standing->table.list != NULL && i < standing->table.count; i++)
+        for (size_t k = 0; k < standing->table.list[i].count; k++)
+            tide_matchers_release(standing->table.list[i].list[k].matchers,
+                                  standing->table.list[i].list[k].matcher_count);
     tide_arena_free(standing->arena);
     tide_mem_free(standing);
 }
@@ -63,23 +48,26 @@ struct standing *tide__standing_use(struct tide_ingester *ingester)
     return standing;
 }
 
+struct selector_table tide__standing_table(const struct standing *standing)
+{
+    return standing == NULL ? (struct selector_table){NULL, 0} : standing->table;
+}
+
 uint64_t tide__standing_hash(struct tide_ingester *ingester)
 {
     uint64_t hash;
 
     pthread_mutex_lock(&ingester->rules_lock);
-    hash = ingester->standing == NULL ? 0 : ingester->standing->hash;
+    hash = ingester->standing == NULL ? 0 : tide__selectors_hash(&ingester->standing->table);
     pthread_mutex_unlock(&ingester->rules_lock);
     return hash;
 }
 
-/* Returns a hash of the tenant, the matchers and the time. */
-static enum tide_err hash_of(struct tide_slice tenant, const struct entry *entry, uint64_t *out)
+/* Returns a hash of the matchers. */
+static enum tide_err hash_of(const struct selector_rule *entry, uint64_t *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    const struct tide_tombstone t = {.tenant = tenant,
-                                     .max_ms = entry->time_ms,
-                                     .matchers = entry->matchers,
+    const struct tide_tombstone t = {.matchers = entry->matchers,
                                      .matcher_count = entry->matcher_count};
     const Store__Tombstone *message = arena == NULL ? NULL : tide_tombstone_to_message(&t, arena);
     struct tide_buf bytes = {0};
@@ -96,12 +84,13 @@ static enum tide_err hash_of(struct tide_slice tenant, const struct entry *entry
     return err;
 }
 
-static enum tide_err entry_copy(struct tide_arena *arena, struct tide_slice tenant,
-                                const struct tide_selector_retention *from, struct entry *out)
+static enum tide_err entry_copy(struct tide_arena *arena,
+                                const struct tide_selector_retention *from,
+                                struct selector_rule *out)
 {
     Store__Matcher **messages =
         tide_matchers_to_messages(from->matchers, from->matcher_count, arena);
-    struct entry entry = {.matcher_count = from->matcher_count, .time_ms = from->time_ms};
+    struct selector_rule entry = {.matcher_count = from->matcher_count, .time_ms = from->time_ms};
     enum tide_err err = messages == NULL
                             ? TIDE_ERR_NO_MEMORY
                             : tide_matchers_from_messages(messages, from->matcher_count, arena,
@@ -109,7 +98,7 @@ static enum tide_err entry_copy(struct tide_arena *arena, struct tide_slice tena
 
     if (err != TIDE_OK)
         return err;
-    err = hash_of(tenant, &entry, &entry.hash);
+    err = hash_of(&entry, &entry.hash);
     if (err == TIDE_OK)
         *out = entry;
     else
@@ -120,7 +109,7 @@ static enum tide_err entry_copy(struct tide_arena *arena, struct tide_slice tena
 static enum tide_err owner_add(struct standing *standing, struct tide_slice tenant,
                                const struct tide_selectors *selectors)
 {
-    struct owner *owner = &standing->owners[standing->owner_count++];
+    struct tenant_selectors *owner = &standing->table.list[standing->table.count++];
     enum tide_err err = TIDE_OK;
 
     owner->tenant = tide_arena_copy(standing->arena, tenant);
@@ -128,11 +117,8 @@ static enum tide_err owner_add(struct standing *standing, struct tide_slice tena
     if (owner->list == NULL || (owner->tenant.ptr == NULL && tenant.len > 0))
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < selectors->count; i++) {
-        err = entry_copy(standing->arena, tenant, &selectors->list[i], &owner->list[i]);
-        if (err == TIDE_OK) {
-            owner->count++;
-            standing->hash = (standing->hash * 31 + owner->list[i].hash) | 1;
-        }
+        err = entry_copy(standing->arena, &selectors->list[i], &owner->list[i]);
+        owner->count += err == TIDE_OK;
     }
     return err;
 }
@@ -154,9 +140,9 @@ enum tide_err tide__standing_new(const struct tide_ingester_options *options, st
     atomic_init(&standing->refs, 1);
     standing->arena = tide_arena_new(0);
     if (standing->arena != NULL)
-        standing->owners = tide_arena_new_array(standing->arena, options->tenant_count + 1,
-                                                sizeof(*standing->owners));
-    if (standing->owners != NULL)
+        standing->table.list = tide_arena_new_array(standing->arena, options->tenant_count + 1,
+                                                    sizeof(*standing->table.list));
+    if (standing->table.list != NULL)
         err = owner_add(standing, (struct tide_slice){NULL, 0}, &options->selectors);
     for (size_t i = 0; err == TIDE_OK && i < options->tenant_count; i++)
         if (options->tenants[i].selectors.list != options->selectors.list)
@@ -170,50 +156,59 @@ enum tide_err tide__standing_new(const struct tide_ingester_options *options, st
 
 /* ---- What is hidden ---- */
 
-static const struct owner *owner_of(const struct standing *standing, struct tide_slice tenant)
+/* Returns the time for which a shard keeps the series of a selector: the longest of those in the
+ * options, in its log, and in the rules before a grace period. 0: one of them lacks the selector.
+ * Under state->tenants_lock. */
+static int64_t time_in_force(const struct selector_rule *rule, const struct shard_state *state,
+                             struct tide_slice tenant)
 {
-    size_t low = 1, high = standing->owner_count;
+    const struct shard_rules *const logged[] = {&state->rules, &state->grace.previous};
+    int64_t longest_ms = rule->time_ms;
 
-    while (low < high) {
-        const size_t mid = low + (high - low) / 2;
-        const int order = tide_slice_cmp(standing->owners[mid].tenant, tenant);
+    for (size_t i = 0; i < (state->grace.active ? 2u : 1u); i++) {
+        const int64_t time_ms =
+            tide__selector_time(tide__selectors_of(&logged[i]->selectors, tenant), rule->hash);
 
-        if (order == 0)
-            return &standing->owners[mid];
-        if (order < 0)
-            low = mid + 1;
-        else
-            high = mid;
+        if (time_ms == 0)
+            return 0;
+        longest_ms = time_ms > longest_ms ? time_ms : longest_ms;
     }
-    return &standing->owners[0];
+    return longest_ms;
 }
 
 /* Returns the newest time that is past the retention, or INT64_MIN. */
-static int64_t hidden_until(const struct entry *entry, int64_t now_ms)
+static int64_t hidden_until(int64_t time_ms, int64_t now_ms)
 {
-    return now_ms < INT64_MIN + 1 + entry->time_ms ? INT64_MIN : now_ms - entry->time_ms - 1;
+    const int64_t oldest_ms = tide__time_before(now_ms, time_ms);
+
+    return oldest_ms == INT64_MIN ? INT64_MIN : oldest_ms - 1;
 }
 
-static struct tide_tombstone tombstone_of(const struct entry *entry, struct tide_slice tenant,
-                                          int64_t now_ms)
+/* Under state->tenants_lock. */
+static struct tide_tombstone tombstone_of(const struct selector_rule *rule,
+                                          const struct shard_state *state, struct tide_slice tenant)
 {
-    return (struct tide_tombstone){.index = TIDE_TOMBSTONE_STANDING | entry->hash,
+    const int64_t time_ms = time_in_force(rule, state, tenant);
+
+    return (struct tide_tombstone){.index =
+                                       TIDE_TOMBSTONE_STANDING | (rule->hash + (uint64_t)time_ms),
                                    .tenant = tenant,
                                    .min_ms = INT64_MIN,
-                                   .max_ms = hidden_until(entry, now_ms),
-                                   .matchers = entry->matchers,
-                                   .matcher_count = entry->matcher_count};
+                                   .max_ms = hidden_until(time_ms, state->standing_ms),
+                                   .matchers = rule->matchers,
+                                   .matcher_count = rule->matcher_count};
 }
 
 /* ---- In blocks ---- */
 
-static void tell_tenant(const struct standing *standing, const struct tide_block_entry *block,
-                        int64_t now_ms, int64_t min_ms, const struct tide_catalog_sink *sink)
+static void tell_tenant(const struct standing *standing, const struct shard_state *state,
+                        const struct tide_block_entry *block, int64_t min_ms,
+                        const struct tide_catalog_sink *sink)
 {
-    const struct owner *owner = owner_of(standing, block->tenant);
+    const struct tenant_selectors *owner = tide__selectors_of(&standing->table, block->tenant);
 
     for (size_t i = 0; i < owner->count; i++) {
-        struct tide_tombstone t = tombstone_of(&owner->list[i], block->tenant, now_ms);
+        struct tide_tombstone t = tombstone_of(&owner->list[i], state, block->tenant);
 
         t.shard = block->shard;
         if (t.max_ms >= min_ms && t.max_ms != INT64_MIN)
@@ -236,21 +231,22 @@ void tide__standing_tell(const struct standing *standing, const struct shard_sta
             (tenant.len > 0 && !tide_slice_eq(block->tenant, tenant)))
             continue;
         last = block->tenant;
-        tell_tenant(standing, block, state->standing_ms, min_ms, sink);
+        tell_tenant(standing, state, block, min_ms, sink);
     }
 }
 
 /* ---- The time ---- */
 
 /* Notes which samples of the tenant are hidden now, or visible again after a clock was set back. */
-static void note_changes(const struct standing *standing, struct tenant *tenant, int64_t before_ms,
-                         int64_t now_ms)
+static void note_changes(const struct standing *standing, const struct shard_state *state,
+                         struct tenant *tenant, int64_t before_ms)
 {
-    const struct owner *owner = owner_of(standing, tenant->name);
+    const struct tenant_selectors *owner = tide__selectors_of(&standing->table, tenant->name);
 
     for (size_t i = 0; i < owner->count; i++) {
-        const int64_t a_ms = hidden_until(&owner->list[i], before_ms),
-                      b_ms = hidden_until(&owner->list[i], now_ms);
+        const int64_t time_ms = time_in_force(&owner->list[i], state, tenant->name);
+        const int64_t a_ms = hidden_until(time_ms, before_ms),
+                      b_ms = hidden_until(time_ms, state->standing_ms);
         const int64_t min_ms = a_ms < b_ms ? a_ms : b_ms, max_ms = a_ms < b_ms ? b_ms : a_ms;
 
         tide_head_changed(tenant->head,
@@ -269,7 +265,7 @@ static bool concerns_headless(const struct standing *standing, struct shard_stat
         const struct tide_slice tenant = tide__blocks_at(&state->blocks, i)->tenant;
 
         concerns = !tide_slice_eq(tenant, last) && tide__state_tenant(state, tenant) == NULL &&
-                   owner_of(standing, tenant)->count > 0;
+                   tide__selectors_of(&standing->table, tenant)->count > 0;
         last = tenant;
     }
     return concerns;
@@ -288,7 +284,7 @@ void tide__standing_advance(struct shard *shard)
     state->standing_ms = now_ms;
     for (size_t i = 0; standing != NULL && i < TENANT_BUCKETS; i++)
         for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
-            note_changes(standing, tenant, before_ms, now_ms);
+            note_changes(standing, state, tenant, before_ms);
     if (standing != NULL && concerns_headless(standing, state))
         atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
     pthread_rwlock_unlock(&state->tenants_lock);
@@ -300,37 +296,40 @@ void tide__standing_advance(struct shard *shard)
 enum tide_err tide__hiding_begin(struct tide_ingester *ingester, const struct tide_select *select,
                                  const struct cover *cover, struct hiding *out)
 {
-    const struct owner *owner;
+    const struct tenant_selectors *owner;
 
     *out = (struct hiding){.standing = tide__standing_use(ingester),
                            .identity_seed = ingester->identity_seed};
     if (out->standing == NULL)
         return TIDE_OK;
-    owner = owner_of(out->standing, select->tenant);
+    owner = tide__selectors_of(&out->standing->table, select->tenant);
     out->tombstones = tide_mem_array(owner->count, sizeof(*out->tombstones));
     if (out->tombstones == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (; out->count < owner->count; out->count++)
-        out->tombstones[out->count] =
-            tombstone_of(&owner->list[out->count], select->tenant, INT64_MIN);
+    /* The logs of shards differ by a minute, or by a grace period. The earliest one counts. */
     for (size_t i = 0; i < cover->count; i++) {
-        int64_t now_ms;
-
+        if (cover->tenants[i] == NULL)
+            continue;
         /* The lock orders this reading and the changes that tide__standing_advance() notes. */
         pthread_rwlock_rdlock(&cover->states[i]->tenants_lock);
-        now_ms = cover->states[i]->standing_ms;
-        pthread_rwlock_unlock(&cover->states[i]->tenants_lock);
-        for (size_t k = 0; k < out->count; k++) {
-            const int64_t until_ms = hidden_until(&owner->list[k], now_ms);
-            uint64_t samples;
+        for (size_t k = 0; k < owner->count; k++) {
+            const struct tide_tombstone t =
+                tombstone_of(&owner->list[k], cover->states[i], select->tenant);
 
-            /* The logs of shards differ by a minute. */
-            if (until_ms > out->tombstones[k].max_ms)
-                out->tombstones[k].max_ms = until_ms;
+            if (out->count == 0 || t.max_ms < out->tombstones[k].max_ms)
+                out->tombstones[k] = t;
+        }
+        pthread_rwlock_unlock(&cover->states[i]->tenants_lock);
+        out->count = owner->count;
+    }
+    for (size_t k = 0; k < out->count; k++) {
+        const int64_t until_ms = out->tombstones[k].max_ms;
+        uint64_t samples;
+
+        for (size_t i = 0; i < cover->count; i++)
             if (until_ms >= select->mint_ms && until_ms != INT64_MIN && cover->tenants[i] != NULL)
                 out->in_heads |=
                     tide_head_has_before(cover->tenants[i]->head, until_ms + 1, &samples);
-        }
     }
     return TIDE_OK;
 }

@@ -94,6 +94,7 @@ void tide__state_unref(struct shard_state *state)
     tide__documents_deinit(&state->documents);
     tide__quotas_deinit(&state->quotas);
     tide__rules_deinit(&state->rules);
+    tide__rules_deinit(&state->grace.previous);
     pthread_rwlock_destroy(&state->tenants_lock);
     tide_mem_free(state);
 }

@@ -30,7 +30,7 @@ struct shard_time {
     int64_t newest_ms; /* The latest value of now_ms, plus the time since then. */
     int64_t ahead_ms;  /* The clock was ahead of now_ms by this at least, … */
     int64_t held_ms;   /* … for this long. */
-    int64_t pause_ms;  /* Retention deletes nothing until this much more time has passed. */
+    int64_t pause_ms;  /* What is left of the grace period of a retention (grace.c). */
     int64_t behind_ms; /* How long now_ms has been behind newest_ms. */
 };
 #define TIDE__TIME_NONE ((struct shard_time){.now_ms = INT64_MIN, .newest_ms = INT64_MIN})
@@ -40,7 +40,7 @@ struct shard_time {
  * because there is nothing to delete yet. */
 void tide__time_tell(struct shard_time *time, int64_t clock_ms, int64_t passed_ms);
 
-/* Makes retention delete nothing for TIDE__TIME_HELD_MS from now on. */
+/* Begins a grace period of TIDE__TIME_HELD_MS. */
 void tide__time_pause(struct shard_time *time);
 
 /* Returns whether a clock that shows clock_ms is behind the known time by more than the clocks of

@@ -49,6 +49,7 @@ enum tide_err tide__rules_wanted_set(struct tide_ingester *ingester,
     standing_before = ingester->standing;
     ingester->standing = standing;
     ingester->options.retention = options->retention;
+    ingester->options.downsamples = options->downsamples;
     ingester->options.tenant_count = options->tenant_count;
     ingester->options.tenants = tenants;
     ingester->options.tenants_max = options->tenants_max;
@@ -82,6 +83,8 @@ void tide__rules_wanted_write(struct tide_ingester *ingester, struct tide_buf *o
     rules.ahead_max_ms = options->ahead_max_ms;
     rules.tenants = options->tenants;
     rules.tenant_count = options->tenant_count;
+    rules.selectors = tide__standing_table(ingester->standing);
+    rules.downsamples = options->downsamples;
     if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)
         rules.series = options->limits;
     else

@@ -69,6 +69,28 @@ void store_clock_set(struct store *store, int64_t clock_ms)
     pthread_mutex_unlock(&store->ingester->lock);
 }
 
+void store_pass(struct store *store, int64_t ms)
+{
+    for (uint32_t i = 0; i < STORE_SHARDS; i++) {
+        uint64_t index;
+
+        for (int64_t left_ms = ms; left_ms > 0; left_ms -= TIDE__TIME_STEP_MS_MAX)
+            tide__clock_tell(store->ingester->shards[i], left_ms);
+        assert_int_equal(tide_ingester_digest_mark(store->ingester, i, &index), TIDE_OK);
+    }
+}
+
+void store_reload(struct store *store)
+{
+    pthread_mutex_lock(
+        &store->ingester->lock); /* The background thread would propose them later. */
+    assert_int_equal(tide_ingester_rules_set(store->ingester, &store->options), TIDE_OK);
+    for (uint32_t i = 0; i < STORE_SHARDS; i++)
+        tide__shard_rules_propose(store->ingester->shards[i]);
+    store_pass(store, 0);
+    pthread_mutex_unlock(&store->ingester->lock);
+}
+
 uint64_t store_seal(struct store *store, uint32_t shard, int64_t cut_ms)
 {
     Store__Seal message = STORE__SEAL__INIT;

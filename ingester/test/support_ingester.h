@@ -34,6 +34,11 @@ enum tide_err store_open_err(struct store *store, struct tide_diag *diag);
  * the logs of the open store know the time. Before the first call the clock is the machine's. */
 void store_clock_set(struct store *store, int64_t clock_ms);
 
+/* Lets this much time pass for the logs of the open store, while its clock stands still. */
+void store_pass(struct store *store, int64_t ms);
+/* Applies store->options as a reload does, and waits until all logs have them. */
+void store_reload(struct store *store);
+
 /* Begins to move the samples before cut_ms into blocks, or ends it for INT64_MIN. Returns the index
  * of the seal in the log. */
 uint64_t store_seal(struct store *store, uint32_t shard, int64_t cut_ms);

@@ -470,6 +470,7 @@ static void test_ingester__a_retention_that_comes_back_drops_what_came_without_i
         request_send(&request, now_ms + round, &out);
         assert_int_equal(out.reject_count, 0);
         request_deinit(&request);
+        store_pass(store, TIDE__TIME_HELD_MS);
         assert_true((strstr(read_all(store, "a", "x"), ":7") != NULL) == (round == 1));
         store_close(store);
     }
@@ -524,7 +525,7 @@ static void test_ingester__a_clock_that_is_set_back_is_told_at_once(void **state
     assert_int_equal(tide_ingester_digest_mark(store->ingester, 0, &index), TIDE_OK);
     pthread_mutex_lock(&store->ingester->lock); /* The background thread tells the time, too. */
     for (int round = 0; round < 2; round++) {
-        tide__clock_tell_due(shard);
+        tide__clock_tell_due(shard, false);
         /* Waits until it is applied. */
         (void)!tide_ingester_digest_mark(store->ingester, 0, &index);
         told_ms[round] = atomic_load(&shard->state->now_ms);
@@ -590,8 +591,6 @@ static void test_ingester__samples_of_the_future_are_refused(void **state)
 static void test_ingester__the_retention_goes_on_where_nobody_writes(void **state)
 {
     struct store *store = *state;
-    const struct timespec pause = {0, 10000000};
-    int64_t deadline_ms;
 
     store_open(store);
     for (int n = 0; n < 9; n++)
@@ -599,9 +598,7 @@ static void test_ingester__the_retention_goes_on_where_nobody_writes(void **stat
     store_close(store);
     store->options.retention.time_ms = HOUR_MS;
     store_open(store);
-    deadline_ms = tide_clock_mono_ms() + 30000;
-    while (read_all(store, "a", "x")[0] != '\0' && tide_clock_mono_ms() < deadline_ms)
-        nanosleep(&pause, NULL);
+    store_pass(store, TIDE__TIME_HELD_MS);
     assert_string_equal(read_all(store, "a", "x"), "");
 }
 

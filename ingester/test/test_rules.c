@@ -344,6 +344,70 @@ static void test_rules__rows_may_outlive_samples(void **state)
     }
 }
 
+static void test_rules__samples_stay_until_they_are_downsampled(void **state)
+{
+    const struct {
+        struct tide_retention retention;
+        int64_t late_max_ms; /* Of block 6, which has samples and no rows. */
+        const char *kept;
+    } cases[] = {
+        {{50, 0, {0, TIDE_ROWS_FOR_EVER}}, 300, "256"},
+        {{50, 0, {0, TIDE_ROWS_FOR_EVER}}, 150, "2356"}, /* It must be added to block 3 first. */
+        {{50, 0, {850, 0}}, 300, "46"},
+        {{50, 0, {0, 600}}, 300, ""}, /* Its rows would be too old as well. */
+        {{50, 0, {0, 0}}, 300, ""},
+        {{0, 100, {TIDE_ROWS_FOR_EVER, TIDE_ROWS_FOR_EVER}},
+         -100,
+         "123456"}, /* Nor for lack of room. */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct shard_rules with = {.retention = cases[i].retention, .downsamples = true};
+        struct blocks blocks = {0};
+
+        add_with_rows(&blocks);
+        add(&blocks, "t", 6, cases[i].late_max_ms, 100);
+        expire(&blocks, &with, 1000);
+        assert_string_equal(there(&blocks, "t"), cases[i].kept);
+        tide__blocks_deinit(&blocks);
+    }
+}
+
+static void test_rules__only_what_has_a_replacement_goes_in_a_grace_period(void **state)
+{
+    const struct {
+        struct tide_retention previous, retention;
+        const char *kept;
+    } cases[] = {
+        {{0, 0, {0, 0}}, {50, 0, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}}, {0, 39, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}}, {0, 0, {50, 0}}, "012345"},
+        {{0, 0, {0, 0}}, {50, 0, {TIDE_ROWS_FOR_EVER, TIDE_ROWS_FOR_EVER}}, "1245"},
+        {{0, 0, {0, 0}}, {50, 0, {0, TIDE_ROWS_FOR_EVER}}, "25"},
+        {{850, 0, {0, 0}}, {50, 0, {0, 0}}, "345"},
+        /* These rows are the best that is left. */
+        {{50, 0, {TIDE_ROWS_FOR_EVER, TIDE_ROWS_FOR_EVER}},
+         {50, 0, {0, TIDE_ROWS_FOR_EVER}},
+         "1245"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct shard_rules previous = {.retention = cases[i].previous},
+                                 with = {.retention = cases[i].retention};
+        struct blocks blocks = {0};
+
+        add_with_rows(&blocks);
+        expire(&blocks, &previous, 1000);
+        tide__blocks_expire(
+            &blocks, &with,
+            &(struct expiry){.now_ms = 1000, .newest_ms = 1000, .previous = &previous});
+        assert_string_equal(there(&blocks, "t"), cases[i].kept);
+        tide__blocks_deinit(&blocks);
+    }
+}
+
 /* Years of a tenant that reaches its bound. A fortnight's samples are made into rows when the next
  * one is over, if they are still there. */
 static void test_rules__rows_leave_room_for_new_samples(void **state)
@@ -413,6 +477,8 @@ int main(void)
         cmocka_unit_test(test_rules__know_when_they_keep_less),
         cmocka_unit_test(test_rules__know_how_long_rows_are_kept),
         cmocka_unit_test(test_rules__rows_may_outlive_samples),
+        cmocka_unit_test(test_rules__samples_stay_until_they_are_downsampled),
+        cmocka_unit_test(test_rules__only_what_has_a_replacement_goes_in_a_grace_period),
         cmocka_unit_test(test_rules__rows_leave_room_for_new_samples),
         cmocka_unit_test(test_rules__rows_go_with_samples_that_are_replaced),
     };

@@ -52,7 +52,8 @@ static void setting_deinit(struct setting *s)
 static void selectors_set(struct archived *a, const struct setting *s, size_t count)
 {
     a->store.options.selectors = (struct tide_selectors){s->list, count};
-    assert_int_equal(tide_ingester_rules_set(a->store.ingester, &a->store.options), TIDE_OK);
+    store_reload(&a->store);
+    store_pass(&a->store, TIDE__TIME_HELD_MS);
 }
 
 /* ---- The model ---- */

@@ -3,7 +3,7 @@ import os
 import time
 import unittest
 
-from clocks import DAY, HOUR, MINUTE, YEAR, Clock
+from clocks import DAY, HOUR, MINUTE, PASSED_TIME, YEAR, Clock
 from tidemark import Tidemark, histogram, v1_series
 
 
@@ -125,13 +125,22 @@ class Servers(WithClock):
         self.assertEqual(reply.status, 503, reply)
         self.assertIn(b"memory", reply.body)
 
-    def test_a_shorter_retention_deletes_and_says_so(self):
+    def test_a_shorter_retention_says_what_it_deletes_and_waits_for_an_hour(self):
+        self.clock = Clock(PASSED_TIME)
+        self.addCleanup(self.clock.close)
         now, tide = now_ms(), self.run_tide("--retention", "30d")
         self.assertEqual(tide.write(v1_series(name("old"), [(now - 10 * DAY * 1000, 1.0)])).status, 204)
         self.assertEqual(tide.write(v1_series(name("new"), [(now, 1.0)])).status, 204)
         tide.stop()
         tide.args = ["--retention", "2d"]
         tide.start()
+        line = tide.wait_for_log("the new retention will delete data")
+        for word in ("level=warn", "tenant=anonymous", "samples_max=1 ", "in_minutes=60"):
+            self.assertIn(word, line)
+        tide.kill()
+        tide.start()
+        self.assertEqual(self.count(tide, "last_over_time(old[20d])"), 1)
+        self.clock.pass_grace_period(tide)
         line = tide.wait_for_log("deleted samples older than the retention")
         for word in ("tenant=anonymous", "shard=", "samples=1", "series=1", "before=20", "retention=2d"):
             self.assertIn(word, line)

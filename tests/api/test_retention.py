@@ -1,7 +1,8 @@
-"""Retention by selector: samples past it are in no answer at once, and no longer in the files after blocks were merged."""
+"""Retention by selector: after its grace period, samples past it are in no answer, and no longer in the files after blocks were merged."""
 import time
 import unittest
 
+from clocks import PASSED_TIME, Clock
 from kept import ALL, Kept
 from tidemark import Tidemark
 
@@ -11,7 +12,9 @@ SELECTORS = "retention_selectors: [{match: '{__name__=~\"debug_.*\"}', retention
 
 class Selectors(unittest.TestCase):
     def setUp(self):
-        self.tide = Tidemark(config=CONFIG).start()
+        self.clock = Clock(PASSED_TIME)
+        self.addCleanup(self.clock.close)
+        self.tide = Tidemark(config=CONFIG, env=self.clock.env).start()
         self.addCleanup(self.tide.close)
         self.kept = Kept(self, int(time.time() * 1000))
         self.kept.write(self.tide)
@@ -25,14 +28,15 @@ class Selectors(unittest.TestCase):
     def merge(self):
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
 
-    def test_samples_are_hidden_at_once_and_erased_by_merging(self):
+    def test_samples_are_hidden_after_an_hour_and_erased_by_merging(self):
         left = {"keep": (1, 5, 20), "debug_a": (1,), "devs": (1, 5)}
-        self.kept.check(self.tide, ALL)
         self.configure(SELECTORS)
+        self.tide.wait_for_log("the new retention will delete data")
+        self.merge()
+        self.kept.check(self.tide, ALL)
+        self.kept.check_files(self.tide.data_dir, ALL)
+        self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, left)
-        self.configure("")  # Nothing was merged since.
-        self.kept.check(self.tide, ALL)
-        self.configure(SELECTORS)
         self.tide.kill()
         self.tide.start()
         self.kept.check(self.tide, left)
@@ -46,14 +50,15 @@ class Selectors(unittest.TestCase):
         left = {"keep": (1, 5), "debug_a": (1,), "devs": (1, 5, 20)}
         self.configure("limits: {tenants: [{name: anonymous, retention: 10d, retention_selectors: ["
                        "{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: 'devs{env=\"dev\"}', retention: 25d}]}]}\n")
+        self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, left)
         self.merge()
         self.kept.check(self.tide, left)
         self.kept.check_files(self.tide.data_dir, left)
 
-    def test_blocks_show_no_hidden_samples_either(self):
-        self.merge()
+    def test_hidden_samples_come_back_if_nothing_was_merged(self):
         self.configure(SELECTORS)
+        self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, {"keep": (1, 5, 20), "debug_a": (1,), "devs": (1, 5)})
         self.configure("")
         self.kept.check(self.tide, ALL)

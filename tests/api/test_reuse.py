@@ -6,17 +6,21 @@ from tidemark import Tidemark
 
 
 class Reuse(Reusing, unittest.TestCase):
+    def selectors(self):
+        return "retention_selectors: [%s]\n" % ", ".join("{match: 'load{instance=\"%d\"}', retention: %dh}" % pair for pair in enumerate(self.hours))
+
     def change(self):
-        """Now and then another retention by selector hides samples, or shows them again."""
+        """Now and then a longer retention by selector shows samples again. A shorter one would wait for an hour."""
         if self.random.randrange(12) > 0:
             return super().change()
-        selectors = ["{match: 'load{instance=\"%d\"}', retention: %dh}" % (i, self.random.randrange(1, 6)) for i in range(self.random.randrange(3))]
+        self.hours[self.random.randrange(3)] += 1
         with open(self.reader.config_path, "w") as f:
-            f.write("retention_selectors: [%s]\n" % ", ".join(selectors))
+            f.write(self.selectors())
         self.assertEqual(self.reader.request("POST", "/-/reload").status, 200)
 
     def test_answers_are_those_without_results_of_others(self):
-        with Tidemark(config="retention_selectors: []\n") as tide:
+        self.hours = [2, 2, 3]
+        with Tidemark(config=self.selectors()) as tide:
             self.begin(tide, tide, rounds=100)
             self.compare_answers()
             metrics = tide.metrics()

@@ -7,14 +7,14 @@ from cluster import Cluster
 from kept import ALL, Kept
 from tidemark import v1_series
 
-SELECTORS = "retention_selectors=[{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: 'devs', retention: 10d}]"
+SELECTORS = "retention_selectors: [{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: 'devs', retention: 10d}]"
 LEFT = {"keep": (1, 5, 20), "debug_a": (1,), "devs": (1, 5)}
 
 
 class Reading(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(distributors=1, queriers=1, shards=4)
+        cls.cluster = Cluster(distributors=1, queriers=1, shards=4, more=SELECTORS)
         try:
             cls.cluster.start()
             cls.cluster.wait_settled()
@@ -42,12 +42,11 @@ class Reading(unittest.TestCase):
     def test_selectors(self):
         kept = Kept(self, int(time.time() * 1000))
         kept.write(self.cluster.distributors[0])
-        kept.check(self.querier, ALL)
         code, text = self.cluster.cli("set", "retention_selectors=[{match: '{', retention: 3d}]", check=False)
         self.assertEqual((code, "retention_selectors[0].match" in text), (1, True), text)
+        self.assertIn("means minutes", self.cluster.cli("set", "retention=13m", check=False)[1])
         code, text = self.cluster.cli("set", "limits.tenants.a.retention_selectors=[]", check=False)
         self.assertEqual((code, "cannot be empty" in text), (1, True), text)
-        self.cluster.cli("set", SELECTORS)
         self.until(kept.check, self.querier, LEFT)
         for _ in range(5):  # By any replica.
             kept.check(self.querier, LEFT, consistency="any")
@@ -56,6 +55,11 @@ class Reading(unittest.TestCase):
         # The replaced blocks are removed a moment later.
         for node in self.cluster.ingesters:
             self.until(kept.check_files, node.data_dir, LEFT)
+        # A selector that would erase existing samples waits for an hour.
+        self.cluster.cli("set", "retention_selectors=[{match: keep, retention: 3d}]")
+        for node in self.cluster.ingesters:
+            node.wait_for_log("the new retention will delete data")
+        self.assertEqual(self.querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         self.cluster.cli("set", "retention_selectors=")
         kept.check(self.querier, LEFT, exemplars=ALL)
 

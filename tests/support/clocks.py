@@ -2,11 +2,12 @@
 import os
 import struct
 import tempfile
+import time
 
 # A library for LD_PRELOAD, built with the program.
 LIBRARY = os.environ.get("MOVED_CLOCK_LIBRARY", "build/release/tests/libmoved_clock.so")
 # The same for processes in which time passes: both clocks move.
-PASSED_TIME = "build/release/tests/libpassed_time.so"
+PASSED_TIME = os.path.join(os.path.dirname(LIBRARY), "libpassed_time.so")
 
 MINUTE, HOUR, DAY, YEAR = 60, 3600, 86400, 365 * 86400
 
@@ -22,7 +23,21 @@ class Clock:
         self.move(0)
 
     def move(self, seconds):
+        self.seconds = seconds
         os.pwrite(self.file.fileno(), struct.pack("=qq", seconds, seconds), 0)
+
+    def pass_grace_period(self, tide):
+        """Lets time pass until a changed retention applies in a process with PASSED_TIME. Longer steps would count as a halt of the process."""
+        def wait(what):
+            deadline = time.monotonic() + 90
+            while not what(tide.metrics()["tide_ingester_retention_grace_seconds"]):
+                assert time.monotonic() < deadline, "the grace period does not advance:\n" + tide.log()
+                time.sleep(0.05)
+
+        wait(lambda left: left > 0)
+        while (before := tide.metrics()["tide_ingester_retention_grace_seconds"]) > 0:
+            self.move(self.seconds + 16 * MINUTE)
+            wait(lambda left: left <= max(0, before - 15 * MINUTE))
 
     def close(self):
         self.file.close()

@@ -28,6 +28,8 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
                                           .tenants = config->tenants,
                                           .tenant_count = config->tenant_count,
                                           .selectors = config->selectors,
+                                          .downsamples = config->blocks_downsample &&
+                                                         config->blocks_store != NULL,
                                           .checkpoint_log_bytes = config->checkpoint_log_bytes,
                                           .disk_free_bytes_min = config->disk_free_bytes_min,
                                           .format_after_ms = config->format_after_ms,

@@ -109,6 +109,9 @@ struct tide_ingester_options {
     const struct tide_tenant_retention *tenants; /* By rising name, each once. Copied. */
     size_t tenant_count;
     struct tide_selectors selectors; /* For tenants that are not in the list. Copied. */
+    /* Compactors create downsampled blocks. If those are kept for longer than samples, samples stay
+     * until they are downsampled. */
+    bool downsamples;
     uint64_t checkpoint_log_bytes; /* A checkpoint of a shard is due when its log has grown by this
                                       much and by the size of the last checkpoint. */
     uint64_t disk_free_bytes_min;  /* Writes are refused while less is free. */
@@ -142,10 +145,11 @@ struct tide_ingester_options {
 TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
                                                    struct tide_ingester **out,
                                                    struct tide_diag *diag);
-/* Changes retention, tenants, selectors, tenants_max, limits and ahead_max_ms to
- * those of options; its other fields are ignored. The selectors count at once. The leader of each
- * shard writes the rest into its log a moment later, and it counts from there on. Threads: any.
- * Errors: TIDE_ERR_NO_MEMORY: nothing changes. */
+/* Changes retention, tenants, selectors, downsamples, tenants_max, limits and ahead_max_ms to those
+ * of options; its other fields are ignored. The leader of each shard writes them into its log a
+ * moment later, and they count from there on. If they would delete existing data of the shard, the
+ * previous retention applies for another hour. Threads: any. Errors: TIDE_ERR_NO_MEMORY: nothing
+ * changes. */
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_rules_set(struct tide_ingester *ingester,
                         const struct tide_ingester_options *options);
