@@ -102,7 +102,6 @@ static enum tide_err source_open(struct compaction *c, const struct tide_block_e
     struct tide_block_name name;
     struct tide_diag cause = {""};
     struct tide_blob blob;
-    const struct tide_block_info *info;
     enum tide_err err = tide_objects_get(c->shop->objects, name_text(entry, &name), &blob, diag);
 
     if (err == TIDE_OK)
@@ -110,20 +109,10 @@ static enum tide_err source_open(struct compaction *c, const struct tide_block_e
                                c->bytes_read, &blob);
     if (err != TIDE_OK)
         return err;
-    err = tide_block_open(&blob, c->cache, out, &cause);
+    err = tide_block_open_entry(&blob, entry, c->cache, out, &cause);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "%s: %s", name.text,
                              cause.text[0] != '\0' ? cause.text : tide_err_text(err));
-    info = tide_block_info(*out);
-    if (info->samples != entry->samples ||
-        (c->row_ms == 0 && (info->min_ms != entry->min_ms || info->max_ms != entry->max_ms)) ||
-        tide_level_row_ms(info->level) != c->row_ms || info->shard != entry->shard ||
-        !tide_slice_eq(tide_slice_str(info->tenant), entry->tenant))
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "%s: the block has %llu samples of tenant %s in shard %u, which does "
-                             "not match its entry in the catalog",
-                             name.text, (unsigned long long)info->samples, info->tenant,
-                             (unsigned)info->shard);
     return TIDE_OK;
 }
 

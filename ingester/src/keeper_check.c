@@ -15,10 +15,42 @@ TIDE_COUNTER(checked_bytes, "tide_ingester_blocks_checked_bytes_total", "",
 TIDE_COUNTER(damaged, "tide_ingester_blocks_damaged_total", "",
              "Damaged blocks that were found on the disk of this node.");
 
-enum tide_err tide__keeper_verify(const struct tide_blob *file, struct tide_diag *diag)
+/* Gets the entry of a block, whose tenant is copied to `tenant`. Returns false if no shard on this
+ * node lists it. */
+static bool entry_find(struct keeper *keeper, uint32_t shard_id, const char *name,
+                       uint8_t tenant[TIDE_BLOCK_TENANT_BYTES_MAX], struct tide_block_entry *out)
 {
+    struct shard *shard = tide__shard_use(keeper->ingester, shard_id);
+    const struct tide_block_entry *entry;
+    struct shard_state *state;
+    bool found;
+
+    if (shard == NULL)
+        return false;
+    state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    entry = tide__blocks_find(&state->blocks, tide_slice_str(name));
+    found = entry != NULL && entry->tenant.len <= TIDE_BLOCK_TENANT_BYTES_MAX;
+    if (found) {
+        memcpy(tenant, entry->tenant.ptr, entry->tenant.len);
+        *out = *entry;
+        out->tenant.ptr = tenant;
+        out->name = tide_slice_str(name);
+    }
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return found;
+}
+
+enum tide_err tide__keeper_verify(struct keeper *keeper, uint32_t shard, const char *name,
+                                  const struct tide_blob *file, struct tide_diag *diag)
+{
+    uint8_t tenant[TIDE_BLOCK_TENANT_BYTES_MAX];
+    struct tide_block_entry entry;
     struct tide_block *block;
-    enum tide_err err = tide_block_open(file, NULL, &block, diag);
+    enum tide_err err = tide_block_open_entry(
+        file, entry_find(keeper, shard, name, tenant, &entry) ? &entry : NULL, NULL, &block, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -39,7 +71,7 @@ static void check(struct keeper *keeper, uint32_t shard, const char *name)
     if (err != TIDE_OK)
         return; /* It was removed, or the next comparison finds that it is missing. */
     bytes = file.size;
-    err = tide__keeper_verify(&file, &diag);
+    err = tide__keeper_verify(keeper, shard, name, &file, &diag);
     tide_metric_add(&checked_bytes, (int64_t)bytes);
     tide__keeper_pace(keeper, began_ms, bytes);
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)

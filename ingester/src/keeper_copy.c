@@ -43,7 +43,7 @@ static enum tide_err copy_from(struct keeper *keeper, uint32_t node, uint32_t sh
                             "says",
                             name, node);
     } else if (err == TIDE_OK) {
-        err = tide__keeper_verify(&file, diag);
+        err = tide__keeper_verify(keeper, shard, name, &file, diag);
     }
     if (err == TIDE_OK)
         err = tide_objects_put(keeper->folder, name, keeper->copy_path, diag);

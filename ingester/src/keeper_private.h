@@ -105,9 +105,10 @@ bool tide__keeper_copy(struct keeper *keeper);
 
 /* ---- keeper_check.c ---- */
 
-/* Reads and checks the file, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is damaged;
- * those of reading. */
-TIDE_CHECK_RESULT enum tide_err tide__keeper_verify(const struct tide_blob *file,
+/* Reads and checks the file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is
+ * damaged or is another block; those of reading. */
+TIDE_CHECK_RESULT enum tide_err tide__keeper_verify(struct keeper *keeper, uint32_t shard,
+                                                    const char *name, const struct tide_blob *file,
                                                     struct tide_diag *diag);
 /* Notes the blocks whose turn to be read has come since the last call. files has all blocks. */
 void tide__keeper_check_plan(struct keeper *keeper, const struct files *files);

@@ -162,6 +162,17 @@ enum tide_err tide__call_grow(struct call *call, void **items, size_t *capacity,
 
 /* ---- The frame of a call ---- */
 
+/* Implements tide_query_limits.stalled: queries that need no block go on meanwhile. */
+static bool make_way(void *context)
+{
+    struct call *call = context;
+
+    if (tide_http_slot_release(call->slot))
+        return true;
+    atomic_store(&call->limits.shard_lost, true); /* A retry would hold the thread as well. */
+    return false;
+}
+
 static void cancel(void *context)
 {
     struct call *call = context;
@@ -204,6 +215,9 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
     call->limits.budget = tide__share_budget(call->share);
     call->limits.samples_max = bounds.samples_max;
     call->limits.series_max = bounds.series_max;
+    call->slot = tide_http_slot();
+    call->limits.stalled = make_way;
+    call->limits.stalled_context = call;
     tide_http_on_gone(x, cancel, call);
     tide_http_bound_writes(x, call->limits.deadline_mono_ms, &call->limits.canceled);
     return TIDE_OK;

@@ -48,6 +48,7 @@ struct missing_shard {
 struct call {
     struct tide_querier *querier;
     struct tide_http_exchange *x;
+    struct tide_http_slot *slot;
     struct tide_slice tenant;
     struct tide_arena *arena;
     struct tide_querier_bounds bounds; /* In force when the call began. */

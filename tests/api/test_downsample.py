@@ -8,6 +8,8 @@ import tempfile
 import time
 import unittest
 
+from backups import run
+from clocks import PASSED_TIME, Clock
 from cluster import Cluster
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
 
@@ -57,8 +59,8 @@ class Downsample(unittest.TestCase):
         self.first = (now // FORTNIGHT - 5) * FORTNIGHT + 9 * DAY # Five days of one fortnight, and the next whole.
         self.end = (now // FORTNIGHT - 3) * FORTNIGHT
 
-    def start(self, config):
-        tide = Tidemark(config=config)
+    def start(self, config, **options):
+        tide = Tidemark(config=config, **options)
         self.addCleanup(tide.close)
         return tide.start()
 
@@ -176,14 +178,17 @@ class Downsample(unittest.TestCase):
         self.assertEqual(tide.write(v1_series({"__name__": "late"}, new)).status, 204)
         exact = self.range(tide, query, **day)[0]
         self.assertNotEqual(exact, before)
-        self.assertEqual(self.range(tide, query, max_source_resolution="auto", **day)[0], before)
+        self.assertEqual(self.range(tide, query.replace("|late", ""), max_source_resolution="auto", **day)[0], before)
+        self.assertEqual(self.instant(tide, "count_over_time(late[2d])", self.first + 9 * DAY, max_source_resolution="auto"), (100, []))
         self.compact(tide)
         self.assertEqual(self.range(tide, query, **day)[0], exact)
         self.assertEqual(self.range(tide, query, max_source_resolution="auto", **day)[0], exact)
 
     def test_rows_outlive_samples(self):
         on = "shards: 1\nretention: %s\nblocks: {downsample: true%s}\n"
-        tide = self.start(on % ("0s", ""))
+        clock = Clock(PASSED_TIME)
+        self.addCleanup(clock.close)
+        tide = self.start(on % ("0s", ""), env=clock.env)
         write_all(tide, self.first, self.end)
         self.compact(tide)
         self.assertEqual(self.row_blocks(tide), [5, 5, 60, 60]) # Of two fortnights.
@@ -215,9 +220,61 @@ class Downsample(unittest.TestCase):
 
         # No new rows are created. Existing rows stay and are used as before.
         self.again(tide, on.replace("true", "false") % ("30d", ", retention_1h: 0s"))
+        self.assertEqual(self.status(tide)["blocks"], 4)
+        clock.pass_grace_period(tide)
         self.wait_until(lambda: self.status(tide)["blocks"] == 2)
         for query in ("count_over_time(h[1h])", "last_over_time(h[1h])", "histogram_avg(avg_over_time(h[3h]))"):
             self.assert_same(before[query], self.range(tide, query, **inside)[0], query, True)
+
+    def write_minutes(self, tide, name, first, hours):
+        """Writes 1 every minute, in the series 0 to 7."""
+        samples = [(first + 7000 + i * STEP, 1.0) for i in range(60 * hours)]
+        self.assertEqual(tide.write(b"".join(v1_series({"__name__": name, "i": str(i)}, samples) for i in range(8))).status, 204)
+
+    def instant(self, tide, query, at, **params):
+        """Returns the only value or None, and the warnings."""
+        answer = tide.get("/api/v1/query", query=query, time=at / 1000, **params).json()
+        return next((float(s["value"][1]) for s in answer["data"]["result"]), None), answer.get("warnings", [])
+
+    def only_rows(self, config):
+        """Turns on downsampling in a store with an old day of "theirs", together with a retention that is shorter. Returns the store."""
+        tide = self.start("shards: 2\n")
+        self.write_minutes(tide, "theirs", self.first, 24)
+        config = "shards: 2\nretention: 30d\nblocks: {downsample: true, %s}\n" % config
+        self.again(tide, config)
+        self.compact(tide)
+        self.again(tide, config + "limits: {tenants_max: 99}\n")  # New rules make the retention run now.
+        self.wait_until(lambda: self.status(tide)["samples"] == 0)
+        self.assertEqual(self.instant(tide, "sum(count_over_time(theirs[1d]))", self.first + DAY), (8 * 1440, []))
+        return tide
+
+    def test_a_window_shorter_than_a_row_gets_a_warning(self):
+        tide, noon = self.only_rows("retention_1h: 0s"), self.first + DAY // 2
+        for query in ("sum(sum_over_time(theirs[5m]))", "sum(count_over_time(theirs[59m]))", "max(max_over_time(theirs[1m]))"):
+            value, warnings = self.instant(tide, query, noon)
+            self.assertEqual((value, len(warnings)), (None, 1), query)
+            self.assertIn("resolution of 1h", warnings[0])
+        self.assertEqual(self.instant(tide, "sum(sum_over_time(theirs[1h]))", noon), (8 * 60, []))
+        self.assertEqual(self.instant(tide, "sum(sum_over_time(others[5m]))", noon), (None, []))
+        self.assertEqual(len(self.instant(tide, "count(theirs)", noon)[1]), 1)
+        self.assertEqual(self.instant(tide, "count(theirs)", noon, lookback_delta="1h"), (8, []))
+
+    def test_restored_rows_stand_only_for_what_they_have(self):
+        source, noon = self.only_rows("retention_5m: 0s, retention_1h: 0s"), self.first + DAY // 2
+        target = self.start("shards: 1\n")  # Its configuration knows nothing of rows.
+        self.write_minutes(target, "mine", self.first, 24)
+        self.write_minutes(target, "theirs", self.first + DAY // 2, 24)  # Half of them are in the rows, too.
+        with tempfile.TemporaryDirectory() as place:
+            run("backup", source, place)
+            run("restore", target, place)
+        for _ in ("in memory", "in blocks"):
+            for resolution in ("0", "1h"):
+                for query, at, value in (("sum(count_over_time(mine[2d]))", noon + DAY, 1440), ("sum(sum_over_time(theirs[2d]))", noon + DAY, 2160),
+                                         ("sum(sum_over_time(theirs[1h]))", noon + 3600000, 60), ("sum(avg_over_time(theirs[1d]))", noon, 1)):
+                    self.assertEqual(self.instant(target, query, at, max_source_resolution=resolution), (8 * value, []), query)
+            # The window ends inside of a row that the target also has samples of.
+            self.assertEqual(self.instant(target, "sum(sum_over_time(theirs[10m]))", noon + 32 * STEP), (8 * 10, []))
+            self.compact(target)
 
 
 if __name__ == "__main__":

@@ -224,18 +224,6 @@ enum tide_err backup_write(struct backup_place *place, const Backup__Backup *bac
 
 /* ---- Blocks ---- */
 
-static enum tide_err check_content(struct tide_block *block, const struct tide_block_entry *entry,
-                                   struct tide_diag *diag)
-{
-    const struct tide_block_info *info = tide_block_info(block);
-
-    if (info->samples != entry->samples || info->shard != entry->shard ||
-        tide_level_row_ms(info->level) != tide_level_row_ms(entry->level) ||
-        !tide_slice_eq(tide_slice_str(info->tenant), entry->tenant))
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "it is another block than the listed one");
-    return tide_block_verify(block, diag);
-}
-
 enum tide_err backup_check_block(const struct tide_blob *file, const struct tide_block_entry *entry,
                                  struct tide_diag *diag)
 {
@@ -250,9 +238,9 @@ enum tide_err backup_check_block(const struct tide_blob *file, const struct tide
                              "%.*s is damaged: it has %" PRIu64 " bytes instead of %" PRIu64,
                              TIDE_SLICE_ARGS(entry->name), blob.size, entry->bytes);
     }
-    err = tide_block_open(&blob, NULL, &block, &cause);
+    err = tide_block_open_entry(&blob, entry, NULL, &block, &cause);
     if (err == TIDE_OK)
-        err = check_content(block, entry, &cause);
+        err = tide_block_verify(block, &cause);
     tide_block_unref(block);
     if (err == TIDE_OK)
         return TIDE_OK;

@@ -316,7 +316,6 @@ struct config {
     uint64_t blocks_merge_bytes_per_s; /* 0: no bound. */
     bool http_status_flags;
     bool blocks_downsample;
-    bool blocks_have_rows;    /* Blocks with rows are made, or may be left from before. */
     struct config_file_s3 s3; /* As in the file. */
     uint32_t roles;           /* Bits of enum config_role. Without a cluster: CONFIG_ROLES_ALL. */
     const char *role_names;   /* The roles as text. */

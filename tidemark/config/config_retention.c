@@ -51,15 +51,6 @@ static enum tide_err settle_rows(const char *key_prefix, const struct given *giv
     return err;
 }
 
-static bool has_rows(const struct given *given)
-{
-    bool has = false;
-
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
-        has = has || given->rows[i] != NULL;
-    return has;
-}
-
 /* Settles the retention of one tenant, or that of all others. key_prefix is the place of the keys
  * in the file. Missing values are those of fallback. has_blocks: there may be a store of blocks. */
 static enum tide_err settle(const char *key_prefix, const struct given *given,
@@ -153,7 +144,6 @@ enum tide_err config_settle_retention(const struct config_file *file,
     if (err == TIDE_OK)
         err = settle_selectors("", &file->retention_selectors, has_blocks, out, &out->retention,
                                &out->selectors, diag);
-    out->blocks_have_rows = out->blocks_downsample || has_rows(&given);
     if (err != TIDE_OK)
         return err;
     out->tenants = tide_mem_array(limits->tenants_count + 1, sizeof(*out->tenants));
@@ -166,7 +156,6 @@ enum tide_err config_settle_retention(const struct config_file *file,
                                   .rows = {tenant->retention_5m, tenant->retention_1h}};
         char key[64];
 
-        out->blocks_have_rows = out->blocks_have_rows || has_rows(&own);
         snprintf(key, sizeof(key), "limits.tenants[%zu].name", i);
         out->tenants[i].tenant = tide_slice_str(tenant->name);
         err = tide_tenant_check(key, out->tenants[i].tenant, diag);

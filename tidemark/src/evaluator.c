@@ -18,7 +18,6 @@ enum tide_err evaluator_open(const struct config *config, struct common *common,
                              const struct tide_source *heads, struct evaluator **out)
 {
     const struct tide_engine_options engine = {.threads = config->query_threads,
-                                               .has_rows = true,
                                                .cache_bytes_max = config->query_cache_bytes_max};
     struct tide_tier_options tier = process_tier_options(config, common);
     struct tide_parts_options parts = {.others = heads};

@@ -257,7 +257,6 @@ static enum tide_err make_engine(struct process *process)
     const struct config *c = process->config;
     const struct tide_engine_options options = {.threads = c->query_threads,
                                                 .lookback_ms = c->query_lookback_ms,
-                                                .has_rows = c->in_cluster || c->blocks_have_rows,
                                                 .has_parts = c->in_cluster,
                                                 .cache_bytes_max = c->query_cache_bytes_max,
                                                 .selects = tide_metric_usage_note,

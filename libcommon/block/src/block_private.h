@@ -201,4 +201,8 @@ struct tide_block {
     _Atomic uint64_t fingerprint_seed; /* Seed plus 1; 0 if there is none yet. */
 };
 
+/* Computes tide_block_info.tail_hash of a file. Errors: those of files. */
+TIDE_CHECK_RESULT enum tide_err tide__block_tail_hash(const char *path, uint64_t *out,
+                                                      struct tide_diag *diag);
+
 #endif

@@ -8,11 +8,13 @@
 #include "tide/base/search.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #define SLICE_MS_MAX ((int64_t)1 << 40)
 #define TABLE_PIECE_BYTES ((size_t)1 << 20)
 
 struct tide_block_builder {
+    char *path;
     struct tide_file_writer *writer;
     bool high_compression;
     struct tide_index *index;
@@ -46,6 +48,7 @@ void tide_block_builder_abort(struct tide_block_builder *b)
     }
     tide_mem_free(b->open);
     tide_mem_free(b->pages);
+    tide_mem_free(b->path);
     tide_buf_deinit(&b->raw);
     tide_buf_deinit(&b->stored);
     tide_mem_free(b);
@@ -72,7 +75,10 @@ enum tide_err tide_block_builder_new(const struct tide_block_builder_options *op
     b->info.min_ms = INT64_MAX;
     b->info.max_ms = INT64_MIN;
     b->arena = tide_arena_new(0);
-    err = b->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_index_new(&b->index);
+    b->path = tide_mem_alloc(strlen(path) + 1);
+    if (b->path != NULL)
+        memcpy(b->path, path, strlen(path) + 1);
+    err = b->arena == NULL || b->path == NULL ? TIDE_ERR_NO_MEMORY : tide_index_new(&b->index);
     if (err == TIDE_OK)
         err = tide_file_writer_begin(path, &b->writer, diag);
     if (err == TIDE_OK)
@@ -396,6 +402,11 @@ enum tide_err tide_block_builder_finish(struct tide_block_builder *b, struct tid
         b->info.bytes = tide_file_writer_bytes(b->writer);
         err = tide_file_writer_commit(b->writer, diag);
         b->writer = NULL; /* tide_file_writer_commit() has freed it, even if it failed. */
+    }
+    if (err == TIDE_OK) {
+        err = tide__block_tail_hash(b->path, &b->info.tail_hash, diag);
+        if (err != TIDE_OK)
+            (void)unlink(b->path);
         *info = b->info;
     }
     tide_block_builder_abort(b);

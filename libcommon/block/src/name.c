@@ -91,5 +91,6 @@ struct tide_block_entry tide_block_entry_of(const struct tide_block_info *info,
                                      .max_ms = info->max_ms,
                                      .bytes = info->bytes,
                                      .series = info->series,
-                                     .samples = info->samples};
+                                     .samples = info->samples,
+                                     .tail_hash = info->tail_hash};
 }

@@ -1,6 +1,7 @@
 /* Opens blocks: reads footer, properties, page table and index. */
 #include "block_private.h"
 
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
 
 /* The end of the file is read at once. For most blocks it contains everything but the pages. */
@@ -145,13 +146,55 @@ static enum tide_err sections_open(struct opening *o, struct tide_diag *diag)
     return err == TIDE_OK ? index_open(o, &footer.index, diag) : err;
 }
 
-/* Opens one copy of the block. If that fails, the file stays open. */
-static enum tide_err open_copy(const struct tide_blob *file, struct tide_block_cache *cache,
-                               struct tide_block **out, struct tide_diag *diag)
+static enum tide_err tail_read(const struct tide_blob *file, struct tide_buf *tail, uint64_t *hash,
+                               struct tide_diag *diag)
+{
+    const uint64_t bytes = file->size < TAIL_BYTES ? file->size : TAIL_BYTES;
+    const enum tide_err err =
+        file->read(file->context, file->size - bytes, (size_t)bytes, tail, diag);
+
+    if (err == TIDE_OK)
+        *hash = tide_hash64(tide_buf_view(tail), 0);
+    return err;
+}
+
+enum tide_err tide__block_tail_hash(const char *path, uint64_t *out, struct tide_diag *diag)
+{
+    struct tide_buf tail = {0};
+    struct tide_blob file;
+    enum tide_err err = tide_blob_open_file(path, &file, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tail_read(&file, &tail, out, diag);
+    tide_buf_deinit(&tail);
+    tide_blob_close(&file);
+    return err;
+}
+
+/* The entry of a downsampled block has the times of its samples, which the block does not know. */
+static enum tide_err entry_check(const struct tide_block_info *info,
+                                 const struct tide_block_entry *entry, struct tide_diag *diag)
+{
+    const int64_t row_ms = tide_level_row_ms(entry->level);
+
+    if (tide_slice_eq(tide_slice_str(info->tenant), entry->tenant) && info->shard == entry->shard &&
+        tide_level_row_ms(info->level) == row_ms && info->samples == entry->samples &&
+        (row_ms > 0 || (info->min_ms == entry->min_ms && info->max_ms == entry->max_ms)) &&
+        (entry->tail_hash == 0 || info->tail_hash == entry->tail_hash))
+        return TIDE_OK;
+    /* The text says nothing about the content, which may be another tenant's. */
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: it is another block than the listed one");
+}
+
+/* Opens one copy of the block. If that fails, the file stays open. entry may be NULL. */
+static enum tide_err open_copy(const struct tide_blob *file, const struct tide_block_entry *entry,
+                               struct tide_block_cache *cache, struct tide_block **out,
+                               struct tide_diag *diag)
 {
     struct tide_block *block = tide_mem_new(sizeof(*block));
     struct opening o = {.block = block};
-    const uint64_t tail = file->size < TAIL_BYTES ? file->size : TAIL_BYTES;
+    uint64_t tail_hash = 0;
     enum tide_err err = TIDE_OK;
 
     if (block == NULL)
@@ -164,11 +207,14 @@ static enum tide_err open_copy(const struct tide_blob *file, struct tide_block_c
     if (file->size < TIDE__BLOCK_MAGIC_BYTES + TIDE__FOOTER_BYTES)
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: a file of %llu bytes is too short",
                             (unsigned long long)file->size);
-    o.tail_offset = file->size - tail;
     if (err == TIDE_OK)
-        err = file->read(file->context, o.tail_offset, (size_t)tail, &o.tail, diag);
+        err = tail_read(file, &o.tail, &tail_hash, diag);
+    o.tail_offset = file->size - o.tail.len;
     if (err == TIDE_OK)
         err = sections_open(&o, diag);
+    block->info.tail_hash = tail_hash;
+    if (err == TIDE_OK && entry != NULL)
+        err = entry_check(&block->info, entry, diag);
     tide_buf_deinit(&o.tail);
     tide_buf_deinit(&o.stored);
     tide_buf_deinit(&o.raw);
@@ -184,13 +230,21 @@ static enum tide_err open_copy(const struct tide_blob *file, struct tide_block_c
 enum tide_err tide_block_open(const struct tide_blob *file, struct tide_block_cache *cache,
                               struct tide_block **out, struct tide_diag *diag)
 {
+    return tide_block_open_entry(file, NULL, cache, out, diag);
+}
+
+enum tide_err tide_block_open_entry(const struct tide_blob *file,
+                                    const struct tide_block_entry *entry,
+                                    struct tide_block_cache *cache, struct tide_block **out,
+                                    struct tide_diag *diag)
+{
     struct tide_blob copy = *file;
-    enum tide_err err = open_copy(&copy, cache, out, diag);
+    enum tide_err err = open_copy(&copy, entry, cache, out, diag);
 
     for (int i = 0; i < OTHER_COPIES_MAX && err == TIDE_ERR_CORRUPT && copy.doubt != NULL &&
                     copy.doubt(copy.context, &copy.size);
          i++)
-        err = open_copy(&copy, cache, out, diag);
+        err = open_copy(&copy, entry, cache, out, diag);
     if (err != TIDE_OK)
         tide_blob_close(&copy);
     return err;

@@ -160,8 +160,12 @@ static enum tide_err page_load(struct reader *rd, size_t number, tide__page_slot
     }
     err = tide_mem_grow((void **)&rd->unkept, &rd->unkept_capacity, rd->unkept_count + 1,
                         sizeof(struct tide__page *));
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        const struct tide_waiter before = tide_waiter_set(tide_query_waiter(rd->set->limits));
+
         err = tide__block_page(rd->set->block, number, &page, rd->diag);
+        tide_waiter_set(before);
+    }
     if (err != TIDE_OK)
         return err;
     if (!page_stays(rd->set, slot, &page)) {

@@ -70,9 +70,12 @@ static void run(struct tide_http_exchange *x)
 /* ---- Threads ---- */
 
 /* State of the current thread. */
-static _Thread_local struct {
+static _Thread_local struct tide_http_slot {
     struct tide__http_pool *pool; /* NULL if the thread does not belong to a pool. */
-    uint16_t *running;            /* Number of running requests of its tenant. */
+    /* Guarded by the pool's lock. */
+    uint16_t *running; /* Number of running requests of its tenant. */
+    bool stalled;      /* It is replaced while it waits for its client. */
+    bool released;     /* It is replaced until its request ends. */
 } self;
 
 static uint16_t *running_of(struct tide__http_pool *pool, struct tide_slice tenant)
@@ -106,10 +109,10 @@ static void begin_locked(struct tide__http_pool *pool, uint16_t *running)
     pool->working++;
 }
 
-static void end_locked(struct tide__http_pool *pool)
+static void end_locked(struct tide_http_slot *slot)
 {
-    --*self.running;
-    pool->working--;
+    --*slot->running;
+    slot->pool->working--;
 }
 
 static struct tide_http_exchange *pop_locked(struct tide__http_pool *pool)
@@ -148,7 +151,11 @@ static void *work(void *argument)
         run(x);
         pthread_mutex_lock(&pool->lock);
         thread->taken = 0;
-        end_locked(pool);
+        if (self.released)
+            pool->stalled--;
+        else
+            end_locked(&self);
+        self.released = false;
     }
     pthread_mutex_unlock(&pool->lock);
     return NULL;
@@ -175,6 +182,19 @@ static bool has_thread_locked(struct tide__http_pool *pool)
            (pool->working + pool->stalled < pool->thread_count || add_thread_locked(pool));
 }
 
+/* Lets another thread take the place of this one, unless stalled_max are replaced already. */
+static bool replace_locked(struct tide_http_slot *slot, uint32_t stalled_max)
+{
+    struct tide__http_pool *pool = slot->pool;
+
+    if (pool->stalled >= stalled_max || !has_thread_locked(pool))
+        return false;
+    end_locked(slot);
+    pool->stalled++;
+    pthread_cond_signal(&pool->arrived);
+    return true;
+}
+
 bool tide__http_pool_stall(void)
 {
     struct tide__http_pool *pool = self.pool;
@@ -183,12 +203,7 @@ bool tide__http_pool_stall(void)
     if (pool == NULL)
         return false;
     pthread_mutex_lock(&pool->lock);
-    replaced = pool->stalled < STALLED_MAX && has_thread_locked(pool);
-    if (replaced) {
-        end_locked(pool);
-        pool->stalled++;
-        pthread_cond_signal(&pool->arrived);
-    }
+    replaced = self.stalled = !self.released && replace_locked(&self, STALLED_MAX);
     pthread_mutex_unlock(&pool->lock);
     return replaced;
 }
@@ -198,9 +213,29 @@ void tide__http_pool_go_on(void)
     struct tide__http_pool *pool = self.pool;
 
     pthread_mutex_lock(&pool->lock);
+    self.stalled = false;
     pool->stalled--;
     begin_locked(pool, self.running);
     pthread_mutex_unlock(&pool->lock);
+}
+
+struct tide_http_slot *tide_http_slot(void)
+{
+    return &self;
+}
+
+bool tide_http_slot_release(struct tide_http_slot *slot)
+{
+    bool replaced;
+
+    if (slot->pool == NULL)
+        return true;
+    pthread_mutex_lock(&slot->pool->lock);
+    if (!slot->released && !slot->stalled) /* The other half stays for slow clients. */
+        slot->released = replace_locked(slot, STALLED_MAX / 2);
+    replaced = slot->released || slot->stalled;
+    pthread_mutex_unlock(&slot->pool->lock);
+    return replaced;
 }
 
 enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenant_threads,

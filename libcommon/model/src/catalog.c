@@ -13,6 +13,7 @@ void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__Bl
     out->bytes = entry->bytes;
     out->series = entry->series;
     out->samples = entry->samples;
+    out->tail_hash = entry->tail_hash;
     out->shard = entry->shard;
     out->index = entry->index;
 }
@@ -49,7 +50,8 @@ enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
                                      .max_ms = message->max_ms,
                                      .bytes = message->bytes,
                                      .series = message->series,
-                                     .samples = message->samples};
+                                     .samples = message->samples,
+                                     .tail_hash = message->tail_hash};
     return TIDE_OK;
 }
 

@@ -17,6 +17,25 @@ enum tide_err tide_query_check(const struct tide_query_limits *limits)
     return TIDE_OK;
 }
 
+/* Implements tide_waiter.check; context is the limits. */
+static enum tide_err check_wait(const void *context, bool stalled)
+{
+    const struct tide_query_limits *limits = context;
+    const enum tide_err err = tide_query_check(limits);
+
+    if (err != TIDE_OK || !stalled)
+        return err;
+    while (limits != NULL && limits->stalled == NULL)
+        limits = limits->whole;
+    return limits == NULL || limits->stalled(limits->stalled_context) ? TIDE_OK
+                                                                      : TIDE_ERR_UNAVAILABLE;
+}
+
+struct tide_waiter tide_query_waiter(const struct tide_query_limits *limits)
+{
+    return (struct tide_waiter){limits == NULL ? 0 : limits->deadline_mono_ms, check_wait, limits};
+}
+
 static void raise_peak(_Atomic uint64_t *peak, uint64_t value)
 {
     uint64_t seen = atomic_load_explicit(peak, memory_order_relaxed);

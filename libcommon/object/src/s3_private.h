@@ -49,6 +49,9 @@ struct tide__s3 {
     size_t idle_count, handle_count;
     /* Relaxed: checked often and without the lock, while data is transferred. */
     atomic_bool canceled;
+    /* On the monotonic clock: when the server last answered, and until when it counts as stalled
+     * for requests that have not waited yet. Relaxed: hints. */
+    _Atomic int64_t answered_ms, stalled_until_ms;
 
     enum tide__s3_role role;
     pthread_mutex_t keys_lock;   /* Guards the following fields. Not held while keys are fetched. */
@@ -128,7 +131,7 @@ struct tide__s3_answer {
 /* Sends a request, and repeats it until it is answered, the deadline passes, or repeating cannot
  * help. Errors, which name the object and the server's reason: TIDE_ERR_NOT_FOUND;
  * TIDE_ERR_UNAVAILABLE, it may work later; TIDE_ERR_IO, it will not; TIDE_ERR_CANCELED;
- * TIDE_ERR_NO_MEMORY. */
+ * TIDE_ERR_NO_MEMORY; those of tide_waiter_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__s3_do(struct tide__s3 *s3,
                                             const struct tide__s3_request *request,
                                             struct tide__s3_answer *answer, struct tide_diag *diag);

@@ -6,6 +6,7 @@
 #include "tide/base/cond.h"
 #include "tide/base/hash.h"
 #include "tide/base/metrics.h"
+#include "tide/base/waiter.h"
 
 #include <curl/curl.h>
 #include <errno.h>
@@ -18,6 +19,8 @@
 #define WAIT_MIN_MS 100
 #define WAIT_MAX_MS 5000
 #define CONNECT_MS 5000
+/* After a request has found the server stalled, others know it at once for this long. */
+#define STALLED_MS 5000
 /* The slowest connection with which a part can still be sent before its deadline. */
 #define SENT_BYTES_PER_MS_MIN 128u
 #define ERROR_BYTES_MAX 65536u
@@ -32,10 +35,18 @@ TIDE_COUNTER(received_bytes, "tide_object_s3_received_bytes_total", "",
 TIDE_HISTOGRAM_SECONDS(request_seconds, "tide_object_s3_request_seconds", "",
                        "From sending a request to S3 to the last byte of its answer.");
 
+/* The parts that all tries share. */
+struct prepared {
+    struct tide_buf url;
+    struct curl_slist *headers;
+    int64_t begin_ms, deadline_ms; /* On the monotonic clock. */
+};
+
 /* One try of a request. */
 struct transfer {
     struct tide__s3 *s3;
     const struct tide__s3_request *request;
+    const struct prepared *prepared;
     struct tide__s3_answer *answer;
     CURL *handle;
     struct tide__s3_keys *keys;
@@ -43,6 +54,8 @@ struct transfer {
     size_t sent;             /* Bytes of the request's body sent so far. */
     size_t into_len_before;  /* Length of request->into before this try. */
     struct tide_buf error;   /* Body of an answer whose status is not 2xx. */
+    curl_off_t moved;        /* Bytes in both directions at the last progress report. */
+    enum tide_err aborted;   /* Why the progress callback has ended the try. */
     bool too_long;
     char range[64]; /* Expected beginning of the Content-Range header, such as "bytes 0-9/". */
     bool range_seen;
@@ -55,28 +68,58 @@ static bool canceled(struct tide__s3 *s3, const struct tide__s3_request *request
     return !request->even_canceled && atomic_load_explicit(&s3->canceled, memory_order_relaxed);
 }
 
-/* Takes the idle handle that was used last, because its connection is probably still open. Returns
- * NULL if none became idle in time, there is no memory, or the store was canceled. */
-static CURL *take_handle(struct tide__s3 *s3, const struct tide__s3_request *request,
-                         int64_t deadline_ms)
+static void note_answer(struct tide__s3 *s3)
 {
-    CURL *handle = NULL;
+    atomic_store_explicit(&s3->answered_ms, tide_clock_mono_ms(), memory_order_relaxed);
+    atomic_store_explicit(&s3->stalled_until_ms, 0, memory_order_relaxed);
+}
 
-    if (canceled(s3, request))
-        return NULL;
-    pthread_mutex_lock(&s3->lock);
-    while (s3->idle_count == 0 && s3->handle_count == s3->handles_max && !canceled(s3, request) &&
-           tide_clock_mono_ms() < deadline_ms)
-        tide_cond_wait_until(&s3->idle_more, &s3->lock, deadline_ms);
-    if (s3->idle_count > 0) {
-        handle = s3->idle[--s3->idle_count];
-    } else if (s3->handle_count < s3->handles_max) {
-        handle = curl_easy_init();
-        if (handle != NULL)
-            s3->handle_count++;
+/* Returns TIDE_OK if the request may go on waiting. Errors: TIDE_ERR_CANCELED, and those of
+ * tide_waiter_check(). The caller holds no lock. */
+static enum tide_err may_wait(struct tide__s3 *s3, const struct tide__s3_request *request,
+                              const struct prepared *prepared)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t answered_ms = atomic_load_explicit(&s3->answered_ms, memory_order_relaxed);
+
+    if (now_ms - prepared->begin_ms >= TIDE_WAITER_STALL_MS &&
+        now_ms - answered_ms >= TIDE_WAITER_STALL_MS)
+        atomic_store_explicit(&s3->stalled_until_ms, now_ms + STALLED_MS, memory_order_relaxed);
+    return canceled(s3, request)
+               ? TIDE_ERR_CANCELED
+               : tide_waiter_check(
+                     now_ms < atomic_load_explicit(&s3->stalled_until_ms, memory_order_relaxed));
+}
+
+/* Takes the idle handle that was used last, because its connection is probably still open. Errors:
+ * TIDE_ERR_UNAVAILABLE, none became idle in time; TIDE_ERR_NO_MEMORY; those of may_wait(). */
+static enum tide_err take_handle(struct tide__s3 *s3, const struct tide__s3_request *request,
+                                 const struct prepared *prepared, CURL **out,
+                                 struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    *out = NULL;
+    while (*out == NULL && (err = may_wait(s3, request, prepared)) == TIDE_OK) {
+        const int64_t now_ms = tide_clock_mono_ms();
+
+        pthread_mutex_lock(&s3->lock);
+        if (s3->idle_count > 0) {
+            *out = s3->idle[--s3->idle_count];
+        } else if (s3->handle_count < s3->handles_max) {
+            *out = curl_easy_init();
+            s3->handle_count += *out != NULL;
+            err = *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+        } else if (now_ms < prepared->deadline_ms) {
+            tide_cond_wait_until(&s3->idle_more, &s3->lock, now_ms + TIDE_WAITER_POLL_MS);
+        } else {
+            err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "all connections are in use");
+        }
+        pthread_mutex_unlock(&s3->lock);
+        if (err != TIDE_OK)
+            break;
     }
-    pthread_mutex_unlock(&s3->lock);
-    return handle;
+    return err;
 }
 
 static void give_handle(struct tide__s3 *s3, CURL *handle)
@@ -188,23 +231,18 @@ static size_t on_body(char *bytes, size_t one, size_t count, void *context)
 static int on_progress(void *context, curl_off_t download_total, curl_off_t downloaded,
                        curl_off_t upload_total, curl_off_t uploaded)
 {
-    const struct transfer *transfer = context;
+    struct transfer *transfer = context;
 
     (void)download_total;
-    (void)downloaded;
     (void)upload_total;
-    (void)uploaded;
-    return canceled(transfer->s3, transfer->request);
+    if (downloaded + uploaded > transfer->moved && transfer->error.len == 0)
+        note_answer(transfer->s3);
+    transfer->moved = downloaded + uploaded;
+    transfer->aborted = may_wait(transfer->s3, transfer->request, transfer->prepared);
+    return transfer->aborted != TIDE_OK;
 }
 
 /* ---- Preparing a request ---- */
-
-/* The parts that all tries share. */
-struct prepared {
-    struct tide_buf url;
-    struct curl_slist *headers;
-    int64_t deadline_ms; /* On the monotonic clock. */
-};
 
 void tide__s3_encode(struct tide_buf *out, const char *text, bool keep_slash)
 {
@@ -339,7 +377,7 @@ static enum tide_err judge_failure(const struct transfer *transfer, CURLcode cod
     case CURLE_OUT_OF_MEMORY:
         return TIDE_ERR_NO_MEMORY;
     case CURLE_ABORTED_BY_CALLBACK:
-        return TIDE_ERR_CANCELED;
+        return transfer->aborted;
     case CURLE_WRITE_ERROR:
         return transfer->too_long ? tide_diag_err(diag, TIDE_ERR_IO, "the answer is too long")
                                   : TIDE_ERR_NO_MEMORY;
@@ -435,7 +473,8 @@ static enum tide_err try_once(struct tide__s3 *s3, const struct tide__s3_request
                               const struct prepared *prepared, struct tide__s3_keys *keys,
                               struct tide__s3_answer *answer, bool *again, struct tide_diag *diag)
 {
-    struct transfer transfer = {.s3 = s3, .request = request, .answer = answer, .keys = keys};
+    struct transfer transfer = {
+        .s3 = s3, .request = request, .prepared = prepared, .answer = answer, .keys = keys};
     char reason[CURL_ERROR_SIZE] = "";
     curl_off_t size = -1;
     enum tide_err err;
@@ -443,11 +482,9 @@ static enum tide_err try_once(struct tide__s3 *s3, const struct tide__s3_request
     CURLcode code;
 
     *again = false;
-    transfer.handle = take_handle(s3, request, prepared->deadline_ms);
-    if (transfer.handle == NULL)
-        return canceled(s3, request)
-                   ? TIDE_ERR_CANCELED
-                   : tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "all connections are in use");
+    err = take_handle(s3, request, prepared, &transfer.handle, diag);
+    if (err != TIDE_OK)
+        return err;
     if (request->into != NULL)
         transfer.into_len_before = request->into->len;
     if (request->range_bytes > 0)
@@ -463,6 +500,8 @@ static enum tide_err try_once(struct tide__s3 *s3, const struct tide__s3_request
         err = judge_answer(&transfer, again, diag);
         if (err == TIDE_ERR_IO && keys_expired(&transfer))
             *again = tide__s3_keys_refused(s3, keys);
+        if (!*again)
+            note_answer(s3);
     } else {
         err = judge_failure(&transfer, code, reason, again, diag);
     }
@@ -491,49 +530,59 @@ static enum tide_err try_with_keys(struct tide__s3 *s3, const struct tide__s3_re
     return err;
 }
 
-/* Waits for wait_ms / 2 to wait_ms, or until the store is canceled. */
-static void rest(struct tide__s3 *s3, const struct tide__s3_request *request, int64_t wait_ms)
+/* Waits for wait_ms / 2 to wait_ms. Errors: those of may_wait(). */
+static enum tide_err rest(struct tide__s3 *s3, const struct tide__s3_request *request,
+                          const struct prepared *prepared, int64_t wait_ms)
 {
     int64_t now_ns = tide_clock_mono_ns();
     uint64_t chance = tide_hash64((struct tide_slice){(const uint8_t *)&now_ns, sizeof(now_ns)},
                                   (uintptr_t)request);
     int64_t until_ms =
         now_ns / 1000000 + wait_ms / 2 + (int64_t)(chance % (uint64_t)(wait_ms / 2 + 1));
+    enum tide_err err;
 
-    pthread_mutex_lock(&s3->lock);
-    while (!canceled(s3, request) && tide_clock_mono_ms() < until_ms)
-        tide_cond_wait_until(&s3->stopping, &s3->lock, until_ms);
-    pthread_mutex_unlock(&s3->lock);
+    while ((err = may_wait(s3, request, prepared)) == TIDE_OK && tide_clock_mono_ms() < until_ms) {
+        const int64_t soon_ms = tide_clock_mono_ms() + TIDE_WAITER_POLL_MS;
+
+        pthread_mutex_lock(&s3->lock);
+        if (!canceled(s3, request))
+            tide_cond_wait_until(&s3->stopping, &s3->lock, soon_ms < until_ms ? soon_ms : until_ms);
+        pthread_mutex_unlock(&s3->lock);
+    }
+    return err;
 }
 
 static enum tide_err try_until_answered(struct tide__s3 *s3, const struct tide__s3_request *request,
                                         const struct prepared *prepared,
                                         struct tide__s3_answer *answer, struct tide_diag *diag)
 {
-    int64_t begin_ms = tide_clock_mono_ms();
+    /* A waiter is told by its own error that its time is over, and so does not try again. */
+    const bool is_waiters = tide_waiter_deadline(INT64_MAX) == prepared->deadline_ms;
     int64_t wait_ms = WAIT_MIN_MS;
 
     for (int tries = 1;; tries++) {
         struct tide_diag why = {""};
+        char effort[48] = "";
         bool again;
         enum tide_err err = try_with_keys(s3, request, prepared, answer, &again, &why);
 
         if (err == TIDE_OK)
             return TIDE_OK;
-        if (!again || tide_clock_mono_ms() + wait_ms >= prepared->deadline_ms) {
-            char effort[48] = "";
-
-            if (tries > 1)
-                snprintf(effort, sizeof(effort), " (%d tries in %.1f s)", tries,
-                         (double)(tide_clock_mono_ms() - begin_ms) / 1000);
-            return tide_diag_err(diag, err, "%s%s: %s%s", s3->place,
-                                 request->name != NULL ? request->name : "",
-                                 why.text[0] != '\0' ? why.text : tide_err_text(err), effort);
+        if (again && (is_waiters || tide_clock_mono_ms() + wait_ms < prepared->deadline_ms)) {
+            err = rest(s3, request, prepared, wait_ms);
+            wait_ms = wait_ms * 2 < WAIT_MAX_MS ? wait_ms * 2 : WAIT_MAX_MS;
+            answer->repeated = true;
         }
-        rest(s3, request, wait_ms);
-        tide_metric_add(&retries, 1);
-        answer->repeated = true;
-        wait_ms = wait_ms * 2 < WAIT_MAX_MS ? wait_ms * 2 : WAIT_MAX_MS;
+        if (err == TIDE_OK) {
+            tide_metric_add(&retries, 1);
+            continue;
+        }
+        if (tries > 1)
+            snprintf(effort, sizeof(effort), " (%d tries in %.1f s)", tries,
+                     (double)(tide_clock_mono_ms() - prepared->begin_ms) / 1000);
+        return tide_diag_err(diag, err, "%s%s: %s%s", s3->place,
+                             request->name != NULL ? request->name : "",
+                             why.text[0] != '\0' ? why.text : tide_err_text(err), effort);
     }
 }
 
@@ -541,9 +590,11 @@ enum tide_err tide__s3_do(struct tide__s3 *s3, const struct tide__s3_request *re
                           struct tide__s3_answer *answer, struct tide_diag *diag)
 {
     int64_t wait_ms = request->deadline_ms > 0 ? request->deadline_ms : s3->deadline_ms;
-    struct prepared prepared = {.deadline_ms =
-                                    tide_clock_mono_ms() + wait_ms +
-                                    (int64_t)(request->body.len / SENT_BYTES_PER_MS_MIN)};
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct prepared prepared = {
+        .begin_ms = now_ms,
+        .deadline_ms = tide_waiter_deadline(now_ms + wait_ms +
+                                            (int64_t)(request->body.len / SENT_BYTES_PER_MS_MIN))};
     enum tide_err err = make_url(s3, request, &prepared.url);
 
     *answer = (struct tide__s3_answer){0};

@@ -21,7 +21,6 @@ struct tide_engine {
     struct tide__pool *pool;
     _Atomic int64_t lookback_ms;
     _Atomic int64_t subquery_step_ms;
-    bool has_rows;
     bool has_parts;
     bool use_start_timestamps;
     _Atomic int64_t parts_from_ms; /* Before this time, no parts are asked for. */
@@ -44,7 +43,6 @@ enum tide_err tide_engine_new(const struct tide_engine_options *options, struct 
     engine->lookback_ms = options->lookback_ms > 0 ? options->lookback_ms : LOOKBACK_MS_DEFAULT;
     engine->subquery_step_ms =
         options->subquery_step_ms > 0 ? options->subquery_step_ms : SUBQUERY_STEP_MS_DEFAULT;
-    engine->has_rows = options->has_rows;
     engine->has_parts = options->has_parts;
     engine->use_start_timestamps = options->use_start_timestamps;
     engine->selects = options->selects;
@@ -270,7 +268,6 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
         .instant = params->instant,
         .lookback_ms = params->lookback_ms > 0 ? params->lookback_ms : engine->lookback_ms,
         .subquery_step_ms = engine->subquery_step_ms,
-        .has_rows = engine->has_rows,
         .row_max_ms = params->row_max_ms,
         .no_cache = params->no_cache || params->counts_usage || params->explains,
         .columns = true,

@@ -33,6 +33,7 @@ struct tide__set_entry {
     int64_t mint_ms;
     int64_t maxt_ms;
     struct tide_rows_use rows;
+    int64_t too_long_ms; /* See struct tide_rows_use. */
     struct tide_series_set *set;
     struct tide__set_entry *next;
 };
@@ -70,7 +71,6 @@ struct tide__eval {
     struct tide_promql query;
     struct tide_promql_times times;
     bool instant;
-    bool has_rows;
     bool no_cache; /* tide_engine_params explains it. */
     /* Downsampled rows may have been read in place of samples. Which ones depends on the steps that
      * are evaluated together, so the result must not be used again. */

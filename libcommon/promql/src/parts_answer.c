@@ -105,6 +105,18 @@ static void on_missing(void *context, uint32_t shard, enum tide_err why, const c
     (void)pthread_mutex_unlock(&a->lock);
 }
 
+/* Implements tide_query_limits.stalled. The part is declined, so that it holds no thread that all
+ * queries need: the querier waits for the store itself. */
+static bool on_stalled(void *context)
+{
+    struct answering *a = context;
+
+    (void)pthread_mutex_lock(&a->lock);
+    a->unreadable = TIDE_ERR_TOO_LARGE;
+    (void)pthread_mutex_unlock(&a->lock);
+    return false;
+}
+
 /* Implements tide_source.select for the evaluation. Fails if a shard is missing, because other
  * selections of the query may have it. */
 static enum tide_err select_shards(void *context, const struct tide_select *select,
@@ -322,6 +334,8 @@ static enum tide_err answer_all(struct answering *a, struct tide_answer_sink sin
 {
     void (*const missing)(void *, uint32_t, enum tide_err, const char *) = a->limits->missing;
     void *const missing_context = a->limits->missing_context;
+    bool (*const stalled)(void *) = a->limits->stalled;
+    void *const stalled_context = a->limits->stalled_context;
     enum tide_err err = TIDE_OK;
 
     while (a->shard_count > 0) {
@@ -329,9 +343,15 @@ static enum tide_err answer_all(struct answering *a, struct tide_answer_sink sin
             a->limits->missing = on_missing;
             a->limits->missing_context = a;
         }
+        a->limits->stalled = on_stalled;
+        a->limits->stalled_context = a;
         err = evaluate(a, diag);
+        a->limits->stalled = stalled;
+        a->limits->stalled_context = stalled_context;
         a->limits->missing = missing;
         a->limits->missing_context = missing_context;
+        if (err == TIDE_ERR_UNAVAILABLE && find_missing(a) == TIDE_ERR_TOO_LARGE)
+            err = TIDE_ERR_TOO_LARGE;
         if (find_missing(a) != TIDE_ERR_NOT_LEADER)
             break;
         answers_free(a);

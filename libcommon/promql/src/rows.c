@@ -60,13 +60,12 @@ static bool all_multiples(const int64_t *times_ms, size_t count, int64_t row_ms)
 
 struct tide_rows_use tide__rows_use(const struct tide__stream *stream)
 {
-    struct tide_rows_use use = {.lanes = 0};
-    struct need need;
+    const struct need need = need_of(stream);
+    struct tide_rows_use use = {.lanes = need.lanes,
+                                .window_ms = stream->kind == TIDE__STREAM_RANGE
+                                                 ? stream->range_ms
+                                                 : stream->eval->lookback_ms};
 
-    if (!stream->eval->has_rows)
-        return use;
-    need = need_of(stream);
-    use.lanes = need.lanes;
     for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++) {
         const int64_t row_ms = tide_row_lengths_ms[i];
         const bool ends = all_multiples(stream->end_ms, stream->grid->step_count, row_ms);

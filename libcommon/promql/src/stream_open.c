@@ -53,7 +53,26 @@ int64_t tide__shifted(const struct tide_shift *shift, int64_t time_ms)
 
 static bool is_same_use(struct tide_rows_use a, struct tide_rows_use b)
 {
-    return a.lanes == b.lanes && a.row_max_ms == b.row_max_ms && a.aligned_ms == b.aligned_ms;
+    return a.lanes == b.lanes && a.row_max_ms == b.row_max_ms && a.aligned_ms == b.aligned_ms &&
+           a.window_ms == b.window_ms;
+}
+
+/* Warns if some series have only rows that are longer than the window. */
+static void note_resolution(struct tide__eval *eval, const struct tide_expr *selector,
+                            const struct tide__set_entry *entry)
+{
+    char window[65], row[65];
+
+    if (entry->too_long_ms == 0)
+        return;
+    window[tide_duration_format(entry->rows.window_ms, window)] = '\0';
+    row[tide_duration_format(entry->too_long_ms, row)] = '\0';
+    eval->reads_rows = true; /* The warning belongs to no single step, so the result is not kept. */
+    tide__note_at(
+        eval, false, selector->pos,
+        "only downsampled data with a resolution of %s is left for some of this time: the "
+        "window of %s is shorter, so the result has gaps",
+        row, window);
 }
 
 enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr, int64_t mint_ms,
@@ -80,6 +99,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     for (entry = eval->sets; entry != NULL; entry = entry->next) {
         if (tide_hash128_eq(entry->key, key) && entry->mint_ms == mint_ms &&
             entry->maxt_ms == maxt_ms && is_same_use(entry->rows, rows)) {
+            note_resolution(eval, expr, entry);
             *out = entry->set;
             return TIDE_OK;
         }
@@ -87,6 +107,8 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     entry = tide__eval_alloc(eval, sizeof(*entry));
     if (entry == NULL)
         return tide__eval_no_memory(eval);
+    entry->too_long_ms = 0;
+    select.rows.too_long_ms = &entry->too_long_ms;
     err = eval->source->select(eval->source->context, &select, eval->limits, &entry->set,
                                &eval->diag);
     if (err == TIDE_ERR_LIMIT)
@@ -99,6 +121,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     entry->rows = rows;
     entry->next = eval->sets;
     eval->sets = entry;
+    note_resolution(eval, expr, entry);
     *out = entry->set;
     return TIDE_OK;
 }

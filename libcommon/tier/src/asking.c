@@ -86,9 +86,12 @@ static void block_open(void *context, size_t which)
 
     if (has_failed(a))
         return;
-    if (err == TIDE_OK)
-        err = tide__open_blocks_get(a->tier->blocks, (const char *)a->list.blocks[i].name.ptr,
-                                    &a->blocks[i], &diag);
+    if (err == TIDE_OK) {
+        const struct tide_waiter before = tide_waiter_set(tide_query_waiter(a->limits));
+
+        err = tide__open_blocks_get(a->tier->blocks, &a->list.blocks[i], &a->blocks[i], &diag);
+        tide_waiter_set(before);
+    }
     if (err == TIDE_OK) {
         atomic_fetch_add_explicit(&a->held_bytes, tide_block_memory_bytes(a->blocks[i]),
                                   memory_order_relaxed);

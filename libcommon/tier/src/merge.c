@@ -514,6 +514,25 @@ static enum tide_err tombstones_copy(struct tide__merge *merge,
     return err == TIDE_OK ? charge(merge, tide_arena_bytes(merge->arena)) : err;
 }
 
+/* ---- Rows ---- */
+
+/* Finds the parts whose rows may take the place of what other parts have. */
+static void overrides_find(struct tide__merge *merge)
+{
+    for (size_t i = 0; i < merge->part_count; i++) {
+        struct tide__merge_part *rows = &merge->parts[i];
+
+        for (size_t k = 0; rows->precedence > 0 && k < merge->part_count; k++) {
+            struct tide__merge_part *other = &merge->parts[k];
+
+            if (other->precedence < rows->precedence && other->min_ms <= rows->max_ms &&
+                other->max_ms >= rows->min_ms && other->first < rows->end &&
+                other->end > rows->first)
+                rows->overrides = other->overridden = true;
+        }
+    }
+}
+
 /* ---- Series that are present ---- */
 
 static enum tide_err listing_read(struct tide_series_set *set, size_t first, size_t count,
@@ -590,6 +609,9 @@ static enum tide_err parts_take(struct tide__merge *merge, const struct tide_mer
                                       .index = parts[i].index,
                                       .shard = parts[i].shard,
                                       .present = parts[i].present,
+                                      .precedence = parts[i].precedence,
+                                      .row_ms = parts[i].row_ms,
+                                      .samples_max_ms = parts[i].samples_max_ms,
                                       .min_ms = known ? parts[i].min_ms : INT64_MIN,
                                       .max_ms = known ? parts[i].max_ms : INT64_MAX};
         *series += parts[i].set->count;
@@ -631,6 +653,8 @@ enum tide_err tide_merge_sets(const struct tide_merge_options *options,
         err = parts_sort(merge);
     if (err == TIDE_OK && merge->part_count > 0)
         err = tables_make(&build);
+    if (err == TIDE_OK)
+        overrides_find(merge);
     if (err == TIDE_OK && options->present && merge->part_count > 0)
         err = keep_present(merge, options);
     if (err != TIDE_OK) {

@@ -10,9 +10,12 @@ struct tide__merge_part {
     struct tide_series_set *set;
     uint64_t index;
     uint32_t shard;
-    bool hidden;  /* A tombstone may hide some of its samples. */
-    bool present; /* tide_merge_part.present. */
-    int64_t min_ms, max_ms;
+    bool hidden;     /* A tombstone may hide some of its samples. */
+    bool present;    /* tide_merge_part.present. */
+    bool overrides;  /* Its rows may take the place of what another part has. */
+    bool overridden; /* The rows of another part may take the place of what it has. */
+    uint32_t precedence;
+    int64_t min_ms, max_ms, row_ms, samples_max_ms;
     size_t first, end;
     uint64_t *has;    /* Series i: bit i % 64 of word i / 64 - first / 64. NULL: it has all. */
     uint32_t *before; /* How many series it has before each word. */
@@ -66,6 +69,16 @@ static inline bool tide__merge_hides(const struct tide_tombstone *tombstone,
                                      const struct tide__merge_part *part)
 {
     return tombstone->shard == part->shard && tombstone->index > part->index;
+}
+
+/* Returns a time, moved by by_ms as far as there is room. */
+static inline int64_t tide__time_moved(int64_t ts_ms, int64_t by_ms)
+{
+    int64_t sum_ms;
+
+    return !__builtin_add_overflow(ts_ms, by_ms, &sum_ms) ? sum_ms
+           : by_ms < 0                                    ? INT64_MIN
+                                                          : INT64_MAX;
 }
 
 /* Implements tide_series_set_ops.read. */

@@ -25,11 +25,12 @@
 
 /* The state of a part for one thread that reads. */
 struct part_read {
-    struct tide_batch batch; /* It has no arena while the part is not read. */
-    unsigned idle_reads;     /* Reads since the part was needed. */
-    bool times_kept;         /* batch.times_kept of the last read. */
-    size_t from;             /* Index of the batch's first series in the part. */
-    size_t next;             /* The next series of the batch to take. */
+    struct tide_batch batch;       /* It has no arena while the part is not read. */
+    unsigned idle_reads;           /* Reads since the part was needed. */
+    bool times_kept;               /* batch.times_kept of the last read. */
+    size_t from;                   /* Index of the batch's first series in the part. */
+    size_t next;                   /* The next series of the batch to take. */
+    size_t piece_first, piece_end; /* Its pieces of the series that is being gathered. */
 };
 
 /* The state that is kept with a caller's batch between reads. */
@@ -59,8 +60,9 @@ struct reader {
     /* Some series cannot be put together from the needed samples alone, so from now on the parts
      * give all samples. The run is read again. */
     bool reads_all, again;
-    struct tide_diag *diag; /* For errors of this read. */
-    uint8_t *matched;       /* For each tombstone, whether its matchers accept the series. */
+    struct tide_diag *diag;   /* For errors of this read. */
+    struct tide_buf replaced; /* For each sample of a piece, whether a row takes its place. */
+    uint8_t *matched;         /* For each tombstone, whether its matchers accept the series. */
 };
 enum { NOT_ASKED, MATCHES, OTHER };
 
@@ -142,6 +144,17 @@ static enum tide_err piece_cut(struct reader *rd, size_t i, size_t low, size_t h
     return err == TIDE_OK ? piece_add(rd, &piece, high, piece.count) : err;
 }
 
+/* Removes the empty pieces from first on. Their order does not matter yet. */
+static void pieces_drop_empty(struct reader *rd, size_t first)
+{
+    for (size_t i = first; i < rd->piece_count;) {
+        if (rd->pieces[i].count == 0)
+            rd->pieces[i] = rd->pieces[--rd->piece_count];
+        else
+            i++;
+    }
+}
+
 /* Removes the samples that tombstones hide from the pieces from first on, which are of one part. */
 static enum tide_err pieces_hide(struct reader *rd, const struct tide__merge_part *part,
                                  size_t series, size_t first)
@@ -167,14 +180,110 @@ static enum tide_err pieces_hide(struct reader *rd, const struct tide__merge_par
             err = piece_cut(rd, i, low, high, tombstone);
         }
     }
-    for (size_t i = first; i < rd->piece_count;) { /* Their order does not matter yet. */
-        if (rd->pieces[i].count == 0)
-            rd->pieces[i] = rd->pieces[--rd->piece_count];
-        else
-            i++;
+    pieces_drop_empty(rd, first);
+    return err;
+}
+
+/* ---- Rows in place of samples ---- */
+
+/* Marks the samples of a piece that are in the same row as a sample of `rows`. */
+static void mark_replaced(const struct tide_series_samples *piece,
+                          const struct tide__merge_part *part,
+                          const struct tide_series_samples *rows, const struct tide__merge_part *by,
+                          uint8_t *marks)
+{
+    const int64_t row_ms = part->row_ms > by->row_ms ? part->row_ms : by->row_ms;
+    /* Other samples may share the first or the last row, but they are not in it. */
+    const int64_t min_ms = part->row_ms > 0 ? INT64_MIN : by->min_ms,
+                  max_ms = part->row_ms > 0 ? INT64_MAX : by->samples_max_ms;
+    size_t at = time_find(piece, tide_row_begin(rows->times_ms[0], row_ms));
+
+    for (size_t i = 0; i < rows->count && at < piece->count; i++) {
+        const int64_t begin_ms = tide_row_begin(rows->times_ms[i], row_ms),
+                      end_ms = tide_row_time(rows->times_ms[i], row_ms);
+
+        for (; at < piece->count && piece->times_ms[at] <= end_ms; at++)
+            marks[at] |= piece->times_ms[at] >= begin_ms && piece->times_ms[at] >= min_ms &&
+                         piece->times_ms[at] <= max_ms;
+    }
+}
+
+/* Gets which samples of a piece the rows of other parts replace. *marks is NULL if no rows are
+ * near. */
+static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_part *part,
+                                   const struct tide_series_samples *piece, uint8_t **marks)
+{
+    const int64_t min_ms = tide__time_moved(piece->times_ms[0], -TIDE_MERGE_ROW_MS_MAX),
+                  max_ms =
+                      tide__time_moved(piece->times_ms[piece->count - 1], TIDE_MERGE_ROW_MS_MAX);
+
+    *marks = NULL;
+    for (size_t i = 0; part->overridden && i < rd->active_count; i++) {
+        const struct tide__merge_part *by = &rd->merge->parts[rd->active[i]];
+        const struct part_read *read = &rd->parts[rd->active[i]];
+
+        if (by->precedence <= part->precedence || by->min_ms > max_ms || by->max_ms < min_ms)
+            continue;
+        for (size_t k = read->piece_first; k < read->piece_end; k++) {
+            if (*marks == NULL) {
+                *marks = tide_buf_reserve(&rd->replaced, piece->count);
+                if (*marks == NULL)
+                    return TIDE_ERR_NO_MEMORY;
+                memset(*marks, 0, piece->count);
+            }
+            mark_replaced(piece, part, &rd->pieces[k], by, *marks);
+        }
+    }
+    return TIDE_OK;
+}
+
+/* Adds what is left of a piece as new pieces: the samples in the range that was asked for, unless
+ * rows replace them. */
+static enum tide_err piece_keep(struct reader *rd, const struct tide__merge_part *part, size_t i)
+{
+    const struct tide_series_samples piece = rd->pieces[i];
+    const size_t high = rd->maxt_ms == INT64_MAX ? piece.count : time_find(&piece, rd->maxt_ms + 1);
+    size_t low = time_find(&piece, rd->mint_ms);
+    uint8_t *marks;
+    enum tide_err err = replaced_find(rd, part, &piece, &marks);
+
+    while (err == TIDE_OK && low < high) {
+        size_t end = marks == NULL ? high : low;
+
+        while (end < high && !marks[end])
+            end++;
+        err = piece_add(rd, &piece, low, end);
+        low = end + 1;
     }
     return err;
 }
+
+/* Leaves out what rows replace, and the rows that were only read to find that out. */
+static enum tide_err pieces_override(struct reader *rd)
+{
+    enum tide_err err = TIDE_OK;
+
+    /* The old pieces stay as they are until all new ones are made. */
+    for (int drops = 0; drops < 2; drops++) {
+        for (size_t i = 0; i < rd->active_count; i++) {
+            const struct tide__merge_part *part = &rd->merge->parts[rd->active[i]];
+            const struct part_read *read = &rd->parts[rd->active[i]];
+
+            if (!part->overrides && !part->overridden)
+                continue;
+            for (size_t k = read->piece_first; err == TIDE_OK && k < read->piece_end; k++) {
+                if (drops)
+                    rd->pieces[k].count = 0;
+                else
+                    err = piece_keep(rd, part, k);
+            }
+        }
+    }
+    pieces_drop_empty(rd, 0);
+    return err;
+}
+
+/* ---- All pieces of a series ---- */
 
 static int compare_pieces(const void *a, const void *b)
 {
@@ -188,7 +297,7 @@ static int compare_pieces(const void *a, const void *b)
 static enum tide_err pieces_gather(struct reader *rd, size_t series)
 {
     const struct tide__merge *merge = rd->merge;
-    bool sorted = true;
+    bool sorted = true, overrides = false;
     enum tide_err err = TIDE_OK;
 
     rd->piece_count = 0;
@@ -199,13 +308,18 @@ static enum tide_err pieces_gather(struct reader *rd, size_t series)
         const struct tide_series_samples *samples;
         const size_t first = rd->piece_count;
 
+        read->piece_first = read->piece_end = first;
         if (!tide__merge_part_has(part, series))
             continue;
         samples = &read->batch.series[read->next++];
         err = piece_add(rd, samples, 0, samples->count);
         if (err == TIDE_OK && part->hidden && rd->piece_count > first)
             err = pieces_hide(rd, part, series, first);
+        read->piece_end = rd->piece_count;
+        overrides = overrides || (part->overrides && rd->piece_count > first);
     }
+    if (err == TIDE_OK && overrides)
+        err = pieces_override(rd);
     for (size_t i = 1; i < rd->piece_count; i++)
         sorted = sorted && rd->pieces[i - 1].times_ms[0] <= rd->pieces[i].times_ms[0];
     if (!sorted)
@@ -481,7 +595,7 @@ static enum tide_err part_read(struct reader *rd, size_t number, size_t first, s
     batch->times_kept = false;
     batch->diag = rd->diag;
     /* If the last sample of a window is hidden, the one before it is needed. */
-    batch->ends = rd->reads_all || part->hidden ? NULL : rd->ends;
+    batch->ends = rd->reads_all || part->hidden || part->overridden ? NULL : rd->ends;
     batch->room = NULL;
     if (rd->room != NULL && rd->room_used < rd->room_count) {
         batch->room = rd->room + rd->room_used;
@@ -513,11 +627,15 @@ static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, s
     for (size_t i = 0; err == TIDE_OK && i < rd->part_count; i++) {
         const struct tide__merge_part *part = &rd->merge->parts[i];
         struct part_read *read = &rd->parts[i];
+        /* A row replaces samples also if the range has only a part of its time. */
+        const int64_t more_ms = part->overrides ? TIDE_MERGE_ROW_MS_MAX : 0;
+        const int64_t from_ms = tide__time_moved(mint_ms, -more_ms),
+                      to_ms = tide__time_moved(maxt_ms, more_ms);
 
-        if (part->end > first && part->first < first + count && part->min_ms <= maxt_ms &&
-            part->max_ms >= mint_ms) {
+        if (part->end > first && part->first < first + count && part->min_ms <= to_ms &&
+            part->max_ms >= from_ms) {
             read->idle_reads = 0;
-            err = part_read(rd, i, first, count, ahead, mint_ms, maxt_ms, kept);
+            err = part_read(rd, i, first, count, ahead, from_ms, to_ms, kept);
         } else if (read->batch.arena != NULL && ++read->idle_reads > IDLE_READS_MAX) {
             part_end(read);
             *kept = false; /* Timestamps that were handed out are freed, too. */
@@ -544,6 +662,7 @@ static void reader_free(void *kept)
     tide_mem_free(rd->active);
     tide_mem_free(rd->pieces);
     tide_mem_free(rd->matched);
+    tide_buf_deinit(&rd->replaced);
     tide_mem_free(rd);
 }
 
@@ -599,7 +718,7 @@ static uint64_t kept_bytes_max(const struct tide_query_limits *limits)
 static enum tide_err charge_held(struct reader *rd)
 {
     const uint64_t bytes = rd->parts_bytes + tide__merge_memo_bytes(rd->memo) +
-                           rd->piece_capacity * sizeof(*rd->pieces) +
+                           rd->piece_capacity * sizeof(*rd->pieces) + rd->replaced.capacity +
                            rd->part_count * sizeof(*rd->parts);
     enum tide_err err = TIDE_OK;
 

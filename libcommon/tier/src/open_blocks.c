@@ -3,8 +3,10 @@
 #include "tier_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/cond.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/waiter.h"
 
 #include <pthread.h>
 
@@ -21,6 +23,7 @@ TIDE_COUNTER(failures, "tide_tier_open_failures_total", "", "Times a block could
 
 struct item {
     struct tide_block *block; /* NULL: it is being opened. */
+    int64_t begun_ms;         /* When opening began, by tide_clock_mono_ms(). */
     uint64_t bytes;
     struct item *next;          /* In its bucket. */
     struct item *newer, *older; /* By use. */
@@ -57,7 +60,7 @@ enum tide_err tide__open_blocks_new(struct tide_objects *objects, uint64_t cache
     blocks->objects = objects;
     blocks->bytes_max = open_bytes_max;
     pthread_mutex_init(&blocks->lock, NULL);
-    pthread_cond_init(&blocks->opened, NULL);
+    tide_cond_init(&blocks->opened);
     tide_metrics_register("tide_tier_");
     *out = blocks;
     return TIDE_OK;
@@ -155,14 +158,16 @@ static struct item *make_room_locked(struct tide__open_blocks *blocks)
     return gone;
 }
 
-static enum tide_err open_one(struct tide__open_blocks *blocks, const char *name,
-                              struct tide_block **out, struct tide_diag *diag)
+static enum tide_err open_one(struct tide__open_blocks *blocks,
+                              const struct tide_block_entry *entry, struct tide_block **out,
+                              struct tide_diag *diag)
 {
     struct tide_blob blob;
-    enum tide_err err = tide_objects_get(blocks->objects, name, &blob, diag);
+    enum tide_err err =
+        tide_objects_get(blocks->objects, (const char *)entry->name.ptr, &blob, diag);
 
     if (err == TIDE_OK)
-        err = tide_block_open(&blob, blocks->cache, out, diag);
+        err = tide_block_open_entry(&blob, entry, blocks->cache, out, diag);
     tide_metric_add(err == TIDE_OK ? &opened : &failures, 1);
     return err;
 }
@@ -189,11 +194,12 @@ struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, cons
 
 /* Opens the block of a new item. Removes the item if that fails. */
 static enum tide_err item_open(struct tide__open_blocks *blocks, struct item *item,
-                               struct tide_block **out, struct tide_diag *diag)
+                               const struct tide_block_entry *entry, struct tide_block **out,
+                               struct tide_diag *diag)
 {
     struct item *gone = NULL;
     struct tide_block *block = NULL;
-    enum tide_err err = open_one(blocks, item->name, &block, diag);
+    enum tide_err err = open_one(blocks, entry, &block, diag);
 
     pthread_mutex_lock(&blocks->lock);
     if (err == TIDE_OK) {
@@ -218,16 +224,30 @@ static enum tide_err item_open(struct tide__open_blocks *blocks, struct item *it
     return err;
 }
 
-enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks, const char *name,
-                                    struct tide_block **out, struct tide_diag *diag)
+enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
+                                    const struct tide_block_entry *entry, struct tide_block **out,
+                                    struct tide_diag *diag)
 {
-    const size_t name_bytes = strlen(name) + 1;
+    const char *name = (const char *)entry->name.ptr;
+    const size_t name_bytes = entry->name.len + 1;
     struct item **place, *item;
 
     pthread_mutex_lock(&blocks->lock);
     /* Another thread is opening it. */
-    while (*(place = place_of(blocks, name)) != NULL && (*place)->block == NULL)
-        pthread_cond_wait(&blocks->opened, &blocks->lock);
+    while (*(place = place_of(blocks, name)) != NULL && (*place)->block == NULL) {
+        const bool stalled = tide_clock_mono_ms() - (*place)->begun_ms >= TIDE_WAITER_STALL_MS;
+        enum tide_err err;
+
+        pthread_mutex_unlock(&blocks->lock);
+        err = tide_waiter_check(stalled);
+        if (err != TIDE_OK)
+            return tide_diag_err(diag, err, "still waiting for the store of blocks");
+        pthread_mutex_lock(&blocks->lock);
+        item = *place_of(blocks, name);
+        if (item != NULL && item->block == NULL)
+            tide_cond_wait_until(&blocks->opened, &blocks->lock,
+                                 tide_clock_mono_ms() + TIDE_WAITER_POLL_MS);
+    }
     if (*place != NULL) {
         *out = item_use_locked(blocks, *place);
         pthread_mutex_unlock(&blocks->lock);
@@ -236,11 +256,12 @@ enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks, const char
     item = tide_mem_new(sizeof(*item) + name_bytes);
     if (item != NULL) {
         memcpy(item->name, name, name_bytes);
+        item->begun_ms = tide_clock_mono_ms();
         *place = item;
         use_first(blocks, item);
         blocks->count++;
         tide_metric_add(&open_count, 1);
     }
     pthread_mutex_unlock(&blocks->lock);
-    return item == NULL ? TIDE_ERR_NO_MEMORY : item_open(blocks, item, out, diag);
+    return item == NULL ? TIDE_ERR_NO_MEMORY : item_open(blocks, item, entry, out, diag);
 }

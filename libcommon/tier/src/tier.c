@@ -1,5 +1,6 @@
 /* The source over heads and blocks. When recent selects, it also tells which blocks exist at that
  * instant. These are opened and get the same question, and the results are merged. */
+#include "merge_private.h"
 #include "tier_private.h"
 
 #include "tide/base/mem.h"
@@ -14,6 +15,7 @@ static enum tide_err part_select(struct tide__asking *a, size_t i, const struct 
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];
     const int64_t row_ms = tide_level_row_ms(entry->level);
+    const int64_t more_ms = select->present ? 0 : TIDE_MERGE_ROW_MS_MAX;
     struct tide_select own = *select;
     enum tide_err err;
 
@@ -24,8 +26,11 @@ static enum tide_err part_select(struct tide__asking *a, size_t i, const struct 
                                     .present = tide__asking_present(a, i)};
     if (row_ms > 0) {
         out->max_ms = tide_row_time(entry->max_ms, row_ms);
-        own.mint_ms = tide_lane_time(select->mint_ms, lane);
-        own.maxt_ms = tide_lane_time(select->maxt_ms, lane);
+        out->row_ms = row_ms;
+        out->samples_max_ms = entry->max_ms;
+        out->precedence = tide__rows_precedence(&select->rows, row_ms);
+        own.mint_ms = tide_lane_time(tide__time_moved(select->mint_ms, -more_ms), lane);
+        own.maxt_ms = tide_lane_time(tide__time_moved(select->maxt_ms, more_ms), lane);
     }
     err = tide_block_select_without(a->blocks[i], &own, hidden, tide__asking_hidden(a, i, hidden),
                                     a->limits, &out->set);
@@ -47,6 +52,37 @@ static unsigned lanes_of(const struct tide_rows_use *use, const struct tide_bloc
     return lanes;
 }
 
+/* Returns whether shorter rows of the same samples are read, too: a restore lists them apart. */
+static bool has_shorter_rows(const struct tide__block_list *list,
+                             const struct tide_block_entry *rows)
+{
+    for (size_t i = 0; i < list->block_count; i++) {
+        const struct tide_block_entry *other = &list->blocks[i];
+
+        if (other->shard == rows->shard && other->min_ms == rows->min_ms &&
+            other->max_ms == rows->max_ms && tide_level_row_ms(other->level) > 0 &&
+            other->level < rows->level)
+            return true;
+    }
+    return false;
+}
+
+/* Returns whether the reader can use a lane of block i, and tells it of rows that are longer than
+ * its windows. The first and the last sample of a row are real ones, which fit into any window. */
+static bool fits_windows(const struct tide__block_list *list, size_t i,
+                         const struct tide_merge_part *part, enum tide_lane lane)
+{
+    const struct tide_rows_use *use = &list->rows;
+
+    if (use->window_ms == 0 || part->row_ms <= use->window_ms || part->row_ms <= use->row_max_ms ||
+        part->set->count == 0)
+        return true;
+    if (use->too_long_ms != NULL && part->row_ms > *use->too_long_ms &&
+        !has_shorter_rows(list, &list->blocks[i]))
+        *use->too_long_ms = part->row_ms;
+    return lane != TIDE_LANE_MIN && lane != TIDE_LANE_MAX && lane != TIDE_LANE_SUM;
+}
+
 /* Selects the series of all open blocks. parts has room for each of their lanes. */
 static void blocks_select(struct tide__asking *a, const struct tide_select *select,
                           struct tide_merge_part *parts, size_t *part_count)
@@ -64,10 +100,12 @@ static void blocks_select(struct tide__asking *a, const struct tide_select *sele
                 continue;
             if (err == TIDE_OK)
                 err = part_select(a, i, select, (enum tide_lane)lane, hidden, &parts[*part_count]);
-            if (err == TIDE_OK)
+            if (err != TIDE_OK)
+                tide__asking_failed(a, i, err, "");
+            else if (fits_windows(&a->list, i, &parts[*part_count], (enum tide_lane)lane))
                 ++*part_count;
             else
-                tide__asking_failed(a, i, err, "");
+                parts[*part_count].set->ops->free(parts[*part_count].set);
         }
     }
     tide_mem_free(hidden);

@@ -34,8 +34,12 @@ void tide__block_list_deinit(struct tide__block_list *list);
  * Errors: TIDE_ERR_NO_MEMORY, also of the sink. */
 TIDE_CHECK_RESULT enum tide_err tide__block_list_finish(struct tide__block_list *list);
 
-/* The shard whose tombstones hide samples of a merged part (tide_merge_part.shard). Heads and
- * blocks of rows have tombstones of their own, made by tide__block_list_finish(). */
+/* Returns tide_merge_part.precedence for rows of this length. The longest rows that the reader
+ * accepts come first; after those, the shortest ones. */
+uint32_t tide__rows_precedence(const struct tide_rows_use *use, int64_t row_ms);
+
+/* The shard whose tombstones hide samples of a merged part (tide_merge_part.shard). Heads have
+ * none, and blocks of rows have their own, made by tide__block_list_finish(). */
 #define TIDE__RECENT_SHARD UINT32_MAX
 static inline uint32_t tide__part_shard(const struct tide_block_entry *entry)
 {
@@ -77,11 +81,13 @@ TIDE_CHECK_RESULT enum tide_err tide__open_blocks_new(struct tide_objects *objec
 void tide__open_blocks_free(struct tide__open_blocks *blocks); /* NULL is allowed. */
 /* Returns a reference to the block if it is open, else NULL. Threads: any. */
 struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, const char *name);
-/* Gives a reference to the block, which is opened first if need be, once for all who wait. Errors:
- * those of tide_objects_get() and tide_block_open(); TIDE_ERR_LIMIT: its index alone is larger than
+/* Gives a reference to the block, which is opened first if need be, once for all who wait. The name
+ * of the entry is NUL-terminated. Errors: those of tide_objects_get(), tide_block_open_entry() and
+ * tide_waiter_check(); TIDE_ERR_LIMIT: its index alone is larger than
  * open_bytes_max; TIDE_ERR_BUSY: there is no room beside the blocks in use. Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
-                                                      const char *name, struct tide_block **out,
+                                                      const struct tide_block_entry *entry,
+                                                      struct tide_block **out,
                                                       struct tide_diag *diag);
 
 /* ---- The source ---- */

@@ -445,6 +445,11 @@ static void test_rows__each_time_is_read_once(void **state)
                                             {7, 1000000, 9000000, 5},
                                             {9, 1000000, 9000000, 60},
                                             {11, 1000000, 9000000, 60}};
+    /* Restored into a store that has samples of just the same time. */
+    static const struct listed beside[] = {{5, 1000000, 9000000, 0},
+                                           {5, 1000000, 9000000, 5},
+                                           {5, 1000000, 9000000, 60},
+                                           {7, 1000000, 9000000, 5}};
     const struct tide_tombstone deleted = {
         .index = 8, .tenant = TIDE_SLICE("t"), .min_ms = 2000000, .max_ms = 2000001};
     const struct tide_rows_use exact = {.lanes = 0}, five = {.row_max_ms = 300000},
@@ -456,14 +461,15 @@ static void test_rows__each_time_is_read_once(void **state)
         const struct tide_tombstone *tombstone;
         const char *want;
     } cases[] = {
-        {&exact, all, 7, NULL, "036"},   {&five, all, 7, NULL, "136"},
-        {&hour, all, 7, NULL, "236"},    {&hour, all, 6, NULL, "25"},
-        {&hour, all, 6, &deleted, "05"}, {&exact, gone, 3, NULL, "02"},
-        {&hour, gone, 3, NULL, "12"},    {&exact, gone, 3, &deleted, "02"},
-        {&five, next, 4, NULL, "13"},    {&hour, next, 4, NULL, "03"},
-        {&exact, before, 2, NULL, "01"}, {&exact, into, 2, NULL, "01"},
-        {&exact, around, 2, NULL, "01"}, {&exact, divided, 4, NULL, "01"},
-        {&five, divided, 4, NULL, "01"}, {&hour, divided, 4, NULL, "23"},
+        {&exact, all, 7, NULL, "036"},     {&five, all, 7, NULL, "136"},
+        {&hour, all, 7, NULL, "236"},      {&hour, all, 6, NULL, "25"},
+        {&hour, all, 6, &deleted, "05"},   {&exact, gone, 3, NULL, "02"},
+        {&hour, gone, 3, NULL, "12"},      {&exact, gone, 3, &deleted, "02"},
+        {&five, next, 4, NULL, "13"},      {&hour, next, 4, NULL, "03"},
+        {&exact, before, 2, NULL, "01"},   {&exact, into, 2, NULL, "01"},
+        {&exact, around, 2, NULL, "01"},   {&exact, divided, 4, NULL, "0123"},
+        {&hour, divided, 4, NULL, "0123"}, {&exact, beside, 4, NULL, "03"},
+        {&hour, beside, 4, NULL, "23"},
     };
 
     (void)state;
@@ -476,11 +482,9 @@ static void test_rows__each_time_is_read_once(void **state)
     }
 }
 
-/* Rows hide what heads have of their time; a deletion hides rows whole. */
-static void test_rows__hide_and_are_hidden(void **state)
+static void test_rows__are_deleted_whole(void **state)
 {
     static const struct listed gone[] = {{5, 1000000, 9000000, 5}};
-    static const struct listed around[] = {{7, 0, 12000000, 0}, {5, 1000000, 9000000, 5}};
     const struct tide_tombstone deleted = {
         .index = 8, .tenant = TIDE_SLICE("t"), .min_ms = 2000000, .max_ms = 2000001};
     const struct tide_rows_use exact = {.lanes = 0};
@@ -488,19 +492,10 @@ static void test_rows__hide_and_are_hidden(void **state)
 
     (void)state;
     list_fill(&list, &exact, gone, 1, &deleted);
-    assert_int_equal(list.tombstone_count, 3);
-    assert_int_equal(list.tombstones[1].shard, TIDE__RECENT_SHARD);
-    assert_int_equal(list.tombstones[1].min_ms, 1000000);
-    assert_int_equal(list.tombstones[1].max_ms, 9000000);
-    assert_int_equal(list.tombstones[2].shard, tide__part_shard(&list.blocks[0]));
-    assert_int_equal(list.tombstones[2].min_ms, 1800001);
-    assert_int_equal(list.tombstones[2].max_ms, 2100000);
-    tide__block_list_deinit(&list);
-    list_fill(&list, &exact, around, 2, NULL);
     assert_int_equal(list.tombstone_count, 2);
-    assert_int_equal(list.tombstones[0].shard, tide__part_shard(&list.blocks[0]));
-    assert_int_equal(list.tombstones[0].min_ms, 1000000);
-    assert_int_equal(list.tombstones[0].max_ms, 9000000);
+    assert_int_equal(list.tombstones[1].shard, tide__part_shard(&list.blocks[0]));
+    assert_int_equal(list.tombstones[1].min_ms, 1800001);
+    assert_int_equal(list.tombstones[1].max_ms, 2100000);
     tide__block_list_deinit(&list);
 }
 
@@ -567,18 +562,19 @@ static enum tide_err stored_select(void *context, const struct tide_select *sele
 }
 
 /* Puts what was written last into the store. The times are those of samples. */
-static void store(struct tide_objects *objects, size_t i, const char *name, uint32_t level,
-                  const struct tide_block *samples)
+static void store(struct tide_objects *objects, size_t i, const char *name,
+                  const struct tide_block *block, const struct tide_block *samples)
 {
     const struct tide_block_info *info = tide_block_info(samples);
 
     assert_int_equal(tide_objects_put(objects, name, path, NULL), TIDE_OK);
     stored[i] = (struct tide_block_entry){.index = i + 1,
-                                          .level = level,
+                                          .level = tide_block_info(block)->level,
                                           .tenant = TIDE_SLICE("t"),
                                           .name = tide_slice_str(name),
                                           .min_ms = info->min_ms,
-                                          .max_ms = info->max_ms};
+                                          .max_ms = info->max_ms,
+                                          .samples = tide_block_info(block)->samples};
 }
 
 /* Only rows are left of a day, and another block has samples of it and of later ones. */
@@ -610,9 +606,9 @@ static void test_rows__count_once_beside_samples(void **state)
         TIDE_OK);
     day = samples_block(INT64_MIN, 20001 * DAY_MS);
     rows = rows_block(day, tide_row_lengths_ms[0]);
-    store(options.objects, 0, "t/rows", tide_row_level(tide_row_lengths_ms[0]), day);
+    store(options.objects, 0, "t/rows", rows, day);
     all = samples_block(INT64_MIN, INT64_MAX);
-    store(options.objects, 1, "t/samples", 0, all);
+    store(options.objects, 1, "t/samples", all, all);
     assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
     source = tide_tier_source(tier);
     assert_int_equal(source.select(source.context, &sums, NULL, &set, NULL), TIDE_OK);
@@ -639,7 +635,7 @@ int main(void)
         cmocka_unit_test(test_rows__floats_and_unlike_histograms_in_one),
         cmocka_unit_test(test_rows__leave_it_to_queries_whether_starts_are_resets),
         cmocka_unit_test(test_rows__each_time_is_read_once),
-        cmocka_unit_test(test_rows__hide_and_are_hidden),
+        cmocka_unit_test(test_rows__are_deleted_whole),
         cmocka_unit_test(test_rows__tombstones_of_other_series_do_not_count),
         cmocka_unit_test(test_rows__count_once_beside_samples),
     };

@@ -26,6 +26,9 @@ struct tide_block_info {
     uint64_t index_bytes;  /* and the part of it for labels and postings. */
     uint64_t times_bytes;  /* Size before compression: timestamps, */
     uint64_t values_bytes; /* and values. */
+    /* Hash of the last 256 KiB of the file, which opening reads anyway. It tells blocks apart whose
+     * other properties are equal. */
+    uint64_t tail_hash;
 };
 
 /* ---- Writing ---- */
@@ -101,6 +104,13 @@ struct tide_block;
 TIDE_CHECK_RESULT enum tide_err tide_block_open(const struct tide_blob *file,
                                                 struct tide_block_cache *cache,
                                                 struct tide_block **out, struct tide_diag *diag);
+/* Does the same for the block that an entry of a catalog names. A file with the content of another
+ * block counts as damaged: TIDE_ERR_CORRUPT. entry may be NULL. */
+TIDE_CHECK_RESULT enum tide_err tide_block_open_entry(const struct tide_blob *file,
+                                                      const struct tide_block_entry *entry,
+                                                      struct tide_block_cache *cache,
+                                                      struct tide_block **out,
+                                                      struct tide_diag *diag);
 /* Take and drop a reference. The last one frees the block. Each set holds one. Threads: any. */
 struct tide_block *tide_block_ref(struct tide_block *block);
 void tide_block_unref(struct tide_block *block); /* NULL is allowed. */

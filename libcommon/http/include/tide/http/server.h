@@ -186,6 +186,14 @@ struct tide_http_server *tide_http_server_of(const struct tide_http_exchange *x)
 uint64_t tide_http_id(const struct tide_http_exchange *x);
 /* Returns how long ago the request was passed to its pool. */
 int64_t tide_http_waited_ms(const struct tide_http_exchange *x);
+/* The place of a running request in its pool. */
+struct tide_http_slot;
+/* Returns that of the handler that calls this. It is valid until the handler returns. */
+struct tide_http_slot *tide_http_slot(void);
+/* Lets another request run in place of this one, which will wait for long. It no longer counts
+ * towards the threads of its pool and tenant. Returns false if too many requests wait like this.
+ * May be repeated. Threads: any. */
+TIDE_CHECK_RESULT bool tide_http_slot_release(struct tide_http_slot *slot);
 /* Calls fn for each request that waits for a thread of this pool, until fn returns false. That
  * request is removed from the queue and returned, and the caller must answer it. Returns NULL if fn
  * never returned false. fn runs under a lock of the server: it must be quick, and may only call

@@ -31,6 +31,7 @@ struct tide_block_entry {
     uint64_t bytes;
     uint64_t series;
     uint64_t samples;
+    uint64_t tail_hash; /* See struct tide_block_info. 0: not known. */
 };
 
 /* From this index on, a tombstone is no deletion but a retention: its series are kept for a shorter

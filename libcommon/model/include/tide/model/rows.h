@@ -40,6 +40,11 @@ struct tide_rows_use {
      * only one sample per row of a counter: if a window began between the first and the last sample
      * of a row, the rate of a short moment would be taken for that of the whole window. */
     int64_t aligned_ms;
+    /* The length of the reader's windows; 0: it has none. Where only longer rows are left, their
+     * minima, maxima and sums are left out, because they stand for more than a window. */
+    int64_t window_ms;
+    /* If selected series have such rows, *too_long_ms is raised to their length. May be NULL. */
+    int64_t *too_long_ms;
 };
 
 /* Base of the number of samples in the start timestamp of a sum. No real sample starts this

@@ -3,6 +3,7 @@
 #ifndef TIDE_MODEL_SOURCE_H
 #define TIDE_MODEL_SOURCE_H
 
+#include "tide/base/waiter.h"
 #include "tide/model/arrivals.h"
 #include "tide/model/catalog.h"
 #include "tide/model/changes.h"
@@ -49,6 +50,11 @@ struct tide_query_limits {
      * TIDE_ERR_UNAVAILABLE or TIDE_ERR_NOT_LEADER, and diag names the shard. */
     void (*missing)(void *context, uint32_t shard, enum tide_err why, const char *detail);
     void *missing_context;
+    /* Called while the query waits for a store of blocks that has stalled: repeatedly, and from any
+     * of its threads. Returns whether the query goes on waiting; if not, reading the block fails
+     * with TIDE_ERR_UNAVAILABLE. NULL: `whole` decides, or else it waits until its deadline. */
+    bool (*stalled)(void *context);
+    void *stalled_context;
     /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
     const struct tide_freshness *fresh;
     /* Set if the caller proves by votes that the shards are led here (tide/raft/vote.h). Sources
@@ -68,6 +74,9 @@ struct tide_query_limits {
 /* Checks whether the query must end. Call it once for each batch. Errors: TIDE_ERR_CANCELED,
  * TIDE_ERR_TIMEOUT. */
 TIDE_CHECK_RESULT enum tide_err tide_query_check(const struct tide_query_limits *limits);
+/* Returns the waiter for a thread that reads blocks for the query. It borrows limits, which may be
+ * NULL. */
+struct tide_waiter tide_query_waiter(const struct tide_query_limits *limits);
 /* Charges bytes to the query and its budget. Negative values release memory. limits may be NULL.
  * Errors: TIDE_ERR_LIMIT if a limit would be exceeded; nothing is charged then. */
 TIDE_CHECK_RESULT enum tide_err tide_query_charge(struct tide_query_limits *limits, int64_t bytes);

@@ -90,7 +90,8 @@ void tide_objects_close(struct tide_objects *objects);
 
 /* The following functions have these errors: TIDE_ERR_UNAVAILABLE, all tries until the deadline
  * failed, but it may work later; TIDE_ERR_IO, trying again will not help; TIDE_ERR_CANCELED. diag
- * names the object and the reason given by the system or the server. */
+ * names the object and the reason given by the system or the server. Calls to S3, also reads of its
+ * blobs, end with the error of tide_waiter_check() as well (tide/base/waiter.h). */
 
 /* Stores the file at path as an object, and replaces an object that has this name. The object
  * appears completely or not at all, and is durable on TIDE_OK. The file stays, but must not be
