@@ -28,16 +28,19 @@ class Clock:
 
     def pass_grace_period(self, tide):
         """Lets time pass until a changed retention applies in a process with PASSED_TIME. Longer steps would count as a halt of the process."""
-        def wait(what):
-            deadline = time.monotonic() + 90
-            while not what(tide.metrics()["tide_ingester_retention_grace_seconds"]):
-                assert time.monotonic() < deadline, "the grace period does not advance:\n" + tide.log()
-                time.sleep(0.05)
+        def left():
+            return tide.metrics()["tide_ingester_retention_grace_seconds"]
 
-        wait(lambda left: left > 0)
-        while (before := tide.metrics()["tide_ingester_retention_grace_seconds"]) > 0:
+        deadline = time.monotonic() + 180
+        while left() == 0:
+            assert time.monotonic() < deadline, "no grace period has begun:\n" + tide.log()
+            time.sleep(0.05)
+        while (before := left()) > 0:
+            assert time.monotonic() < deadline, "the grace period does not end:\n" + tide.log()
             self.move(self.seconds + 16 * MINUTE)
-            wait(lambda left: left <= max(0, before - 15 * MINUTE))
+            again = time.monotonic() + 5  # A shard that has just begun to count misses this step.
+            while left() > max(0, before - 15 * MINUTE) and time.monotonic() < again:
+                time.sleep(0.05)
 
     def close(self):
         self.file.close()
