@@ -139,7 +139,7 @@ static void note_kept(void *context, uint64_t applied)
     kept->time_ms = kept->shard->state->rules.retention.time_ms;
 }
 
-static bool all_keep_two_hours(struct cluster *c, void *context)
+static bool all_have_their_retention(struct cluster *c, void *context)
 {
     (void)context;
     for (uint32_t node = 1; node <= 3; node++) {
@@ -151,7 +151,7 @@ static bool all_keep_two_hours(struct cluster *c, void *context)
             if (tide_raft_group_call(kept.shard->group, note_kept, &kept) != TIDE_OK)
                 kept.time_ms = 0;
             tide__shard_release(kept.shard);
-            if (kept.time_ms != 2 * HOUR_MS)
+            if (kept.time_ms != c->members[node - 1].options.retention.time_ms)
                 return false;
         }
     }
@@ -166,6 +166,7 @@ static void test_cluster__a_shorter_retention_deletes_nothing_for_an_hour(void *
     for (uint32_t node = 1; node <= 3; node++)
         c->members[node - 1].options.retention.time_ms = 1000 * HOUR_MS;
     open_three(c);
+    cluster_wait(c, all_have_their_retention, NULL, "the first retention is in force");
     for (int n = 0; n < 20; n++)
         cluster_write(c, n, tide_clock_wall_ms() - 50 * HOUR_MS, 10);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
@@ -176,7 +177,7 @@ static void test_cluster__a_shorter_retention_deletes_nothing_for_an_hour(void *
         c->members[node - 1].options.retention.time_ms = 2 * HOUR_MS;
     }
     open_three(c);
-    cluster_wait(c, all_keep_two_hours, NULL, "the new retention is in force");
+    cluster_wait(c, all_have_their_retention, NULL, "the new retention is in force");
     cluster_write(c, 100, tide_clock_wall_ms() - 50 * HOUR_MS, 10); /* Nor is it refused. */
     assert_int_equal(cluster_samples(c), 210);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
