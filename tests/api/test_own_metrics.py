@@ -84,7 +84,7 @@ class OwnMetrics(unittest.TestCase):
             ports = {str(node.port) for node in cluster.nodes.values()}
             wait_for(lambda: {instance.split(":")[1] for instance in up(querier)} == ports)
             # They may be stored before the shards know the settings of the cluster, which is no change of these.
-            self.assertNotIn("the retention is shorter", ingester.log())
+            self.assertNotIn("the new retention will delete", ingester.log())
             # Without the ingester nothing can be stored. Afterwards all go on.
             ingester.kill()
             ingester.start()
