@@ -178,8 +178,10 @@ enum tide_err tide__rule_query(const struct tide__environment *env,
         return TIDE_ERR_CANCELED;
     limits->whole = env->whole;
     limits->deadline_mono_ms = tide__rule_deadline(env);
-    if (env->deadline_mono_ms != 0 && env->deadline_mono_ms <= tide_clock_mono_ms())
-        return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "the time for this evaluation is over");
+    if (env->deadline_mono_ms != 0 && env->deadline_mono_ms <= tide_clock_mono_ms()) {
+        tide_diag_set(diag, "the time for this evaluation is over");
+        return TIDE_ERR_TIMEOUT;
+    }
     limits->memory_bytes_max = env->memory_bytes_max;
     limits->budget = env->budget;
     err = tide_engine_query(env->engine, params, source, limits, out, diag);

@@ -98,10 +98,12 @@ static bool has_waited(struct tide__run *run, uint32_t count)
 
 static void show_quarantine(struct tide__group_state *state)
 {
-    for (size_t i = 0; i < state->group->rule_count; i++)
+    for (size_t i = 0; i < state->group->rule_count; i++) {
+        state->rules[i].evaluated_ns = tide_clock_wall_ms() * 1000000;
         (void)snprintf(state->rules[i].error, sizeof(state->rules[i].error),
                        "the group is quarantined, because rulers ended while they evaluated it: it "
                        "is evaluated again when it is changed, or after a day");
+    }
 }
 
 enum tide__admission tide__quarantine_begin(struct tide_ruler *ruler, struct tide__run *run)

@@ -223,6 +223,17 @@ static void run(struct world *w, const char *text,
     free_documents(w);
 }
 
+static int count_unfinished_locked(const struct world *w)
+{
+    int count = 0;
+
+    for (size_t i = 0; i < w->document_count; i++)
+        count +=
+            w->documents[i].version != 0 &&
+            tide_slice_starts(tide_buf_view(&w->documents[i].key), TIDE_SLICE("ruler/unfinished/"));
+    return count;
+}
+
 static void slow_and_quick(struct world *w, struct tide_ruler *ruler)
 {
     add_group(ruler, "quick", 0, "record: r, expr: m");
@@ -233,6 +244,7 @@ static void slow_and_quick(struct world *w, struct tide_ruler *ruler)
     wait_for(w, &w->quick, wait_for(w, &w->quick, 0) + 3);
     pthread_mutex_lock(&w->lock);
     assert_int_equal(w->slow, 1);
+    assert_int_equal(count_unfinished_locked(w), 1); /* The next ruler would know of it. */
     w->released = true;
     pthread_cond_broadcast(&w->changed);
     pthread_mutex_unlock(&w->lock);
@@ -332,7 +344,8 @@ static enum tide__admission start(struct world *w, const struct tide__group *gro
         run.quarantine.since_ms -= waited_ms;
         admission = tide__quarantine_begin(&ruler, &run);
     }
-    assert_true(admission != TIDE__QUARANTINED || strstr(rule.error, "quarantined") != NULL);
+    assert_true(admission != TIDE__QUARANTINED ||
+                (strstr(rule.error, "quarantined") != NULL && rule.evaluated_ns != 0));
     if (admission == TIDE__ADMITTED && ends)
         tide__quarantine_end(&ruler, &run);
     return admission;

@@ -253,7 +253,7 @@ static bool parse_integer(const char *text, int64_t *out)
 /* Reads an integer or a float into a token. */
 static bool parse_number(struct tide_slice from, struct tide__token *out)
 {
-    char text[TIDE_NUMBER_TEXT_MAX];
+    char text[TIDE_NUMBER_TEXT_MAX] = "";
     size_t len = 0;
     char *end;
 

@@ -168,7 +168,7 @@ static wide round_to(const struct call *c, wide ns)
 
     if (unit <= 0)
         return ns;
-    ns += c->variant * (unit / 2);
+    ns += c->variant == 1 ? unit / 2 : 0;
     return ns - modulo(ns, unit);
 }
 

@@ -72,8 +72,8 @@ static struct tide_hash128 name_of(const yaml_char_t *name)
     return tide_hash128(tide_slice_str((const char *)name), 0);
 }
 
-/* Returns whether there is an anchor of this name. *at is its index, or where it belongs. */
-static bool find_anchor(const struct composer *c, struct tide_hash128 name, size_t *at)
+/* Returns the anchor of this name, or NULL. *at is its index, or where it belongs. */
+static struct anchor *find_anchor(const struct composer *c, struct tide_hash128 name, size_t *at)
 {
     size_t end = c->anchor_count;
 
@@ -85,7 +85,8 @@ static bool find_anchor(const struct composer *c, struct tide_hash128 name, size
         else
             end = middle;
     }
-    return *at < c->anchor_count && tide_hash128_eq(c->anchors[*at].name, name);
+    return *at < c->anchor_count && tide_hash128_eq(c->anchors[*at].name, name) ? &c->anchors[*at]
+                                                                                : NULL;
 }
 
 /* Names a node that is complete. So no alias can lead to a node that contains it. */
@@ -94,8 +95,9 @@ static enum tide_err set_anchor(struct composer *c, const yaml_char_t *name, yam
 {
     const struct anchor anchor = {name_of(name), tree};
     size_t at;
+    struct anchor *slot = find_anchor(c, anchor.name, &at);
 
-    if (!find_anchor(c, anchor.name, &at)) {
+    if (slot == NULL) {
         void *list = c->anchors;
 
         if (c->anchor_count == TIDE_YAML_ANCHORS_MAX)
@@ -104,9 +106,10 @@ static enum tide_err set_anchor(struct composer *c, const yaml_char_t *name, yam
             TIDE_OK)
             return TIDE_ERR_NO_MEMORY;
         c->anchors = list;
-        memmove(&c->anchors[at + 1], &c->anchors[at], (c->anchor_count++ - at) * sizeof(anchor));
+        slot = &c->anchors[at];
+        memmove(slot + 1, slot, (c->anchor_count++ - at) * sizeof(anchor));
     }
-    c->anchors[at] = anchor;
+    *slot = anchor;
     return TIDE_OK;
 }
 
@@ -114,10 +117,11 @@ static enum tide_err compose_alias(const struct composer *c, const yaml_event_t 
                                    size_t depth, struct tree *out)
 {
     size_t at;
+    const struct anchor *anchor = find_anchor(c, name_of(event->data.alias.anchor), &at);
 
-    if (!find_anchor(c, name_of(event->data.alias.anchor), &at))
+    if (anchor == NULL)
         return fail(c, event->start_mark, "no complete node before this alias has its anchor");
-    *out = c->anchors[at].tree;
+    *out = anchor->tree;
     if (depth + out->height > TIDE_YAML_DEPTH_MAX)
         return fail(c, event->start_mark, "nested too deeply");
     return charge(c, out->bytes);
