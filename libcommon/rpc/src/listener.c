@@ -7,7 +7,6 @@
 
 #include "direct_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/listen.h"
 #include "tide/base/mem.h"
 
@@ -28,12 +27,16 @@
 /* Most untrusted connections. A new one replaces the oldest, so that they keep no member out. */
 #define UNTRUSTED_MAX 256u
 #define UNTRUSTED_OF_ADDRESS_MAX 64u
-/* A connection is closed if it is still untrusted some time after it has sent this much. The time
- * is for members whose first message is long, and arrives before their call is handled. */
-#define UNTRUSTED_BYTES_MAX ((int64_t)256 << 10)
-#define UNTRUSTED_GRACE_MS 1000
-/* Interval of the timer, which runs while there are untrusted connections or accepting fails. */
-#define TICK_MS 250
+/* An untrusted connection gets a strike at each tick at which gRPC has read this much of it since
+ * the last strike, and is closed at the last one. The first ones are for members whose first
+ * message is long, and is read before their call is handled. A pause of this process adds no
+ * strike. */
+#define STRIKE_BYTES ((int64_t)128 << 10)
+#define STRIKES_MAX 3
+/* Time until the next tick: after untrusted bytes or a failed accept, and otherwise while there are
+ * untrusted connections. */
+#define TICK_MS 20
+#define QUIET_TICK_MS 900
 /* Number of connections accepted before the streams of the loop get their turn. */
 #define ACCEPTS_AT_ONCE 64
 
@@ -44,7 +47,8 @@ struct connection {
     char address[TIDE__RPC_ADDRESS_BYTES];
     char port[8];
     bool is_untrusted; /* False also once it is shut down. */
-    int64_t over_ms;   /* When it was seen to have sent too much (monotonic); 0: not yet. */
+    int strikes;
+    int64_t strike_bytes; /* What gRPC had read at the last strike. */
 };
 
 struct tide__rpc_listener {
@@ -67,12 +71,14 @@ static bool watch(const struct tide__rpc_listener *listener, int operation,
     return epoll_ctl(listener->loop->epoll, operation, socket->fd, &event) == 0;
 }
 
-static void start_timer(const struct tide__rpc_listener *listener)
+/* Makes the timer tick within so many milliseconds, which are less than a second. */
+static void tick_within(const struct tide__rpc_listener *listener, long ms)
 {
-    const struct itimerspec once = {.it_value.tv_nsec = TICK_MS * 1000000L};
+    const struct itimerspec once = {.it_value.tv_nsec = ms * 1000000};
     struct itimerspec left;
 
-    if (timerfd_gettime(listener->timer.fd, &left) != 0 || left.it_value.tv_nsec == 0)
+    if (timerfd_gettime(listener->timer.fd, &left) != 0 || left.it_value.tv_nsec == 0 ||
+        left.it_value.tv_nsec > once.it_value.tv_nsec)
         (void)timerfd_settime(listener->timer.fd, 0, &once, NULL);
 }
 
@@ -88,7 +94,11 @@ static void forget_untrusted_locked(struct connection *connection)
 /* Makes gRPC and this listener notice the end of the connection, and close their descriptors. */
 static void shut_locked(struct connection *connection)
 {
-    (void)shutdown(connection->socket.fd, SHUT_RDWR);
+    const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+
+    /* This resets the connection. After shutdown() gRPC would still read all that has arrived. */
+    if (connect(connection->socket.fd, &nowhere, sizeof(nowhere)) != 0)
+        (void)shutdown(connection->socket.fd, SHUT_RDWR);
     forget_untrusted_locked(connection);
 }
 
@@ -100,14 +110,11 @@ static void connection_free(struct connection *connection)
     tide_mem_free(connection);
 }
 
-/* Called when the client has closed its side, or the socket was shut down. */
-static void on_hangup(struct tide__direct_socket *socket, uint32_t events)
+static void remove_connection(struct connection *connection)
 {
-    struct connection *connection = (struct connection *)(void *)socket;
     struct tide__rpc_listener *listener = connection->listener;
     struct connection **at = &listener->newest;
 
-    (void)events;
     pthread_mutex_lock(&listener->lock);
     while (*at != connection)
         at = &(*at)->next;
@@ -116,6 +123,26 @@ static void on_hangup(struct tide__direct_socket *socket, uint32_t events)
     forget_untrusted_locked(connection);
     pthread_mutex_unlock(&listener->lock);
     connection_free(connection);
+}
+
+/* Called when bytes arrive on an untrusted connection, and when a connection ends. */
+static void on_connection(struct tide__direct_socket *socket, uint32_t events)
+{
+    struct connection *connection = (struct connection *)(void *)socket;
+    struct tide__rpc_listener *listener = connection->listener;
+    bool is_untrusted;
+
+    if (events != EPOLLIN) {
+        remove_connection(connection);
+        return;
+    }
+    pthread_mutex_lock(&listener->lock);
+    is_untrusted = connection->is_untrusted;
+    pthread_mutex_unlock(&listener->lock);
+    if (is_untrusted)
+        tick_within(listener, TICK_MS);
+    else
+        (void)watch(listener, EPOLL_CTL_MOD, socket, EPOLLRDHUP);
 }
 
 /* Makes room for another untrusted connection of this address. */
@@ -166,12 +193,12 @@ static bool add(struct tide__rpc_listener *listener, int fd, const struct sockad
     if (connection == NULL)
         return false;
     connection->listener = listener;
-    connection->socket = (struct tide__direct_socket){on_hangup, fcntl(fd, F_DUPFD_CLOEXEC, 0)};
+    connection->socket = (struct tide__direct_socket){on_connection, fcntl(fd, F_DUPFD_CLOEXEC, 0)};
     connection->is_untrusted = true;
     pthread_mutex_lock(&listener->lock);
     fits = listener->count < CONNECTIONS_MAX && connection->socket.fd >= 0 &&
            name_peer(connection, peer, peer_len) &&
-           watch(listener, EPOLL_CTL_ADD, &connection->socket, EPOLLRDHUP);
+           watch(listener, EPOLL_CTL_ADD, &connection->socket, EPOLLIN | EPOLLRDHUP | EPOLLET);
     if (fits) {
         evict_locked(listener, connection->address);
         connection->next = listener->newest;
@@ -218,7 +245,7 @@ static void on_client(struct tide__direct_socket *socket, uint32_t events)
     struct tide__rpc_listener *listener = (struct tide__rpc_listener *)(void *)socket;
 
     (void)events;
-    start_timer(listener);
+    tick_within(listener, TICK_MS);
     for (int i = 0; i < ACCEPTS_AT_ONCE; i++) {
         struct sockaddr_storage peer;
         socklen_t len = sizeof(peer);
@@ -256,7 +283,6 @@ static void on_tick(struct tide__direct_socket *timer, uint32_t events)
     struct tide__rpc_listener *listener =
         (struct tide__rpc_listener *)(void *)((char *)timer -
                                               offsetof(struct tide__rpc_listener, timer));
-    const int64_t now_ms = tide_clock_mono_ms();
     uint64_t ticks;
 
     (void)events;
@@ -264,14 +290,17 @@ static void on_tick(struct tide__direct_socket *timer, uint32_t events)
     (void)watch(listener, EPOLL_CTL_MOD, &listener->socket, EPOLLIN);
     pthread_mutex_lock(&listener->lock);
     for (struct connection *at = listener->newest; at != NULL; at = at->next) {
-        if (at->is_untrusted && at->over_ms == 0 && bytes_read(at->socket.fd) > UNTRUSTED_BYTES_MAX)
-            at->over_ms = now_ms;
-        if (at->is_untrusted && at->over_ms != 0 && now_ms - at->over_ms >= UNTRUSTED_GRACE_MS)
+        const int64_t bytes = at->is_untrusted ? bytes_read(at->socket.fd) : 0;
+
+        if (bytes - at->strike_bytes < STRIKE_BYTES)
+            continue;
+        at->strike_bytes = bytes;
+        if (++at->strikes == STRIKES_MAX)
             shut_locked(at);
     }
     pthread_mutex_unlock(&listener->lock);
     if (atomic_load(&listener->untrusted) > 0)
-        start_timer(listener);
+        tick_within(listener, QUIET_TICK_MS);
 }
 
 /* ---- Starting and stopping ---- */
@@ -328,7 +357,7 @@ void tide__rpc_listener_free(struct tide__rpc_listener *listener)
     for (struct connection *at = listener->newest; at != NULL; at = at->next)
         (void)watch(listener, EPOLL_CTL_DEL, &at->socket, 0);
     pthread_mutex_unlock(&listener->lock);
-    tide__direct_loop_wait(listener->loop); /* Its thread may be in on_hangup(). */
+    tide__direct_loop_wait(listener->loop); /* Its thread may be in on_connection(). */
     for (struct connection *at = listener->newest, *next; at != NULL; at = next) {
         next = at->next;
         connection_free(at);

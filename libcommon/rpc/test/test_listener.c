@@ -76,7 +76,7 @@ static void test_listener__strangers_replace_each_other_and_not_members(void **s
     int fds[80];
 
     (void)state;
-    expect_echo((struct tide_slice){large, sizeof(large)});
+    expect_echo(TIDE_SLICE("x"));
     rig_client_open(&member, &rig, "/test.Rig/Echoes", 0);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
         fds[i] = rig_connect(rig.port);
@@ -85,7 +85,10 @@ static void test_listener__strangers_replace_each_other_and_not_members(void **s
         assert_in_range(pauses, 0, 400);
         rig_sleep_ms(10);
     }
-    rig_sleep_ms(1600); /* Longer than an untrusted connection stays after so many bytes. */
+    for (int i = 0; i < 5; i++) { /* An untrusted connection would be closed for this. */
+        expect_echo((struct tide_slice){large, sizeof(large)});
+        rig_sleep_ms(100);
+    }
     assert_int_equal(rig_client_send(&member, TIDE_SLICE("stop"), SIZE_MAX), TIDE_OK);
     rig_client_wait_closed(&member);
     assert_int_equal(member.err, TIDE_ERR_NOT_LEADER);
