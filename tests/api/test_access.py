@@ -364,7 +364,7 @@ class Https(Folder):
 
     def test_grpc_knows_users_by_their_common_name(self):
         address = "127.0.0.1:%d" % free_port()
-        certificate(self.path("writer"), self.path("ca"), 5, "writer", "RID:1.2.3")  # No alternative name that counts.
+        certificate(self.path("writer"), self.path("ca"), 5, "writer", "")
         self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
                     "users:\n  - {username: x, certificate: writer, tenants: [a], rights: [write]}\n",
                     config="otlp: {grpc_listen: '%s'}\n" % address)

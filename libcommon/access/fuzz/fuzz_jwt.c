@@ -3,8 +3,7 @@
  * tenants; with one bit of the signature changed it is refused. The stack, the time and the memory
  * are small. */
 #include "access_private.h"
-
-#include "../../../tests/support/fuzz_bounded.h"
+#include "fuzz_limits.h"
 
 #include <jansson.h>
 #include <openssl/hmac.h>
@@ -87,6 +86,6 @@ static void check(struct tide_slice input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     json_set_alloc_funcs(counting_malloc, free);
-    fuzz_bounded(check, (struct tide_slice){data, size});
+    fuzz_with_limits(check, (struct tide_slice){data, size}, 128);
     return 0;
 }

@@ -3,8 +3,7 @@
  * have arrived, not the lengths that they announce. The stack and the time are small. The first
  * byte of the input chooses the side, and the length of a read. */
 #include "direct_private.h"
-
-#include "../../../tests/support/fuzz_bounded.h"
+#include "fuzz_limits.h"
 
 #include "tide/base/log.h"
 
@@ -125,6 +124,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(atexit(stop) == 0);
     }
     if (size > 0)
-        fuzz_bounded(check, (struct tide_slice){data, size});
+        fuzz_with_limits(check, (struct tide_slice){data, size}, 128);
     return 0;
 }
