@@ -3,6 +3,7 @@ Afterwards all must have the same cluster id and their own numbers, and the clus
 clusters, and BEGIN_SEED the first seed."""
 import os
 import random
+import shutil
 import time
 import unittest
 
@@ -47,6 +48,36 @@ class Begin(unittest.TestCase):
                 ids.add(settled["clusterId"])
                 print("seed %d: killed %s" % (seed, " ".join(killed)), flush=True)
         self.assertEqual(len(ids), ROUNDS)
+
+
+class LostMap(unittest.TestCase):
+    """An ingester whose file cluster.map is damaged or missing gets the map from another one, or exits and names the file."""
+
+    def assert_exits(self, node, reason):
+        self.assertEqual(node.launch().process.wait(120), 1)
+        self.assertRegex(node.log().splitlines()[-1], r"cluster\.map.*%s.*copy this file" % reason)
+
+    def test_the_only_ingester_starts_with_the_file_of_a_querier(self):
+        with Cluster(ingesters=1, distributors=0, queriers=1, shards=1, replication=1) as cluster:
+            node, querier = cluster.ingesters[0], cluster.queriers[0]
+            path = node.data_dir + "/cluster.map"
+            node.kill()
+            os.truncate(path, 40)
+            self.assert_exits(node, "checksum")
+            os.remove(path)
+            self.assert_exits(node, "No such file")
+            shutil.copy(querier.data_dir + "/cluster.map", path)
+            node.launch().wait_for("/-/ready")
+
+    def test_another_seed_sends_the_map_if_it_runs(self):
+        with Cluster(ingesters=2, distributors=0, queriers=0, shards=1, replication=1) as cluster:
+            node, other = cluster.ingesters
+            node.kill()
+            other.kill()
+            os.truncate(node.data_dir + "/cluster.map", 40)
+            self.assert_exits(node, "checksum")
+            other.start()
+            node.launch().wait_for("/-/ready")
 
 
 if __name__ == "__main__":

@@ -36,6 +36,9 @@
 /* For this long a node with the same address may still count as alive, since it may just have been
  * stopped. */
 #define BUSY_MS 10000
+/* For this long a node that has lost its map waits for another seed to send one. Then it fails, so
+ * that whoever has started it sees the reason. */
+#define LOST_MAP_MS 10000
 
 struct joiner {
     struct tide_control *control;
@@ -546,13 +549,32 @@ static void joiner_deinit(struct joiner *joiner)
     tide_arena_free(joiner->arena);
 }
 
-/* Waits for a map. A node that has an identity may have one in its directory. */
+/* Returns the error of a node that has an identity, but no map. */
+static enum tide_err lost_map(const struct tide_control *control, struct tide_diag *diag)
+{
+    struct tide_cluster_map *map = NULL;
+    struct tide_diag reason = {""};
+    char path[TIDE__PATH_BYTES];
+
+    snprintf(path, sizeof(path), "%s/cluster.map", control->data_dir);
+    if (tide__cluster_map_load(path, &map, &reason) == TIDE_OK)
+        tide_diag_set(&reason, "%s: the map belongs to another cluster", path);
+    tide_cluster_map_free(map);
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                         "%s, and no other seed has sent the cluster map: start another seed "
+                         "first, or copy this file from any other process of the cluster",
+                         reason.text);
+}
+
+/* Waits for a map. A node that has an identity has one in its directory, unless that is damaged. */
 static enum tide_err find_map(struct joiner *joiner, struct tide_identity *out,
                               struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
     const struct tide_cluster_map *map;
     const struct tide_cluster_node *self;
+    const bool is_only_seed = control->seed_count == 1 && joiner->self == 0;
+    const int64_t until_ms = tide_clock_mono_ms() + (is_only_seed ? 0 : LOST_MAP_MS);
     enum tide_err err = TIDE_OK;
 
     for (;;) {
@@ -565,6 +587,8 @@ static enum tide_err find_map(struct joiner *joiner, struct tide_identity *out,
             return tide_diag_err(diag, err, "%s", why.text);
         if (stopped(joiner))
             return TIDE_ERR_CANCELED;
+        if (tide_clock_mono_ms() >= until_ms)
+            return lost_map(control, diag);
         say(joiner, why.text);
     }
     map = tide_cluster_view_map(control->view);
