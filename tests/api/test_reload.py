@@ -68,6 +68,14 @@ class Reload(unittest.TestCase):
         self.assertEqual((reply.status, b"labels" in reply.body), (400, True), reply.body)
         self.assertEqual(self.tide.metrics()["tide_config_keys_awaiting_restart"], 0)
 
+    def test_a_store_that_cannot_be_written_is_named_with_the_cause(self):
+        unwritable = "/proc/self/fdinfo"  # It can be listed, but not even root can create a file in it.
+        self.assertEqual(self.write_value_of(1), 204)
+        self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        self.configure(GOOD % (4096, 100) + "blocks: {store: %s}\n" % unwritable)
+        self.tide.process.send_signal(signal.SIGHUP)
+        self.assertRegex(self.tide.wait_for_log("cannot change the store"), unwritable + ".*: No such file or directory")
+
     def test_blocks_move_to_s3_and_back(self):
         def until_copied():
             deadline = time.monotonic() + 60

@@ -75,8 +75,11 @@ enum tide_err store_prepare(const struct config *own, struct tide_slice settings
     if (err == TIDE_OK)
         err = tide_objects_own(objects) ? check_folder(own, &anybody, &cause)
                                         : tide_store_prove(objects, &anybody, &found, &cause);
-    if (err == TIDE_ERR_NOT_FOUND || (err != TIDE_ERR_EXISTS && owner->mark == 0))
-        err = TIDE_OK; /* Without blocks, the store need not be available yet. */
+    /* Without blocks, the store need not be available yet. */
+    if (err == TIDE_ERR_NOT_FOUND || (err != TIDE_ERR_EXISTS && owner->mark == 0)) {
+        err = TIDE_OK;
+        cause.text[0] = '\0'; /* The first text would hide that of a later error. */
+    }
     if (err == TIDE_OK && owner->mark != 0) {
         snprintf(path, sizeof(path), "%s/archive/new-mark", own->data_dir);
         err = tide_store_mark(objects, owner, path, &cause);

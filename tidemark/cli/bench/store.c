@@ -38,13 +38,16 @@ enum tide_err store_find(struct store *store, struct tide_diag *diag)
 {
     const struct kind *kind = NULL;
     struct api api = {0};
-    enum tide_err err = api_open(&store->client, "", &api, diag);
+    struct tide_diag cause = {""};
+    enum tide_err err = api_open(&store->client, "", &api, &cause);
 
     if (err == TIDE_OK)
-        err = api_get(&api, "/metrics", diag);
+        err = api_get(&api, "/metrics", &cause);
     if (err == TIDE_ERR_NOT_FOUND) /* It has no metrics, or shows them to nobody. */
         err = TIDE_OK;
-    else if (err == TIDE_OK && api.answer.ptr != NULL)
+    else if (err != TIDE_OK)
+        tide_diag_set(diag, "%s", cause.text);
+    else if (api.answer.ptr != NULL)
         for (size_t i = 0; kind == NULL && i < sizeof(kinds) / sizeof(kinds[0]); i++) {
             const char *line = strstr((const char *)api.answer.ptr, kinds[i].metric);
 
