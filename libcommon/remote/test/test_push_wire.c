@@ -194,8 +194,11 @@ static void test_push_wire__errors_keep_their_numbers(void **state)
     tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_NOT_LEADER});
     tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_DISK_FULL});
     tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_EXISTS});
-    assert_int_equal(bytes.len, 10);
-    assert_memory_equal(bytes.ptr, ((const uint8_t[]){1, 0, 2, 15, 0, 2, 16, 0, 2, 0}), 10);
+    /* This one has no number. */
+    tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_EXECUTION});
+    assert_int_equal(bytes.len, 13);
+    assert_memory_equal(bytes.ptr, ((const uint8_t[]){1, 0, 2, 15, 0, 2, 16, 0, 2, 25, 0, 2, 0}),
+                        13);
     tide_buf_deinit(&bytes);
 }
 
