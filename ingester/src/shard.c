@@ -312,12 +312,21 @@ static enum tide_err append_merged(struct shard *shard, struct tenant *tenant,
     return err;
 }
 
+/* Rules that read results of this age may have been evaluated without them. */
+#define OLD_RESULTS_MS 15000
+
 /* Tells the head what rulers need to know of how a push has arrived. */
 static void note_arrival(const struct shard *shard, struct tide_head *head,
                          const struct tide_push *push)
 {
     if (push->results) {
-        tide_head_origin(head, push->replaces ? TIDE_HEAD_LATE_RESULTS : TIDE_HEAD_RESULTS);
+        const int64_t *times_ms =
+            push->sample_count > 0 ? push->times_ms : push->histogram_times_ms;
+        const bool is_old = push->sample_count + push->histogram_count > 0 && push->now_ms > 0 &&
+                            times_ms[0] < push->now_ms - OLD_RESULTS_MS;
+
+        tide_head_origin(head,
+                         push->replaces || is_old ? TIDE_HEAD_LATE_RESULTS : TIDE_HEAD_RESULTS);
         return;
     }
     tide_head_origin(head, TIDE_HEAD_SENDERS);

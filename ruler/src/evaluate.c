@@ -9,6 +9,10 @@
 
 /* A group is evaluated so often at most, while samples that it reads keep coming. */
 #define TRIES_MAX 3
+/* Older results need no announcement, since shards count them as late anyway
+ * (ingester/src/shard.c). So a moment that is made up replaces nothing that was restored or
+ * imported meanwhile. */
+#define ANNOUNCED_MS 20000
 /* More results than this are not kept until the end of the group. */
 #define WAITING_SERIES_MAX 50000u
 
@@ -480,7 +484,8 @@ static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION, "rule result is not a vector or scalar");
     tide__outputs_begin(&e->state->outputs);
     e->state->outputs.are_announced =
-        e->repeats || tide__has_readers(e->env->readers, tide__rule_metric(e->rule), e->group);
+        e->repeats || (e->data_ms > tide_clock_wall_ms() - ANNOUNCED_MS &&
+                       tide__has_readers(e->env->readers, tide__rule_metric(e->rule), e->group));
     return e->rule->alerts ? alert_all(e, *result) : record_all(e, *result);
 }
 

@@ -3,7 +3,6 @@
 #include "alerts_private.h"
 #include "labels_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
 /* A push is sent at most this often if shards have forgotten its references. */
@@ -12,8 +11,6 @@
  * into a push, also when it is decoded. */
 #define PART_MAX 20000u
 #define PART_BYTES_MAX ((size_t)12 << 20)
-/* Rules that need results of older moments may have been evaluated without them. */
-#define LATE_MS 15000
 
 struct tide__output {
     struct tide_hash128 identity;
@@ -280,7 +277,7 @@ static enum tide_err write_once(struct tide__outputs *const *list, size_t count,
                                 int64_t ts_ms, uint64_t *refused)
 {
     const uint32_t shard_count = store->sink->shard_count;
-    const bool late = are_announced(list, count) || ts_ms < tide_clock_wall_ms() - LATE_MS;
+    const bool late = are_announced(list, count);
     struct tide_arena *arena = tide_arena_new(0);
     struct writing writing = {.list = list, .count = count, .refused = refused};
     enum tide_err err = TIDE_ERR_NO_MEMORY;

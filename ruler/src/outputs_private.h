@@ -14,7 +14,8 @@ struct tide__outputs {
     size_t slot_count;
     uint32_t turn; /* Number of the current evaluation. */
     /* Rules of other groups read the results. They may have been evaluated for the same time just
-     * before, so they have to hear of new results as of late samples. */
+     * before, so they have to hear of new results as of late samples. Such results replace stored
+     * ones. */
     bool are_announced;
     /* The store has refused some of the last values, but it may take them soon: memory was short,
      * for example. */

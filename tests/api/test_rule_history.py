@@ -150,11 +150,15 @@ class History(unittest.TestCase):
 
     def test_a_new_objective_gets_its_past_by_itself(self):
         text = (pathlib.Path(__file__).resolve().parents[2] / "docs/objectives.md").read_text(encoding="utf-8")
-        self.start(more=', slo_files: ["%s/*.slo"]')
+        clock = Clock()
+        self.addCleanup(clock.close)
+        self.start(group("record: at, expr: time()"), interval="1s", more=', slo_files: ["%s/*.slo"]', env=clock.env)
         now = int(time.time())
         self.write("http_requests_total", range(now - 1200, now, 15), 1, job="shop", status="200")
         (self.folder / "shop.slo").write_text(re.search(r"```yaml\n(service:.*?)```", text, re.S).group(1), encoding="utf-8")
         self.reload()
+        self.evaluated()
+        clock.move(60)  # The backfill begins after the first evaluation.
         self.until(lambda: len(self.stored("slo:sli_total:increase1m", now - 300)) >= 10)
 
     def test_alerts_wait_for_senders_after_an_outage(self):
@@ -170,12 +174,15 @@ class History(unittest.TestCase):
         clock.move(15)
         self.until(lambda: self.manager.told("Full"))
         alerts = self.alerts()
+        imported = round(max(self.stored("at")) + 180, 3)
+        self.write("at", [imported], 7)
         self.tide.stop()
         clock.move(400)
         self.tide.start()
         back = int(time.time()) + 400
         self.evaluated(after=back - 20)
         self.assertEqual(self.alerts(), alerts)
+        self.assertEqual(self.stored("at")[imported], 7)  # Moments that are made up replace nothing.
         self.assertGreater(self.tide.metrics()["tide_ruler_rule_evaluations_held_total"], 0)
         self.write("up", range(back, back + 300), 1)
         self.write("full", range(back, back + 300), 0)
