@@ -420,11 +420,15 @@ static bool is_admitted(struct tide_ruler *ruler, struct tide__run *run, int64_t
     return admission == TIDE__ADMITTED;
 }
 
-/* Returns whether the group has stood still: the process was suspended, or shards were away. */
-static bool has_stalled(const struct tide__run *run, int64_t now_ns)
+/* Returns whether the group has stood still, during its last evaluation or after it: the process
+ * was suspended, or shards were away. */
+static bool has_stalled(const struct tide__run *run, int64_t late_ns, int64_t now_ns)
 {
-    return run->state.evaluated_ns != 0 && now_ns - run->due_ns > OUTAGE_NS &&
-           now_ns - run->state.evaluated_ns > run->state.group->interval_ms * NS_MS + OUTAGE_NS;
+    const int64_t usual_ns = run->state.group->interval_ms * NS_MS + OUTAGE_NS;
+
+    return run->state.evaluated_ns != 0 && late_ns > OUTAGE_NS &&
+           (now_ns - run->state.evaluated_ns > usual_ns ||
+            tide_clock_mono_ns() - run->tried_ns > usual_ns);
 }
 
 /* Does what is due for a run, and sets when it is due again. */
@@ -432,7 +436,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
 {
     const int64_t interval_ns = run->state.group->interval_ms * NS_MS;
     struct tide_diag diag = {{0}};
-    int64_t moment_ns = 0;
+    int64_t moment_ns = 0, late_ns = 0;
     enum tide_err err = run->loaded ? TIDE_OK : load(ruler, run, &diag);
     const int64_t now_ns = tide_clock_wall_ms() * NS_MS; /* Loading may take long. */
 
@@ -440,6 +444,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
         follow_clock(run, now_ns);
         moment_ns = next_moment(&run->state, now_ns);
         run->due_ns = tide__run_due_ns(ruler, run, moment_ns, now_ns);
+        late_ns = now_ns - run->due_ns;
         if (run->due_ns < now_ns + wait_for_senders(ruler, run) * NS_MS)
             run->due_ns = now_ns + wait_for_senders(ruler, run) * NS_MS;
         if (run->due_ns > now_ns) {
@@ -447,7 +452,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             return;
         }
         run->next_ns = 0;
-        if (has_stalled(run, now_ns))
+        if (has_stalled(run, late_ns, now_ns))
             tide__outage_note(&run->state, ruler->settings->grace_ms, now_ns / NS_MS);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();
@@ -467,7 +472,7 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
     }
     run->repeats = false;
     tide_metric_add(&group_evaluations, 1);
-    tide_metric_add(&late_evaluations, now_ns - run->due_ns > interval_ns);
+    tide_metric_add(&late_evaluations, late_ns > interval_ns);
     tide__run_keep_up(run, tide_clock_wall_ms() * NS_MS - (run->due_ns - moment_ns));
     run->failures = 0;
     run->repairs = tide__rule_group_is_wrong(&run->state);

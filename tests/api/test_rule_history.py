@@ -1,6 +1,7 @@
 """The ruler adds results, and never rewrites them because rules were changed or a process was restarted. Alerts outlive both."""
 import pathlib
 import re
+import signal
 import subprocess
 import tempfile
 import time
@@ -161,7 +162,13 @@ class History(unittest.TestCase):
         clock.move(60)  # The backfill begins after the first evaluation.
         self.until(lambda: len(self.stored("slo:sli_total:increase1m", now - 300)) >= 10)
 
-    def test_alerts_wait_for_senders_after_an_outage(self):
+    def test_alerts_wait_for_senders_after_a_restart(self):
+        self.check_outage(lambda: self.tide.stop(), lambda: self.tide.start())
+
+    def test_alerts_wait_for_senders_after_a_suspension(self):
+        self.check_outage(lambda: self.tide.process.send_signal(signal.SIGSTOP), lambda: self.tide.process.send_signal(signal.SIGCONT))
+
+    def check_outage(self, begin, end):
         clock = Clock()
         self.addCleanup(clock.close)
         self.start(interval="5s", env=clock.env)
@@ -176,9 +183,9 @@ class History(unittest.TestCase):
         alerts = self.alerts()
         imported = round(max(self.stored("at")) + 180, 3)
         self.write("at", [imported], 7)
-        self.tide.stop()
+        begin()
         clock.move(400)
-        self.tide.start()
+        end()
         back = int(time.time()) + 400
         self.evaluated(after=back - 20)
         self.assertEqual(self.alerts(), alerts)
