@@ -5,6 +5,9 @@
 #include "tide/base/number.h"
 
 #define NS_PER_MS 1000000
+/* A malformed point costs only its first line, so what it has read beyond that is read again. After
+ * so many such points, texts must end in their line. Otherwise the time would be quadratic. */
+#define OVERRUNS_MAX 16u
 #define INVALID_VALUE                                                                              \
     "the value of a field is neither a float64 nor a boolean nor a text in quotation marks"
 
@@ -138,9 +141,9 @@ static const char *read_point(struct tide_influx *in, struct tide_slice *text, e
     while (line.len > 0 && tide__is_blank(line.ptr[0]))
         line = tide__from(line, 1);
     why = read_fields(in, &line, err);
+    *text = line;
     if (why != NULL)
         return why;
-    *text = line;
     time = tide_slice_trim(tide__cut_line(text));
     in->has_time = time.len > 0;
     return !in->has_time || read_time(in, time)
@@ -164,14 +167,16 @@ enum tide_err tide_influx_next(struct tide_influx *in, const char **why)
     while (in->rest.len > 0) {
         struct tide_slice after = in->rest, text = in->rest;
         const struct tide_slice line = tide_slice_trim(tide__cut_line(&after));
+        const bool is_confined = in->overruns == OVERRUNS_MAX;
         enum tide_err err = TIDE_OK;
-        bool is_point;
+        bool is_point, has_several_lines;
 
         in->line++;
         in->rest = after;
         if (line.len == 0 || line.ptr[0] == '#')
             continue;
         text = (struct tide_slice){line.ptr, text.len - (size_t)(line.ptr - text.ptr)};
+        text.len -= is_confined ? after.len : 0;
         in->field_count = in->invalid_count = 0;
         in->fraction_ns = 0;
         *why = read_point(in, &text, &err);
@@ -180,9 +185,12 @@ enum tide_err tide_influx_next(struct tide_influx *in, const char **why)
         is_point = *why == NULL && (in->invalid_count == 0 || in->field_count > 0);
         if (in->invalid_count > 0)
             *why = INVALID_VALUE;
-        if (!is_point)
+        has_several_lines = !is_confined && text.len < after.len;
+        if (!is_point) {
+            in->overruns += has_several_lines;
             return TIDE_ERR_INVALID;
-        if (text.len < after.len) { /* The point had several lines. */
+        }
+        if (has_several_lines) {
             in->line += line_ends((struct tide_slice){after.ptr, after.len - text.len});
             in->rest = text;
         }

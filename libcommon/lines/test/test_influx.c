@@ -120,6 +120,33 @@ static void test_influx__a_bad_value_costs_only_its_field(void **state)
            "quotation marks\na_u 1 @5\na_y 2 @5\nb_v 3\n");
 }
 
+/* From each of these lines, a chain of texts leads to the end of the body. */
+static void test_influx__open_texts_are_not_read_again_for_each_line(void **state)
+{
+    struct tide_buf body = {0};
+    struct tide_influx in = {.unit_ns = 1};
+    const char *why;
+
+    (void)state;
+    for (int i = 0; i < 1000; i++)
+        tide_buf_str(&body, "m x=1\",y=z,g=\"\n");
+    tide_buf_str(&body, "m v=2,s=\"text\"\nm v=3\n");
+    in.rest = tide_buf_view(&body);
+    for (uint32_t line = 1; line <= 1000; line++) {
+        assert_int_equal(tide_influx_next(&in, &why), TIDE_ERR_INVALID);
+        assert_int_equal(in.line, line);
+        if (line > 16) /* Only its own three fields were read. */
+            assert_int_equal(in.invalid_count, 3);
+    }
+    for (int value = 2; value <= 3; value++) {
+        assert_int_equal(tide_influx_next(&in, &why), TIDE_OK);
+        assert_int_equal(in.fields[0].bits, tide_value_bits(value));
+    }
+    assert_int_equal(tide_influx_next(&in, &why), TIDE_END);
+    tide_influx_deinit(&in);
+    tide_buf_deinit(&body);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -128,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_influx__times_have_units),
         cmocka_unit_test(test_influx__bad_lines_are_named),
         cmocka_unit_test(test_influx__a_bad_value_costs_only_its_field),
+        cmocka_unit_test(test_influx__open_texts_are_not_read_again_for_each_line),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

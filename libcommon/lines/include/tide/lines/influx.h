@@ -16,6 +16,7 @@ struct tide_influx {
     struct tide_slice rest; /* Not read yet. */
     uint32_t line;          /* The number of the line read last, from 1. */
     int64_t unit_ns;        /* The unit of timestamps: 1 to 3.6e12. */
+    uint32_t overruns;      /* Malformed points that were read beyond their first line. */
 
     /* The point read last. Borrows from the body. */
     struct tide_slice series;         /* Measurement and tags as they stand in the body. */
@@ -30,7 +31,8 @@ struct tide_influx {
 void tide_influx_deinit(struct tide_influx *in);
 /* Reads the next point. Returns TIDE_END after the last one. TIDE_ERR_INVALID means that one line
  * is malformed, as the static text *why says; the next call goes on after it. A point that
- * has numbers beside malformed values is returned, and *why describes these values. Errors:
+ * has numbers beside malformed values is returned, and *why describes these values. Texts may
+ * contain line ends, until 16 points with such texts were malformed. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_influx_next(struct tide_influx *in, const char **why);
 
