@@ -23,6 +23,10 @@
 #define OUT_BYTES_MAX ((size_t)16 << 10)
 /* Number of reads from one connection before others get their turn. */
 #define READS_AT_ONCE 8
+/* Others also get their turn after headers of this size, because one byte of HPACK can stand for
+ * 4 KiB. Each header counts more than its text, as in RFC 7541, section 4.1. */
+#define DECODED_BYTES_AT_ONCE ((size_t)128 << 10)
+#define HEADER_OVERHEAD_BYTES 32u
 
 /* ---- Streams ---- */
 
@@ -83,11 +87,14 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
                      size_t name_len, const uint8_t *value, size_t value_len, uint8_t flags,
                      void *context)
 {
+    struct tide__http2 *h2 = context;
+
     (void)session;
     (void)flags;
-    return !is_request_head(frame) ||
-                   tide__grpc_header(context, (struct tide_slice){name, name_len},
-                                     (struct tide_slice){value, value_len})
+    h2->decoded_bytes += name_len + value_len + HEADER_OVERHEAD_BYTES;
+    /* Requests of gRPC have no trailers, and nghttp2 would decode any amount of them. */
+    return is_request_head(frame) && tide__grpc_header(h2, (struct tide_slice){name, name_len},
+                                                       (struct tide_slice){value, value_len})
                ? 0
                : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
@@ -332,7 +339,7 @@ static ssize_t take_frame(struct tide__http2 *h2, struct tide_slice bytes)
 static bool may_read(const struct tide__http2 *h2)
 {
     return !h2->logs_in && h2->out.len < OUT_BYTES_MAX &&
-           nghttp2_session_want_read(h2->session) != 0;
+           h2->decoded_bytes < DECODED_BYTES_AT_ONCE && nghttp2_session_want_read(h2->session) != 0;
 }
 
 /* Handles the frames that have arrived, and sends what follows from them. Returns false if the
@@ -361,6 +368,8 @@ static bool receive(struct tide__http2 *h2)
     struct tide_buf *in = &h2->conn->in;
     ssize_t got = TIDE__HTTP_SCRATCH_BYTES;
 
+    if (!h2->conn->blocked)
+        h2->decoded_bytes = 0;
     if (!flush(h2) || !take_frames(h2))
         return false;
     for (int i = 0; i < READS_AT_ONCE && got == TIDE__HTTP_SCRATCH_BYTES && may_read(h2); i++) {
@@ -374,7 +383,11 @@ static bool receive(struct tide__http2 *h2)
     }
     if (in->len == 0)
         tide_buf_deinit(in);
-    return true;
+    if (h2->decoded_bytes < DECODED_BYTES_AT_ONCE || h2->conn->blocked)
+        return true;
+    /* The next turn begins with this event, because the socket may have nothing more to read. */
+    h2->conn->blocked = event_add(&h2->conn->writable, NULL) == 0;
+    return h2->conn->blocked;
 }
 
 /* ---- Calls from the connection ---- */

@@ -40,9 +40,10 @@ struct tide__http2 {
     struct tide_buf fields; /* As lines of HTTP/1.1. */
     bool has_host;
     bool is_post;
-    int64_t head_ms;     /* Since when a head lacks its last frame (monotonic); 0: none does. */
-    struct tide_buf out; /* Frames that the socket has not taken yet. */
-    int64_t sent_ms;     /* When the socket last took bytes, or had none to take. */
+    int64_t head_ms;      /* Since when a head lacks its last frame (monotonic); 0: none does. */
+    struct tide_buf out;  /* Frames that the socket has not taken yet. */
+    int64_t sent_ms;      /* When the socket last took bytes, or had none to take. */
+    size_t decoded_bytes; /* Size of the headers that were decoded in this turn. */
     bool has_preface;
     bool logs_in;     /* No frame is read until the password of a call has been checked. */
     bool wrote_frame; /* The frame that nghttp2 returns next is in `out` already. */

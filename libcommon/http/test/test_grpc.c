@@ -238,6 +238,45 @@ static void test_grpc__floods_end_the_connection(void **state)
     send_call(fd, 60001, "/t/Echo", MESSAGE);
     assert_int_equal(result_of(fd, 60001), CLOSED);
     close(fd);
+
+    fd = connect_grpc(); /* Trailers. */
+    send_head(fd, END_HEADERS, 1, "/t/Echo", "te", "trailers");
+    send_frame(fd, HEADERS, END_HEADERS | END_STREAM, 1, TIDE_SLICE("\100\1a\1b\276\276\276"));
+    assert_int_equal(result_of(fd, 1), CLOSED);
+    close(fd);
+}
+
+/* The heads arrive in one read, and take several turns of the event loop. */
+static void test_grpc__heads_that_expand_much_are_all_answered(void **state)
+{
+    /* POST, http, /, an authority, and seven times the newest entry of the dynamic table. */
+    const struct tide_slice block = TIDE_SLICE("\203\206\204\1\1t\276\276\276\276\276\276\276");
+    const int fd = connect_grpc();
+    struct tide_buf bytes = {0};
+
+    (void)state;
+    tide_buf_add(&bytes, block.ptr, 6);
+    tide_buf_str(&bytes, "\100\1a\177"); /* A new entry, whose value has 4000 bytes. */
+    tide_buf_uvarint(&bytes, 4000 - 127);
+    for (int i = 0; i < 4000; i++)
+        tide_buf_byte(&bytes, 'v');
+    send_frame(fd, HEADERS, END_HEADERS | END_STREAM, 1, tide_buf_view(&bytes));
+    assert_int_equal(result_of(fd, 1), 12);
+    tide_buf_reset(&bytes);
+    for (uint8_t id = 3; id < 100; id += 2) {
+        const uint8_t head[9] = {
+            [2] = (uint8_t)block.len, [3] = HEADERS, [4] = END_HEADERS | END_STREAM, [8] = id};
+
+        tide_buf_add(&bytes, head, sizeof(head));
+        tide_buf_slice(&bytes, block);
+    }
+    client_send(fd, (const char *)bytes.ptr, bytes.len);
+    for (uint32_t id = 3; id < 100; id += 2)
+        assert_int_equal(result_of(fd, id), 12);
+    send_call(fd, 101, "/t/Echo", MESSAGE);
+    assert_int_equal(result_of(fd, 101), 0);
+    tide_buf_deinit(&bytes);
+    close(fd);
 }
 
 static void test_grpc__open_calls_of_a_tenant_leave_room_for_others(void **state)
@@ -312,6 +351,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_grpc__reset_calls_count_until_their_handlers_answer,
                                         setup, server_teardown),
         cmocka_unit_test_setup_teardown(test_grpc__floods_end_the_connection, setup,
+                                        server_teardown),
+        cmocka_unit_test_setup_teardown(test_grpc__heads_that_expand_much_are_all_answered, setup,
                                         server_teardown),
         cmocka_unit_test_teardown(test_grpc__open_calls_of_a_tenant_leave_room_for_others,
                                   server_teardown),
