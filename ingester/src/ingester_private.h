@@ -977,7 +977,8 @@ void tide__former_stop(struct tide_ingester *ingester);
 #define TIDE__CHECKPOINT_PREFIX "checkpoint-"
 /* Bits that say which parts follow the head of a tenant in a checkpoint. */
 #define TIDE__TENANT_DEFERRED 1u
-#define TIDE__TENANT_TABLE(table) (2u << (table))
+#define TIDE__TENANT_LEGACY_MERGED 2u /* Only read. */
+#define TIDE__TENANT_TABLE(table) (4u << (table))
 
 /* Appends all that a checkpoint holds beside the tenants: a State and a Catalog, each behind its
  * length. Equal states give equal bytes. The applier. */

@@ -79,6 +79,11 @@ static enum tide_err restore_tenant(struct shard_state *state, struct tide_reade
     err = tide_get_ok(r);
     if (err == TIDE_OK && (more & TIDE__TENANT_DEFERRED) != 0)
         err = restore_deferred(state, tenant, r, diag);
+    if (err == TIDE_OK && (more & TIDE__TENANT_LEGACY_MERGED) != 0)
+        err = (more & TIDE__TENANT_TABLE(TABLE_MERGED)) != 0
+                  ? TIDE_ERR_CORRUPT
+                  : tide__merged_restore_legacy(&tenant->tables[TABLE_MERGED], tide_get_bytes(r),
+                                                tide_head_ref_count(head));
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if ((more & TIDE__TENANT_TABLE(i)) != 0)
             err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r),

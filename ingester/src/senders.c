@@ -333,9 +333,8 @@ static enum tide_err read_ranges(struct tide_reader *reader, struct tide__merged
     return ranges_set(m, &r);
 }
 
-static enum tide_err read_series(struct tide_reader *r, void *item)
+static void read_senders(struct tide_reader *r, struct tide__merged *m)
 {
-    struct tide__merged *m = item;
     uint8_t flags;
 
     tide__merged_begin(m, tide_get_u32(r));
@@ -343,9 +342,21 @@ static enum tide_err read_series(struct tide_reader *r, void *item)
     flags = tide_get_kind(r, FLAGS_ALL);
     m->ended = (flags & FLAG_ENDED) != 0;
     m->marked = (flags & FLAG_MARKED) != 0;
-    m->other_ms = tide_get_varint(r);
+}
+
+static void read_steps(struct tide_reader *r, struct tide__merged *m)
+{
     for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
         m->steps_ms[i] = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
+}
+
+static enum tide_err read_series(struct tide_reader *r, void *item)
+{
+    struct tide__merged *m = item;
+
+    read_senders(r, m);
+    m->other_ms = tide_get_varint(r);
+    read_steps(r, m);
     return m->other_ms == INT64_MIN || is_time(m->other_ms) ? read_ranges(r, m) : TIDE_ERR_CORRUPT;
 }
 
@@ -356,3 +367,50 @@ static void deinit_series(void *item)
 
 const struct series_table_type tide__merged_type = {sizeof(struct tide__merged), deinit_series,
                                                     write_series, read_series};
+
+/* ---- Checkpoints of programs that knew only the last gap ---- */
+
+/* They do not say where the samples before that gap begin. This much counts as covered: a sender
+ * that lags has no older samples, because Prometheus truncates its write-ahead log. */
+#define LEGACY_COVERED_MS (INT64_C(3) * 3600 * 1000)
+
+static enum tide_err read_legacy_series(struct tide_reader *r, void *item)
+{
+    struct tide__merged *m = item;
+    struct tide__merged_range before, after;
+    struct ranges ranges;
+
+    read_senders(r, m);
+    before = after = (struct tide__merged_range){0, 0, m->sender, m->sender, m->other != 0};
+    after.to_ms = tide_get_varint(r);
+    m->other_ms = tide_get_varint(r);
+    before.to_ms = tide_get_varint(r);
+    after.from_ms = tide_get_varint(r);
+    read_steps(r, m);
+    if (!is_time(before.to_ms) || !is_time(after.to_ms) || before.to_ms > after.from_ms ||
+        after.from_ms > after.to_ms || (m->other_ms != INT64_MIN && !is_time(m->other_ms)))
+        return TIDE_ERR_CORRUPT;
+    before.from_ms = is_time(before.to_ms - LEGACY_COVERED_MS) ? before.to_ms - LEGACY_COVERED_MS
+                                                               : -TIDE__MERGED_TIME_MS_MAX;
+    ranges.count = 0;
+    /* The gap before the first sample begins at the earliest time. */
+    if (before.to_ms == after.from_ms)
+        after.from_ms = before.from_ms;
+    else if (before.to_ms > -TIDE__MERGED_TIME_MS_MAX)
+        ranges.list[ranges.count++] = before;
+    ranges.list[ranges.count++] = after;
+    return ranges_set(m, &ranges);
+}
+
+enum tide_err tide__merged_restore_legacy(struct series_table *table, struct tide_slice bytes,
+                                          uint32_t ref_count)
+{
+    static const struct series_table_type legacy = {sizeof(struct tide__merged), deinit_series,
+                                                    write_series, read_legacy_series};
+    enum tide_err err;
+
+    table->type = &legacy;
+    err = tide__series_table_restore(table, bytes, ref_count);
+    table->type = &tide__merged_type;
+    return err;
+}

@@ -62,6 +62,10 @@ TIDE_CHECK_RESULT enum tide_err tide__merged_take(struct tide__merged *m, uint32
 
 /* For a table of struct tide__merged. */
 extern const struct series_table_type tide__merged_type;
+/* Like tide__series_table_restore(), for the layout of programs that knew only the last gap. */
+TIDE_CHECK_RESULT enum tide_err tide__merged_restore_legacy(struct series_table *table,
+                                                            struct tide_slice bytes,
+                                                            uint32_t ref_count);
 /* Makes a gap of a time range whose samples are deleted, if the table has the series. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__merged_delete(struct series_table *table, uint32_t ref,
