@@ -106,6 +106,7 @@ static enum tide_err propose_publish(const struct tide__making *m, uint64_t seal
                              "putting the blocks into the store took too long");
     publish.seal = seal;
     publish.evicts = evicts;
+    publish.keeps_idle = true;
     tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
     item.failed = item.failed || m->blocks.failed;

@@ -392,12 +392,15 @@ static enum tide_err check_blocks(Store__BlockEntry *const *blocks, size_t count
 }
 
 /* Drops the samples that are in blocks now, and puts back those that were kept apart. */
-static enum tide_err drop_sealed(struct shard *shard, struct tenant *tenant, bool evicts)
+static enum tide_err drop_sealed(struct shard *shard, struct tenant *tenant,
+                                 const Store__Publish *publish)
 {
+    const int64_t cut_ms = shard->state->seal.cut_ms;
     enum tide_err err;
 
-    tide_head_move_begin(tenant->head, shard->state->seal.cut_ms);
-    err = tide__tenant_flush(shard->state, tenant, evicts);
+    tide_head_move_begin(tenant->head, cut_ms);
+    err = publish->keeps_idle ? tide__tenant_flush(shard->state, tenant, publish->evicts)
+                              : tide__tenant_truncate(tenant, cut_ms);
     if (err == TIDE_OK && tenant->deferred != NULL) {
         err = put_back(shard, tenant);
         TIDE_ASSERT(err != TIDE_OK || tide_head_sample_count(tenant->head) >=
@@ -430,7 +433,7 @@ enum tide_err tide__apply_publish(struct shard *shard, const Store__Publish *pub
     tide__blocks_note_change(shard);
     for (size_t i = 0; i < TENANT_BUCKETS; i++)
         for (struct tenant *t = state->tenants[i]; err == TIDE_OK && t != NULL; t = t->next)
-            err = drop_sealed(shard, t, publish->evicts);
+            err = drop_sealed(shard, t, publish);
     drop_deferred(state);
     state->seal.index = 0;
     atomic_store_explicit(&state->published_ms, state->time.now_ms, memory_order_relaxed);

@@ -278,19 +278,36 @@ static void test_idle__a_replica_fills_what_was_deleted(void **state)
 
 /* ---- Short memory ---- */
 
-/* Flushes all shards as when memory is short. The samples are discarded. */
-static void flush_evicting(struct store *store)
+/* Flushes all shards with a Publish that has these flags. The samples are discarded. */
+static void flush_with(struct store *store, bool keeps_idle, bool evicts)
 {
     for (uint32_t id = 0; id < STORE_SHARDS; id++) {
         Store__Publish publish = STORE__PUBLISH__INIT;
         struct tide_buf item = {0};
 
         publish.seal = store_seal(store, id, INT64_MAX);
-        publish.evicts = true;
+        publish.keeps_idle = keeps_idle;
+        publish.evicts = evicts;
         tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
         assert_int_equal(tide__shard_propose_wait(store->ingester->shards[id], &item, NULL),
                          TIDE_OK);
     }
+}
+
+static void flush_evicting(struct store *store)
+{
+    flush_with(store, true, true);
+}
+
+/* Otherwise the pushes after it in the log would add their samples to other series. */
+static void test_idle__a_flush_of_an_older_program_keeps_no_series(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    assert_int_equal(send_delta(store, 1000, 1), TIDE_OK);
+    flush_with(store, false, false);
+    assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
 static void test_idle__short_memory_evicts_series_that_are_no_longer_written(void **state)
@@ -333,6 +350,8 @@ int main(void)
         ARCHIVED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
         ARCHIVED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         ARCHIVED(test_idle__a_replica_fills_what_was_deleted),
+        cmocka_unit_test_setup_teardown(test_idle__a_flush_of_an_older_program_keeps_no_series,
+                                        store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(
             test_idle__short_memory_evicts_series_that_are_no_longer_written, store_setup,
             store_teardown),
