@@ -411,19 +411,23 @@ static enum tide_err keep_alerts(struct tide__rule_state *state)
     return tide__alerts_copy(&state->alerts, &state->alerts_before);
 }
 
-/* Returns whether the alerts would change, but have to wait for senders. */
-static bool are_held(const struct evaluation *e, const struct tide__alerts *found)
+/* Gets whether the alerts would change, but have to wait for senders. */
+static enum tide_err check_held(const struct evaluation *e, const struct tide__alerts *found,
+                                bool *held)
 {
-    return e->env->holds_alerts != NULL &&
-           tide__alerts_would_change(&e->state->alerts, found, e->rule, e->moment_ns) &&
-           e->env->holds_alerts(e->env->holds_context, e->env, (size_t)(e->rule - e->group->rules),
-                                e->data_ms);
+    *held = false;
+    if (e->env->holds_alerts == NULL ||
+        !tide__alerts_would_change(&e->state->alerts, found, e->rule, e->moment_ns))
+        return TIDE_OK;
+    return e->env->holds_alerts(e->env->holds_context, e->env, (size_t)(e->rule - e->group->rules),
+                                e->data_ms, held);
 }
 
 static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_result *result)
 {
     struct tide__environment of_templates = *e->env;
     double scalar = result->scalar;
+    bool held = false;
     struct tide__alerts found = {0};
     enum tide_err err = TIDE_OK;
 
@@ -442,7 +446,9 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
         err = find_alert(e, &result->series[i], &found);
     tide_arena_free(e->answers.arena);
     e->answers = (struct tide__answers){.env = NULL};
-    if (err == TIDE_OK && are_held(e, &found)) {
+    if (err == TIDE_OK)
+        err = check_held(e, &found, &held);
+    if (err == TIDE_OK && held) {
         tide__alerts_deinit(&found);
         err = limit_alerts(e);
         return err == TIDE_OK ? show_alerts(e) : err;

@@ -35,10 +35,11 @@ struct tide__environment {
      * last call. NULL: this is not known. */
     bool (*has_moved)(void *context, const struct tide__environment *env, int64_t data_ms);
     void *has_moved_context;
-    /* Returns whether the alerts of the group's rule i must stay as they are for this time, because
-     * senders have not caught up after an outage. NULL: they never must. */
-    bool (*holds_alerts)(void *context, const struct tide__environment *env, size_t i,
-                         int64_t data_ms);
+    /* Gets whether the alerts of the group's rule i must stay as they are for this time, because
+     * senders have not caught up after an outage. NULL: they never must. Errors: those of
+     * tide__rule_error_passes(), after which the moment is evaluated again. */
+    enum tide_err (*holds_alerts)(void *context, const struct tide__environment *env, size_t i,
+                                  int64_t data_ms, bool *holds);
     void *holds_context;
 };
 

@@ -185,8 +185,9 @@ static enum tide_err find_inputs(struct tide_ruler *ruler, struct tide_arena *ar
     return err;
 }
 
-bool tide__outage_holds(struct tide_ruler *ruler, struct tide__group_state *state,
-                        const struct tide__environment *env, size_t i, int64_t data_ms)
+enum tide_err tide__outage_holds(struct tide_ruler *ruler, struct tide__group_state *state,
+                                 const struct tide__environment *env, size_t i, int64_t data_ms,
+                                 bool *holds)
 {
     const int64_t grace_ms = ruler->settings->grace_ms;
     struct tide__rule_state *rule = &state->rules[i];
@@ -196,9 +197,10 @@ bool tide__outage_holds(struct tide_ruler *ruler, struct tide__group_state *stat
     int64_t delay_ms = 0;
     enum tide_err err;
 
+    *holds = false;
     if (grace_ms == 0 || data_ms <= state->outage.start_ms ||
         data_ms - grace_ms >= state->outage.end_ms)
-        return false;
+        return TIDE_OK;
     arena = tide_arena_new(0);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY : find_inputs(ruler, arena, &inputs);
     for (size_t k = 0; k < inputs.count && err == TIDE_OK && !check.lags; k++) {
@@ -206,12 +208,13 @@ bool tide__outage_holds(struct tide_ruler *ruler, struct tide__group_state *stat
         delay_ms = inputs.list[k].delay_ms > delay_ms ? inputs.list[k].delay_ms : delay_ms;
     }
     tide_arena_free(arena);
+    if (tide__rule_error_passes(err))
+        return err;
     if (err != TIDE_OK || check.lags)
         rule->caught_up_ms = 0;
     else if (rule->caught_up_ms == 0)
         rule->caught_up_ms = data_ms;
-    if (rule->caught_up_ms != 0 && data_ms - rule->caught_up_ms >= delay_ms)
-        return false;
-    tide_metric_add(&held_evaluations, 1);
-    return true;
+    *holds = rule->caught_up_ms == 0 || data_ms - rule->caught_up_ms < delay_ms;
+    tide_metric_add(&held_evaluations, *holds);
+    return TIDE_OK;
 }

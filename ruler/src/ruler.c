@@ -311,12 +311,12 @@ struct holding {
     struct tide__group_state *state;
 };
 
-static bool holds_alerts(void *context, const struct tide__environment *env, size_t i,
-                         int64_t data_ms)
+static enum tide_err holds_alerts(void *context, const struct tide__environment *env, size_t i,
+                                  int64_t data_ms, bool *holds)
 {
     const struct holding *holding = context;
 
-    return tide__outage_holds(holding->ruler, holding->state, env, i, data_ms);
+    return tide__outage_holds(holding->ruler, holding->state, env, i, data_ms, holds);
 }
 
 /* Evaluates the group, stores its state, and tells Alertmanagers, in this order: so nobody hears of

@@ -198,8 +198,10 @@ TIDE_CHECK_RESULT enum tide_err tide__orphans_adopt(struct tide_ruler *ruler,
 /* Notes that the group was not evaluated from its last moment until now. */
 void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t now_ms);
 /* Implements tide__environment.holds_alerts. */
-bool tide__outage_holds(struct tide_ruler *ruler, struct tide__group_state *state,
-                        const struct tide__environment *env, size_t i, int64_t data_ms);
+TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
+                                                   struct tide__group_state *state,
+                                                   const struct tide__environment *env, size_t i,
+                                                   int64_t data_ms, bool *holds);
 
 /* ---- backfill.c: fills the past of recording rules on request ---- */
 

@@ -283,12 +283,12 @@ static void test_late__moments_that_shards_did_not_watch_are_checked(void **stat
 #define OUTAGE 100 /* Its length in intervals. */
 #define GRACE 30
 
-static bool holds_alerts(void *context, const struct tide__environment *env, size_t i,
-                         int64_t data_ms)
+static enum tide_err holds_alerts(void *context, const struct tide__environment *env, size_t i,
+                                  int64_t data_ms, bool *holds)
 {
     struct world *w = context;
 
-    return tide__outage_holds(&w->ruler, &w->run.state, env, i, data_ms);
+    return tide__outage_holds(&w->ruler, &w->run.state, env, i, data_ms, holds);
 }
 
 /* Returns the time of a moment. The outage begins after moment 0. */
