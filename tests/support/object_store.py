@@ -65,15 +65,15 @@ class Store:
 
 
 class Server:
-    """Runs tests/support/s3_server.py with its own directory."""
+    """Runs tests/support/s3_server.py with its own directory. `arguments` are its address and buckets."""
 
-    def __init__(self):
+    def __init__(self, *arguments):
         python = next((path for path in (sys.executable, "/usr/bin/python3")
                        if subprocess.run([path, "-c", "import swift"], capture_output=True).returncode == 0), None)
         if python is None:
             raise unittest.SkipTest("there is no S3 server here: scripts/install-deps.sh installs python3-swift")
         self.folder = tempfile.mkdtemp(prefix="tidemark-s3-")
-        self.process = subprocess.Popen([python, SERVER, self.folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = subprocess.Popen([python, SERVER, self.folder, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.port = int(self.process.stdout.readline() or 0)
         if self.port == 0:
             self.close()

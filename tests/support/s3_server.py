@@ -1,10 +1,10 @@
 """Serves S3 from a directory. Runs the four servers of OpenStack Swift (Debian's python3-swift) in one process. Checks signatures, digests
 and conditions like S3.
 
-    python3 s3_server.py FOLDER
+    python3 s3_server.py FOLDER [ADDRESS BUCKET…]
 
-Prints its port when it is ready. The key is "test:tester", the secret "testing", and the only bucket "blocks". The bucket can be part of
-the path (http://127.0.0.1:PORT/blocks) or of the host (http://blocks.localhost:PORT). Exits when its standard input ends."""
+Prints its port when it is ready. The key is "test:tester", the secret "testing", and by default the only bucket is "blocks". The bucket can be
+part of the path (http://127.0.0.1:PORT/blocks) or of the host (http://blocks.localhost:PORT). Exits when its standard input ends."""
 import os
 import sys
 
@@ -106,8 +106,8 @@ def serve(sock, app):
                      kwargs={"log_output": False, "protocol": SwiftHttpProtocol, "socket_timeout": 60}).start()
 
 
-def request(port, method, path, headers):
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+def request(address, method, path, headers):
+    connection = http.client.HTTPConnection(*address, timeout=30)
     connection.request(method, path, headers=headers)
     answer = connection.getresponse()
     answer.read()
@@ -117,13 +117,13 @@ def request(port, method, path, headers):
     return answer
 
 
-def main(folder):
+def main(folder, host="127.0.0.1", *buckets):
     folder = os.path.abspath(folder)
     os.makedirs(os.path.join(folder, "devices", "disk"))
     swift_utils.SWIFT_CONF_FILE = write(os.path.join(folder, "swift.conf"), SWIFT)
     from swift.common.wsgi import loadapp
 
-    sockets = {kind: eventlet.listen(("127.0.0.1", 0)) for kind in ("account", "container", "object", "proxy")}
+    sockets = {kind: eventlet.listen((host if kind == "proxy" else "127.0.0.1", 0)) for kind in ("account", "container", "object", "proxy")}
     for kind in ("account", "container", "object"):
         make_ring(folder, kind, sockets[kind].getsockname()[1])
     for kind in ("account", "container", "object"):
@@ -133,10 +133,11 @@ def main(folder):
     proxy, cache = loadapp(conf, global_conf={"log_name": "proxy"}), Cache()
     serve(sockets["proxy"], lambda env, start: proxy(dict(env, **{"swift.cache": cache}), start))
 
-    port = sockets["proxy"].getsockname()[1]
-    login = request(port, "GET", "/auth/v1.0", {"X-Auth-User": KEY, "X-Auth-Key": SECRET})
-    request(port, "PUT", "/v1/AUTH_test/" + BUCKET, {"X-Auth-Token": login.getheader("X-Auth-Token")})
-    print(port, flush=True)
+    address = sockets["proxy"].getsockname()
+    login = request(address, "GET", "/auth/v1.0", {"X-Auth-User": KEY, "X-Auth-Key": SECRET})
+    for bucket in buckets or [BUCKET]:
+        request(address, "PUT", "/v1/AUTH_test/" + bucket, {"X-Auth-Token": login.getheader("X-Auth-Token")})
+    print(address[1], flush=True)
     eventlet.hubs.trampoline(0, read=True)  # Otherwise reading would block the servers.
 
 

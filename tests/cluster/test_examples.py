@@ -1,0 +1,260 @@
+"""Takes the shell commands and YAML examples out of all documents, and runs or checks them as they stand: on machines that have the host names,
+ports and paths of the documents. The test supplies what the text around an example assumes, such as a running server or a certificate.
+An example that is neither run nor checked must be in NOT_RUN, with the reason."""
+import collections
+import json
+import os
+import pathlib
+import re
+import signal
+import textwrap
+import time
+import unittest
+
+import certificates
+import object_store
+from clocks import LIBRARY, Clock
+from cluster import namespaces_allowed
+from machines import Site
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+# Patterns for the start of a command, or of a block in another language.
+NOT_RUN = {
+    r"apt install |docker (load|run) |tar xzf |tidemark-[0-9.]+/bin/": "needs the packages, which tests/packages builds, installs and starts",
+    r"scripts/(quickstart|cluster)\.sh": "is a test of its own in tests/CMakeLists.txt",
+    r"scripts/(test|build)\.sh|.*\bctest |TIDEMARK=|python3 tests/": "builds or runs the tests, of which this is one",
+    r"(python3 )?bench/|tidemark bench (load|.* --overload) ": "is a benchmark that needs a quiet machine for minutes",
+    r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
+    r"helm |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; helm/test.sh tests the chart",
+    r"mimirtool |exporters:|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
+    r"curl .*&token=": "has the token of an imaginary cluster",
+}
+# These commands would take minutes. The options are appended.
+SHORTER = {
+    r"tidemark bench http": "--series 1k --series-max 1k --interval 1s --step 1s --write-p99 0 --query-p99 0 --lag 0",
+    r"tidemark capacity --from ": "--watch 2s",
+}
+# The top-level keys by which a YAML example is recognised, and the command that checks it. All others are configurations of Tidemark.
+YAML_CHECKS = {
+    "global remote_write scrape_configs": "promtool check config example.yml",
+    "tls_server_config basic_auth_users users jwt": "tidemark check-config empty.yml --web-config-file example.yml",
+    "service": "tidemark slo example.yml",
+    "tests": "tidemark test-rules example.yml",
+    "groups": "tidemark check-config with-rules.yml",
+}
+ROLES = ["distributor", "querier", "ruler", "compactor"]
+MACHINES = ["a", "b", "c", "d", *ROLES, "tidemark prometheus prometheus-a prometheus-b alertmanager", "spare"]
+
+GROUP = """name: instances
+rules:
+  - alert: InstanceDown
+    expr: up == 0
+    for: 5m
+    labels: {severity: page}
+    annotations: {summary: "{{ $labels.instance }} is down"}
+"""
+PROMETHEUS = """global: {scrape_interval: 200ms}
+scrape_configs: [{job_name: self, static_configs: [{targets: ["localhost:9090"]}]}]
+remote_write: [{url: "http://localhost:9009/api/v1/write", queue_config: {batch_send_deadline: 100ms}}]
+"""
+# Files that the examples name. Relative paths are in the working directory.
+FILES = {
+    ".curlrc": "fail-with-body\n",  # Otherwise curl succeeds with any response.
+    "empty.yml": "{}\n",
+    "tidemark.yaml": (ROOT / "docs/tidemark.yaml").read_text(encoding="utf-8"),
+    "group.yml": GROUP,
+    "rules.yml": "groups:\n  - " + textwrap.indent(GROUP, "    ").lstrip(),
+    "with-rules.yml": "ruler: {rule_files: [example.yml]}\n",
+    "keys.json": json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "WGZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmY"}]}),
+    "/etc/tidemark/web.yaml": "{}\n",
+    "/etc/tidemark/password": "secret\n",
+    "/etc/tidemark/rules/alerts.yml": (ROOT / "docs/examples/alerts.yml").read_text(encoding="utf-8"),
+    "/etc/tidemark/slo/objectives.yml": (ROOT / "docs/examples/objectives.yml").read_text(encoding="utf-8"),
+    "/etc/prometheus/tidemark.token": "secret\n",
+    "/etc/prometheus/prometheus.yml": PROMETHEUS,
+    "/usr/share/doc/tidemark/alerts.yaml": (ROOT / "docs/alerts.yaml").read_text(encoding="utf-8"),
+    "march.txt": 'up{job="api"} 1 1772330400\n# EOF\n',
+}
+
+Example = collections.namedtuple("Example", "file heading language text")
+
+
+def examples_of(path):
+    """Yields each command of a shell block, and other blocks as a whole. A block without a language is output or a drawing, unless it begins
+    with a command."""
+    heading, file = "", str(path.relative_to(ROOT))
+    blocks = r"^#+ (?P<heading>[^\n]*)|^ *```(?P<language>\w*)\n(?P<fenced>.*?)^ *```|(?<=\n\n)(?P<indented>(?: {4}[^\n]*\n)+)"
+    for found in re.finditer(blocks, path.read_text(encoding="utf-8"), re.M | re.S):
+        heading = found["heading"] or heading
+        text = textwrap.dedent(found["fenced"] or found["indented"] or "")
+        if found["language"] == "sh" or (not found["language"] and re.match(r"(tidemark (?! )|curl |scripts/|bench/)", text)):
+            commands = (re.sub(r"(^|\s+)#( .*|$)", "", line).strip() for line in text.replace("\\\n", "").splitlines())
+            yield from (Example(file, heading, "sh", command) for command in commands if command)
+        elif found["language"]:
+            yield Example(file, heading, found["language"], text)
+
+
+def documents():
+    for folder, folders, files in os.walk(ROOT):
+        folders[:] = sorted(name for name in folders if name not in ("build", "node_modules") and name[0] != ".")
+        yield from (pathlib.Path(folder, name) for name in sorted(files) if name.endswith(".md"))
+
+
+ALL = [example for path in documents() for example in examples_of(path)]
+EXAMPLES = [example for example in ALL if not any(re.match(pattern, example.text) for pattern in NOT_RUN)]
+COMMANDS = [example for example in EXAMPLES if example.language == "sh"]
+
+
+def is_for_cluster(example):
+    """All commands of a section are for a cluster if one of them is."""
+    return any(other[:2] == example[:2] and re.search(r"^tidemark cluster | --seeds ", other.text) for other in COMMANDS)
+
+
+class Listed(unittest.TestCase):
+    def test_every_language_has_a_check(self):
+        self.assertEqual({example.language for example in EXAMPLES}, {"sh", "yaml", "json"})
+
+    def test_every_exception_is_needed(self):
+        for pattern in [*NOT_RUN, *SHORTER]:
+            self.assertTrue(any(re.match(pattern, example.text) for example in ALL), pattern)
+
+    def test_scripts_exist(self):
+        for example in ALL:
+            for script in re.findall(r"\b(?:scripts|bench|tests)/[\w/-]+\.(?:sh|py)\b", example.text):
+                self.assertTrue((ROOT / script).exists(), example)
+
+    def test_json_is_valid(self):
+        for example in EXAMPLES:
+            if example.language == "json":
+                json.loads(example.text)
+
+
+@unittest.skipUnless(namespaces_allowed(), "needs root permissions, for network namespaces")
+class OnMachines(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.site = site = Site(MACHINES)
+        cls.addClassCleanup(site.close)
+        s3 = object_store.Server(site.gateway, "bucket", "backups")
+        cls.addClassCleanup(s3.close)
+        site.env.update(object_store.KEYS, AWS_ENDPOINT_URL="http://%s:%d" % (site.gateway, s3.port))
+        for path, text in FILES.items():
+            site.write(path, text)
+        home = str(site.shared / "root")
+        certificates.authority(home + "/clients", "authority")
+        certificates.certificate(home + "/server", home + "/clients", 1)
+        site["spare"].run("cp clients.pem /etc/tidemark/ca.pem; cp clients.pem /etc/prometheus/ca.pem\n"
+                          "mkdir -p build/release/bin; ln -s /opt/bin/tidemark build/release/bin")
+
+    def setUp(self):
+        self.addCleanup(self.site.wipe)
+
+    def start(self, name, command):
+        """Starts a server in a working directory that no other machine uses, because its data directory may be there."""
+        return self.site[name].start("env -C /var/lib " + command if " --seeds " in command else command)
+
+    def try_server(self, command):
+        """Checks that a server gets ready, and stops when it is told to."""
+        try:
+            server = self.start("spare", command).wait_ready()
+            server.process.send_signal(signal.SIGTERM)
+            self.assertEqual(server.process.wait(120), 0, server.describe())
+        finally:
+            self.site["spare"].wipe()
+            self.site["spare"].run("rm -rf data")
+
+    def test_yaml(self):
+        examples = [example for example in EXAMPLES if example.language == "yaml"]
+        for example in examples + [Example("docs/tidemark.yaml", "", "yaml", FILES["tidemark.yaml"])]:
+            with self.subTest(file=example.file, heading=example.heading):
+                keys = set(re.findall(r"^(\w+):", example.text, re.M))
+                # The chart passes its value `config` on to Tidemark.
+                self.site.write("example.yml", textwrap.dedent(example.text.partition("\n")[2]) if keys == {"config"} else example.text)
+                check = next((command for known, command in YAML_CHECKS.items() if keys & set(known.split())), None)
+                self.site["spare"].run(check or "tidemark check-config example.yml")
+                if check is None:
+                    self.try_server("tidemark run --config example.yml")
+
+    # ---- One process ----
+
+    def start_with_history(self):
+        """Starts Tidemark and Prometheus on one machine, with samples, a snapshot and a backup from before the dates of the examples."""
+        machine = self.site["tidemark"]
+        for server in [machine.start("tidemark run --data-dir /var/lib/tidemark"),
+                       machine.start("prometheus --storage.tsdb.path=/var/lib/prometheus --web.enable-admin-api --web.enable-remote-write-receiver")]:
+            server.wait_ready()
+        machine.run("promtool tsdb create-blocks-from openmetrics march.txt /var/lib/prometheus/snapshots/20260301T120000Z-1a2b3c4d\n"
+                    "echo 'up 1' | curl -H 'X-Scope-OrgID: team-a' --data-binary @- http://localhost:9009/api/v1/import/prometheus\n"
+                    "curl --data-binary '{name: g, interval: 1d, rules: [{record: \"job:requests:rate5m\", expr: vector(1)}]}' localhost:9009/config/v1/rules/n")
+        clock = Clock()
+        self.addCleanup(clock.close)
+        clock.move(1772000000 - int(time.time()))
+        (machine.root / "tmp/clock").write_bytes(pathlib.Path(clock.file.name).read_bytes())
+        (machine.root / "tmp/clock.so").write_bytes(pathlib.Path(LIBRARY).read_bytes())
+        machine.run("LD_PRELOAD=/tmp/clock.so MOVED_CLOCK=/tmp/clock tidemark backup --to /backup/tidemark")
+        return machine
+
+    def test_commands_for_one_process(self):
+        machine = self.start_with_history()
+        for example in COMMANDS:
+            if is_for_cluster(example):
+                continue
+            with self.subTest(file=example.file, command=example.text):
+                if re.match(r"(\S*tidemark run|prometheus) ", example.text):
+                    self.try_server(example.text)
+                else:
+                    machine.run(example.text + next((" " + more for pattern, more in SHORTER.items() if re.match(pattern, example.text)), ""))
+
+    # ---- Clusters ----
+
+    def run_for_cluster(self, file, heading):
+        """Runs the commands of a section. Ingesters start on a, b and c, other roles on their own machines, and all else runs on a."""
+        starting, commands = [], [example.text for example in COMMANDS if example[:2] == (file, heading)]
+        self.assertTrue(commands, "%s has no commands under %r" % (file, heading))
+        for command in commands:
+            role = re.match(r"tidemark run --role (\w+)", command)
+            if role and role[1] == "ingester":
+                self.ingester = command
+                starting += [self.start_ingester(name) for name in "abc"]
+            elif role:
+                starting.append(self.start(role[1], command))
+            elif command == "systemctl stop tidemark":  # These machines have no systemd. The examples remove node 2.
+                self.site["b"].servers.pop().stop(signal.SIGTERM)
+            else:
+                while starting:
+                    starting.pop().wait_ready()
+                # Without --wait, 3 only says that the cluster is still busy with the last command.
+                self.site["a"].run(command + " || test $? = 3" if re.match(r"tidemark cluster status (?!.*--wait)", command) else command)
+        self.assertEqual(starting, [])
+
+    def start_ingester(self, name):
+        return self.start(name, self.ingester.replace("--advertise a:", "--advertise %s:" % name))
+
+    def assert_evaluates_rules(self):
+        """A sample that a distributor gets fires an alert, which a querier shows."""
+        machine = self.site["spare"]
+        machine.run("echo 'up 0' | curl --data-binary @- http://distributor:9009/api/v1/import/prometheus\n"
+                    "curl --data-binary '{name: g, interval: 1s, rules: [{alert: Down, expr: up == 0}]}' http://querier:9009/config/v1/rules/n")
+        machine.run("until curl http://querier:9009/api/v1/alerts | grep -q Down; do sleep 0.2; done")
+
+    def test_the_cluster_of_the_readme(self):
+        self.run_for_cluster("README.md", "As a cluster")
+        self.assert_evaluates_rules()
+        self.start_ingester("d").wait_ready()
+        self.run_for_cluster("docs/operations.md", "Removing an ingester")
+
+    def test_the_cluster_of_the_manual(self):
+        own_steps = [("README.md", "As a cluster")] + [("docs/operations.md", heading) for heading in ("Creating a cluster", "Removing an ingester", "A lost majority")]
+        self.run_for_cluster("docs/operations.md", "Creating a cluster")
+        for section in dict.fromkeys(example[:2] for example in COMMANDS if is_for_cluster(example)):
+            if section not in own_steps:
+                self.run_for_cluster(*section)
+        self.site["b"].wipe()
+        self.site["c"].wipe()
+        self.run_for_cluster("docs/operations.md", "A lost majority")
+        self.site["querier"].servers[0].wait_ready()
+
+
+if __name__ == "__main__":
+    unittest.main()
