@@ -13,18 +13,20 @@ MINUTE, HOUR, DAY, YEAR = 60, 3600, 86400, 365 * 86400
 
 
 class Clock:
-    """Processes with the environment clock.env use this clock. clock.move(YEAR) sets it a year ahead."""
+    """Processes with the environment clock.env use this clock. clock.move(YEAR) sets it a year ahead. The wall clock is ahead by another
+    `wall_ahead` seconds."""
 
-    def __init__(self, library=LIBRARY):
+    def __init__(self, library=LIBRARY, wall_ahead=0):
         if not os.path.exists(library):  # The loader would only warn, and the clock would not move.
             raise FileNotFoundError("%s is missing: run scripts/build.sh" % library)
         self.file = tempfile.NamedTemporaryFile(prefix="tidemark-test-clock-")
         self.env = {"LD_PRELOAD": os.path.abspath(library), "MOVED_CLOCK": self.file.name}
+        self.wall_ahead = wall_ahead
         self.move(0)
 
     def move(self, seconds):
         self.seconds = seconds
-        os.pwrite(self.file.fileno(), struct.pack("=qq", seconds, seconds), 0)
+        os.pwrite(self.file.fileno(), struct.pack("=qq", self.wall_ahead + seconds, seconds), 0)
 
     def pass_grace_period(self, tide):
         """Lets time pass until a changed retention applies in a process with PASSED_TIME. Longer steps would count as a halt of the process."""

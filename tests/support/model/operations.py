@@ -1,0 +1,376 @@
+"""What a step can do. Each operation acts on the system and makes the same change in the model.
+
+The arguments of a step do not depend on earlier steps, and a step that makes no sense at its place does nothing. So any part of a sequence
+is a sequence, too, which is what shortening needs."""
+import collections
+import time
+
+from . import protocols
+from .compare import compare, results_of
+from .state import (DAY, HOUR, LIVE, MINUTE, OLD, OLD_DAYS, RECENT_DAYS, RETENTION, RULE_INTERVAL, SECOND, SERIES_LIMIT, START, TODAY, Data, Expression,
+                    Mismatch, Senders, Series, value_at)
+from .system import patiently
+
+Operation = collections.namedtuple("Operation", "run weight choices")
+OPERATIONS = {}
+
+TENANTS, IDS, BOTH = ["one", "one", "two"], "abcd", [False, True]
+PROTOCOLS = [sender.__name__ for sender in protocols.REQUESTS]
+DAYS_AGO = [(TODAY - day) // DAY for day in RECENT_DAYS + 2 * OLD_DAYS]
+
+
+def operation(weight, **choices):
+    """Registers an operation. A step draws each argument from its choices. An operation with the weight 0 ends each sequence."""
+    def register(run):
+        OPERATIONS[run.__name__] = Operation(run, weight, choices)
+        return run
+    return register
+
+
+def stored(refusal):
+    if refusal is not None:
+        raise Mismatch("a valid write is stored", refusal)
+
+
+# ---- Gauges ----
+
+def write_gauge(system, model, protocol, series, times, **labels):
+    samples = [(ms, value_at(series, ms)) for ms in times if not model.data.hides(series, ms)]
+    if not samples:
+        return
+
+    def attempt():  # The shards hear of a longer retention a moment after the command has returned.
+        refusal = protocols.SENDERS[protocol](system, series, samples, labels)
+        return refusal is None or min(times) >= OLD or model.may_refuse(min(times)), refusal
+
+    refusal = patiently("a longer retention takes effect", attempt)
+    if refusal is None or not model.may_refuse(min(times)):
+        stored(refusal)
+        model.data.add(series, samples)
+    model.last_write = (series, times)
+
+
+def times_of(days_ago, hour, count):
+    """Returns times within one day. None of them is on the border of a downsampling interval."""
+    return [TODAY - days_ago * DAY + hour * HOUR + 30 * SECOND + n * 7 * MINUTE for n in range(count)]
+
+
+@operation(6, protocol=PROTOCOLS, tenant=TENANTS, id=IDS, count=[1, 3, 70])
+def write(system, model, protocol, tenant, id, count):
+    write_gauge(system, model, protocol, Series(tenant, "load_value", id), [model.next_live_time() for _ in range(count)])
+
+
+@operation(10, protocol=PROTOCOLS, tenant=TENANTS, id=IDS, days_ago=DAYS_AGO, hour=[0, 1, 20], count=[1, 9, 30], reverse=BOTH)
+def write_late(system, model, protocol, tenant, id, days_ago, hour, count, reverse):
+    write_gauge(system, model, protocol, Series(tenant, "load_value", id), sorted(times_of(days_ago, hour, count), reverse=reverse))
+
+
+@operation(2, protocol=PROTOCOLS)
+def write_repeated(system, model, protocol):
+    if model.last_write:
+        write_gauge(system, model, protocol, *model.last_write)
+
+
+@operation(1, protocol=PROTOCOLS, id=IDS)
+def write_relabelled(system, model, protocol, id):
+    """Sends a label that is over the limit, and that relabelling drops."""
+    write_gauge(system, model, protocol, Series("one", "load_value", id), [model.next_live_time()], padding="x" * 5000)
+
+
+@operation(1, tenant=TENANTS, id=IDS, days_ago=DAYS_AGO, hour=[0, 1, 20])
+def import_blocks(system, model, tenant, id, days_ago, hour):
+    write_gauge(system, model, "import_blocks", Series(tenant, "load_value", id), times_of(days_ago, hour, 12))
+
+
+@operation(2)
+def write_exemplar(system, model):
+    series, ms = Series("one", "traced", "a"), model.next_live_time()
+    stored(protocols.remote_write_2(system, series, [(ms, 1.0)], {}, [({"trace_id": "%x" % ms}, 1.0, ms)], (2, "Has exemplars.", "")))
+    model.data.add(series, [(ms, 1.0)])
+    model.data.exemplars.add((ms, "%x" % ms))
+    model.data.metadata[series.name] = "Has exemplars."
+
+
+@operation(4, protocol=PROTOCOLS, numbers=[(0, 1, 2), (3, 4, 5), (6, 7, 0), (8, 2, 4), (7, 5, 3, 1, 9)])
+def write_limited(system, model, protocol, numbers):
+    """Writes to a tenant that may have SERIES_LIMIT series."""
+    active = model.senders.active
+    for number in numbers:
+        series, samples = Series("limited", "load_value", "%s-%d" % (model.senders.id, number)), [(model.next_live_time(), 1.0)]
+        refusal = protocols.SENDERS[protocol](system, series, samples, {})
+        if (refusal is None) != (series in active or len(active) < SERIES_LIMIT):
+            raise Mismatch("the limit admits the first series, and only them", "%s after %s: %s" % (series.id, sorted(s.id for s in active), refusal or "stored"))
+        if refusal is None:
+            active.add(series)
+            model.data.add(series, samples)
+
+
+# ---- An HA pair ----
+
+SCRAPE_INTERVAL = 15 * SECOND
+# The replicas scrape almost at the same time. So each scrape that one of them delivers must give exactly one sample: the first that arrives.
+OFFSETS = {"a": 0, "b": 300}
+
+
+def deliver(system, model, protocol, replica, scrapes):
+    series = Series("one", "pair", model.senders.id)
+    samples = [(LIVE + scrape * SCRAPE_INTERVAL + OFFSETS[replica], float(ord(replica))) for scrape in scrapes]
+    stored(protocols.SENDERS[protocol](system, series, samples, {"__replica__": replica}))
+    taken = {(ms - LIVE) // SCRAPE_INTERVAL for ms in model.data.samples.get(series, {})}
+    model.data.add(series, [sample for scrape, sample in zip(scrapes, samples) if scrape not in taken])
+
+
+@operation(5, protocol=PROTOCOLS[:2], missed=[0, 0, 2, 5], replicas=["ab", "ba", "a", "b"])
+def pair_scrape(system, model, protocol, missed, replicas):
+    """Both replicas miss some scrapes. Then those in `replicas` deliver four, which is enough to show the scrape interval."""
+    first = model.senders.pair_scrapes + missed
+    if LIVE + first * SCRAPE_INTERVAL < START:
+        for scrape in range(first, first + 4):
+            for replica in replicas:
+                deliver(system, model, protocol, replica, [scrape])
+        model.senders.pair_scrapes = first + 4
+
+
+@operation(3, protocol=PROTOCOLS[:2] + ["import_blocks"], replica="ab", back=[6, 20, 60], count=[6, 40])
+def pair_backfill(system, model, protocol, replica, back, count):
+    """A replica delivers earlier scrapes, also from before the first one."""
+    end = model.senders.pair_scrapes
+    if end > 0:
+        deliver(system, model, protocol, replica, range(end - back, min(end - back + count, end)))
+
+
+# ---- Delta temporality ----
+
+def delta_series(model):
+    return Series("one", "connections", model.senders.id)
+
+
+def send_deltas(system, model, points):
+    return protocols.otlp_protobuf(system, delta_series(model), points, {}, delta=True)
+
+
+def add_deltas(system, model, changes, reverse):
+    senders, series = model.senders, delta_series(model)
+    points = [(LIVE + (senders.delta_points + n) * 2 * SECOND, float(change)) for n, change in enumerate(changes)]
+    senders.delta_points += len(points)
+    senders.delta_request = sorted(points, reverse=reverse)
+    stored(send_deltas(system, model, senders.delta_request))
+    sums = model.data.samples.setdefault(series, {})
+    for ms, change in points:
+        sums[ms] = (sums[max(sums)] if sums else 0) + change
+
+
+@operation(4, changes=[(5,), (-2,), (3, 1, 4)])
+def delta(system, model, changes):
+    add_deltas(system, model, changes, reverse=False)
+
+
+@operation(1, changes=[(1, 2), (7, -1, 3)])
+def delta_newest_first(system, model, changes):
+    add_deltas(system, model, changes, reverse=True)
+
+
+@operation(2)
+def delta_repeated(system, model):
+    """The response was lost. The points count once."""
+    if model.senders.delta_request:
+        stored(send_deltas(system, model, model.senders.delta_request))
+
+
+@operation(1)
+def delta_late(system, model):
+    """A point was overtaken by the last request. The sums after it are stored already, so the sender must hear that it does not count."""
+    if model.senders.delta_request and send_deltas(system, model, [(min(model.senders.delta_request)[0] - SECOND, 100.0)]) is None:
+        raise Mismatch("a point that does not count is reported", "the response has no rejected points")
+
+
+# ---- Blocks and retention ----
+
+@operation(3)
+def flush(system, model):
+    system.call("POST", "/api/v1/admin/backup")  # Only this call flushes without a compaction.
+
+
+@operation(4)
+def compact(system, model):
+    """Flushes, compacts, and downsamples if that is enabled."""
+    system.call("POST", "/api/v1/admin/compact", wait="true")
+
+
+@operation(3, tenant=TENANTS, ids=["a", "b", "c|d", ".+"], days_ago=DAYS_AGO + [0, None], erase=BOTH)
+def delete(system, model, tenant, ids, days_ago, erase):
+    """Deletes the first hour of a day, or all samples. Downsampled data is deleted in whole hours."""
+    start, end = (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY + 1, TODAY - days_ago * DAY + HOUR)
+    system.call("POST", "/api/v1/admin/tsdb/delete_series", tenant, start=start / 1000, end=end / 1000, **{"match[]": 'load_value{id=~"%s"}' % ids})
+    for id in IDS if ids == ".+" else ids.split("|"):
+        model.data.delete(Series(tenant, "load_value", id), start, end)
+    if erase:
+        system.call("POST", "/api/v1/admin/tsdb/clean_tombstones", tenant)
+
+
+def configure(system, model, restart, **changes):
+    model.settings.update(changes)
+    system.configure(model.settings, restart)
+
+
+@operation(2, enabled=[True, True, False], restart=BOTH)
+def downsample(system, model, enabled, restart):
+    configure(system, model, restart, downsample=enabled)
+
+
+@operation(1, restart=BOTH)
+def retention_short(system, model, restart):
+    configure(system, model, restart, retention=RETENTION, keep_downsampled=False)
+
+
+@operation(2, restart=BOTH)
+def retention_downsampled(system, model, restart):
+    """Keeps samples for RETENTION, and downsampled data for ever."""
+    configure(system, model, restart, retention=RETENTION, downsample=True, keep_downsampled=True)
+
+
+@operation(3, restart=BOTH)
+def retention_unlimited(system, model, restart):
+    configure(system, model, restart, retention="0s", keep_downsampled=False)
+
+
+@operation(0)
+def pass_grace_period(system, model):
+    """Lets the time pass that a shorter retention waits. This is always the last step, because series would expire at times that the model
+    does not know. A cluster cannot do it: it would take the jump of its monotonic clocks for a failure of the network."""
+    if system.clustered:
+        return
+    system.set_rule(None, None)
+    if model.settings["keep_downsampled"]:
+        downsample(system, model, True, False)  # Otherwise the model would have to know which samples were downsampled in time.
+    elif model.settings["retention"] != "0s":
+        for series in list(model.data.samples):
+            model.data.delete(series, 0, OLD)
+
+    def attempt():
+        compact(system, model)  # Only whole blocks are deleted, and a block that was flushed has samples of all ages.
+        system.pass_time()
+        try:
+            return True, compare(system, model)
+        except Mismatch as mismatch:
+            return False, mismatch
+
+    patiently("after its grace period, the retention deletes what is too old and nothing else", attempt)
+
+
+# ---- Backups ----
+
+@operation(3)
+def backup(system, model):
+    system.command("backup", "--to", system.backups, "--keep", "2")
+    model.backup = model.data.copy()
+
+
+@operation(2)
+def restore(system, model):
+    """Restores into the store as it is. With a retention, old samples of the backup would be deleted again."""
+    if model.backup and model.settings["retention"] == "0s" and not model.data.hides_some(model.backup) and not model.backup.hides_some(model.data):
+        system.command("restore", "--from", system.backups)
+        model.data.merge(model.backup)
+
+
+@operation(1, shards=[1, 2, 5])
+def restore_new(system, model, shards):
+    """The store is lost. A new one with default settings gets the backup."""
+    if model.backup:
+        system.create(shards)
+        model.data, model.senders = Data(), Senders(str(int(model.senders.id) + 1))
+        model.settings.update(retention="0s", downsample=False, keep_downsampled=False)
+        if model.expressions and model.backup.results:  # The evaluations since the backup are made up.
+            model.expressions[-1].since = min(model.expressions[-1].since, max(model.backup.results))
+        restore(system, model)
+
+
+# ---- Rules ----
+
+RULE_INPUT = Series("rules", "input", "a")
+
+
+def write_rule_input(system, model):
+    samples = [(model.next_live_time(), 1.0)]
+    stored(protocols.remote_write_1(system, RULE_INPUT, samples, {}))
+    model.data.add(RULE_INPUT, samples)
+
+
+def load_rule(system, model):
+    """Loads the last expression, and waits for a result of it. From then on, no earlier expression may be evaluated."""
+    factor = model.expressions[-1].factor
+    if not model.data.samples.get(RULE_INPUT):
+        write_rule_input(system, model)
+    system.set_rule(model.renames, factor)
+    loaded = system.now()
+
+    def attempt():
+        results = results_of(system)
+        return any(ms > loaded and value == factor for ms, value in results.items()), "the last results are %s" % sorted(results.items())[-3:]
+
+    patiently("a rule has results", attempt)
+    for expression in model.expressions[:-1]:
+        expression.until = min(expression.until, system.now())
+
+
+@operation(2)
+def rule_edit(system, model):
+    """Creates the rule, or changes its expression. The new one also makes up the evaluations that are still due, as after a restart."""
+    since = max(model.data.results) + RULE_INTERVAL if model.data.results else system.now()
+    model.expressions.append(Expression(len(model.expressions) + 1, min(since, system.now())))
+    load_rule(system, model)
+
+
+@operation(1)
+def rule_rename(system, model):
+    """Renames the file and the group."""
+    if model.expressions:
+        model.renames += 1
+        load_rule(system, model)
+
+
+@operation(1)
+def rule_backfill(system, model):
+    """Fills the five seconds before the first result. The time range of the command has results, too, which must stay as they are."""
+    if model.data.results and model.data.samples.get(RULE_INPUT):
+        first, factor = min(model.data.results), model.expressions[-1].factor
+        start = (first // SECOND - 5) * SECOND
+        system.command("backfill-rules", "--tenant", "rules", "--from", str(start // SECOND), "--to", str(first // SECOND + 2))
+        new = results_of(system).items() - model.data.results.items()
+        model.backfilled |= {(ms, value) for ms, value in new if start <= ms < first + 2 * SECOND and value == factor}
+        if sum(ms < first for ms, _ in new) < 8:
+            raise Mismatch("a backfill fills the past", sorted(new))
+
+
+@operation(1)
+def rule_input_late(system, model):
+    """Writes a sample for evaluations that are over. It does not change their values."""
+    write_rule_input(system, model)
+
+
+@operation(1)
+def rule_input_delete(system, model):
+    system.call("POST", "/api/v1/admin/tsdb/delete_series", "rules", **{"match[]": "input"})
+    model.data.delete(RULE_INPUT, 0, START + DAY)
+
+
+# ---- Processes ----
+
+@operation(2)
+def reload(system, model):
+    system.reload()
+
+
+@operation(1)
+def restart(system, model):
+    system.restart()
+
+
+@operation(3, everything=[False, False, True], compacting_ms=[None, None, 0, 10, 40])
+def kill(system, model, everything, compacting_ms):
+    """Sends SIGKILL to one process or to all, possibly some milliseconds after a compaction was requested."""
+    if compacting_ms is not None:
+        system.call("POST", "/api/v1/admin/compact")
+        time.sleep(compacting_ms / 1000)
+    system.kill(everything)

@@ -1,0 +1,120 @@
+"""The model: what the store must have. It knows nothing of shards, heads, blocks or processes. All times are in milliseconds since 1970."""
+import collections
+import copy
+import dataclasses
+
+SECOND, MINUTE, HOUR, DAY = 1000, 60000, 3600000, 86400000
+FORTNIGHT = 14 * DAY
+
+# The clocks of all processes show this time when a sequence begins. So a sample is in the same block range on any day. It is in January 2026: with
+# a clock that is ahead of the file system's, new blocks would look like old orphans.
+TODAY = 1462 * FORTNIGHT + 7 * DAY
+START = TODAY + 90 * MINUTE
+# Senders that write in order begin here.
+LIVE = START - 80 * MINUTE
+# Days with late samples: in the open block range, and in a complete one.
+RECENT_DAYS = [TODAY - DAY, TODAY - 3 * DAY, TODAY - 15 * DAY]
+# Days that are beyond RETENTION. Two of them have the border of a block range between them.
+OLD_DAYS = [TODAY - 50 * DAY, TODAY - 63 * DAY, TODAY - 64 * DAY]
+RETENTION = "35d"
+OLD = TODAY - 35 * DAY
+
+SERIES_LIMIT = 5
+RULE_INTERVAL = 500
+
+# A series has one label besides its name, `id`.
+Series = collections.namedtuple("Series", "tenant name id")
+
+
+class Mismatch(AssertionError):
+    """The system differs from the model. Two mismatches with the same `promise` count as the same failure."""
+
+    def __init__(self, promise, details):
+        super().__init__("%s: %s" % (promise, details))
+        self.promise = promise
+
+
+@dataclasses.dataclass
+class Data:
+    """What a backup holds."""
+    samples: dict = dataclasses.field(default_factory=dict)  # {series: {time: value}}
+    downsampled: set = dataclasses.field(default_factory=set)  # The (series, hour) of which only downsampled data may be left.
+    exemplars: set = dataclasses.field(default_factory=set)  # (time, trace id)
+    metadata: dict = dataclasses.field(default_factory=dict)  # {metric: help}
+    results: dict = dataclasses.field(default_factory=dict)  # {time: value} of the recording rule, as far as queries have shown them
+
+    def add(self, series, samples):
+        self.samples.setdefault(series, {}).update(samples)
+
+    def delete(self, series, start, end):
+        self.samples[series] = {ms: value for ms, value in self.samples.get(series, {}).items() if not start <= ms <= end}
+        self.downsampled = {(other, hour) for other, hour in self.downsampled if other != series or not start // HOUR <= hour < end // HOUR}
+
+    def is_downsampled(self, series, ms):
+        return (series, ms // HOUR) in self.downsampled
+
+    def hides(self, series, ms):
+        """Returns true if a new sample might not be visible: downsampled data stands in for all samples of its series and hour."""
+        return self.is_downsampled(series, ms) and ms not in self.samples[series]
+
+    def hides_some(self, other):
+        return any(self.hides(series, ms) for series, samples in other.samples.items() for ms in samples)
+
+    def copy(self):
+        return copy.deepcopy(self)
+
+    def merge(self, other):
+        for series, samples in other.samples.items():
+            self.add(series, samples)
+        self.downsampled |= other.downsampled
+        self.exemplars |= other.exemplars
+        self.metadata.update(other.metadata)
+        self.results.update(other.results)
+
+
+@dataclasses.dataclass
+class Senders:
+    """What the store remembers of its senders. A backup does not hold it, so a new store gets new series, with another `id`."""
+    id: str
+    pair_scrapes: int = 0  # The number of the next scrape of the HA pair.
+    delta_points: int = 0  # The number of the next data point with delta temporality.
+    delta_request: list = dataclasses.field(default_factory=list)  # The points of the last request.
+    active: set = dataclasses.field(default_factory=set)  # The series that count for the limit.
+
+
+@dataclasses.dataclass
+class Expression:
+    """A version of the recording rule. All its results have the value `factor`."""
+    factor: int
+    since: int
+    until: float = float("inf")
+
+
+class Model:
+    def __init__(self):
+        self.data = Data()
+        self.backup = None
+        self.senders = Senders("0")
+        self.settings = {"retention": "0s", "downsample": False, "keep_downsampled": False}
+        self.live_samples = 0
+        self.last_write = None
+        self.expressions = []
+        self.renames = 0
+        self.backfilled = set()  # The (time, value) of results that were filled in on request.
+
+    def next_live_time(self):
+        self.live_samples += 1
+        return LIVE + self.live_samples * SECOND
+
+    def may_refuse(self, ms):
+        return self.settings["retention"] != "0s" and ms < OLD
+
+    def expire(self):
+        """A shorter retention deletes nothing during its grace period. Only samples that are downsampled may go at once."""
+        if self.settings["retention"] != "0s" and self.settings["keep_downsampled"]:
+            self.data.downsampled |= {(series, ms // HOUR) for series, samples in self.data.samples.items() for ms in samples if ms < OLD}
+
+
+def value_at(series, ms):
+    """Returns the value of a gauge. It depends only on series and time, so that no two writes conflict. Sums of such values are exact."""
+    return float((ms // SECOND * 7 + ord(series.id[0])) % 101)
