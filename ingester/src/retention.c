@@ -74,7 +74,8 @@ static enum tide_err drop_samples(const struct shard *shard, struct tenant *tena
         earliest(state, tenant->name, state->time.now_ms, tide__retention_head_cut);
     const uint64_t samples = tide_head_sample_count(tenant->head);
     const uint32_t series = tide_head_series_count(tenant->head);
-    char time[TIME_TEXT_BYTES], retention[64];
+    const int64_t retention_ms = tide__rules_retention(&state->rules, tenant->name).time_ms;
+    char time[TIME_TEXT_BYTES], retention[65];
     enum tide_err err;
 
     if (oldest_ms == INT64_MIN)
@@ -88,7 +89,7 @@ static enum tide_err drop_samples(const struct shard *shard, struct tenant *tena
     if (err != TIDE_OK || tide_head_sample_count(tenant->head) == samples)
         return err;
     count_deleted(shard, samples - tide_head_sample_count(tenant->head));
-    tide_duration_format(tide__rules_retention(&state->rules, tenant->name).time_ms, retention);
+    retention[tide_duration_format(retention_ms, retention)] = '\0';
     tide_log(TIDE_LOG_INFO, "ingester", "deleted samples older than the retention",
              "tenant=%.*s shard=%u samples=%llu series=%u before=%s retention=%s",
              TIDE_SLICE_ARGS(tenant->name), shard->id,
