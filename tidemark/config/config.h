@@ -303,7 +303,6 @@ struct config {
     const char *otlp_grpc_listen;  /* NULL: no gRPC. */
     int64_t query_timeout_ms, query_lookback_ms, query_row_max_ms, query_slow_ms;
     uint32_t query_concurrent_max, query_threads;
-    bool query_use_start_timestamps;
     uint64_t query_memory_bytes_max, query_total_memory_bytes_max, query_cache_bytes_max;
     uint64_t query_samples_max, query_series_max;
     uint32_t tenants_max, exemplars_per_tenant_max;
@@ -315,6 +314,7 @@ struct config {
     uint64_t blocks_cache_bytes_max;
     uint64_t blocks_merge_bytes_per_s; /* 0: no bound. */
     bool http_status_flags;
+    bool query_use_start_timestamps;
     bool blocks_downsample;
     struct config_file_s3 s3; /* As in the file. */
     uint32_t roles;           /* Bits of enum config_role. Without a cluster: CONFIG_ROLES_ALL. */

@@ -302,7 +302,8 @@ static const struct cyaml_config *yaml_config(struct yaml_complaints *complaints
 struct rewriter {
     struct tide_yaml yaml;
     struct tide_buf text;
-    size_t line; /* The current one of the text, from 0. */
+    size_t line;       /* The current one of the text, from 0. */
+    enum tide_err err; /* Of the first unknown key. libcyaml would name the line before it. */
 };
 
 static void write_quoted(struct tide_slice text, struct tide_buf *out)
@@ -372,6 +373,10 @@ static void rewrite(struct rewriter *r, const yaml_node_t *node, const cyaml_sch
             const yaml_node_t *key;
             const yaml_node_t *value = tide_yaml_pair(&r->yaml, node, i, &key);
 
+            if (r->err == TIDE_OK && schema != NULL && schema->type == CYAML_MAPPING &&
+                key->type == YAML_SCALAR_NODE && schema_of(schema, key) == NULL)
+                r->err = tide_yaml_fail(&r->yaml, key, "unknown key \"%.100s\"",
+                                        (const char *)key->data.scalar.value);
             if (tide_yaml_is_null(value) && may_be_empty(schema_of(schema, key)))
                 continue;
             go_to_line(r, key);
@@ -396,7 +401,7 @@ static enum tide_err load(struct tide_slice text, struct config_file **out, stru
 
     if (err == TIDE_OK && !tide_yaml_is_null(root)) {
         rewrite(&r, root, &file_schema);
-        err = tide_buf_ok(&r.text);
+        err = r.err != TIDE_OK ? r.err : tide_buf_ok(&r.text);
     }
     if (err == TIDE_OK && r.text.len > 0) {
         const cyaml_err_t failure =
