@@ -123,7 +123,6 @@ static void test_ref_cache__grows_while_a_reader_takes_long(void **state)
 
 static void test_ref_cache__works_on_without_memory_to_grow(void **state)
 {
-#ifdef TIDE_TEST_FAULTS
     struct tide_ref_cache *cache;
     uint32_t shard, ref, known = 0;
 
@@ -141,7 +140,6 @@ static void test_ref_cache__works_on_without_memory_to_grow(void **state)
     }
     assert_int_equal(known, 1023);
     tide__ref_cache_free(cache);
-#endif
     (void)state;
 }
 

@@ -773,7 +773,6 @@ static void test_archive__short_memory_moves_what_there_is(void **state)
     assert_true(count_blocks(a).samples >= 200000);
 }
 
-#ifdef TIDE_TEST_FAULTS
 /* Samples are in the heads until the blocks that have them are named in the log. */
 static void test_archive__each_failed_file_call_loses_nothing(void **state)
 {
@@ -803,7 +802,6 @@ static void test_archive__each_failed_file_call_loses_nothing(void **state)
         failures >=
         10); /* Writing the block, the object and their folders takes at least so many calls. */
 }
-#endif
 
 #define TENANTS 40
 
@@ -833,12 +831,10 @@ static void test_archive__many_tenants_move_together(void **state)
         write_one(&a->store, tenant, "x", 0, archive_now_ms - 9 * HOUR_MS, i);
     }
     assert_int_equal(count_in_memory(a), TENANTS);
-#ifdef TIDE_TEST_FAULTS
     tide_test_file_fail_nth(20);
     (void)!archive_all(a);
     assert_true(tide_test_file_fired());
     assert_int_equal(count_blocks(a).samples + (uint64_t)count_in_memory(a), TENANTS);
-#endif
     assert_int_equal(archive_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).samples, TENANTS);
     assert_int_equal(count_blocks(a).blocks, TENANTS);
@@ -913,10 +909,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_archive__many_tenants_move_together, archive_setup,
                                         archive_teardown),
         cmocka_unit_test(test_archive__long_deletions_wait_for_a_merge),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test_setup_teardown(test_archive__each_failed_file_call_loses_nothing,
                                         archive_setup, archive_teardown),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -390,8 +390,6 @@ static void test_checkpoint__restoring_survives_each_failed_allocation(void **st
 
 /* ---- Failing files ---- */
 
-#ifdef TIDE_TEST_FAULTS
-
 static void expect_samples(struct store *store, int count)
 {
     const char *text = read_all(store, "a", "x");
@@ -468,7 +466,6 @@ static void test_checkpoint__a_store_is_made_after_each_failed_file_call(void **
         assert_int_equal(mkdir(store->dir, 0700), 0);
     }
 }
-#endif
 
 int main(void)
 {
@@ -485,10 +482,8 @@ int main(void)
         TEST(a_fetched_file_that_the_log_names_counts),
         TEST(a_damaged_manifest_is_refused),
         TEST(restoring_survives_each_failed_allocation),
-#ifdef TIDE_TEST_FAULTS
         TEST(each_failed_file_call_loses_nothing),
         TEST(a_store_is_made_after_each_failed_file_call),
-#endif
     };
 
     return cmocka_run_group_tests_name("checkpoint", tests, NULL, NULL);

@@ -214,7 +214,6 @@ static void test_file__a_lock_has_one_holder(void **state)
     assert_int_equal(tide_file_lock(in_folder("none"), &lock, NULL), TIDE_ERR_NOT_FOUND);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_file__survives_each_failed_allocation(void **state)
 {
     (void)state;
@@ -281,7 +280,6 @@ static void test_file__survives_each_failed_call(void **state)
     /* Create, write and write back three times, sync, rename, and open and sync the folder. */
     assert_int_equal(failures, 11);
 }
-#endif
 
 int main(void)
 {
@@ -294,10 +292,8 @@ int main(void)
         cmocka_unit_test(test_file__maps_whole_files),
         cmocka_unit_test(test_file__makes_folders_down_the_path),
         cmocka_unit_test(test_file__a_lock_has_one_holder),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_file__survives_each_failed_allocation),
         cmocka_unit_test(test_file__survives_each_failed_call),
-#endif
     };
 
     return cmocka_run_group_tests(tests, make_folder, remove_folder);

@@ -85,7 +85,6 @@ static void test_mem_grow__keeps_items_and_capacity_rules(void **state)
     tide_mem_free(items);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_mem__fails_the_nth_allocation_only(void **state)
 {
     void *memory[4];
@@ -107,7 +106,6 @@ static void test_mem__fails_the_nth_allocation_only(void **state)
     tide_mem_free(tide_mem_alloc(1));
     assert_int_equal(tide_test_mem_live(), 0);
 }
-#endif
 
 int main(void)
 {
@@ -117,9 +115,7 @@ int main(void)
         cmocka_unit_test(test_mem__new_tables_are_zero),
         cmocka_unit_test(test_mem_grow__keeps_items_and_capacity_rules),
         cmocka_unit_test(test_mem__refuses_a_product_that_overflows),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_mem__fails_the_nth_allocation_only),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

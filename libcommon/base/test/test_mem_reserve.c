@@ -10,7 +10,6 @@
 
 #include <sys/resource.h>
 
-#ifdef TIDE_TEST_FAULTS
 static void test_mem_reserve__allocations_of_who_insists_do_not_fail(void **state)
 {
     void *memory;
@@ -46,7 +45,6 @@ static void test_mem_reserve__nothing_is_begun_without_a_reserve(void **state)
     assert_int_equal(setrlimit(RLIMIT_AS, &before), 0);
     assert_true(tide_mem_suffices());
 }
-#endif
 
 static void test_mem_reserve__nothing_is_begun_when_the_system_would_end_the_process(void **state)
 {
@@ -60,10 +58,8 @@ static void test_mem_reserve__nothing_is_begun_when_the_system_would_end_the_pro
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_mem_reserve__allocations_of_who_insists_do_not_fail),
         cmocka_unit_test(test_mem_reserve__nothing_is_begun_without_a_reserve),
-#endif
         cmocka_unit_test(test_mem_reserve__nothing_is_begun_when_the_system_would_end_the_process),
     };
 

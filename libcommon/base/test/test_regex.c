@@ -233,7 +233,6 @@ static void test_regex_range__holds_every_match(void **state)
     tide_buf_deinit(&high);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_regex__survives_each_failed_allocation(void **state)
 {
     (void)state;
@@ -254,7 +253,6 @@ static void test_regex__survives_each_failed_allocation(void **state)
     }
     assert_int_equal(tide_test_mem_live(), 0);
 }
-#endif
 
 int main(void)
 {
@@ -269,9 +267,7 @@ int main(void)
         cmocka_unit_test(test_regex_expand__fails_if_the_text_gets_too_long),
         cmocka_unit_test(test_regex_expand__adds_nothing_without_a_match),
         cmocka_unit_test(test_regex_range__holds_every_match),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_regex__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -264,7 +264,6 @@ static void test_buf__an_impossible_size_fails(void **state)
     tide_buf_deinit(&buf);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_buf__keeps_what_stood_before_a_failed_append(void **state)
 {
     struct tide_buf buf = {0};
@@ -285,7 +284,6 @@ static void test_buf__keeps_what_stood_before_a_failed_append(void **state)
     tide_buf_deinit(&buf);
     assert_int_equal(tide_test_mem_live(), 0);
 }
-#endif
 
 /* ---- Arena ---- */
 
@@ -381,7 +379,6 @@ static void test_arena__copies_prints_and_zeroes(void **state)
     tide_arena_free(arena);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_arena__survives_each_failed_allocation(void **state)
 {
     (void)state;
@@ -403,7 +400,6 @@ static void test_arena__survives_each_failed_allocation(void **state)
             break;
     }
 }
-#endif
 
 int main(void)
 {
@@ -420,10 +416,8 @@ int main(void)
         cmocka_unit_test(test_arena__never_holds_more_than_its_bound),
         cmocka_unit_test(test_arena__reuse_keeps_the_newest_chunk),
         cmocka_unit_test(test_arena__copies_prints_and_zeroes),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_buf__keeps_what_stood_before_a_failed_append),
         cmocka_unit_test(test_arena__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -87,9 +87,7 @@ static void test_builder__leaves_no_half_block(void **state)
         expect_whole(path);
         unlink(path);
     }
-#ifdef TIDE_TEST_FAULTS
     assert_true(failures >= 7); /* Create, two writes, sync, rename, open and sync the folder. */
-#endif
 }
 
 int main(void)

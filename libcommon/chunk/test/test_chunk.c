@@ -297,7 +297,6 @@ static void test_segments__copies_are_independent(void **state)
     tide_segments_deinit(&copy);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_chunk__survives_each_failed_allocation(void **state)
 {
     (void)state;
@@ -323,7 +322,6 @@ static void test_chunk__survives_each_failed_allocation(void **state)
             break;
     }
 }
-#endif
 
 /* Values that are packed in each way, at the borders of each. */
 static void test_chunk_pack__gives_back_every_bit(void **state)
@@ -431,9 +429,7 @@ int main(void)
         cmocka_unit_test(test_chunk__stores_a_constant_in_a_bit_a_sample),
         cmocka_unit_test(test_chunk__refuses_to_load_what_cannot_be),
         cmocka_unit_test(test_segments__copies_are_independent),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_chunk__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -51,9 +51,7 @@ static void test_map_file__has_the_old_map_or_the_new_one(void **state)
         assert_int_equal(tide__cluster_map_save(path, after, NULL), TIDE_OK);
         assert_int_equal(version_in(path), 8);
     }
-#ifdef TIDE_TEST_FAULTS
     assert_true(failures >= 6);
-#endif
     unlink(path);
     tide_cluster_map_free(before);
     tide_cluster_map_free(after);

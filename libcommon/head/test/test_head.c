@@ -737,7 +737,6 @@ static void test_head__lists_labels(void **state)
     tide_head_free(head);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static enum tide_err exercise(struct tide_head *head, struct tide_batch *batch)
 {
     struct tide_select select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
@@ -802,7 +801,6 @@ static void test_head__survives_each_failed_allocation(void **state)
             break;
     }
 }
-#endif
 
 int main(void)
 {
@@ -831,9 +829,7 @@ int main(void)
         cmocka_unit_test(test_head__lists_labels),
         cmocka_unit_test(test_move__is_one_change_to_readers),
         cmocka_unit_test(test_move__leaves_younger_reads_alone),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_head__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -163,7 +163,6 @@ static void test_checkpoint__keeps_its_partitions_whatever_the_options_say(void 
     model_deinit(&m);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_checkpoint__survives_each_failed_allocation(void **state)
 {
     struct model m;
@@ -193,7 +192,6 @@ static void test_checkpoint__survives_each_failed_allocation(void **state)
     tide_buf_deinit(&bytes);
     model_deinit(&m);
 }
-#endif
 
 int main(void)
 {
@@ -203,9 +201,7 @@ int main(void)
         cmocka_unit_test(test_checkpoint__shows_the_moment_of_the_freeze),
         cmocka_unit_test(test_checkpoint__refuses_every_cut_and_changed_bytes),
         cmocka_unit_test(test_checkpoint__keeps_its_partitions_whatever_the_options_say),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_checkpoint__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -155,7 +155,6 @@ static void test_json__many_samples_equal_single_ones(void **state)
     }
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_json__a_failed_allocation_is_kept_by_the_buffer(void **state)
 {
     (void)state;
@@ -176,7 +175,6 @@ static void test_json__a_failed_allocation_is_kept_by_the_buffer(void **state)
     }
     assert_int_equal(tide_test_mem_live(), 0);
 }
-#endif
 
 int main(void)
 {
@@ -186,9 +184,7 @@ int main(void)
         cmocka_unit_test(test_json__escapes_a_byte_at_each_place),
         cmocka_unit_test(test_json__writes_times_values_and_samples),
         cmocka_unit_test(test_json__many_samples_equal_single_ones),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_json__a_failed_allocation_is_kept_by_the_buffer),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

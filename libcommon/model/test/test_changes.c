@@ -124,7 +124,6 @@ static void test_changes__recent_times_are_kept_apart(void **state)
     tide_changes_deinit(&changes);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_changes__without_memory_everything_has_changed(void **state)
 {
     struct tide_changes changes;
@@ -140,7 +139,6 @@ static void test_changes__without_memory_everything_has_changed(void **state)
     assert_int_equal(tide_test_mem_live(), 0);
     tide_changes_deinit(&changes);
 }
-#endif
 
 int main(void)
 {
@@ -148,9 +146,7 @@ int main(void)
         cmocka_unit_test(test_changes__a_new_list_has_changed_everywhere),
         cmocka_unit_test(test_changes__no_change_is_missed),
         cmocka_unit_test(test_changes__recent_times_are_kept_apart),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_changes__without_memory_everything_has_changed),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

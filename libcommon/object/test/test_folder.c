@@ -357,7 +357,6 @@ static void test_folder__takes_the_same_names_from_many(void **state)
     run("rmdir", in_folder("some/store/in progress"));
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_folder__survives_each_failed_allocation(void **state)
 {
     const struct tide_objects_options options = {.url = store_path};
@@ -393,7 +392,6 @@ static void test_folder__survives_each_failed_allocation(void **state)
             break;
     }
 }
-#endif
 
 #define WITH_STORE(test) cmocka_unit_test_setup_teardown(test, open_store, close_store)
 
@@ -409,9 +407,7 @@ int main(void)
         WITH_STORE(test_names__that_lead_elsewhere_are_refused),
         WITH_STORE(test_open__says_what_is_wrong),
         WITH_STORE(test_folder__takes_the_same_names_from_many),
-#ifdef TIDE_TEST_FAULTS
         WITH_STORE(test_folder__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -279,7 +279,6 @@ static void test_cancel__ends_calls_that_wait_for_keys(void **state)
     cancel_while_waiting(&options, fd);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_open__survives_each_failed_allocation(void **state)
 {
     const struct tide_objects_options options = good();
@@ -301,7 +300,6 @@ static void test_open__survives_each_failed_allocation(void **state)
             break;
     }
 }
-#endif
 
 #define ALONE(test) cmocka_unit_test_setup(test, clear_environment)
 
@@ -314,9 +312,7 @@ int main(void)
         ALONE(test_open__names_the_bad_option),
         ALONE(test_cancel__ends_calls_that_wait),
         ALONE(test_cancel__ends_calls_that_wait_for_keys),
-#ifdef TIDE_TEST_FAULTS
         ALONE(test_open__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

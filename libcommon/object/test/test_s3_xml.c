@@ -131,7 +131,6 @@ static void test_element__is_found_by_its_path(void **state)
     assert_false(tide__s3_read_element(TIDE_SLICE("<Error><Code>x"), "Error/Code", out, 2));
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_page__survives_each_failed_allocation(void **state)
 {
     char xml[2000];
@@ -153,7 +152,6 @@ static void test_page__survives_each_failed_allocation(void **state)
             break;
     }
 }
-#endif
 
 int main(void)
 {
@@ -162,9 +160,7 @@ int main(void)
         cmocka_unit_test(test_page__refuses_what_is_none),
         cmocka_unit_test(test_xml__has_bounds),
         cmocka_unit_test(test_element__is_found_by_its_path),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_page__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

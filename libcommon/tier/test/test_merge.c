@@ -496,7 +496,6 @@ static void test_merge__threads_read_the_same(void **state)
 
 /* ---- Failures ---- */
 
-#ifdef TIDE_TEST_FAULTS
 static enum tide_err merge_and_read(struct tide_query_limits *limits,
                                     const struct tide_tombstone *tombstone, bool keeps)
 {
@@ -559,7 +558,6 @@ static void test_merge__survives_each_failed_allocation(void **state)
     }
     tide_arena_free(arena);
 }
-#endif
 
 static void test_merge__limits_are_kept(void **state)
 {
@@ -682,9 +680,7 @@ int main(void)
         cmocka_unit_test(test_merge__series_of_one_target_share_timestamps),
         cmocka_unit_test(test_merge__timestamps_stay_as_long_as_it_says),
         cmocka_unit_test(test_merge__threads_read_the_same),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_merge__survives_each_failed_allocation),
-#endif
         cmocka_unit_test(test_merge__limits_are_kept),
         cmocka_unit_test(test_merge__reads_nothing_ahead_of_who_does_not_go_on),
         cmocka_unit_test(test_merge__refuses_parts_that_are_not_in_order),

@@ -855,7 +855,6 @@ static void test_tier__threads_share_open_blocks(void **state)
     assert_int_equal(live, 0);
 }
 
-#ifdef TIDE_TEST_FAULTS
 static void test_tier__survives_each_failed_allocation(void **state)
 {
     const struct tide_select select = select_all();
@@ -893,7 +892,6 @@ static void test_tier__survives_each_failed_allocation(void **state)
         }
     }
 }
-#endif
 
 /* ---- Running ---- */
 
@@ -934,9 +932,7 @@ int main(void)
         cmocka_unit_test(test_tier__deleted_blocks_are_closed),
         cmocka_unit_test(test_tier__statistics_are_those_of_blocks_too),
         cmocka_unit_test(test_tier__threads_share_open_blocks),
-#ifdef TIDE_TEST_FAULTS
         cmocka_unit_test(test_tier__survives_each_failed_allocation),
-#endif
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

@@ -51,8 +51,8 @@ void tide_mem_insist_cxx(void);
 void tide_mem_thread_ready(void);
 
 /* Makes the nth allocation from now on fail, counted from 1; 0 switches this off. The counter is
- * shared by all threads, so use it in single-threaded tests. Works only in builds with
- * TIDE_TEST_FAULTS (dev, asan, tsan). */
+ * shared by all threads, so use it in single-threaded tests. Works only in test programs, which
+ * link tide_base_faults. */
 void tide_test_mem_fail_nth(int nth);
 /* Sets whether each allocation from an arena counts and can fail, too. Off by default: then an
  * arena fails only when it needs another chunk. */
