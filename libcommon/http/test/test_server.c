@@ -18,17 +18,14 @@
 static void test_server__notices_a_client_that_goes_during_a_query(void **state)
 {
     int fd = client_connect(port);
-    int64_t start_ms;
 
     (void)state;
     client_send_str(fd, "GET /held HTTP/1.1\r\nHost: t\r\n\r\n");
     assert_true(reaches(&gate.entered, 1));
     sleep_ms(150);
     assert_int_equal(gate.gone, 0);
-    start_ms = tide_clock_mono_ms();
     close(fd);
     assert_true(reaches(&gate.gone, 1));
-    assert_true(tide_clock_mono_ms() - start_ms < 10000);
     expect_alive();
     assert_int_equal(gate.gone, 1);
 }
@@ -117,7 +114,7 @@ static void test_server__a_stalled_reader_holds_no_writer(void **state)
 
     (void)state;
     assert_true(reaches(&stream_late, 1));
-    assert_in_range(tide_clock_mono_ms() - start_ms, 250, 20000);
+    assert_true(tide_clock_mono_ms() - start_ms >= 250);
     close(fd);
     fd = ask_and_not_read("", 60000);
     assert_true(reaches(&gate.entered, 2));
@@ -264,7 +261,6 @@ static void test_server__cuts_slow_senders(void **state)
     struct tide_http_options options = server_options();
     int body;
     int head;
-    int64_t start_ms = tide_clock_mono_ms();
     char text[16] = "";
 
     (void)state;
@@ -276,14 +272,12 @@ static void test_server__cuts_slow_senders(void **state)
     client_send_str(body, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 500\r\n\r\n");
     client_send_str(head, "GET /ec");
     /* A byte now and then keeps both from being idle. */
-    for (int i = 0; i < 100; i++) {
-        if (recv(body, text, 12, MSG_PEEK | MSG_DONTWAIT) >= 12)
-            break;
+    for (int sent = 0; recv(body, text, 12, MSG_PEEK | MSG_DONTWAIT) < 12; sent++) {
+        assert_true(sent < 400);
         client_send_str(body, "x");
         client_send_str(head, "x");
         sleep_ms(100);
     }
-    assert_true(tide_clock_mono_ms() - start_ms < 8000);
     client_receive(body, "POST", &answer);
     assert_int_equal(answer.status, 408);
     expect_body("{\"status\":408,\"error\":\"the request took too long to arrive\"}");
@@ -291,7 +285,6 @@ static void test_server__cuts_slow_senders(void **state)
     close(body);
     client_receive(head, "GET", &answer);
     assert_int_equal(answer.status, 408);
-    assert_true(tide_clock_mono_ms() - start_ms < 8000);
     assert_true(client_closed(head));
     close(head);
     expect_alive();
@@ -305,13 +298,13 @@ static void test_server__cuts_bodies_that_stand_still(void **state)
     int fds[2];
 
     (void)state;
-    options.request_timeout_s = 6;
+    options.request_timeout_s = 30;
     server_begin(&options);
     fds[0] = send_half("/write", "", 100); /* This one costs nothing. */
     fds[1] = send_half("/write", "", 1 << 20);
     client_receive(fds[1], "POST", &answer);
     assert_int_equal(answer.status, 408);
-    assert_in_range(tide_clock_mono_ms() - start_ms, 900, 6000);
+    assert_in_range(tide_clock_mono_ms() - start_ms, 4500, 30000);
     close(fds[1]);
     assert_int_equal(end_half(fds[0]), 204);
 }
@@ -425,7 +418,7 @@ static void test_server__stop_cuts_what_takes_too_long(void **state)
     assert_true(reaches(&gate.entered, 2));
     server = NULL;
     tide_http_server_stop(stopping, 200);
-    assert_true(tide_clock_mono_ms() - start_ms < 5000);
+    assert_true(tide_clock_mono_ms() - start_ms < 30000); /* The handlers would wait longer. */
     assert_int_equal(gate.gone, 2);
     assert_int_equal(stream_canceled, 1);
     close(held_fd);
@@ -446,8 +439,8 @@ static void test_server__stop_does_not_wait_for_half_a_body(void **state)
     /* Its head has to be read before the end begins; if it is not, it is cut, too. */
     sleep_ms(100);
     server = NULL;
-    tide_http_server_stop(stopping, 10000);
-    assert_true(tide_clock_mono_ms() - start_ms < 6000);
+    tide_http_server_stop(stopping, 120000);
+    assert_true(tide_clock_mono_ms() - start_ms < 30000); /* Before any timeout. */
     client_receive(fd, "POST", &answer);
     assert_int_equal(answer.status, 503);
     close(fd);

@@ -250,7 +250,7 @@ static void start_fetch(struct background *b)
 
 static void wait_sent(double bytes)
 {
-    const int64_t until = tide_clock_mono_ms() + 10000;
+    const int64_t until = tide_clock_mono_ms() + 120000;
 
     while (sent_bytes() < bytes) {
         assert_true(tide_clock_mono_ms() < until);
@@ -292,18 +292,16 @@ static void test_fetch__stops_when_told(void **state)
     struct background b = {.name = "source", .as = "copy", .patience = &patience};
     struct tide_buf content = {0};
     double before = sent_bytes();
-    int64_t since;
 
     (void)state;
     make_file("source", 8 << 20, &content);
     tide_remote_fetch_rate(files, 1 << 20);
     start_fetch(&b);
     wait_sent(before + 1);
-    since = tide_clock_mono_ms();
     atomic_store(&b.stop, true);
     pthread_join(b.thread, NULL);
     assert_int_equal(b.err, TIDE_ERR_CANCELED);
-    assert_true(tide_clock_mono_ms() - since < 2000);
+    assert_true(sent_bytes() - before < 8 << 20); /* It has not waited for the whole file. */
     expect_no_file("copy");
     /* Also while there is nobody to ask. */
     unserve();

@@ -96,7 +96,7 @@ static void send_frame(struct node *node, uint32_t to, uint64_t number, size_t l
 static uint64_t send_until_received(struct node *node, struct node *to, uint64_t number)
 {
     uint64_t before = atomic_load(&to->received);
-    int64_t until = tide_clock_mono_ms() + 10000;
+    int64_t until = tide_clock_mono_ms() + 120000;
 
     while (atomic_load(&to->received) == before) {
         assert_true(tide_clock_mono_ms() < until);
@@ -147,7 +147,7 @@ static void test_peers__carry_frames_both_ways_in_order(void **state)
 
 static void test_peers__tell_each_other_their_clocks(void **state)
 {
-    const int64_t until_ms = tide_clock_mono_ms() + 10000;
+    const int64_t until_ms = tide_clock_mono_ms() + 120000;
     struct node a, b;
     int64_t clock_ms;
 

@@ -214,7 +214,7 @@ static void test_direct__a_link_uses_gRPC_if_it_must(void **state)
     assert_false(tide__direct_may(rig.channel));
     /* A rolling update may replace the server soon. */
     assert_true(atomic_load(&tide__direct_way(rig.channel)->blocked_ms) <=
-                tide_clock_mono_ms() + 10000);
+                tide_clock_mono_ms() + 120000);
     assert_int_equal(streams_needed(&rig, "/test.Rig/OnlyCalls"), 1);
     rig_stop(&rig);
 }

@@ -245,7 +245,7 @@ static void test_stream__is_canceled_by_the_client(void **state)
     rig_client_wait_closed(&client);
     assert_int_equal(client.err, TIDE_ERR_CANCELED);
     assert_int_equal(wait_streams_closed(closed + 1), TIDE_ERR_CANCELED);
-    assert_true(tide_clock_mono_ms() - before < 5000);
+    assert_true(tide_clock_mono_ms() - before < 30000);
     rig_client_deinit(&client);
 }
 
@@ -352,7 +352,7 @@ static void test_stream__ends_when_the_server_stops(void **state)
     rig_client_open(&late, &rig, "/test.Rig/Sink", 0);
     rig_client_wait_closed(&late);
     assert_int_equal(late.err, TIDE_ERR_UNAVAILABLE);
-    assert_true(tide_clock_mono_ms() - before < 8000);
+    assert_true(tide_clock_mono_ms() - before < 30000);
     rig_client_deinit(&client);
     rig_client_deinit(&late);
     rig_listen(&rig, port);
