@@ -1,8 +1,12 @@
 #!/bin/sh
-# Installs missing packages and builds the release preset. The program is build/release/bin/tidemark.
+# Installs missing packages and builds the program, build/release/bin/tidemark.
+#
+#   scripts/build.sh [TARGET...]    also builds these targets of the release preset
 set -eu
 cd "$(dirname "$0")/.."
 scripts/install-deps.sh
-cmake --preset release >build-release.log 2>&1 || { cat build-release.log >&2; exit 1; }
-rm -f build-release.log
-cmake --build --preset release
+mkdir -p build/release
+exec 9>build/release/lock
+flock 9 # Tests run several scripts at the same time, and each of them calls this one.
+[ -f build/release/build.ninja ] || cmake --preset release >/dev/null
+cmake --build --preset release --target tidemark "$@"

@@ -1,18 +1,38 @@
 #!/bin/sh
-# Installs all Debian packages that are needed to build, test and benchmark Tidemark. Exits immediately if they are installed.
+# Installs the Debian packages that are needed to build Tidemark, and those of the given groups. Exits immediately if they are installed.
+#
+#   scripts/install-deps.sh [GROUP...]
+#
+#   quickstart   Prometheus, its node exporter and Alertmanager
+#   package      what scripts/package.sh needs
+#   format       clang-format
+#   unit         what unit tests need
+#   system       what system tests need, such as a browser and an S3 server
+#   clang        clang-tidy, and clang with libFuzzer
+#
 # libraft-dev must be version 0.22.x, which Debian 12 has in its backports suite. The script adds that suite with the mirror in this
 # machine's apt sources.
 set -eu
 
 packages="
-    cmake ninja-build lld gcc g++ clang clang-format clang-tidy libclang-rt-14-dev pkg-config git python3 curl
+    cmake ninja-build gcc g++ pkg-config git python3 ca-certificates
     libsnappy-dev liblz4-dev zlib1g-dev libisal-dev libzstd-dev libevent-dev libnghttp2-dev libxxhash-dev libroaring-dev
-    libre2-dev libcyaml-dev libyaml-dev libjansson-dev libjemalloc-dev libuv1-dev libcmocka-dev libgrpc-dev libssl-dev
-    libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev protobuf-c-compiler
-    iproute2 openssl python3-swift ca-certificates dpkg-dev mmdebstrap systemd
-    prometheus prometheus-alertmanager prometheus-node-exporter chromium"
+    libre2-dev libcyaml-dev libyaml-dev libjansson-dev libjemalloc-dev libuv1-dev libgrpc-dev libssl-dev
+    libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev protobuf-c-compiler"
 # Some machines have Node.js from another source, which conflicts with Debian's npm.
 command -v npm >/dev/null || packages="$packages nodejs npm"
+for group in "$@"; do
+    case $group in
+    quickstart) more="prometheus prometheus-alertmanager prometheus-node-exporter" ;;
+    package) more="dpkg-dev" ;;
+    format) more="clang-format" ;;
+    unit) more="libcmocka-dev lld openssl" ;;
+    system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium" ;;
+    clang) more="clang clang-tidy libclang-rt-14-dev" ;;
+    *) echo "install-deps: unknown group \"$group\"" >&2; exit 2 ;;
+    esac
+    packages="$packages $more"
+done
 raft_version=0.22
 
 as_root() {

@@ -16,7 +16,7 @@ trap 'exit 130' INT TERM
 
 build() {
     echo "== Installing packages and building (takes a few minutes the first time)"
-    scripts/build.sh >"$dir/build.log" 2>&1 || { cat "$dir/build.log" >&2; exit 1; }
+    { scripts/install-deps.sh quickstart && scripts/build.sh; } >"$dir/build.log" 2>&1 || { cat "$dir/build.log" >&2; exit 1; }
 }
 
 # free_ports N: prints N different free ports. They are below the range that the system uses for outgoing connections, and apart from

@@ -9,10 +9,8 @@ cd "$(dirname "$0")/.."
 out=${1:-build/packages}
 build=build/release
 
-scripts/install-deps.sh
-cmake --preset release >build-release.log 2>&1 || { cat build-release.log >&2; exit 1; }
-rm -f build-release.log
-cmake --build --preset release --target tidemark launcher manual -- --quiet
+scripts/install-deps.sh package
+scripts/build.sh launcher manual
 
 commit_date=$("$build/bin/tidemark" --version | sed 's/.*, \(.*\))/\1/')
 SOURCE_DATE_EPOCH=$(date -d "$commit_date" +%s 2>/dev/null || echo 0)
