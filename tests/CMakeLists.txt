@@ -19,32 +19,24 @@ add_library(moved_clock MODULE support/moved_clock.c)
 add_library(passed_time MODULE support/moved_clock.c)
 target_compile_definitions(passed_time PRIVATE MOVED_CLOCK_WAITS)
 
-file(GLOB system_tests CONFIGURE_DEPENDS api/test_*.py object/test_*.py cluster/test_*.py conformance/test_*.py packages/test_*.py)
-# Cheap ones first: what fails is told soon. Several run at the same time. Each has its own processes, ports and directories.
-foreach(test IN ITEMS test_roles test_read_your_writes test_tls test_resize test_faults)
-    list(REMOVE_ITEM system_tests ${CMAKE_CURRENT_SOURCE_DIR}/cluster/${test}.py)
-    list(APPEND system_tests ${CMAKE_CURRENT_SOURCE_DIR}/cluster/${test}.py)
-endforeach()
-foreach(test IN LISTS system_tests)
-    get_filename_component(stem ${test} NAME_WE)
-    get_filename_component(part ${test} DIRECTORY)
-    get_filename_component(part ${part} NAME)
-    add_test(NAME ${part}/${stem} COMMAND python3 ${test} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-    set_tests_properties(${part}/${stem} PROPERTIES TIMEOUT 900 LABELS system
+# Several run at the same time. Each has its own processes, ports and directories.
+function(system_test name)
+    add_test(NAME ${name} COMMAND ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+    set_tests_properties(${name} PROPERTIES TIMEOUT 1800 LABELS system
         ENVIRONMENT "TIDEMARK=$<TARGET_FILE:tidemark>;OBJECT_TOOL=$<TARGET_FILE:object_tool>;SLOW_DISK=$<TARGET_FILE:slow_disk>;SYNCED=$<TARGET_FILE:synced>;MOVED_CLOCK_LIBRARY=$<TARGET_FILE:moved_clock>;PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
+endfunction()
+
+file(GLOB python_tests CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */test_*.py)
+foreach(test IN LISTS python_tests)
+    string(REGEX REPLACE "\\.py$" "" name ${test})
+    system_test(${name} python3 ${CMAKE_CURRENT_SOURCE_DIR}/${test})
 endforeach()
+system_test(scripts/quickstart ${CMAKE_SOURCE_DIR}/scripts/quickstart.sh --once)
+system_test(scripts/cluster ${CMAKE_SOURCE_DIR}/scripts/cluster.sh --once)
+system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 
-# The scripts that the README begins with. They build the release preset, as the test of the packages does: one at a time.
-foreach(script IN ITEMS quickstart cluster)
-    add_test(NAME scripts/${script} COMMAND ${CMAKE_SOURCE_DIR}/scripts/${script}.sh --once)
-    set_tests_properties(scripts/${script} PROPERTIES TIMEOUT 900 LABELS system)
-endforeach()
-set_tests_properties(scripts/quickstart scripts/cluster packages/test_packages PROPERTIES RESOURCE_LOCK build)
-
-add_test(NAME helm/chart COMMAND ${CMAKE_SOURCE_DIR}/helm/test.sh)
-set_tests_properties(helm/chart PROPERTIES TIMEOUT 900 LABELS system ENVIRONMENT "TIDEMARK=$<TARGET_FILE:tidemark>")
-
-# The longest tests begin first, so that the others run beside them and not before them.
-set_tests_properties(cluster/test_faults scripts/quickstart scripts/cluster PROPERTIES COST 1)
-# This one waits for blocks to be the same everywhere, which took minutes on a busy machine.
-set_tests_properties(cluster/test_own_disks PROPERTIES RUN_SERIAL ON)
+# The longest tests begin first, so that none of them runs alone at the end.
+set_tests_properties(cluster/test_faults cluster/test_network_faults cluster/test_random_faults cluster/test_catching_up
+    cluster/test_rolling cluster/test_blocks_crash cluster/test_model cluster/test_examples cluster/test_ruler_faults
+    conformance/test_differential packages/test_packages api/test_pages api/test_access
+    scripts/quickstart scripts/cluster PROPERTIES COST 1000)

@@ -20,6 +20,7 @@ from cluster import own_loopback
 from rpc import END_STREAM, Connection, Stream
 from test_senders import new_vmagent, old_vmagent
 from tidemark import PROGRAM, Tidemark, free_port, snappy, v1_series
+from waiting import TIMEOUT_S, wait_until
 
 WEB = pathlib.Path(__file__).resolve().parents[2] / "web"
 # The hash of "secret", with the least cost.
@@ -238,9 +239,7 @@ class Rights(Folder):
         tide = self.tide("basic_auth_users: {a: %s}\n" % SECRET).start()
         self.assertEqual(tide.request("GET", "/api/v1/labels", headers=basic("a")).status, 200)
         self.path("web.yaml", "basic_auth_users: {b: %s}\n" % SECRET)
-        deadline = time.monotonic() + 60
-        while tide.request("GET", "/api/v1/labels", headers=basic("b")).status != 200 and time.monotonic() < deadline:
-            time.sleep(0.1)
+        wait_until(lambda: tide.request("GET", "/api/v1/labels", headers=basic("b")).status == 200)
         self.assertEqual(tide.request("GET", "/api/v1/labels", headers=basic("a")).status, 401)
         self.path("web.yaml", "basic_auth_users: {b: b}\n")
         refused = tide.request("POST", "/-/reload", headers=basic("b"))
@@ -286,7 +285,7 @@ class Https(Folder):
 
     def launch(self, web, **options):
         tide = self.tide("tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n" + web, **options).launch()
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             with socket.socket() as s:
                 if s.connect_ex(("127.0.0.1", tide.port)) == 0:
@@ -318,9 +317,7 @@ class Https(Folder):
         tide = self.launch("")
         self.assertEqual(self.serial(tide), 1001)
         certificate(self.path("server"), self.path("ca"), 2002, "localhost", "DNS:localhost,IP:127.0.0.1")
-        deadline = time.monotonic() + 60
-        while self.serial(tide) != 2002 and time.monotonic() < deadline:
-            time.sleep(0.1)
+        wait_until(lambda: self.serial(tide) == 2002)
         self.assertEqual(self.serial(tide), 2002)
 
     def test_client_certificates(self):
@@ -410,7 +407,7 @@ class Https(Folder):
         try:
             for tenant in "abc":
                 headers = dict(bearer("root-token"), **{"X-Scope-OrgID": tenant})
-                deadline = time.monotonic() + 60
+                deadline = time.monotonic() + TIMEOUT_S
                 while time.monotonic() < deadline:
                     result = json.loads(self.ask(tide, path="/api/v1/query?query=up", headers=headers)[1])["data"]["result"]
                     if result and result[0]["value"][1] == "1":

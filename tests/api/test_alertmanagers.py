@@ -14,6 +14,7 @@ from alertmanager import Alertmanager
 from certificates import authority, certificate
 from cluster import Network, namespaces_allowed
 from tidemark import Tidemark, free_port
+from waiting import TIMEOUT_S, wait_until
 
 RULES = """groups:
 - name: g
@@ -85,10 +86,7 @@ class Alertmanagers(unittest.TestCase):
         os.replace(os.path.join(self.dir, name + ".new"), os.path.join(self.dir, name))
 
     def until(self, what):
-        deadline = time.monotonic() + 120
-        while not what():
-            self.assertLess(time.monotonic(), deadline, self.tide.log())
-            time.sleep(0.05)
+        wait_until(what, self.tide.log)
 
     def start(self, managers, **options):
         self.tide = Tidemark(config=RULER % self.dir + managers, **options).start()
@@ -112,7 +110,7 @@ class Alertmanagers(unittest.TestCase):
                                        cwd=self.dir, stdout=log, stderr=log)
         self.addCleanup(manager.wait)
         self.addCleanup(manager.kill)
-        deadline = time.monotonic() + 120
+        deadline = time.monotonic() + TIMEOUT_S
         with socket.socket() as probe:
             while probe.connect_ex(("127.0.0.1", port)) != 0:
                 self.assertLess(time.monotonic(), deadline, "the Alertmanager does not start")

@@ -14,6 +14,7 @@ import object_store
 from backups import check_steps, run, start
 from steps import Load
 from tidemark import STALE_BITS, Tidemark, histogram, v1_metadata, v1_series
+from waiting import TIMEOUT_S, wait_until
 
 HOUR = 3600
 DAY = 24 * HOUR
@@ -108,7 +109,7 @@ class Backups(unittest.TestCase):
 
         def alerts(tide, are_right):
             """Returns when each alert began, as soon as that is right."""
-            deadline = time.monotonic() + 120
+            deadline = time.monotonic() + TIMEOUT_S
             while True:
                 began = {alert["labels"]["alertname"]: alert["activeAt"] for alert in data(tide, "alerts")["alerts"]}
                 if are_right(began):
@@ -240,10 +241,7 @@ class Backups(unittest.TestCase):
         with open(tide.config_path, "w") as f:
             f.write(config % ("30d", ", retention_5m: 0s, retention_1h: 0s"))
         tide.start()
-        deadline = time.monotonic() + 90
-        while tide.get("/api/v1/admin/blocks").json()["data"]["samples"] > 0:
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.1)
+        wait_until(lambda: tide.get("/api/v1/admin/blocks").json()["data"]["samples"] <= 0)
         query = {"query": "max_over_time(m[1h])", "start": now - 51 * DAY, "end": now - 48 * DAY, "step": HOUR, "tenant": "a"}
         expected = tide.get("/api/v1/query_range", **query).json()["data"]
         self.assertEqual(len(expected["result"]), 20)

@@ -7,6 +7,7 @@ import time
 import unittest
 
 from tidemark import PROGRAM, Tidemark, histogram, v1_series
+from waiting import wait_until
 
 HOUR = 3600 * 1000
 
@@ -123,9 +124,7 @@ class Blocks(unittest.TestCase):
                        "--retry", "--metrics", "http_requests_total"]
             subprocess.run(command + ["--start-ms", str(self.old)], check=True, stdout=subprocess.DEVNULL)
             self.assertEqual(tide.write(v1_series({"__name__": "new"}, [(self.now, 1.0)])).status, 204)
-            deadline = time.time() + 120
-            while tide.metrics()["tide_head_samples"] > 1000000 and time.time() < deadline:
-                time.sleep(0.2)
+            wait_until(lambda: tide.metrics()["tide_head_samples"] <= 1000000)
             self.assertLess(tide.metrics()["tide_head_samples"], 1000000) # What is left waits for more.
             self.assertEqual(tide.query("new", self.now / 1000)[0]["value"][1], "1")
             total = tide.query("sum(count_over_time(http_requests_total[60h]))", self.now / 1000)
@@ -145,9 +144,7 @@ class Blocks(unittest.TestCase):
             os.utime(path, (time.time() - 7200,) * 2)
         with Tidemark(config="blocks:\n  store: %s\n" % store) as other:
             fill(other, self.old, 3)
-            deadline = time.time() + 60
-            while other.metrics()["tide_ingester_store_foreign"] != 1 and time.time() < deadline:
-                time.sleep(0.1)
+            wait_until(lambda: other.metrics()["tide_ingester_store_foreign"] == 1)
             self.assertEqual(other.metrics()["tide_ingester_store_foreign"], 1)
             response = other.request("POST", "/api/v1/admin/compact?wait=true")
             self.assertEqual(response.status, 422, response)
@@ -156,9 +153,7 @@ class Blocks(unittest.TestCase):
             self.assertEqual(other.stop(), 0)
         self.assertTrue(os.path.exists(orphan))
         self.tide.start()
-        deadline = time.time() + 60
-        while os.path.exists(orphan) and time.time() < deadline:
-            time.sleep(0.1)
+        wait_until(lambda: not os.path.exists(orphan))
         self.assertFalse(os.path.exists(orphan))
         self.assertEqual(sorted(self.objects()), named)
         self.assertEqual(self.value("count(c offset 46h)"), 40)
@@ -198,9 +193,7 @@ class Retention(unittest.TestCase):
                 os.utime(file, (now / 1000 - 7200, now / 1000 - 7200))
             tide.stop()
             tide.start()
-            deadline = time.time() + 60
-            while sum(map(os.path.exists, files)) > sum(t["blocks"] for t in kept.values()) and time.time() < deadline:
-                time.sleep(0.1)
+            wait_until(lambda: sum(map(os.path.exists, files)) <= sum(t["blocks"] for t in kept.values()))
             self.assertEqual(sum(os.path.getsize(file) for file in files if os.path.exists(file)), sum(t["bytes"] for t in kept.values()))
             self.assertEqual(blocks(), kept)
 

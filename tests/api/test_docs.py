@@ -9,6 +9,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import Tidemark, v1_series
+from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
@@ -127,10 +128,7 @@ class Docs(unittest.TestCase):
 
     def test_every_query_of_the_dashboards_returns_data(self):
         """They read what the process has stored of itself."""
-        deadline = time.monotonic() + 60
-        while not self.node.query("count_over_time(tide_querier_active_queries[1m]) > 2", time.time(), tenant="_tidemark"):
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.1)
+        wait_until(lambda: self.node.query("count_over_time(tide_querier_active_queries[1m]) > 2", time.time(), tenant="_tidemark"))
         queries = list(dashboard_queries())
         self.assertGreater(len(queries), 60)
         for dashboard, query in queries:

@@ -12,6 +12,7 @@ from backups import run
 from clocks import PASSED_TIME, Clock
 from cluster import Cluster
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
+from waiting import wait_until
 
 DAY = 86400000
 FORTNIGHT = 14 * DAY
@@ -106,12 +107,6 @@ class Downsample(unittest.TestCase):
             file.write(config)
         tide.start()
 
-    def wait_until(self, what):
-        deadline = time.monotonic() + 90
-        while not what() and time.monotonic() < deadline:
-            time.sleep(0.1)
-        self.assertTrue(what())
-
     def test_rows_answer_as_samples_do(self):
         tide = self.start("shards: 2\nblocks: {downsample: true}\n")
         write_all(tide, self.first, self.end)
@@ -200,7 +195,7 @@ class Downsample(unittest.TestCase):
         before = {query: self.range(tide, query, **inside)[0] for query in EXACT + ROUNDED + GUESSED}
         names = [tide.get("/api/v1/series", match="{i=~'.+'}").json(), tide.get("/api/v1/label/i/values").json()]
         self.again(tide, on % ("30d", ", retention_5m: 1y, retention_1h: 0s"))
-        self.wait_until(lambda: self.status(tide)["samples"] == 0)
+        wait_until(lambda: self.status(tide)["samples"] == 0)
         for query, points in before.items():
             self.assert_same(points, self.range(tide, query, **inside)[0], query, query not in EXACT)
         for query in OF_SAMPLES: # As if it had been scraped less often.
@@ -222,7 +217,7 @@ class Downsample(unittest.TestCase):
         self.again(tide, on.replace("true", "false") % ("30d", ", retention_1h: 0s"))
         self.assertEqual(self.status(tide)["blocks"], 4)
         clock.pass_grace_period(tide)
-        self.wait_until(lambda: self.status(tide)["blocks"] == 2)
+        wait_until(lambda: self.status(tide)["blocks"] == 2)
         for query in ("count_over_time(h[1h])", "last_over_time(h[1h])", "histogram_avg(avg_over_time(h[3h]))"):
             self.assert_same(before[query], self.range(tide, query, **inside)[0], query, True)
 
@@ -244,7 +239,7 @@ class Downsample(unittest.TestCase):
         self.again(tide, config)
         self.compact(tide)
         self.again(tide, config + "limits: {tenants_max: 99}\n")  # New rules make the retention run now.
-        self.wait_until(lambda: self.status(tide)["samples"] == 0)
+        wait_until(lambda: self.status(tide)["samples"] == 0)
         self.assertEqual(self.instant(tide, "sum(count_over_time(theirs[1d]))", self.first + DAY), (8 * 1440, []))
         return tide
 

@@ -3,6 +3,7 @@ import time
 import unittest
 
 from tidemark import Tidemark, v1_series
+from waiting import TIMEOUT_S, wait_until
 
 CONFIG = "limits: {tenants: [{name: team, %s}]}\n"
 
@@ -15,7 +16,7 @@ class Limits(unittest.TestCase):
 
     def send(self, body, tenant="team"):
         """Sends again while the shards divide a limit: on a busy machine that may take longer than one request waits."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         reply = self.tide.write(body, tenant=tenant)
         while b"the shards divide them" in reply.body:
             self.assertLess(time.monotonic(), deadline)
@@ -37,10 +38,7 @@ class Limits(unittest.TestCase):
         with open(self.tide.config_path, "w") as f:
             f.write(CONFIG % text)
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
-        deadline = time.monotonic() + 60
-        while not self.limits()["series_max"]["inForce"]:
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.02)
+        wait_until(lambda: self.limits()["series_max"]["inForce"])
 
     def test_series_are_exact_and_change_at_once(self):
         reply = self.write("x", 80)
@@ -77,9 +75,7 @@ class Limits(unittest.TestCase):
         here = self.limits()["samples_per_s_max"]
         self.assertEqual((here["max"], here["refused"]), (1, 1))
         self.change("samples_per_s_max: 1000000")
-        deadline = time.monotonic() + 60
-        while self.write("x", 1).status != 204:  # What was too much is made up for within a moment.
-            self.assertLess(time.monotonic(), deadline)
+        wait_until(lambda: self.write("x", 1).status == 204)  # What was too much is made up for within a moment.
 
 
 if __name__ == "__main__":

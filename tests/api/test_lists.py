@@ -3,6 +3,7 @@ import time
 import unittest
 
 from tidemark import Tidemark, v1_series
+from waiting import TIMEOUT_S
 
 
 class Lists(unittest.TestCase):
@@ -17,7 +18,7 @@ class Lists(unittest.TestCase):
         for _ in range(3):
             self.tide.query("vector(1)", 0, tenant="a")
         self.tide.query("vector(2)", 0, tenant="b")
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         queries = self.data("top_queries", "a")
         while sum(query["count"] for query in queries) < 3 and time.monotonic() < deadline:  # A reply comes a moment before its query is in the list.
             queries = self.data("top_queries", "a")

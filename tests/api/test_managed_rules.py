@@ -6,6 +6,7 @@ import time
 import unittest
 
 from tidemark import Tidemark, v1_series
+from waiting import wait_until
 
 GROUP = """name: %s
 interval: 1s
@@ -39,11 +40,8 @@ class Client(unittest.TestCase):
         self.until(lambda: self.rules(exclude_alerts="true").get("last", {}).get("health") == "ok")
         return self.rules()
 
-    def until(self, what, seconds=120):
-        deadline = time.monotonic() + seconds
-        while not what():
-            self.assertLess(time.monotonic(), deadline, self.tide.log())
-            time.sleep(0.05)
+    def until(self, what):
+        wait_until(what, self.tide.log)
 
 
 class ManagedRules(Client):

@@ -8,6 +8,7 @@ import time
 import unittest
 
 from tidemark import PROGRAM, Tidemark, v1_series
+from waiting import TIMEOUT_S
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # Two hours with a sample each minute. After an hour everything is bad for 20 minutes, or 22 if that shows in a counter that stays.
@@ -122,7 +123,7 @@ class Objectives(unittest.TestCase):
                 for status in ("200", "500"):  # Half of all requests have failed in the last ten minutes.
                     samples = [(now_ms - i * 15000, 1000.0 - i) for i in range(40)][::-1]
                     tide.write(v1_series({"__name__": "http_requests_total", "job": "shop", "status": status}, samples))
-                deadline, slos = time.monotonic() + 120, []
+                deadline, slos = time.monotonic() + TIMEOUT_S, []
                 while not slos or not slos[0]["alerts"]:
                     self.assertLess(time.monotonic(), deadline, (slos, tide.log()))
                     time.sleep(0.1)

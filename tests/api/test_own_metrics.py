@@ -6,43 +6,29 @@ import unittest
 
 from cluster import Cluster
 from tidemark import Tidemark, v1_series
+from waiting import wait_until
 
 OWN = "_tidemark"
 OFTEN = ["--metrics-interval", "1s"]
 
 
-def wait_for(condition, seconds=60):
-    """Returns the first result that is not empty."""
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        found = condition()
-        if found:
-            return found
-        time.sleep(0.05)
-    raise AssertionError("not within %d s" % seconds)
-
-
-def up(tide):
-    return {series["metric"]["instance"] for series in tide.query("up", time.time(), tenant=OWN)}
-
-
 class OwnMetrics(unittest.TestCase):
     def test_the_metrics_are_those_of_a_scrape(self):
         with Tidemark(config="limits: {series_per_tenant_max: 10, series_per_metric_max: 2}\n", args=OFTEN) as tide:
-            wait_for(lambda: up(tide))
+            wait_until(lambda: up(tide))
             exposed = {line.rsplit(" ", 1)[0] for line in tide.get("/metrics").body.decode().splitlines() if line[0] != "#"}
             instance, = up(tide)
             self.assertRegex(instance, r"^[^:]+:%d$" % tide.port)
             self.assertEqual(tide.query('process_max_fds{job="tidemark", instance="%s"}' % instance, time.time(), tenant=OWN)[0]["value"][1],
                              "%d" % tide.metrics()["process_max_fds"])
             # Some metrics begin with their first event.
-            wait_for(lambda: not {re.split("[{ ]", series)[0] for series in exposed}
+            wait_until(lambda: not {re.split("[{ ]", series)[0] for series in exposed}
                      - set(tide.get("/api/v1/label/__name__/values", tenant=OWN).json()["data"]))
             self.assertEqual(tide.get("/api/v1/label/__name__/values").json()["data"], [])  # Those of the usual tenant.
 
     def test_nobody_else_changes_them(self):
         with Tidemark(args=OFTEN) as tide:
-            wait_for(lambda: up(tide))
+            wait_until(lambda: up(tide))
             now = int(time.time() * 1000)
             forged = v1_series({"__name__": "forged"}, [(now, 1.0)])
             self.assertEqual(tide.write(forged, tenant=OWN).status, 403)
@@ -55,7 +41,7 @@ class OwnMetrics(unittest.TestCase):
 
     def test_the_series_end_with_the_process(self):
         with Tidemark(args=OFTEN) as tide:
-            wait_for(lambda: up(tide))
+            wait_until(lambda: up(tide))
             self.assertEqual(tide.stop(), 0)
             stopped = time.time()
             tide.args = []
@@ -68,7 +54,7 @@ class OwnMetrics(unittest.TestCase):
         rules = pathlib.Path(__file__).resolve().parents[2] / "docs/alerts.yaml"
         config = "ruler: {rule_files: ['%s'], evaluation_interval: 1s, tenant: %s}" % (rules, OWN)
         with Tidemark(config=config, args=OFTEN) as tide:
-            wait_for(lambda: tide.query("tidemark:samples_stored:rate5m", time.time(), tenant=OWN))
+            wait_until(lambda: tide.query("tidemark:samples_stored:rate5m", time.time(), tenant=OWN))
             groups = tide.get("/api/v1/rules", tenant=OWN).json()["data"]["groups"]
             faults = [rule for group in groups for rule in group["rules"] if rule["health"] == "err" or rule["type"] == "alerting" and rule["alerts"]]
             self.assertEqual((len(groups), faults), (2, []))
@@ -82,14 +68,14 @@ class OwnMetrics(unittest.TestCase):
         with cluster:
             querier, ingester = cluster.queriers[0], cluster.ingesters[0]
             ports = {str(node.port) for node in cluster.nodes.values()}
-            wait_for(lambda: {instance.split(":")[1] for instance in up(querier)} == ports)
+            wait_until(lambda: {instance.split(":")[1] for instance in up(querier)} == ports)
             # They may be stored before the shards know the settings of the cluster, which is no change of these.
             self.assertNotIn("the new retention will delete", ingester.log())
             # Without the ingester nothing can be stored. Afterwards all go on.
             ingester.kill()
             ingester.start()
             started = time.time()
-            wait_for(lambda: len(querier.query("timestamp(up) > %f" % started, time.time(), tenant=OWN)) == len(ports))
+            wait_until(lambda: len(querier.query("timestamp(up) > %f" % started, time.time(), tenant=OWN)) == len(ports))
             # The last samples have nowhere to go. The processes end all the same.
             ingester.kill()
             for node in (cluster.distributors[0], cluster.nodes["c1"]):

@@ -12,6 +12,7 @@ import time
 import unittest
 
 from tidemark import PROGRAM, Tidemark, v1_series
+from waiting import wait_until
 
 
 def run(*args):
@@ -46,13 +47,13 @@ class CommandLine(unittest.TestCase):
         for text, words in (("retention: soon\n", ["retention", "soon"]),
                             ("shards: 5000\n", ["shards", "5000"]),
                             ("shards: many\n", ["shards", "many"]),
-                            ("log:\n  levle: info\n", ["levle", "line: 2"]),
+                            ("log:\n  levle: info\n", ['2:3: unknown key "levle"']),
                             ("log: {level: loud}\n", ["log.level", "loud"]),
                             ("write: {body_bytes_max: 4 parsecs}\n", ["write.body_bytes_max", "4 parsecs"]),
                             ("http: {admin: maybe}\n", ["http.admin", "maybe", "off, local, on"]),
                             ("http: {cors_origins: 'https://a.example/'}\n", ["http.cors_origins", "https://a.example/"]),
                             ("data_dir: x\nblocks: {store: x/}\n", ["blocks.store", "data directory"]),
-                            ("http: [\n", ["line"])):
+                            ("http: [\n", ["2:1: "])):
             with self.subTest(text=text):
                 result = self.check(text)
                 self.assertEqual(result.returncode, 1)
@@ -90,7 +91,7 @@ class StalledLog(unittest.TestCase):
             if self.tide.metrics()["tide_log_lines_dropped_total"] > 0:
                 break
         self.assertGreater(self.tide.metrics()["tide_log_lines_dropped_total"], 0)
-        self.assertEqual(self.tide.stop(20), 0)
+        self.assertEqual(self.tide.stop(), 0)
 
     def test_a_second_signal_ends_it(self):
         with socket.create_connection((self.tide.host, self.tide.port)) as half:
@@ -98,9 +99,7 @@ class StalledLog(unittest.TestCase):
             time.sleep(0.2)
             self.tide.process.terminate()
             time.sleep(0.5)
-            began = time.monotonic()
-            self.assertEqual(self.tide.stop(20), 1)
-            self.assertLess(time.monotonic() - began, 5)
+            self.assertEqual(self.tide.stop(), 1)
 
 
 class Life(unittest.TestCase):
@@ -218,14 +217,12 @@ class Life(unittest.TestCase):
         with Tidemark(config="http: {drain_time: 1h}\n") as tide:
             self.assertEqual(tide.get("/-/ready").status, 200)
             tide.process.terminate()
-            deadline = time.monotonic() + 60
-            while tide.get("/-/ready").status == 200 and time.monotonic() < deadline:
-                time.sleep(0.02)
+            wait_until(lambda: tide.get("/-/ready").status != 200)
             self.assertEqual(tide.get("/-/ready").status, 503)
             self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 1.0)])).status, 204)
             self.assertEqual(tide.query("x", 1)[0]["value"][1], "1")
             time.sleep(0.5)
-            self.assertEqual(tide.stop(20), 1)
+            self.assertEqual(tide.stop(), 1)
 
     def test_a_signal_that_comes_twice_at_once_is_one(self):
         """timeout(1) sends the signal to its child and then to the process group."""

@@ -168,9 +168,9 @@ class Query(unittest.TestCase):
                                       body=urllib.parse.urlencode({"query": 'x{i=~"%s"}' % pattern}),
                                       headers={"Content-Type": "application/x-www-form-urlencoded"})
             self.fails(reply, 400, "bad_data", "1:3")
-        start = time.monotonic()
+        before = self.tide.cpu_seconds()
         self.assertEqual(self.get("query", query='wide{n=~"(.*)*(.*)*(.*)*x"}').json()["data"]["result"], [])
-        self.assertLess(time.monotonic() - start, 10)
+        self.assertLess(self.tide.cpu_seconds() - before, 10)
         self.still_works()
 
     def test_over_the_sample_limit(self):
@@ -196,9 +196,9 @@ class Query(unittest.TestCase):
                     {"query": "quantile_over_time(0.9, wide[10m])", "start": 0, "end": 10000, "step": 1})
                 s.sendall(("GET %s HTTP/1.1\r\nHost: x\r\n\r\n" % path).encode())
                 time.sleep(0.01)
-        start = time.monotonic()
+        before = self.tide.cpu_seconds()
         self.still_works()
-        self.assertLess(time.monotonic() - start, 15, "abandoned queries go on")
+        self.assertLess(self.tide.cpu_seconds() - before, 15, "abandoned queries go on")
 
     def test_a_large_answer_streams(self):
         reply = self.get("query_range", query="wide", start=0, end=590, step=5)

@@ -12,6 +12,7 @@ import urllib.parse
 import urllib.request
 
 from tidemark import STALE_BITS, Tidemark, crc32c, field_bytes, field_varint, free_port, histogram, snappy, v1_series
+from waiting import TIMEOUT_S
 
 EQ, NEQ, RE, NRE = range(4)
 SAMPLES, STREAMED = 0, 1
@@ -337,7 +338,7 @@ class ThroughPrometheus(unittest.TestCase):
                     ["prometheus", "--config.file=" + folder + "/prometheus.yml", "--storage.tsdb.path=" + folder + "/data",
                      "--web.listen-address=127.0.0.1:%d" % port], stdout=log, stderr=log)
             try:
-                deadline = time.monotonic() + 120
+                deadline = time.monotonic() + TIMEOUT_S
                 while True:
                     try:
                         urllib.request.urlopen("http://127.0.0.1:%d/-/ready" % port, timeout=5).close()

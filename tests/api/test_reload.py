@@ -6,6 +6,7 @@ import unittest
 
 from object_store import KEYS, Server
 from tidemark import Tidemark, v1_series
+from waiting import TIMEOUT_S, wait_until
 
 GOOD = "write: {label_value_bytes_max: %d}\nhttp: {connections_max: %d}\n"
 
@@ -49,7 +50,7 @@ class Reload(unittest.TestCase):
         old = v1_series({"__name__": "old"}, [(self.at - 5 * 3600 * 1000, 1.0)])
         self.configure(GOOD % (4096, 100) + "retention: 2h\nlimits: {ahead_max: 2d, tenants: [{name: team, retention: 1d}]}\n")
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         ahead = v1_series({"__name__": "old"}, [(self.at + 24 * 3600 * 1000, 1.0)])
         while self.tide.write(ahead).status != 204:  # Wait until the new limits are in the log of the shard.
             self.assertLess(time.monotonic(), deadline)
@@ -78,10 +79,7 @@ class Reload(unittest.TestCase):
 
     def test_blocks_move_to_s3_and_back(self):
         def until_copied():
-            deadline = time.monotonic() + 60
-            while "former." in read(self.tide.data_dir + "/blocks-store"):
-                self.assertLess(time.monotonic(), deadline, self.tide.log())
-                time.sleep(0.02)
+            wait_until(lambda: "former." not in read(self.tide.data_dir + "/blocks-store"), self.tide.log)
 
         def total():
             return self.tide.query("sum(count_over_time(old[2d]))", self.at / 1000)[0]["value"][1]

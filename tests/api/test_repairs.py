@@ -1,6 +1,6 @@
 """Recorded series end up as if all samples had been there in time, whatever order they come in: the results of rules are compared with queries
 over the complete data. Only results that the complete data would not give stay, because the ruler deletes nothing. Senders are late by seconds, some send the past at the end, when it is in blocks, and the process is killed in between. The
-seed is printed, and can be set with REPAIRS_SEED."""
+seed is printed, and can be set with TEST_SEED."""
 import os
 import random
 import subprocess
@@ -8,9 +8,10 @@ import tempfile
 import time
 import unittest
 
+from seed import SEED
 from tidemark import PROGRAM, STALE_BITS, Tidemark, v1_series
+from waiting import TIMEOUT_S
 
-SEED = int(os.environ.get("REPAIRS_SEED", "1"))
 SECONDS = 10
 CONFIG = """ruler:
   rule_files: ["%s/*.yml"]
@@ -125,7 +126,7 @@ class Repairs(unittest.TestCase):
         return out + ([] if alone.items() <= clash.items() else ["r:clash: stored %s, wanted %s" % (clash, alone)])
 
     def settle(self, differences):
-        deadline = time.monotonic() + 180
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             found = differences()
             if not found:

@@ -10,6 +10,7 @@ import unittest
 from alertmanager import Alertmanager
 from clocks import Clock
 from tidemark import PROGRAM, Tidemark, v1_series
+from waiting import wait_until
 
 CONFIG = 'ruler: {rule_files: ["%s/*.yml"], alertmanagers: ["%s"], evaluation_interval: %s%s}\n'
 
@@ -45,10 +46,7 @@ class History(unittest.TestCase):
         return {t: float(v) for t, v in result[0]["values"]} if result else {}
 
     def until(self, what):
-        deadline = time.monotonic() + 180
-        while not what():
-            self.assertLess(time.monotonic(), deadline, self.tide.log())
-            time.sleep(0.05)
+        wait_until(what, self.tide.log)
 
     def evaluated(self, after=None):
         """Waits for three more results of the rule `at`, and returns the time of the second one. Its state is stored by then."""

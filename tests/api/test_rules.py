@@ -7,6 +7,7 @@ import unittest
 
 from alertmanager import Alertmanager
 from tidemark import Tidemark, v1_series
+from waiting import wait_until
 
 CONFIG = """ruler:
   rule_files: ["%s/*.yml"]
@@ -46,11 +47,8 @@ class Rules(unittest.TestCase):
         at = int((time.time() + ahead) * 1000)
         self.assertEqual(self.tide.write(v1_series({"__name__": "load", "host": "a"}, [(at, float(value))])).status, 204)
 
-    def until(self, what, seconds=120):
-        deadline = time.monotonic() + seconds
-        while not what():
-            self.assertLess(time.monotonic(), deadline, self.tide.log() + json.dumps(self.manager.alerts[-3:]))
-            time.sleep(0.05)
+    def until(self, what):
+        wait_until(what, lambda: self.tide.log() + json.dumps(self.manager.alerts[-3:]))
 
     def test_from_a_sample_to_the_end_of_its_alert(self):
         self.load(600)

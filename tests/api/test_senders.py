@@ -14,6 +14,7 @@ import unittest
 
 import oracle
 from tidemark import Tidemark, free_port
+from waiting import TIMEOUT_S
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SCRAPES, SERIES = 3, 200
@@ -188,7 +189,7 @@ class Senders(unittest.TestCase):
             with self.subTest(sender=name):
                 started[name] = Sender(name, paths[program].result(), self.url, self.folder)  # Otherwise the test is skipped.
                 self.addCleanup(started[name].close)
-        deadline = time.monotonic() + 120
+        deadline = time.monotonic() + TIMEOUT_S
         for name, sender in started.items():
             with self.subTest(sender=name):
                 wanted, selector = sender.wanted(), "requests{job=%s}" % json.dumps(name)

@@ -10,6 +10,7 @@ import time
 import unittest
 
 from tidemark import PROGRAM, Tidemark, free_port, v1_series
+from waiting import wait_until
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "docs/examples"
 NAMES = {"HighErrorRate", "HighLatency", "PodCrashLooping", "HighMemoryUsage", "SLOBreach"}
@@ -96,10 +97,7 @@ class StackAlerts(unittest.TestCase):
         self.addCleanup(application.stop.set)
 
         def until(is_reached):
-            deadline = time.monotonic() + 120
-            while not is_reached(manager.alerts()):
-                self.assertLess(time.monotonic(), deadline, (manager.alerts(), tide.log()))
-                time.sleep(0.2)
+            wait_until(lambda: is_reached(manager.alerts()), lambda: (manager.alerts(), tide.log()))
             return manager.alerts()
 
         alerts = until(lambda alerts: NAMES <= alerts.keys())

@@ -3,10 +3,10 @@ import os
 import pathlib
 import subprocess
 import tempfile
-import time
 import unittest
 
 from tidemark import PROGRAM
+from waiting import wait_until
 
 RULES = """groups:
 - name: second
@@ -76,9 +76,7 @@ class UnitTests(unittest.TestCase):
         before = self.stores()
         done = subprocess.run([PROGRAM, "test-rules", str(self.folder / "tests.yml")], capture_output=True, text=True, timeout=60,
                               env={**os.environ, "TMPDIR": str(self.folder)})
-        deadline = time.monotonic() + 60
-        while not self.stores() <= before and time.monotonic() < deadline:  # Other tests may have stores of their own for a moment.
-            time.sleep(0.05)
+        wait_until(lambda: self.stores() <= before)  # Other tests may have stores of their own for a moment.
         self.assertLessEqual(self.stores(), before)
         return done.returncode, done.stdout, done.stderr
 

@@ -3,6 +3,7 @@ import gzip
 import itertools
 import random
 import resource
+import select
 import socket
 import struct
 import time
@@ -317,9 +318,9 @@ class Refused(Write):
         for series in (field_bytes(1, refs + varint(len(symbols) - 1) + varint(1)) + sample,  # The last label is repeated.
                        field_bytes(1, refs) + field_bytes(3, field_varint(1, 7))):  # A histogram without buckets.
             body = b"".join(field_bytes(4, text) for text in symbols) + field_bytes(5, series) * 20_000
-            started = time.monotonic()
+            before = self.tide.cpu_seconds()
             reply = self.write(gzip.compress(body, 1), content_type=V2, encoding="gzip", compress=False)
-            self.assertLess(time.monotonic() - started, 15)
+            self.assertLess(self.tide.cpu_seconds() - before, 15)
             self.refused(reply, 400, "series 0")
         names = self.tide.get("/api/v1/labels", tenant=self.tenant).json()["data"]
         self.assertNotIn("l00", names)  # A series is only created with a sample.
@@ -348,12 +349,11 @@ class Connections(Write):
         slow = [socket.create_connection(("127.0.0.1", self.tide.port)) for _ in range(50)]
         for s in slow:
             s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\nabc")
-        start = time.monotonic()
         for _ in range(20):
             for s in slow:
                 s.sendall(b"d")
             self.still_works()
-        self.assertLess(time.monotonic() - start, 20)
+        self.assertEqual(select.select(slow, [], [], 0)[0], [])  # The others have not waited until these timed out.
         for s in slow:
             s.close()
 

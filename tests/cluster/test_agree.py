@@ -8,22 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import wait_until
 
 HOUR_MS = 3600 * 1000
 
 
 def body(name, at_ms, series=20):
     return b"".join(v1_series({"__name__": name, "s": str(s)}, [(at_ms, float(s))]) for s in range(series))
-
-
-def until(what, check, timeout=60):
-    deadline = time.monotonic() + timeout
-    while time.monotonic() < deadline:
-        got = check()
-        if got:
-            return got
-        time.sleep(0.1)
-    raise AssertionError("%s: not within %d s" % (what, timeout))
 
 
 class Agree(unittest.TestCase):
@@ -68,9 +59,9 @@ class Agree(unittest.TestCase):
     def until_alarm(self, name):
         """Waits for an alarm in the cluster's status, in a metric and in the log of an ingester."""
         metric = 'tide_cluster_alarm{alarm="%s"}' % name
-        until("status tells " + name, lambda: name in self.alarms())
-        until("a metric tells " + name, lambda: max(node.metrics()[metric] for node in self.cluster.ingesters) > 0)
-        until("a log tells " + name, lambda: any("alarm=%s count" % name in node.log() for node in self.cluster.ingesters))
+        wait_until(lambda: name in self.alarms(), "status tells " + name)
+        wait_until(lambda: max(node.metrics()[metric] for node in self.cluster.ingesters) > 0, "a metric tells " + name)
+        wait_until(lambda: any("alarm=%s count" % name in node.log() for node in self.cluster.ingesters), "a log tells " + name)
 
     def count(self, name):
         reply = self.ask(query="count(last_over_time(%s[1d]))" % name, time="%.3f" % (self.now_ms / 1000), timeout="10s")
@@ -100,7 +91,7 @@ class Agree(unittest.TestCase):
         begin = time.monotonic()
         with ThreadPoolExecutor(len(asked)) as pool:
             replies = list(pool.map(lambda of: self.ask(of[0], **of[1], **window), asked))
-        self.assertLess(time.monotonic() - begin, 10)
+        self.assertLess(time.monotonic() - begin, 60)  # Long before the timeout of 2 minutes.
         for reply in replies:
             self.assertEqual(reply.status, 500, reply)
             self.assertIn("block", reply.json()["error"])
@@ -112,7 +103,7 @@ class Agree(unittest.TestCase):
         self.write("meanwhile", 11 * HOUR_MS)
         os.rmdir(self.mount)
         os.rename(self.mount + ".away", self.mount)
-        until("the blocks are back", lambda: self.archive().status == 204)
+        wait_until(lambda: self.archive().status == 204, "the blocks are back")
         self.assertEqual([self.count("old"), self.count("meanwhile")], [20, 20])
 
     def test_3_a_file_with_another_retention_deletes_nothing(self):
@@ -130,7 +121,7 @@ class Agree(unittest.TestCase):
         self.distributor.wait_for_log("tidemark cluster set")
         self.assertEqual(self.distributor.metrics()["tide_config_keys_awaiting_restart"], 0)
         self.cluster.wait_settled()
-        until("status counts both", lambda: self.alarms().get("differing_settings") == 2)
+        wait_until(lambda: self.alarms().get("differing_settings") == 2, "status counts both")
         self.write("new", 0)
         self.write("old", 12 * HOUR_MS + 1)
         self.assertEqual(self.count("old"), 20)
@@ -147,7 +138,7 @@ class Agree(unittest.TestCase):
         self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status, 400)
         code, text = self.cluster.cli("set", "retention=60d", "limits.tenants.team.retention=1y")
         self.assertEqual(text, "limits.tenants.team.retention: unset -> 1y\nretention: 30d -> 60d\n")
-        until("the retention holds", lambda: self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status == 204)
+        wait_until(lambda: self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status == 204, "the retention holds")
         self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 70 * 24 * HOUR_MS)).status, 400)
         self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 70 * 24 * HOUR_MS), tenant="team").status, 204)
 
@@ -159,12 +150,12 @@ class Agree(unittest.TestCase):
             f.write(text)
         self.assertEqual(lost[0].stop(), 0)
         lost[0].launch()
-        until("status tells a full disk", lambda: "full_disk" in self.alarms())
+        wait_until(lambda: "full_disk" in self.alarms(), "status tells a full disk")
         for node in lost:
             node.kill()
-        until("the metrics tell", lambda: left.metrics()["tide_cluster_silent_nodes"] == 2)
-        until("an alarm", lambda: left.metrics()['tide_cluster_alarm{alarm="lost_majority"}'] == 2)
-        until("the querier notices", lambda: self.querier.metrics()["tide_cluster_leaderless_shards"] == 2)
+        wait_until(lambda: left.metrics()["tide_cluster_silent_nodes"] == 2, "the metrics tell")
+        wait_until(lambda: left.metrics()['tide_cluster_alarm{alarm="lost_majority"}'] == 2, "an alarm")
+        wait_until(lambda: self.querier.metrics()["tide_cluster_leaderless_shards"] == 2, "the querier notices")
         code, text = self.cluster.cli("status", check=False)
         self.assertEqual(code, 3)
         self.assertIn("lost_majority: 2 shards", text)

@@ -1,6 +1,6 @@
 """A new cluster is created only once, even if its ingesters crash. The test kills ingesters at random times and starts them again.
 Afterwards all must have the same cluster id and their own numbers, and the cluster must accept writes. BEGIN_ROUNDS sets the number of
-clusters, and BEGIN_SEED the first seed."""
+clusters, and TEST_SEED the first seed."""
 import os
 import random
 import shutil
@@ -8,9 +8,10 @@ import time
 import unittest
 
 from cluster import Cluster
+from seed import SEED
+from waiting import TIMEOUT_S
 
 ROUNDS = int(os.environ.get("BEGIN_ROUNDS", "6"))
-SEED = int(os.environ.get("BEGIN_SEED", "1"))
 
 
 def identity(node):
@@ -26,7 +27,7 @@ class Begin(unittest.TestCase):
             killed = []
 
             class Troubled(Cluster):
-                def start(self, timeout=120):
+                def start(self, timeout=TIMEOUT_S):
                     for node in self.nodes.values():
                         node.launch()
                     # The critical phase takes a few tenths of a second.

@@ -1,7 +1,7 @@
 """Kills the process while samples move from heads to blocks, and while blocks are merged and samples deleted. Queries run all the time and
 must always return every acknowledged sample once.
 
-BLOCKS_SECONDS and BLOCKS_SEED set the duration and the seed. The defaults are the short mode of CI."""
+BLOCKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI."""
 import glob
 import os
 import random
@@ -10,11 +10,11 @@ import time
 import unittest
 
 from moving import AT, TIMES, Refusing, compacting, deleting, hours_pass, tidy
+from seed import SEED
 from steps import Load, Watcher
 from tidemark import PROGRAM, Tidemark, v1_series
 
 SECONDS = float(os.environ.get("BLOCKS_SECONDS", "25"))
-SEED = int(os.environ.get("BLOCKS_SEED", "1"))
 
 # The most blocks of a shard after all merges: some fortnights, and one with samples across their borders.
 BLOCKS_MAX = 6

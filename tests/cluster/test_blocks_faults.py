@@ -1,7 +1,7 @@
 """Processes of a cluster crash and hang, replicas are moved, and the shared store rejects writes for a while, as samples move from heads to
 blocks. Queries must always return every acknowledged sample once. At the end all replicas must be equal, bit for bit.
 
-BLOCKS_SECONDS and BLOCKS_SEED set the duration and the seed. The defaults are the short mode of CI."""
+BLOCKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI."""
 import os
 import random
 import tempfile
@@ -11,10 +11,10 @@ import unittest
 from cluster import Cluster
 from faults import wait_ready
 from moving import AT, TIMES, Refusing, compacting, deleting, hours_pass, tidy
+from seed import SEED
 from steps import Load, Watcher
 
 SECONDS = float(os.environ.get("BLOCKS_SECONDS", "30"))
-SEED = int(os.environ.get("BLOCKS_SEED", "1"))
 
 SHARDS = 4
 # The most blocks of a shard after all merges: some fortnights, and one with samples across their borders.

@@ -5,6 +5,7 @@ import unittest
 from clocks import DAY, YEAR
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import TIMEOUT_S
 
 SERIES = 40
 
@@ -26,7 +27,7 @@ class Clocks(unittest.TestCase):
 
     def write(self, at_ms, expected):
         """Writes until the changed clock takes effect, which needs some seconds."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             reply = self.cluster.nodes["d1"].write(series(at_ms))
             if reply.status == expected:

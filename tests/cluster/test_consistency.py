@@ -8,6 +8,7 @@ import urllib.parse
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import TIMEOUT_S
 
 AT_MS = 1_700_000_000_000
 SERIES = 400
@@ -102,7 +103,7 @@ class Consistency(unittest.TestCase):
         def wins():
             return self.querier.metrics()["tide_remote_read_second_wins_total"]
 
-        results, before, deadline = [], wins(), time.monotonic() + 120
+        results, before, deadline = [], wins(), time.monotonic() + TIMEOUT_S
         while wins() == before:
             self.assertLess(time.monotonic(), deadline, "no second try was needed")
             self.cluster.wait_settled()  # On a busy machine, the slow node may have lost its shards.

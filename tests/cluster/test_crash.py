@@ -1,6 +1,6 @@
 """Kills the process at random times under load, as kill -9 and as power failures do, and then checks every acknowledged sample.
 
-CRASH_ROUNDS and CRASH_SEED set the number of kills and the seed. The defaults are the short mode of CI."""
+CRASH_ROUNDS and TEST_SEED set the number of kills and the seed. The defaults are the short mode of CI."""
 import glob
 import os
 import random
@@ -8,10 +8,11 @@ import threading
 import time
 import unittest
 
+from seed import SEED
 from tidemark import Tidemark, snappy, v1_series
+from waiting import wait_until
 
 ROUNDS = int(os.environ.get("CRASH_ROUNDS", "12"))
-SEED = int(os.environ.get("CRASH_SEED", "1"))
 WRITERS = 4
 SYNCED = os.path.abspath(os.environ.get("SYNCED", "build/release/tests/libsynced.so"))
 SERIES = 60  # Series of each writer. A request has one sample of each.
@@ -71,6 +72,10 @@ def lose_power(tide, rng):
     return at_stake
 
 
+def acknowledged_samples(writers):
+    return sum(len(writer.acknowledged) for writer in writers) * SERIES
+
+
 def check(test, tide, writers):
     """Checks that no acknowledged sample is missing, no sample is duplicated, and all samples were sent."""
     for writer in writers:
@@ -86,7 +91,7 @@ def check(test, tide, writers):
             test.assertLessEqual(set(steps) - acknowledged, {writer.next, writer.next - 1})
             for step, (_, text) in zip(steps, series["values"]):
                 test.assertEqual(float(text), value(writer.writer, number, step))
-    return sum(len(writer.acknowledged) for writer in writers) * SERIES
+    return acknowledged_samples(writers)
 
 
 class Crash(unittest.TestCase):
@@ -98,14 +103,19 @@ class Crash(unittest.TestCase):
             writers = [Writer(tide, w) for w in range(WRITERS)]
             for writer in writers:
                 writer.start()
+
+            def wait_for_samples(count):
+                wait_until(lambda: any(writer.refusals for writer in writers) or acknowledged_samples(writers) > count)
+
             for done in range(rounds + 50):
                 if done >= rounds and (not env or at_stake > 0):
                     break  # More rounds follow only if everything was synced each time, as it may be on a busy machine.
+                wait_for_samples(acknowledged_samples(writers))
                 time.sleep(rng.uniform(0.05, 0.8))
                 tide.kill()
                 at_stake += lose_power(tide, rng) if env else 0
                 tide.start()
-            time.sleep(0.3)
+            wait_for_samples(max(acknowledged_samples(writers), 10_000))
             for writer in writers:
                 writer.stopping = True
             for writer in writers:
@@ -119,7 +129,7 @@ class Crash(unittest.TestCase):
             tide.start()
             self.assertEqual(check(self, tide, writers), checked)
             print("%d acknowledged samples, all there, each once" % checked)
-            self.assertGreater(checked, 1_000 if env else 10_000)
+            self.assertGreater(checked, 10_000)
         return at_stake
 
     def test_kills_under_load(self):

@@ -10,6 +10,7 @@ import unittest
 from cluster import Cluster, mounts_allowed
 from steps import Load, Watcher
 from tidemark import Tidemark, v1_series
+from waiting import TIMEOUT_S, wait_until
 
 
 def body(step):
@@ -58,7 +59,7 @@ class DiskFull(unittest.TestCase):
                 self.assertEqual(tide.write(body(step)).status, 204)
                 acknowledged.add(step)
             fill(self.dir, leave_bytes)
-            deadline = time.monotonic() + 60
+            deadline = time.monotonic() + TIMEOUT_S
             while refused < 20 and time.monotonic() < deadline:
                 step += 1
                 reply = tide.write(body(step))
@@ -73,10 +74,7 @@ class DiskFull(unittest.TestCase):
             self.assertEqual(tide.get("/-/ready").status, 503)
             self.assertEqual(tide.get("/-/healthy").status, 200)
             os.unlink(self.filler)
-            deadline = time.monotonic() + 60
-            while tide.write(body(step)).status != 204:
-                self.assertLess(time.monotonic(), deadline, "writes are still refused, with space again")
-                time.sleep(0.1)
+            wait_until(lambda: tide.write(body(step)).status == 204, "writes are still refused, with space again")
             acknowledged.add(step)
             tide.kill()
             tide.start()
@@ -115,7 +113,7 @@ class DiskFullInCluster(unittest.TestCase):
             load.check(querier)
 
     def wait(self, cluster, number, condition):
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             status = cluster.status()
             known = next(node for node in status["nodes"] if node["id"] == number)

@@ -1,7 +1,6 @@
 """No message stops a replica: whatever is sent to the RPC port of a running cluster, every process lives, the sender hears that it
 was refused, and what was acknowledged is there, alike on all replicas."""
 import functools
-import os
 import random
 import struct
 import unittest
@@ -10,12 +9,12 @@ import copies
 from cluster import Cluster
 from proto import Fixed32, Fixed64, fields, message, signed as zigzag, uvarint
 from rpc import Pushes, Stream, call
+from seed import SEED
 from tidemark import crc32c, v1_series
 
 AT_MS = 1_700_000_000_000
 SERIES = 200
 ATTEMPTS = 3
-SEED = int(os.environ.get("MESSAGES_SEED", "1"))
 METHODS = ("/tide.Push/Stream", "/tide.Raft/Frames", "/tide.Read/Stream", "/tide.Files/Fetch", "/tide.Cluster/Watch", "/tide.Shard/Ask",
            "/tide.Blocks/Read", "/tide.Blocks/Write", "/tide.Blocks/List", "/tide.Blocks/Remove")
 SELECTED, SAMPLES = 3, 4  # The first byte of messages of an ingester that is read: docs/format/read-rpc.md.

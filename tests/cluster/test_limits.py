@@ -5,6 +5,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import TIMEOUT_S, wait_until
 
 LIMIT = 2000
 PER_REQUEST = 40
@@ -80,7 +81,7 @@ class Limits(unittest.TestCase):
 
     def used(self, cluster):
         """Returns what the tenant uses of the limit. A shard whose leader changes is not counted for a moment, which is an error."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         reply = cluster.queriers[0].get("/api/v1/status/limits", tenant=TENANT)
         while reply.status == 503:
             self.assertLess(time.monotonic(), deadline, reply)
@@ -91,10 +92,7 @@ class Limits(unittest.TestCase):
     def set_limit(self, cluster, value):
         """Sets the limit of series, and waits until it is in the logs of all shards."""
         cluster.cli("set", "limits.tenants.%s.series_max=%d" % (TENANT, value))
-        deadline = time.monotonic() + 60
-        while (self.used(cluster)["max"], self.used(cluster)["inForce"]) != (value, True):
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.05)
+        wait_until(lambda: (self.used(cluster)["max"], self.used(cluster)["inForce"]) == (value, True))
 
     def test_exact_while_shards_move(self):
         with Cluster(distributors=3, queriers=1) as cluster:
@@ -115,10 +113,7 @@ class Limits(unittest.TestCase):
             self.assertEqual(self.count(cluster), LIMIT)
             used = self.used(cluster)
             self.assertEqual((used["max"], used["used"]), (LIMIT, LIMIT))
-            deadline = time.monotonic() + 60
-            while self.used(cluster)["refused"] == 0:  # Distributors report this once a second.
-                self.assertLess(time.monotonic(), deadline, "no refusal was reported")
-                time.sleep(0.05)
+            wait_until(lambda: self.used(cluster)["refused"] != 0, "no refusal was reported")  # Distributors report this once a second.
             # A higher limit counts at once, and exactly, too.
             self.set_limit(cluster, LIMIT + 500)
             self.assertEqual(self.write_all(cluster), LIMIT + 500)

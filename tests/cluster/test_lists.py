@@ -5,6 +5,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import TIMEOUT_S
 
 QUERY = "max_over_time(sum_over_time(vector(1)[1000000s:1s])[1000000s:1s])"  # Runs until it is canceled.
 
@@ -19,7 +20,7 @@ class Lists(unittest.TestCase):
 
     def ask(self, node, path, wanted, tenant="team"):
         """Repeats a call until the answer is as wanted: a process may know of another one only after a moment."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             reply = node.get("/api/v1/status/" + path, tenant=tenant).json()
             if wanted(reply):
@@ -32,7 +33,7 @@ class Lists(unittest.TestCase):
 
     def cancel(self, query, tenant="team"):
         """Asks again while a process does not answer in time, which happens on a busy machine."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while (status := self.cancel_once(query, tenant)) == 503:
             self.assertLess(time.monotonic(), deadline)
         return status

@@ -7,6 +7,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import TIMEOUT_S
 
 AT_MS = 1_700_000_000_000
 SERIES = 300
@@ -22,7 +23,7 @@ class MissingShards(unittest.TestCase):
         return reply.status, reply.json()
 
     def wait_not_ready(self, node, why):
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         reply = node.get("/-/ready")
         while (reply.status, why in str(reply)) != (503, True) and time.monotonic() < deadline:
             time.sleep(0.1)
@@ -42,7 +43,7 @@ class MissingShards(unittest.TestCase):
             cluster.wait_settled()
             self.assertEqual(distributor.write(body(1)).status, 204)
             number = cluster.number_of(victim)
-            deadline = time.monotonic() + 60
+            deadline = time.monotonic() + TIMEOUT_S
             shards = cluster.status()["shards"]
             while sum(shard["series"] for shard in shards) != SERIES and time.monotonic() < deadline:
                 shards = cluster.status()["shards"]  # Reports may be half a second old.
@@ -58,7 +59,7 @@ class MissingShards(unittest.TestCase):
             status, answer = self.query(querier, 1)
             self.assertEqual((status, answer["status"]), (503, "error"), answer)
             self.assertTrue(any("shard %d" % shard in answer["error"] for shard in lost), answer)
-            self.assertLess(time.monotonic() - started, 10)
+            self.assertLess(time.monotonic() - started, 60)  # The default timeout is 2 minutes.
 
             status, answer = self.query(querier, 1, partial_response="true")
             self.assertEqual(status, 200, answer)

@@ -2,7 +2,7 @@
 of rules and crashes, and compares all data with a model after each step (tests/support/model). A seed gives the same sequence on any machine.
 A failure prints its seed and a shortened sequence.
 
-MODEL_SEED            the first seed
+TEST_SEED             the first seed
 MODEL_SECONDS         runs further seeds for this time, half of it in one process and half in a cluster
 MODEL_STEPS           the length of a sequence
 MODEL_OPERATIONS      the operations to use, with commas between them; default: all
@@ -17,8 +17,8 @@ import unittest
 from model import sequences
 from model.operations import OPERATIONS
 from model.state import Mismatch
+from seed import SEED
 
-SEED = int(os.environ.get("MODEL_SEED", "1"))
 SECONDS = float(os.environ.get("MODEL_SECONDS", "0"))
 NAMES = os.environ.get("MODEL_OPERATIONS", ",".join(OPERATIONS)).split(",")
 SHORTEN_SECONDS = float(os.environ.get("MODEL_SHORTEN_SECONDS", "120"))
@@ -43,7 +43,7 @@ class WholeProgram(unittest.TestCase):
         for seed in itertools.count(SEED):
             if seed >= SEED + seeds and time.monotonic() >= deadline:
                 break
-            self.check("MODEL_SEED=%d" % seed, sequences.draw(seed, int(os.environ.get("MODEL_STEPS", steps)), NAMES), clustered)
+            self.check("TEST_SEED=%d" % seed, sequences.draw(seed, int(os.environ.get("MODEL_STEPS", steps)), NAMES), clustered)
 
     def test_one_process(self):
         self.check_seeds(clustered=False, seeds=2, steps=100)

@@ -14,6 +14,7 @@ from backups import run
 from cluster import Cluster
 from steps import Load
 from tidemark import PROGRAM, Tidemark
+from waiting import TIMEOUT_S
 
 RATE = int(os.environ.get("DAY_SAMPLES_PER_SECOND", "2000"))
 PAUSE = float(os.environ.get("DAY_PAUSE", "0"))
@@ -50,7 +51,7 @@ class Day(unittest.TestCase):
 
     def wait_until(self, cluster, is_so):
         """Waits until is_so(status) is true. While the cluster elects a leader, there may be no status."""
-        deadline, status = time.monotonic() + 120, None
+        deadline, status = time.monotonic() + TIMEOUT_S, None
         while status is None or not is_so(status):
             self.assertLess(time.monotonic(), deadline, status)
             time.sleep(0.2)

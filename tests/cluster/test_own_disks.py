@@ -10,6 +10,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import TIMEOUT_S, wait_until
 
 HOUR_MS = 3600 * 1000
 SERIES = 100
@@ -73,7 +74,7 @@ class OwnDisks(unittest.TestCase):
 
     def test_2_replaced_blocks_leave_the_disks(self):
         listed = self.querier.get("/api/v1/admin/blocks").json()["data"]["blocks"]
-        deadline, found = time.monotonic() + 60, None
+        deadline, found = time.monotonic() + TIMEOUT_S, None
         while found != [listed] * 3 and time.monotonic() < deadline:
             time.sleep(0.1)
             found = [len(self.blocks(node)) for node in self.cluster.ingesters]
@@ -105,10 +106,7 @@ class OwnDisks(unittest.TestCase):
         return wrong + missing
 
     def wait_until(self, what, holds):
-        deadline = time.monotonic() + 60
-        while not holds():
-            self.assertLess(time.monotonic(), deadline, what)
-            time.sleep(0.1)
+        wait_until(holds, what)
 
     def test_3_bits_flip(self):
         """Of each block only one copy is good. No query notices, and the damaged copies that were read are repaired."""

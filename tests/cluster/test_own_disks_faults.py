@@ -2,7 +2,7 @@
 are deleted, while disks are lost, damaged and full, replicas move, processes crash and hang, and the network fails. Queries must always return every
 acknowledged sample once. At the end the disks must be equal, and one alone must have every sample.
 
-OWN_DISKS_SECONDS and OWN_DISKS_SEED set the duration and the seed. The defaults are the short mode of CI. Network faults and a full disk need
+OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI. Network faults and a full disk need
 root permissions."""
 import os
 import random
@@ -15,10 +15,11 @@ import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
 from moving import AT, TIMES, compacting, deleting, hours_pass, until_answered
+from seed import SEED
 from steps import Load, Watcher
+from waiting import wait_until
 
 SECONDS = float(os.environ.get("OWN_DISKS_SECONDS", "15"))
-SEED = int(os.environ.get("OWN_DISKS_SEED", "1"))
 SHARDS = 4
 DISK_MIB = 256
 # The most blocks of a shard after all merges: some fortnights, and one with samples across their borders.
@@ -48,10 +49,7 @@ class Faults(unittest.TestCase):
         number = self.cluster.number_of(node)
         node.kill()
         copies.empty(node.data_dir)
-        deadline = time.monotonic() + 60
-        while self.cluster.cli("decommission", str(number), "--force", check=False)[0] != 0:  # It counts as alive for some seconds.
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.2)
+        wait_until(lambda: self.cluster.cli("decommission", str(number), "--force", check=False)[0] == 0)  # It counts as alive for some seconds.
         faults.wait_ready(self.cluster, node.launch())
 
     def flip_bits(self):

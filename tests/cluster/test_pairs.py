@@ -15,7 +15,9 @@ import urllib.parse
 import urllib.request
 
 from cluster import Cluster
+from seed import SEED
 from tidemark import Tidemark, free_port, v1_series
+from waiting import wait_until
 
 SECONDS = int(os.environ.get("PAIRS_SECONDS", "6"))
 INTERVAL = 0.5
@@ -118,10 +120,7 @@ class Pairs(unittest.TestCase):
             self.addCleanup(prometheus.end, signal.SIGKILL)
 
     def wait_for(self, what, condition):
-        deadline = time.monotonic() + 60
-        while not condition():
-            self.assertLess(time.monotonic(), deadline, "gave up waiting until %s" % what)
-            time.sleep(0.1)
+        wait_until(condition, "gave up waiting until %s" % what)
 
     def both_send(self, since):
         """Waits until both have sent samples that are newer than `since`, and returns the time of the newest."""
@@ -134,7 +133,7 @@ class Pairs(unittest.TestCase):
         return newest(self.tide.port)
 
     def test_one_at_a_time_leaves_no_trace(self):
-        seed = int(os.environ.get("PAIRS_SEED", random.randrange(1 << 30)))
+        seed = SEED
         chance, done = random.Random(seed), []
         print("seed %d" % seed)
         start = self.both_send(time.time()) - 0.01  # The first sample belongs to it.

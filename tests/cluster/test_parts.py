@@ -7,6 +7,7 @@ import unittest
 
 from cluster import Cluster, Node
 from tidemark import Tidemark, v1_series
+from waiting import TIMEOUT_S
 
 START_MS = 1_700_000_000_000
 SCRAPES = 240
@@ -194,7 +195,7 @@ class Parts(unittest.TestCase):
         right = 0
         for ingester, stop in ((self.cluster.ingesters[0], Node.suspend), (self.cluster.ingesters[1], Node.kill)):
             stop(ingester)
-            until = time.monotonic() + 120
+            until = time.monotonic() + TIMEOUT_S
             while time.monotonic() < until:
                 began = time.monotonic()
                 got = self.querier.get("/api/v1/query_range", **times)

@@ -10,6 +10,7 @@ import urllib.parse
 import urllib.request
 
 from tidemark import Tidemark, free_port
+from waiting import wait_until
 
 SECONDS = int(os.environ.get("PROMETHEUS_SECONDS", "20"))
 
@@ -57,20 +58,9 @@ class RealPrometheus(unittest.TestCase):
         self.tide.close()
         shutil.rmtree(self.dir, ignore_errors=True)
 
-    def wait_for(self, what, seconds, condition):
-        deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline:
-            try:
-                if condition():
-                    return
-            except OSError:
-                pass
-            time.sleep(0.2)
-        self.fail("gave up waiting until %s" % what)
-
     def test_kills_lose_nothing_that_prometheus_has(self):
         # Prometheus does not send samples from before its queue was ready.
-        self.wait_for("samples arrive", 60, lambda: len(ask(self.tide.port, "up", time.time())) == 2)
+        wait_until(lambda: len(ask(self.tide.port, "up", time.time())) == 2, "samples arrive")
         time.sleep(1)
         start = time.time()
         end = start + SECONDS
@@ -81,8 +71,7 @@ class RealPrometheus(unittest.TestCase):
             self.tide.start()
             kills += 1
         # Wait until the newest sample of the tested time range has been sent.
-        self.wait_for("Prometheus has caught up", 60, lambda: ask(
-            self.tide.port, 'timestamp(up{job="prometheus"})', time.time())[0]["value"][1] > "%.3f" % (end + 1))
+        wait_until(lambda: ask(self.tide.port, 'min(timestamp(up)) > %.3f' % (end + 1), time.time()), "Prometheus has caught up")
         theirs, ours = samples(self.port, start, end), samples(self.tide.port, start, end)
         count = sum(len(values) for values in theirs.values())
         print("%d kills, %d samples of %d series" % (kills, count, len(theirs)))
@@ -96,7 +85,7 @@ class RealPrometheus(unittest.TestCase):
             found = self.tide.get("/api/v1/metadata").json()["data"]
             return found.get("prometheus_http_requests_total", [{}])[0].get("type") == "counter"
 
-        self.wait_for("metadata arrives", 90, known)
+        wait_until(known)
 
 
 if __name__ == "__main__":

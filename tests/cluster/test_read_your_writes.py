@@ -9,10 +9,11 @@ import time
 import unittest
 
 from cluster import Cluster
+from seed import SEED
 from tidemark import v1_series
+from waiting import TIMEOUT_S
 
 PAIRS = int(os.environ.get("PAIRS", "3000"))
-SEED = int(os.environ.get("CLUSTER_SEED", "1"))
 THREADS = 4
 AT_MS = 1_700_000_000_000
 
@@ -28,7 +29,7 @@ class Pairs(threading.Thread):
 
     def write(self, series, step):
         body = v1_series({"__name__": "y", "t": str(self.number), "s": str(series)}, [(AT_MS + step * 1000, float(step))])
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             try:
                 reply = self.rng.choice(self.cluster.distributors).write(body)
@@ -43,7 +44,7 @@ class Pairs(threading.Thread):
         raise AssertionError("a write was not taken within 60 s")
 
     def read(self, series, step):
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             reply = self.rng.choice(self.cluster.queriers).get(
                 "/api/v1/query", query='y{t="%d",s="%d"}' % (self.number, series), time="%.3f" % (AT_MS / 1000 + step))

@@ -1,10 +1,10 @@
 """Two of three ingesters are lost for good with their disks. A command continues with the third one."""
 import shutil
-import time
 import unittest
 
 from cluster import Cluster
 from steps import Load
+from waiting import wait_until
 
 
 class Recover(unittest.TestCase):
@@ -35,10 +35,7 @@ class Recover(unittest.TestCase):
             # If the lost ingesters come back all the same, they are refused, and nobody writes to them. One that hears of it early enough ends.
             old = [cluster.nodes["i2"].launch(), cluster.nodes["i3"].launch()]
             with Load(cluster, writers=2, series=50, samples_per_second=2000, tenant="later") as later:
-                deadline = time.monotonic() + 60
-                while not all("decommissioned" in node.log() for node in old):
-                    self.assertLess(time.monotonic(), deadline, [node.log() for node in old])
-                    time.sleep(0.1)
+                wait_until(lambda: all("decommissioned" in node.log() for node in old), lambda: [node.log() for node in old])
                 later.wait_for_progress(10)
             for node in old:
                 node.kill()

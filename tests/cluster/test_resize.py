@@ -6,6 +6,7 @@ import unittest
 
 from cluster import Cluster
 from steps import Load
+from waiting import TIMEOUT_S, eventually
 
 SHARDS = 16
 
@@ -40,19 +41,12 @@ class Resize(unittest.TestCase):
         self.assertLessEqual(max(replicas) - min(replicas), 1, replicas)
         print("replicas: %s, leaders: %s" % (replicas, [nodes[number]["leaders"] for number in numbers]))
 
-    def wait_even(self, cluster, numbers, timeout=180):
+    def wait_even(self, cluster, numbers):
         """Waits for an even distribution. Replicas are moved one after the other, so there may be moments without a move."""
-        deadline = time.monotonic() + timeout
-        while True:
-            try:
-                return self.assert_even(cluster, numbers)
-            except AssertionError:
-                if time.monotonic() >= deadline:
-                    raise
-                time.sleep(0.5)
+        return eventually(lambda: self.assert_even(cluster, numbers))
 
     def wait_decommissioned(self, node):
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         reply = node.get("/-/ready")
         while reply.status == 200 and time.monotonic() < deadline:
             time.sleep(0.1)

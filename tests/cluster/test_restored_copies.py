@@ -7,6 +7,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import TIMEOUT_S, wait_until
 
 AT_MS = 1_700_000_000_000
 SERIES = 200
@@ -16,7 +17,7 @@ class RestoredCopies(unittest.TestCase):
     def write(self, cluster, steps):
         for step in steps:
             body = b"".join(v1_series({"__name__": "x", "s": "%04d" % s}, [(AT_MS + step * 1000, float(s))]) for s in range(SERIES))
-            deadline = time.monotonic() + 180
+            deadline = time.monotonic() + TIMEOUT_S
             while (reply := cluster.nodes["d1"].write(body)).status == 503 and time.monotonic() < deadline:
                 time.sleep(0.1)
             self.assertEqual(reply.status, 204, reply)
@@ -72,10 +73,7 @@ class RestoredCopies(unittest.TestCase):
             shutil.rmtree(node.data_dir)
             os.rename(node.data_dir + "-copy", node.data_dir)
             node.start()
-            deadline = time.monotonic() + 180
-            while lost & self.replicas(cluster, number):
-                self.assertLess(time.monotonic(), deadline, "nobody replaces %s" % lost)
-                time.sleep(0.1)
+            wait_until(lambda: not (lost & self.replicas(cluster, number)), "nobody replaces %s" % lost)
             cluster.wait_settled()
             self.assertEqual(cluster.compare_digests(), 12)
             result = cluster.nodes["q1"].query("count_over_time(x[40s])", AT_MS / 1000 + 39)

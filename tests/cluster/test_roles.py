@@ -7,6 +7,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import PROGRAM, v1_series
+from waiting import TIMEOUT_S, wait_until
 
 AT_MS = 1_700_000_000_000
 
@@ -82,7 +83,7 @@ class Roles(unittest.TestCase):
                 self.assertIn(shard["leader"], (1, 2, 3))
 
     def test_replicas_and_leaders_are_even(self):
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         leaders = []
         while leaders != [5, 5, 6] and time.monotonic() < deadline:
             nodes = self.cluster.wait_settled()["nodes"]
@@ -139,9 +140,7 @@ class AllRoles(unittest.TestCase):
             survivor = next(node for node in cluster.nodes.values() if node is not killed)
             survivor.wait_for("/-/ready")
             # Shards that the killed process led are without a leader for some seconds.
-            deadline = time.monotonic() + 60
-            while "lost_majority" in cluster.cli("status", check=False)[1]:
-                self.assertLess(time.monotonic(), deadline, cluster.cli("status", check=False)[1])
+            wait_until(lambda: "lost_majority" not in cluster.cli("status", check=False)[1], lambda: cluster.cli("status", check=False)[1])
             self.assertEqual(survivor.write(body(9)).status, 204)
             self.assertEqual(survivor.query("count(x)", at(9))[0]["value"][1], "200")
             killed.launch().wait_for("/-/ready")

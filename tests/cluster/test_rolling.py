@@ -2,7 +2,7 @@
 The newer version is the same program under a test variable (libcommon/base/src/format.c): each of its messages has a field that the
 other one does not know, and it begins the next format level, which has a new push version and a new kind of log entry.
 
-ROLLING_SECONDS lets processes change their version at random for so long, ROLLING_SEED chooses which. With ROLLING_OTHER the newer
+ROLLING_SECONDS lets processes change their version at random for so long, TEST_SEED chooses which. With ROLLING_OTHER the newer
 version is that program, which may be of any commit."""
 import glob
 import os
@@ -12,12 +12,13 @@ import time
 import unittest
 
 from cluster import Cluster
+from seed import SEED
 from steps import START_MS, Load, Watcher
+from waiting import TIMEOUT_S, wait_until
 
 NEXT = {"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}
 OTHER = os.environ.get("ROLLING_OTHER")
 SECONDS = int(os.environ.get("ROLLING_SECONDS", "0"))
-SEED = int(os.environ.get("ROLLING_SEED", "1"))
 TENANT = "rolling"
 # A generous limit for the measured time, because the speed of machines varies.
 REFUSAL_SECONDS_MAX = 30
@@ -93,23 +94,16 @@ class Rolling(unittest.TestCase):
 
     def await_known(self, level):
         """Waits until the cluster knows that all running processes read a level."""
-        deadline = time.monotonic() + 120
-        while {process["level"] for process in self.cluster.status()["processes"] if process["silentMs"] == 0} != {level}:
-            self.assertLess(time.monotonic(), deadline, self.cluster.status()["processes"])
-            time.sleep(0.1)
+        wait_until(lambda: {process["level"] for process in self.cluster.status()["processes"] if process["silentMs"] == 0} == {level},
+                   lambda: self.cluster.status()["processes"])
 
     def await_forgotten(self):
         """Waits until the cluster knows only the running processes."""
-        deadline = time.monotonic() + 120
-        while [process["silentMs"] for process in self.cluster.status()["processes"]] != [0] * len(self.cluster.nodes):
-            self.assertLess(time.monotonic(), deadline, self.cluster.status()["processes"])
-            time.sleep(0.1)
+        wait_until(lambda: [process["silentMs"] for process in self.cluster.status()["processes"]] == [0] * len(self.cluster.nodes),
+                   lambda: self.cluster.status()["processes"])
 
     def await_level(self, level):
-        deadline = time.monotonic() + 180
-        while self.cluster.status()["format"]["level"] != level:
-            self.assertLess(time.monotonic(), deadline, self.cluster.status()["format"])
-            time.sleep(0.1)
+        wait_until(lambda: self.cluster.status()["format"]["level"] == level, lambda: self.cluster.status()["format"])
 
     def older_is_refused(self):
         """A program that does not read what is written says which one does, and ends."""
@@ -163,7 +157,7 @@ class Rolling(unittest.TestCase):
         os.environ.update(NEXT)  # For the command line.
         self.addCleanup(lambda: [os.environ.pop(name) for name in NEXT])
         self.older_is_refused()  # With changes of leaders, who tell the time to the log at once.
-        deadline, counts = time.monotonic() + 150, [[0, 0, 0]]  # Leaders tell the time each minute, and checkpoints remove old files.
+        deadline, counts = time.monotonic() + TIMEOUT_S, [[0, 0, 0]]  # Leaders tell the time each minute, and checkpoints remove old files.
         while not all(min(count[1:]) > 0 for count in counts):
             self.assertLess(time.monotonic(), deadline, counts)
             counts = [written(node) for node in self.cluster.ingesters]

@@ -9,6 +9,7 @@ import urllib.parse
 from alertmanager import Alertmanager
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import wait_until
 
 GROUPS = 13  # The last one is from a client.
 GROUP = """- name: g%d
@@ -44,46 +45,40 @@ class Ruler(unittest.TestCase):
                                             more="ruler: {rule_files: ['%s/*.yml'], evaluation_interval: 1s}" % folder))
         querier = cluster.queriers[0]
         alarms = lambda: [alarm["alarm"] for alarm in cluster.status()["alarms"]]
-        self.until(lambda: "no_ruler" in alarms())
+        wait_until(lambda: "no_ruler" in alarms())
         ruler = cluster.add("r1", "ruler").start()
-        self.until(lambda: "no_ruler" not in alarms() and self.values(querier, 0))
+        wait_until(lambda: "no_ruler" not in alarms() and self.values(querier, 0))
         os.remove(path)  # Only the ruler has had the file.
         querier.stop()
         querier.start()
-        self.until(lambda: querier.get("/api/v1/rules").json().get("data", {}).get("groups"))
+        wait_until(lambda: querier.get("/api/v1/rules").json().get("data", {}).get("groups"))
         self.assertEqual(len(ruler.get("/api/v1/ruler/backfill").json()["data"]["groups"]), 1)
         step = "/api/v1/ruler/backfill?" + urllib.parse.urlencode({"file": path, "group": "g0", "start": int(time.time()) - 3660,
                                                                   "end": int(time.time()) - 3600})
-        self.until(lambda: querier.request("POST", step).status == 200)
+        wait_until(lambda: querier.request("POST", step).status == 200)
         self.assertTrue(querier.query("r:0", time.time() - 3600))
-
-    def until(self, what, seconds=120):
-        deadline = time.monotonic() + seconds
-        while not what():
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.1)
 
     def run_with(self, cluster, manager):
         nodes = cluster.queriers
         self.assertEqual(nodes[0].write(v1_series({"__name__": "load"}, [(int(time.time() * 1000), 1.0)])).status, 204)
         group = (GROUP % ((GROUPS - 1,) * 3))[2:].replace("\n  ", "\n")
-        self.until(lambda: nodes[0].request("POST", "/config/v1/rules/client", body=group).status == 202)
-        self.until(lambda: all(manager.told("A%d" % n) for n in range(GROUPS)))
+        wait_until(lambda: nodes[0].request("POST", "/config/v1/rules/client", body=group).status == 202)
+        wait_until(lambda: all(manager.told("A%d" % n) for n in range(GROUPS)))
         before = self.evaluated(nodes)
         time.sleep(4)
         rates = [now - then for now, then in zip(self.evaluated(nodes), before)]
         self.assertLess(max(rates), sum(rates), rates)  # They share the groups.
         nodes.pop(rates.index(max(rates))).kill()
         killed = time.time()
-        self.until(lambda: all(any(float(t) > killed + 1 for t, _ in self.values(nodes[0], n)) for n in range(GROUPS)))
+        wait_until(lambda: all(any(float(t) > killed + 1 for t, _ in self.values(nodes[0], n)) for n in range(GROUPS)))
         for n in range(GROUPS):
             times = [t for t, _ in self.values(nodes[n % 2], n)]
             self.assertEqual({round(b - a, 3) for a, b in zip(times, times[1:])}, {1.0}, "group %d" % n)
             self.assertEqual(len({alert["startsAt"] for alert in manager.told("A%d" % n)}), 1)
         groups = nodes[1].get("/api/v1/rules").json()["data"]["groups"]
         self.assertEqual([g["rules"][0]["health"] for g in groups], ["ok"] * GROUPS)
-        self.until(lambda: nodes[0].request("DELETE", "/config/v1/rules/client").status == 202)
-        self.until(lambda: len(nodes[1].get("/api/v1/rules").json()["data"]["groups"]) == GROUPS - 1)
+        wait_until(lambda: nodes[0].request("DELETE", "/config/v1/rules/client").status == 202)
+        wait_until(lambda: len(nodes[1].get("/api/v1/rules").json()["data"]["groups"]) == GROUPS - 1)
 
     @staticmethod
     def evaluated(nodes):

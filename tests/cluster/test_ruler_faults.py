@@ -1,7 +1,7 @@
 """Kills, suspends and cuts off nodes of a cluster that evaluates rules and tells two Alertmanagers. Afterwards each group must have been evaluated
 at each of its moments, and each Alertmanager must know exactly those alerts that follow from the samples, each with one start and its end.
 
-RULER_SECONDS, RULER_GROUPS and CLUSTER_SEED set the duration, the number of groups and the seed. The defaults are the short mode of CI."""
+RULER_SECONDS, RULER_GROUPS and TEST_SEED set the duration, the number of groups and the seed. The defaults are the short mode of CI."""
 import calendar
 import os
 import random
@@ -13,11 +13,12 @@ import unittest
 import faults
 from alertmanager import Alertmanager
 from cluster import Cluster, namespaces_allowed
+from seed import SEED
 from tidemark import v1_series
+from waiting import TIMEOUT_S
 
 SECONDS = int(os.environ.get("RULER_SECONDS", "20"))
 GROUPS = int(os.environ.get("RULER_GROUPS", "60"))
-SEED = int(os.environ.get("CLUSTER_SEED", "1"))
 INTERVAL = 1 if GROUPS < 200 else 30
 # Samples are sent so long before their time that they have arrived when rules read them, whatever fails.
 AHEAD = 60
@@ -153,7 +154,7 @@ class RulerFaults(unittest.TestCase):
 
     def until(self, faulty):
         """Waits until a function has nothing to complain about."""
-        deadline, found = time.monotonic() + 240, ["nothing was looked at"]
+        deadline, found = time.monotonic() + TIMEOUT_S, ["nothing was looked at"]
         while found:
             self.assertLess(time.monotonic(), deadline, "%d complaints: %s" % (len(found), "\n".join(found[:5])))
             time.sleep(1)

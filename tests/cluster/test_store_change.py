@@ -10,6 +10,7 @@ import unittest
 from cluster import Cluster
 from moving import AT, TIMES, compacting, hours_pass
 from steps import Load, Watcher
+from waiting import TIMEOUT_S
 
 
 def age(path):
@@ -32,7 +33,7 @@ class StoreChange(unittest.TestCase):
         self.assertEqual(found, code, text)
         return text
 
-    def until_copied(self, cluster, timeout=180):
+    def until_copied(self, cluster, timeout=TIMEOUT_S):
         deadline, left = time.monotonic() + timeout, None
         while time.monotonic() < deadline:
             left = cluster.status().get("storeChange")
@@ -41,7 +42,7 @@ class StoreChange(unittest.TestCase):
             time.sleep(0.05)
         self.fail("blocks are still being copied: %s" % left)
 
-    def until_cleared(self, cluster, timeout=180):
+    def until_cleared(self, cluster, timeout=TIMEOUT_S):
         """Waits until the ingesters have removed the blocks that were on their disks before the last change."""
         deadline, old = time.monotonic() + timeout, None
         while old != [] and time.monotonic() < deadline:

@@ -6,6 +6,7 @@ import unittest
 from cluster import Cluster
 from kept import ALL, Kept
 from tidemark import v1_series
+from waiting import eventually
 
 SELECTORS = "retention_selectors: [{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: 'devs', retention: 10d}]"
 LEFT = {"keep": (1, 5, 20), "debug_a": (1,), "devs": (1, 5)}
@@ -30,14 +31,7 @@ class Reading(unittest.TestCase):
 
     def until(self, check, *args, **params):
         """Repeats a check until all processes have heard of a change."""
-        deadline = time.monotonic() + 120
-        while True:
-            try:
-                return check(*args, **params)
-            except AssertionError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.1)
+        return eventually(lambda: check(*args, **params))
 
     def test_selectors(self):
         kept = Kept(self, int(time.time() * 1000))

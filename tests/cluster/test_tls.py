@@ -4,17 +4,16 @@ import shutil
 import ssl
 import subprocess
 import tempfile
-import time
 import unittest
 
 from certificates import authority, certificate
 from cluster import Cluster
 from rpc import END_STREAM, Stream
 from tidemark import PROGRAM, v1_series
+from waiting import wait_until
 
 AT_MS = 1_700_000_000_000
 # Certificate files are checked every ten seconds.
-RELOAD_SECONDS = 15
 
 
 def serial_of(address):
@@ -109,9 +108,7 @@ class Tls(unittest.TestCase):
             address = cluster.nodes["i1"].rpc
             self.assertEqual(serial_of(address), "serial=03E9")
             certificate(self.dir + "/node", self.own, 2002)
-            deadline = time.monotonic() + RELOAD_SECONDS
-            while serial_of(address) != "serial=07D2" and time.monotonic() < deadline:
-                time.sleep(0.5)
+            wait_until(lambda: serial_of(address) == "serial=07D2")
             self.assertEqual(serial_of(address), "serial=07D2", "the new certificate is not shown")
             self.assertEqual(distributor.write(body(2)).status, 204)
             # A restarted process opens new connections to the others.

@@ -7,6 +7,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
+from waiting import wait_until
 
 NOW = int(time.time() * 1000)
 
@@ -53,10 +54,7 @@ class Tracing(unittest.TestCase):
         self.cluster.start()
 
     def await_spans(self, trace, enough):
-        deadline = time.monotonic() + 60
-        while not enough(self.collector.of_trace(trace)):
-            self.assertLess(time.monotonic(), deadline, self.collector.of_trace(trace))
-            time.sleep(0.05)
+        wait_until(lambda: enough(self.collector.of_trace(trace)), lambda: self.collector.of_trace(trace))
         return self.collector.of_trace(trace)
 
     def request(self, node, method, path, body=None, trace="", flags="01"):

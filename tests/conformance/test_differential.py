@@ -1,5 +1,5 @@
 """Sends the same queries to Tidemark and to a real Prometheus 3. DIFFERENTIAL_COUNT sets the number of random queries and
-DIFFERENTIAL_SEED their seed. `differential.py --seed` repeats a difference."""
+TEST_SEED their seed. `differential.py --seed` repeats a difference."""
 import os
 import pathlib
 import re
@@ -9,6 +9,7 @@ import catalogue
 import differential
 import grammar
 import oracle
+from seed import SEED
 
 FUNCTIONS = pathlib.Path(__file__).resolve().parents[2] / "libcommon" / "promql" / "include" / "tide" / "promql" / "fntable.h"
 
@@ -26,10 +27,9 @@ class Catalogue(unittest.TestCase):
 
 class Differential(unittest.TestCase):
     def test_prometheus_answers_the_same(self):
-        seed = int(os.environ.get("DIFFERENTIAL_SEED", "1"))
         count = int(os.environ.get("DIFFERENTIAL_COUNT", "600"))
         try:
-            run = differential.differential(seed, count)
+            run = differential.differential(SEED, count)
         except oracle.Unavailable as err:
             self.skipTest("no Prometheus to compare with: %s" % err)
         self.assertEqual(run.counts["different"], 0, dict(run.classes))
@@ -38,9 +38,8 @@ class Differential(unittest.TestCase):
         self.assertGreater(run.counts["bit-equal"], run.counts["equal"] * 9 // 10)
 
     def test_prometheus_answers_the_same_as_blocks(self):
-        seed = int(os.environ.get("DIFFERENTIAL_SEED", "1"))
         try:
-            run = differential.differential(seed, 200, blocks=True)
+            run = differential.differential(SEED, 200, blocks=True)
         except oracle.Unavailable as err:
             self.skipTest("no Prometheus to compare with: %s" % err)
         self.assertEqual(run.counts["different"], 0, dict(run.classes))
@@ -48,9 +47,8 @@ class Differential(unittest.TestCase):
 
     def test_prometheus_reads_ours(self):
         """Uses streamed remote read. Prometheus must read the chunks correctly, including native histograms."""
-        seed = int(os.environ.get("DIFFERENTIAL_SEED", "1"))
         try:
-            run = differential.differential(seed, 200, remote_read=True)
+            run = differential.differential(SEED, 200, remote_read=True)
         except oracle.Unavailable as err:
             self.skipTest("no Prometheus to read with: %s" % err)
         self.assertEqual(run.counts["different"], 0, dict(run.classes))

@@ -1,5 +1,5 @@
 """Sends random remote_write requests, from valid to malformed, to Tidemark and to a real Prometheus 3. Compares the responses and the
-stored samples. RECEIVER_COUNT sets the number of requests and RECEIVER_SEED their seed."""
+stored samples. RECEIVER_COUNT sets the number of requests and TEST_SEED their seed."""
 import collections
 import gzip
 import http.client
@@ -11,6 +11,7 @@ import unittest
 
 import oracle
 import receiver
+from seed import SEED
 from tidemark import V1, Tidemark, field_bytes, field_double, field_varint, snappy, v1_series, v2_request
 
 MINUTE_MS = 60000
@@ -103,7 +104,7 @@ class Receiver(unittest.TestCase):
                 self.assertEqual(len(self.tide.query(name, now_ms / 1000)), int(expected == 204))
 
     def test_generated_requests(self):
-        seed, count = int(os.environ.get("RECEIVER_SEED", "1")), int(os.environ.get("RECEIVER_COUNT", "800"))
+        seed, count = SEED, int(os.environ.get("RECEIVER_COUNT", "800"))
         rng = random.Random(seed)
         now_ms = int(time.time()) * 1000
         start_ms = (now_ms - 25 * MINUTE_MS) // receiver.STEP_MS * receiver.STEP_MS

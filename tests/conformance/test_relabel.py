@@ -1,6 +1,6 @@
 """Sends generated series to a real Prometheus, which relabels them in many ways and forwards them by remote_write. Tidemark gets the
 same series and has the same rules, so both must end with the same label sets. RELABEL_SERIES and RELABEL_LISTS set how many series and
-lists of rules there are, and RELABEL_SEED their seed."""
+lists of rules there are, and TEST_SEED their seed."""
 import json
 import os
 import random
@@ -8,7 +8,9 @@ import time
 import unittest
 
 import oracle
+from seed import SEED
 from tidemark import Tidemark, v1_series
+from waiting import TIMEOUT_S
 
 NAMES = ("job", "instance", "pod", "zone", "_tmp", "__meta_x", "größe", "a.b")
 VALUES = ("api", "API", "api-7", "host-1:9100", "host-2:9100", "Straße", "ΑΘΗΝΑ", "İi", "a;b", "a\nb", "$1", "7", "x" * 70, "ŉdž")
@@ -65,7 +67,7 @@ class Relabel(unittest.TestCase):
 
     def wait_until_sent(self, prometheus, lists, count):
         """Waits until Prometheus has sent or dropped all series for each list."""
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             done = pending = 0
             for line in prometheus.request("GET", "/metrics")[1].decode().splitlines():
@@ -84,7 +86,7 @@ class Relabel(unittest.TestCase):
         return {tuple(sorted(labels.items())) for labels in reply.json()["data"]}
 
     def test_generated_rules_make_the_same_series(self):
-        seed, count = int(os.environ.get("RELABEL_SEED", "1")), int(os.environ.get("RELABEL_SERIES", "150"))
+        seed, count = SEED, int(os.environ.get("RELABEL_SERIES", "150"))
         rng = random.Random(seed)
         lists = [[rule(rng) for _ in range(rng.randrange(1, 5))] for _ in range(int(os.environ.get("RELABEL_LISTS", "40")))]
         sent = [series(rng, number) for number in range(count)]

@@ -1,5 +1,5 @@
 """The same generated queries get the same bytes from processes with 1, 4, 16 and 64 shards, and from a cluster that evaluates them in parts.
-SHARDINGS_COUNT sets their number and SHARDINGS_SEED their seed."""
+SHARDINGS_COUNT sets their number and TEST_SEED their seed."""
 import contextlib
 import http.client
 import os
@@ -10,6 +10,7 @@ from cluster import Cluster
 from dataset import Dataset
 from differential import generated
 from native import NativeData
+from seed import SEED
 from tidemark import Tidemark
 
 
@@ -28,7 +29,7 @@ class Asker:
 
 class Shardings(unittest.TestCase):
     def test_shards_show_in_no_byte(self):
-        seed, count = int(os.environ.get("SHARDINGS_SEED", "1")), int(os.environ.get("SHARDINGS_COUNT", "600"))
+        seed, count = SEED, int(os.environ.get("SHARDINGS_COUNT", "600"))
         data = Dataset(seed)
         bodies = [*data.bodies(), *NativeData(data).bodies()]
         with contextlib.ExitStack() as nodes:

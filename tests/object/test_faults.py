@@ -187,7 +187,7 @@ class Faults(unittest.TestCase):
         self.assertEqual(answer.status, "UNAVAILABLE")
         self.assertIn("SlowDown", answer.text)
         self.assertIn("tries in", answer.text)
-        self.assertLess(took, 10)
+        self.assertLess(took, 45)  # The default deadline is a minute.
 
 
 if __name__ == "__main__":

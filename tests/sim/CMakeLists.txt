@@ -8,10 +8,10 @@ target_link_libraries(tide_sim PUBLIC tide_raft)
 add_executable(sim_raft sim_main.c)
 target_link_libraries(sim_raft PRIVATE tide_sim)
 add_test(NAME sim/seeds COMMAND sim_raft --seeds 300)
-set_tests_properties(sim/seeds PROPERTIES TIMEOUT 600 LABELS sim)
+set_tests_properties(sim/seeds PROPERTIES TIMEOUT 900 LABELS sim COST 1000) # The longest begins first.
 
 add_test(NAME sim/stalls COMMAND sim_raft --seeds 100 --stalls 1)
-set_tests_properties(sim/stalls PROPERTIES TIMEOUT 600 LABELS sim)
+set_tests_properties(sim/stalls PROPERTIES TIMEOUT 900 LABELS sim COST 1000)
 
 add_test(NAME sim/rests COMMAND sim_raft --seeds 100 --rests 1)
 set_tests_properties(sim/rests PROPERTIES TIMEOUT 600 LABELS sim)

@@ -4,6 +4,8 @@ import struct
 import tempfile
 import time
 
+from waiting import TIMEOUT_S
+
 # A library for LD_PRELOAD, built with the program.
 LIBRARY = os.environ.get("MOVED_CLOCK_LIBRARY", "build/release/tests/libmoved_clock.so")
 # The same for processes in which time passes: both clocks move.
@@ -18,7 +20,7 @@ class Clock:
 
     def __init__(self, library=LIBRARY, wall_ahead=0):
         if not os.path.exists(library):  # The loader would only warn, and the clock would not move.
-            raise FileNotFoundError("%s is missing: run scripts/build.sh" % library)
+            raise FileNotFoundError("%s is missing: build all targets of the release preset" % library)
         self.file = tempfile.NamedTemporaryFile(prefix="tidemark-test-clock-")
         self.env = {"LD_PRELOAD": os.path.abspath(library), "MOVED_CLOCK": self.file.name}
         self.wall_ahead = wall_ahead
@@ -33,7 +35,7 @@ class Clock:
         def left():
             return tide.metrics()["tide_ingester_retention_grace_seconds"]
 
-        deadline = time.monotonic() + 180
+        deadline = time.monotonic() + TIMEOUT_S
         while left() == 0:
             assert time.monotonic() < deadline, "no grace period has begun:\n" + tide.log()
             time.sleep(0.05)

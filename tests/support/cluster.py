@@ -12,6 +12,7 @@ import time
 
 from clocks import Clock
 from tidemark import PROGRAM, Tidemark, free_port
+from waiting import TIMEOUT_S
 
 # A library for LD_PRELOAD that makes every fsync slow, built with the program.
 SLOW_DISK = os.environ.get("SLOW_DISK", "build/release/tests/libslow_disk.so")
@@ -205,12 +206,12 @@ class Cluster:
             self.show_logs()
         self.close()
 
-    def start(self, timeout=240):
+    def start(self, timeout=TIMEOUT_S):
         for node in self.nodes.values():
             node.launch()
         return self.wait_ready(timeout)
 
-    def wait_ready(self, timeout=240):
+    def wait_ready(self, timeout=TIMEOUT_S):
         for node in self.nodes.values():
             if node.alive():
                 node.wait_for("/-/ready", timeout)
@@ -295,7 +296,7 @@ class Cluster:
         """Returns {shard: number of the leading node, or 0}."""
         return {shard["shard"]: shard["leader"] for shard in self.status()["shards"]}
 
-    def wait_settled(self, timeout=240):
+    def wait_settled(self, timeout=TIMEOUT_S):
         """Waits until all replicas are running and up to date, every shard has a leader, and no replica is being moved."""
         deadline = time.monotonic() + timeout
         matter = "nothing was answered"

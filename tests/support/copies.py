@@ -10,6 +10,7 @@ import time
 from proto import fields, message
 from rpc import call
 from tidemark import PROGRAM
+from waiting import TIMEOUT_S
 
 CATALOG = 5  # shard.Request.Ask in proto/shard.proto.
 
@@ -62,7 +63,7 @@ def differences(cluster):
     return found
 
 
-def wait_complete(cluster, only_missing=False, timeout=240):
+def wait_complete(cluster, only_missing=False, timeout=TIMEOUT_S):
     """Waits until each replica has the blocks of its shard's catalog and no others. With `only_missing`, others are ignored."""
     deadline, found = time.monotonic() + timeout, []
     while time.monotonic() < deadline:
@@ -117,7 +118,7 @@ def flip_bits(node, rng, count=4):
     return damaged
 
 
-def wait_mended(cluster, node, damaged, timeout=240):
+def wait_mended(cluster, node, damaged, timeout=TIMEOUT_S):
     """Waits until no block that flip_bits() damaged is in the catalog and still as it was."""
     def is_damaged(name):
         with contextlib.suppress(FileNotFoundError), open(os.path.join(folder(node), name), "rb") as file:

@@ -4,9 +4,10 @@ import time
 
 from clocks import DAY, HOUR, MINUTE, YEAR
 from hostile import hostile_tenant, stall_readers
+from waiting import TIMEOUT_S
 
 
-def wait_ready(cluster, node, timeout=120):
+def wait_ready(cluster, node, timeout=TIMEOUT_S):
     node.wait_for("/-/ready", timeout)
 
 

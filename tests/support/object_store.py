@@ -71,7 +71,7 @@ class Server:
         python = next((path for path in (sys.executable, "/usr/bin/python3")
                        if subprocess.run([path, "-c", "import swift"], capture_output=True).returncode == 0), None)
         if python is None:
-            raise unittest.SkipTest("there is no S3 server here: scripts/install-deps.sh installs python3-swift")
+            raise unittest.SkipTest("there is no S3 server here: install python3-swift")
         self.folder = tempfile.mkdtemp(prefix="tidemark-s3-")
         self.process = subprocess.Popen([python, SERVER, self.folder, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.port = int(self.process.stdout.readline() or 0)

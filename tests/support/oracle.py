@@ -8,6 +8,7 @@ import tempfile
 import time
 
 from tidemark import V1, free_port, snappy
+from waiting import TIMEOUT_S
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FEATURES = "promql-experimental-functions,promql-delayed-name-removal,promql-duration-expr,native-histograms"
@@ -56,7 +57,7 @@ class Prometheus:
                  "--web.enable-remote-write-receiver", "--log.level=warn", "--storage.tsdb.min-block-duration=24h",
                  "--storage.tsdb.max-block-duration=24h", "--storage.tsdb.retention.time=100y",
                  "--enable-feature=" + FEATURES, *self.extra], stdout=log, stderr=log)
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             if self.process.poll() is not None:
                 break

@@ -1,9 +1,10 @@
 """Compares queries that use earlier results with those that do not, while samples of any age change. REUSE_ROUNDS makes a test longer,
-REUSE_SEED changes its choices."""
+TEST_SEED changes its choices."""
 import os
 import random
 import time
 
+from seed import SEED
 from tidemark import v1_series
 
 MINUTE = 60 * 1000
@@ -27,7 +28,7 @@ class Reusing:
 
     def begin(self, writer, reader, rounds):
         self.writer, self.reader = writer, reader
-        self.random = random.Random(int(os.environ.get("REUSE_SEED", "5")))
+        self.random = random.Random(SEED)
         self.rounds = int(os.environ.get("REUSE_ROUNDS", str(rounds)))
         self.now = int(time.time() * 1000) // STEP * STEP - HOUR - self.rounds * STEP
 

@@ -10,6 +10,7 @@ import threading
 import time
 
 from tidemark import field_bytes, field_double, field_varint, v1_labels, varint
+from waiting import TIMEOUT_S
 
 START_MS = 1_700_000_000_000
 STEP_MS = 10
@@ -143,7 +144,7 @@ class Load:
     def samples(self):
         return sum(writer.acknowledged * writer.series for writer in self.writers)
 
-    def wait_for_progress(self, steps=3, timeout=180):
+    def wait_for_progress(self, steps=3, timeout=TIMEOUT_S):
         """Waits until some more steps of each writer are acknowledged."""
         before = [writer.acknowledged for writer in self.writers]
         deadline = time.monotonic() + timeout

@@ -12,6 +12,8 @@ import tempfile
 import time
 import urllib.parse
 
+from waiting import TIMEOUT_S
+
 PROGRAM = os.environ.get("TIDEMARK", "build/release/bin/tidemark")
 STALE_BITS = 0x7FF0000000000002
 
@@ -225,10 +227,10 @@ class Tidemark:
             self.process = subprocess.Popen(self.command(), stdout=log, stderr=self.log_file or log, env=self.env)
         return self
 
-    def start(self, timeout=120):
+    def start(self, timeout=TIMEOUT_S):
         return self.launch().wait_for("/-/healthy", timeout)
 
-    def wait_for(self, path, timeout=120):
+    def wait_for(self, path, timeout=TIMEOUT_S):
         """Waits until a path returns 200."""
         deadline = time.monotonic() + timeout
         answer = "nothing"
@@ -249,7 +251,7 @@ class Tidemark:
         with open(self.log_path, errors="replace") as f:
             return f.read()[-4000:]
 
-    def wait_for_log(self, text, timeout=60):
+    def wait_for_log(self, text, timeout=TIMEOUT_S):
         """Waits for a log line with this text, and returns it. Lines are written a moment after the event."""
         deadline = time.monotonic() + timeout
         while True:
@@ -265,10 +267,16 @@ class Tidemark:
         self.process.send_signal(signal.SIGKILL)
         self.process.wait()
 
+    def cpu_seconds(self):
+        """Returns the CPU time that the process has used. Unlike the time of an answer, it does not depend on what else the machine does."""
+        with open("/proc/%d/stat" % self.process.pid) as f:
+            user, system = f.read().rpartition(")")[2].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
     def alive(self):
         return self.process is not None and self.process.poll() is None
 
-    def stop(self, timeout=120):
+    def stop(self, timeout=TIMEOUT_S):
         """Sends SIGTERM and returns the exit code."""
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(timeout)

@@ -1,0 +1,86 @@
+"""The base of tests that cause faults in a cluster while samples are written. Afterwards every acknowledged sample must be stored once,
+and all replicas must be equal, bit for bit.
+
+CLUSTER_RATE sets the samples per second. Network faults and a full disk need root permissions; otherwise they are skipped with a message."""
+import os
+import random
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+import faults
+from clocks import DAY
+from cluster import Cluster, mounts_allowed, namespaces_allowed
+from seed import SEED
+from steps import START_MS, Load
+
+RATE = int(os.environ.get("CLUSTER_RATE", "10000"))
+DISK_MIB = 512
+
+
+class UnderLoad(unittest.TestCase):
+    """One cluster for all tests of a class."""
+    # If a clock that is a year ahead were accepted, everything would be deleted and rejected.
+    options = {"clocks": True, "more": "retention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180)}
+
+    @classmethod
+    def setUpClass(cls):
+        cls.network, cls.disk = namespaces_allowed(), mounts_allowed()
+        print("network %s, disks %s" % (("can be cut" if cls.network else "cannot be cut: not root"),
+                                        "can be filled" if cls.disk else "cannot be filled: not root"))
+        cls.cluster = Cluster(network=cls.network, disk_mib=DISK_MIB if cls.disk else None,
+                              **cls.options)
+        cls.rng = random.Random(SEED)
+        cls.tenants = 0
+        try:
+            cls.cluster.start()
+        except BaseException:
+            cls.cluster.show_logs()
+            cls.cluster.close()
+            raise
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.close()
+
+    def possible(self):
+        found = dict(faults.PROCESS_FAULTS)
+        if self.network:
+            found.update(faults.NETWORK_FAULTS)
+        if self.disk:
+            found.update(faults.DISK_FAULTS)
+        return found
+
+    def under_load(self, happen):
+        """Writes samples before, during and after the fault, and then checks every sample."""
+        type(self).tenants += 1
+        tenant = "t%d" % self.tenants
+        try:
+            for node in self.cluster.nodes.values():
+                if not node.alive():
+                    node.launch()
+            self.cluster.wait_ready()
+            with Load(self.cluster, series=RATE // 50, samples_per_second=RATE, tenant=tenant, seed=SEED) as load:
+                self.load = load
+                load.wait_for_progress()
+                began = time.monotonic()
+                happen()
+                load.wait_for_progress()
+            print("%s: %s" % (self._testMethodName, load.figures()))
+            self.refused = {why: count for writer in load.writers for why, count in writer.refused.items()}
+            self.cluster.wait_settled()
+            with ThreadPoolExecutor() as pool:
+                replicas = pool.submit(self.cluster.compare_digests)
+                count = load.check(*self.cluster.queriers)
+            self.assertGreater(count, 0)
+            print("%s: %d samples are there, each once; %d replicas are the same" % (self._testMethodName, count, replicas.result()))
+            return load.longest_wait(began)
+        except BaseException:
+            print("seed %d" % SEED)
+            self.cluster.show_logs()
+            raise
+
+    def one(self, name, **options):
+        if name not in self.possible():
+            self.skipTest("needs root")
+        return self.under_load(lambda: self.possible()[name](self.cluster, self.rng, **options))

@@ -1,0 +1,28 @@
+"""Waits for events. A test never waits for a fixed time, and never asserts how long something took: the machine may be slow."""
+import time
+
+# Only a test that fails waits so long.
+TIMEOUT_S = 300
+
+
+def wait_until(condition, message=None):
+    """Calls condition() until its result is true, and returns the result. `message` is a text for the failure, or a function that returns one."""
+    deadline, pause = time.monotonic() + TIMEOUT_S, 0.01
+    while not (result := condition()):
+        if time.monotonic() >= deadline:
+            raise AssertionError("still false after %d s: %s" % (TIMEOUT_S, (message() if callable(message) else message) or condition))
+        time.sleep(pause)
+        pause = min(pause * 1.5, 0.25)  # Short waits end soon, and long ones leave the processor to others.
+    return result
+
+
+def eventually(check):
+    """Calls check() until it raises no AssertionError, and returns its result."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while True:
+        try:
+            return check()
+        except AssertionError:
+            if time.monotonic() >= deadline:
+                raise
+        time.sleep(0.1)
