@@ -1,35 +1,78 @@
 #!/bin/sh
-# Runs all tests. Works on a fresh Debian 12 machine, because it installs missing packages. The steps, in this order:
+# Builds and tests Tidemark. Works on a fresh Debian 12 machine, because it installs the packages that its steps need.
+#
+#   scripts/test.sh [--changed[=COMMIT]] [STEP...]
+#
+# The steps that run by default:
 #   format   clang-format on all sources
-#   asan     unit tests, model tests and fuzz corpora with the address and undefined-behaviour sanitizers
-#   tsan     unit tests with the thread sanitizer
+#   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults, scripts/*.sh --once
-#   tidy     clang-tidy on all sources, beside the system tests if both run
+# The steps that CI adds:
+#   asan     the tests of `unit` with the address and undefined-behaviour sanitizers
+#   tsan     unit tests with the thread sanitizer
 #   fuzz     each fuzzer for a few seconds
+#   tidy     clang-tidy on all sources of the program
 #
-#   scripts/test.sh            runs all steps in the short mode that CI uses
-#   scripts/test.sh STEP...    runs only the given steps
-#
-# docs/testing.md lists longer modes, such as CRASH_ROUNDS=500 ctest --preset release -R cluster/test_crash.
+# --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
+# TEST_SEED sets the seed of the random system tests. docs/testing.md lists the long modes.
 set -eu
 cd "$(dirname "$0")/.."
 
-say() { printf '\n== %s (%s s)\n' "$1" "$(($(date +%s) - started))"; }
+since=""
+case ${1:-} in
+-h | --help) sed -n '2,17s/^# \{0,1\}//p' "$0"; exit 0 ;;
+--changed) since=HEAD; shift ;;
+--changed=*) since=$(git rev-parse --verify "${1#*=}^{commit}"); shift ;;
+esac
+steps=${*:-format unit system}
+cores=$(nproc)
 started=$(date +%s)
-jobs=$(nproc)
-# Tests wait for a good part of their time, so more of them run at once than there are cores.
-tests=$((jobs * 3 / 2))
-steps=${*:-format asan tsan system tidy fuzz}
-tidying="" # The process of clang-tidy, once it has started.
+mkdir -p build
+results=$(mktemp -d "$PWD/build/results.XXXXXX")
+tidy_pid=""
 
-# build PRESET [TARGET]
-build() {
-    cmake --preset "$1" >"build-$1.log" 2>&1 || { cat "build-$1.log" >&2; exit 1; }
-    rm -f "build-$1.log"
-    cmake --build --preset "$1" --target "${2:-all}" -j "$jobs" -- --quiet
+finish() {
+    status=$?
+    [ -z "$tidy_pid" ] || kill "$tidy_pid" 2>/dev/null || true
+    scripts/test_report.py "$results"
+    [ ! -f "$results/steps" ] || { printf '\n== Minutes of the steps\n'; cat "$results/steps"; }
+    rm -rf "$results"
+    [ "$status" -ne 0 ] || say "All tests passed"
+}
+trap finish EXIT
+trap 'exit 130' INT TERM
+
+say() { printf '\n== %s (%s s)\n' "$1" "$(($(date +%s) - started))"; }
+
+changed_files() {
+    git diff --name-only --no-renames "$since"
+    git ls-files --others --exclude-standard
 }
 
 sources() { git ls-files --cached --others --exclude-standard '*.c' '*.h' '*.cc'; }
+
+# build PRESET [TARGET]
+build() {
+    cmake --preset "$1" >/dev/null
+    cmake --build --preset "$1" --target "${2:-all}" -j "$((cores + 1))" -- --quiet
+}
+
+# run_tests PRESET TESTS_PER_CORE CTEST_OPTION...: most tests wait more than they compute, so several share a core.
+run_tests() {
+    preset=$1 parallel=$(($2 * cores))
+    shift 2
+    if [ -n "$since" ]; then
+        set -- "$@" -R "$(changed_files | scripts/affected_tests.py "build/$preset")" --no-tests=ignore
+    else
+        set -- "$@" --no-tests=error
+    fi
+    ctest --preset "$preset" -j "$parallel" --output-junit "$results/$step.$preset.xml" "$@"
+}
+
+step_install() {
+    # shellcheck disable=SC2086 # A list of words.
+    scripts/install-deps.sh $packages
+}
 
 step_format() {
     say "Format: clang-format on every source file"
@@ -37,62 +80,77 @@ step_format() {
     echo "All $(sources | wc -l) files are formatted"
 }
 
-step_asan() {
-    say "Unit tests, model tests and fuzz corpora with the address and undefined-behaviour sanitizers"
-    build asan
-    ctest --preset asan -j "$tests" -LE system
-}
-
-step_tsan() {
-    say "Unit tests with the thread sanitizer"
-    build tsan unit_tests
-    ctest --preset tsan -j "$tests" -L unit
-}
-
-# Starts clang-tidy, which uses only the time that other processes leave.
-tidy_start() {
-    mkdir -p build/tidy
-    sources | grep -E '/(src|cli|config)/.*\.c$' >build/tidy/files
-    cp build/release/compile_commands.json build/tidy # Tests may write the file again.
-    idle="chrt --idle 0"
-    $idle true 2>/dev/null || idle="nice -n 19" # Some containers do not allow the first one.
-    # Each process checks one file. With several files, clang-tidy 14 reports false errors about va_list.
-    $idle xargs -P "$jobs" -n 1 clang-tidy --quiet -p build/tidy <build/tidy/files >build/tidy/log 2>/dev/null &
-    tidying=$!
-    trap 'kill "$tidying" 2>/dev/null || true' EXIT
-    trap 'exit 1' INT TERM # Otherwise the trap above would not run, and clang-tidy would go on.
+step_unit() {
+    say "Unit tests, model tests, fuzz corpora and the simulator"
+    build release
+    run_tests release 3 -LE system
 }
 
 step_system() {
     say "System tests: API, real Prometheus, crashes, full disk, conformance, clusters"
     build release
-    # These tests wait for most of their time, so both steps together take little longer than this one.
-    case " $steps " in *" tidy "*) tidy_start ;; esac
-    ctest --preset release -j "$tests" -L system
+    run_tests release 3 -L system
 }
 
-step_tidy() {
-    say "clang-tidy on all sources of the program"
-    if [ -z "$tidying" ]; then
-        build release
-        tidy_start
-    fi
-    wait "$tidying" || { cat build/tidy/log; exit 1; }
-    trap - EXIT INT TERM
-    echo "clang-tidy has no warnings for $(wc -l <build/tidy/files) files"
+step_asan() {
+    say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
+    build asan
+    run_tests asan 2 -LE system
+}
+
+step_tsan() {
+    say "Unit tests with the thread sanitizer"
+    build tsan unit_tests
+    run_tests tsan 2 -L unit
 }
 
 step_fuzz() {
     say "Each fuzzer for a few seconds"
     build fuzz fuzzers
-    ctest --preset fuzz -j "$jobs" -L fuzz
+    run_tests fuzz 1 -L fuzz
 }
 
-scripts/install-deps.sh
+# Starts clang-tidy, which uses only the time that the other steps leave.
+tidy_start() {
+    build release proto_generated
+    sources | grep -E '/(src|cli|config)/.*\.c$' >"$results/tidy.files"
+    # The static analyzer follows the paths of a function until it has seen so many states. Its default of 225000 takes seven times as
+    # long, so that is used only for changed files.
+    nodes=${TIDY_NODES:-25000}
+    if [ -n "$since" ]; then
+        changed_files | grep -Fx -f "$results/tidy.files" >"$results/tidy.changed" || true
+        mv "$results/tidy.changed" "$results/tidy.files"
+        nodes=${TIDY_NODES:-225000}
+    fi
+    cp build/release/compile_commands.json "$results" # Other steps write the file again.
+    idle="chrt --idle 0"
+    $idle true 2>/dev/null || idle="nice -n 19" # Some containers do not allow the first one.
+    # Each process checks one file. With several files, clang-tidy 14 reports false errors about va_list.
+    $idle xargs -r -P "$cores" -n 1 clang-tidy --quiet -p "$results" --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang \
+        --extra-arg="max-nodes=$nodes" <"$results/tidy.files" >"$results/tidy.log" 2>/dev/null &
+    tidy_pid=$!
+}
+
+step_tidy() {
+    say "clang-tidy on all sources of the program"
+    wait "$tidy_pid" || { cat "$results/tidy.log"; exit 1; }
+    tidy_pid=""
+    echo "clang-tidy has no warnings for $(wc -l <"$results/tidy.files") files"
+}
+
+packages=""
 for step in $steps; do
     case $step in
-    format | asan | tsan | system | tidy | fuzz) "step_$step" ;;
-    *) echo "test: unknown step \"$step\"" >&2; exit 2 ;;
+    format) packages="$packages format" ;;
+    unit | asan | tsan) packages="$packages unit" ;;
+    system) packages="$packages unit system quickstart package" ;;
+    fuzz | tidy) packages="$packages clang" ;;
+    *) echo "test: unknown step \"$step\"; see --help" >&2; exit 2 ;;
     esac
 done
-say "All tests passed"
+for step in install $steps; do
+    step_started=$(date +%s)
+    "step_$step"
+    case "$step $steps " in install*" tidy "*) tidy_start ;; esac
+    awk "BEGIN { printf \"%6.1f  $step\n\", ($(date +%s) - $step_started) / 60 }" >>"$results/steps"
+done
