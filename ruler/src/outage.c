@@ -192,7 +192,8 @@ enum tide_err tide__outage_holds(struct tide_ruler *ruler, struct tide__group_st
     const int64_t grace_ms = ruler->settings->grace_ms;
     struct tide__rule_state *rule = &state->rules[i];
     struct check check = {.env = env, .state = state, .data_ms = data_ms};
-    struct inputs inputs = {.list = {{state->group, &state->group->rules[i]}}, .count = 1};
+    struct inputs inputs = {.list = {{.group = state->group, .rule = &state->group->rules[i]}},
+                            .count = 1};
     struct tide_arena *arena;
     int64_t delay_ms = 0;
     enum tide_err err;
