@@ -53,7 +53,8 @@ static struct tide_slice take_until(struct tide_slice *rest, uint8_t c)
     struct tide_slice before = {rest->ptr, end != NULL ? (size_t)(end - rest->ptr) : rest->len};
     size_t used = before.len + (end != NULL);
 
-    *rest = (struct tide_slice){rest->ptr + used, rest->len - used};
+    if (used > 0) /* An empty slice may have no pointer. */
+        *rest = (struct tide_slice){rest->ptr + used, rest->len - used};
     return before;
 }
 
