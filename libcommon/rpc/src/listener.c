@@ -30,8 +30,9 @@
 /* An untrusted connection gets a strike at each tick at which gRPC has read this much of it since
  * the last strike, and is closed at the last one. The first ones are for members whose first
  * message is long, and is read before their call is handled. A pause of this process adds no
- * strike. */
-#define STRIKE_BYTES ((int64_t)128 << 10)
+ * strike. All strikes together are more than a piece of a block, the longest first message, so a
+ * member is not closed however slow this machine is. */
+#define STRIKE_BYTES ((int64_t)512 << 10)
 #define STRIKES_MAX 3
 /* Time until the next tick: after untrusted bytes or a failed accept, and otherwise while there are
  * untrusted connections. */
@@ -183,7 +184,7 @@ static bool name_peer(struct connection *connection, const struct sockaddr *peer
     return true;
 }
 
-/* Starts to watch a new connection. Returns false if it must be closed. */
+/* Starts to watch a new connection, and then owns fd. Returns false if it must be closed. */
 static bool add(struct tide__rpc_listener *listener, int fd, const struct sockaddr *peer,
                 socklen_t peer_len)
 {
@@ -193,11 +194,10 @@ static bool add(struct tide__rpc_listener *listener, int fd, const struct sockad
     if (connection == NULL)
         return false;
     connection->listener = listener;
-    connection->socket = (struct tide__direct_socket){on_connection, fcntl(fd, F_DUPFD_CLOEXEC, 0)};
+    connection->socket = (struct tide__direct_socket){on_connection, fd};
     connection->is_untrusted = true;
     pthread_mutex_lock(&listener->lock);
-    fits = listener->count < CONNECTIONS_MAX && connection->socket.fd >= 0 &&
-           name_peer(connection, peer, peer_len) &&
+    fits = listener->count < CONNECTIONS_MAX && name_peer(connection, peer, peer_len) &&
            watch(listener, EPOLL_CTL_ADD, &connection->socket, EPOLLIN | EPOLLRDHUP | EPOLLET);
     if (fits) {
         evict_locked(listener, connection->address);
@@ -207,12 +207,9 @@ static bool add(struct tide__rpc_listener *listener, int fd, const struct sockad
         atomic_fetch_add(&listener->untrusted, 1);
     }
     pthread_mutex_unlock(&listener->lock);
-    if (fits)
-        return true;
-    if (connection->socket.fd >= 0)
-        (void)close(connection->socket.fd);
-    tide_mem_free(connection);
-    return false;
+    if (!fits)
+        tide_mem_free(connection);
+    return fits;
 }
 
 void tide__rpc_listener_trust(struct tide__rpc_listener *listener, grpc_call *call)
@@ -251,6 +248,7 @@ static void on_client(struct tide__direct_socket *socket, uint32_t events)
         socklen_t len = sizeof(peer);
         const int fd =
             accept4(socket->fd, (struct sockaddr *)&peer, &len, SOCK_CLOEXEC | SOCK_NONBLOCK);
+        int copy;
 
         if (fd < 0) {
             /* Without free descriptors the event would fire all the time. The timer tries again. */
@@ -259,10 +257,16 @@ static void on_client(struct tide__direct_socket *socket, uint32_t events)
             return;
         }
         set_options(fd);
-        if (add(listener, fd, (struct sockaddr *)&peer, len))
-            tide__rpc_acceptor_take(listener->acceptor, socket->fd, fd);
-        else
-            (void)close(fd);
+        /* gRPC gets the copy. The thread sanitizer does not see gRPC close a descriptor, so it must
+         * not see that one being created. */
+        copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+        if (copy >= 0 && add(listener, fd, (struct sockaddr *)&peer, len)) {
+            tide__rpc_acceptor_take(listener->acceptor, socket->fd, copy);
+            continue;
+        }
+        if (copy >= 0)
+            (void)close(copy);
+        (void)close(fd);
     }
 }
 
