@@ -278,7 +278,7 @@ static enum tide_err wait_all(struct tide__read_round *round)
         }
         waited_ms = tide_clock_mono_ms() - start_ms;
         if (call->first == NULL && !call->given_up && waited_ms > SUSPECT_MS &&
-            is_left(round, call)) {
+            !tide__read_any_replica(fan) && is_left(round, call)) {
             call->given_up = true;
             continue;
         }

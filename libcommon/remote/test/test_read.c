@@ -19,6 +19,8 @@
 #define SHARDS 8u
 #define SERIES 3000u
 
+static size_t series_count = SERIES; /* Of the nodes that are started next. */
+
 /* ---- A cluster of two nodes, and the same data here ---- */
 
 struct node {
@@ -66,7 +68,7 @@ static void node_start(struct node *node, struct tide_cluster_view *view, uint32
     node->id = id;
     node->view = view;
     atomic_store(&node->term, 5);
-    fake_source_init(&node->fake, SERIES, SHARDS);
+    fake_source_init(&node->fake, series_count, SHARDS);
     assert_int_equal(tide_rpc_env_new(&rpc_options, &node->env, &diag), TIDE_OK);
     assert_int_equal(tide_rpc_server_new(node->env, &node->rpc), TIDE_OK);
     assert_int_equal(tide_remote_read_serve(node->rpc, &options, &node->server), TIDE_OK);
@@ -804,7 +806,10 @@ static void test_read__any_replica_answers_if_it_may(void **state)
     struct cluster c;
 
     (void)state;
+    series_count =
+        10; /* A node that is slow to answer is probed, and a late probe counts as failed. */
     cluster_start(&c, false);
+    series_count = SERIES;
     /* One node answers for all shards, and the next query goes to the other one. */
     for (int i = 0; i < 4; i++)
         assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
@@ -816,6 +821,39 @@ static void test_read__any_replica_answers_if_it_may(void **state)
     for (int i = 0; i < 4; i++)
         assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
     cluster_stop(&c);
+}
+
+static void *unblock_soon(void *context)
+{
+    struct cluster *c = context;
+
+    sleep_ms(600);
+    atomic_store(&c->nodes[0].fake.blocks, false);
+    atomic_store(&c->nodes[1].fake.blocks, false);
+    return NULL;
+}
+
+static void test_read__a_follower_may_take_its_time(void **state)
+{
+    const struct tide_freshness fresh = {.consistency = TIDE_ANY};
+    struct tide_query_limits limits = {.fresh = &fresh};
+    struct cluster c;
+    uint64_t asks = 0;
+
+    (void)state;
+    cluster_start(&c, false);
+    /* On a busy machine a probe may be late, and then the other node is rightly asked. */
+    for (int tries = 0; tries < 20 && asks != 1; tries++) {
+        pthread_t thread;
+
+        atomic_store(&c.nodes[0].fake.blocks, true);
+        atomic_store(&c.nodes[1].fake.blocks, true);
+        assert_int_equal(pthread_create(&thread, NULL, unblock_soon, &c), 0);
+        asks = ask_labels(&c, &limits, TIDE_OK);
+        pthread_join(thread, NULL);
+    }
+    cluster_stop(&c);
+    assert_int_equal(asks, 1);
 }
 
 /* ---- Questions ---- */
@@ -955,6 +993,7 @@ int main(void)
         cmocka_unit_test(test_read__votes_prove_who_leads),
         cmocka_unit_test(test_read__nodes_share_the_memory_of_a_query),
         cmocka_unit_test(test_read__any_replica_answers_if_it_may),
+        cmocka_unit_test(test_read__a_follower_may_take_its_time),
         cmocka_unit_test(test_read__answers_are_as_in_one_process),
         cmocka_unit_test(test_read__a_sink_may_stop),
     };
