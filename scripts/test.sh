@@ -101,7 +101,8 @@ step_asan() {
 step_tsan() {
     say "Unit tests with the thread sanitizer"
     build tsan unit_tests
-    run_tests tsan 2 -L unit
+    # These take minutes here, and start no thread.
+    run_tests tsan 2 -L unit -E '/test_(head|head_model|head_checkpoint|index_model|placement|placement_disk)$|^(block/test_(block|faults)|model/test_push)$'
 }
 
 step_fuzz() {
