@@ -9,3 +9,5 @@ add_library(tide_base_faults OBJECT ${sources})
 target_include_directories(tide_base_faults PUBLIC include)
 target_compile_definitions(tide_base_faults PRIVATE TIDE_TEST_FAULTS)
 target_link_libraries(tide_base_faults PRIVATE PkgConfig::pkg_re2 PkgConfig::pkg_libxxhash Threads::Threads m)
+# With two commands for a file, clang-tidy 14 reports false errors about va_list.
+set_target_properties(tide_base_faults PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
