@@ -57,9 +57,9 @@ build() {
     cmake --build --preset "$1" --target "${2:-all}" -j "$((cores + 1))" -- --quiet
 }
 
-# run_tests PRESET TESTS_PER_CORE CTEST_OPTION...: most tests wait more than they compute, so several share a core.
+# run_tests PRESET TESTS_AT_ONCE CTEST_OPTION...: without sanitizers, most tests wait more than they compute, so several share a core.
 run_tests() {
-    preset=$1 parallel=$(($2 * cores))
+    preset=$1 parallel=$2
     shift 2
     if [ -n "$since" ]; then
         set -- "$@" -R "$(changed_files | scripts/affected_tests.py "build/$preset")" --no-tests=ignore
@@ -83,32 +83,32 @@ step_format() {
 step_unit() {
     say "Unit tests, model tests, fuzz corpora and the simulator"
     build release
-    run_tests release 3 -LE system
+    run_tests release $((3 * cores)) -LE system
 }
 
 step_system() {
     say "System tests: API, real Prometheus, crashes, full disk, conformance, clusters"
     build release
-    run_tests release 3 -L system
+    run_tests release $((3 * cores)) -L system
 }
 
 step_asan() {
     say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
     build asan
-    run_tests asan 2 -LE system
+    run_tests asan $((cores + 1)) -LE system
 }
 
 step_tsan() {
     say "Unit tests with the thread sanitizer"
     build tsan unit_tests
     # These take minutes here, and start no thread.
-    run_tests tsan 2 -L unit -E '/test_(head|head_model|head_checkpoint|index_model|placement|placement_disk)$|^(block/test_(block|faults)|model/test_push)$'
+    run_tests tsan $((cores + 1)) -L unit -E '/test_(head|head_model|head_checkpoint|index_model|placement|placement_disk)$|^(block/test_(block|faults)|model/test_push)$'
 }
 
 step_fuzz() {
     say "Each fuzzer for a few seconds"
     build fuzz fuzzers
-    run_tests fuzz 1 -L fuzz
+    run_tests fuzz "$cores" -L fuzz
 }
 
 # Starts clang-tidy, which uses only the time that the other steps leave.
