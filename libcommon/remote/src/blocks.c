@@ -16,6 +16,7 @@
 
 /* A put gives up a node that has not taken a piece for so long. */
 #define PATIENCE_MS 10000
+#define GRACE_MS 1000
 /* A node that did not answer is asked after all others for this long. */
 #define SUSPECT_MS 10000
 
@@ -45,6 +46,7 @@ enum tide_err tide_remote_blocks_new(const struct tide_remote_blocks_options *op
     blocks->view = options->view;
     blocks->disk_free_bytes_min = options->disk_free_bytes_min;
     blocks->patience_ms = PATIENCE_MS;
+    blocks->grace_ms = GRACE_MS;
     *out = blocks;
     return TIDE_OK;
 }

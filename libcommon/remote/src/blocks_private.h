@@ -26,7 +26,10 @@ struct tide_remote_blocks {
     struct tide_objects store; /* The store of the whole cluster. */
     struct tide_cluster_view *view;
     uint64_t disk_free_bytes_min;
-    int64_t patience_ms;        /* A put gives up a node that has not taken a piece for so long. */
+    int64_t patience_ms; /* A put gives up a node that has not taken a piece for so long. */
+    /* Least time that other replicas get once most of the voters have a new block. They get as long
+     * as these took. Nodes that do not answer are not waited for. */
+    int64_t grace_ms;
     atomic_uint node;           /* The number of this node; 0: none yet. */
     pthread_mutex_t doubt_lock; /* Guards the next two, and is held while doubt is called. */
     void (*doubt)(void *context, const char *name);

@@ -22,9 +22,6 @@
 #define END_BYTES_PER_MS ((uint64_t)16 << 10)
 /* A node that cannot take a piece is asked again after a pause. */
 #define PAUSE_MS 200
-/* Least time that other replicas get once most of the voters have the block. They get as long as
- * these took. Nodes that do not answer are not waited for. */
-#define GRACE_MS 1000
 
 TIDE_COUNTER(left_out, "tide_remote_blocks_left_out_total", "",
              "Replicas that did not get a new block with the others, and have to fetch it.");
@@ -227,6 +224,7 @@ static enum tide_err send_pieces(struct put *put, struct tide_diag *diag)
 static enum tide_err spread(struct put *put, const char *path, struct tide_diag *diag)
 {
     const int64_t begin_ms = tide_clock_mono_ms();
+    const int64_t grace_ms = put->blocks->grace_ms;
     const uint32_t most = put->voters / 2 + 1;
     int64_t end_ms = INT64_MAX;
     enum tide_err err = send_pieces(put, diag);
@@ -240,7 +238,7 @@ static enum tide_err spread(struct put *put, const char *path, struct tide_diag 
         uint32_t slot;
 
         if (voters_in(put, STORED) >= most && end_ms == INT64_MAX)
-            end_ms = now_ms + (now_ms - begin_ms > GRACE_MS ? now_ms - begin_ms : GRACE_MS);
+            end_ms = now_ms + (now_ms - begin_ms > grace_ms ? now_ms - begin_ms : grace_ms);
         if (now_ms >= end_ms || (end_ms != INT64_MAX && !is_sending(put)))
             return TIDE_OK;
         if (put->voters - voters_in(put, FAILED) < most)

@@ -225,6 +225,12 @@ static uint64_t listed(void)
     return count;
 }
 
+/* For puts that must reach all running nodes, however slow the machine is. */
+static void be_patient(struct tide_remote_blocks *blocks)
+{
+    blocks->patience_ms = blocks->grace_ms = 120000;
+}
+
 /* ---- Tests ---- */
 
 static void test_blocks__are_on_all_replicas(void **state)
@@ -233,6 +239,8 @@ static void test_blocks__are_on_all_replicas(void **state)
     char path[600];
 
     (void)state;
+    be_patient(outside);
+    be_patient(nodes[2].blocks);
     assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
     for (uint32_t i = 1; i <= NODES_MAX; i++)
         assert_int_equal(is_on(i, BLOCK), i <= REPLICAS);
@@ -416,6 +424,7 @@ static void forget(void *context, struct tide_rpc_call *call, struct tide_buf *r
 static void test_blocks__a_node_that_lost_pieces_gets_them_again(void **state)
 {
     (void)state;
+    be_patient(outside);
     node_stop(2);
     replace(3, forget);
     assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
