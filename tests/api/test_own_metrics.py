@@ -12,6 +12,10 @@ OWN = "_tidemark"
 OFTEN = ["--metrics-interval", "1s"]
 
 
+def up(tide):
+    return {series["metric"]["instance"] for series in tide.query("up", time.time(), tenant=OWN)}
+
+
 class OwnMetrics(unittest.TestCase):
     def test_the_metrics_are_those_of_a_scrape(self):
         with Tidemark(config="limits: {series_per_tenant_max: 10, series_per_metric_max: 2}\n", args=OFTEN) as tide:
@@ -23,7 +27,7 @@ class OwnMetrics(unittest.TestCase):
                              "%d" % tide.metrics()["process_max_fds"])
             # Some metrics begin with their first event.
             wait_until(lambda: not {re.split("[{ ]", series)[0] for series in exposed}
-                     - set(tide.get("/api/v1/label/__name__/values", tenant=OWN).json()["data"]))
+                       - set(tide.get("/api/v1/label/__name__/values", tenant=OWN).json()["data"]))
             self.assertEqual(tide.get("/api/v1/label/__name__/values").json()["data"], [])  # Those of the usual tenant.
 
     def test_nobody_else_changes_them(self):
