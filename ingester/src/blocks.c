@@ -323,7 +323,7 @@ static struct policy policy_at(const struct blocks *blocks, size_t first,
 }
 
 /* Returns whether `late` has samples that compaction will add to the block. Compacted blocks that
- * span several fortnights stay apart. */
+ * span several block ranges stay apart. */
 static bool joins(const struct tide_block_entry *late, const struct tide_block_entry *block)
 {
     return late != block && !has_rows(late) && late->min_ms <= block->max_ms &&
