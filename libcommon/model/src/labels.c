@@ -42,6 +42,20 @@ int tide_labels_cmp(struct tide_labels a, struct tide_labels b)
     return (a.count > b.count) - (a.count < b.count);
 }
 
+int tide_series_cmp(struct tide_labels a, struct tide_labels b)
+{
+    const struct tide_slice names[] = {TIDE_SLICE("__name__"), TIDE_SLICE("job"),
+                                       TIDE_SLICE("instance")};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        const int order = text_cmp(tide_labels_get(a, names[i]), tide_labels_get(b, names[i]));
+
+        if (order != 0)
+            return order;
+    }
+    return tide_labels_cmp(a, b);
+}
+
 uint64_t tide_labels_fingerprint(struct tide_labels labels, uint64_t seed)
 {
     uint64_t sum = 0;

@@ -45,6 +45,29 @@ static void test_labels__compare_orders_by_pair_then_by_count(void **state)
     assert_false(tide_labels_eq(set_of(a, 2), set_of(a, 1)));
 }
 
+static void test_labels__series_sort_by_name_job_and_instance_first(void **state)
+{
+    struct tide_label rising[][4] = {
+        {label_of("A", "9"), label_of("__name__", "a"), label_of("instance", "2"),
+         label_of("job", "x")},
+        {label_of("A", "8"), label_of("__name__", "a"), label_of("instance", "1"),
+         label_of("job", "y")},
+        {label_of("A", "6"), label_of("__name__", "a"), label_of("instance", "2"),
+         label_of("job", "y")},
+        {label_of("A", "7"), label_of("__name__", "a"), label_of("instance", "2"),
+         label_of("job", "y")},
+        {label_of("A", "1"), label_of("__name__", "b"), label_of("c", "1"), label_of("d", "1")}};
+
+    (void)state;
+    for (int i = 0; i < 5; i++) {
+        for (int j = 0; j < 5; j++) {
+            const int order = tide_series_cmp(set_of(rising[i], 4), set_of(rising[j], 4));
+
+            assert_int_equal((order > 0) - (order < 0), (i > j) - (i < j));
+        }
+    }
+}
+
 static void test_labels__sort_orders_any_list(void **state)
 {
     static char names[200][8];
@@ -272,6 +295,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_labels__get_finds_a_value_or_nothing),
         cmocka_unit_test(test_labels__compare_orders_by_pair_then_by_count),
+        cmocka_unit_test(test_labels__series_sort_by_name_job_and_instance_first),
         cmocka_unit_test(test_labels__sort_orders_any_list),
         cmocka_unit_test(test_labels__identity_depends_on_every_part),
         cmocka_unit_test(test_labels__identity_reads_every_byte_of_a_long_set),

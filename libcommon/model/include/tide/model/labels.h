@@ -25,6 +25,10 @@ bool tide_labels_eq(struct tide_labels a, struct tide_labels b);
 /* Compares like Prometheus' labels.Compare(): pair by pair, name before value. If one set is the
  * beginning of the other, the shorter one comes first. */
 int tide_labels_cmp(struct tide_labels a, struct tide_labels b);
+/* Compares two series in the order in which blocks store them: by metric name, job and instance,
+ * and then like tide_labels_cmp(). The series of a metric are then neighbours, and among them those
+ * of a scrape target, which share their timestamps. An absent label is an empty one. */
+int tide_series_cmp(struct tide_labels a, struct tide_labels b);
 /* Sorts pairs by name in place. */
 void tide_labels_sort(struct tide_label *pairs, size_t count);
 
