@@ -155,9 +155,9 @@ class Load:
         return f"sum(count_over_time({metric}[{self.span_s + 1}s]))"
 
 
-def programs(build):
-    """Returns the name, command and query parameters of each installed server. Prints the names of the others."""
-    everything = [
+def commands(build):
+    """Returns the name, command and query parameters of each server."""
+    return [
         ("tidemark", [os.path.join(build, "tidemark"), "run", "--data-dir", "{data}",
                       "--http-listen", "127.0.0.1:{port}"], {"nocache": "1"}),
         ("prometheus", ["prometheus", "--config.file={dir}/prometheus.yml", "--storage.tsdb.path={data}",
@@ -171,8 +171,12 @@ def programs(build):
                               "-search.maxSamplesPerQuery=100000000000", "-search.maxQueryDuration=300s",
                               "-http.connTimeout=1h", "-loggerLevel=WARN"], {"nocache": "1"}),
     ]
+
+
+def programs(build):
+    """Returns the commands() of the installed servers. Prints the names of the others."""
     found = []
-    for name, command, always in everything:
+    for name, command, always in commands(build):
         if shutil.which(command[0]) is None:
             print(f"{name}: not installed, skipped" + (" (--install-peers installs it)" if name != "tidemark" else
                                                        f" (no {command[0]}; build it with scripts/build.sh)"),

@@ -24,7 +24,7 @@ from tidemark import snappy, v1_series  # noqa: E402
 AT_ONCE = 60
 # Every 15th scrape is used, which gives an interval of 15 s.
 STRIDE = 15
-SETTLE_MAX_S = 300
+SETTLE_MAX_S = 3600
 
 
 # ---- Recording ----
