@@ -36,18 +36,21 @@ static enum tide_err shards_sort(struct tide_series_set *set)
     return err;
 }
 
-static void shards_fingerprints(const struct tide_series_set *set, size_t first, size_t count,
-                                uint64_t seed, uint64_t *out)
+static enum tide_err shards_hashes(struct tide_series_set *set, size_t first, size_t count,
+                                   uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
     const struct tide_joined *joined = (const struct tide_joined *)set;
+    enum tide_err err = TIDE_OK;
 
-    for (size_t done = 0, here; done < count; done += here) {
+    for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         size_t at = first + done;
-        const struct tide_series_set *part = joined->parts[tide_joined_part(joined, &at)];
+        struct tide_series_set *part = joined->parts[tide_joined_part(joined, &at)];
 
         here = part->count - at < count - done ? part->count - at : count - done;
-        part->ops->fingerprints(part, at, here, seed, out + done);
+        err = part->ops->hashes(part, at, here, seed, keys == NULL ? NULL : keys + done,
+                                fingerprints == NULL ? NULL : fingerprints + done);
     }
+    return err;
 }
 
 static const struct tide_series_set_ops shards_ops = {.labels = tide_joined_labels,
@@ -57,7 +60,7 @@ static const struct tide_series_set_ops shards_ops = {.labels = tide_joined_labe
                                                       .free = shards_free,
                                                       .order_key = shards_order_key,
                                                       .sort = shards_sort,
-                                                      .fingerprints = shards_fingerprints,
+                                                      .hashes = shards_hashes,
                                                       .count = tide_joined_count};
 
 enum tide_err tide__series_set_join(struct tide_series_set **parts, size_t part_count,

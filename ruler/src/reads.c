@@ -293,17 +293,17 @@ struct earlier_set {
 };
 
 /* Returns whether a series has the name and the labels that a rule gives its results. */
-static bool is_result(struct tide_series_set *set, size_t i, const struct tide__rule *rule)
+static bool is_result(struct tide_labels labels, const struct tide__rule *rule)
 {
-    const struct tide_slice metric = set->ops->label(set, i, TIDE_SLICE(TIDE_LABEL_METRIC));
+    const struct tide_slice metric = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC));
 
     if (rule->alerts)
         return tide_slice_starts(metric, TIDE_SLICE("ALERTS")) &&
-               tide_slice_eq(set->ops->label(set, i, TIDE_SLICE("alertname")), rule->name);
+               tide_slice_eq(tide_labels_get(labels, TIDE_SLICE("alertname")), rule->name);
     if (!tide_slice_eq(metric, rule->name))
         return false;
     for (size_t k = 0; k < rule->label_count; k++)
-        if (!tide_slice_eq(set->ops->label(set, i, rule->labels[k].name), rule->labels[k].text))
+        if (!tide_slice_eq(tide_labels_get(labels, rule->labels[k].name), rule->labels[k].text))
             return false;
     return true;
 }
@@ -316,12 +316,10 @@ static enum tide_err earlier_labels(struct tide_series_set *base, size_t i,
     return all->ops->labels(all, i, arena, out);
 }
 
-static struct tide_slice earlier_label(struct tide_series_set *base, size_t i,
-                                       struct tide_slice name)
+static enum tide_err earlier_label_values(struct tide_series_set *base, size_t first, size_t count,
+                                          struct tide_slice name, struct tide_slice *out)
 {
-    struct tide_series_set *all = ((struct earlier_set *)base)->all;
-
-    return all->ops->label(all, i, name);
+    return tide_series_label_values(((struct earlier_set *)base)->all, first, count, name, out);
 }
 
 static enum tide_err earlier_read(struct tide_series_set *base, size_t first, size_t count,
@@ -336,11 +334,13 @@ static enum tide_err earlier_read(struct tide_series_set *base, size_t first, si
 
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
         struct tide_series_samples *s = &batch->series[i];
+        struct tide_labels labels;
 
         if (s->count == 0 || s->times_ms[s->count - 1] != e->time_ms)
             continue;
-        for (size_t k = e->rule; k < e->group->rule_count; k++)
-            if (is_result(set->all, first + i, &e->group->rules[k])) {
+        err = set->all->ops->labels(set->all, first + i, batch->arena, &labels);
+        for (size_t k = e->rule; err == TIDE_OK && k < e->group->rule_count; k++)
+            if (is_result(labels, &e->group->rules[k])) {
                 s->count--;
                 break;
             }
@@ -356,8 +356,10 @@ static void earlier_free(struct tide_series_set *base)
     tide_mem_free(set);
 }
 
-static const struct tide_series_set_ops earlier_ops = {
-    .labels = earlier_labels, .label = earlier_label, .read = earlier_read, .free = earlier_free};
+static const struct tide_series_set_ops earlier_ops = {.labels = earlier_labels,
+                                                       .label_values = earlier_label_values,
+                                                       .read = earlier_read,
+                                                       .free = earlier_free};
 
 static enum tide_err earlier_select(void *context, const struct tide_select *select,
                                     struct tide_query_limits *limits, struct tide_series_set **out,

@@ -183,11 +183,15 @@ static enum tide_err part_labels(struct tide_series_set *set, size_t i, struct t
     return part->of->ops->labels(part->of, part->numbers[i], arena, out);
 }
 
-static struct tide_slice part_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+static enum tide_err part_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                       struct tide_slice name, struct tide_slice *out)
 {
     const struct part *part = (const struct part *)set;
+    enum tide_err err = TIDE_OK;
 
-    return part->of->ops->label(part->of, part->numbers[i], name);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = tide_series_label_values(part->of, part->numbers[first + i], 1, name, &out[i]);
+    return err;
 }
 
 static enum tide_err part_read(struct tide_series_set *set, size_t first, size_t count,
@@ -201,7 +205,7 @@ static enum tide_err part_read(struct tide_series_set *set, size_t first, size_t
 }
 
 static const struct tide_series_set_ops part_ops = {
-    .labels = part_labels, .label = part_label, .read = part_read};
+    .labels = part_labels, .label_values = part_label_values, .read = part_read};
 
 /* ---- Sending ---- */
 

@@ -65,8 +65,11 @@ static enum tide_err find_runs(struct adding *a)
         if (at == 0) {
             const size_t count = left < LOOKUP_SERIES ? left : LOOKUP_SERIES;
 
-            tide_series_label_values(a->set, i, count, TIDE_SLICE("job"), jobs);
-            tide_series_label_values(a->set, i, count, TIDE_SLICE("instance"), instances);
+            err = tide_series_label_values(a->set, i, count, TIDE_SLICE("job"), jobs);
+            if (err == TIDE_OK)
+                err = tide_series_label_values(a->set, i, count, TIDE_SLICE("instance"), instances);
+            if (err != TIDE_OK)
+                return err;
         }
         run = (struct run){jobs[at], instances[at], .first = i, .count = 1};
         if (a->run_count > 0 && same_target(&a->runs[a->run_count - 1], &run)) {

@@ -154,13 +154,23 @@ static void set_fingerprints(const struct tide_series_set *set, size_t first, si
     }
 }
 
+static enum tide_err set_hashes(struct tide_series_set *set, size_t first, size_t count,
+                                uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
+{
+    for (size_t i = 0; keys != NULL && i < count; i++)
+        keys[i] = set_order_key(set, first + i);
+    if (fingerprints != NULL)
+        set_fingerprints(set, first, count, seed, fingerprints);
+    return TIDE_OK;
+}
+
 static const struct tide_series_set_ops set_ops = {
     .labels = set_labels,
     .label = set_label,
     .read = set_read,
     .free = set_free,
     .order_key = set_order_key,
-    .fingerprints = set_fingerprints,
+    .hashes = set_hashes,
     .count = set_count,
 };
 

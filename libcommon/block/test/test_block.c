@@ -183,6 +183,14 @@ static const struct model_series *model_find(struct tide_slice job)
     return NULL;
 }
 
+static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    struct tide_slice value;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, name, &value), TIDE_OK);
+    return value;
+}
+
 static void read_and_compare(struct tide_block *block, int64_t mint_ms, int64_t maxt_ms,
                              size_t batch_count)
 {
@@ -208,8 +216,8 @@ static void read_and_compare(struct tide_block *block, int64_t mint_ms, int64_t 
         assert_int_equal(set->ops->count(set, first, count, mint_ms, maxt_ms, &most, NULL),
                          TIDE_OK);
         for (size_t i = 0; i < count; i++) {
-            compare(model_find(set->ops->label(set, first + i, TIDE_SLICE("job"))),
-                    &batch.series[i], mint_ms, maxt_ms);
+            compare(model_find(label_of(set, first + i, TIDE_SLICE("job"))), &batch.series[i],
+                    mint_ms, maxt_ms);
             assert_true(batch.series[i].count <= most.samples);
             assert_true(tide_samples_bytes(&batch.series[i]) <= most.bytes);
             most.samples -= batch.series[i].count;
@@ -328,7 +336,8 @@ static void test_block__keeps_the_fingerprints_of_its_series(void **unused)
     for (size_t k = 0; k < sizeof(seeds) / sizeof(seeds[0]); k++) {
         uint64_t fingerprints[SERIES];
 
-        set->ops->fingerprints(set, k, set->count - k, seeds[k], fingerprints);
+        assert_int_equal(set->ops->hashes(set, k, set->count - k, seeds[k], NULL, fingerprints),
+                         TIDE_OK);
         for (size_t i = k; i < set->count; i++) {
             struct tide_labels labels;
 
@@ -372,8 +381,7 @@ static void test_block__rows_of_reads_keep_what_they_say(void **unused)
             batch.times_kept = false;
             assert_int_equal(set->ops->read(set, i, 1, info.min_ms, info.max_ms, &batch), TIDE_OK);
             s = &batch.series[0];
-            compare(model_find(set->ops->label(set, i, TIDE_SLICE("job"))), s, info.min_ms,
-                    info.max_ms);
+            compare(model_find(label_of(set, i, TIDE_SLICE("job"))), s, info.min_ms, info.max_ms);
             if (!batch.times_kept) {
                 first_times = NULL;
                 continue;

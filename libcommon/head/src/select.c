@@ -41,12 +41,13 @@ static struct tide_slice set_label(struct tide_series_set *set, size_t i, struct
     return tide_index_label(set_of(set)->index, set_of(set)->refs.refs[i], name);
 }
 
-static void set_label_values(struct tide_series_set *set, size_t first, size_t count,
-                             struct tide_slice name, struct tide_slice *out)
+static enum tide_err set_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                      struct tide_slice name, struct tide_slice *out)
 {
     const struct set *s = set_of(set);
 
     tide_index_label_values(s->index, s->refs.refs + first, count, name, out);
+    return TIDE_OK;
 }
 
 static enum tide_err set_read(struct tide_series_set *set, size_t first, size_t count,
@@ -100,12 +101,16 @@ static enum tide_err set_sort(struct tide_series_set *set)
     return err;
 }
 
-static void set_fingerprints(const struct tide_series_set *set, size_t first, size_t count,
-                             uint64_t seed, uint64_t *out)
+static enum tide_err set_hashes(struct tide_series_set *set, size_t first, size_t count,
+                                uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
-    const struct set *s = (const struct set *)set;
+    const struct set *s = set_of(set);
 
-    tide_index_fingerprints(s->index, s->refs.refs + first, count, seed, out);
+    for (size_t i = 0; keys != NULL && i < count; i++)
+        keys[i] = set_order_key(set, first + i);
+    if (fingerprints != NULL)
+        tide_index_fingerprints(s->index, s->refs.refs + first, count, seed, fingerprints);
+    return TIDE_OK;
 }
 
 static const struct tide_series_set_ops set_ops = {
@@ -116,7 +121,7 @@ static const struct tide_series_set_ops set_ops = {
     .free = set_free,
     .order_key = set_order_key,
     .sort = set_sort,
-    .fingerprints = set_fingerprints,
+    .hashes = set_hashes,
     .count = set_count,
 };
 

@@ -66,16 +66,19 @@ struct tide_slice tide_joined_label(struct tide_series_set *set, size_t i, struc
     return part->ops->label(part, i, name);
 }
 
-void tide_joined_label_values(struct tide_series_set *set, size_t first, size_t count,
-                              struct tide_slice name, struct tide_slice *out)
+enum tide_err tide_joined_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                       struct tide_slice name, struct tide_slice *out)
 {
-    for (size_t done = 0, here; done < count; done += here) {
+    enum tide_err err = TIDE_OK;
+
+    for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         size_t at = first + done;
         struct tide_series_set *part = part_of(set, &at);
 
         here = part->count - at < count - done ? part->count - at : count - done;
-        tide_series_label_values(part, at, here, name, out + done);
+        err = tide_series_label_values(part, at, here, name, out + done);
     }
+    return err;
 }
 
 /* Reads series of several parts. Each part is read by itself, and the results are copied together.

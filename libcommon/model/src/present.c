@@ -69,9 +69,10 @@ enum tide_err tide_series_strings(struct tide_series_set *set, struct tide_slice
         if (i % CHECK_EVERY == 0)
             err = tide_query_check(limits);
         if (err == TIDE_OK && name.len > 0) {
-            const struct tide_slice value = set->ops->label(set, i, name);
+            struct tide_slice value = {NULL, 0};
 
-            more = value.len == 0 || sink(sink_context, value);
+            err = tide_series_label_values(set, i, 1, name, &value);
+            more = err != TIDE_OK || value.len == 0 || sink(sink_context, value);
         } else if (err == TIDE_OK) {
             tide_arena_reset(arena);
             err = set->ops->labels(set, i, arena, &labels);

@@ -106,15 +106,20 @@ static enum tide_err set_labels(struct tide_series_set *set, size_t i, struct ti
     return err == TIDE_OK ? add_tenant(*out, tenants->tenants[part], arena, out) : err;
 }
 
-static struct tide_slice set_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+static enum tide_err set_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                      struct tide_slice name, struct tide_slice *out)
 {
     const struct tenants_set *tenants = (const struct tenants_set *)set;
-    const size_t part = tide_joined_part(&tenants->joined, &i);
-    struct tide_series_set *inner = tenants->joined.parts[part];
 
-    if (tide_slice_eq(name, LABEL))
-        return tenants->tenants[part];
-    return inner->ops->label(inner, i, tide_slice_eq(name, FORMER_LABEL) ? LABEL : name);
+    if (!tide_slice_eq(name, LABEL))
+        return tide_joined_label_values(set, first, count,
+                                        tide_slice_eq(name, FORMER_LABEL) ? LABEL : name, out);
+    for (size_t i = 0; i < count; i++) {
+        size_t at = first + i;
+
+        out[i] = tenants->tenants[tide_joined_part(&tenants->joined, &at)];
+    }
+    return TIDE_OK;
 }
 
 static void set_free(struct tide_series_set *set)
@@ -126,7 +131,7 @@ static void set_free(struct tide_series_set *set)
 }
 
 static const struct tide_series_set_ops set_ops = {.labels = set_labels,
-                                                   .label = set_label,
+                                                   .label_values = set_label_values,
                                                    .read = tide_joined_read,
                                                    .free = set_free,
                                                    .count = tide_joined_count};

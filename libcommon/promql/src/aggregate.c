@@ -198,23 +198,26 @@ static enum tide_err finder_of(struct aggregation *agg, unsigned slot, struct gr
 }
 
 /* Gets the labels by which a batch is grouped, if they come from a source. */
-static void read_values(const struct aggregation *agg, struct group_finder *finder, size_t first,
-                        size_t count)
+static enum tide_err read_values(const struct aggregation *agg, struct group_finder *finder,
+                                 size_t first, size_t count)
 {
+    enum tide_err err = TIDE_OK;
+
     if (agg->stream->set == NULL || agg->expr->without)
-        return;
+        return TIDE_OK;
     finder->first = first;
     finder->known = SIZE_MAX;
-    for (size_t l = 0; l < agg->name_count; l++)
-        tide_series_label_values(agg->stream->set, first, count, agg->names[l],
-                                 finder->values + l * agg->stream->batch_series);
+    for (size_t l = 0; err == TIDE_OK && l < agg->name_count; l++)
+        err = tide_series_label_values(agg->stream->set, first, count, agg->names[l],
+                                       finder->values + l * agg->stream->batch_series);
+    return err;
 }
 
 static struct tide_slice value_of(const struct aggregation *agg, const struct group_finder *finder,
                                   size_t i, size_t l)
 {
     if (agg->stream->set == NULL)
-        return tide__stream_label(agg->stream, i, agg->names[l]);
+        return tide_labels_get(agg->stream->rows->rows[i].labels, agg->names[l]);
     return finder->values[l * agg->stream->batch_series + i - finder->first];
 }
 
@@ -437,6 +440,7 @@ static enum tide_err add_mixed(const struct aggregation *agg, const struct group
                                size_t at, const double *values, const uint64_t *present)
 {
     bool any = false;
+    struct tide_slice metric;
     enum tide_err err;
 
     tide_arena_reset(finder->labels); /* The label sets in it are no longer needed. */
@@ -458,9 +462,10 @@ static enum tide_err add_mixed(const struct aggregation *agg, const struct group
                           "ignored histogram in %s aggregation", tide_aggregate_text(agg->op));
         return TIDE_OK;
     }
-    if (!tide__native_add(&partial->cells[at], present, run->histograms,
-                          tide__stream_label(agg->stream, i, TIDE_SLICE(TIDE_LABEL_METRIC)),
-                          finder->labels))
+    err = tide__stream_metric(agg->stream, i, &metric);
+    if (err != TIDE_OK)
+        return err;
+    if (!tide__native_add(&partial->cells[at], present, run->histograms, metric, finder->labels))
         return tide__arena_no_memory(agg->eval, partial->arena);
     return tide__charge_arena(agg->eval, partial->arena, &partial->charged);
 }
@@ -474,9 +479,10 @@ static enum tide_err aggregate_batch(void *context, struct tide__batch_run *run)
 
     if (err == TIDE_OK)
         err = partial_for(agg, run, &partial);
+    if (err == TIDE_OK)
+        err = read_values(agg, finder, run->first, run->count);
     if (err != TIDE_OK)
         return err;
-    read_values(agg, finder, run->first, run->count);
     for (size_t k = 0; k < run->count; k++) {
         const double *values;
         const uint64_t *present;
@@ -586,9 +592,9 @@ static enum tide_err count_groups(struct aggregation *agg, const struct tide_exp
         uint32_t group;
 
         if (i % batch == 0)
-            read_values(agg, finder, i, set->count - i < batch ? set->count - i : batch);
-
-        err = group_of(agg, finder, i, &group);
+            err = read_values(agg, finder, i, set->count - i < batch ? set->count - i : batch);
+        if (err == TIDE_OK)
+            err = group_of(agg, finder, i, &group);
         if (err == TIDE_OK && i % 8192 == 0)
             err = tide__eval_check(eval);
     }

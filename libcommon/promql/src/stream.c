@@ -286,17 +286,19 @@ static bool is_counter_name(struct tide_slice name)
            tide_slice_ends(name, TIDE_SLICE("_bucket"));
 }
 
-static void check_counter(struct tide__stream *stream, size_t i)
+static enum tide_err check_counter(struct tide__stream *stream, size_t i)
 {
-    struct tide_slice name = tide__stream_label(stream, i, TIDE_SLICE(TIDE_LABEL_METRIC));
+    struct tide_slice name;
+    const enum tide_err err = tide__stream_metric(stream, i, &name);
 
     if (stream->counter_one_name)
         atomic_store_explicit(&stream->counter_check, false, memory_order_relaxed);
-    if (!is_counter_name(name))
+    if (err == TIDE_OK && !is_counter_name(name))
         tide__note_at(stream->eval, true, stream->counter_pos,
                       "metric might not be a counter, name does not end in "
                       "_total/_sum/_count/_bucket: \"%.*s\"",
                       TIDE_SLICE_ARGS(name));
+    return err;
 }
 
 static bool any_float(const uint64_t *present, const struct tide_histogram *const *picked,
@@ -358,6 +360,8 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     err = windows_of(stream, worker, s, &windows);
     if (err == TIDE_OK)
         err = scratch_for(worker, s->samples.count);
+    if (err == TIDE_OK)
+        err = tide__stream_metric(stream, run->first + k, &args.name);
     if (err != TIDE_OK)
         return err;
     args.windows = windows;
@@ -365,7 +369,6 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     args.histograms = s->samples.histograms;
     args.starts_ms = sees_starts(stream) ? s->samples.starts_ms : NULL;
     args.scratch = worker->scratch;
-    args.name = tide__stream_label(stream, run->first + k, TIDE_SLICE(TIDE_LABEL_METRIC));
     if (worker->tally != NULL)
         tide__tally_windows(worker->tally, windows, s->samples.histograms);
     if (stream->kind == TIDE__STREAM_RANGE) {
@@ -377,7 +380,9 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
         ok = err == TIDE_OK;
         if (ok && atomic_load_explicit(&stream->counter_check, memory_order_relaxed) &&
             any_float(out_present, picked, steps))
-            check_counter(stream, run->first + k);
+            err = check_counter(stream, run->first + k);
+        if (ok && err != TIDE_OK)
+            return err;
     } else if (stream->smoothed) {
         ok = tide__pick_smoothed_mixed(stream->eval, stream->counter_pos, &args);
     } else {
@@ -512,14 +517,15 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, double *o
         };
         if (s.samples.starts_ms != NULL && sees_starts(stream)) {
             args.starts_ms = s.samples.starts_ms;
-            args.name = tide__stream_label(stream, run->first + k, TIDE_SLICE(TIDE_LABEL_METRIC));
+            err = tide__stream_metric(stream, run->first + k, &args.name);
         }
-        err = tide__range_run(stream->function, floats_alone, &args);
+        if (err == TIDE_OK)
+            err = tide__range_run(stream->function, floats_alone, &args);
         if (err != TIDE_OK)
             return err;
         if (atomic_load_explicit(&stream->counter_check, memory_order_relaxed) &&
             tide__any_present(out_present, stream->grid->word_count))
-            check_counter(stream, run->first + k);
+            return check_counter(stream, run->first + k);
     } else if (stream->smoothed) {
         tide__pick_smoothed(windows, s.samples.values, out, out_present);
     } else if (stream->kind == TIDE__STREAM_TIMESTAMP) {
@@ -652,12 +658,13 @@ enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, double *ou
     return err;
 }
 
-struct tide_slice tide__stream_label(const struct tide__stream *stream, size_t i,
-                                     struct tide_slice name)
+enum tide_err tide__stream_metric(const struct tide__stream *stream, size_t i,
+                                  struct tide_slice *out)
 {
     if (stream->set != NULL)
-        return stream->set->ops->label(stream->set, i, name);
-    return tide_labels_get(stream->rows->rows[i].labels, name);
+        return tide_series_label_values(stream->set, i, 1, TIDE_SLICE(TIDE_LABEL_METRIC), out);
+    *out = tide_labels_get(stream->rows->rows[i].labels, TIDE_SLICE(TIDE_LABEL_METRIC));
+    return TIDE_OK;
 }
 
 bool tide__stream_drops_name(const struct tide__stream *stream, size_t i)

@@ -161,8 +161,9 @@ struct tide__batch_run {
 enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, double *out,
                                uint64_t *out_present, const double **values,
                                const uint64_t **present);
-struct tide_slice tide__stream_label(const struct tide__stream *stream, size_t i,
-                                     struct tide_slice name);
+/* Gets the metric name of series i. Errors: those of the set. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_metric(const struct tide__stream *stream, size_t i,
+                                                    struct tide_slice *out);
 bool tide__stream_drops_name(const struct tide__stream *stream, size_t i);
 /* Get the labels of series i. They are in `arena`, in the slot's arena, or in the stream's
  * source. */

@@ -87,14 +87,21 @@ static enum tide_err set_labels(struct tide_series_set *base, size_t i, struct t
     return part->local->set->ops->labels(part->local->set, at, arena, out);
 }
 
-static struct tide_slice set_label(struct tide_series_set *base, size_t i, struct tide_slice name)
+static enum tide_err set_label_values(struct tide_series_set *base, size_t first, size_t count,
+                                      struct tide_slice name, struct tide_slice *out)
 {
-    const struct part *part = part_of((struct set *)base, i);
-    const size_t at = part->first + (i - part->start);
+    enum tide_err err = TIDE_OK;
 
-    if (part->call != NULL)
-        return tide_label_table_value(&part->call->table, at, name);
-    return part->local->set->ops->label(part->local->set, at, name);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct part *part = part_of((struct set *)base, first + i);
+        const size_t at = part->first + (first + i - part->start);
+
+        if (part->call != NULL)
+            out[i] = tide_label_table_value(&part->call->table, at, name);
+        else
+            err = tide_series_label_values(part->local->set, at, 1, name, &out[i]);
+    }
+    return err;
 }
 
 /* ---- Asking for samples ---- */
@@ -501,8 +508,11 @@ static enum tide_err set_sort(struct tide_series_set *base)
     return err;
 }
 
-static const struct tide_series_set_ops set_ops = {
-    .labels = set_labels, .label = set_label, .read = set_read, .free = set_free, .sort = set_sort};
+static const struct tide_series_set_ops set_ops = {.labels = set_labels,
+                                                   .label_values = set_label_values,
+                                                   .read = set_read,
+                                                   .free = set_free,
+                                                   .sort = set_sort};
 
 /* Finds which series of a node belong to which shard. They stand in the order of shards, and the
  * upper bits of a series' identity name its shard. */

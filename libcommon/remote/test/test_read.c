@@ -122,6 +122,14 @@ static struct tide_select select_all(void)
     return (struct tide_select){.tenant = TIDE_SLICE("team"), .mint_ms = 0, .maxt_ms = 1000000};
 }
 
+static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    struct tide_slice value;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, name, &value), TIDE_OK);
+    return value;
+}
+
 /* ---- The same as here ---- */
 
 static void same_labels(struct tide_series_set *a, struct tide_series_set *b, size_t i,
@@ -132,9 +140,9 @@ static void same_labels(struct tide_series_set *a, struct tide_series_set *b, si
     assert_int_equal(a->ops->labels(a, i, arena, &x), TIDE_OK);
     assert_int_equal(b->ops->labels(b, i, arena, &y), TIDE_OK);
     assert_true(tide_labels_eq(x, y));
-    assert_true(tide_slice_eq(a->ops->label(a, i, TIDE_SLICE("job")),
-                              b->ops->label(b, i, TIDE_SLICE("job"))));
-    assert_int_equal(a->ops->label(a, i, TIDE_SLICE("none")).len, 0);
+    assert_true(
+        tide_slice_eq(label_of(a, i, TIDE_SLICE("job")), label_of(b, i, TIDE_SLICE("job"))));
+    assert_int_equal(label_of(a, i, TIDE_SLICE("none")).len, 0);
 }
 
 static void same_samples(const struct tide_series_samples *x, const struct tide_series_samples *y)

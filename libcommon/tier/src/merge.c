@@ -67,12 +67,18 @@ static enum tide_err merge_labels(struct tide_series_set *set, size_t i, struct 
     return part->ops->labels(part, home->index, arena, out);
 }
 
-static struct tide_slice merge_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+static enum tide_err merge_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                        struct tide_slice name, struct tide_slice *out)
 {
-    const struct tide__merge_home *home = &merge_of(set)->homes[i];
-    struct tide_series_set *part = merge_of(set)->parts[home->part].set;
+    enum tide_err err = TIDE_OK;
 
-    return part->ops->label(part, home->index, name);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct tide__merge_home *home = &merge_of(set)->homes[first + i];
+
+        err = tide_series_label_values(merge_of(set)->parts[home->part].set, home->index, 1, name,
+                                       &out[i]);
+    }
+    return err;
 }
 
 static enum tide_err merge_count(struct tide_series_set *set, size_t first, size_t count,
@@ -129,7 +135,7 @@ static uint32_t merge_order_key(const struct tide_series_set *set, size_t i)
 
 static const struct tide_series_set_ops merge_ops = {
     .labels = merge_labels,
-    .label = merge_label,
+    .label_values = merge_label_values,
     .read = tide__merge_read,
     .free = merge_free,
     .order_key = merge_order_key,
@@ -218,14 +224,12 @@ static enum tide_err keys_sort(struct build *b)
 
 static enum tide_err part_fingerprints(struct build *b, size_t part, size_t first, size_t count)
 {
-    const struct tide_series_set *set = b->merge->parts[part].set;
+    struct tide_series_set *set = b->merge->parts[part].set;
     uint64_t *out = b->fingerprints + b->starts[part] + first;
     enum tide_err err = TIDE_OK;
 
-    if (set->ops->fingerprints != NULL) {
-        set->ops->fingerprints(set, first, count, b->options->identity_seed, out);
-        return TIDE_OK;
-    }
+    if (set->ops->hashes != NULL)
+        return set->ops->hashes(set, first, count, b->options->identity_seed, NULL, out);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         struct tide_labels labels;
 
@@ -549,7 +553,7 @@ static enum tide_err listing_read(struct tide_series_set *set, size_t first, siz
 
 static const struct tide_series_set_ops listing_ops = {
     .labels = merge_labels,
-    .label = merge_label,
+    .label_values = merge_label_values,
     .read = listing_read,
     .free = merge_free,
     .order_key = merge_order_key,

@@ -107,19 +107,25 @@ static size_t time_find(const struct tide_series_samples *samples, int64_t at_ms
     return low;
 }
 
-static bool matches(struct reader *rd, size_t series, size_t tombstone)
+/* Sets rd->matched[tombstone], unless it is known. */
+static enum tide_err tombstone_match(struct reader *rd, size_t series, size_t tombstone)
 {
     const struct tide_tombstone *t = &rd->merge->tombstones[tombstone];
-    struct tide_series_set *set = &rd->merge->base;
+    bool matches = true;
 
-    if (rd->matched[tombstone] == NOT_ASKED) {
-        rd->matched[tombstone] = MATCHES;
-        for (size_t i = 0; i < t->matcher_count && rd->matched[tombstone] == MATCHES; i++)
-            if (!tide_matcher_match(&t->matchers[i],
-                                    set->ops->label(set, series, t->matchers[i].name)))
-                rd->matched[tombstone] = OTHER;
+    if (rd->matched[tombstone] != NOT_ASKED)
+        return TIDE_OK;
+    for (size_t i = 0; i < t->matcher_count && matches; i++) {
+        struct tide_slice value;
+        const enum tide_err err =
+            tide_series_label_values(&rd->merge->base, series, 1, t->matchers[i].name, &value);
+
+        if (err != TIDE_OK)
+            return err;
+        matches = tide_matcher_match(&t->matchers[i], value);
     }
-    return rd->matched[tombstone] == MATCHES;
+    rd->matched[tombstone] = matches ? MATCHES : OTHER;
+    return TIDE_OK;
 }
 
 /* Leaves out the samples from low to high - 1 that a tombstone hides, and keeps the rest in pieces.
@@ -172,7 +178,10 @@ static enum tide_err pieces_hide(struct reader *rd, const struct tide__merge_par
             size_t low, high;
 
             if (piece.count == 0 || piece.times_ms[0] > tombstone->max_ms ||
-                piece.times_ms[piece.count - 1] < tombstone->min_ms || !matches(rd, series, t))
+                piece.times_ms[piece.count - 1] < tombstone->min_ms)
+                continue;
+            err = tombstone_match(rd, series, t);
+            if (err != TIDE_OK || rd->matched[t] != MATCHES)
                 continue;
             low = time_find(&piece, tombstone->min_ms);
             high = tombstone->max_ms == INT64_MAX ? piece.count

@@ -29,11 +29,10 @@ static enum tide_err view_labels(struct tide_series_set *set, size_t i, struct t
     return inner->ops->labels(inner, i, arena, out);
 }
 
-static struct tide_slice view_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+static enum tide_err view_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                       struct tide_slice name, struct tide_slice *out)
 {
-    struct tide_series_set *inner = view_of(set)->inner;
-
-    return inner->ops->label(inner, i, name);
+    return tide_series_label_values(view_of(set)->inner, first, count, name, out);
 }
 
 static void view_free(struct tide_series_set *set)
@@ -51,12 +50,12 @@ static uint32_t view_order_key(const struct tide_series_set *set, size_t i)
     return inner->ops->order_key(inner, i);
 }
 
-static void view_fingerprints(const struct tide_series_set *set, size_t first, size_t count,
-                              uint64_t seed, uint64_t *out)
+static enum tide_err view_hashes(struct tide_series_set *set, size_t first, size_t count,
+                                 uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
-    const struct tide_series_set *inner = ((const struct view *)set)->inner;
+    struct tide_series_set *inner = view_of(set)->inner;
 
-    inner->ops->fingerprints(inner, first, count, seed, out);
+    return inner->ops->hashes(inner, first, count, seed, keys, fingerprints);
 }
 
 static enum tide_err view_new(const struct tide_series_set_ops *ops, struct tide_series_set *inner,
@@ -91,7 +90,7 @@ static enum tide_err make_read(struct tide_series_set *set, size_t first, size_t
 }
 
 static const struct tide_series_set_ops make_ops = {
-    .labels = view_labels, .label = view_label, .read = make_read, .free = view_free};
+    .labels = view_labels, .label_values = view_label_values, .read = make_read, .free = view_free};
 
 enum tide_err tide_rows_make(struct tide_series_set *samples, int64_t row_ms,
                              struct tide_series_set **out)
@@ -201,11 +200,11 @@ static enum tide_err lane_count(struct tide_series_set *set, size_t first, size_
 
 /* The sets of blocks have all of these functions. */
 static const struct tide_series_set_ops lane_ops = {.labels = view_labels,
-                                                    .label = view_label,
+                                                    .label_values = view_label_values,
                                                     .read = lane_read,
                                                     .free = view_free,
                                                     .order_key = view_order_key,
-                                                    .fingerprints = view_fingerprints,
+                                                    .hashes = view_hashes,
                                                     .count = lane_count};
 
 enum tide_err tide_rows_lane(struct tide_series_set *rows, enum tide_lane lane,

@@ -41,6 +41,14 @@ static struct tide_series_set *merge(struct tide_query_limits *limits,
     return merge_with(&options);
 }
 
+static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    struct tide_slice value;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, name, &value), TIDE_OK);
+    return value;
+}
+
 /* Which series of the world those of the set are; all that some part has, in order. */
 static void numbers_of(struct tide_series_set *set, size_t *numbers)
 {
@@ -58,7 +66,7 @@ static void numbers_of(struct tide_series_set *set, size_t *numbers)
         assert_true(n < set->count);
         assert_int_equal(set->ops->labels(set, n, arena, &labels), TIDE_OK);
         assert_true(tide_labels_eq(labels, world_labels(&world, i)));
-        assert_true(tide_slice_eq(set->ops->label(set, n, TIDE_SLICE("n")),
+        assert_true(tide_slice_eq(label_of(set, n, TIDE_SLICE("n")),
                                   tide_labels_get(labels, TIDE_SLICE("n"))));
         assert_int_equal(set->ops->order_key(set, n), world.keys[i]);
         numbers[n++] = i;

@@ -243,6 +243,14 @@ static struct tide_series_set *lanes_of(struct tide_block *const blocks[BLOCKS],
     return set;
 }
 
+static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    struct tide_slice value;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, name, &value), TIDE_OK);
+    return value;
+}
+
 /* ---- Tests ---- */
 
 /* Reads a window of a series of which some lanes are a set. */
@@ -251,7 +259,7 @@ static struct window read_window(struct tide_series_set *set, enum kind kind, in
 {
     size_t i = 0;
 
-    while (set->ops->label(set, i, TIDE_SLICE("__name__")).ptr[0] != 'a' + kind)
+    while (label_of(set, i, TIDE_SLICE("__name__")).ptr[0] != 'a' + kind)
         i++;
     assert_int_equal(set->ops->read(set, i, 1, from_ms + 1, to_ms, batch), TIDE_OK);
     return window_of(&batch->series[0], from_ms, to_ms);

@@ -202,6 +202,14 @@ static size_t number_of(struct tide_slice text)
     return 0;
 }
 
+static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    struct tide_slice value;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, name, &value), TIDE_OK);
+    return value;
+}
+
 /* Reads all that is selected, and compares; answers how many samples there were. */
 static uint64_t compare_set(struct tide_series_set *set, const struct tide_select *select)
 {
@@ -210,7 +218,7 @@ static uint64_t compare_set(struct tide_series_set *set, const struct tide_selec
     size_t before = 0;
 
     for (size_t i = 0; i < set->count; i++) {
-        const size_t number = number_of(set->ops->label(set, i, TIDE_SLICE("n")));
+        const size_t number = number_of(label_of(set, i, TIDE_SLICE("n")));
         struct plain_sample want[PARTS_MAX * 2];
         const size_t n = expected(&world, number, select->mint_ms, select->maxt_ms,
                                   recent.tombstones, recent.tombstone_count, want);
@@ -388,7 +396,7 @@ static void test_tier__long_rows_of_blocks_are_joined(void **state)
         size_t number, k = 0;
 
         assert_int_equal(set->ops->read(set, i, 1, mint_ms, INT64_MAX, &batch), TIDE_OK);
-        memcpy(name, set->ops->label(set, i, TIDE_SLICE("n")).ptr, 4);
+        memcpy(name, label_of(set, i, TIDE_SLICE("n")).ptr, 4);
         number = strtoul(name, NULL, 10);
         got = &batch.series[0];
         while (long_time_ms(number, k) < mint_ms)
@@ -641,7 +649,7 @@ static void test_tier__limits_hold_for_heads_and_blocks_together(void **state)
     select.limit = 5;
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(set->count, 5);
-    assert_int_equal(number_of(set->ops->label(set, 0, TIDE_SLICE("n"))), 0);
+    assert_int_equal(number_of(label_of(set, 0, TIDE_SLICE("n"))), 0);
     assert_int_equal(limits.series, 5);
     set->ops->free(set);
     select.limit = 0;

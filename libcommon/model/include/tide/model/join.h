@@ -26,8 +26,8 @@ size_t tide_joined_part(const struct tide_joined *joined, size_t *i);
 enum tide_err tide_joined_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
                                  struct tide_labels *out);
 struct tide_slice tide_joined_label(struct tide_series_set *set, size_t i, struct tide_slice name);
-void tide_joined_label_values(struct tide_series_set *set, size_t first, size_t count,
-                              struct tide_slice name, struct tide_slice *out);
+enum tide_err tide_joined_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                       struct tide_slice name, struct tide_slice *out);
 enum tide_err tide_joined_read(struct tide_series_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch);
 enum tide_err tide_joined_count(struct tide_series_set *set, size_t first, size_t count,

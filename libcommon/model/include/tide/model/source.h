@@ -191,13 +191,11 @@ struct tide_series_set_ops {
     /* Gets the label set of series i. It lives as long as the set or the arena. */
     enum tide_err (*labels)(struct tide_series_set *set, size_t i, struct tide_arena *arena,
                             struct tide_labels *out);
-    /* Returns the value of a label of series i, or an empty slice. The value lives as long as the
-     * set. This is fast enough for grouping. */
+    /* A set has one or both of the next two, and callers use tide_series_label_values(). `label`
+     * is for sets in memory, where getting a label cannot fail. */
     struct tide_slice (*label)(struct tide_series_set *set, size_t i, struct tide_slice name);
-    /* Gets these values for `count` series, beginning with `first`, in less time for each. NULL:
-     * callers use `label`. */
-    void (*label_values)(struct tide_series_set *set, size_t first, size_t count,
-                         struct tide_slice name, struct tide_slice *out);
+    enum tide_err (*label_values)(struct tide_series_set *set, size_t first, size_t count,
+                                  struct tide_slice name, struct tide_slice *out);
     /* Reads the samples with mint_ms <= time <= maxt_ms of `count` series, beginning with `first`,
      * into the batch. Counts the samples and checks the limits that were given to `select`. */
     enum tide_err (*read)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
@@ -209,10 +207,10 @@ struct tide_series_set_ops {
     /* Puts the series in this order, if they were selected in another one (tide_select.any_order).
      * Their numbers change. NULL: they are always in order. */
     enum tide_err (*sort)(struct tide_series_set *set);
-    /* Gets tide_labels_fingerprint() of `count` series, beginning with `first`. If NULL, callers
-     * compute it. */
-    void (*fingerprints)(const struct tide_series_set *set, size_t first, size_t count,
-                         uint64_t seed, uint64_t *out);
+    /* Gets the order keys and tide_labels_fingerprint() of `count` series, beginning with `first`.
+     * Either array may be NULL. If the function is NULL, callers compute both from the labels. */
+    enum tide_err (*hashes)(struct tide_series_set *set, size_t first, size_t count, uint64_t seed,
+                            uint32_t *keys, uint64_t *fingerprints);
     /* Adds to *size what `read` would return at most for the same series and times. It decodes no
      * values. If NULL, the set cannot tell. */
     enum tide_err (*count)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
@@ -223,17 +221,25 @@ struct tide_series_set {
     size_t count;
 };
 
-/* Calls label_values, or `label` for each series. */
-static inline void tide_series_label_values(struct tide_series_set *set, size_t first, size_t count,
-                                            struct tide_slice name, struct tide_slice *out)
+/* Gets the value of one label for `count` series, beginning with `first`: an empty slice for those
+ * without it. The values live as long as the set. With many series in a call, this is fast enough
+ * for grouping. Errors: those of `read`, because labels may have to be read from a block. */
+TIDE_CHECK_RESULT static inline enum tide_err tide_series_label_values(struct tide_series_set *set,
+                                                                       size_t first, size_t count,
+                                                                       struct tide_slice name,
+                                                                       struct tide_slice *out)
 {
-    if (set->ops->label_values != NULL) {
-        set->ops->label_values(set, first, count, name, out);
-        return;
-    }
+    if (set->ops->label_values != NULL)
+        return set->ops->label_values(set, first, count, name, out);
     for (size_t i = 0; i < count; i++)
         out[i] = set->ops->label(set, first + i, name);
+    return TIDE_OK;
 }
+
+/* A range of order keys (the top 32 bits of identities), both ends inclusive. */
+struct tide_hash_range {
+    uint32_t first, last;
+};
 
 struct tide_select {
     struct tide_slice tenant;
@@ -252,6 +258,8 @@ struct tide_select {
     /* Restricts the selection to these shards. NULL means all. Unknown shards are ignored. */
     const uint32_t *shards;
     size_t shard_count;
+    /* Restricts a selection in a block, which may hold more than one shard. NULL means all. */
+    const struct tide_hash_range *hashes;
     /* Receives the blocks that have samples between mint_ms and maxt_ms, because the source itself
      * reads only heads. Heads and blocks are those of one moment. If samples move to a block later,
      * reads of the set fail with TIDE_ERR_UNAVAILABLE, and the caller must select again. NULL if
