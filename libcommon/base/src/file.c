@@ -266,9 +266,13 @@ static enum tide_err make_dir(const char *path, struct tide_diag *diag)
 enum tide_err tide_file_mkdirs(const char *path, struct tide_diag *diag)
 {
     size_t len = strlen(path);
-    char *copy = path_copy(path, len, "");
+    struct stat info;
+    char *copy;
     enum tide_err err = TIDE_OK;
 
+    if (stat(path, &info) == 0 && S_ISDIR(info.st_mode))
+        return TIDE_OK;
+    copy = path_copy(path, len, "");
     if (copy == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 1; i < len && err == TIDE_OK; i++) {

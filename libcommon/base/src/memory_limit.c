@@ -1,4 +1,4 @@
-/* Finds the memory limits of control groups. /proc/self/cgroup names the group of this process;
+/* Finds the limits of control groups. /proc/self/cgroup names the group of this process;
  * /proc/self/mountinfo says where groups are mounted. In a container, the mount may begin at the
  * container's own group. Source: cgroups(7), proc(5), Documentation/admin-guide/cgroup-v2.rst of
  * Linux. */
@@ -17,9 +17,10 @@
 #define TEXT_BYTES_MAX ((size_t)1 << 20)
 #define FIELDS_MAX 16u
 
-/* The memory controller of one version of control groups. */
+/* A controller of one version of control groups. */
 struct controller {
-    const char *file; /* Name of the file with the limit, in each group's folder. */
+    struct tide_slice name;
+    uint64_t (*limit_in)(const char *folder); /* Returns a group's limit, or UINT64_MAX. */
     struct tide_slice type;
     struct tide_slice group;       /* Group of this process, from /proc/self/cgroup. */
     struct tide_slice root, mount; /* The group that is mounted, and the path it is mounted at. */
@@ -65,7 +66,7 @@ static void find_groups(struct tide_slice text, struct controller *v1, struct co
             continue;
         if (line.ptr[0] == ':') {
             v2->group = (struct tide_slice){line.ptr + 1, line.len - 1};
-        } else if (next(&line, ':', &controllers) && lists(controllers, TIDE_SLICE("memory"))) {
+        } else if (next(&line, ':', &controllers) && lists(controllers, v1->name)) {
             v1->group = line;
         }
     }
@@ -87,8 +88,7 @@ static void find_mount(struct tide_slice text, struct controller *c)
             count++;
         }
         if (dash < 5 || dash + 3 >= count || !tide_slice_eq(fields[dash + 1], c->type) ||
-            (tide_slice_eq(c->type, TIDE_SLICE("cgroup")) &&
-             !lists(fields[dash + 3], TIDE_SLICE("memory"))))
+            (tide_slice_eq(c->type, TIDE_SLICE("cgroup")) && !lists(fields[dash + 3], c->name)))
             continue;
         c->root = fields[3];
         c->mount = fields[4];
@@ -96,23 +96,56 @@ static void find_mount(struct tide_slice text, struct controller *c)
     }
 }
 
-static uint64_t limit_in(const char *folder, const char *file)
+/* Returns the word at a place of a file's first line, or UINT64_MAX if it is no positive number.
+ * "max" and -1 say that there is no limit. */
+static uint64_t number_in(const char *folder, const char *file, unsigned place)
 {
     char path[PATH_BYTES + 64];
     struct tide_buf text = {0};
-    struct tide_slice rest, line;
+    struct tide_slice rest, line, word = {NULL, 0};
     uint64_t limit = UINT64_MAX;
     int64_t number;
 
     snprintf(path, sizeof(path), "%s/%s", folder, file);
     if (tide_file_read(path, 64, &text, NULL) == TIDE_OK) {
+        bool found;
+
         rest = tide_buf_view(&text);
-        /* "max" is not a number: there is no limit. */
-        if (next(&rest, '\n', &line) && tide_number_parse_i64(line, &number) && number > 0)
+        found = next(&rest, '\n', &line);
+        for (unsigned i = 0; found && i <= place; i++)
+            found = next(&line, ' ', &word);
+        if (found && tide_number_parse_i64(word, &number) && number > 0)
             limit = (uint64_t)number;
     }
     tide_buf_deinit(&text);
     return limit;
+}
+
+static uint64_t memory_v1(const char *folder)
+{
+    return number_in(folder, "memory.limit_in_bytes", 0);
+}
+
+static uint64_t memory_v2(const char *folder)
+{
+    return number_in(folder, "memory.max", 0);
+}
+
+static uint64_t cores_of(uint64_t quota_us, uint64_t period_us)
+{
+    return quota_us == UINT64_MAX || period_us == UINT64_MAX ? UINT64_MAX
+                                                             : (quota_us - 1) / period_us + 1;
+}
+
+static uint64_t cpu_v1(const char *folder)
+{
+    return cores_of(number_in(folder, "cpu.cfs_quota_us", 0),
+                    number_in(folder, "cpu.cfs_period_us", 0));
+}
+
+static uint64_t cpu_v2(const char *folder)
+{
+    return cores_of(number_in(folder, "cpu.max", 0), number_in(folder, "cpu.max", 1));
 }
 
 /* Returns the smallest limit of the process's group and of its visible parents. */
@@ -135,7 +168,7 @@ static uint64_t limit_of(const char *root, const struct controller *c)
 
         snprintf(folder, sizeof(folder), "%s%.*s%.*s", root, TIDE_SLICE_ARGS(c->mount),
                  TIDE_SLICE_ARGS(group));
-        here = limit_in(folder, c->file);
+        here = c->limit_in(folder);
         limit = here < limit ? here : limit;
         if (group.len == 0)
             return limit;
@@ -172,26 +205,39 @@ uint64_t tide_address_space_limit(void)
                : (uint64_t)limit.rlim_cur;
 }
 
-uint64_t tide_memory_limit(const char *root)
+/* Returns the smallest limit of a controller in both versions. */
+static uint64_t group_limit(const char *root, const char *name, uint64_t (*in_v1)(const char *),
+                            uint64_t (*in_v2)(const char *))
 {
-    struct controller v1 = {.file = "memory.limit_in_bytes", .type = TIDE_SLICE("cgroup")};
-    struct controller v2 = {.file = "memory.max", .type = TIDE_SLICE("cgroup2")};
+    struct controller v1 = {
+        .name = tide_slice_str(name), .limit_in = in_v1, .type = TIDE_SLICE("cgroup")};
+    struct controller v2 = {.name = v1.name, .limit_in = in_v2, .type = TIDE_SLICE("cgroup2")};
     struct tide_buf groups = {0}, mounts = {0};
-    uint64_t limit = machine_bytes(), of_group;
+    uint64_t of_v1, of_v2;
 
     read_proc(root, "cgroup", &groups);
     read_proc(root, "mountinfo", &mounts);
     find_groups(tide_buf_view(&groups), &v1, &v2);
     find_mount(tide_buf_view(&mounts), &v1);
     find_mount(tide_buf_view(&mounts), &v2);
-    of_group = limit_of(root, &v1);
-    limit = of_group < limit ? of_group : limit;
-    of_group = limit_of(root, &v2);
-    limit = of_group < limit ? of_group : limit;
-    limit = tide_address_space_limit() < limit ? tide_address_space_limit() : limit;
+    of_v1 = limit_of(root, &v1);
+    of_v2 = limit_of(root, &v2);
     tide_buf_deinit(&groups);
     tide_buf_deinit(&mounts);
-    return limit;
+    return of_v1 < of_v2 ? of_v1 : of_v2;
+}
+
+uint64_t tide_memory_limit(const char *root)
+{
+    const uint64_t of_group = group_limit(root, "memory", memory_v1, memory_v2);
+    const uint64_t limit = of_group < machine_bytes() ? of_group : machine_bytes();
+
+    return tide_address_space_limit() < limit ? tide_address_space_limit() : limit;
+}
+
+uint64_t tide_cpu_quota(const char *root)
+{
+    return group_limit(root, "cpu", cpu_v1, cpu_v2);
 }
 
 /* Returns the descriptor of /proc/self/statm, or -1. */

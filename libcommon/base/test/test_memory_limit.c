@@ -22,6 +22,7 @@ struct file {
 };
 
 static char root[64];
+static uint64_t cpu_quota; /* That of the last call of limit_with(). */
 
 static void put(const struct file *file)
 {
@@ -49,6 +50,7 @@ static uint64_t limit_with(const struct file *files, size_t count)
     for (size_t i = 0; i < count; i++)
         put(&files[i]);
     limit = tide_memory_limit(root);
+    cpu_quota = tide_cpu_quota(root);
     snprintf(command, sizeof(command), "rm -r %s", root);
     assert_int_equal(system(command), 0);
     return limit;
@@ -122,6 +124,23 @@ static void test_memory_limit__knows_a_mount_that_begins_at_our_group(void **sta
                      70 * MIB);
 }
 
+static void test_memory_limit__knows_the_cpu_quota(void **state)
+{
+    (void)state;
+    LIMIT_WITH(MOUNT_V2, {"/proc/self/cgroup", "0::/a/b\n"},
+               {"/sys/fs/cgroup/a/b/cpu.max", "max 100000\n"},
+               {"/sys/fs/cgroup/a/cpu.max", "250000 100000\n"});
+    assert_int_equal(cpu_quota, 3);
+    LIMIT_WITH(MOUNT_V1, {"/proc/self/cgroup", "5:cpu,cpuacct:/x\n4:memory:/y\n"},
+               {"/sys/fs/cgroup/cpu/x/cpu.cfs_quota_us", "100000\n"},
+               {"/sys/fs/cgroup/cpu/x/cpu.cfs_period_us", "50000\n"},
+               {"/sys/fs/cgroup/cpu/cpu.cfs_quota_us", "-1\n"},
+               {"/sys/fs/cgroup/cpu/cpu.cfs_period_us", "100000\n"});
+    assert_int_equal(cpu_quota, 2);
+    limit_with(NULL, 0);
+    assert_int_equal(cpu_quota, UINT64_MAX);
+}
+
 static void test_memory_limit__takes_nonsense_for_none(void **state)
 {
     (void)state;
@@ -154,6 +173,7 @@ int main(void)
         cmocka_unit_test(test_memory_limit__is_that_of_a_group_above_when_it_is_less),
         cmocka_unit_test(test_memory_limit__knows_version_1),
         cmocka_unit_test(test_memory_limit__knows_a_mount_that_begins_at_our_group),
+        cmocka_unit_test(test_memory_limit__knows_the_cpu_quota),
         cmocka_unit_test(test_memory_limit__takes_nonsense_for_none),
         cmocka_unit_test(test_memory_limit__use_follows_the_process),
     };

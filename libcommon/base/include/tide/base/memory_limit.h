@@ -1,4 +1,4 @@
-/* The memory limits that the system sets for this process, and how much it uses. */
+/* The limits that the system sets for this process, and how much memory it uses. */
 #ifndef TIDE_BASE_MEMORY_LIMIT_H
 #define TIDE_BASE_MEMORY_LIMIT_H
 
@@ -11,6 +11,9 @@ uint64_t tide_memory_limit(const char *root);
 /* Returns the limit of the process's address space (ulimit -v, LimitAS=) in bytes, or UINT64_MAX if
  * there is none. Reserved address space counts towards it even if it is never used. */
 uint64_t tide_address_space_limit(void);
+/* Returns the CPU quota of the process's control group and its parents in cores, rounded up, or
+ * UINT64_MAX if there is none. root is as for tide_memory_limit(). */
+uint64_t tide_cpu_quota(const char *root);
 
 /* In bytes. */
 struct tide_memory_use {
