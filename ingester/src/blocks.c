@@ -89,11 +89,26 @@ bool tide__blocks_has(const struct blocks *blocks, struct tide_slice name)
     return tide__blocks_find(blocks, name) != NULL;
 }
 
-bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenant, uint64_t index)
+/* Gets the places of the tenant's blocks around a place. Names begin with the tenant, so its blocks
+ * stand together, and a change takes no longer with thousands of other tenants. */
+static void tenant_places(const struct blocks *blocks, struct tide_slice tenant, size_t at,
+                          size_t *first, size_t *end)
 {
-    for (size_t i = 0; i < blocks->count; i++)
-        if (blocks->list[i]->entry.index == index &&
-            tide_slice_eq(blocks->list[i]->entry.tenant, tenant))
+    *first = *end = at;
+    while (*first > 0 && tide_slice_eq(blocks->list[*first - 1]->entry.tenant, tenant))
+        --*first;
+    while (*end < blocks->count && tide_slice_eq(blocks->list[*end]->entry.tenant, tenant))
+        ++*end;
+}
+
+bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenant,
+                            struct tide_slice name, uint64_t index)
+{
+    size_t first, end;
+
+    tenant_places(blocks, tenant, place_of(blocks, name), &first, &end);
+    for (size_t i = first; i < end; i++)
+        if (blocks->list[i]->entry.index == index)
             return true;
     return false;
 }
@@ -157,10 +172,14 @@ static bool is_made_of(const struct tide_block_entry *rows, const struct tide_bl
 void tide__blocks_tell_replaced(const struct blocks *blocks, struct tide_slice name,
                                 const struct tide_catalog_sink *sink)
 {
-    const struct tide_block_entry *gone = tide__blocks_find(blocks, name);
+    const size_t at = place_of(blocks, name);
+    size_t first, end;
 
-    for (size_t i = 0; gone != NULL && i < blocks->count; i++)
-        if (&blocks->list[i]->entry == gone || is_made_of(&blocks->list[i]->entry, gone))
+    if (!is_at(blocks, at, name))
+        return;
+    tenant_places(blocks, blocks->list[at]->entry.tenant, at, &first, &end);
+    for (size_t i = first; i < end; i++)
+        if (i == at || is_made_of(&blocks->list[i]->entry, &blocks->list[at]->entry))
             sink->block(sink->context, &blocks->list[i]->entry);
 }
 
@@ -168,12 +187,13 @@ void tide__blocks_replace(struct blocks *blocks, struct tide_slice name)
 {
     const size_t at = place_of(blocks, name);
     struct block *gone;
-    size_t kept = 0;
+    size_t kept, end;
 
     if (!is_at(blocks, at, name))
         return;
     gone = blocks->list[at];
-    for (size_t i = 0; i < blocks->count; i++) {
+    tenant_places(blocks, gone->entry.tenant, at, &kept, &end);
+    for (size_t i = kept; i < end; i++) {
         if (i == at)
             continue;
         if (is_made_of(&blocks->list[i]->entry, &gone->entry))
@@ -181,17 +201,21 @@ void tide__blocks_replace(struct blocks *blocks, struct tide_slice name)
         else
             blocks->list[kept++] = blocks->list[i];
     }
-    blocks->count = kept;
+    memmove(&blocks->list[kept], &blocks->list[end],
+            (blocks->count - end) * sizeof(struct block *));
+    blocks->count -= end - kept;
     block_free(blocks, gone);
 }
 
 void tide__blocks_renew(struct blocks *blocks, struct tide_slice name, uint64_t index)
 {
     const size_t at = place_of(blocks, name);
+    size_t first, end;
 
     if (!is_at(blocks, at, name))
         return;
-    for (size_t i = 0; i < blocks->count; i++)
+    tenant_places(blocks, blocks->list[at]->entry.tenant, at, &first, &end);
+    for (size_t i = first; i < end; i++)
         if (is_made_of(&blocks->list[i]->entry, &blocks->list[at]->entry))
             blocks->list[i]->entry.index = index;
     blocks->list[at]->entry.index = index;

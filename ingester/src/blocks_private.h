@@ -52,8 +52,10 @@ const struct tide_block_entry *tide__blocks_at(const struct blocks *blocks, size
 const struct tide_block_entry *tide__blocks_find(const struct blocks *blocks,
                                                  struct tide_slice name);
 bool tide__blocks_has(const struct blocks *blocks, struct tide_slice name);
-/* Returns whether a block of the tenant has this index. */
-bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenant, uint64_t index);
+/* Returns whether a block of the tenant has this index. `name` is any name that a block of the
+ * tenant could have. */
+bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenant,
+                            struct tide_slice name, uint64_t index);
 /* Removes a block that is being replaced, and the rows that were made of its samples. */
 void tide__blocks_replace(struct blocks *blocks, struct tide_slice name);
 /* Gives sink the blocks that tide__blocks_replace() would remove. */

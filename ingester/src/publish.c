@@ -455,7 +455,7 @@ enum tide_err tide__apply_replace(struct shard *shard, const Store__Replace *cha
     err = tide__blocks_change(&state->blocks, shard->id, change);
     pthread_rwlock_unlock(&state->tenants_lock);
     tide__blocks_note_change(shard);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && change->n_with == 0)
         tide__state_sweep(state); /* Merging may have left nothing of a tenant. */
     if (err == TIDE_ERR_BUSY || err == TIDE_ERR_LIMIT)
         *outcome = err;

@@ -44,7 +44,7 @@ static enum tide_err check_index(const struct blocks *blocks, const Store__Repla
     }
     return change->n_with > 0 &&
                    tide__blocks_use_index(blocks, tide_proto_slice(change->with[0]->tenant),
-                                          change->seen)
+                                          tide_proto_slice(change->with[0]->name), change->seen)
                ? TIDE_ERR_BUSY
                : TIDE_OK;
 }

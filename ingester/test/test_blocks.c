@@ -233,7 +233,9 @@ static void merge_begin(struct model *m, struct merge *merge)
 /* Returns whether the change must be made: its blocks are there, and no other has its index. */
 static bool is_due(const struct model *m, const struct merge *merge, const Store__Replace *change)
 {
-    bool due = change->n_with == 0 || !tide__blocks_use_index(&m->blocks, TENANT, merge->seen);
+    bool due = change->n_with == 0 ||
+               !tide__blocks_use_index(&m->blocks, TENANT, tide_proto_slice(change->with[0]->name),
+                                       merge->seen);
 
     for (size_t i = 0; i < change->n_names; i++)
         due = due && tide__blocks_has(&m->blocks, tide_proto_slice(change->names[i]));
