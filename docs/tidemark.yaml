@@ -143,7 +143,8 @@ blocks:
                                  # If you change it, blocks are copied into the new store (operations.md, "Changing the store")
   after: 1h                      # samples leave memory this long after the end of their two-hour partition
   cache_bytes_max: 256MiB        # for this process: pages of blocks that queries have read
-  # merge_bytes_per_s: 4MiB      # for this process: limits the speed of merges; default: as fast as one thread can, about 10 MiB
+  # compaction_concurrency: 2    # for this process: shards that are compacted at a time, up to 16; default: the number of cores, or half of a CPU quota
+  # merge_bytes_per_s: 4MiB      # for this process: limits the speed of all merges together; default: no limit
   downsample: false              # adds rows of 5 minutes and of an hour to each fortnight of samples
   # retention_5m: 2y             # how long these rows are kept; default: like samples; 0 means no limit
   # retention_1h: 10y

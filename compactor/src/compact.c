@@ -169,16 +169,14 @@ static void tombstone_add(struct compaction *c, const struct tide_tombstone *t)
 
 static enum tide_err tombstones_take(struct compaction *c)
 {
-    const struct tide__survey *survey = c->survey;
+    const struct tide__job *job = c->job;
     const size_t each = c->row_ms == 0 ? 1 : TIDE_LANES;
 
-    c->tombstones = tide_mem_array(survey->tombstone_count * each, sizeof(*c->tombstones));
+    c->tombstones = tide_mem_array(job->tombstone_count * each, sizeof(*c->tombstones));
     if (c->tombstones == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < survey->tombstone_count; i++) {
-        if (tide_slice_eq(survey->tombstones[i].tombstone.tenant, c->entries[0]->tenant))
-            tombstone_add(c, &survey->tombstones[i].tombstone);
-    }
+    for (size_t i = 0; i < job->tombstone_count; i++)
+        tombstone_add(c, &job->tombstones[i].tombstone);
     return TIDE_OK;
 }
 
@@ -231,11 +229,10 @@ static enum tide_err find_deleted(struct compaction *c, bool *out)
  * those that leave rows as they are. */
 static bool has_deletion(const struct compaction *c)
 {
-    for (size_t i = 0; i < c->survey->tombstone_count; i++) {
-        const struct tide_tombstone *t = &c->survey->tombstones[i].tombstone;
+    for (size_t i = 0; i < c->job->tombstone_count; i++) {
+        const struct tide_tombstone *t = &c->job->tombstones[i].tombstone;
 
-        if (!tide_tombstone_stands(t) && t->index > c->entries[0]->index &&
-            tide_slice_eq(t->tenant, c->entries[0]->tenant))
+        if (!tide_tombstone_stands(t) && t->index > c->entries[0]->index)
             return true;
     }
     return false;

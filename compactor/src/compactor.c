@@ -1,7 +1,7 @@
-/* The compactor's threads. Each takes a free shard, checks its blocks, does one merge and releases
- * the shard. The shard that has been due longest is next. There is one thread more than merges may
- * run, because a merge may take an hour. The extra thread keeps checking shards, which also tells
- * their owners that the shards are being served. */
+/* The compactor's threads. Each takes a free shard, checks its blocks, runs one turn of its jobs
+ * (schedule.c) and releases the shard. The shard that has been due longest is next. There is one
+ * thread more than turns may run, because a merge may take an hour. The extra thread keeps checking
+ * shards, which also tells their owners that the shards are being served. */
 #include "compactor_private.h"
 
 #include "tide/base/clock.h"
@@ -29,23 +29,15 @@
 /* Delay after an error of the catalog. It doubles with each further error. */
 #define ERROR_WAIT_MS 100
 #define ERROR_DOUBLINGS_MAX 8u
-/* Prefix of temporary files. No other files in the directory have it. */
-#define TEMP_PREFIX "merge-"
+/* Merges run at the same time only if each has this much memory: large ones, and small ones. */
+#define MERGE_MEMORY_BYTES_MIN ((uint64_t)64 << 20)
+#define SMALL_MEMORY_BYTES_MIN ((uint64_t)4 << 20)
 
 /* ---- One shard ---- */
 
-static struct tide_slice job_tenant(const struct tide__shard *shard)
+void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum tide_err err,
+                              const struct tide_diag *diag)
 {
-    return shard->survey.blocks[shard->work.job.blocks[0]].entry.tenant;
-}
-
-/* Schedules the next check after a failed merge (is_failure), or after the catalog returned an
- * error or rejected the merge. Keeps the error for tide_compactor_run_all(); the error of a merge
- * has priority. */
-static void look_again(struct tide_compactor *c, struct tide__shard *shard, bool is_failure,
-                       enum tide_err err, const struct tide_diag *diag)
-{
-    pthread_mutex_lock(&c->lock);
     shard->next_ms =
         tide_clock_mono_ms() + ((int64_t)ERROR_WAIT_MS << (is_failure ? 0 : shard->errors));
     /* Failed blocks have their own delay. */
@@ -55,7 +47,6 @@ static void look_again(struct tide_compactor *c, struct tide__shard *shard, bool
         shard->failure = err;
         shard->failure_text = *diag;
     }
-    pthread_mutex_unlock(&c->lock);
 }
 
 /* Returns how long a shard without work is left alone. A compactor in a process of its own always
@@ -137,8 +128,13 @@ static enum tide_err look(struct tide_compactor *c, struct tide__shard *shard,
         err = tide__survey_plan(&shard->survey, &c->options, &options,
                                 options.all ? shard->until : UINT64_MAX, &shard->work);
     if (err != TIDE_OK)
-        shard->work.merges = shard->work.bytes = 0;
+        tide__work_deinit(&shard->work);
     pthread_mutex_lock(&c->lock);
+    shard->stored_bytes = shard->survey.bytes;
+    if (shard->work.job_count == 0 && shard->ticket != 0) {
+        shard->ticket = 0;
+        tide_worker_wake(c->threads); /* The next shard in the queue may begin. */
+    }
     shard->waiting_merges = shard->work.merges;
     shard->waiting_bytes = shard->work.bytes;
     tide__status_waiting_locked(c);
@@ -146,71 +142,7 @@ static enum tide_err look(struct tide_compactor *c, struct tide__shard *shard,
     return err;
 }
 
-static void merge(struct tide_compactor *c, struct tide__shard *shard, struct tide__worker *worker)
-{
-    const struct tide__job *job = &shard->work.job;
-    struct tide__compacted made;
-    struct tide_diag diag = {""};
-    enum tide_err err;
-
-    tide__status_begin(worker, shard);
-    err = tide__compact(&c->shop, &shard->survey, job, worker->path, &worker->limits,
-                        &worker->bytes_read, &made, &diag);
-    tide__status_end(worker, &made, err);
-    if (err == TIDE_OK)
-        tide__survey_merged(&shard->survey, job, made.made, made.count);
-    if (err == TIDE_END)
-        tide__survey_searched(&shard->survey, job);
-    tide_mem_free(made.made);
-    if (err != TIDE_OK && err != TIDE_END && err != TIDE_ERR_CANCELED) {
-        tide_diag_set(&diag, "%s", tide_err_text(err));
-        if (err != TIDE_ERR_BUSY || !made.decided)
-            tide__status_failure(c, shard->number, job_tenant(shard), diag.text);
-        if (!made.decided)
-            tide__survey_failed(&shard->survey, job, made.bad, tide_clock_mono_ms());
-        look_again(c, shard, !made.decided, err, &diag);
-        return;
-    }
-    pthread_mutex_lock(&c->lock);
-    shard->next_ms = tide_clock_mono_ms(); /* Other due shards come first. */
-    shard->errors = 0;
-    pthread_mutex_unlock(&c->lock);
-}
-
-/* Returns true if another merge may start. Otherwise the shard is checked again when a merge
- * ends. */
-static bool merge_begin(struct tide_compactor *c, struct tide__shard *shard)
-{
-    bool may;
-
-    pthread_mutex_lock(&c->lock);
-    may = c->merging < c->options.threads;
-    c->merging += may;
-    shard->put_off = !may;
-    if (!may) {
-        shard->put_off_ms = tide_clock_mono_ms();
-        shard->next_ms = shard->put_off_ms + LOOK_MS;
-    }
-    pthread_mutex_unlock(&c->lock);
-    return may;
-}
-
-static void merge_end(struct tide_compactor *c)
-{
-    pthread_mutex_lock(&c->lock);
-    c->merging--;
-    for (uint32_t i = 0; i < c->shard_count; i++) {
-        struct tide__shard *shard = &c->shards[i];
-
-        if (shard->put_off)
-            shard->next_ms = shard->put_off_ms;
-        shard->put_off = false;
-    }
-    pthread_mutex_unlock(&c->lock);
-    tide_worker_wake(c->threads);
-}
-
-static void visit(struct tide_compactor *c, struct tide__shard *shard, struct tide__worker *worker)
+static void visit(struct tide_compactor *c, struct tide__shard *shard)
 {
     struct tide_diag diag = {""};
     enum tide_err err = look(c, shard, &diag);
@@ -220,12 +152,15 @@ static void visit(struct tide_compactor *c, struct tide__shard *shard, struct ti
         /* A few errors are normal when a leader changes. Report only if they continue. */
         if (shard->errors == ERROR_DOUBLINGS_MAX)
             tide__status_failure(c, shard->number, (struct tide_slice){NULL, 0}, diag.text);
-        look_again(c, shard, false, err, &diag);
-    } else if (shard->work.job.count == 0) {
+        pthread_mutex_lock(&c->lock);
+        tide__shard_retry_locked(shard, false, err, &diag);
+        pthread_mutex_unlock(&c->lock);
+    } else if (shard->work.job_count == 0) {
         nothing_to_do(c, shard);
-    } else if (merge_begin(c, shard)) {
-        merge(c, shard, worker);
-        merge_end(c);
+    } else if (!tide__schedule_turn(c, shard)) {
+        pthread_mutex_lock(&c->lock);
+        shard->next_ms = tide_clock_mono_ms() + LOOK_MS;
+        pthread_mutex_unlock(&c->lock);
     }
 }
 
@@ -267,8 +202,13 @@ static bool is_still_bare(const struct tide_compactor *c, const struct tide__sha
 
 struct tide__shard *tide__shard_next_locked(struct tide_compactor *c, int64_t now_ms)
 {
-    struct tide__shard *next = NULL;
+    struct tide__shard *next = tide__schedule_next_locked(c);
 
+    if (next != NULL && !next->busy) {
+        next->next_ms = now_ms;
+        return next;
+    }
+    next = NULL;
     for (uint32_t i = 0; i < c->shard_count; i++) {
         struct tide__shard *shard = &c->shards[i];
 
@@ -281,20 +221,10 @@ struct tide__shard *tide__shard_next_locked(struct tide_compactor *c, int64_t no
     return next;
 }
 
-static struct tide__worker *worker_idle_locked(struct tide_compactor *c)
-{
-    struct tide__worker *worker = c->workers;
-
-    while (worker->busy)
-        worker++;
-    return worker;
-}
-
 static int64_t turn(void *context)
 {
     struct tide_compactor *c = context;
     const int64_t now_ms = tide_clock_mono_ms();
-    struct tide__worker *worker;
     struct tide__shard *shard;
 
     tide_thread_in_background();
@@ -307,12 +237,11 @@ static int64_t turn(void *context)
         pthread_mutex_unlock(&c->lock);
         return learn ? shards_learn(c) : wait_ms;
     }
-    worker = worker_idle_locked(c);
-    worker->busy = shard->busy = true;
+    shard->busy = true;
     pthread_mutex_unlock(&c->lock);
-    visit(c, shard, worker);
+    visit(c, shard);
     pthread_mutex_lock(&c->lock);
-    worker->busy = shard->busy = false;
+    shard->busy = false;
     pthread_mutex_unlock(&c->lock);
     return 0;
 }
@@ -497,7 +426,7 @@ static enum tide_err temp_prepare(const char *folder, int *lock, struct tide_dia
         return err;
     }
     while ((entry = readdir(dir)) != NULL) {
-        if (strncmp(entry->d_name, TEMP_PREFIX, sizeof(TEMP_PREFIX) - 1) == 0)
+        if (strncmp(entry->d_name, TIDE__TEMP_PREFIX, sizeof(TIDE__TEMP_PREFIX) - 1) == 0)
             unlinkat(dirfd(dir), entry->d_name, 0);
     }
     closedir(dir);
@@ -509,8 +438,8 @@ void tide_compactor_stop(struct tide_compactor *c)
     pthread_mutex_lock(&c->lock);
     c->stopping = true;
     c->changes++;
-    for (unsigned i = 0; i <= c->options.threads; i++)
-        atomic_store_explicit(&c->workers[i].limits.canceled, true, memory_order_relaxed);
+    for (unsigned i = 0; i < TIDE_COMPACTOR_THREADS_MAX; i++)
+        atomic_store_explicit(&c->slots[i].limits.canceled, true, memory_order_relaxed);
     pthread_cond_broadcast(&c->changed);
     pthread_mutex_unlock(&c->lock);
 }
@@ -523,7 +452,7 @@ void tide_compactor_free(struct tide_compactor *c)
     tide_worker_free(c->threads);
     for (uint32_t i = 0; i < c->shard_count; i++) {
         tide__survey_deinit(&c->shards[i].survey);
-        tide_mem_free(c->shards[i].work.job.blocks);
+        tide__work_deinit(&c->shards[i].work);
     }
     tide_mem_free(c->shards);
     tide_file_unlock(c->folder_lock);
@@ -532,12 +461,25 @@ void tide_compactor_free(struct tide_compactor *c)
     tide_mem_free(c);
 }
 
+/* Returns how many of `wanted` merges fit into the memory, but at least one. */
+static unsigned fitting(unsigned wanted, uint64_t memory_bytes, uint64_t each_bytes)
+{
+    const uint64_t count = memory_bytes / each_bytes < wanted ? memory_bytes / each_bytes : wanted;
+
+    return count == 0 ? 1 : (unsigned)count;
+}
+
 static void init(struct tide_compactor *c, const struct tide_compactor_options *options)
 {
+    uint64_t memory_bytes = options->memory_bytes_max == 0 ? UINT64_MAX : options->memory_bytes_max;
+
     c->options = *options;
-    c->options.temp_dir = NULL;
-    if (c->options.threads == 0)
-        c->options.threads = 1;
+    snprintf(c->temp_dir, sizeof(c->temp_dir), "%s", options->temp_dir);
+    c->options.temp_dir = c->temp_dir;
+    c->options.threads = fitting(options->threads, memory_bytes, MERGE_MEMORY_BYTES_MIN);
+    memory_bytes /= c->options.threads;
+    c->small_jobs_max = fitting(TIDE_COMPACTOR_THREADS_MAX / c->options.threads, memory_bytes,
+                                SMALL_MEMORY_BYTES_MIN);
     if (c->options.block_bytes_max == 0)
         c->options.block_bytes_max = BLOCK_BYTES_MAX;
     if (c->options.merge_series_max == 0)
@@ -546,13 +488,10 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
     c->shop.objects = options->objects;
     c->shop.identity_seed = options->identity_seed;
     c->shop.pace.bytes_per_s = options->bytes_per_s;
-    c->shop.cache_bytes_max = UINT64_MAX;
-    if (options->memory_bytes_max == 0)
-        return;
     /* One half is for series, a quarter for pages, and a quarter for reading ahead. */
-    c->shop.cache_bytes_max = options->memory_bytes_max / 4;
-    if (c->options.merge_series_max > options->memory_bytes_max / 2 / SERIES_MEMORY_BYTES)
-        c->options.merge_series_max = options->memory_bytes_max / 2 / SERIES_MEMORY_BYTES;
+    c->shop.cache_bytes_max = memory_bytes / 4;
+    if (c->options.merge_series_max > memory_bytes / 2 / SERIES_MEMORY_BYTES)
+        c->options.merge_series_max = memory_bytes / 2 / SERIES_MEMORY_BYTES;
 }
 
 enum tide_err tide_compactor_new(const struct tide_compactor_options *options,
@@ -580,11 +519,8 @@ enum tide_err tide_compactor_new(const struct tide_compactor_options *options,
     tide_cond_init(&c->changed);
     c->folder_lock = lock;
     tide_metrics_register("tide_compactor_");
-    for (unsigned i = 0; i <= c->options.threads; i++) {
-        c->workers[i].compactor = c;
-        snprintf(c->workers[i].path, sizeof(c->workers[i].path), "%s/" TEMP_PREFIX "%u",
-                 options->temp_dir, i);
-    }
+    for (unsigned i = 0; i < TIDE_COMPACTOR_THREADS_MAX; i++)
+        c->slots[i].compactor = c;
     if (tide_worker_new(turn, c, c->options.threads + 1, &c->threads) != TIDE_OK) {
         tide_compactor_free(c);
         return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "compactor: cannot start a thread");

@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* The levels of time ranges: everything, fortnights and days. */
-#define LEVELS 3u
+enum { EVERYTHING, FORTNIGHTS, DAYS, LEVELS };
 static const int64_t range_ms[LEVELS] = {0, TIDE__FORTNIGHT_MS, TIDE__DAY_MS};
 /* Marks a block that no single range of a level contains. */
 #define NONE INT64_MAX
@@ -46,6 +46,13 @@ static int by_range(const void *a, const void *b)
     if (x->min_ms != y->min_ms)
         return x->min_ms < y->min_ms ? -1 : 1;
     return x->id < y->id ? -1 : x->id > y->id;
+}
+
+static int by_time(const void *a, const void *b)
+{
+    const struct tide__plan_block *x = a, *y = b;
+
+    return x->min_ms != y->min_ms ? (x->min_ms < y->min_ms ? -1 : 1) : by_range(a, b);
 }
 
 static int by_bytes(const void *a, const void *b)
@@ -195,11 +202,72 @@ static void plan_wide(struct planner *p, size_t first, size_t end)
 
     for (size_t i = first; i < sparse; i++)
         seen_ms = p->blocks[i].seen_ms < seen_ms ? p->blocks[i].seen_ms : seen_ms;
-    if (sparse > first &&
-        (p->options->all || sparse - first > MANY || p->options->mono_ms - seen_ms >= CUT_WAIT_MS))
+    if (sparse > first && (p->options->all || sparse - first > MANY ||
+                           p->options->mono_ms - seen_ms >= CUT_WAIT_MS)) {
+        /* Split first. A fortnight that is merged before would be written again for its new part.
+         */
+        p->out->next = 0;
         merge_smallest(p, first, sparse, 1, 1);
-    else if (large - sparse > MANY)
+    } else if (large - sparse > MANY) {
         merge_smallest(p, sparse, large, MANY, 1);
+    }
+}
+
+/* Plans blocks that belong to no smaller range, in a range that is not merged as a whole. */
+static void plan_rest(struct planner *p, size_t first, size_t end)
+{
+    if (p->options->all)
+        merge_smallest(p, first, end, 2, 1);
+    else if (end - first > MANY)
+        merge_smallest(p, first, end, MANY / 4, 2);
+}
+
+static bool is_in_one_day(const struct tide__plan_block *block)
+{
+    return block->ranges[DAYS - 1] != NONE;
+}
+
+/* Returns the end of the blocks from `first` on that are connected by common days. The blocks are
+ * sorted by time. */
+static size_t days_end(const struct planner *p, size_t first, size_t end)
+{
+    int64_t max_ms = p->blocks[first].max_ms;
+
+    while (++first < end && tide__range_of(p->blocks[first].min_ms, TIDE__DAY_MS) <=
+                                tide__range_of(max_ms, TIDE__DAY_MS))
+        max_ms = p->blocks[first].max_ms > max_ms ? p->blocks[first].max_ms : max_ms;
+    return first;
+}
+
+static bool fits(const struct planner *p, const struct run *run)
+{
+    return run->bytes <= p->options->bytes_max && run->end - run->first <= p->options->blocks_max &&
+           run->series <= p->options->series_max;
+}
+
+/* Plans a fortnight that is too large for one block: as many consecutive days as fit become one. No
+ * day is divided, because only one block of a day can be downsampled. */
+static void plan_large(struct planner *p, size_t first, size_t end)
+{
+    const int64_t fortnight = p->blocks[first].ranges[FORTNIGHTS - 1];
+
+    qsort(p->blocks + first, end - first, sizeof(*p->blocks), by_time);
+    while (first < end) {
+        struct run run = run_of(p, first, days_end(p, first, end));
+
+        while (run.end < end) {
+            const struct run longer = run_of(p, first, days_end(p, run.end, end));
+
+            if (!fits(p, &longer))
+                break;
+            run = longer;
+        }
+        if (fits(p, &run) && is_due(p, &run, FORTNIGHTS, fortnight))
+            merge_add(p, first, run.end, false);
+        else
+            plan_rest(p, part(p, first, run.end, is_in_one_day), run.end);
+        first = run.end;
+    }
 }
 
 /* Plans the blocks of one range, which are adjacent in p->blocks. */
@@ -211,8 +279,7 @@ static void plan_range(struct planner *p, size_t first, size_t end, unsigned lev
     const uint32_t merges = p->out->merges;
     size_t own = first;
 
-    if (is_due_whole && end - first <= p->options->blocks_max &&
-        run.series <= p->options->series_max) {
+    if (is_due_whole && fits(p, &run)) {
         merge_add(p, first, end, false);
         return;
     }
@@ -226,17 +293,18 @@ static void plan_range(struct planner *p, size_t first, size_t end, unsigned lev
         plan_range(p, own, next, level + 1);
         own = next;
     }
-    if (level == 0) {
+    if (level == EVERYTHING) {
         if (own < end)
             plan_wide(p, own, end);
     } else if (is_due_whole) {
         /* The range is too large for one merge, and its parts need no merges. */
         if (p->out->merges == merges)
             merge_smallest(p, first, end, 2, 1);
-    } else if (p->options->all) {
-        merge_smallest(p, own, end, 2, 1);
-    } else if (end - own > MANY) {
-        merge_smallest(p, own, end, MANY / 4, 2);
+    } else if (level == FORTNIGHTS && run.bytes > p->options->bytes_max) {
+        if (p->out->merges == merges)
+            plan_large(p, first, end);
+    } else {
+        plan_rest(p, own, end);
     }
 }
 
@@ -275,7 +343,7 @@ void tide__plan(struct tide__plan_block *blocks, size_t count,
         }
     }
     qsort(blocks, count, sizeof(*blocks), by_range);
-    plan_range(&p, 0, count, 0);
+    plan_range(&p, 0, count, EVERYTHING);
     for (size_t i = 0; i < count; i++) {
         if (blocks[i].merge == 0 &&
             tide__plan_deleted(&blocks[i], tombstones, tombstone_count, options))

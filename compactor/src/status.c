@@ -25,10 +25,9 @@ TIDE_GAUGE(waiting_bytes, "tide_compactor_waiting_bytes", "",
 
 /* ---- One merge ---- */
 
-void tide__status_begin(struct tide__worker *worker, const struct tide__shard *shard)
+void tide__status_begin(struct tide__slot *slot, const struct tide__shard *shard,
+                        const struct tide__job *job)
 {
-    const struct tide__job *job = &shard->work.job;
-    const struct tide_block_entry *first = &shard->survey.blocks[job->blocks[0]].entry;
     struct tide_compactor_merge merge = {.shard = shard->number,
                                          .blocks = (uint32_t)job->count,
                                          .min_ms = INT64_MAX,
@@ -36,17 +35,17 @@ void tide__status_begin(struct tide__worker *worker, const struct tide__shard *s
                                          .bytes = job->bytes,
                                          .since_ms = tide_clock_wall_ms()};
 
-    snprintf(merge.tenant, sizeof(merge.tenant), "%.*s", TIDE_SLICE_ARGS(first->tenant));
+    snprintf(merge.tenant, sizeof(merge.tenant), "%.*s", TIDE_SLICE_ARGS(job->tenant));
     for (size_t i = 0; i < job->count; i++) {
         const struct tide_block_entry *entry = &shard->survey.blocks[job->blocks[i]].entry;
 
         merge.min_ms = entry->min_ms < merge.min_ms ? entry->min_ms : merge.min_ms;
         merge.max_ms = entry->max_ms > merge.max_ms ? entry->max_ms : merge.max_ms;
     }
-    atomic_store_explicit(&worker->bytes_read, 0, memory_order_relaxed);
-    pthread_mutex_lock(&worker->compactor->lock);
-    worker->merge = merge;
-    pthread_mutex_unlock(&worker->compactor->lock);
+    atomic_store_explicit(&slot->bytes_read, 0, memory_order_relaxed);
+    pthread_mutex_lock(&slot->compactor->lock);
+    slot->merge = merge;
+    pthread_mutex_unlock(&slot->compactor->lock);
 }
 
 static struct tide_metric *outcome_of(enum tide_err err, bool decided)
@@ -58,18 +57,18 @@ static struct tide_metric *outcome_of(enum tide_err err, bool decided)
     return err == TIDE_ERR_BUSY && decided ? &merges_beaten : &merges_failed;
 }
 
-void tide__status_end(struct tide__worker *worker, const struct tide__compacted *made,
+void tide__status_end(struct tide__slot *slot, const struct tide__compacted *made,
                       enum tide_err err)
 {
-    const struct tide_compactor_merge merge = worker->merge; /* No other thread changes it. */
+    const struct tide_compactor_merge merge = slot->merge; /* No other thread changes it. */
     const int64_t took_ms = tide_clock_wall_ms() - merge.since_ms;
-    const uint64_t read = atomic_load_explicit(&worker->bytes_read, memory_order_relaxed);
+    const uint64_t read = atomic_load_explicit(&slot->bytes_read, memory_order_relaxed);
     uint64_t bytes = 0, samples = 0;
     bool rows = false;
 
-    pthread_mutex_lock(&worker->compactor->lock);
-    worker->merge.blocks = 0;
-    pthread_mutex_unlock(&worker->compactor->lock);
+    pthread_mutex_lock(&slot->compactor->lock);
+    slot->merge.blocks = 0;
+    pthread_mutex_unlock(&slot->compactor->lock);
     tide_metric_add(&read_bytes, (int64_t)read);
     if (err == TIDE_ERR_CANCELED)
         return;
@@ -138,14 +137,14 @@ void tide_compactor_status(struct tide_compactor *compactor, struct tide_compact
     out->rests = compactor->options.rests != NULL &&
                  compactor->options.rests(compactor->options.rests_context);
     pthread_mutex_lock(&compactor->lock);
-    for (unsigned i = 0; i <= compactor->options.threads; i++) {
-        struct tide__worker *worker = &compactor->workers[i];
+    for (unsigned i = 0; i < TIDE_COMPACTOR_THREADS_MAX; i++) {
+        struct tide__slot *slot = &compactor->slots[i];
 
-        if (worker->merge.blocks == 0)
+        if (slot->merge.blocks == 0)
             continue;
-        out->running[out->running_count] = worker->merge;
+        out->running[out->running_count] = slot->merge;
         out->running[out->running_count++].bytes_read =
-            atomic_load_explicit(&worker->bytes_read, memory_order_relaxed);
+            atomic_load_explicit(&slot->bytes_read, memory_order_relaxed);
     }
     waiting_sum_locked(compactor, &out->waiting_merges, &out->waiting_bytes);
     kept = compactor->failure_count < TIDE_COMPACTOR_FAILURES_KEPT ? compactor->failure_count

@@ -2,6 +2,7 @@
 #include "work_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 
 #include <stdlib.h>
 
@@ -95,6 +96,7 @@ static void block_look(void *context, const struct tide_block_entry *entry)
                                   sizeof(*s->blocks));
     if (look->err != TIDE_OK)
         return;
+    s->bytes += entry->bytes;
     if (!copied(s->arena, &block.entry.tenant) || !copied(s->arena, &block.entry.name))
         look->err = TIDE_ERR_NO_MEMORY;
     else
@@ -137,6 +139,15 @@ static int by_tenant(const void *a, const void *b)
     return order != 0 ? order : tide_slice_cmp(x->entry.name, y->entry.name);
 }
 
+static int tombstones_by_tenant(const void *a, const void *b)
+{
+    const struct tide_tombstone *x = &((const struct tide__survey_tombstone *)a)->tombstone,
+                                *y = &((const struct tide__survey_tombstone *)b)->tombstone;
+    const int order = tide_slice_cmp(x->tenant, y->tenant);
+
+    return order != 0 ? order : (x->index > y->index) - (x->index < y->index);
+}
+
 enum tide_err tide__survey_take(struct tide__survey *survey, const struct tide_catalog *catalog,
                                 uint32_t shard, int64_t mono_ms, bool all, struct tide_diag *diag)
 {
@@ -157,6 +168,9 @@ enum tide_err tide__survey_take(struct tide__survey *survey, const struct tide_c
     }
     if (next.block_count > 0)
         qsort(next.blocks, next.block_count, sizeof(*next.blocks), by_tenant);
+    if (next.tombstone_count > 0)
+        qsort(next.tombstones, next.tombstone_count, sizeof(*next.tombstones),
+              tombstones_by_tenant);
     tide__survey_deinit(survey);
     *survey = next;
     return TIDE_OK;
@@ -166,18 +180,39 @@ enum tide_err tide__survey_take(struct tide__survey *survey, const struct tide_c
 
 /* The blocks of one tenant. */
 struct tenant_plan {
+    size_t first, end;               /* Its blocks in the survey. */
+    struct tide__job job;            /* The best so far. Its count is 0 if there is none. */
     struct tide__plan_block *blocks; /* Blocks with samples. */
     struct tide__plan_block *rows;   /* Blocks with rows. */
     struct tide__plan_tombstone *tombstones;
     size_t block_count, row_count, tombstone_count;
 };
 
-static void tenant_fill(const struct tide__survey *survey, size_t first, size_t end,
-                        const struct tide__plan_options *options, uint64_t until,
-                        struct tenant_plan *tenant, struct tide__work *work)
+/* Moves on to the tenant whose blocks begin at tenant->end. */
+static void tenant_next(const struct tide__survey *survey, struct tide__work *work,
+                        struct tenant_plan *tenant)
+{
+    const struct tide_slice name = survey->blocks[tenant->end].entry.tenant;
+    size_t low = 0, high = survey->tombstone_count;
+
+    tenant->first = tenant->end;
+    while (tenant->end < survey->block_count &&
+           tide_slice_eq(survey->blocks[tenant->end].entry.tenant, name))
+        tenant->end++;
+    tenant->job = (struct tide__job){.blocks = &work->blocks[tenant->first], .tenant = name};
+    TIDE_SEARCH(low, high, mid, tide_slice_cmp(survey->tombstones[mid].tombstone.tenant, name) < 0);
+    for (high = low; high < survey->tombstone_count &&
+                     tide_slice_eq(survey->tombstones[high].tombstone.tenant, name);)
+        high++;
+    tenant->job.tombstones = high > low ? &survey->tombstones[low] : NULL;
+    tenant->job.tombstone_count = high - low;
+}
+
+static void tenant_fill(const struct tide__survey *survey, const struct tide__plan_options *options,
+                        uint64_t until, struct tenant_plan *tenant, struct tide__work *work)
 {
     tenant->block_count = tenant->row_count = tenant->tombstone_count = 0;
-    for (size_t i = first; i < end; i++) {
+    for (size_t i = tenant->first; i < tenant->end; i++) {
         const struct tide__survey_block *b = &survey->blocks[i];
         const bool rows = tide_level_row_ms(b->entry.level) > 0;
 
@@ -198,65 +233,48 @@ static void tenant_fill(const struct tide__survey *survey, size_t first, size_t 
                                       .seen_ms = b->known.seen_ms,
                                       .merged = b->entry.level > 0};
     }
-    for (size_t i = 0; i < survey->tombstone_count; i++) {
-        const struct tide__survey_tombstone *t = &survey->tombstones[i];
+    for (size_t i = 0; i < tenant->job.tombstone_count; i++) {
+        const struct tide__survey_tombstone *t = &tenant->job.tombstones[i];
 
-        if (t->tombstone.index <= until && !tide_tombstone_stands(&t->tombstone) &&
-            tide_slice_eq(t->tombstone.tenant, survey->blocks[first].entry.tenant))
+        if (t->tombstone.index <= until && !tide_tombstone_stands(&t->tombstone))
             tenant->tombstones[tenant->tombstone_count++] = (struct tide__plan_tombstone){
                 t->tombstone.min_ms, t->tombstone.max_ms, t->tombstone.index, t->known.seen_ms};
     }
 }
 
-static enum tide_err job_take(const struct tenant_plan *tenant, const struct tide__plan *plan,
-                              struct tide__job *job)
+/* Plans the merges of a tenant, and makes the first one its job. */
+static void merges_plan(struct tenant_plan *tenant, const struct tide__plan_options *options,
+                        struct tide__work *work)
 {
-    enum tide_err err = tide_mem_grow((void **)&job->blocks, &job->capacity, tenant->block_count,
-                                      sizeof(*job->blocks));
+    struct tide__job *job = &tenant->job;
+    struct tide__plan plan;
 
-    if (err != TIDE_OK)
-        return err;
-    job->count = 0;
-    for (size_t i = 0; i < tenant->block_count; i++) {
-        if (tenant->blocks[i].merge == plan->next)
+    tide__plan(tenant->blocks, tenant->block_count, tenant->tombstones, tenant->tombstone_count,
+               options, &plan);
+    work->merges += plan.merges;
+    work->bytes += plan.bytes;
+    for (size_t i = 0; plan.next != 0 && i < tenant->block_count; i++) {
+        if (tenant->blocks[i].merge == plan.next)
             job->blocks[job->count++] = tenant->blocks[i].id;
     }
-    job->bytes = plan->next_bytes;
-    job->erases = plan->next_erases;
-    job->rows = false;
-    return TIDE_OK;
-}
-
-static bool is_better(const struct tide__plan *plan, const struct tide__job *job)
-{
-    if (plan->next == 0)
-        return false;
-    if (job->count == 0 || job->rows || plan->next_erases != job->erases)
-        return job->count == 0 || job->rows || job->erases;
-    return plan->next_bytes < job->bytes;
+    job->bytes = plan.next_bytes;
+    job->erases = plan.next_erases;
 }
 
 /* Counts a job with a single block, and selects it if it comes before the current one. */
-static enum tide_err single_add(struct tide__work *work, const struct tide__plan_block *block,
-                                bool rows)
+static void single_add(struct tide__work *work, struct tide__job *job,
+                       const struct tide__plan_block *block, bool rows)
 {
-    struct tide__job *job = &work->job;
-    enum tide_err err;
-
     work->merges++;
     work->bytes += block->bytes;
     if (job->count > 0 && (rows > job->rows || (rows == job->rows && !rows && !job->erases) ||
                            (rows == job->rows && block->bytes >= job->bytes)))
-        return TIDE_OK;
-    err = tide_mem_grow((void **)&job->blocks, &job->capacity, 1, sizeof(*job->blocks));
-    if (err != TIDE_OK)
-        return err;
+        return;
     job->blocks[0] = block->id;
     job->count = 1;
     job->bytes = block->bytes;
     job->rows = rows;
     job->erases = !rows;
-    return TIDE_OK;
 }
 
 /* Returns true if the samples that rows were made from still exist. Deleted samples are then erased
@@ -291,41 +309,38 @@ static bool are_rows_there(const struct tide__survey *survey, size_t first, size
 /* Returns true if the block has deleted samples that are not erased yet. Adding rows gives the
  * block a newer index, and the deletion would no longer apply to it. A standing tombstone still
  * would. */
-static bool is_deleted_in(const struct tide__survey *survey, const struct tide_block_entry *entry)
+static bool is_deleted_in(const struct tide__job *job, const struct tide_block_entry *entry)
 {
-    for (size_t i = 0; i < survey->tombstone_count; i++) {
-        const struct tide_tombstone *t = &survey->tombstones[i].tombstone;
+    for (size_t i = 0; i < job->tombstone_count; i++) {
+        const struct tide_tombstone *t = &job->tombstones[i].tombstone;
 
         if (t->index > entry->index && !tide_tombstone_stands(t) && t->min_ms <= entry->max_ms &&
-            t->max_ms >= entry->min_ms && tide_slice_eq(t->tenant, entry->tenant))
+            t->max_ms >= entry->min_ms)
             return true;
     }
     return false;
 }
 
-/* Plans which rows of one tenant to create and to erase. Its blocks are first to end - 1. */
-static enum tide_err rows_plan(const struct tide__survey *survey, size_t first, size_t end,
-                               const struct tenant_plan *tenant, bool downsamples,
-                               const struct tide__plan_options *options, struct tide__work *work)
+/* Plans which rows of one tenant to create and to erase. */
+static void rows_plan(const struct tide__survey *survey, struct tenant_plan *tenant,
+                      bool downsamples, const struct tide__plan_options *options,
+                      struct tide__work *work)
 {
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < tenant->row_count; i++) {
+    for (size_t i = 0; i < tenant->row_count; i++) {
         const struct tide__plan_block *rows = &tenant->rows[i];
 
         if (tide__plan_deleted(rows, tenant->tombstones, tenant->tombstone_count, options) &&
-            !has_samples(survey, first, end, rows->index))
-            err = single_add(work, rows, false);
+            !has_samples(survey, tenant->first, tenant->end, rows->index))
+            single_add(work, &tenant->job, rows, false);
     }
-    for (size_t i = 0; err == TIDE_OK && downsamples && i < tenant->block_count; i++) {
+    for (size_t i = 0; downsamples && i < tenant->block_count; i++) {
         const struct tide__plan_block *b = &tenant->blocks[i];
 
         if (tide__rows_wanted(tenant->blocks, tenant->block_count, i, options) &&
-            !are_rows_there(survey, first, end, &survey->blocks[b->id].entry) &&
-            !is_deleted_in(survey, &survey->blocks[b->id].entry))
-            err = single_add(work, b, true);
+            !are_rows_there(survey, tenant->first, tenant->end, &survey->blocks[b->id].entry) &&
+            !is_deleted_in(&tenant->job, &survey->blocks[b->id].entry))
+            single_add(work, &tenant->job, b, true);
     }
-    return err;
 }
 
 /* ---- Retention by selector ---- */
@@ -333,17 +348,16 @@ static enum tide_err rows_plan(const struct tide__survey *survey, size_t first, 
 /* Returns a hash of the standing tombstones for which the block is to be rewritten, or 0. It waits
  * until all its samples are past the retention: otherwise it would be rewritten again and again. A
  * request to merge everything erases what is past it now. */
-static uint64_t standing_in(const struct tide__survey *survey, const struct tide_block_entry *entry)
+static uint64_t standing_in(const struct tide__survey *survey, const struct tide__job *job,
+                            const struct tide_block_entry *entry)
 {
     uint64_t hash = 0;
 
-    for (size_t i = 0; i < survey->tombstone_count; i++) {
-        const struct tide_tombstone *t = &survey->tombstones[i].tombstone;
+    for (size_t i = 0; i < job->tombstone_count; i++) {
+        const struct tide_tombstone *t = &job->tombstones[i].tombstone;
         const uint64_t until[2] = {t->index, t->max_ms < entry->max_ms ? (uint64_t)t->max_ms : 0};
 
-        if (!tide_tombstone_stands(t) ||
-            t->max_ms < (survey->all ? entry->min_ms : entry->max_ms) ||
-            !tide_slice_eq(t->tenant, entry->tenant))
+        if (!tide_tombstone_stands(t) || t->max_ms < (survey->all ? entry->min_ms : entry->max_ms))
             continue;
         hash = tide_hash64((struct tide_slice){(const uint8_t *)until, sizeof(until)}, hash) | 1;
     }
@@ -352,14 +366,14 @@ static uint64_t standing_in(const struct tide__survey *survey, const struct tide
 
 /* Plans to rewrite a block that belongs to no merge, if it may have samples past the retention of
  * their selector. */
-static enum tide_err standing_plan(const struct tide__survey *survey,
-                                   const struct tide__plan_block *block, struct tide__work *work)
+static void standing_plan(const struct tide__survey *survey, struct tide__job *job,
+                          const struct tide__plan_block *block, struct tide__work *work)
 {
     const struct tide__survey_block *b = &survey->blocks[block->id];
-    const uint64_t standing = block->merge == 0 ? standing_in(survey, &b->entry) : 0;
+    const uint64_t standing = block->merge == 0 ? standing_in(survey, job, &b->entry) : 0;
 
-    return standing != 0 && standing != b->known.searched ? single_add(work, block, false)
-                                                          : TIDE_OK;
+    if (standing != 0 && standing != b->known.searched)
+        single_add(work, job, block, false);
 }
 
 /* Returns the options for one tenant. If its total size is limited, its blocks must be small,
@@ -378,6 +392,23 @@ static struct tide__plan_options options_of(const struct tide_compactor_options 
     return own;
 }
 
+void tide__work_deinit(struct tide__work *work)
+{
+    tide_mem_free(work->jobs);
+    tide_mem_free(work->blocks);
+    *work = (struct tide__work){.jobs = NULL};
+}
+
+static enum tide_err job_add(struct tide__work *work, const struct tide__job *job)
+{
+    const enum tide_err err = tide_mem_grow((void **)&work->jobs, &work->job_capacity,
+                                            work->job_count + 1, sizeof(*work->jobs));
+
+    if (err == TIDE_OK)
+        work->jobs[work->job_count++] = *job;
+    return err;
+}
+
 enum tide_err tide__survey_plan(const struct tide__survey *survey,
                                 const struct tide_compactor_options *compactor,
                                 const struct tide__plan_options *options, uint64_t until,
@@ -389,36 +420,28 @@ enum tide_err tide__survey_plan(const struct tide__survey *survey,
         .blocks = tide_mem_array(survey->block_count, sizeof(*tenant.blocks)),
         .rows = tide_mem_array(survey->block_count, sizeof(*tenant.rows)),
         .tombstones = tide_mem_array(survey->tombstone_count, sizeof(*tenant.tombstones))};
-    enum tide_err err = tenant.blocks == NULL || tenant.rows == NULL || tenant.tombstones == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : TIDE_OK;
+    enum tide_err err = TIDE_OK;
 
-    work->job.count = 0;
-    work->merges = work->bytes = 0;
-    work->failed = 0;
-    for (size_t first = 0, end; err == TIDE_OK && first < survey->block_count; first = end) {
+    tide__work_deinit(work);
+    work->blocks = tide_mem_array(survey->block_count, sizeof(*work->blocks));
+    if (tenant.blocks == NULL || tenant.rows == NULL || tenant.tombstones == NULL ||
+        work->blocks == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    while (err == TIDE_OK && tenant.end < survey->block_count) {
         const struct tide__plan_options own =
-            options_of(compactor, options, survey->blocks[first].entry.tenant);
-        struct tide__plan plan;
+            options_of(compactor, options, survey->blocks[tenant.end].entry.tenant);
 
-        end = first + 1;
-        while (end < survey->block_count &&
-               tide_slice_eq(survey->blocks[end].entry.tenant, survey->blocks[first].entry.tenant))
-            end++;
-        tenant_fill(survey, first, end, options, until, &tenant, work);
-        tide__plan(tenant.blocks, tenant.block_count, tenant.tombstones, tenant.tombstone_count,
-                   &own, &plan);
-        work->merges += plan.merges;
-        work->bytes += plan.bytes;
-        if (is_better(&plan, &work->job))
-            err = job_take(&tenant, &plan, &work->job);
-        if (err == TIDE_OK)
-            err = rows_plan(survey, first, end, &tenant, downsamples, options, work);
-        for (size_t i = 0; err == TIDE_OK && i < tenant.block_count; i++)
-            err = standing_plan(survey, &tenant.blocks[i], work);
-        for (size_t i = 0; err == TIDE_OK && i < tenant.row_count; i++)
-            if (!has_samples(survey, first, end, tenant.rows[i].index))
-                err = standing_plan(survey, &tenant.rows[i], work);
+        tenant_next(survey, work, &tenant);
+        tenant_fill(survey, options, until, &tenant, work);
+        merges_plan(&tenant, &own, work);
+        rows_plan(survey, &tenant, downsamples, options, work);
+        for (size_t i = 0; i < tenant.block_count; i++)
+            standing_plan(survey, &tenant.job, &tenant.blocks[i], work);
+        for (size_t i = 0; i < tenant.row_count; i++)
+            if (!has_samples(survey, tenant.first, tenant.end, tenant.rows[i].index))
+                standing_plan(survey, &tenant.job, &tenant.rows[i], work);
+        if (tenant.job.count > 0)
+            err = job_add(work, &tenant.job);
     }
     tide_mem_free(tenant.blocks);
     tide_mem_free(tenant.rows);
@@ -438,22 +461,19 @@ void tide__survey_merged(struct tide__survey *survey, const struct tide__job *jo
 
         seen_ms = block_ms < seen_ms ? block_ms : seen_ms;
     }
-    tide_mem_free(survey->heirs);
-    survey->heir_count = 0;
-    survey->heirs = tide_mem_array(count, sizeof(*survey->heirs));
-    if (survey->heirs == NULL) /* The new blocks start to wait from now on. */
-        return;
-    for (; survey->heir_count < count; survey->heir_count++)
-        survey->heirs[survey->heir_count] = (struct tide__known){
-            .key = key_of_block(tide_slice_str(made[survey->heir_count].name.text)),
-            .seen_ms = seen_ms};
+    if (tide_mem_grow((void **)&survey->heirs, &survey->heir_capacity, survey->heir_count + count,
+                      sizeof(*survey->heirs)) != TIDE_OK)
+        return; /* The new blocks start to wait from now on. */
+    for (size_t i = 0; i < count; i++)
+        survey->heirs[survey->heir_count++] = (struct tide__known){
+            .key = key_of_block(tide_slice_str(made[i].name.text)), .seen_ms = seen_ms};
 }
 
 void tide__survey_searched(struct tide__survey *survey, const struct tide__job *job)
 {
     struct tide__survey_block *block = &survey->blocks[job->blocks[0]];
 
-    block->known.searched = standing_in(survey, &block->entry);
+    block->known.searched = standing_in(survey, job, &block->entry);
 }
 
 void tide__survey_failed(struct tide__survey *survey, const struct tide__job *job,

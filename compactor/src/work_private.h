@@ -65,12 +65,13 @@ struct tide__survey {
     struct tide_arena *arena;          /* Memory of the entries and tombstones. */
     struct tide__survey_block *blocks; /* Blocks of the same tenant are adjacent. */
     size_t block_count, block_capacity;
-    struct tide__survey_tombstone *tombstones;
+    struct tide__survey_tombstone *tombstones; /* Sorted by tenant, like the blocks. */
     size_t tombstone_count, tombstone_capacity;
+    uint64_t bytes;            /* Size of all blocks. */
     bool all;                  /* To merge everything now. */
     uint64_t index;            /* For blocks that are made of these: see tide_catalog.list. */
     struct tide__known *heirs; /* Entries for blocks that were created since. */
-    size_t heir_count;
+    size_t heir_count, heir_capacity;
 };
 void tide__survey_deinit(struct tide__survey *survey);
 /* Reads the shard's blocks from the catalog. Keeps the history of blocks that still exist. all:
@@ -81,23 +82,30 @@ TIDE_CHECK_RESULT enum tide_err tide__survey_take(struct tide__survey *survey,
                                                   uint32_t shard, int64_t mono_ms, bool all,
                                                   struct tide_diag *diag);
 
-/* Blocks of one tenant to merge, downsample or clean. */
+/* Blocks of one tenant to merge, downsample or clean. It borrows from the survey. */
 struct tide__job {
     size_t *blocks; /* Indices into the survey's blocks. */
-    size_t count;   /* 0 if there is no job. */
-    size_t capacity;
+    size_t count;
+    struct tide_slice tenant;
+    const struct tide__survey_tombstone *tombstones; /* Those of the tenant. */
+    size_t tombstone_count;
     uint64_t bytes;
     bool erases; /* Rewrite one block to erase deleted samples. */
     bool rows;   /* Downsample one block. */
 };
-/* The work in a shard. The cheapest merge is done first. Downsampling comes last, because a merge
- * drops the rows of its sources. */
+/* The work in a shard. Initialise it with zeros. */
 struct tide__work {
-    struct tide__job job;   /* Its memory is reused. */
-    uint64_t merges, bytes; /* Totals of all tenants, with the selected job. */
+    /* The next job of each tenant that has any, sorted by tenant. They can run in any order, or at
+     * once. A tenant has only one, because the catalog accepts one change of a tenant for each
+     * survey. Downsampling comes last, because a merge drops the rows of its sources. */
+    struct tide__job *jobs;
+    size_t job_count, job_capacity;
+    size_t *blocks;         /* Memory of the jobs' blocks. */
+    uint64_t merges, bytes; /* Totals of all tenants, also of later jobs. */
     size_t failed; /* Number of blocks that are skipped for now, because merging them failed. */
 };
-/* Plans the work of all tenants and selects the next job.
+void tide__work_deinit(struct tide__work *work);
+/* Plans the work of all tenants.
  * until  Ignores blocks of heads and deletions after this log index. A request to merge everything
  *        can thus finish while new data arrives.
  * Errors: TIDE_ERR_NO_MEMORY. */

@@ -733,6 +733,7 @@ struct tide_compactor *world_compactor(struct world *w, const char *temp, uint64
                                              .objects = w->objects,
                                              .identity_seed = SEED,
                                              .temp_dir = path,
+                                             .threads = w->threads,
                                              .downsamples = w->downsamples ? yes : NULL,
                                              .bytes_per_s = bytes_per_s},
             &compactor, &diag),

@@ -58,6 +58,7 @@ struct world {
     struct tide_objects *objects;
     uint64_t random;
     bool downsamples;                       /* Its compactors. */
+    unsigned threads;                       /* Of its compactors. */
     uint64_t model[TENANTS][SERIES][TICKS]; /* Bits; 0: no sample. */
 };
 

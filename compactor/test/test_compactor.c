@@ -22,6 +22,7 @@ static void test_compactor__makes_one_block_a_range(void **state)
     for (uint64_t seed = 1; seed <= 3; seed++) {
         struct world *w = world_new(seed);
 
+        w->threads = (unsigned)seed;
         for (int round = 0; round < 2; round++) {
             world_bring_some(w, 30);
             world_check(w);
@@ -258,6 +259,69 @@ static void test_compactor__shares_work_without_harm(void **state)
     world_check_merged(w);
     assert_int_equal(world_orphans(w), 0);
     world_free(w);
+}
+
+static void test_compactor__merges_all_small_tenants_after_one_survey(void **state)
+{
+    struct world *w = world_new(19);
+
+    (void)state;
+    for (unsigned tick = 0; tick < 40; tick += 10)
+        for (uint32_t tenant = 0; tenant < TENANTS; tenant++)
+            assert_true(world_bring(w, tenant, 0, tick, tick + 10));
+    world_merge_all(w);
+    world_check_merged(w);
+    assert_int_equal(w->shared->entry_count, 2);
+    /* A block has the index of the survey that it was planned in. */
+    assert_int_equal(w->shared->entries[0].entry.index, w->shared->entries[1].entry.index);
+    world_free(w);
+}
+
+/* The blocks seem large and do not exist, so the list of failures shows the order of the merges. */
+static void test_compactor__lets_large_tenants_take_turns(void **state)
+{
+    static const char *const newest_first[] = {"team-a", "team-a", "team-b", "team-a"};
+    struct world *w = world_new(20);
+    struct tide_compactor *compactor;
+    struct tide_compactor_status status = {.failure_count = 0};
+
+    (void)state;
+    for (unsigned i = 0; i < 8; i++) {
+        struct fake_entry *entry = &w->shared->entries[i];
+
+        while (!world_bring(w, i / 6, 0, i / 2 * 336, i / 2 * 336 + 300))
+            ;
+        entry->entry.bytes = (UINT64_C(1) + i) << 20;
+        entry->name[strlen(entry->name) - 1] = '_';
+    }
+    compactor = world_compactor(w, "temp", 0);
+    for (; status.failure_count < 4; nap())
+        tide_compactor_status(compactor, &status);
+    for (size_t i = 0; i < 4; i++)
+        assert_string_equal(status.failures[i].tenant, newest_first[i]);
+    tide_compactor_free(compactor);
+    world_free(w);
+}
+
+static void test_compactor__runs_merges_of_a_quarter_of_the_blocks(void **state)
+{
+    struct tide__shard shards[] = {{.stored_bytes = 100, .ticket = 3, .disk_bytes = 1},
+                                   {.stored_bytes = 300, .ticket = 2, .disk_bytes = 200}};
+    struct tide_compactor *c = test_calloc(1, sizeof(*c));
+
+    (void)state;
+    c->shards = shards;
+    c->shard_count = 2;
+    c->options.threads = 2;
+    assert_ptr_equal(tide__schedule_next_locked(c), &shards[1]); /* One may always run. */
+    c->merging = 1;
+    c->disk_bytes = 60;
+    assert_null(tide__schedule_next_locked(c)); /* The small one does not overtake it. */
+    shards[1].disk_bytes = 40;
+    assert_ptr_equal(tide__schedule_next_locked(c), &shards[1]);
+    c->merging = 2;
+    assert_null(tide__schedule_next_locked(c));
+    test_free(c);
 }
 
 static bool rests(void *context)
@@ -683,6 +747,9 @@ int main(void)
         cmocka_unit_test(test_compactor__ends_though_more_blocks_come),
         cmocka_unit_test(test_compactor__ends_though_samples_are_deleted),
         cmocka_unit_test(test_compactor__shares_work_without_harm),
+        cmocka_unit_test(test_compactor__merges_all_small_tenants_after_one_survey),
+        cmocka_unit_test(test_compactor__lets_large_tenants_take_turns),
+        cmocka_unit_test(test_compactor__runs_merges_of_a_quarter_of_the_blocks),
         cmocka_unit_test(test_compactor__that_rests_merges_on_request),
         cmocka_unit_test(test_compactor__leaves_shards_of_others_alone),
         cmocka_unit_test(test_compactor__gives_up_a_request_when_the_shard_leaves),

@@ -187,7 +187,24 @@ static void test_plan__keeps_results_within_their_bound(void **state)
     for (int64_t i = 0; i < (int64_t)28 * 12; i++)
         bring(s, START_MS + i * 2 * HOUR_MS, START_MS + (i + 1) * 2 * HOUR_MS - 1, 1);
     run(s);                         /* step() asserts the bound. */
-    assert_int_equal(s->count, 28); /* Days: of two weeks there are 168 bytes. */
+    assert_int_equal(s->count, 14); /* A fortnight has 168 bytes, and two days have 24. */
+    for (size_t i = 0; i < s->count; i++)
+        assert_int_equal(s->blocks[i].max_ms - s->blocks[i].min_ms, 2 * TIDE__DAY_MS - 1);
+    test_free(s);
+}
+
+static void test_plan__splits_before_it_merges(void **state)
+{
+    struct store *s = store_new(10);
+
+    (void)state;
+    s->options.all = true;
+    bring(s, START_MS, START_MS + 1, 10);
+    bring(s, START_MS + 2, START_MS + 3, 10);
+    bring(s, START_MS, START_MS + WEEKS_MS, 6400);
+    run(s);
+    assert_one_each(s);
+    assert_int_equal(s->merges, 2);
     test_free(s);
 }
 
@@ -398,6 +415,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_plan__makes_one_block_a_range_when_told),
         cmocka_unit_test(test_plan__keeps_results_within_their_bound),
+        cmocka_unit_test(test_plan__splits_before_it_merges),
         cmocka_unit_test(test_plan__leaves_what_is_alone),
         cmocka_unit_test(test_plan__writes_what_comes_in_time_twice),
         cmocka_unit_test(test_plan__cuts_what_is_of_several_fortnights),

@@ -8,8 +8,6 @@
 
 #include "work_private.h"
 
-#include "tide/base/mem.h"
-
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define BEGIN_MS (1000 * TIDE__FORTNIGHT_MS)
 
@@ -64,10 +62,10 @@ static bool is_due(struct shard *shard, int64_t mono_ms, bool all)
     assert_int_equal(
         tide__survey_plan(&shard->survey, &compactor, &options, all ? 8 : UINT64_MAX, &shard->work),
         TIDE_OK);
-    if (shard->work.job.count == 0)
+    if (shard->work.job_count == 0)
         return false;
-    assert_int_equal(shard->work.job.count, 1);
-    assert_true(shard->work.job.erases);
+    assert_int_equal(shard->work.jobs[0].count, 1);
+    assert_true(shard->work.jobs[0].erases);
     return true;
 }
 
@@ -82,7 +80,7 @@ static void test_survey__rewrites_a_block_once_all_of_it_is_past_the_retention(v
     shard.hidden_until_ms = BEGIN_MS + TIDE__DAY_MS;
     assert_true(is_due(&shard, 3 * HOUR_MS, false));
     /* Nothing was found in it: it is not searched again as time goes on. */
-    tide__survey_searched(&shard.survey, &shard.work.job);
+    tide__survey_searched(&shard.survey, &shard.work.jobs[0]);
     assert_false(is_due(&shard, 3 * HOUR_MS, false));
     shard.hidden_until_ms += TIDE__DAY_MS;
     assert_false(is_due(&shard, 30 * HOUR_MS, false));
@@ -93,7 +91,7 @@ static void test_survey__rewrites_a_block_once_all_of_it_is_past_the_retention(v
     shard.is_others = false;
     assert_true(is_due(&shard, 31 * HOUR_MS, false));
     tide__survey_deinit(&shard.survey);
-    tide_mem_free(shard.work.job.blocks);
+    tide__work_deinit(&shard.work);
 }
 
 static void test_survey__a_request_to_merge_everything_does_not_wait(void **state)
@@ -104,12 +102,12 @@ static void test_survey__a_request_to_merge_everything_does_not_wait(void **stat
     assert_false(is_due(&shard, HOUR_MS, true));
     shard.hidden_until_ms = BEGIN_MS + 5;
     assert_true(is_due(&shard, HOUR_MS, true));
-    tide__survey_searched(&shard.survey, &shard.work.job);
+    tide__survey_searched(&shard.survey, &shard.work.jobs[0]);
     assert_false(is_due(&shard, HOUR_MS, true));
     shard.hidden_until_ms = BEGIN_MS + 6;
     assert_true(is_due(&shard, HOUR_MS, true));
     tide__survey_deinit(&shard.survey);
-    tide_mem_free(shard.work.job.blocks);
+    tide__work_deinit(&shard.work);
 }
 
 int main(void)

@@ -5,6 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/number.h"
+#include "tide/compactor/compactor.h"
 #include "tide/http/server.h"
 
 #include <stddef.h>
@@ -19,6 +20,16 @@ static uint32_t cores(void)
     long n = sysconf(_SC_NPROCESSORS_ONLN);
 
     return n < 1 ? 1 : n > 256 ? 256 : (uint32_t)n;
+}
+
+/* Compaction has a low priority, so it may use all cores. Priorities do not count towards a CPU
+ * quota, however: once that is used up, all threads wait. */
+static uint32_t compaction_cores(void)
+{
+    const uint64_t quota = tide_cpu_quota("");
+    const uint64_t count = quota < cores() ? (quota + 1) / 2 : cores();
+
+    return count < TIDE_COMPACTOR_THREADS_MAX ? (uint32_t)count : TIDE_COMPACTOR_THREADS_MAX;
 }
 
 /* ---- Numbers ---- */
@@ -80,6 +91,8 @@ static const struct number common_numbers[] = {
     {KEY(limits.query_range_max), DURATION, TO(limits.others.query_range_max_ms), "0s", 0},
     {KEY(blocks.after), DURATION, TO(blocks_after_ms), "1h", 0},
     {KEY(blocks.cache_bytes_max), BYTES, TO(blocks_cache_bytes_max), "256MiB", 1 << 20},
+    {KEY(blocks.compaction_concurrency), COUNT, TO(blocks_compaction_concurrency), NULL,
+     TIDE_COMPACTOR_THREADS_MAX},
     {KEY(blocks.merge_bytes_per_s), BYTES, TO(blocks_merge_bytes_per_s), NULL, 64 << 10},
 };
 #undef KEY
@@ -138,6 +151,7 @@ static enum tide_err settle_own_numbers(const struct config_file *file, struct c
     c->http_drain_ms = c->in_cluster ? 2000 : 0;
     c->query_concurrent_max = cores() * 2;
     c->query_threads = cores();
+    c->blocks_compaction_concurrency = compaction_cores();
     c->query_use_start_timestamps = file->query.use_start_timestamps;
     c->query_total_memory_bytes_max = tide_memory_limit("") / 4;
     c->query_cache_bytes_max = tide_memory_limit("") / 64;

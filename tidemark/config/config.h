@@ -180,6 +180,7 @@ struct config_file_blocks {
     char *store;
     char *after;
     char *cache_bytes_max;
+    char *compaction_concurrency;
     char *merge_bytes_per_s;
     bool downsample;
     char *retention_5m;
@@ -312,6 +313,7 @@ struct config {
     char *blocks_folder;      /* The default one, in data_dir; or NULL. */
     int64_t blocks_after_ms;
     uint64_t blocks_cache_bytes_max;
+    uint32_t blocks_compaction_concurrency;
     uint64_t blocks_merge_bytes_per_s; /* 0: no bound. */
     bool http_status_flags;
     bool query_use_start_timestamps;

@@ -181,6 +181,7 @@ static const cyaml_schema_field_t blocks_fields[] = {
     TEXT(config_file_blocks, store),
     TEXT(config_file_blocks, after),
     TEXT(config_file_blocks, cache_bytes_max),
+    TEXT(config_file_blocks, compaction_concurrency),
     TEXT(config_file_blocks, merge_bytes_per_s),
     CYAML_FIELD_BOOL("downsample", CYAML_FLAG_OPTIONAL, struct config_file_blocks, downsample),
     TEXT(config_file_blocks, retention_5m),

@@ -51,6 +51,7 @@ struct tide_compactor_options process_compactor_options(const struct config *con
 {
     return (struct tide_compactor_options){.objects = common_objects(common),
                                            .identity_seed = identity_seed,
+                                           .threads = config->blocks_compaction_concurrency,
                                            .bytes_per_s = config->blocks_merge_bytes_per_s,
                                            .memory_bytes_max =
                                                config->memory_bytes_max / MERGE_MEMORY_PART,

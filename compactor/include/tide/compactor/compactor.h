@@ -20,7 +20,10 @@ struct tide_compactor_options {
     /* Directory for blocks that are being written. It is created if necessary, and files of an
      * earlier process are removed. Only one compactor may use it at a time. */
     const char *temp_dir;
-    unsigned threads; /* Most merges at a time, up to TIDE_COMPACTOR_THREADS_MAX. 0 means 1. */
+    /* Most shards that are merged at a time, up to TIDE_COMPACTOR_THREADS_MAX. 0 means 1. Fewer are
+     * if memory_bytes_max is small, or if their merges would take more than a quarter of the
+     * blocks' disk space. Small merges mostly wait, so several of them run in each shard. */
+    unsigned threads;
     /* Most bytes of blocks that all merges together read in a second. They write about as many. 0
      * means no limit. */
     uint64_t bytes_per_s;
@@ -28,7 +31,7 @@ struct tide_compactor_options {
     /* Most series in all blocks of one merge. Each needs about 150 bytes of memory. 0 means 4
      * million. Two blocks may always be merged. */
     uint64_t merge_series_max;
-    /* About how much memory a merge may use. It lowers the limit of series, so that blocks with
+    /* About how much memory all merges may use. It lowers the limit of series, so that blocks with
      * more are merged in several steps, and pages may have to be read twice. 0 means no limit. */
     uint64_t memory_bytes_max;
     /* Returns whether to merge only what is asked for, because others merge the rest. The answer

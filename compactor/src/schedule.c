@@ -1,0 +1,217 @@
+/* Decides which jobs run, and runs them. Shards with jobs take turns in the order in which they
+ * asked. In its turn a shard runs the small jobs of all tenants, and then one large job, for which
+ * the tenants take turns, too. So one survey serves thousands of small tenants, and no tenant's
+ * backlog holds up the others. */
+#include "compactor_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/base/thread.h"
+
+#include <stdio.h>
+
+/* A job up to this size takes longer to store than to merge. Several of them run at once, so that
+ * they share the syncs of the disk and of the Raft log, and wait for the object store together. */
+#define SMALL_BYTES_MAX ((uint64_t)256 << 10)
+/* Old and new blocks exist side by side until a merge ends. Turns run at the same time only while
+ * their jobs have at most one part in DISK_PART of all blocks. */
+#define DISK_PART 4u
+
+_Static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_EACH_MAX, "too many small jobs at once");
+
+struct turn {
+    struct tide_compactor *compactor;
+    struct tide__shard *shard;
+    const struct tide__job *large; /* NULL: all jobs are small. */
+    unsigned threads;              /* For the small jobs. */
+    uint64_t disk_bytes;
+
+    /* Protected by the compactor's lock. */
+    size_t next;  /* The next job to look at. */
+    bool retries; /* A job has failed, and has scheduled the next check of the shard. */
+    bool ends;    /* No more jobs begin: the survey may be out of date, or the compactor stops. */
+};
+
+/* ---- One job ---- */
+
+static struct tide__slot *slot_take(struct tide_compactor *c)
+{
+    struct tide__slot *slot = c->slots;
+
+    pthread_mutex_lock(&c->lock);
+    while (slot->busy)
+        slot++;
+    slot->busy = true;
+    pthread_mutex_unlock(&c->lock);
+    return slot;
+}
+
+static void job_record_locked(struct turn *turn, const struct tide__job *job,
+                              const struct tide__compacted *made, enum tide_err err,
+                              const struct tide_diag *diag)
+{
+    struct tide__shard *shard = turn->shard;
+
+    if (err == TIDE_OK) {
+        tide__survey_merged(&shard->survey, job, made->made, made->count);
+    } else if (err == TIDE_END) {
+        tide__survey_searched(&shard->survey, job);
+    } else if (err == TIDE_ERR_CANCELED) {
+        turn->ends = true;
+    } else {
+        if (!made->decided)
+            tide__survey_failed(&shard->survey, job, made->bad, tide_clock_mono_ms());
+        if (!made->decided || !turn->ends)
+            tide__shard_retry_locked(shard, !made->decided, err, diag);
+        turn->retries = true;
+        turn->ends = turn->ends || made->decided;
+    }
+}
+
+static void job_run(struct turn *turn, const struct tide__job *job)
+{
+    struct tide_compactor *c = turn->compactor;
+    struct tide__slot *slot = slot_take(c);
+    char path[TIDE__TEMP_PATH_BYTES];
+    struct tide__compacted made;
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    snprintf(path, sizeof(path), "%s/" TIDE__TEMP_PREFIX "%u", c->temp_dir,
+             (unsigned)(slot - c->slots));
+    tide__status_begin(slot, turn->shard, job);
+    err = tide__compact(&c->shop, &turn->shard->survey, job, path, &slot->limits, &slot->bytes_read,
+                        &made, &diag);
+    tide__status_end(slot, &made, err);
+    if (err != TIDE_OK && err != TIDE_END && err != TIDE_ERR_CANCELED) {
+        tide_diag_set(&diag, "%s", tide_err_text(err));
+        if (err != TIDE_ERR_BUSY || !made.decided)
+            tide__status_failure(c, turn->shard->number, job->tenant, diag.text);
+    }
+    pthread_mutex_lock(&c->lock);
+    job_record_locked(turn, job, &made, err, &diag);
+    slot->busy = false;
+    pthread_mutex_unlock(&c->lock);
+    tide_mem_free(made.made);
+}
+
+/* ---- The jobs of a turn ---- */
+
+/* Returns the next small job, or NULL. */
+static const struct tide__job *small_take(struct turn *turn)
+{
+    const struct tide__work *work = &turn->shard->work;
+    const struct tide__job *job = NULL;
+
+    pthread_mutex_lock(&turn->compactor->lock);
+    for (; job == NULL && !turn->ends && turn->next < work->job_count; turn->next++)
+        if (work->jobs[turn->next].bytes <= SMALL_BYTES_MAX)
+            job = &work->jobs[turn->next];
+    pthread_mutex_unlock(&turn->compactor->lock);
+    return job;
+}
+
+static void small_run(void *context, unsigned thread)
+{
+    const struct tide__job *job;
+
+    (void)thread;
+    while ((job = small_take(context)) != NULL)
+        job_run(context, job);
+}
+
+/* Selects the large job: that of the first tenant after the one that was served last. */
+static void turn_plan(struct turn *turn)
+{
+    const struct tide__work *work = &turn->shard->work;
+    const struct tide_slice served = tide_slice_str(turn->shard->served);
+    uint64_t small_bytes = 0;
+
+    for (size_t i = 0; i < work->job_count; i++) {
+        const struct tide__job *job = &work->jobs[i];
+
+        if (job->bytes <= SMALL_BYTES_MAX) {
+            turn->threads += turn->threads < turn->compactor->small_jobs_max;
+            small_bytes = job->bytes > small_bytes ? job->bytes : small_bytes;
+        } else if (turn->large == NULL || (tide_slice_cmp(turn->large->tenant, served) <= 0 &&
+                                           tide_slice_cmp(job->tenant, served) > 0)) {
+            turn->large = job;
+        }
+    }
+    turn->disk_bytes = small_bytes * turn->threads;
+    if (turn->large != NULL && turn->large->bytes > turn->disk_bytes)
+        turn->disk_bytes = turn->large->bytes;
+}
+
+/* ---- Taking turns ---- */
+
+struct tide__shard *tide__schedule_next_locked(const struct tide_compactor *c)
+{
+    struct tide__shard *first = NULL;
+    uint64_t stored_bytes = 0;
+
+    for (uint32_t i = 0; i < c->shard_count; i++) {
+        struct tide__shard *shard = &c->shards[i];
+
+        stored_bytes += shard->stored_bytes;
+        if (shard->ticket != 0 && (first == NULL || shard->ticket < first->ticket))
+            first = shard;
+    }
+    if (first == NULL || c->merging == 0)
+        return first;
+    return c->merging < c->options.threads &&
+                   c->disk_bytes + first->disk_bytes <= stored_bytes / DISK_PART
+               ? first
+               : NULL;
+}
+
+static bool turn_begin(struct turn *turn)
+{
+    struct tide_compactor *c = turn->compactor;
+    struct tide__shard *shard = turn->shard;
+    bool begins;
+
+    pthread_mutex_lock(&c->lock);
+    shard->disk_bytes = turn->disk_bytes;
+    if (shard->ticket == 0)
+        shard->ticket = ++c->tickets;
+    begins = tide__schedule_next_locked(c) == shard;
+    if (begins) {
+        shard->ticket = 0;
+        c->merging++;
+        c->disk_bytes += turn->disk_bytes;
+        tide_worker_wake(c->threads); /* The next shard in the queue may begin, too. */
+    }
+    pthread_mutex_unlock(&c->lock);
+    return begins;
+}
+
+static void turn_end(const struct turn *turn)
+{
+    struct tide_compactor *c = turn->compactor;
+
+    pthread_mutex_lock(&c->lock);
+    c->merging--;
+    c->disk_bytes -= turn->disk_bytes;
+    if (!turn->retries) {
+        turn->shard->next_ms = tide_clock_mono_ms(); /* Other due shards come first. */
+        turn->shard->errors = 0;
+    }
+    pthread_mutex_unlock(&c->lock);
+}
+
+bool tide__schedule_turn(struct tide_compactor *c, struct tide__shard *shard)
+{
+    struct turn turn = {.compactor = c, .shard = shard};
+
+    turn_plan(&turn);
+    if (!turn_begin(&turn))
+        return false;
+    tide_thread_each(turn.threads, small_run, &turn);
+    if (turn.large != NULL && !turn.ends) {
+        snprintf(shard->served, sizeof(shard->served), "%.*s", TIDE_SLICE_ARGS(turn.large->tenant));
+        job_run(&turn, turn.large);
+    }
+    turn_end(&turn);
+    return true;
+}
