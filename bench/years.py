@@ -27,7 +27,7 @@ S3_LATENCY_MS = 20
 # A warm query is repeated until it has taken this long, at least three times.
 WARM_S = 0.5
 
-Cost = collections.namedtuple("Cost", "wall_s cpu_s read_bytes memory_bytes")
+Cost = collections.namedtuple("Cost", "wall_s cpu_s read_bytes memory_bytes reads")
 
 
 def proc_field(pid, name, key):
@@ -42,8 +42,8 @@ class Deployment:
         # The clock that clock_getcpuclockid() returns for a process. Unlike /proc, it counts in nanoseconds.
         return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids())
 
-    def read_bytes(self):
-        return sum(proc_field(pid, "io", "rchar") for pid in self.pids())
+    def io(self, key):
+        return sum(proc_field(pid, "io", key) for pid in self.pids())
 
     def memory_bytes(self, key):
         return sum(proc_field(pid, "status", key) for pid in self.pids()) * 1024
@@ -56,10 +56,11 @@ class Deployment:
     def measure(self, work):
         """Returns the result of work() and its Cost. The memory is by how much the resident size grows at most."""
         self.reset_memory_peak()
-        memory, read, cpu_s, begun = self.memory_bytes("VmRSS"), self.read_bytes(), self.cpu_s(), time.perf_counter()
+        memory, read, reads = self.memory_bytes("VmRSS"), self.io("rchar"), self.io("syscr")
+        cpu_s, begun = self.cpu_s(), time.perf_counter()
         result = work()
-        return result, Cost(time.perf_counter() - begun, self.cpu_s() - cpu_s, self.read_bytes() - read,
-                            max(0, self.memory_bytes("VmHWM") - memory))
+        return result, Cost(time.perf_counter() - begun, self.cpu_s() - cpu_s, self.io("rchar") - read,
+                            max(0, self.memory_bytes("VmHWM") - memory), self.io("syscr") - reads)
 
     def compact(self):
         """Flushes and compacts everything. Returns the size of the stored data."""
@@ -101,8 +102,8 @@ class ProcessWithS3(Process):
             f.write("blocks:\n  store: s3://blocks\n  s3: {endpoint: 'http://127.0.0.1:%d', path_style: true, access_key: a, secret_key: b}\n"
                     % int(self.s3.stdout.readline()))
 
-    def read_bytes(self):
-        return proc_field(self.s3.pid, "io", "rchar")
+    def io(self, key):
+        return proc_field(self.s3.pid, "io", key)  # It reads once for each request.
 
     def close(self):
         self.stop()
@@ -167,8 +168,13 @@ def loaded(name, fleet, directory, options):
             print(f"{name}: {stored / fleet.samples:.2f} bytes a sample; " + "; ".join(
                 f"{what} {cost.wall_s:.0f} s, {cost.cpu_s:.1f} CPU s, {cost.memory_bytes >> 20} MiB"
                 for what, cost in (("writing", writing), ("compacting", compacting))), flush=True)
+            store.loading = {"blocks_bytes": stored, "writing": writing._asdict(), "compacting": compacting._asdict()}
             if name != "cluster":  # Its nodes have other addresses in each run.
-                open(done, "w").close()
+                with open(done, "w") as f:
+                    json.dump(store.loading, f)
+        else:
+            with open(done) as f:
+                store.loading = json.load(f)
         yield store
     finally:
         store.close()
@@ -186,7 +192,16 @@ def measure_query(store, query):
     return years.answer_of(json.loads(body)["data"]), cold, min(warm)
 
 
-def measure_load(fleet, directory, options):
+def append_json(path, load, fleet, stores, figures):
+    shape = {key: getattr(fleet, key) for key in ("services", "pods_per_service", "interval_ms", "span_ms", "lifetime_ms")}
+    with open(path, "a") as f:
+        for name, store in stores.items():
+            queries = {query: {"cold": costs[name][0]._asdict(), "warm": costs[name][1]._asdict()}
+                       for query, costs in figures.items() if name in costs}
+            print(json.dumps({"load": load, "server": name, **shape, **store.loading, "queries": queries}), file=f)
+
+
+def measure_load(load, fleet, directory, options):
     """Prints a table. Returns {query: {server: (cold, warm)}} and the number of failed queries."""
     figures, failures = collections.defaultdict(dict), 0
     with contextlib.ExitStack() as stack:
@@ -208,6 +223,8 @@ def measure_load(fleet, directory, options):
                     figures[query.name][name] = (cold, warm)
                 failures += wrong is not None and name != PEER
                 print(f"| {query.name} | {name} | " + (f"FAILED: {wrong} |" if wrong else f"{text_of(cold)} | {text_of(warm)} |"), flush=True)
+    if options.json:
+        append_json(options.json, load, fleet, stores, figures)
     return figures, failures
 
 
@@ -230,6 +247,7 @@ def parse_options():
     parser.add_argument("--server", action="append", choices=SERVERS, help=f"default: tidemark, cluster and {PEER}")
     parser.add_argument("--query", action="append", metavar="TEXT", help="only queries whose name has it")
     parser.add_argument("--data", metavar="DIR", help="keep the data there, and use it again in later runs")
+    parser.add_argument("--json", metavar="FILE", help="append the figures, a line for each load and server, for predictions.py")
     parser.add_argument("--victoria-metrics", metavar="FILE", help="default: the newest in the Debian archive")
     parser.add_argument("--build", default=ROOT + "/build/release/bin", help="where tidemark is")
     options = parser.parse_args()
@@ -258,7 +276,7 @@ def main():
                 directory = os.path.abspath(os.path.join(options.data or temporary, "-".join(map(str, [load] + size))))
                 fleet = LOADS[load](*size, end_ms=end_ms_of(directory, LOADS[load](*size)))
                 print(f"\n{load}: {fleet.series:,} series, {fleet.samples:,} samples, {os.cpu_count()} processors", flush=True)
-                figures, failed = measure_load(fleet, directory, options)
+                figures, failed = measure_load(load, fleet, directory, options)
                 print()
                 print_ratios(figures)
                 everything.update({f"{load}, {query}": costs for query, costs in figures.items()})
