@@ -33,7 +33,7 @@ _tidemark() {
             case ${COMP_WORDS[2]} in
             report) words="--series" ;;
             load) words="--url --series --services --scrapes --before --interval --metrics --at-once --start-ms --backdate --per-request --connections --rate --seed --tenant --retry --retry-for --timeout" ;;
-            *) words="--series --grow --series-max --interval --step --services --churn --like --queries --connections --per-request --seed --write-p99 --query-p99 --lag --memory --tenant --http-config-file --write-path --query-url --process --data-dir --label --save --report --overload" ;;
+            *) words="--series --grow --series-max --interval --step --services --churn --lifetime --like --queries --connections --per-request --seed --write-p99 --query-p99 --lag --memory --tenant --http-config-file --write-path --query-url --process --data-dir --label --save --report --history --overload" ;;
             esac ;;
         capacity)
             words="--series --interval --retention --churn --queries --samples-read --from --watch --tenant --http-config-file --replicas --zones --cores --memory --disk --prices --profile --json" ;;

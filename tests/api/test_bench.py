@@ -120,6 +120,63 @@ class Bench(unittest.TestCase):
         self.assertIn("<small>", page.text)
         self.assertEqual(page.count["svg"], 4)
 
+    def test_a_report_says_nothing_about_loads_that_were_not_tried(self):
+        def profile(label, steps, broke=False, **last):
+            steps = [{"series": series, "seconds": 1, "processes": [{"cpu_s": 1, "rss_bytes_max": 1e8}]} for series in steps]
+            steps[-1].update(last)
+            with open(self.path(label), "w", encoding="utf-8") as file:
+                json.dump({"format": 1, "target": {"label": label}, "steps": steps,
+                           "broke": {"step": len(steps) - 1, "why": "Slow."} if broke else None}, file)
+            return self.path(label)
+
+        ended, large = profile("ended", [1000]), profile("large", [1000, 8000])
+        broken, tool = profile("broken", [1000, 2000], True), profile("tool", [1000, 2000], True, tool_is_limit=True)
+        for series, files, said, not_said in [
+                ("2M", [ended], ["ended holds 1 k series; 2 M were not tried", "more than 1 k series", "--history"], "objective broke at"),
+                ("8k", [broken], ["8 k were not tried", "not tried; an objective broke at 2 k"], "or more"),
+                ("2k", [broken], ["an objective broke at 2 k"], "not tried"),
+                ("2k", [tool], ["2 k were not tried", "1 k or more"], "objective broke at"),
+                ("8k", [ended, large], ["large holds 8 k series", "not tried"], "only one"),
+                ("8k", [broken, large], ["For 8 k series, take large", "only one"], "were not tried")]:
+            with self.subTest(series=series, files=files):
+                text = Page(bench("report", "--series", series, *files).stdout).text
+                for words in said:
+                    self.assertIn(words, text)
+                self.assertNotIn(not_said, text)
+
+    def test_a_history_with_churn_is_written_and_queried(self):
+        with Tidemark() as tide:
+            done = bench("http://127.0.0.1:%d" % tide.port, "--history", "1d", "--series", "184", "--lifetime", "2h", "--seed", "7",
+                         "--save", self.path("a.json"), "--report", self.path("a.html"))
+            self.assertEqual(done.returncode, 0, done.stderr)
+            stored = tide.get("/api/v1/series?match[]=%7Bcluster%3D%22bench-7%22%7D&start=0").json()["data"]
+            blocks = tide.get("/api/v1/admin/blocks").json()["data"]
+        profile = self.read("a.json")
+        history = profile["history"]
+        self.assertEqual((history["series_total"], len(stored)), (12 * 184, 12 * 184))
+        self.assertEqual((history["samples"], history["blocks_bytes"]), (288 * 184, blocks["bytes"]))
+        self.assertEqual(profile["check"]["missing"], 0)
+        self.assertEqual([query["first_s"] > 0 for query in history["queries"]], [True] * 4)
+        self.assertIn("Not tried: a history of more than 1d", done.stdout)
+        with open(self.path("a.html"), encoding="utf-8") as file:
+            text = Page(file.read()).text
+        for words in ("tidemark with a history of 1d", "p99 by service", "Blocks after compaction"):
+            self.assertIn(words, text)
+
+    def test_what_a_store_refuses_of_a_history_is_a_result(self):
+        short = ("--history", "3d", "--interval", "1h", "--series", "92", "--save", self.path("a.json"))
+        with Tidemark(config="query: {samples_max: 200}\nlimits: {tenants: [{name: short, retention: 1d}]}\n") as tide:
+            url = "http://127.0.0.1:%d" % tide.port
+            done = bench(url, *short)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            queries = {query["name"]: query for query in self.read("a.json")["history"]["queries"]}
+            self.assertIn("first_s", queries["max_over_time"])
+            self.assertIn("status 422", queries["p99 by service"]["failure"])
+            self.assertIn("Failed.", Page(bench("report", self.path("a.json")).stdout).text)
+            done = bench(url, *short, "--tenant", "short")
+            self.assertIn("did not take the history", done.stdout)
+            self.assertIn("Not tried: any query", done.stdout)
+
     def test_acknowledged_samples_that_are_missing_are_noticed(self):
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Forgetful)
         server.daemon_threads = True
@@ -162,7 +219,8 @@ class Bench(unittest.TestCase):
             file.write("{}")
         for arguments, status, text in ((("http://x", "--series", "many"), 2, "--series"), (("http://x", "--no"), 2, "--no"), ((), 2, "store"),
                                         (("http://127.0.0.1:1",), 1, "127.0.0.1"), (("report",), 2, "files"),
-                                        (("report", self.path("x.json")), 1, "profile"), (("load",), 2, "--url")):
+                                        (("report", self.path("x.json")), 1, "profile"), (("load",), 2, "--url"),
+                                        (("http://x", "--history", "1m"), 2, "intervals"), (("http://x", "--lifetime", "1s"), 2, "live")):
             done = bench(*arguments)
             self.assertEqual(done.returncode, status, (arguments, done.stderr))
             self.assertIn(text, done.stderr)

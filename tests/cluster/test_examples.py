@@ -24,7 +24,7 @@ NOT_RUN = {
     r"apt install |docker (load|run) |tar xzf |tidemark-[0-9.]+/bin/": "needs the packages, which tests/packages builds, installs and starts",
     r"scripts/(quickstart|cluster)\.sh": "is a test of its own in tests/CMakeLists.txt",
     r"scripts/(test|build)\.sh|.*\bctest |TIDEMARK=|python3 tests/": "builds or runs the tests, of which this is one",
-    r"(python3 )?bench/|tidemark bench (load|.* --overload) ": "is a benchmark that needs a quiet machine for minutes",
+    r"(python3 )?bench/|tidemark bench (load|.* --(overload|history)) ": "is a benchmark that needs a quiet machine for minutes",
     r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
     r"helm |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; helm/test.sh tests the chart",
     r"mimirtool |exporters:|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",

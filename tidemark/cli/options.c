@@ -36,6 +36,18 @@ static bool parse_size(const char *text, double max, double *out)
     return *out >= 0 && *out <= max;
 }
 
+/* A number above 1 is refused, because it is more likely a percentage without its sign. */
+static bool parse_share(struct tide_slice text, double *out)
+{
+    const bool percent = tide_slice_ends(text, TIDE_SLICE("%"));
+
+    text.len -= percent;
+    if (!tide_number_parse(text, out) || !(*out >= 0) || !isfinite(*out))
+        return false;
+    *out /= percent ? 100 : 1;
+    return percent || *out <= 1;
+}
+
 static bool add_text(struct option_texts *to, const char *text)
 {
     if (to->count == OPTION_TEXTS_MAX)
@@ -80,6 +92,8 @@ static bool read_value(const struct option_row *row, const char *value)
                (*(int64_t *)row->to = whole) > 0;
     case OPTION_MOMENT:
         return tide_time_parse(text, row->to);
+    case OPTION_SHARE:
+        return parse_share(text, row->to);
     case OPTION_NUMBER:
         return tide_number_parse(text, row->to) && *(double *)row->to >= 0 &&
                isfinite(*(double *)row->to);
@@ -101,6 +115,8 @@ static const char *example(enum option_kind kind)
         return "a duration, such as 30s or 10m";
     case OPTION_MOMENT:
         return "a time, such as 2026-01-31T00:00:00Z";
+    case OPTION_SHARE:
+        return "a share, such as 2% or 0.02";
     case OPTION_NUMBER:
         return "a number from 0";
     default:

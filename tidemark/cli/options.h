@@ -23,6 +23,7 @@ enum option_kind {
     OPTION_TIME,     /* int64_t in milliseconds, not negative, such as 15s */
     OPTION_DURATION, /* The same, from 1 ms. */
     OPTION_MOMENT,   /* int64_t in milliseconds since 1970, such as 2026-01-31T00:00:00Z */
+    OPTION_SHARE,    /* double: 0 to 1, or any percentage, such as 2% */
     OPTION_NUMBER    /* double, not negative */
 };
 

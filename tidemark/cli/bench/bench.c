@@ -10,12 +10,16 @@
 #include "tide/base/memory_limit.h"
 #include "tide/fleet/recording.h"
 
+#include <math.h>
 #include <signal.h>
 #include <time.h>
 #include <unistd.h>
 
 /* A recorded program is scraped that often, once a second. */
 #define LIKE_SCRAPES 20
+#define HOUR_MS 3600000.0
+/* A history begins after 1970. */
+#define HISTORY_MS_MAX (INT64_C(50) * 365 * 86400000)
 #define RECORDING_BYTES_MAX ((size_t)1 << 30)
 
 static const char usage[] =
@@ -36,7 +40,8 @@ static const char usage[] =
     "  --interval DURATION     each series has a sample that often (default: 15s)\n"
     "  --step DURATION         how long a step is measured, after one interval (default: 30s)\n"
     "  --services N            services that the series belong to (default: 120)\n"
-    "  --churn SHARE           of the instances are replaced each hour (default: 0.02)\n"
+    "  --churn SHARE           of the instances are replaced each hour (default: 2%)\n"
+    "  --lifetime DURATION     or: an instance is replaced after that long\n"
     "  --like FILE|URL         each instance has the series of this page of metrics, not built-in "
     "ones\n"
     "  --queries N             queries a second (default: 2)\n"
@@ -63,6 +68,8 @@ static const char usage[] =
     "  --save FILE             writes the figures as JSON, for `bench report` and `capacity`\n"
     "  --report FILE           writes a report of this run as a page\n"
     "Instead of steps:\n"
+    "  --history DURATION      write so much of the past, then query all of it. The defaults are\n"
+    "                          then --series 10k --interval 5m --per-request 100k\n"
     "  --overload DURATION     send twice what the store can take for so long, then watch it "
     "recover\n"
     "\n"
@@ -96,11 +103,45 @@ static bool runs_here(const char *url)
            strncmp(host, "[::1]", 5) == 0;
 }
 
+/* Sets the defaults that depend on the kind of run. churn: NAN if not given. */
+static enum tide_err settle_fleet(struct run_options *o, double churn, int64_t lifetime_ms,
+                                  struct tide_diag *diag)
+{
+    struct tide_fleet *fleet = &o->fleet;
+
+    if (fleet->series_count == 0)
+        fleet->series_count = o->history_ms > 0 ? 10000 : 50000;
+    if (fleet->interval_ms == 0)
+        fleet->interval_ms = o->history_ms > 0 ? 300000 : 15000;
+    if (o->samples_per_request == 0)
+        o->samples_per_request = o->history_ms > 0 ? 100000 : 2000;
+    if (lifetime_ms > 0 && !isnan(churn))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --churn or --lifetime");
+    if (lifetime_ms > 0)
+        churn = HOUR_MS / (double)lifetime_ms;
+    fleet->churn_per_hour = isnan(churn) ? 0.02 : churn;
+    if (!isnan(churn) && churn * (double)fleet->interval_ms > HOUR_MS)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "an instance must live for at least one --interval");
+    if (o->history_ms == 0)
+        return TIDE_OK;
+    if (o->overload_ms > 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --history or --overload");
+    if (o->history_ms / fleet->interval_ms < 2 || o->history_ms / fleet->interval_ms > INT32_MAX ||
+        o->history_ms > HISTORY_MS_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--history must have from 2 to %d intervals, and at most 50y",
+                             INT32_MAX);
+    return TIDE_OK;
+}
+
 static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
                                     struct tide_diag *diag)
 {
     struct run_options *o = &a->run;
     uint64_t memory = UINT64_MAX;
+    double churn = NAN;
+    int64_t lifetime_ms = 0;
     const struct option_row rows[] = {
         {"--series", OPTION_COUNT, &o->fleet.series_count},
         {"--grow", OPTION_NUMBER, &o->grow},
@@ -108,7 +149,9 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--interval", OPTION_DURATION, &o->fleet.interval_ms},
         {"--step", OPTION_DURATION, &o->step_ms},
         {"--services", OPTION_COUNT, &o->fleet.service_count},
-        {"--churn", OPTION_NUMBER, &o->fleet.churn_per_hour},
+        {"--churn", OPTION_SHARE, &churn},
+        {"--lifetime", OPTION_DURATION, &lifetime_ms},
+        {"--history", OPTION_DURATION, &o->history_ms},
         {"--like", OPTION_TEXT, &a->like},
         {"--queries", OPTION_NUMBER, &o->queries_per_second},
         {"--connections", OPTION_COUNT, &o->connections},
@@ -148,7 +191,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         o->objectives.memory_bytes = memory;
     else if (o->is_here)
         o->objectives.memory_bytes = tide_memory_limit("") / 10 * 7;
-    return TIDE_OK;
+    return settle_fleet(o, churn, lifetime_ms, diag);
 }
 
 /* ---- Recordings ---- */
@@ -241,6 +284,16 @@ static bool has_failed(const json_t *profile)
            (json_is_object(overload) && json_is_null(json_object_get(overload, "recovered_s")));
 }
 
+static void print_untried(const json_t *profile, FILE *out)
+{
+    struct tide_buf text = {0};
+
+    report_untried(profile, &text);
+    if (tide_buf_ok(&text) == TIDE_OK)
+        fprintf(out, "\nNot tried: %.*s\n", TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    tide_buf_deinit(&text);
+}
+
 static enum tide_err bench(struct arguments *a, bool *failed, struct tide_diag *diag)
 {
     struct run_options *o = &a->run;
@@ -265,6 +318,8 @@ static enum tide_err bench(struct arguments *a, bool *failed, struct tide_diag *
     if (profile != NULL) {
         enum tide_err saved = save(a, profile, diag);
 
+        if (err == TIDE_OK)
+            print_untried(profile, out);
         *failed = has_failed(profile);
         err = err == TIDE_OK ? saved : err;
     }
@@ -277,17 +332,13 @@ int bench_cli(int argc, char **argv)
 {
     static struct arguments a = {
         .run = {.store = {.client = {.command = "bench", .timeout_ms = 30000}},
-                .fleet = {.series_count = 50000,
-                          .service_count = 120,
-                          .interval_ms = 15000,
-                          .churn_per_hour = 0.02},
+                .fleet = {.service_count = 120},
                 .objectives = {.write_p99_ms = 1000, .query_p99_ms = 2000, .lag_ms = 30000},
                 .series_max = 20000000,
                 .grow = 2,
                 .step_ms = 30000,
                 .queries_per_second = 2,
-                .connections = 8,
-                .samples_per_request = 2000}};
+                .connections = 8}};
     struct tide_diag diag = {{0}};
     bool failed = false;
     enum tide_err err;

@@ -12,6 +12,9 @@ int bench_load(int argc, char **argv);
 /* Writes a page that compares the profiles of several runs. */
 int bench_report(int argc, char **argv);
 
+/* Appends a sentence of plain text that says which loads the run of a profile has not tried. */
+void report_untried(const json_t *profile, struct tide_buf *out);
+
 /* Appends that page. profiles: a list of them. `wanted` is the number of series that the reader
  * asks about, or 0: then one is chosen that tells the stores apart.
  * Errors, with diag: TIDE_ERR_INVALID, a profile is malformed. */

@@ -4,6 +4,7 @@
 #include "options.h"
 #include "plot.h"
 #include "tide/base/mem.h"
+#include "tide/base/number.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -60,8 +61,9 @@ struct entry {
     const json_t *profile;
     const json_t *steps;
     size_t step_count;
-    size_t broke; /* Index of the step at which an objective broke; SIZE_MAX: none did. */
-    double held;  /* Most series with which all objectives were kept. */
+    size_t broke;  /* Index of the step at which an objective broke; SIZE_MAX: none did. */
+    double held;   /* Most series with which all objectives were kept. */
+    double failed; /* Series with which the store broke an objective; INFINITY: it did not. */
     double memory, cores, write_s, query_s; /* NAN: unknown. */
 };
 
@@ -142,8 +144,10 @@ static enum tide_err read_entry(const json_t *profile, struct entry *out, struct
     const json_t *broke = json_object_get(profile, "broke");
     const json_t *step;
 
-    *out = (struct entry){
-        .profile = profile, .steps = json_object_get(profile, "steps"), .broke = SIZE_MAX};
+    *out = (struct entry){.profile = profile,
+                          .steps = json_object_get(profile, "steps"),
+                          .broke = SIZE_MAX,
+                          .failed = INFINITY};
     if (number(profile, "format") != 1 || !json_is_array(out->steps))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "this is no profile that `tidemark bench --save` wrote");
@@ -153,11 +157,68 @@ static enum tide_err read_entry(const json_t *profile, struct entry *out, struct
                              PLOT_POINTS_MAX);
     if (number(broke, "step") >= 0 && number(broke, "step") < (double)out->step_count)
         out->broke = (size_t)number(broke, "step");
+    step = json_array_get(out->steps, out->broke);
+    /* A step that this tool could not send says nothing about the store. */
+    if (json_is_object(step) && !json_is_true(json_object_get(step, "tool_is_limit")))
+        out->failed = number(step, "series");
     step =
         json_array_get(out->steps, out->broke == SIZE_MAX ? out->step_count - 1 : out->broke - 1);
     out->held = json_is_object(step) ? number(step, "series") : 0;
     return isnan(out->held) ? tide_diag_err(diag, TIDE_ERR_INVALID, "a step has no series")
                             : TIDE_OK;
+}
+
+/* ---- What was not tried ---- */
+
+static void put_duration(struct tide_buf *out, double seconds)
+{
+    char digits[65];
+
+    if (seconds > 0 && seconds < 1e12)
+        tide_buf_printf(out, "%.*s", (int)tide_duration_format(llround(seconds * 1000), digits),
+                        digits);
+}
+
+void report_untried(const json_t *profile, struct tide_buf *out)
+{
+    const json_t *steps = json_object_get(profile, "steps");
+    const json_t *last = json_array_get(steps, json_array_size(steps) - 1);
+    const json_t *history = json_object_get(profile, "history");
+
+    if (last != NULL) {
+        tide_buf_str(out, "more than ");
+        short_number(out, number(last, "series"));
+        tide_buf_str(out, " series; ");
+    }
+    if (history == NULL) {
+        tide_buf_str(out,
+                     "a history of days or years, its compaction, and queries over it (--history)");
+    } else if (json_array_size(json_object_get(history, "queries")) == 0) {
+        tide_buf_str(out, "any query over the history");
+    } else {
+        tide_buf_str(out, "a history of more than ");
+        put_duration(out, number(history, "range_s"));
+        tide_buf_str(out, " or ");
+        short_number(out, number(history, "series_total"));
+        tide_buf_str(out, " series; queries after a restart; writes and queries at the same time");
+    }
+    if (number(json_object_get(profile, "fleet"), "churn_per_hour") == 0)
+        tide_buf_str(out, "; churn");
+    tide_buf_str(out, "; other settings of the store, such as for S3 or downsampling.");
+}
+
+static void put_untried(struct tide_buf *out, const struct entry *entries, size_t count)
+{
+    tide_buf_str(out, "<h2>Not tried</h2>\n<ul>\n");
+    for (size_t i = 0; i < count; i++) {
+        tide_buf_str(out, "<li><span class=name>");
+        html_text(out, text(json_object_get(entries[i].profile, "target"), "label"));
+        tide_buf_str(out, "</span>: ");
+        report_untried(entries[i].profile, out);
+        tide_buf_str(out, "</li>\n");
+    }
+    tide_buf_str(out, "</ul>\n<p class=note>For a Tidemark, <code>tidemark capacity --profile FILE"
+                      "</code> estimates other loads from a run.</p>\n");
 }
 
 /* ---- The answer ---- */
@@ -174,7 +235,9 @@ static size_t find_best(const struct entry *entries, size_t count, double wanted
 {
     size_t best = 0;
 
-    for (size_t i = 1; i < count; i++) {
+    while (best + 1 < count && entries[best].step_count == 0)
+        best++;
+    for (size_t i = best + 1; i < count; i++) {
         const bool holds = entries[i].held >= wanted;
         const bool best_holds = entries[best].held >= wanted;
 
@@ -236,40 +299,47 @@ static void put_answer(struct tide_buf *out, const struct entry *entries, size_t
 {
     const struct entry *e = &entries[best];
     const char *label = text(json_object_get(e->profile, "target"), "label");
-    size_t holders = 0;
+    size_t runs = 0, holders = 0, open = 0; /* Open: neither held so many, nor broke before. */
+    bool tried = false;
 
+    for (size_t i = 0; i < count; i++) {
+        runs += entries[i].step_count > 0;
+        holders += entries[i].held >= wanted;
+        open += entries[i].step_count > 0 && entries[i].held < wanted && entries[i].failed > wanted;
+        tried = tried || entries[i].failed == wanted;
+    }
     tide_buf_str(out, "<h1>");
-    if (count > 1 && e->held >= wanted) {
+    if (runs > 1 && holders > 0 && open == 0) {
         tide_buf_str(out, "For ");
         short_number(out, wanted);
         tide_buf_str(out, " series, take ");
         html_text(out, label);
-    } else if (e->held <= 0) {
-        tide_buf_str(out, "Nothing here holds ");
-        short_number(out, wanted);
-        tide_buf_str(out, " series");
     } else {
-        html_text(out, label);
-        tide_buf_str(out, " holds ");
-        short_number(out, e->held);
-        tide_buf_str(out, " series");
-        if (e->held < wanted) {
-            tide_buf_str(out, ", and nothing here holds ");
+        if (e->held > 0) {
+            html_text(out, label);
+            tide_buf_str(out, " holds ");
+            short_number(out, e->held);
+            tide_buf_str(out, " series");
+        } else {
+            tide_buf_str(out, "No step kept all objectives");
+        }
+        if (e->held > 0 && holders == 0 && !tried) {
+            tide_buf_str(out, "; ");
             short_number(out, wanted);
+            tide_buf_str(out, " were not tried");
         }
     }
     tide_buf_str(out, "</h1>\n<p class=answer>");
-    for (size_t i = 0; i < count; i++)
-        holders += entries[i].held >= wanted;
     if (e->held >= wanted) {
-        tide_buf_str(out, count == 1     ? "With that many it needs "
-                          : holders == 1 ? "It is the only one that kept all objectives with so "
-                                           "many. It needs "
-                                         : "Of those that kept all objectives, it needs least: ");
+        tide_buf_str(out,
+                     holders > 1 ? "Of those that kept all objectives, it needs least: "
+                     : runs > 1 && open == 0
+                         ? "It is the only one that kept all objectives with so many. It needs "
+                         : "With that many it needs ");
         put_memory(out, e->memory);
         tide_buf_printf(out, " of memory and %.2g processors. ", e->cores);
     }
-    if (count == 1)
+    if (runs == 1)
         put_why(out, e);
     for (size_t i = 0; holders > 1 && i < count; i++)
         if (i != best && entries[i].held >= wanted)
@@ -311,16 +381,21 @@ static void put_row(struct tide_buf *out, const struct entry *e, uint32_t color,
     tide_buf_str(out, "</span></td><td>");
     if (e->held > 0) {
         short_number(out, e->held);
-        if (e->broke == SIZE_MAX)
+        if (isinf(e->failed))
             tide_buf_str(out, " or more");
     } else {
-        tide_buf_str(out, "less than ");
-        short_number(out, number(json_array_get(e->steps, 0), "series"));
+        tide_buf_str(out, "–");
     }
     tide_buf_printf(out, "<span class='bar c%u' style='width:%.0f%%'></span></td>", color,
                     fmax(2, 100 * e->held / fmax(most, 1)));
-    if (e->held < wanted) {
-        tide_buf_str(out, "<td colspan=4 class=none>does not hold so many</td>");
+    if (e->held < wanted && e->failed <= wanted) {
+        tide_buf_str(out, "<td colspan=4 class=none>");
+        tide_buf_str(out, e->failed < wanted ? "not tried; an objective broke at "
+                                             : "an objective broke at ");
+        short_number(out, e->failed);
+        tide_buf_str(out, "</td>");
+    } else if (e->held < wanted) {
+        tide_buf_str(out, "<td colspan=4>not tried</td>");
     } else {
         tide_buf_str(out, "<td>");
         put_memory(out, e->memory);
@@ -352,7 +427,7 @@ static void put_table(struct tide_buf *out, const struct entry *entries, size_t 
     tide_buf_str(out, " series</th><th rowspan=2 class=why>What ended the run</th></tr>\n"
                       "<tr><th>Memory</th><th>Processors</th><th>Writes*</th><th>Queries*</th>"
                       "</tr>\n");
-    for (size_t i = 0; i < count; i++) /* A run with too much load on purpose has no steps. */
+    for (size_t i = 0; i < count; i++) /* Runs with --overload or --history have no steps. */
         if (entries[i].step_count > 0)
             put_row(out, &entries[i], (uint32_t)(i % 6), i == best && count > 1, wanted, most);
     tide_buf_str(out, "</table></div>\n<p class=note>* 99 of 100 are faster.</p>\n");
@@ -455,6 +530,88 @@ static void put_overload(struct tide_buf *out, const struct entry *entries, size
         tide_buf_str(out, "</table></div>\n");
 }
 
+/* ---- History ---- */
+
+static void put_long_query(struct tide_buf *out, const json_t *query)
+{
+    tide_buf_str(out, "<tr><td>");
+    html_text(out, text(query, "name"));
+    if (isnan(number(query, "first_s"))) {
+        tide_buf_str(out, "</td><td colspan=2 class='why none'>Failed. ");
+        html_text(out, text(query, "failure"));
+    } else {
+        tide_buf_str(out, "</td><td>");
+        put_seconds(out, number(query, "first_s"));
+        tide_buf_str(out, "</td><td>");
+        put_seconds(out, number(query, "repeated_s"));
+    }
+    tide_buf_str(out, "</td></tr>\n");
+}
+
+/* Says what writing and keeping a history took. */
+static void put_history_costs(struct tide_buf *out, const json_t *profile)
+{
+    const json_t *history = json_object_get(profile, "history");
+    const double missing = number(json_object_get(profile, "check"), "missing");
+    const struct {
+        const char *what;
+        double bytes;
+    } sizes[] = {{"Blocks after compaction", number(history, "blocks_bytes")},
+                 {"Disk", sum_of(history, "disk_bytes")},
+                 {"Memory while writing", sum_of(history, "rss_bytes_max")},
+                 {"Memory during queries", number(history, "queries_rss_bytes_max")}};
+
+    tide_buf_str(out, " The store acknowledged ");
+    short_number(out, number(history, "samples"));
+    tide_buf_str(out, " samples in ");
+    put_seconds(out, number(history, "write_s"));
+    tide_buf_byte(out, '.');
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++)
+        if (sizes[i].bytes > 0) {
+            tide_buf_printf(out, " %s: ", sizes[i].what);
+            put_memory(out, sizes[i].bytes / 1e9);
+            tide_buf_byte(out, '.');
+        }
+    if (json_object_get(history, "failure") != NULL) {
+        tide_buf_str(out, " <span class=lost>It refused the rest: ");
+        html_text(out, text(history, "failure"));
+        tide_buf_str(out, "</span>");
+    } else if (missing > 0) {
+        tide_buf_str(out, " <b class=lost>Acknowledged samples are missing.</b>");
+    } else if (isnan(missing)) {
+        tide_buf_str(out, " Its samples were not counted.");
+    }
+}
+
+static void put_history(struct tide_buf *out, const json_t *profile)
+{
+    const json_t *history = json_object_get(profile, "history");
+    const json_t *queries = json_object_get(history, "queries");
+
+    if (!json_is_object(history))
+        return;
+    tide_buf_str(out, "<h2>");
+    html_text(out, text(json_object_get(profile, "target"), "label"));
+    tide_buf_str(out, " with a history of ");
+    put_duration(out, number(history, "range_s"));
+    tide_buf_str(out, "</h2>\n<p>The history has ");
+    short_number(out, number(history, "series_total"));
+    tide_buf_str(out, " series, ");
+    short_number(out, number(history, "series"));
+    tide_buf_str(out, " at one time, with a sample every ");
+    put_duration(out, number(history, "interval_s"));
+    tide_buf_byte(out, '.');
+    put_history_costs(out, profile);
+    tide_buf_str(out, "</p>\n");
+    if (json_array_size(queries) == 0)
+        return;
+    tide_buf_str(out, "<div class=wide><table><tr><th>Query over all of it</th><th>First</th>"
+                      "<th>Repeated</th></tr>\n");
+    for (size_t i = 0; i < json_array_size(queries); i++)
+        put_long_query(out, json_array_get(queries, i));
+    tide_buf_str(out, "</table></div>\n");
+}
+
 /* ---- The page ---- */
 
 static void put_footer(struct tide_buf *out, const struct entry *e)
@@ -499,7 +656,8 @@ enum tide_err report_write(const json_t *profiles, double wanted, struct tide_bu
         for (size_t i = 0; i < count; i++)
             wanted = fmax(wanted, entries[i].held);
     if (wanted <= 0) /* All broke at their first step. */
-        wanted = fmax(1, number(json_array_get(entries[0].steps, 0), "series"));
+        wanted = fmax(
+            1, number(json_array_get(entries[find_best(entries, count, 1)].steps, 0), "series"));
     for (size_t i = 0; i < count; i++) {
         entries[i].memory = value_at(&entries[i], memory_gb, wanted);
         entries[i].cores = value_at(&entries[i], cores, wanted);
@@ -517,7 +675,10 @@ enum tide_err report_write(const json_t *profiles, double wanted, struct tide_bu
         put_table(out, entries, count, best, wanted);
         put_plots(out, entries, count, wanted);
     }
+    for (size_t i = 0; i < count; i++)
+        put_history(out, entries[i].profile);
     put_overload(out, entries, count);
+    put_untried(out, entries, count);
     put_footer(out, &entries[0]);
     tide_buf_str(out, "</html>\n");
     return tide_buf_ok(out);

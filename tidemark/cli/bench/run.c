@@ -320,6 +320,21 @@ static json_t *new_profile(const struct run_options *o)
         limit((double)o->objectives.memory_bytes), "lost_samples", 0, "steps", "broke");
 }
 
+/* Sends samples of the present, with the probe and the dashboards beside them. */
+static enum tide_err run_live(struct run *run, struct tide_diag *diag)
+{
+    const struct run_options *o = run->options;
+    enum tide_err err = probe_new(&o->store, o->fleet.seed, &run->probe, diag);
+
+    if (err == TIDE_OK)
+        err = panels_new(&o->store, &run->fleet, o->queries_per_second, &run->panels, diag);
+    if (err == TIDE_OK)
+        err = o->overload_ms > 0 ? overload(run, diag) : ramp(run, diag);
+    panels_free(run->panels);
+    probe_free(run->probe);
+    return err;
+}
+
 enum tide_err run_all(const struct run_options *options, const atomic_bool *interrupted, FILE *out,
                       json_t **profile, struct tide_diag *diag)
 {
@@ -337,14 +352,7 @@ enum tide_err run_all(const struct run_options *options, const atomic_bool *inte
     err = processes_new(&options->processes, &options->data_dirs, &options->store.client,
                         &run.processes, diag);
     if (err == TIDE_OK)
-        err = probe_new(&options->store, options->fleet.seed, &run.probe, diag);
-    if (err == TIDE_OK)
-        err =
-            panels_new(&options->store, &run.fleet, options->queries_per_second, &run.panels, diag);
-    if (err == TIDE_OK)
-        err = options->overload_ms > 0 ? overload(&run, diag) : ramp(&run, diag);
-    panels_free(run.panels);
-    probe_free(run.probe);
+        err = options->history_ms > 0 ? history_run(&run, diag) : run_live(&run, diag);
     processes_free(run.processes);
     *profile = run.profile;
     return err;

@@ -28,6 +28,7 @@ struct run_options {
     double grow; /* How many times the series of the step before a step has. */
     int64_t step_ms;
     int64_t overload_ms;
+    int64_t history_ms; /* 0, or from 2 to INT32_MAX intervals. */
     double queries_per_second;
     uint32_t connections;
     uint32_t samples_per_request;
@@ -78,6 +79,10 @@ TIDE_CHECK_RESULT enum tide_err run_check(struct run *run, uint64_t *missing,
 TIDE_CHECK_RESULT enum tide_err ramp(struct run *run, struct tide_diag *diag);
 /* Sends twice as much as the store can take, then little, and watches whether it recovers. */
 TIDE_CHECK_RESULT enum tide_err overload(struct run *run, struct tide_diag *diag);
+/* Writes the samples of options->history_ms of the past, and measures queries over all of them.
+ * Puts the result into the profile as `history`. What the store refuses is a result, not an error.
+ */
+TIDE_CHECK_RESULT enum tide_err history_run(struct run *run, struct tide_diag *diag);
 
 /* Does everything that the options say. *out: the profile, also after an error if something was
  * measured; else NULL. Owned by the caller. */
