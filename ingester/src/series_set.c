@@ -36,6 +36,25 @@ static enum tide_err shards_sort(struct tide_series_set *set)
     return err;
 }
 
+static enum tide_err shards_reorder(struct tide_series_set *set, const uint32_t *order)
+{
+    const struct tide_joined *joined = (const struct tide_joined *)set;
+    uint32_t *own = tide_mem_alloc(set->count * sizeof(*own));
+    enum tide_err err = own == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t part = 0; err == TIDE_OK && part < joined->part_count; part++) {
+        for (size_t i = joined->starts[part]; i < joined->starts[part + 1]; i++) {
+            if (order[i] < joined->starts[part] || order[i] >= joined->starts[part + 1])
+                err = TIDE_ERR_UNSUPPORTED;
+            own[i] = order[i] - (uint32_t)joined->starts[part];
+        }
+    }
+    for (size_t i = 0; err == TIDE_OK && i < joined->part_count; i++)
+        err = joined->parts[i]->ops->reorder(joined->parts[i], own + joined->starts[i]);
+    tide_mem_free(own);
+    return err;
+}
+
 static enum tide_err shards_hashes(struct tide_series_set *set, size_t first, size_t count,
                                    uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
@@ -60,6 +79,7 @@ static const struct tide_series_set_ops shards_ops = {.labels = tide_joined_labe
                                                       .free = shards_free,
                                                       .order_key = shards_order_key,
                                                       .sort = shards_sort,
+                                                      .reorder = shards_reorder,
                                                       .hashes = shards_hashes,
                                                       .count = tide_joined_count};
 

@@ -359,6 +359,9 @@ enum tide_err tide__hiding_apply(const struct hiding *hiding, const struct tide_
 {
     const struct tide_merge_options options = {.tenant = select->tenant,
                                                .identity_seed = hiding->identity_seed,
+                                               .order = select->any_order && select->limit == 0
+                                                            ? TIDE_MERGE_ANY_ORDER
+                                                            : TIDE_MERGE_BY_IDENTITY,
                                                .tombstones = hiding->tombstones,
                                                .tombstone_count = hiding->count,
                                                .limits = limits,

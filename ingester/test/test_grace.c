@@ -31,8 +31,7 @@ static int visible_of(struct archived *a, const char *tenant)
                                               .objects = a->objects,
                                               .identity_seed =
                                                   tide_ingester_identity_seed(a->store.ingester),
-                                              .cache_bytes_max = 1u << 20,
-                                              .open_bytes_max = 16u << 20};
+                                              .cache_bytes_max = 1u << 20};
     struct tide_source source;
     struct tide_tier *tier;
     int count = 0;

@@ -151,8 +151,7 @@ static void open_tier(struct results *r)
                                               .objects = r->a->objects,
                                               .identity_seed =
                                                   tide_ingester_identity_seed(r->a->store.ingester),
-                                              .cache_bytes_max = 1 << 20,
-                                              .open_bytes_max = 1 << 24};
+                                              .cache_bytes_max = 1 << 20};
 
     assert_int_equal(tide_tier_new(&options, &r->tier), TIDE_OK);
 }

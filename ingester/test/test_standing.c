@@ -166,8 +166,10 @@ static struct tide_series_set *read_samples(const struct tide_source *source,
 
 static void add_name(struct tide_series_set *set, size_t i, char name[NAME_BYTES])
 {
-    const struct tide_slice metric = set->ops->label(set, i, TIDE_SLICE("__name__")),
-                            n = set->ops->label(set, i, TIDE_SLICE("n"));
+    struct tide_slice metric, n;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, TIDE_SLICE("__name__"), &metric), TIDE_OK);
+    assert_int_equal(tide_series_label_values(set, i, 1, TIDE_SLICE("n"), &n), TIDE_OK);
 
     snprintf(name, NAME_BYTES, "%.*s/%.*s", TIDE_SLICE_ARGS(metric), TIDE_SLICE_ARGS(n));
 }
@@ -306,8 +308,7 @@ static void test_standing__no_answer_has_samples_past_their_retention(void **sta
             .recent = tide_ingester_source(a->store.ingester),
             .objects = a->objects,
             .identity_seed = tide_ingester_identity_seed(a->store.ingester),
-            .cache_bytes_max = 16u << 20,
-            .open_bytes_max = 64u << 20};
+            .cache_bytes_max = 16u << 20};
         struct tide_tier *tier;
         struct tide_source source;
 

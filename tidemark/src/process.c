@@ -66,8 +66,7 @@ struct tide_tier_options process_tier_options(const struct config *config, struc
     const uint64_t share = config->in_cluster && (config->roles & both) == both ? 2 : 1;
 
     return (struct tide_tier_options){.objects = common_objects(common),
-                                      .cache_bytes_max = config->blocks_cache_bytes_max / share,
-                                      .open_bytes_max = config->blocks_cache_bytes_max / share};
+                                      .cache_bytes_max = config->blocks_cache_bytes_max / share};
 }
 
 static enum tide_err open_alone(struct process *process, struct tide_diag *diag)

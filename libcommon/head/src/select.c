@@ -15,7 +15,7 @@ struct set {
     struct tide_query_limits *limits;
     struct tide_index_refs refs;
     uint64_t moves; /* Value of head->moves at the time of the selection. */
-    bool any_order; /* The series are in the order of their references. */
+    bool any_order; /* The series are not sorted by identity. */
 };
 
 static struct set *set_of(struct tide_series_set *set)
@@ -101,6 +101,22 @@ static enum tide_err set_sort(struct tide_series_set *set)
     return err;
 }
 
+static enum tide_err set_reorder(struct tide_series_set *set, const uint32_t *order)
+{
+    struct set *s = set_of(set);
+    uint32_t *refs = tide_mem_alloc(set->count * sizeof(*refs));
+
+    if (refs == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < set->count; i++)
+        refs[i] = s->refs.refs[order[i]];
+    for (size_t i = 0; i < set->count; i++)
+        s->refs.refs[i] = refs[i];
+    tide_mem_free(refs);
+    s->any_order = true;
+    return TIDE_OK;
+}
+
 static enum tide_err set_hashes(struct tide_series_set *set, size_t first, size_t count,
                                 uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
@@ -121,6 +137,7 @@ static const struct tide_series_set_ops set_ops = {
     .free = set_free,
     .order_key = set_order_key,
     .sort = set_sort,
+    .reorder = set_reorder,
     .hashes = set_hashes,
     .count = set_count,
 };
@@ -221,9 +238,9 @@ static enum tide_err keep_present(struct set *set, const struct tide_select *sel
     tide__head_mark_newest(set->head, set->refs.refs, count, select->mint_ms, select->maxt_ms,
                            present);
     set->base.count = count;
-    err = tide_series_find_present(&set->base, select->mint_ms > min_ms ? select->mint_ms : min_ms,
-                                   select->maxt_ms < max_ms ? select->maxt_ms : max_ms, set->limits,
-                                   present);
+    err = tide_series_find_present(
+        &set->base, 0, count, select->mint_ms > min_ms ? select->mint_ms : min_ms,
+        select->maxt_ms < max_ms ? select->maxt_ms : max_ms, set->limits, present);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         if (present[i])
             set->refs.refs[kept++] = set->refs.refs[i];

@@ -34,16 +34,20 @@ static enum tide_err charge(struct tide_listing *listing)
 /* Returns the state of a text, or NULL after a failure. */
 static uint8_t *state_of(struct tide_listing *listing, struct tide_slice text)
 {
-    uint32_t number = 0;
+    uint32_t number = listing->guess;
 
-    if (listing->err == TIDE_OK)
+    if (listing->err != TIDE_OK)
+        return NULL;
+    if (number >= listing->states.len ||
+        !tide_slice_eq(tide_symbols_text(&listing->seen, number), text))
         listing->err = tide_symbols_add(&listing->seen, text, &number);
     if (listing->err == TIDE_OK && number == listing->states.len) {
         tide_buf_byte(&listing->states, NEW);
         listing->err = tide_buf_ok(&listing->states);
+        if (listing->err == TIDE_OK)
+            listing->err = charge(listing);
     }
-    if (listing->err == TIDE_OK)
-        listing->err = charge(listing);
+    listing->guess = number + 1;
     return listing->err == TIDE_OK ? &listing->states.ptr[number] : NULL;
 }
 

@@ -5,22 +5,23 @@
 #define SERIES_AT_ONCE 64u
 #define CHECK_EVERY 1024u
 
-static enum tide_err look_between(struct tide_series_set *set, int64_t mint_ms, int64_t maxt_ms,
+static enum tide_err look_between(struct tide_series_set *set, size_t base, size_t count,
+                                  int64_t mint_ms, int64_t maxt_ms,
                                   struct tide_query_limits *limits, struct tide_batch *batch,
                                   bool *present, size_t *left)
 {
     *left = 0;
-    for (size_t first = 0, end; first < set->count; first = end) {
+    for (size_t first = 0, end; first < count; first = end) {
         enum tide_err err;
 
         end = first + 1;
         if (present[first])
             continue;
-        while (end < set->count && !present[end] && end - first < SERIES_AT_ONCE)
+        while (end < count && !present[end] && end - first < SERIES_AT_ONCE)
             end++;
         err = tide_query_check(limits);
         if (err == TIDE_OK)
-            err = set->ops->read(set, first, end - first, mint_ms, maxt_ms, batch);
+            err = set->ops->read(set, base + first, end - first, mint_ms, maxt_ms, batch);
         if (err != TIDE_OK)
             return err;
         for (size_t i = first; i < end; i++) {
@@ -31,9 +32,9 @@ static enum tide_err look_between(struct tide_series_set *set, int64_t mint_ms, 
     return TIDE_OK;
 }
 
-enum tide_err tide_series_find_present(struct tide_series_set *set, int64_t mint_ms,
-                                       int64_t maxt_ms, struct tide_query_limits *limits,
-                                       bool *present)
+enum tide_err tide_series_find_present(struct tide_series_set *set, size_t first, size_t count,
+                                       int64_t mint_ms, int64_t maxt_ms,
+                                       struct tide_query_limits *limits, bool *present)
 {
     struct tide_batch batch = {.arena = tide_arena_new(0)};
     uint64_t window_ms = WINDOW_MS;
@@ -44,7 +45,7 @@ enum tide_err tide_series_find_present(struct tide_series_set *set, int64_t mint
         const uint64_t span_ms = (uint64_t)maxt_ms - (uint64_t)mint_ms;
         const int64_t from_ms = span_ms <= window_ms ? mint_ms : maxt_ms - (int64_t)window_ms;
 
-        err = look_between(set, from_ms, maxt_ms, limits, &batch, present, &left);
+        err = look_between(set, first, count, from_ms, maxt_ms, limits, &batch, present, &left);
         if (from_ms == mint_ms)
             break;
         maxt_ms = from_ms - 1;

@@ -181,7 +181,7 @@ static enum tide_err folder_get(struct tide_objects *objects, const char *name,
     if (stat(path, &info) == 0 && S_ISDIR(info.st_mode))
         err = tide_file_failure(diag, "open", path, ENOENT);
     else
-        err = tide_blob_open_file(path, out, diag);
+        err = tide_blob_open_bounded(path, out, diag);
     tide_mem_free(path);
     return err;
 }

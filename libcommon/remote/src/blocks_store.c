@@ -302,9 +302,9 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
         !atomic_load_explicit(&object->own_damaged, memory_order_relaxed)) {
         last_node = 0;
         err = object->own.read(object->own.context, offset, len, out, &why);
-        if (err != TIDE_ERR_IO)
+        if (err != TIDE_ERR_IO && err != TIDE_ERR_NOT_FOUND)
             return err == TIDE_OK ? err : tide_diag_err(diag, err, "%s", why.text);
-        out->len = before; /* The disk fails: read it elsewhere. */
+        out->len = before; /* The disk fails, or the copy has moved: read it elsewhere. */
     }
     if (len > 0 && len <= TIDE__BLOCKS_AHEAD_BYTES)
         return read_with_more(object, offset, len, out, diag);

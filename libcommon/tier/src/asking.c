@@ -20,7 +20,6 @@ void tide__asking_end(struct tide__asking *a)
     for (size_t i = 0; a->blocks != NULL && i < a->list.block_count; i++)
         tide_block_unref(a->blocks[i]);
     tide_mem_free(a->blocks);
-    tide_mem_free(a->wanted);
     tide__block_list_deinit(&a->list);
     pthread_mutex_destroy(&a->lock);
 }
@@ -32,7 +31,8 @@ static bool is_of_block(enum tide_err err)
            err != TIDE_ERR_CANCELED;
 }
 
-void tide__asking_failed(struct tide__asking *a, size_t i, enum tide_err err, const char *why)
+/* Makes the call fail because of block i, or reports its shard as missing. */
+static void block_failed(struct tide__asking *a, size_t i, enum tide_err err, const char *why)
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];
     struct tide_diag diag = {""};
@@ -77,69 +77,96 @@ static enum tide_err block_missed(struct tide_query_limits *limits)
     return now_ms - first_ms < MISSED_MS_MAX ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO;
 }
 
-static void block_open(void *context, size_t which)
+static enum tide_err result(struct tide__asking *a, struct tide_diag *diag)
+{
+    if (a->err != TIDE_OK)
+        tide_diag_set(diag, "%s", a->diag.text);
+    return a->err;
+}
+
+static void block_open(void *context, size_t i)
 {
     struct tide__asking *a = context;
-    const size_t i = a->wanted[which];
     struct tide_diag diag = {""};
-    enum tide_err err = tide_query_check(a->limits);
+    enum tide_err err;
 
-    if (has_failed(a))
+    if (a->blocks[i] != NULL || has_failed(a))
         return;
+    err = tide_query_check(a->limits);
     if (err == TIDE_OK) {
         const struct tide_waiter before = tide_waiter_set(tide_query_waiter(a->limits));
 
         err = tide__open_blocks_get(a->tier->blocks, &a->list.blocks[i], &a->blocks[i], &diag);
         tide_waiter_set(before);
     }
-    if (err == TIDE_OK) {
-        atomic_fetch_add_explicit(&a->held_bytes, tide_block_memory_bytes(a->blocks[i]),
-                                  memory_order_relaxed);
-        return;
-    }
-    if (err == TIDE_ERR_NOT_FOUND)
-        err = block_missed(a->limits);
-    if (err == TIDE_ERR_BUSY) {
-        /* If this call itself takes most of the room, asking again does not help. */
-        const bool alone = atomic_load_explicit(&a->held_bytes, memory_order_relaxed) >
-                           a->tier->open_bytes_max / 2;
-
-        err = alone ? TIDE_ERR_LIMIT : TIDE_ERR_UNAVAILABLE;
-        tide_diag_set(&diag, alone ? "the blocks asked for do not fit into memory together"
-                                   : "no room in memory beside the blocks that others use");
-    }
-    tide__asking_failed(a, i, err, diag.text);
+    if (err != TIDE_OK)
+        block_failed(a, i, err == TIDE_ERR_NOT_FOUND ? block_missed(a->limits) : err, diag.text);
 }
 
 enum tide_err tide__asking_open(struct tide__asking *a, struct tide_diag *diag)
 {
-    struct tide__each each = {.call = block_open, .context = a};
+    size_t closed = 0;
     enum tide_err err = tide__block_list_finish(&a->list);
 
-    if (err != TIDE_OK)
+    if (err != TIDE_OK || a->list.block_count == 0)
         return err;
     a->blocks = tide_mem_array(a->list.block_count, sizeof(struct tide_block *));
-    a->wanted = tide_mem_array(a->list.block_count, sizeof(*a->wanted));
-    if (a->blocks == NULL || a->wanted == NULL)
+    if (a->blocks == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < a->list.block_count; i++) {
-        a->blocks[i] =
-            tide__open_blocks_find(a->tier->blocks, (const char *)a->list.blocks[i].name.ptr);
-        if (a->blocks[i] == NULL)
-            a->wanted[each.count++] = i;
-        else
-            a->held_bytes += tide_block_memory_bytes(a->blocks[i]);
+        a->blocks[i] = tide__open_blocks_find(a->tier->blocks, a->list.blocks[i].name);
+        closed += a->blocks[i] == NULL;
     }
-    if (each.count > 0)
-        tide__each_run(a->tier, &each);
-    return tide__asking_result(a, diag);
+    if (closed > 0)
+        tide__each_run(
+            a->tier,
+            &(struct tide__each){.call = block_open, .context = a, .count = a->list.block_count});
+    tide__open_blocks_trim(a->tier->blocks);
+    return result(a, diag);
 }
 
-enum tide_err tide__asking_result(struct tide__asking *a, struct tide_diag *diag)
+struct job {
+    struct tide__asking *asking;
+    enum tide_err (*call)(void *context, size_t i);
+    void *context;
+};
+
+static void job_run(void *context, size_t i)
 {
-    if (a->err != TIDE_OK)
-        tide_diag_set(diag, "%s", a->diag.text);
-    return a->err;
+    const struct job *job = context;
+    enum tide_err err;
+
+    if (job->asking->blocks[i] == NULL || has_failed(job->asking))
+        return;
+    err = job->call(job->context, i);
+    if (err != TIDE_OK)
+        block_failed(job->asking, i, err, "");
+}
+
+enum tide_err tide__asking_each(struct tide__asking *a,
+                                enum tide_err (*call)(void *context, size_t i), void *context,
+                                struct tide_diag *diag)
+{
+    struct job job = {a, call, context};
+
+    for (size_t i = 0; i < a->list.block_count; i++)
+        job_run(&job, i);
+    return result(a, diag);
+}
+
+struct tide_merge_options tide__asking_merge_options(const struct tide__asking *a,
+                                                     const struct tide_select *select)
+{
+    return (struct tide_merge_options){.tenant = select->tenant,
+                                       .identity_seed = a->tier->identity_seed,
+                                       .order = select->any_order ? TIDE_MERGE_ANY_ORDER
+                                                                  : TIDE_MERGE_BY_IDENTITY,
+                                       .tombstones = a->list.tombstones,
+                                       .tombstone_count = a->list.tombstone_count,
+                                       .limits = a->limits,
+                                       .present = select->present,
+                                       .mint_ms = select->mint_ms,
+                                       .maxt_ms = select->maxt_ms};
 }
 
 size_t tide__asking_hidden(const struct tide__asking *a, size_t i,
@@ -153,9 +180,12 @@ size_t tide__asking_hidden(const struct tide__asking *a, size_t i,
     for (size_t k = 0; k < a->list.tombstone_count; k++) {
         const struct tide_tombstone *t = &a->list.tombstones[k];
 
-        if (t->shard == tide__part_shard(entry) && t->index > entry->index && t->step_ms == 0 &&
-            t->min_ms <= min_ms && t->max_ms >= max_ms)
-            out[count++] = t;
+        if (t->shard != tide__part_shard(entry) || t->index <= entry->index || t->step_ms != 0 ||
+            t->min_ms > min_ms || t->max_ms < max_ms)
+            continue;
+        if (out != NULL)
+            out[count] = t;
+        count++;
     }
     return count;
 }

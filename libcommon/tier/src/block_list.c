@@ -31,15 +31,17 @@ static void take_block(void *context, const struct tide_block_entry *block)
                               sizeof(*list->blocks));
     if (list->err != TIDE_OK)
         return;
-    name = tide_arena_printf(list->arena, "%.*s", TIDE_SLICE_ARGS(block->name));
+    name = tide_arena_alloc(list->arena, block->name.len + 1);
     if (name == NULL) {
         list->err = TIDE_ERR_NO_MEMORY;
         return;
     }
+    memcpy(name, block->name.ptr, block->name.len);
+    name[block->name.len] = '\0';
     copy = &list->blocks[list->block_count++];
     *copy = *block;
     copy->tenant = list->tenant;
-    copy->name = tide_slice_str(name);
+    copy->name = (struct tide_slice){(const uint8_t *)name, block->name.len};
 }
 
 /* Returns whether no selected series can satisfy the matchers of a tombstone. Each rule whose

@@ -45,6 +45,7 @@ static enum tide_err select_all(struct tide_tier *tier, const struct tide_select
                                     .mint_ms = INT64_MIN,
                                     .maxt_ms = INT64_MAX,
                                     .present = true,
+                                    .any_order = true,
                                     .shards = select->shards,
                                     .shard_count = select->shard_count};
 

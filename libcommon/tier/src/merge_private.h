@@ -4,72 +4,109 @@
 
 #include "tide/tier/merge.h"
 
-/* One of the sets that were merged. It has those of the merged series first … end-1 whose bit in
- * has is set, in the same order. So a run of merged series is a run of the part, too. */
+/* One of the sets that were merged. Its series have the same order in the merged set, so a run of
+ * merged series is a run of the part, too. */
 struct tide__merge_part {
     struct tide_series_set *set;
     uint64_t index;
     uint32_t shard;
-    bool hidden;     /* A tombstone may hide some of its samples. */
-    bool present;    /* tide_merge_part.present. */
-    bool overrides;  /* Its rows may take the place of what another part has. */
-    bool overridden; /* The rows of another part may take the place of what it has. */
+    bool by_labels, present; /* See tide_merge_part. */
+    bool overrides;          /* Its rows may take the place of what another part has. */
+    bool overridden;         /* The rows of another part may take the place of what it has. */
     uint32_t precedence;
+    uint32_t min_key, max_key;
     int64_t min_ms, max_ms, row_ms, samples_max_ms;
-    size_t first, end;
-    uint64_t *has;    /* Series i: bit i % 64 of word i / 64 - first / 64. NULL: it has all. */
-    uint32_t *before; /* How many series it has before each word. */
+    uint32_t *tombstones; /* The numbers of those that may hide some of its samples. */
+    size_t tombstone_count;
 };
 
-/* The part that a merged series' labels are read from, and the series' place in the order. */
-struct tide__merge_home {
+/* Says which of 64 consecutive merged series, a row of the table, one part has. */
+struct tide__merge_word {
+    uint64_t has; /* Bit i % 64 stands for series i. Never 0. */
     uint32_t part;
-    uint32_t index;
-    uint32_t key;
+    uint32_t before; /* How many series the part has in earlier rows. */
 };
 
 struct tide__merge {
     struct tide_series_set base;
     uint64_t id; /* Unique in this process. */
+    struct tide_slice tenant;
+    uint64_t identity_seed;
+    enum tide_merge_order order;
     struct tide_query_limits *limits;
     uint64_t charged;
     struct tide__merge_part *parts;
     size_t part_count;
-    struct tide__merge_home *homes;
+    /* The table: a bit matrix of series and parts, in compressed sparse rows. Row r has the words
+     * from starts[r] to starts[r + 1] - 1, sorted by part. */
+    size_t *starts;
+    struct tide__merge_word *words;
+    size_t start_capacity, word_capacity;
     struct tide_tombstone *tombstones; /* Only tombstones that may hide samples. */
     size_t tombstone_count;
     struct tide_arena *arena; /* Holds the tombstones. */
+    uint8_t tenant_bytes[];
 };
 
-static inline bool tide__merge_part_has(const struct tide__merge_part *part, size_t i)
+/* Returns a word with the bits from low to high - 1, where low < high <= 64. */
+static inline uint64_t tide__merge_bits(size_t low, size_t high)
 {
-    if (i < part->first || i >= part->end)
-        return false;
-    return part->has == NULL || (part->has[i / 64 - part->first / 64] >> (i % 64) & 1) != 0;
+    return UINT64_MAX >> (64 - (high - low)) << low;
 }
 
-/* Returns how many series the part has before the merged series i. */
-static inline size_t tide__merge_part_at(const struct tide__merge_part *part, size_t i)
+/* Returns the first series of the row after that of series i. */
+static inline size_t tide__merge_next_row(size_t i)
 {
-    size_t word;
-
-    if (i <= part->first)
-        return 0;
-    if (i >= part->end)
-        return part->set->count;
-    if (part->has == NULL)
-        return i - part->first;
-    word = i / 64 - part->first / 64;
-    return part->before[word] +
-           (size_t)__builtin_popcountll(part->has[word] & ((UINT64_C(1) << i % 64) - 1));
+    return (i | 63) + 1;
 }
 
-/* Returns whether the tombstone is for the part: it has a later index of the same log. */
-static inline bool tide__merge_hides(const struct tide_tombstone *tombstone,
-                                     const struct tide__merge_part *part)
+/* Returns the bits of the series from i to end - 1 in the row of series i. */
+static inline uint64_t tide__merge_row_bits(size_t i, size_t end)
 {
-    return tombstone->shard == part->shard && tombstone->index > part->index;
+    return tide__merge_bits(i % 64, end < tide__merge_next_row(i) ? end % 64 : 64);
 }
+
+static inline bool tide__merge_has(const struct tide__merge_word *word, size_t i)
+{
+    return (word->has >> i % 64 & 1) != 0;
+}
+
+/* Returns how many series the part has before a bit of the word, which is 64 at most. */
+static inline size_t tide__merge_rank(const struct tide__merge_word *word, size_t bit)
+{
+    return word->before +
+           (bit == 0 ? 0 : (size_t)__builtin_popcountll(word->has & tide__merge_bits(0, bit)));
+}
+
+/* Charges memory until the set is freed. Errors: TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_charge(struct tide__merge *merge, uint64_t bytes);
+/* Makes room in the table. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_table_grow(struct tide__merge *merge, size_t rows,
+                                                       size_t words);
+/* Writes the table, and sets the number of series and their order. Has the errors of
+ * tide_merge_sets(). */
+TIDE_CHECK_RESULT enum tide_err tide__merge_match(struct tide__merge *merge,
+                                                  enum tide_merge_order order);
+/* Makes a set of those series that have a sample in the range. Takes over merge, also when it
+ * fails. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_present(struct tide__merge *merge, int64_t mint_ms,
+                                                    int64_t maxt_ms, struct tide_series_set **out);
+
+/* The series that the parts have of a run of merged series. */
+struct tide__merge_ranges {
+    struct tide__merge_range {
+        uint32_t first, count;
+    } * of;          /* One for each part. */
+    uint32_t *parts; /* The parts whose count is not 0. */
+    size_t count;
+};
+/* Call deinit also after a failure. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_ranges_init(struct tide__merge_ranges *ranges,
+                                                        const struct tide__merge *merge);
+void tide__merge_ranges_deinit(struct tide__merge_ranges *ranges);
+/* Finds the ranges of a run. Takes no time for parts that have none of its series. */
+void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tide__merge *merge,
+                             size_t first, size_t count);
 
 /* Returns a time, moved by by_ms as far as there is room. */
 static inline int64_t tide__time_moved(int64_t ts_ms, int64_t by_ms)

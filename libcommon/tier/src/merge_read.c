@@ -23,14 +23,21 @@
 #define AHEAD_SAMPLES ((size_t)512 << 10)
 #define AHEAD_PART_SAMPLES 1024u
 
+/* A part is told of at most so many merged series that will be read next. */
+#define ANNOUNCED_SERIES_MAX 1024u
+
 /* The state of a part for one thread that reads. */
 struct part_read {
-    struct tide_batch batch;       /* It has no arena while the part is not read. */
-    unsigned idle_reads;           /* Reads since the part was needed. */
-    bool times_kept;               /* batch.times_kept of the last read. */
-    size_t from;                   /* Index of the batch's first series in the part. */
-    size_t next;                   /* The next series of the batch to take. */
-    size_t piece_first, piece_end; /* Its pieces of the series that is being gathered. */
+    struct tide_batch batch; /* It has no arena while the part is not read. */
+    uint64_t run;            /* The last run that the part was read for. */
+    bool times_kept;         /* batch.times_kept of the last read. */
+    size_t next;             /* The next series of the batch to take. */
+};
+
+/* The pieces that one part has of the series that is being gathered. */
+struct share {
+    const struct tide__merge_part *part;
+    size_t piece_first, piece_end;
 };
 
 /* The state that is kept with a caller's batch between reads. */
@@ -41,8 +48,14 @@ struct reader {
     uint64_t charged;
     struct part_read *parts;
     size_t part_count;
-    uint32_t *active; /* Parts that have some of the series that were read. */
-    size_t active_count;
+    uint64_t run; /* Counts the runs that were read. */
+    /* What the parts have of the current run, and of the series that the caller will read next. */
+    struct tide__merge_ranges ranges, announced;
+    uint32_t *open; /* The parts whose batches have an arena. */
+    size_t open_count;
+    struct share *shares; /* Only of parts that override or are overridden. */
+    size_t share_count;
+    size_t read_first;        /* The first series of the run. */
     size_t next, read_end;    /* Series that were read and not handed out yet, */
     int64_t mint_ms, maxt_ms; /* and the range that was read. */
     size_t announced_end;     /* The caller said that it will read up to here. */
@@ -68,18 +81,20 @@ enum { NOT_ASKED, MATCHES, OTHER };
 
 /* ---- Pieces ---- */
 
-static enum tide_err piece_add(struct reader *rd, const struct tide_series_samples *samples,
-                               size_t from, size_t end)
+static inline enum tide_err piece_add(struct reader *rd, const struct tide_series_samples *samples,
+                                      size_t from, size_t end)
 {
     struct tide_series_samples *piece;
-    enum tide_err err;
 
     if (from >= end)
         return TIDE_OK;
-    err = tide_mem_grow((void **)&rd->pieces, &rd->piece_capacity, rd->piece_count + 1,
-                        sizeof(*rd->pieces));
-    if (err != TIDE_OK)
-        return err;
+    if (rd->piece_count == rd->piece_capacity) {
+        const enum tide_err err = tide_mem_grow((void **)&rd->pieces, &rd->piece_capacity,
+                                                rd->piece_count + 1, sizeof(*rd->pieces));
+
+        if (err != TIDE_OK)
+            return err;
+    }
     piece = &rd->pieces[rd->piece_count++];
     *piece = (struct tide_series_samples){.times_ms = samples->times_ms + from,
                                           .values = samples->values + from,
@@ -107,25 +122,23 @@ static size_t time_find(const struct tide_series_samples *samples, int64_t at_ms
     return low;
 }
 
-/* Sets rd->matched[tombstone], unless it is known. */
-static enum tide_err tombstone_match(struct reader *rd, size_t series, size_t tombstone)
+/* Finds out whether the matchers of a tombstone accept the series, unless that is known. */
+static enum tide_err match_find(struct reader *rd, size_t series, size_t tombstone)
 {
     const struct tide_tombstone *t = &rd->merge->tombstones[tombstone];
-    bool matches = true;
+    enum tide_err err = TIDE_OK;
 
     if (rd->matched[tombstone] != NOT_ASKED)
         return TIDE_OK;
-    for (size_t i = 0; i < t->matcher_count && matches; i++) {
+    rd->matched[tombstone] = MATCHES;
+    for (size_t i = 0; i < t->matcher_count && rd->matched[tombstone] == MATCHES; i++) {
         struct tide_slice value;
-        const enum tide_err err =
-            tide_series_label_values(&rd->merge->base, series, 1, t->matchers[i].name, &value);
 
-        if (err != TIDE_OK)
-            return err;
-        matches = tide_matcher_match(&t->matchers[i], value);
+        err = tide_series_label_values(&rd->merge->base, series, 1, t->matchers[i].name, &value);
+        if (err != TIDE_OK || !tide_matcher_match(&t->matchers[i], value))
+            rd->matched[tombstone] = OTHER;
     }
-    rd->matched[tombstone] = matches ? MATCHES : OTHER;
-    return TIDE_OK;
+    return err;
 }
 
 /* Leaves out the samples from low to high - 1 that a tombstone hides, and keeps the rest in pieces.
@@ -167,12 +180,11 @@ static enum tide_err pieces_hide(struct reader *rd, const struct tide__merge_par
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t t = 0; t < rd->merge->tombstone_count; t++) {
+    for (size_t k = 0; k < part->tombstone_count; k++) {
+        const size_t t = part->tombstones[k];
         const struct tide_tombstone *tombstone = &rd->merge->tombstones[t];
         const size_t end = rd->piece_count;
 
-        if (!tide__merge_hides(tombstone, part))
-            continue;
         for (size_t i = first; err == TIDE_OK && i < end; i++) {
             const struct tide_series_samples piece = rd->pieces[i];
             size_t low, high;
@@ -180,9 +192,9 @@ static enum tide_err pieces_hide(struct reader *rd, const struct tide__merge_par
             if (piece.count == 0 || piece.times_ms[0] > tombstone->max_ms ||
                 piece.times_ms[piece.count - 1] < tombstone->min_ms)
                 continue;
-            err = tombstone_match(rd, series, t);
-            if (err != TIDE_OK || rd->matched[t] != MATCHES)
-                continue;
+            err = match_find(rd, series, t);
+            if (rd->matched[t] != MATCHES)
+                break;
             low = time_find(&piece, tombstone->min_ms);
             high = tombstone->max_ms == INT64_MAX ? piece.count
                                                   : time_find(&piece, tombstone->max_ms + 1);
@@ -227,13 +239,13 @@ static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_p
                       tide__time_moved(piece->times_ms[piece->count - 1], TIDE_MERGE_ROW_MS_MAX);
 
     *marks = NULL;
-    for (size_t i = 0; part->overridden && i < rd->active_count; i++) {
-        const struct tide__merge_part *by = &rd->merge->parts[rd->active[i]];
-        const struct part_read *read = &rd->parts[rd->active[i]];
+    for (size_t i = 0; part->overridden && i < rd->share_count; i++) {
+        const struct share *share = &rd->shares[i];
+        const struct tide__merge_part *by = share->part;
 
         if (by->precedence <= part->precedence || by->min_ms > max_ms || by->max_ms < min_ms)
             continue;
-        for (size_t k = read->piece_first; k < read->piece_end; k++) {
+        for (size_t k = share->piece_first; k < share->piece_end; k++) {
             if (*marks == NULL) {
                 *marks = tide_buf_reserve(&rd->replaced, piece->count);
                 if (*marks == NULL)
@@ -274,17 +286,14 @@ static enum tide_err pieces_override(struct reader *rd)
 
     /* The old pieces stay as they are until all new ones are made. */
     for (int drops = 0; drops < 2; drops++) {
-        for (size_t i = 0; i < rd->active_count; i++) {
-            const struct tide__merge_part *part = &rd->merge->parts[rd->active[i]];
-            const struct part_read *read = &rd->parts[rd->active[i]];
+        for (size_t i = 0; i < rd->share_count; i++) {
+            const struct share *share = &rd->shares[i];
 
-            if (!part->overrides && !part->overridden)
-                continue;
-            for (size_t k = read->piece_first; err == TIDE_OK && k < read->piece_end; k++) {
+            for (size_t k = share->piece_first; err == TIDE_OK && k < share->piece_end; k++) {
                 if (drops)
                     rd->pieces[k].count = 0;
                 else
-                    err = piece_keep(rd, part, k);
+                    err = piece_keep(rd, share->part, k);
             }
         }
     }
@@ -306,26 +315,31 @@ static int compare_pieces(const void *a, const void *b)
 static enum tide_err pieces_gather(struct reader *rd, size_t series)
 {
     const struct tide__merge *merge = rd->merge;
+    const struct tide__merge_word *word = merge->words + merge->starts[series / 64],
+                                  *end = merge->words + merge->starts[series / 64 + 1];
     bool sorted = true, overrides = false;
     enum tide_err err = TIDE_OK;
 
-    rd->piece_count = 0;
+    rd->piece_count = rd->share_count = 0;
     memset(rd->matched, NOT_ASKED, merge->tombstone_count);
-    for (size_t i = 0; err == TIDE_OK && i < rd->active_count; i++) {
-        const struct tide__merge_part *part = &merge->parts[rd->active[i]];
-        struct part_read *read = &rd->parts[rd->active[i]];
+    for (; err == TIDE_OK && word < end; word++) {
+        const struct tide__merge_part *part = &merge->parts[word->part];
+        struct part_read *read = &rd->parts[word->part];
         const struct tide_series_samples *samples;
         const size_t first = rd->piece_count;
 
-        read->piece_first = read->piece_end = first;
-        if (!tide__merge_part_has(part, series))
+        if (!tide__merge_has(word, series) || read->run != rd->run)
             continue;
         samples = &read->batch.series[read->next++];
+        if (samples->count == 0)
+            continue;
         err = piece_add(rd, samples, 0, samples->count);
-        if (err == TIDE_OK && part->hidden && rd->piece_count > first)
+        if (err == TIDE_OK && part->tombstone_count > 0)
             err = pieces_hide(rd, part, series, first);
-        read->piece_end = rd->piece_count;
-        overrides = overrides || (part->overrides && rd->piece_count > first);
+        if ((part->overrides || part->overridden) && rd->piece_count > first) {
+            rd->shares[rd->share_count++] = (struct share){part, first, rd->piece_count};
+            overrides = overrides || part->overrides;
+        }
     }
     if (err == TIDE_OK && overrides)
         err = pieces_override(rd);
@@ -580,76 +594,94 @@ static void room_pass(struct reader *rd, const struct tide_series_samples *sampl
     rd->room_used += tide_samples_values(samples);
 }
 
-/* Reads those of the series first … first+count-1 that the part has. Clears *kept if timestamps of
- * earlier reads are gone, or those of this read will go. */
-static enum tide_err part_read(struct reader *rd, size_t number, size_t first, size_t count,
-                               size_t ahead, int64_t mint_ms, int64_t maxt_ms, bool *kept)
+/* Reads the series that the part has of the run. Clears *kept if timestamps of earlier reads are
+ * gone, or those of this read will go. */
+static enum tide_err part_read(struct reader *rd, uint32_t number, int64_t mint_ms, int64_t maxt_ms,
+                               bool *kept)
 {
     const struct tide__merge_part *part = &rd->merge->parts[number];
+    const struct tide__merge_range range = rd->ranges.of[number];
     struct part_read *read = &rd->parts[number];
     struct tide_batch *batch = &read->batch;
-    const size_t from = tide__merge_part_at(part, first),
-                 end = tide__merge_part_at(part, first + count);
     enum tide_err err;
 
-    if (from == end)
-        return TIDE_OK;
     if (batch->arena == NULL) {
         batch->arena = tide_arena_new(0);
         if (batch->arena == NULL)
             return TIDE_ERR_NO_MEMORY;
         batch->keeps = true;
+        rd->open[rd->open_count++] = number;
     }
-    batch->ahead = tide__merge_part_at(part, first + count + ahead) - end;
+    batch->ahead = rd->announced.of[number].count;
     batch->times_kept = false;
     batch->diag = rd->diag;
     /* If the last sample of a window is hidden, the one before it is needed. */
-    batch->ends = rd->reads_all || part->hidden || part->overridden ? NULL : rd->ends;
+    batch->ends = rd->reads_all || part->tombstone_count > 0 || part->overridden ? NULL : rd->ends;
     batch->room = NULL;
     if (rd->room != NULL && rd->room_used < rd->room_count) {
         batch->room = rd->room + rd->room_used;
         batch->times_room = rd->times_room + rd->room_used;
         batch->room_count = rd->room_count - rd->room_used;
     }
-    err = part->set->ops->read(part->set, from, end - from, mint_ms, maxt_ms, batch);
+    err = part->set->ops->read(part->set, range.first, range.count, mint_ms, maxt_ms, batch);
     if (err != TIDE_OK) {
         read->times_kept = false;
         return err;
     }
-    TIDE_ASSERT(batch->count == end - from);
+    TIDE_ASSERT(batch->count == range.count);
     room_pass(rd, &batch->series[0]);
     *kept = *kept && batch->times_kept && read->times_kept;
     read->times_kept = batch->times_kept;
-    read->from = from;
+    read->run = rd->run;
     read->next = 0;
-    rd->active[rd->active_count++] = (uint32_t)number;
     return TIDE_OK;
 }
 
-/* Reads the series from all parts. */
+/* Releases the parts that were not needed for long, and adds up the memory of the others. */
+static void parts_trim(struct reader *rd, bool *kept)
+{
+    rd->parts_bytes = 0;
+    for (size_t i = 0; i < rd->open_count;) {
+        struct part_read *read = &rd->parts[rd->open[i]];
+
+        if (rd->run - read->run <= IDLE_READS_MAX) {
+            rd->parts_bytes += tide_arena_bytes(read->batch.arena);
+            i++;
+            continue;
+        }
+        part_end(read);
+        rd->open[i] = rd->open[--rd->open_count];
+        *kept = false; /* Timestamps that were handed out are freed, too. */
+    }
+}
+
+static void parts_end(struct reader *rd)
+{
+    while (rd->open_count > 0)
+        part_end(&rd->parts[rd->open[--rd->open_count]]);
+}
+
+/* Reads the series from the parts that have them. */
 static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, size_t ahead,
                                 int64_t mint_ms, int64_t maxt_ms, bool *kept)
 {
     enum tide_err err = TIDE_OK;
 
-    rd->active_count = 0;
-    for (size_t i = 0; err == TIDE_OK && i < rd->part_count; i++) {
-        const struct tide__merge_part *part = &rd->merge->parts[i];
-        struct part_read *read = &rd->parts[i];
+    rd->run++;
+    tide__merge_ranges_find(&rd->ranges, rd->merge, first, count);
+    tide__merge_ranges_find(&rd->announced, rd->merge, first + count,
+                            ahead < ANNOUNCED_SERIES_MAX ? ahead : ANNOUNCED_SERIES_MAX);
+    for (size_t i = 0; err == TIDE_OK && i < rd->ranges.count; i++) {
+        const struct tide__merge_part *part = &rd->merge->parts[rd->ranges.parts[i]];
         /* A row replaces samples also if the range has only a part of its time. */
         const int64_t more_ms = part->overrides ? TIDE_MERGE_ROW_MS_MAX : 0;
         const int64_t from_ms = tide__time_moved(mint_ms, -more_ms),
                       to_ms = tide__time_moved(maxt_ms, more_ms);
 
-        if (part->end > first && part->first < first + count && part->min_ms <= to_ms &&
-            part->max_ms >= from_ms) {
-            read->idle_reads = 0;
-            err = part_read(rd, i, first, count, ahead, from_ms, to_ms, kept);
-        } else if (read->batch.arena != NULL && ++read->idle_reads > IDLE_READS_MAX) {
-            part_end(read);
-            *kept = false; /* Timestamps that were handed out are freed, too. */
-        }
+        if (part->min_ms <= to_ms && part->max_ms >= from_ms)
+            err = part_read(rd, rd->ranges.parts[i], from_ms, to_ms, kept);
     }
+    parts_trim(rd, kept);
     return err;
 }
 
@@ -664,11 +696,13 @@ static void reader_free(void *kept)
 
         TIDE_ASSERT(freed == TIDE_OK);
     }
-    for (size_t i = 0; rd->parts != NULL && i < rd->part_count; i++)
-        part_end(&rd->parts[i]);
+    parts_end(rd);
+    tide__merge_ranges_deinit(&rd->ranges);
+    tide__merge_ranges_deinit(&rd->announced);
     tide__merge_memo_free(rd->memo);
     tide_mem_free(rd->parts);
-    tide_mem_free(rd->active);
+    tide_mem_free(rd->open);
+    tide_mem_free(rd->shares);
     tide_mem_free(rd->pieces);
     tide_mem_free(rd->matched);
     tide_buf_deinit(&rd->replaced);
@@ -686,9 +720,12 @@ static enum tide_err reader_new(struct tide__merge *merge, struct reader **out)
                           .limits = merge->limits,
                           .part_count = merge->part_count,
                           .parts = tide_mem_array(merge->part_count, sizeof(*rd->parts)),
-                          .active = tide_mem_array(merge->part_count, sizeof(*rd->active)),
+                          .open = tide_mem_array(merge->part_count, sizeof(*rd->open)),
+                          .shares = tide_mem_array(merge->part_count, sizeof(*rd->shares)),
                           .matched = tide_mem_array(merge->tombstone_count, 1)};
-    if (rd->parts == NULL || rd->active == NULL || rd->matched == NULL ||
+    if (rd->parts == NULL || rd->open == NULL || rd->shares == NULL || rd->matched == NULL ||
+        tide__merge_ranges_init(&rd->ranges, merge) != TIDE_OK ||
+        tide__merge_ranges_init(&rd->announced, merge) != TIDE_OK ||
         tide__merge_memo_new(&rd->memo) != TIDE_OK) {
         reader_free(rd);
         return TIDE_ERR_NO_MEMORY;
@@ -746,12 +783,13 @@ static size_t run_length(const struct reader *rd, size_t first, size_t count)
     const size_t announced = rd->announced_end > first ? rd->announced_end - first : 0;
     size_t run;
 
-    if (rd->row_samples == 0 || rd->active_count == 0 ||
-        rd->row_samples / rd->active_count > AHEAD_PART_SAMPLES)
+    if (rd->row_samples == 0 || rd->ranges.count == 0 ||
+        rd->row_samples / rd->ranges.count > AHEAD_PART_SAMPLES)
         return count;
     run = AHEAD_SAMPLES / rd->row_samples;
     run = run < announced ? run : announced;
-    return run > count ? run : count;
+    /* A read that went beyond the end of the run would make it be read again. */
+    return run > count && count > 0 ? run - run % count : count;
 }
 
 static enum tide_err room_make(struct reader *rd, struct tide_arena *arena)
@@ -763,12 +801,38 @@ static enum tide_err room_make(struct reader *rd, struct tide_arena *arena)
     return rd->room == NULL || rd->times_room == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
+/* Returns how many samples the series of the run have that were not taken yet, with those that were
+ * left out. */
+static uint64_t run_samples(const struct reader *rd)
+{
+    uint64_t samples = 0;
+
+    for (size_t i = 0; i < rd->ranges.count; i++) {
+        const struct part_read *read = &rd->parts[rd->ranges.parts[i]];
+
+        for (size_t k = read->next; read->run == rd->run && k < read->batch.count; k++)
+            samples += tide_samples_all(&read->batch.series[k]);
+    }
+    return samples;
+}
+
+/* Makes a series of the run the next one to take. */
+static void run_seek(struct reader *rd, size_t series)
+{
+    const size_t first = rd->read_first;
+
+    tide__merge_ranges_find(&rd->announced, rd->merge, first, series - first);
+    for (size_t i = 0; i < rd->ranges.count; i++)
+        rd->parts[rd->ranges.parts[i]].next = rd->announced.of[rd->ranges.parts[i]].count;
+    rd->next = series;
+}
+
 /* Reads the series, and some of the next ones if that pays. */
 static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int64_t mint_ms,
                               int64_t maxt_ms, struct tide_arena *arena, bool *kept)
 {
     const size_t run = run_length(rd, first, count);
-    uint64_t samples = 0;
+    uint64_t samples;
     enum tide_err err = TIDE_OK;
 
     rd->read_end = 0; /* Stays so after a failure. */
@@ -783,20 +847,11 @@ static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int
                      maxt_ms, kept);
     if (err != TIDE_OK)
         return err;
-    rd->next = first;
+    rd->next = rd->read_first = first;
     rd->read_end = first + run;
     rd->mint_ms = mint_ms;
     rd->maxt_ms = maxt_ms;
-    rd->parts_bytes = 0;
-    for (size_t i = 0; i < rd->part_count; i++)
-        if (rd->parts[i].batch.arena != NULL)
-            rd->parts_bytes += tide_arena_bytes(rd->parts[i].batch.arena);
-    for (size_t i = 0; i < rd->active_count; i++) {
-        const struct tide_batch *batch = &rd->parts[rd->active[i]].batch;
-
-        for (size_t k = 0; k < batch->count; k++)
-            samples += tide_samples_all(&batch->series[k]); /* The next series may need all. */
-    }
+    samples = run_samples(rd); /* The next series may need all. */
     rd->row_samples = (size_t)(samples / run) + 1;
     return charge_held(rd);
 }
@@ -809,33 +864,23 @@ static enum tide_err run_of(struct reader *rd, size_t first, size_t count, int64
     if (first < rd->next || first + count > rd->read_end || rd->mint_ms != mint_ms ||
         rd->maxt_ms != maxt_ms)
         return run_read(rd, first, count, mint_ms, maxt_ms, arena, kept);
-    for (size_t i = 0; first != rd->next && i < rd->active_count; i++) {
-        struct part_read *read = &rd->parts[rd->active[i]];
-
-        read->next = tide__merge_part_at(&rd->merge->parts[rd->active[i]], first) - read->from;
-    }
-    rd->next = first;
+    if (first != rd->next)
+        run_seek(rd, first);
     return TIDE_OK;
 }
 
 /* Forgets the current run, so that it is read again with all samples, from series `first` on. */
 static enum tide_err run_forget(struct reader *rd, size_t first)
 {
-    uint64_t counted = 0;
+    uint64_t counted;
 
-    for (size_t i = 0; i < rd->active_count; i++) {
-        const struct part_read *read = &rd->parts[rd->active[i]];
-        const size_t at = tide__merge_part_at(&rd->merge->parts[rd->active[i]], first);
-
-        for (size_t k = at - read->from; k < read->batch.count; k++)
-            counted += tide_samples_all(&read->batch.series[k]);
-    }
+    run_seek(rd, first);
+    counted = run_samples(rd);
     rd->again = false;
     rd->reads_all = true;
     rd->read_end = 0;
     rd->row_samples = 0; /* Series have far more samples now. */
-    for (size_t i = 0; i < rd->part_count; i++)
-        part_end(&rd->parts[i]);
+    parts_end(rd);
     return tide_query_count_samples(rd->limits, 0 - counted);
 }
 

@@ -1,5 +1,5 @@
-/* Open blocks, by name. An open block has its index in memory. Opening one costs far more than
- * asking it, so it stays open as long as there is room. */
+/* Open blocks, by name. An open block is a small header. It stays open for later queries, because
+ * opening takes a request to the store, and its cached pages go with it. */
 #include "tier_private.h"
 
 #include "tide/base/clock.h"
@@ -10,14 +10,16 @@
 
 #include <pthread.h>
 
-#define BUCKETS 1024u
-/* Each may hold a file descriptor. */
-#define UNUSED_MAX 2048u
+#define BUCKETS 8192u
+/* Unused blocks are closed while more than this many are open, or while the open ones take more
+ * than this part of the size of the page cache. */
+#define OPEN_MAX 16384u
+#define CACHE_PART 4u
 /* Open blocks are checked for deleted files this often. */
 #define DELETED_MS 1000
 
 TIDE_GAUGE(open_count, "tide_tier_open_blocks", "", "Blocks that are open.");
-TIDE_GAUGE(open_bytes, "tide_tier_open_bytes", "", "Memory held by the indexes of open blocks.");
+TIDE_GAUGE(open_bytes, "tide_tier_open_bytes", "", "Memory held by the headers of open blocks.");
 TIDE_COUNTER(opened, "tide_tier_blocks_opened_total", "", "Times a block was opened.");
 TIDE_COUNTER(failures, "tide_tier_open_failures_total", "", "Times a block could not be opened.");
 
@@ -45,7 +47,7 @@ struct tide__open_blocks {
 };
 
 enum tide_err tide__open_blocks_new(struct tide_objects *objects, uint64_t cache_bytes_max,
-                                    uint64_t open_bytes_max, struct tide__open_blocks **out)
+                                    struct tide__open_blocks **out)
 {
     struct tide__open_blocks *blocks = tide_mem_new(sizeof(*blocks));
     enum tide_err err;
@@ -58,7 +60,7 @@ enum tide_err tide__open_blocks_new(struct tide_objects *objects, uint64_t cache
         return err;
     }
     blocks->objects = objects;
-    blocks->bytes_max = open_bytes_max;
+    blocks->bytes_max = cache_bytes_max / CACHE_PART;
     pthread_mutex_init(&blocks->lock, NULL);
     tide_cond_init(&blocks->opened);
     tide_metrics_register("tide_tier_");
@@ -66,12 +68,12 @@ enum tide_err tide__open_blocks_new(struct tide_objects *objects, uint64_t cache
     return TIDE_OK;
 }
 
-static struct item **place_of(struct tide__open_blocks *blocks, const char *name)
+/* The name is NUL-terminated. */
+static struct item **place_of(struct tide__open_blocks *blocks, struct tide_slice name)
 {
-    const uint64_t hash = tide_hash64(tide_slice_str(name), 0);
-    struct item **place = &blocks->buckets[hash % BUCKETS];
+    struct item **place = &blocks->buckets[tide_hash64(name, 0) % BUCKETS];
 
-    while (*place != NULL && strcmp((*place)->name, name) != 0)
+    while (*place != NULL && strcmp((*place)->name, (const char *)name.ptr) != 0)
         place = &(*place)->next;
     return place;
 }
@@ -93,7 +95,7 @@ static void use_first(struct tide__open_blocks *blocks, struct item *item)
 /* Removes an item. The caller frees it without the lock. */
 static void item_unlink_locked(struct tide__open_blocks *blocks, struct item *item)
 {
-    *place_of(blocks, item->name) = item->next;
+    *place_of(blocks, tide_slice_str(item->name)) = item->next;
     use_unlink(blocks, item);
     blocks->count--;
     blocks->bytes -= item->bytes;
@@ -131,18 +133,19 @@ void tide__open_blocks_free(struct tide__open_blocks *blocks)
 
 static bool is_full(const struct tide__open_blocks *blocks)
 {
-    return blocks->bytes > blocks->bytes_max || blocks->count > UNUSED_MAX;
+    return blocks->bytes > blocks->bytes_max || blocks->count > OPEN_MAX;
 }
 
-/* Removes unused items, the least recently used first, until there is room. Also removes those
- * whose files were deleted after a merge, since they still take disk space. Returns all as a list.
- */
-static struct item *make_room_locked(struct tide__open_blocks *blocks)
+/* Closes the least recently used blocks first. Files that were deleted after a compaction take disk
+ * space until they are closed. */
+void tide__open_blocks_trim(struct tide__open_blocks *blocks)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    const bool looks = now_ms >= blocks->deleted_ms;
     struct item *gone = NULL;
+    bool looks;
 
+    pthread_mutex_lock(&blocks->lock);
+    looks = now_ms >= blocks->deleted_ms;
     if (looks)
         blocks->deleted_ms = now_ms + DELETED_MS;
     for (struct item *item = blocks->oldest, *newer; item != NULL && (looks || is_full(blocks));
@@ -155,7 +158,8 @@ static struct item *make_room_locked(struct tide__open_blocks *blocks)
         item->next = gone;
         gone = item;
     }
-    return gone;
+    pthread_mutex_unlock(&blocks->lock);
+    items_free(gone);
 }
 
 static enum tide_err open_one(struct tide__open_blocks *blocks,
@@ -179,7 +183,7 @@ static struct tide_block *item_use_locked(struct tide__open_blocks *blocks, stru
     return tide_block_ref(item->block);
 }
 
-struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, const char *name)
+struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, struct tide_slice name)
 {
     struct tide_block *found = NULL;
     struct item *item;
@@ -197,7 +201,6 @@ static enum tide_err item_open(struct tide__open_blocks *blocks, struct item *it
                                const struct tide_block_entry *entry, struct tide_block **out,
                                struct tide_diag *diag)
 {
-    struct item *gone = NULL;
     struct tide_block *block = NULL;
     enum tide_err err = open_one(blocks, entry, &block, diag);
 
@@ -206,21 +209,15 @@ static enum tide_err item_open(struct tide__open_blocks *blocks, struct item *it
         item->bytes = tide_block_memory_bytes(block);
         blocks->bytes += item->bytes;
         tide_metric_add(&open_bytes, (int64_t)item->bytes);
-        gone = make_room_locked(blocks);
-        if (blocks->bytes > blocks->bytes_max)
-            err = item->bytes > blocks->bytes_max ? TIDE_ERR_LIMIT : TIDE_ERR_BUSY;
-    }
-    item->block = block;
-    if (err == TIDE_OK) {
+        item->block = block;
         *out = tide_block_ref(block);
     } else {
         item_unlink_locked(blocks, item);
-        item->next = gone;
-        gone = item;
     }
     pthread_cond_broadcast(&blocks->opened);
     pthread_mutex_unlock(&blocks->lock);
-    items_free(gone);
+    if (err != TIDE_OK)
+        tide_mem_free(item);
     return err;
 }
 
@@ -228,7 +225,7 @@ enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
                                     const struct tide_block_entry *entry, struct tide_block **out,
                                     struct tide_diag *diag)
 {
-    const char *name = (const char *)entry->name.ptr;
+    const struct tide_slice name = entry->name;
     const size_t name_bytes = entry->name.len + 1;
     struct item **place, *item;
 
@@ -255,7 +252,7 @@ enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
     }
     item = tide_mem_new(sizeof(*item) + name_bytes);
     if (item != NULL) {
-        memcpy(item->name, name, name_bytes);
+        memcpy(item->name, name.ptr, name_bytes);
         item->begun_ms = tide_clock_mono_ms();
         *place = item;
         use_first(blocks, item);

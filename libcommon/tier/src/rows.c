@@ -43,11 +43,11 @@ static void view_free(struct tide_series_set *set)
     tide_mem_free(set);
 }
 
-static uint32_t view_order_key(const struct tide_series_set *set, size_t i)
+static enum tide_err view_sort(struct tide_series_set *set)
 {
-    const struct tide_series_set *inner = ((const struct view *)set)->inner;
+    struct tide_series_set *inner = view_of(set)->inner;
 
-    return inner->ops->order_key(inner, i);
+    return inner->ops->sort == NULL ? TIDE_OK : inner->ops->sort(inner);
 }
 
 static enum tide_err view_hashes(struct tide_series_set *set, size_t first, size_t count,
@@ -203,7 +203,7 @@ static const struct tide_series_set_ops lane_ops = {.labels = view_labels,
                                                     .label_values = view_label_values,
                                                     .read = lane_read,
                                                     .free = view_free,
-                                                    .order_key = view_order_key,
+                                                    .sort = view_sort,
                                                     .hashes = view_hashes,
                                                     .count = lane_count};
 

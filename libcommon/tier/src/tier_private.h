@@ -2,6 +2,7 @@
 #define TIDE_TIER_TIER_PRIVATE_H
 
 #include "tide/block/block.h"
+#include "tide/tier/merge.h"
 #include "tide/tier/rows.h"
 #include "tide/tier/tier.h"
 
@@ -46,7 +47,7 @@ static inline uint32_t tide__part_shard(const struct tide_block_entry *entry)
     return entry->shard | (tide_level_row_ms(entry->level) > 0 ? entry->level : 0);
 }
 
-/* ---- tier.c, strings.c, cardinality.c ---- */
+/* ---- select.c, labels.c, cardinality.c ---- */
 
 /* Implements tide_source.select; context is the tier. */
 enum tide_err tide__tier_select(void *context, const struct tide_select *select,
@@ -71,31 +72,29 @@ TIDE_CHECK_RESULT enum tide_err tide__tier_pairs(struct tide_tier *tier,
 
 /* ---- Open blocks ---- */
 
-/* Open blocks by the names of their objects. Blocks that nobody uses are closed when there is no
- * room. */
+/* Open blocks by the names of their objects. Any number may be in use; the others are bounded. */
 struct tide__open_blocks;
 TIDE_CHECK_RESULT enum tide_err tide__open_blocks_new(struct tide_objects *objects,
                                                       uint64_t cache_bytes_max,
-                                                      uint64_t open_bytes_max,
                                                       struct tide__open_blocks **out);
 void tide__open_blocks_free(struct tide__open_blocks *blocks); /* NULL is allowed. */
 /* Returns a reference to the block if it is open, else NULL. Threads: any. */
-struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, const char *name);
+struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, struct tide_slice name);
 /* Gives a reference to the block, which is opened first if need be, once for all who wait. The name
  * of the entry is NUL-terminated. Errors: those of tide_objects_get(), tide_block_open_entry() and
- * tide_waiter_check(); TIDE_ERR_LIMIT: its index alone is larger than
- * open_bytes_max; TIDE_ERR_BUSY: there is no room beside the blocks in use. Threads: any. */
+ * tide_waiter_check(). Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
                                                       const struct tide_block_entry *entry,
                                                       struct tide_block **out,
                                                       struct tide_diag *diag);
+/* Closes unused blocks if there are too many, or if their files were deleted. Threads: any. */
+void tide__open_blocks_trim(struct tide__open_blocks *blocks);
 
 /* ---- The source ---- */
 
 struct tide_tier {
     const struct tide_source *recent;
     struct tide__open_blocks *blocks;
-    uint64_t open_bytes_max;
     uint64_t identity_seed;
     atomic_uint helpers; /* Threads that help to open blocks. */
 };
@@ -117,9 +116,8 @@ struct tide__asking {
     struct tide_tier *tier;
     struct tide_query_limits *limits;
     struct tide__block_list list;
-    struct tide_block **blocks;  /* One for each of list. NULL: missing. */
-    size_t *wanted;              /* The blocks that were not open yet. */
-    _Atomic uint64_t held_bytes; /* Memory of their indexes. */
+    struct tide_block **blocks; /* One for each of list. NULL: missing. */
+    bool parallel;              /* The store is slow, so several threads work on the blocks. */
 
     pthread_mutex_t lock; /* A leaf. Guards the fields below. */
     enum tide_err err;
@@ -136,17 +134,28 @@ void tide__asking_end(struct tide__asking *asking); /* Also after begin has fail
 /* Opens the blocks. */
 TIDE_CHECK_RESULT enum tide_err tide__asking_open(struct tide__asking *asking,
                                                   struct tide_diag *diag);
-/* Block i cannot be read: makes the call fail, or reports its shard as missing. Threads: any. */
-void tide__asking_failed(struct tide__asking *asking, size_t i, enum tide_err err, const char *why);
-TIDE_CHECK_RESULT enum tide_err tide__asking_result(struct tide__asking *asking,
-                                                    struct tide_diag *diag);
+/* Calls `call` for each block that is open: on this thread, and on several ones once the store has
+ * proven slow. An error makes the call fail, or reports the block's shard as missing. */
+TIDE_CHECK_RESULT enum tide_err tide__asking_each(struct tide__asking *asking,
+                                                  enum tide_err (*call)(void *context, size_t i),
+                                                  void *context, struct tide_diag *diag);
+/* Returns the options for merging the parts of a selection. They borrow from asking. */
+struct tide_merge_options tide__asking_merge_options(const struct tide__asking *asking,
+                                                     const struct tide_select *select);
 /* Finds the tombstones that hide all samples of block i in the range of the call. Returns their
- * number; out has room for all tombstones. */
+ * number. out has room for them, or is NULL. */
 size_t tide__asking_hidden(const struct tide__asking *asking, size_t i,
                            const struct tide_tombstone **out);
 /* Returns whether all series of block i have a sample in the range of the call, apart from those
  * that tombstones of tide__asking_hidden() match. Rows are assumed to, since they only know times
  * to the length of a row. */
 bool tide__asking_present(const struct tide__asking *asking, size_t i);
+
+/* Selects the series of block i: one lane of its rows, or its samples. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__part_select(const struct tide__asking *asking, size_t i,
+                                                  const struct tide_select *select,
+                                                  enum tide_lane lane, struct tide_merge_part *out);
+/* Makes a selection of labels take the series of a block of rows whatever their times. */
+void tide__rows_select_all(struct tide_select *select);
 
 #endif

@@ -89,6 +89,18 @@ void world_init(struct world *world, uint64_t seed, size_t series_count, bool co
     }
 }
 
+size_t world_number(const struct world *world, struct tide_series_set *set, size_t i)
+{
+    struct tide_slice text;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, TIDE_SLICE("n"), &text), TIDE_OK);
+    for (size_t n = 0; n < world->series_count; n++)
+        if (tide_slice_eq(world->labels[n][1].value, text))
+            return n;
+    fail_msg("a series that is not in the world");
+    return 0;
+}
+
 const struct tide_histogram *histogram_at(size_t i)
 {
     static const struct tide_span spans[2] = {{-1, 2}, {3, 1}};
@@ -297,6 +309,46 @@ static void plain_free(struct tide_series_set *set)
     tide_mem_free(set);
 }
 
+static void numbers_sort(struct plain_set *s, bool by_labels)
+{
+    for (size_t i = 1; i < s->base.count; i++) {
+        for (size_t *n = &s->numbers[i]; n > s->numbers; n--) {
+            const size_t a = n[-1], b = n[0];
+
+            if (by_labels
+                    ? tide_series_cmp(world_labels(s->world, a), world_labels(s->world, b)) < 0
+                    : a < b)
+                break;
+            n[-1] = b;
+            n[0] = a;
+        }
+    }
+}
+
+static enum tide_err plain_sort(struct tide_series_set *set)
+{
+    numbers_sort(set_of(set), false);
+    return TIDE_OK;
+}
+
+static enum tide_err plain_reorder(struct tide_series_set *set, const uint32_t *order)
+{
+    size_t numbers[SERIES_MAX];
+
+    memcpy(numbers, set_of(set)->numbers, sizeof(numbers));
+    for (size_t i = 0; i < set->count; i++)
+        set_of(set)->numbers[i] = numbers[order[i]];
+    return TIDE_OK;
+}
+
+static const struct tide_series_set_ops any_order = {.labels = plain_labels,
+                                                     .label = plain_label,
+                                                     .read = plain_read,
+                                                     .free = plain_free,
+                                                     .order_key = plain_order_key,
+                                                     .sort = plain_sort,
+                                                     .reorder = plain_reorder,
+                                                     .count = plain_count};
 static const struct tide_series_set_ops with_key = {.labels = plain_labels,
                                                     .label = plain_label,
                                                     .read = plain_read,
@@ -327,6 +379,10 @@ struct tide_series_set *part_set(const struct world *world, const struct plain_p
             (select == NULL ||
              tide_matchers_match(select->matchers, select->matcher_count, world_labels(world, i))))
             set->numbers[set->base.count++] = i;
+    if (select != NULL && select->any_order) {
+        set->base.ops = &any_order;
+        numbers_sort(set, true);
+    }
     ++*live;
     return &set->base;
 }

@@ -48,6 +48,8 @@ uint64_t draw(struct world *world);
  * know. */
 void world_init(struct world *world, uint64_t seed, size_t series_count, bool collide);
 struct tide_labels world_labels(const struct world *world, size_t i);
+/* Returns the number in the world of series i of a set. */
+size_t world_number(const struct world *world, struct tide_series_set *set, size_t i);
 /* One of a few; NULL is none of them. */
 const struct tide_histogram *histogram_at(size_t i);
 /* Adds it after the others of the series; their order is the caller's matter. */
@@ -63,7 +65,8 @@ enum split {
 /* Random samples in random parts. */
 void world_fill(struct world *world, enum split split, size_t part_count);
 
-/* A set over the part, which must outlive it; select: its matchers count, NULL: all. live: counts
+/* A set over the part, which must outlive it; select: its matchers count, NULL: all. With
+ * any_order the set is sorted by labels, and has `sort` and `reorder`. live: counts
  * sets that are not freed. NULL: no memory. */
 struct tide_series_set *part_set(const struct world *world, const struct plain_part *part,
                                  const struct tide_select *select, struct tide_query_limits *limits,

@@ -12,6 +12,28 @@
 
 static struct world world;
 static _Atomic long live;
+/* Of the sets that are merged. Tests that do not set it hold for each order. */
+static enum tide_merge_order order;
+
+/* In any order, the first part stands for a head. */
+static struct tide_merge_part part_of(size_t p, struct tide_query_limits *limits)
+{
+    const struct tide_select select = {.any_order = order != TIDE_MERGE_BY_IDENTITY};
+    struct tide_merge_part part = {.set = part_set(&world, &world.parts[p], &select, limits, &live),
+                                   .by_labels =
+                                       order == TIDE_MERGE_BY_LABELS || (select.any_order && p > 0),
+                                   .min_key = UINT32_MAX,
+                                   .index = world.parts[p].index,
+                                   .shard = world.parts[p].shard};
+
+    for (size_t i = 0; i < world.series_count; i++) {
+        if (world.parts[p].has[i] && world.keys[i] < part.min_key)
+            part.min_key = world.keys[i];
+        if (world.parts[p].has[i] && world.keys[i] > part.max_key)
+            part.max_key = world.keys[i];
+    }
+    return part;
+}
 
 static struct tide_series_set *merge_with(const struct tide_merge_options *options)
 {
@@ -20,10 +42,7 @@ static struct tide_series_set *merge_with(const struct tide_merge_options *optio
     struct tide_series_set *set = NULL;
 
     for (size_t p = 0; p < world.part_count; p++)
-        parts[p] =
-            (struct tide_merge_part){.set = part_set(&world, &world.parts[p], NULL, limits, &live),
-                                     .index = world.parts[p].index,
-                                     .shard = world.parts[p].shard};
+        parts[p] = part_of(p, limits);
     assert_int_equal(tide_merge_sets(options, parts, world.part_count, &set), TIDE_OK);
     return set;
 }
@@ -34,6 +53,7 @@ static struct tide_series_set *merge(struct tide_query_limits *limits,
 {
     const struct tide_merge_options options = {.tenant = TENANT,
                                                .identity_seed = IDENTITY_SEED,
+                                               .order = order,
                                                .tombstones = tombstones,
                                                .tombstone_count = tombstone_count,
                                                .limits = limits};
@@ -41,38 +61,38 @@ static struct tide_series_set *merge(struct tide_query_limits *limits,
     return merge_with(&options);
 }
 
-static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct tide_slice name)
-{
-    struct tide_slice value;
-
-    assert_int_equal(tide_series_label_values(set, i, 1, name, &value), TIDE_OK);
-    return value;
-}
-
-/* Which series of the world those of the set are; all that some part has, in order. */
-static void numbers_of(struct tide_series_set *set, size_t *numbers)
+/* Finds which series of the world those of the set are: the wanted ones, each once, in order. */
+static void numbers_check(struct tide_series_set *set, const bool *wanted, size_t *numbers)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    size_t n = 0;
+    bool seen[SERIES_MAX] = {false};
 
-    for (size_t i = 0; i < world.series_count; i++) {
+    for (size_t n = 0; n < set->count; n++) {
+        const size_t i = numbers[n] = world_number(&world, set, n);
         struct tide_labels labels;
-        bool has = false;
 
-        for (size_t p = 0; p < world.part_count; p++)
-            has |= world.parts[p].has[i];
-        if (!has)
-            continue;
-        assert_true(n < set->count);
+        assert_false(seen[i]);
+        seen[i] = true;
         assert_int_equal(set->ops->labels(set, n, arena, &labels), TIDE_OK);
         assert_true(tide_labels_eq(labels, world_labels(&world, i)));
-        assert_true(tide_slice_eq(label_of(set, n, TIDE_SLICE("n")),
-                                  tide_labels_get(labels, TIDE_SLICE("n"))));
-        assert_int_equal(set->ops->order_key(set, n), world.keys[i]);
-        numbers[n++] = i;
+        if (n > 0 && order == TIDE_MERGE_BY_IDENTITY)
+            assert_true(numbers[n - 1] < i);
+        if (n > 0 && order == TIDE_MERGE_BY_LABELS)
+            assert_true(tide_series_cmp(world_labels(&world, numbers[n - 1]), labels) < 0);
     }
-    assert_int_equal(n, set->count);
+    assert_memory_equal(seen, wanted, sizeof(seen));
     tide_arena_free(arena);
+}
+
+/* Does the same for a set of all series that some part has. */
+static void numbers_of(struct tide_series_set *set, size_t *numbers)
+{
+    bool wanted[SERIES_MAX] = {false};
+
+    for (size_t i = 0; i < world.series_count; i++)
+        for (size_t p = 0; p < world.part_count; p++)
+            wanted[i] |= world.parts[p].has[i];
+    numbers_check(set, wanted, numbers);
 }
 
 /* ---- Arrays that are said to stay ---- */
@@ -159,14 +179,14 @@ static void test_merge__reads_what_the_model_says(void **state)
         struct tide_query_limits limits = {.memory_bytes_max = 0};
         struct tide_series_set *set;
 
+        order = (enum tide_merge_order)(round / 7 % 3);
         world_init(&world, round + 1, 1 + round % SERIES_MAX, round % 3 == 0);
         world_fill(&world, (enum split)(round % 4),
                    1 + draw(&world) % (round % 10 == 9 ? PARTS_MAX : 5));
         for (size_t p = 0; round % 3 > 0 && p < world.part_count; p++)
             world.parts[p].without_key = draw(&world) % 4 == 0;
         set = merge(&limits, NULL, 0);
-        if (set->ops->order_key != NULL) /* Else the one part itself. */
-            read_and_compare(set, NULL, 0);
+        read_and_compare(set, NULL, 0);
         set->ops->free(set);
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(live, 0);
@@ -196,6 +216,7 @@ static void test_merge__tombstones_hide_older_parts(void **state)
         const size_t count = 1 + round % 6;
         struct tide_series_set *set;
 
+        order = (enum tide_merge_order)(round / 7 % 3);
         world_init(&world, round + 1, SERIES_MAX, round % 3 == 0);
         world_fill(&world, (enum split)(round % 4), 1 + draw(&world) % 6);
         for (size_t i = 0; i < count; i++) {
@@ -247,12 +268,14 @@ static void test_merge__lists_only_series_that_are_present(void **state)
                                              .tombstone_count = round % 2,
                                              .limits = &limits,
                                              .present = true};
-        struct tide_arena *arena = tide_arena_new(0);
         struct tide_series_set *set;
-        size_t n = 0;
+        size_t numbers[SERIES_MAX];
+        bool wanted[SERIES_MAX] = {false};
 
+        order = (enum tide_merge_order)(round / 7 % 3);
         world_init(&world, round + 1, SERIES_MAX, round % 3 == 0);
         world_fill(&world, (enum split)(round % 4), 1 + draw(&world) % 6);
+        options.order = order;
         options.mint_ms = round % 5 == 0 ? INT64_MIN : -100 + (int64_t)(draw(&world) % 300);
         options.maxt_ms = round % 7 == 0 ? INT64_MAX : options.mint_ms + (int64_t)(round % 20);
         if (options.mint_ms == INT64_MIN && options.maxt_ms < 0)
@@ -260,21 +283,18 @@ static void test_merge__lists_only_series_that_are_present(void **state)
         set = merge_with(&options);
         for (size_t i = 0; i < world.series_count; i++) {
             struct plain_sample want[PARTS_MAX * 2];
-            struct tide_labels labels;
 
-            if (expected(&world, i, options.mint_ms, options.maxt_ms, &tombstone,
-                         options.tombstone_count, want) == 0) {
-                left_out++;
-                continue;
-            }
-            assert_true(n < set->count);
-            assert_int_equal(set->ops->labels(set, n++, arena, &labels), TIDE_OK);
-            assert_true(tide_labels_eq(labels, world_labels(&world, i)));
+            wanted[i] = expected(&world, i, options.mint_ms, options.maxt_ms, &tombstone,
+                                 options.tombstone_count, want) > 0;
+            left_out += !wanted[i];
         }
-        assert_int_equal(n, set->count);
-        listed += n;
+        numbers_check(set, wanted, numbers);
+        listed += set->count;
+        assert_int_equal(set->ops->sort(set), TIDE_OK);
+        for (size_t i = 0, n = 0; i < world.series_count; i++)
+            if (wanted[i])
+                assert_int_equal(world_number(&world, set, n++), i);
         set->ops->free(set);
-        tide_arena_free(arena);
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(live, 0);
     }
@@ -304,6 +324,8 @@ static void set_print(struct tide_series_set *set, struct tide_buf *out)
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
     struct tide_arena *arena = tide_arena_new(0);
 
+    if (order == TIDE_MERGE_ANY_ORDER)
+        assert_int_equal(set->ops->sort(set), TIDE_OK);
     for (size_t first = 0, count; first < set->count; first += count) {
         count = set->count - first < 7 ? set->count - first : 7;
         assert_int_equal(set->ops->read(set, first, count, -50, 250, &batch), TIDE_OK);
@@ -346,6 +368,7 @@ static void test_merge__any_split_gives_the_same_bytes(void **state)
     for (uint64_t round = 0; round < 80; round++) {
         struct tide_buf first = {0}, turned = {0}, whole = {0};
 
+        order = (enum tide_merge_order)(round / 7 % 3);
         world_init(&world, round + 1, SERIES_MAX, round % 2 == 0);
         world_fill(&world, (enum split)(round % 4), 2 + draw(&world) % 12);
         set_print(merge(NULL, NULL, 0), &first);
@@ -507,8 +530,11 @@ static void test_merge__threads_read_the_same(void **state)
 static enum tide_err merge_and_read(struct tide_query_limits *limits,
                                     const struct tide_tombstone *tombstone, bool keeps)
 {
-    const struct tide_merge_options options = {
-        .tenant = TENANT, .tombstones = tombstone, .tombstone_count = 1, .limits = limits};
+    const struct tide_merge_options options = {.tenant = TENANT,
+                                               .order = order,
+                                               .tombstones = tombstone,
+                                               .tombstone_count = 1,
+                                               .limits = limits};
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = keeps};
     struct tide_merge_part parts[PARTS_MAX];
     struct tide_series_set *set = NULL;
@@ -517,8 +543,7 @@ static enum tide_err merge_and_read(struct tide_query_limits *limits,
     if (err != TIDE_OK)
         return err;
     for (size_t p = 0; p < world.part_count; p++)
-        parts[p] =
-            (struct tide_merge_part){.set = part_set(&world, &world.parts[p], NULL, limits, &live)};
+        parts[p] = part_of(p, limits);
     tide_test_mem_fail_nth((int)limits->samples_max); /* The parts are there now. */
     limits->samples_max = 0;
     err = tide_merge_sets(&options, parts, world.part_count, &set);
@@ -537,7 +562,7 @@ static void test_merge__survives_each_failed_allocation(void **state)
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher matcher;
     const struct tide_tombstone tombstone = {
-        .index = 1, .tenant = TENANT, .max_ms = 50, .matchers = &matcher, .matcher_count = 1};
+        .index = 10, .tenant = TENANT, .max_ms = 50, .matchers = &matcher, .matcher_count = 1};
 
     (void)state;
     world_init(&world, 4, SERIES_MAX, true);
@@ -548,6 +573,7 @@ static void test_merge__survives_each_failed_allocation(void **state)
     for (size_t keeps = 0; keeps < 2; keeps++) {
         const long before = tide_test_mem_live();
 
+        order = keeps ? TIDE_MERGE_ANY_ORDER : TIDE_MERGE_BY_IDENTITY;
         for (uint64_t nth = 1;; nth++) {
             struct tide_query_limits limits = {.samples_max = nth};
             const enum tide_err err = merge_and_read(&limits, &tombstone, keeps != 0);

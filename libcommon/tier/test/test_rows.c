@@ -589,10 +589,8 @@ static void store(struct tide_objects *objects, size_t i, const char *name,
 static void test_rows__count_once_beside_samples(void **state)
 {
     const struct tide_source recent = {.select = stored_select};
-    struct tide_tier_options options = {.recent = &recent,
-                                        .identity_seed = SEED,
-                                        .cache_bytes_max = 1 << 24,
-                                        .open_bytes_max = 1 << 24};
+    struct tide_tier_options options = {
+        .recent = &recent, .identity_seed = SEED, .cache_bytes_max = 1 << 24};
     const struct tide_select sums = {.tenant = TIDE_SLICE("t"),
                                      .mint_ms = INT64_MIN,
                                      .maxt_ms = INT64_MAX,

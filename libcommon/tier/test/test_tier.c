@@ -11,9 +11,11 @@
 #include <stdarg.h>
 
 #include <cmocka.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -92,7 +94,9 @@ static enum tide_err recent_ask(void *context, const struct tide_question *quest
     for (size_t i = 0; more && question->name.len > 0 && i < world.series_count; i++) {
         const struct tide_slice value = tide_labels_get(world_labels(&world, i), question->name);
 
-        if (world.parts[0].has[i] && value.len > 0)
+        if (world.parts[0].has[i] && value.len > 0 &&
+            tide_matchers_match(question->select.matchers, question->select.matcher_count,
+                                world_labels(&world, i)))
             more = tide_answer_text(&sink, value);
     }
     return TIDE_OK;
@@ -165,13 +169,12 @@ static void part_to_block(size_t p)
                                                   .samples = info.samples};
 }
 
-static struct tide_tier *tier_new(uint64_t open_bytes_max)
+static struct tide_tier *tier_new(uint64_t cache_bytes_max)
 {
     const struct tide_tier_options options = {.recent = &recent_source,
                                               .objects = objects,
                                               .identity_seed = IDENTITY_SEED,
-                                              .cache_bytes_max = ROOM,
-                                              .open_bytes_max = open_bytes_max};
+                                              .cache_bytes_max = cache_bytes_max};
     struct tide_tier *tier = NULL;
 
     assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
@@ -216,14 +219,17 @@ static uint64_t compare_set(struct tide_series_set *set, const struct tide_selec
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
     uint64_t samples = 0;
     size_t before = 0;
+    bool seen[SERIES_MAX] = {false};
 
     for (size_t i = 0; i < set->count; i++) {
-        const size_t number = number_of(label_of(set, i, TIDE_SLICE("n")));
+        const size_t number = world_number(&world, set, i);
         struct plain_sample want[PARTS_MAX * 2];
         const size_t n = expected(&world, number, select->mint_ms, select->maxt_ms,
                                   recent.tombstones, recent.tombstone_count, want);
 
-        assert_true(i == 0 || number > before); /* Numbers are in the order of sets. */
+        /* Numbers are in the order of identities. */
+        assert_true(select->any_order ? !seen[number] : i == 0 || number > before);
+        seen[number] = true;
         before = number;
         assert_int_equal(set->ops->read(set, i, 1, select->mint_ms, select->maxt_ms, &batch),
                          TIDE_OK);
@@ -251,20 +257,67 @@ static uint64_t samples_expected(const struct tide_select *select)
 
 /* ---- Tests ---- */
 
-static void test_tier__reads_head_and_blocks_as_one(void **state)
+static bool value_mark(void *seen, const union tide_answer *answer)
+{
+    ((bool *)seen)[number_of(answer->text)] = true;
+    return true;
+}
+
+static bool odd_mark(void *seen, const union tide_answer *answer)
+{
+    *(bool *)seen |= tide_slice_eq(answer->text, TIDE_SLICE("odd"));
+    return true;
+}
+
+/* Checks the series and labels that are present in the time range. The head gives all it has. */
+static void presence_check(const struct tide_source *source, struct tide_select select)
+{
+    bool wanted[SERIES_MAX], listed[SERIES_MAX] = {false}, odd_wanted = false, odd = false;
+    struct tide_question question = {.ask = TIDE_ASK_LABELS};
+    struct tide_series_set *set;
+    size_t count = 0;
+
+    for (size_t i = 0; i < SERIES_MAX; i++) {
+        struct plain_sample all[PARTS_MAX * 2];
+
+        wanted[i] =
+            tide_matchers_match(select.matchers, select.matcher_count, world_labels(&world, i)) &&
+            (world.parts[0].has[i] || expected(&world, i, select.mint_ms, select.maxt_ms,
+                                               recent.tombstones, recent.tombstone_count, all) > 0);
+        count += wanted[i];
+        odd_wanted |= wanted[i] && !world.parts[0].has[i] && world.label_counts[i] == 3;
+    }
+    select.present = true;
+    assert_int_equal(source->select(source->context, &select, NULL, &set, NULL), TIDE_OK);
+    assert_int_equal(set->count, count);
+    for (size_t i = 0; i < count; i++)
+        assert_true(wanted[world_number(&world, set, i)]);
+    set->ops->free(set);
+    question.select = select;
+    assert_int_equal(source->ask(source->context, &question, NULL,
+                                 (struct tide_answer_sink){&odd, odd_mark}, NULL),
+                     TIDE_OK);
+    assert_true(odd || !odd_wanted);
+    question.name = TIDE_SLICE("n");
+    assert_int_equal(source->ask(source->context, &question, NULL,
+                                 (struct tide_answer_sink){listed, value_mark}, NULL),
+                     TIDE_OK);
+    assert_memory_equal(listed, wanted, sizeof(wanted));
+}
+
+static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher odd, some;
     struct tide_diag diag = {""};
 
-    (void)state;
     assert_int_equal(
         tide_matcher_init(&odd, TIDE_MATCH_EQ, TIDE_SLICE("odd"), TIDE_SLICE("yes"), arena, &diag),
         TIDE_OK);
     assert_int_equal(tide_matcher_init(&some, TIDE_MATCH_RE, TIDE_SLICE("n"),
                                        TIDE_SLICE("s.*[1-5]"), arena, &diag),
                      TIDE_OK);
-    for (uint64_t round = 0; round < 40; round++) {
+    for (uint64_t round = 0; round < rounds; round++) {
         struct tide_tombstone tombstones[3];
         struct tide_tier *tier;
         struct tide_source source;
@@ -283,13 +336,14 @@ static void test_tier__reads_head_and_blocks_as_one(void **state)
         }
         recent.tombstones = tombstones;
         recent.tombstone_count = round % 4;
-        tier = tier_new(ROOM);
+        tier = tier_new(cache_bytes_max);
         source = tide_tier_source(tier);
         for (int k = 0; k < 10; k++) {
             struct tide_query_limits limits = {.memory_bytes_max = 0};
             struct tide_select select = select_all();
             struct tide_series_set *set;
 
+            select.any_order = k >= 4;
             if (k % 3 > 0) {
                 select.mint_ms = -100 + (int64_t)(draw(&world) % 400);
                 select.maxt_ms = select.mint_ms + (int64_t)(draw(&world) % 200);
@@ -303,6 +357,7 @@ static void test_tier__reads_head_and_blocks_as_one(void **state)
             assert_int_equal(limits.series, set->count);
             set->ops->free(set);
             assert_int_equal(limits.memory_bytes, 0);
+            presence_check(&source, select);
             assert_int_equal(live, 0);
         }
         tide_tier_free(tier);
@@ -310,6 +365,18 @@ static void test_tier__reads_head_and_blocks_as_one(void **state)
     tide_matcher_release(&odd);
     tide_matcher_release(&some);
     tide_arena_free(arena);
+}
+
+static void test_tier__reads_head_and_blocks_as_one(void **state)
+{
+    (void)state;
+    random_stores_check(ROOM, 40);
+}
+
+static void test_tier__answers_need_no_cache(void **state)
+{
+    (void)state;
+    random_stores_check(1, 12);
 }
 
 /* ---- Long rows ---- */
@@ -668,58 +735,67 @@ static void test_tier__limits_hold_for_heads_and_blocks_together(void **state)
     tide_tier_free(tier);
 }
 
-static void test_tier__open_blocks_have_bounded_room(void **state)
+static unsigned open_files(void)
 {
-    struct tide_select select = select_all();
-    struct tide_diag diag = {""};
-    struct tide_series_set *set = NULL, *other = NULL;
-    struct tide_source source;
-    struct tide_tier *tier;
-    uint64_t bytes[4] = {0};
+    unsigned count = 0;
 
+    for (int fd = 3; fd < 1000; fd++)
+        count += fcntl(fd, F_GETFD) != -1;
+    return count;
+}
+
+static void test_tier__unused_blocks_are_closed_if_they_take_too_much(void **state)
+{
     (void)state;
     store_make(3, BY_TIME, 4);
-    for (size_t p = 1; p < 4; p++) {
-        struct tide_block *block;
-        struct tide_blob blob;
+    for (int small = 0; small < 2; small++) {
+        const unsigned before = open_files();
+        struct tide_tier *tier = tier_new(small ? 1 : ROOM);
+        const struct tide_source source = tide_tier_source(tier);
+        struct tide_select select = select_all();
 
-        assert_int_equal(tide_objects_get(objects, recent.names[p], &blob, &diag), TIDE_OK);
-        assert_int_equal(tide_block_open(&blob, NULL, &block, &diag), TIDE_OK);
-        bytes[p] = tide_block_memory_bytes(block);
-        tide_block_unref(block);
-    }
-    /* Two have room, whichever. */
-    tier = tier_new(bytes[1] + bytes[2] + bytes[3] - 1);
-    source = tide_tier_source(tier);
-    assert_int_equal(source.select(source.context, &select, NULL, &set, &diag), TIDE_ERR_LIMIT);
-    assert_non_null(strstr(diag.text, "do not fit into memory"));
-    select.maxt_ms = recent.entries[1].max_ms;
-    for (int i = 0; i < 2; i++) { /* The others go for it, when nobody uses them. */
-        assert_int_equal(source.select(source.context, &select, NULL, &set, &diag), TIDE_OK);
-        assert_int_equal(compare_set(set, &select), samples_expected(&select));
-        set->ops->free(set);
-        select.mint_ms = recent.entries[3].min_ms;
-        select.maxt_ms = INT64_MAX;
-    }
-    tide_tier_free(tier);
+        for (int i = 0; i < 2; i++) {
+            struct tide_series_set *set;
 
-    tier = tier_new(bytes[1] + bytes[2] > bytes[2] + bytes[3] ? bytes[1] + bytes[2] - 1
-                                                              : bytes[2] + bytes[3] - 1);
+            assert_int_equal(source.select(source.context, &select, NULL, &set, NULL), TIDE_OK);
+            assert_int_equal(open_files(), before + (small && i == 1 ? 1 : 3));
+            set->ops->free(set);
+            select.mint_ms = recent.entries[3].max_ms;
+        }
+        tide_tier_free(tier);
+    }
+}
+
+static void test_tier__reads_more_blocks_than_there_are_descriptors(void **state)
+{
+    const struct tide_select select = select_all();
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct tide_series_set *set;
+    struct tide_source source;
+    struct tide_tier *tier;
+    struct rlimit usual;
+
+    (void)state;
+    store_make(3, ANYHOW, 40);
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    assert_int_equal(
+        setrlimit(RLIMIT_NOFILE, &(struct rlimit){2 * open_files() + 16, usual.rlim_max}), 0);
+    tier = tier_new(1);
     source = tide_tier_source(tier);
-    /* In the middle, where no other block is. */
-    select.mint_ms = select.maxt_ms = (recent.entries[2].min_ms + recent.entries[2].max_ms) / 2;
-    assert_int_equal(source.select(source.context, &select, NULL, &set, &diag), TIDE_OK);
-    select.mint_ms = select.maxt_ms =
-        bytes[1] > bytes[3] ? recent.entries[1].min_ms : recent.entries[3].max_ms;
-    diag.text[0] = '\0';
-    assert_int_equal(source.select(source.context, &select, NULL, &other, &diag),
-                     TIDE_ERR_UNAVAILABLE);
-    assert_non_null(strstr(diag.text, "others use"));
+    assert_int_equal(source.select(source.context, &select, NULL, &set, NULL), TIDE_OK);
+    assert_int_equal(compare_set(set, &select), samples_expected(&select));
     set->ops->free(set);
-    assert_int_equal(source.select(source.context, &select, NULL, &other, &diag), TIDE_OK);
-    other->ops->free(other);
+    assert_int_equal(source.select(source.context, &select, NULL, &set, NULL), TIDE_OK);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
+    /* Without a descriptor, a block that is deleted cannot be read any more: the query is retried.
+     */
+    for (size_t p = 1; p < world.part_count; p++)
+        assert_int_equal(tide_objects_remove(objects, recent.names[p], NULL), TIDE_OK);
+    assert_int_equal(set->ops->read(set, 0, set->count, INT64_MIN, INT64_MAX, &batch),
+                     TIDE_ERR_UNAVAILABLE);
+    set->ops->free(set);
     tide_tier_free(tier);
-    assert_int_equal(live, 0);
+    tide_arena_free(batch.arena);
 }
 
 /* Returns how many open files of this process were deleted. */
@@ -754,7 +830,7 @@ static void test_tier__deleted_blocks_are_closed(void **state)
     set->ops->free(set);
     assert_int_equal(tide_objects_remove(objects, recent.names[1], &diag), TIDE_OK);
     assert_int_equal(deleted_files(), before + 1);
-    /* They are looked for once a second, when another block is opened. */
+    /* They are looked for once a second, when a call needs blocks. */
     nanosleep(&pause, NULL);
     select = select_all();
     select.mint_ms = recent.entries[3].min_ms;
@@ -936,7 +1012,9 @@ int main(void)
         cmocka_unit_test(test_tier__a_block_that_is_gone_is_named),
         cmocka_unit_test(test_tier__samples_that_cannot_be_read_are_named),
         cmocka_unit_test(test_tier__limits_hold_for_heads_and_blocks_together),
-        cmocka_unit_test(test_tier__open_blocks_have_bounded_room),
+        cmocka_unit_test(test_tier__unused_blocks_are_closed_if_they_take_too_much),
+        cmocka_unit_test(test_tier__reads_more_blocks_than_there_are_descriptors),
+        cmocka_unit_test(test_tier__answers_need_no_cache),
         cmocka_unit_test(test_tier__deleted_blocks_are_closed),
         cmocka_unit_test(test_tier__statistics_are_those_of_blocks_too),
         cmocka_unit_test(test_tier__threads_share_open_blocks),

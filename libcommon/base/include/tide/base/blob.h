@@ -26,6 +26,11 @@ struct tide_blob {
  * TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_blob_open_file(const char *path, struct tide_blob *out,
                                                     struct tide_diag *diag);
+/* Does the same for files of which any number may be open. Together they keep at most a quarter of
+ * the descriptors that the process may have. Further ones are opened for each read, which fails
+ * with TIDE_ERR_NOT_FOUND if the file has been unlinked or replaced. */
+TIDE_CHECK_RESULT enum tide_err tide_blob_open_bounded(const char *path, struct tide_blob *out,
+                                                       struct tide_diag *diag);
 static inline void tide_blob_close(struct tide_blob *blob)
 {
     if (blob->close != NULL)

@@ -13,6 +13,8 @@ struct tide_listing {
 
     struct tide_symbols seen;
     struct tide_buf states; /* One byte for each text in seen. */
+    /* The text that probably comes next, because blocks list much the same texts in one order. */
+    uint32_t guess;
     size_t open;  /* Texts that were noted and not handed on, since the caller last set it to 0. */
     bool stopped; /* The sink has had enough. */
     uint64_t charged;

@@ -207,6 +207,11 @@ struct tide_series_set_ops {
     /* Puts the series in this order, if they were selected in another one (tide_select.any_order).
      * Their numbers change. NULL: they are always in order. */
     enum tide_err (*sort)(struct tide_series_set *set);
+    /* Gives the series an order of the caller's choice: series i becomes the one that had the
+     * number order[i]. Call it after `sort` and before the first read. Errors:
+     * TIDE_ERR_UNSUPPORTED, and nothing is changed: the set cannot take this order, such as one
+     * that mixes shards. May be NULL. */
+    enum tide_err (*reorder)(struct tide_series_set *set, const uint32_t *order);
     /* Gets the order keys and tide_labels_fingerprint() of `count` series, beginning with `first`.
      * Either array may be NULL. If the function is NULL, callers compute both from the labels. */
     enum tide_err (*hashes)(struct tide_series_set *set, size_t first, size_t count, uint64_t seed,

@@ -100,8 +100,8 @@ void tide_objects_close(struct tide_objects *objects);
 TIDE_CHECK_RESULT enum tide_err tide_objects_put(struct tide_objects *objects, const char *name,
                                                  const char *path, struct tide_diag *diag);
 /* Opens an object. The caller closes the blob. Errors: also TIDE_ERR_NOT_FOUND. Reading the blob
- * returns that, too, if the object has been deleted or replaced since (in a folder, reading still
- * works). */
+ * returns that, too, if the object has been deleted or replaced since (in a folder, reading may
+ * still work). */
 TIDE_CHECK_RESULT enum tide_err tide_objects_get(struct tide_objects *objects, const char *name,
                                                  struct tide_blob *out, struct tide_diag *diag);
 /* Deletes an object. Returns TIDE_OK also if it does not exist. */

@@ -7,9 +7,22 @@
 
 #define TIDE_MERGE_ROW_MS_MAX tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1]
 
+enum tide_merge_order {
+    /* By order key, then by labels. Parts in another order are sorted, which takes memory for each
+     * of their series, and scatters the reads of a block over its file. */
+    TIDE_MERGE_BY_IDENTITY,
+    TIDE_MERGE_BY_LABELS, /* As tide_series_cmp() says. All parts must be in this order. */
+    /* Whichever is fastest. Parts that are sorted by labels keep their order, if there is at most
+     * one other part and it has `reorder`. */
+    TIDE_MERGE_ANY_ORDER
+};
+
 struct tide_merge_part {
-    struct tide_series_set *set; /* Ordered by identity, then by labels. Taken over, also when
-                                    merging fails. */
+    struct tide_series_set *set; /* Taken over, also when merging fails. */
+    bool by_labels;              /* The set is in the order of tide_series_cmp(). */
+    /* The range of its order keys, both inclusive; both 0 if it is not known. Parts whose ranges do
+     * not overlap, such as those of different shards, are not compared with each other. */
+    uint32_t min_key, max_key;
     /* Tombstones of this shard with a higher index hide its samples. UINT64_MAX and UINT32_MAX:
      * none does. */
     uint64_t index;
@@ -28,13 +41,14 @@ struct tide_merge_part {
 
 struct tide_merge_options {
     struct tide_slice tenant;
-    uint64_t identity_seed;                  /* For sets without order_key. */
+    uint64_t identity_seed; /* The store's. */
+    enum tide_merge_order order;
     const struct tide_tombstone *tombstones; /* Copied. Those of other tenants and shards are
                                                 ignored. */
     size_t tombstone_count;
     struct tide_query_limits *limits; /* Borrowed by the set; may be NULL. */
     /* Leaves out series without a sample between mint_ms and maxt_ms that no tombstone hides. Then
-     * only labels can be read from the set; reading samples fails with TIDE_ERR_UNSUPPORTED. */
+     * the set is only for labels; reading samples may fail with TIDE_ERR_UNSUPPORTED. */
     bool present;
     int64_t mint_ms, maxt_ms;
 };
@@ -48,10 +62,13 @@ struct tide_merge_options {
  * Reading is fast with batch->keeps: samples that only one part has are then handed on without a
  * copy. Series that share timestamps in their parts share them in the merged set, too. The parts
  * count samples towards the limits; series are not counted. A set of one part without tombstones is
- * that part itself.
+ * that part itself, in its own order.
  *
- * Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_CANCELED;
- * TIDE_ERR_CORRUPT: a part is not in order. */
+ * The set takes 16 bytes for each part and each 64 merged series of which that part has any.
+ *
+ * Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_CANCELED, and those of the
+ * parts; TIDE_ERR_CORRUPT: a part is not sorted by identity, but should be; TIDE_ERR_INVALID: a
+ * part lacks by_labels for TIDE_MERGE_BY_LABELS. */
 TIDE_CHECK_RESULT enum tide_err tide_merge_sets(const struct tide_merge_options *options,
                                                 const struct tide_merge_part *parts, size_t count,
                                                 struct tide_series_set **out);

@@ -9,9 +9,10 @@ struct tide_tier_options {
     const struct tide_source *recent; /* The heads. It also tells which blocks exist
                                          (tide_select.catalog). Borrowed until free. */
     struct tide_objects *objects;     /* Holds the blocks. Borrowed until free. */
-    uint64_t identity_seed;           /* The store's, for sets without order_key. */
-    uint64_t cache_bytes_max;         /* For pages of blocks. */
-    uint64_t open_bytes_max;          /* For indexes of open blocks. */
+    uint64_t identity_seed;           /* The store's. */
+    /* For pages of blocks. The headers of open blocks that no query uses take at most a quarter of
+     * this in addition. */
+    uint64_t cache_bytes_max;
 };
 
 struct tide_tier;
@@ -26,11 +27,12 @@ void tide_tier_free(struct tide_tier *tier);
  * Selections, labels, statistics and pairs are those of heads and blocks; exemplars and metadata
  * are only in heads. select.catalog must be NULL.
  *
- * Errors beside those of recent: TIDE_ERR_UNAVAILABLE: a block has just been replaced, or there is
- * no room for its index beside those in use; ask again. TIDE_ERR_LIMIT: the indexes of one
- * selection do not fit into open_bytes_max. Errors of reading blocks: diag names the object. If
- * limits->missing is set, it gets the shard of a block that cannot be opened, and the call
- * continues. */
+ * Callers that read samples or labels of many series should set select.any_order and go forward
+ * through the set. Each block is then read in the order of its file.
+ *
+ * Errors beside those of recent: TIDE_ERR_UNAVAILABLE: a block has just been replaced; ask again.
+ * Errors of reading blocks: diag names the object. If limits->missing is set, it gets the shard of
+ * a block that cannot be opened or searched, and the call continues. */
 struct tide_source tide_tier_source(struct tide_tier *tier);
 
 #endif
