@@ -251,9 +251,11 @@ static enum tide_err range_add(struct compaction *c, int64_t fortnight, uint64_t
 {
     enum tide_err err;
 
-    if (c->range_count > 0 && c->ranges[c->range_count - 1].first == fortnight) {
-        c->ranges[c->range_count - 1].bytes += bytes;
-        return TIDE_OK;
+    for (size_t i = c->range_count; i-- > 0;) {
+        if (c->ranges[i].first == fortnight) {
+            c->ranges[i].bytes += bytes;
+            return TIDE_OK;
+        }
     }
     err = tide_mem_grow((void **)&c->ranges, &c->range_capacity, c->range_count + 1,
                         sizeof(*c->ranges));
@@ -283,38 +285,29 @@ static void ranges_join(struct compaction *c)
     c->range_count = kept;
 }
 
+static enum tide_err page_note(void *context, const struct tide_block_page *page)
+{
+    const int64_t first = tide__range_of(page->min_ms, TIDE__FORTNIGHT_MS),
+                  last = tide__range_of(page->max_ms, TIDE__FORTNIGHT_MS);
+    enum tide_err err = TIDE_OK;
+
+    /* A page may cover several fortnights. */
+    for (int64_t range = first; err == TIDE_OK && range <= last; range++)
+        err = range_add(context, range, page->stored_bytes / (uint64_t)(last - first + 1));
+    return err;
+}
+
 /* Finds the fortnights that have samples by the time ranges of the pages, because samples may be
  * years apart. */
-static enum tide_err ranges_take(struct compaction *c)
+static enum tide_err ranges_take(struct compaction *c, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
-    size_t kept = 0;
 
-    for (size_t i = 0; i < c->job->count; i++) {
-        for (size_t k = 0; err == TIDE_OK && k < tide_block_page_count(c->blocks[i]); k++) {
-            struct tide_block_page page;
-            int64_t range, last;
-            uint64_t bytes;
-
-            tide_block_page(c->blocks[i], k, &page);
-            range = tide__range_of(page.min_ms, TIDE__FORTNIGHT_MS);
-            last = tide__range_of(page.max_ms, TIDE__FORTNIGHT_MS);
-            /* A slice may cover several fortnights. */
-            bytes = page.stored_bytes / (uint64_t)(last - range + 1);
-            for (; err == TIDE_OK && range <= last; range++)
-                err = range_add(c, range, bytes);
-        }
-    }
+    for (size_t i = 0; err == TIDE_OK && i < c->job->count; i++)
+        err = tide_block_pages(c->blocks[i], page_note, c, diag);
     if (err != TIDE_OK || c->range_count == 0)
         return err;
     qsort(c->ranges, c->range_count, sizeof(*c->ranges), by_number);
-    for (size_t i = 0; i < c->range_count; i++) {
-        if (kept > 0 && c->ranges[kept - 1].first == c->ranges[i].first)
-            c->ranges[kept - 1].bytes += c->ranges[i].bytes;
-        else
-            c->ranges[kept++] = c->ranges[i];
-    }
-    c->range_count = kept;
     ranges_join(c);
     return TIDE_OK;
 }
@@ -632,10 +625,11 @@ static enum tide_err compact(struct compaction *c, struct tide_diag *diag)
             return err == TIDE_OK ? TIDE_END : err;
         }
     }
-    if (err == TIDE_OK && c->row_ms == 0 && !c->job->rows)
-        err = ranges_take(c);
     if (err == TIDE_OK) {
-        err = write_parts(c, diag);
+        if (c->row_ms == 0 && !c->job->rows)
+            err = ranges_take(c, diag);
+        if (err == TIDE_OK)
+            err = write_parts(c, diag);
         if (err == TIDE_ERR_CORRUPT)
             blame(c, diag);
     }

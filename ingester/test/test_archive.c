@@ -35,7 +35,7 @@ static void count_block(void *context, const struct tide_block_entry *entry)
     assert_int_equal(tide_block_open(&blob, NULL, &block, &diag), TIDE_OK);
     assert_int_equal(tide_block_verify(block, &diag), TIDE_OK);
     assert_int_equal(tide_block_info(block)->samples, entry->samples);
-    c->pages += tide_block_page_count(block);
+    c->pages += tide_block_info(block)->pages;
     tide_block_unref(block);
     c->blocks++;
     c->samples += entry->samples;

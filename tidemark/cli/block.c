@@ -57,19 +57,6 @@ static int file_failure(const char *path, enum tide_err err, const struct tide_d
     return EXIT_BAD;
 }
 
-static uint64_t page_bytes(const struct tide_block *block)
-{
-    uint64_t bytes = 0;
-
-    for (size_t i = 0; i < tide_block_page_count(block); i++) {
-        struct tide_block_page page;
-
-        tide_block_page(block, i, &page);
-        bytes += page.stored_bytes;
-    }
-    return bytes;
-}
-
 /* ---- Series ---- */
 
 struct listed {
@@ -190,7 +177,7 @@ static void print_series(const struct list *list)
 static void print_text(const char *path, const struct tide_block *block, const struct list *list)
 {
     const struct tide_block_info *info = tide_block_info(block);
-    const uint64_t pages = page_bytes(block);
+    const uint64_t pages = info->sample_bytes;
     const int64_t row_ms = tide_level_row_ms(info->level);
     char from[40], to[40], slice[64];
 
@@ -265,7 +252,7 @@ static enum tide_err print_json(const char *path, const struct tide_block *block
                                 const struct list *list, bool with_series)
 {
     const struct tide_block_info *info = tide_block_info(block);
-    const uint64_t pages = page_bytes(block);
+    const uint64_t pages = info->sample_bytes;
     struct tide_buf text = {0};
     struct tide_json json = tide_json(&text);
     enum tide_err err;

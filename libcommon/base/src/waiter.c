@@ -14,6 +14,11 @@ struct tide_waiter tide_waiter_set(struct tide_waiter waiter)
     return before;
 }
 
+struct tide_waiter tide_waiter_get(void)
+{
+    return current;
+}
+
 int64_t tide_waiter_deadline(int64_t latest_ms)
 {
     return current.deadline_mono_ms != 0 && current.deadline_mono_ms < latest_ms

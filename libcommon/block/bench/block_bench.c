@@ -142,12 +142,7 @@ int main(int argc, char **argv)
         t.index_bytes += info->index_bytes;
         t.times_bytes += info->times_bytes;
         t.values_bytes += info->values_bytes;
-        for (size_t p = 0; p < tide_block_page_count(block); p++) {
-            struct tide_block_page page;
-
-            tide_block_page(block, p, &page);
-            t.page_bytes += page.stored_bytes;
-        }
+        t.page_bytes += info->sample_bytes;
         read_all(block, argv[i]); /* Reads the pages into the cache. */
         start_ns = cpu_ns();
         for (int turn = 0; turn < READ_TURNS; turn++)

@@ -1,6 +1,9 @@
-/* Property: any bytes are a page, all of whose chunks decode or are refused, or are no page;
- * nothing is read beyond them and their pad. The page decodes to the same after its conversion. */
-#include "block_private.h"
+/* Property: any bytes are parsed or refused, as a page of samples, of timestamp columns and of a
+ * page table; nothing is read beyond them and their pad. All chunks of a page decode or are
+ * refused, and decode to the same after its conversion. */
+#include "samples_private.h"
+
+#include "tide/base/mem.h"
 
 #include <stdlib.h>
 
@@ -19,44 +22,70 @@ static void compare(const struct tide__chunk *chunk, const struct tide__chunk *c
         abort();
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void column_check(const struct tide__column *column)
+{
+    int64_t times_ms[TIDE_VALUES_MAX];
+
+    tide__column_decode(column, times_ms);
+    if (times_ms[0] != column->min_ms || times_ms[column->count - 1] != column->max_ms)
+        abort();
+    for (size_t i = 1; i < column->count; i++)
+        if (times_ms[i] <= times_ms[i - 1])
+            abort();
+}
+
+static void samples_check(const struct tide__page *page)
 {
     struct tide__decoded *decoded = malloc(sizeof(*decoded));
     struct tide_arena *arena = tide_arena_new((size_t)64 << 20);
-    struct tide_buf raw = {0};
-    struct tide__page *page, *converted;
     uint64_t bits[TIDE_VALUES_MAX];
-    int64_t times_ms[TIDE_VALUES_MAX];
-    uint8_t *room = tide_buf_reserve(&raw, size + TIDE_VALUES_PAD);
+    struct tide__page *converted;
 
-    if (decoded == NULL || arena == NULL || room == NULL)
+    if (decoded == NULL || arena == NULL || tide__page_convert(page, &converted) != TIDE_OK)
         abort();
-    if (size > 0)
-        memcpy(room, data, size);
-    memset(room + size, 0, TIDE_VALUES_PAD);
-    raw.len = size;
-    if (tide__page_parse(&raw, &page) == TIDE_OK) {
-        for (uint32_t i = 0; i < page->chunk_count; i++) {
-            tide_arena_reset(arena);
-            if (tide__chunk_decode(&page->chunks[i], arena, bits, decoded) == TIDE_OK &&
-                (decoded->count < 1 || decoded->count > TIDE_VALUES_MAX))
-                abort();
-        }
-        for (uint32_t i = 0; i < page->column_count; i++) {
-            tide__column_decode(page, i, times_ms);
-            if (times_ms[0] != page->columns[i].min_ms ||
-                times_ms[page->columns[i].count - 1] != page->columns[i].max_ms)
-                abort();
-        }
-        if (tide__page_convert(page, &converted) != TIDE_OK)
+    for (uint32_t i = 0; i < page->chunk_count; i++) {
+        tide_arena_reset(arena);
+        if (tide__chunk_decode(&page->chunks[i], arena, bits, decoded) == TIDE_OK &&
+            (decoded->count < 1 || decoded->count > TIDE_VALUES_MAX))
             abort();
-        for (uint32_t i = 0; i < page->chunk_count; i++)
-            compare(&page->chunks[i], &converted->chunks[i]);
-        tide__page_unref(converted);
-        tide__page_unref(page);
+        compare(&page->chunks[i], &converted->chunks[i]);
     }
-    tide_buf_deinit(&raw);
+    for (uint32_t i = 0; i < page->column_count; i++)
+        if (page->columns[i].ref == 0)
+            column_check(&page->columns[i]);
+    tide_mem_free(converted);
     tide_arena_free(arena);
     free(decoded);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    uint8_t *padded = calloc(size + TIDE_VALUES_PAD, 1);
+    const struct tide_slice raw = {padded, size};
+    struct tide__table_node *node;
+    struct tide__cached *page;
+
+    if (padded == NULL)
+        abort();
+    if (size > 0)
+        memcpy(padded, data, size);
+    if (tide__sample_page_type.parse(NULL, raw, &page) == TIDE_OK) {
+        samples_check((struct tide__page *)page);
+        tide_mem_free(page);
+    }
+    if (tide__column_page_type.parse(NULL, raw, &page) == TIDE_OK) {
+        const struct tide__column_page *columns = (struct tide__column_page *)page;
+
+        for (uint32_t i = 0; i < columns->count; i++)
+            column_check(&columns->columns[i]);
+        tide_mem_free(page);
+    }
+    if (tide__table_parse(raw, &node) == TIDE_OK) {
+        for (uint32_t i = 1; i < node->count; i++)
+            if (node->entries[i].first < node->entries[i - 1].first)
+                abort();
+        tide_mem_free(node);
+    }
+    free(padded);
     return 0;
 }

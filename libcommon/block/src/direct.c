@@ -1,8 +1,9 @@
 /* Chunks in a form that gives each value without decoding the ones before it. Pages that are read
  * again and again get it in memory; files never have it. The values are integers divided by a power
  * of ten. Each line of them is stored as its distance above a straight line, because counters and
- * many gauges are nearly straight for a while. This takes about as much memory as the chunk did. */
-#include "block_private.h"
+ * many gauges are nearly straight for a while. This takes about as much memory as the chunk did.
+ * The shortest chunks become plain doubles. */
+#include "samples_private.h"
 #include "values_private.h"
 
 #include "tide/base/mem.h"
@@ -112,9 +113,28 @@ static bool integers_rise(const uint64_t *x, size_t count)
     return true;
 }
 
+/* Appends the values of a short chunk as doubles. */
+static void plain_convert(struct tide__chunk *chunk, struct tide_buf *out)
+{
+    uint64_t bits[TIDE_VALUES_MAX];
+    double values[TIDE__DIRECT_PLAIN_MAX];
+    size_t used;
+
+    if (tide_values_decode(chunk->bytes, chunk->count, bits, &used) != TIDE_OK ||
+        used != chunk->bytes.len || !tide_values_have_no_nan(chunk->bytes))
+        return;
+    chunk->bytes.len = chunk->count * sizeof(*values);
+    memcpy(values, bits, chunk->bytes.len);
+    tide_buf_add(out, values, chunk->bytes.len);
+    chunk->is_direct = true;
+    chunk->rises = true;
+    for (size_t i = 1; i < chunk->count; i++)
+        chunk->rises = chunk->rises && values[i] >= values[i - 1];
+}
+
 /* Appends a chunk in this form, and changes the description accordingly. Leaves out and chunk alone
  * if that is not possible or takes too much memory. */
-static void chunk_convert(struct tide__chunk *chunk, struct tide_buf *out)
+static void lines_convert(struct tide__chunk *chunk, struct tide_buf *out)
 {
     uint64_t x[TIDE__VALUES_ROOM];
     const size_t count = chunk->count;
@@ -123,8 +143,7 @@ static void chunk_convert(struct tide__chunk *chunk, struct tide_buf *out)
     unsigned exponent;
     bool rises;
 
-    if (chunk->kind != TIDE__CHUNK_FLOATS || chunk->is_direct ||
-        !tide__values_integers(chunk->bytes, count, x, &exponent))
+    if (!tide__values_integers(chunk->bytes, count, x, &exponent))
         return;
     head.divisor = tide__powers_of_ten[exponent];
     rises = integers_rise(x, count);
@@ -161,69 +180,45 @@ static void bytes_add(struct tide_buf *out, struct tide_slice bytes)
     tide_buf_add(out, zeros, aligned(bytes.len) - bytes.len);
 }
 
-/* Appends the timestamps and chunks of a page to content. Each takes a multiple of eight bytes. */
-static void content_convert(struct tide__page *page, struct tide_buf *content)
+/* Appends a chunk to content, where it takes a multiple of eight bytes. */
+static void chunk_convert(struct tide__chunk *chunk, struct tide_buf *content)
 {
+    const size_t before = content->len;
 
-    for (uint32_t i = 0; i < page->column_count; i++) {
-        struct tide__column *column = &page->columns[i];
-
-        if (column->step_ms != 0)
-            column->bytes.len = 0; /* They are not decoded. */
-        bytes_add(content, column->bytes);
-    }
-    for (uint32_t i = 0; i < page->chunk_count; i++) {
-        struct tide__chunk *chunk = &page->chunks[i];
-        const size_t before = content->len;
-
-        chunk_convert(chunk, content);
-        if (content->len == before)
-            bytes_add(content, chunk->bytes);
-    }
-}
-
-/* Gives the page its content, in memory that is not larger than necessary. */
-static enum tide_err content_place(struct tide__page *page, const struct tide_buf *content)
-{
-    uint8_t *at = tide_buf_reserve(&page->raw, content->len + TIDE_VALUES_PAD);
-
-    if (at == NULL || tide_buf_ok(content) != TIDE_OK)
-        return TIDE_ERR_NO_MEMORY;
-    tide_buf_slice(&page->raw, tide_buf_view(content));
-    memset(at + content->len, 0, TIDE_VALUES_PAD);
-    for (uint32_t i = 0; i < page->column_count; i++) {
-        page->columns[i].bytes.ptr = at;
-        at += aligned(page->columns[i].bytes.len);
-    }
-    for (uint32_t i = 0; i < page->chunk_count; i++) {
-        page->chunks[i].bytes.ptr = at;
-        at += aligned(page->chunks[i].bytes.len);
-    }
-    return TIDE_OK;
+    if (chunk->kind == TIDE__CHUNK_FLOATS && !chunk->is_direct)
+        (chunk->count <= TIDE__DIRECT_PLAIN_MAX ? plain_convert : lines_convert)(chunk, content);
+    if (content->len == before)
+        bytes_add(content, chunk->bytes);
 }
 
 enum tide_err tide__page_convert(const struct tide__page *page, struct tide__page **out)
 {
+    struct tide__chunk *chunks = tide_mem_array(page->chunk_count, sizeof(*chunks));
     struct tide_buf content = {0};
-    struct tide__page *copy;
-    enum tide_err err = tide__page_new(page, &copy);
+    struct tide__page *copy = NULL;
 
-    if (err != TIDE_OK)
-        return err;
-    memcpy(copy->first_chunks, page->first_chunks,
-           ((size_t)page->series + 1) * sizeof(*page->first_chunks));
-    memcpy(copy->chunks, page->chunks, page->chunk_count * sizeof(*page->chunks));
-    memcpy(copy->columns, page->columns, page->column_count * sizeof(*page->columns));
-    content_convert(copy, &content);
-    err = content_place(copy, &content);
-    tide_buf_deinit(&content);
-    if (err != TIDE_OK) {
-        tide__page_unref(copy);
-        return err;
+    for (uint32_t i = 0; chunks != NULL && i < page->chunk_count; i++) {
+        chunks[i] = page->chunks[i];
+        chunk_convert(&chunks[i], &content);
     }
-    tide__page_measure(copy);
-    *out = copy;
-    return TIDE_OK;
+    if (chunks != NULL && tide_buf_ok(&content) == TIDE_OK)
+        copy = tide__page_new(page, content.len);
+    if (copy != NULL) {
+        copy->is_converted = true;
+        memcpy(copy->first_chunks, page->first_chunks,
+               ((size_t)page->series + 1) * sizeof(*page->first_chunks));
+        memcpy(copy->columns, page->columns, page->column_count * sizeof(*page->columns));
+        if (content.len > 0)
+            memcpy(copy->content, content.ptr, content.len);
+        for (size_t i = 0, at = 0; i < page->chunk_count; at += aligned(chunks[i++].bytes.len)) {
+            copy->chunks[i] = chunks[i];
+            copy->chunks[i].bytes.ptr = copy->content + at;
+        }
+        *out = copy;
+    }
+    tide_mem_free(chunks);
+    tide_buf_deinit(&content);
+    return copy == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 /* ---- Decoding ---- */
@@ -233,7 +228,7 @@ static const struct direct *direct_of(const struct tide__chunk *chunk)
     return (const void *)chunk->bytes.ptr; /* It is aligned. */
 }
 
-void tide__direct_decode(const struct tide__chunk *chunk, uint64_t *bits)
+static void lines_decode(const struct tide__chunk *chunk, uint64_t *bits)
 {
     const struct tide__kernels *kernels = tide__kernels();
     const struct direct *direct = direct_of(chunk);
@@ -252,11 +247,26 @@ void tide__direct_decode(const struct tide__chunk *chunk, uint64_t *bits)
     kernels->decimals(x, chunk->count, direct->divisor, bits);
 }
 
+void tide__direct_decode(const struct tide__chunk *chunk, uint64_t *bits)
+{
+    if (chunk->count <= TIDE__DIRECT_PLAIN_MAX)
+        memcpy(bits, chunk->bytes.ptr, chunk->bytes.len);
+    else
+        lines_decode(chunk, bits);
+}
+
 void tide__direct_pick(const struct tide__chunk *chunk, const struct tide_value_picks *picks,
                        double *picked)
 {
     const struct direct *direct = direct_of(chunk);
 
+    if (chunk->count <= TIDE__DIRECT_PLAIN_MAX) {
+        for (size_t i = 0; i < picks->count; i++)
+            memcpy(&picked[i],
+                   chunk->bytes.ptr + (picks->places[i] - picks->first) * sizeof(double),
+                   sizeof(double));
+        return;
+    }
     for (size_t i = 0; i < picks->count; i++) {
         const uint32_t place = picks->places[i] - picks->first, k = place % LINE;
         const struct line *line = &direct->lines[place / LINE];

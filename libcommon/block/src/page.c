@@ -1,74 +1,114 @@
-/* Parses pages and decodes their chunks. */
-#include "block_private.h"
+/* Parses pages of samples and of timestamp columns, and decodes their chunks. */
+#include "samples_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/chunk/histogram_chunk.h"
-
-void tide__page_unref(struct tide__page *page)
-{
-    if (page == NULL || atomic_fetch_sub_explicit(&page->refs, 1, memory_order_acq_rel) != 1)
-        return;
-    tide_buf_deinit(&page->raw);
-    tide_mem_free(page->first_chunks);
-    tide_mem_free(page->chunks);
-    tide_mem_free(page->columns);
-    tide_mem_free(page);
-}
 
 static uint32_t number(struct tide_reader *r, uint64_t max)
 {
     return (uint32_t)tide_get_uvarint_max(r, max);
 }
 
-/* Each series, chunk and column takes at least a byte, so their numbers cannot exceed the page's
- * size. */
-static enum tide_err head_read(struct tide_reader *r, struct tide__page *page)
-{
-    const size_t bytes = r->rest.len;
+/* ---- Pages of columns ---- */
 
-    page->slice = tide_get_varint(r);
-    page->first_series = number(r, UINT32_MAX);
-    page->series = number(r, bytes);
-    page->column_count = number(r, bytes);
-    page->chunk_count = number(r, bytes);
-    return page->series > UINT32_MAX - page->first_series ? TIDE_ERR_CORRUPT : tide_get_ok(r);
+static enum tide_err column_read(struct tide_reader *r, struct tide__column *out)
+{
+    const uint32_t count = number(r, TIDE_VALUES_MAX);
+    int64_t times_ms[TIDE_VALUES_MAX];
+    size_t used = 0;
+
+    if (tide_times_decode(r->rest, count, times_ms, &used) != TIDE_OK || used > UINT16_MAX)
+        return TIDE_ERR_CORRUPT;
+    *out = (struct tide__column){.min_ms = times_ms[0],
+                                 .max_ms = times_ms[count - 1],
+                                 .bytes = tide_get_slice(r, used).ptr,
+                                 .len = (uint16_t)used,
+                                 .count = (uint16_t)count};
+    return TIDE_OK;
 }
 
-static enum tide_err arrays_make(struct tide__page *page)
+static enum tide_err column_page_parse(const struct tide_block *block, struct tide_slice raw,
+                                       struct tide__cached **out)
 {
-    page->first_chunks = tide_mem_array((size_t)page->series + 1, sizeof(*page->first_chunks));
-    page->chunks = tide_mem_array((size_t)page->chunk_count + 1, sizeof(*page->chunks));
-    page->columns = tide_mem_array((size_t)page->column_count + 1, sizeof(*page->columns));
-    return page->first_chunks == NULL || page->chunks == NULL || page->columns == NULL
-               ? TIDE_ERR_NO_MEMORY
-               : TIDE_OK;
-}
+    struct tide__column columns[TIDE__PAGE_COLUMNS_MAX];
+    struct tide_reader r = tide_reader(raw);
+    struct tide__column_page *page;
+    uint32_t count = 0;
+    uint8_t *content;
+    size_t bytes;
 
-enum tide_err tide__page_new(const struct tide__page *like, struct tide__page **out)
-{
-    struct tide__page *page = tide_mem_new(sizeof(*page));
-
+    (void)block;
+    do {
+        if (count == TIDE__PAGE_COLUMNS_MAX || column_read(&r, &columns[count++]) != TIDE_OK)
+            return TIDE_ERR_CORRUPT;
+    } while (r.rest.len > 0);
+    bytes = sizeof(*page) + count * sizeof(*columns) + raw.len + TIDE_VALUES_PAD;
+    page = tide_mem_alloc(bytes);
     if (page == NULL)
         return TIDE_ERR_NO_MEMORY;
-    atomic_init(&page->refs, 1);
-    page->slice = like->slice;
-    page->first_series = like->first_series;
-    page->series = like->series;
-    page->column_count = like->column_count;
-    page->chunk_count = like->chunk_count;
-    if (arrays_make(page) == TIDE_OK) {
-        *out = page;
-        return TIDE_OK;
+    page->base.memory_bytes = bytes;
+    page->count = count;
+    content = memcpy(page->columns + count, raw.ptr, raw.len + TIDE_VALUES_PAD);
+    for (uint32_t i = 0; i < count; i++) {
+        page->columns[i] = columns[i];
+        page->columns[i].bytes = content + (columns[i].bytes - raw.ptr);
     }
-    tide__page_unref(page);
-    return TIDE_ERR_NO_MEMORY;
+    *out = &page->base;
+    return TIDE_OK;
 }
 
-static enum tide_err lists_read(struct tide_reader *r, struct tide__page *page)
+const struct tide__page_type tide__column_page_type = {.name = "a page of timestamps",
+                                                       .parse = column_page_parse};
+
+void tide__column_decode(const struct tide__column *c, int64_t *times_ms)
+{
+    size_t used;
+    enum tide_err err;
+
+    if (c->step_ms != 0) {
+        uint64_t at_ms = (uint64_t)c->min_ms;
+
+        for (uint32_t i = 0; i < c->count; i++, at_ms += c->step_ms)
+            times_ms[i] = (int64_t)at_ms;
+        return;
+    }
+    err = tide_times_decode((struct tide_slice){c->bytes, c->len}, c->count, times_ms, &used);
+    TIDE_ASSERT(err == TIDE_OK); /* column_read() has decoded the same bytes. */
+}
+
+/* ---- Pages of samples ---- */
+
+struct tide__page *tide__page_new(const struct tide__page *like, size_t content_bytes)
+{
+    const size_t first_chunks = ((size_t)like->series + 2) / 2 * 2; /* Keeps the alignment. */
+    const size_t bytes = sizeof(*like) + like->chunk_count * sizeof(*like->chunks) +
+                         like->column_count * sizeof(*like->columns) +
+                         first_chunks * sizeof(*like->first_chunks) + content_bytes +
+                         TIDE_VALUES_PAD;
+    struct tide__page *page = tide_mem_alloc(bytes);
+
+    if (page == NULL)
+        return NULL;
+    *page = (struct tide__page){.base.memory_bytes = bytes,
+                                .first_series = like->first_series,
+                                .series = like->series,
+                                .column_count = like->column_count,
+                                .chunk_count = like->chunk_count};
+    page->chunks = (void *)(page + 1);
+    page->columns = (void *)(page->chunks + page->chunk_count);
+    page->first_chunks = (void *)(page->columns + page->column_count);
+    page->content = (void *)(page->first_chunks + first_chunks);
+    memset(page->content + content_bytes, 0, TIDE_VALUES_PAD);
+    return page;
+}
+
+static enum tide_err chunks_read(struct tide_reader *r, struct tide__page *page,
+                                 size_t content_bytes)
 {
     struct tide_slice kinds;
-    uint32_t chunks = 0;
+    uint32_t chunks = 0, columns = 0;
+    size_t at = 0;
 
     for (uint32_t i = 0; i < page->series; i++) {
         page->first_chunks[i] = chunks;
@@ -80,126 +120,109 @@ static enum tide_err lists_read(struct tide_reader *r, struct tide__page *page)
         return TIDE_ERR_CORRUPT;
     for (uint32_t i = 0; i < page->chunk_count; i++) {
         struct tide__chunk *chunk = &page->chunks[i];
-        const uint32_t place = number(r, UINT32_MAX);
+        const bool has_histograms = (kinds.ptr[i] & TIDE__CHUNK_HISTOGRAMS) != 0;
+        const uint32_t place = number(r, has_histograms ? TIDE_VALUES_MAX : columns);
 
-        chunk->kind = kinds.ptr[i];
-        if (chunk->kind > (TIDE__CHUNK_HISTOGRAMS | TIDE__CHUNK_STARTS))
+        if (kinds.ptr[i] > (TIDE__CHUNK_HISTOGRAMS | TIDE__CHUNK_STARTS) ||
+            (has_histograms && place == 0))
             return TIDE_ERR_CORRUPT;
-        if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0)
-            chunk->count = place;
+        *chunk = (struct tide__chunk){.kind = kinds.ptr[i]};
+        if (has_histograms)
+            chunk->count = (uint16_t)place;
         else
-            chunk->column = place;
-        if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0 ? place < 1 || place > TIDE_VALUES_MAX
-                                                        : place >= page->column_count)
-            return TIDE_ERR_CORRUPT;
+            chunk->column = place == 0 ? columns++ : columns - place;
     }
-    for (uint32_t i = 0; i < page->chunk_count; i++)
-        page->chunks[i].bytes.len = number(r, TIDE__PIECE_RAW_MAX);
-    return tide_get_ok(r);
+    for (uint32_t i = 0; i < page->chunk_count; i++) {
+        page->chunks[i].bytes =
+            (struct tide_slice){page->content + at, number(r, content_bytes - at)};
+        at += page->chunks[i].bytes.len;
+    }
+    return columns != page->column_count || at != content_bytes ? TIDE_ERR_CORRUPT : tide_get_ok(r);
 }
 
-/* Returns the distance between all neighbouring timestamps, or 0 if it varies. Computed modulo
- * 2^64, because two timestamps may be farther apart than an int64_t can hold. */
-static uint64_t step_of(const int64_t *times_ms, size_t count)
+/* Sets the step and the end of a regular column, and returns whether its timestamps rise. */
+static bool step_set(struct tide__column *column, uint64_t step_ms)
 {
-    const uint64_t step_ms = count > 1 ? (uint64_t)times_ms[1] - (uint64_t)times_ms[0] : 1;
-    uint64_t other = 0;
+    uint64_t length_ms;
 
-    for (size_t i = 1; i < count; i++)
-        other |= ((uint64_t)times_ms[i] - (uint64_t)times_ms[i - 1]) ^ step_ms;
-    return other == 0 ? step_ms : 0;
+    column->step_ms = step_ms;
+    if (step_ms == 0 || __builtin_mul_overflow(step_ms, (uint64_t)column->count - 1, &length_ms))
+        return false;
+    column->max_ms = (int64_t)((uint64_t)column->min_ms + length_ms);
+    return column->max_ms >= column->min_ms;
 }
 
 static enum tide_err columns_read(struct tide_reader *r, struct tide__page *page)
 {
-    int64_t times_ms[TIDE_VALUES_MAX];
-    enum tide_err err;
+    struct tide__column *const first = page->columns, *const end = first + page->column_count;
+    uint64_t ref = 0, start_ms = 0, step_ms = 0;
 
-    for (uint32_t i = 0; i < page->column_count; i++)
-        page->columns[i].count = number(r, TIDE_VALUES_MAX);
-    err = tide_get_ok(r);
-    for (uint32_t i = 0; err == TIDE_OK && i < page->column_count; i++) {
-        struct tide__column *column = &page->columns[i];
-        size_t used = 0;
+    for (struct tide__column *c = first; c < end; c++) {
+        const uint32_t n = number(r, 2 * TIDE_VALUES_MAX + 1);
 
-        err = tide_times_decode(r->rest, column->count, times_ms, &used);
-        if (err == TIDE_OK) {
-            column->bytes = tide_get_slice(r, used);
-            column->min_ms = times_ms[0];
-            column->max_ms = times_ms[column->count - 1];
-            column->step_ms = step_of(times_ms, column->count);
-        }
+        *c = (struct tide__column){.ref = n & 1, .count = (uint16_t)(n >> 1)};
+        if (c->count == 0)
+            return TIDE_ERR_CORRUPT;
     }
-    return err;
-}
-
-void tide__column_decode(const struct tide__page *page, uint32_t column, int64_t *times_ms)
-{
-    const struct tide__column *c = &page->columns[column];
-    size_t used;
-    enum tide_err err;
-
-    if (c->step_ms != 0) {
-        uint64_t at_ms = (uint64_t)c->min_ms;
-
-        for (uint32_t i = 0; i < c->count; i++, at_ms += c->step_ms)
-            times_ms[i] = (int64_t)at_ms;
-        return;
+    for (struct tide__column *c = first; c < end; c++) {
+        if (c->ref == 0)
+            continue;
+        ref += (uint64_t)tide_get_varint(r);
+        if (ref == 0 || ref > UINT32_MAX)
+            return TIDE_ERR_CORRUPT;
+        c->ref = (uint32_t)ref;
     }
-    err = tide_times_decode(c->bytes, c->count, times_ms, &used);
-    TIDE_ASSERT(err == TIDE_OK); /* columns_read() has decoded the same bytes. */
-}
-
-static enum tide_err chunks_place(struct tide_reader *r, struct tide__page *page)
-{
-    for (uint32_t i = 0; i < page->chunk_count; i++) {
-        struct tide__chunk *chunk = &page->chunks[i];
-
-        chunk->bytes = tide_get_slice(r, chunk->bytes.len);
-        if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) == 0)
-            chunk->count = page->columns[chunk->column].count;
+    for (struct tide__column *c = first; c < end; c++) {
+        if (c->ref != 0)
+            continue;
+        start_ms += (uint64_t)tide_get_varint(r);
+        c->min_ms = (int64_t)start_ms;
     }
-    return tide_get_end(r);
+    for (struct tide__column *c = first; c < end; c++) {
+        if (c->ref != 0)
+            continue;
+        if (c->count > 1)
+            step_ms += (uint64_t)tide_get_varint(r);
+        if (!step_set(c, c->count > 1 ? step_ms : 1))
+            return TIDE_ERR_CORRUPT;
+    }
+    return tide_get_ok(r);
 }
 
-void tide__page_measure(struct tide__page *page)
+static enum tide_err sample_page_parse(const struct tide_block *block, struct tide_slice raw,
+                                       struct tide__cached **out)
 {
-    page->memory_bytes =
-        sizeof(*page) + page->raw.capacity + page->series * sizeof(*page->first_chunks) +
-        page->chunk_count * sizeof(*page->chunks) + page->column_count * sizeof(*page->columns);
-}
+    struct tide_reader r = tide_reader(raw);
+    struct tide__page head, *page;
+    size_t content_bytes;
 
-enum tide_err tide__page_parse(struct tide_buf *raw, struct tide__page **out)
-{
-    struct tide__page *page = tide_mem_new(sizeof(*page));
-    struct tide_reader r;
-    enum tide_err err;
-
-    if (page == NULL) {
-        tide_buf_deinit(raw);
+    (void)block;
+    /* Each series, chunk and column takes at least a byte of the page. */
+    head.first_series = number(&r, UINT32_MAX);
+    head.series = number(&r, raw.len);
+    head.column_count = number(&r, raw.len);
+    head.chunk_count = number(&r, raw.len);
+    content_bytes = number(&r, raw.len);
+    if (tide_get_ok(&r) != TIDE_OK || head.series > UINT32_MAX - head.first_series)
+        return TIDE_ERR_CORRUPT;
+    page = tide__page_new(&head, content_bytes);
+    if (page == NULL)
         return TIDE_ERR_NO_MEMORY;
+    if (chunks_read(&r, page, content_bytes) != TIDE_OK || columns_read(&r, page) != TIDE_OK ||
+        r.rest.len != content_bytes) {
+        tide_mem_free(page);
+        return TIDE_ERR_CORRUPT;
     }
-    atomic_init(&page->refs, 1);
-    page->raw = *raw;
-    memset(raw, 0, sizeof(*raw));
-    r = tide_reader(tide_buf_view(&page->raw));
-    err = head_read(&r, page);
-    if (err == TIDE_OK)
-        err = arrays_make(page);
-    if (err == TIDE_OK)
-        err = lists_read(&r, page);
-    if (err == TIDE_OK)
-        err = columns_read(&r, page);
-    if (err == TIDE_OK)
-        err = chunks_place(&r, page);
-    if (err != TIDE_OK) {
-        tide__page_unref(page);
-        return err;
-    }
-    tide__page_measure(page);
-    *out = page;
+    tide_get_copy(&r, page->content, content_bytes);
+    for (uint32_t i = 0; i < page->chunk_count; i++)
+        if ((page->chunks[i].kind & TIDE__CHUNK_HISTOGRAMS) == 0)
+            page->chunks[i].count = page->columns[page->chunks[i].column].count;
+    *out = &page->base;
     return TIDE_OK;
 }
+
+const struct tide__page_type tide__sample_page_type = {.name = "a page of samples",
+                                                       .parse = sample_page_parse};
 
 /* ---- Chunks ---- */
 

@@ -1,18 +1,20 @@
-/* Reads samples from a block. Series are read in order of identity, but their chunks are scattered,
- * so each chunk costs several cache misses. To make these overlap, a read is planned for many
- * chunks at once, in passes that prefetch what the next pass needs. Then the chunks are decoded. */
+/* Reads samples from a block: collects the chunks of a series in the pinned pages of its group, and
+ * decodes them. When a page is not in the cache, those of the set's next series are read with it.
+ */
 #include "read_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/metrics.h"
 #include "tide/base/search.h"
 
-/* Most chunks and series that are planned at once: enough to overlap cache misses, few enough to
- * stay in the cache. */
-#define PLAN_STRETCHES 512u
-#define PLAN_SERIES 64u
-/* Pages that a read finds again without a lookup in the cache. */
-#define FOUND 64u
+TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
+             "Encoded bytes of the values and timestamps that reads of blocks have used.");
+
+/* Series whose numbers are looked up in one call. */
+#define NUMBERS 128u
+/* The limits of the query are checked after about this many chunks. */
+#define CHECK_CHUNKS 512u
 /* Most bytes of timestamps kept between reads, and most as a fraction of the query's memory
  * limit. */
 #define KEPT_TIMES_BYTES (32u << 20)
@@ -20,20 +22,16 @@
 /* If hardly any series share timestamps, only this much is kept, so that the memory stays in the
  * processor's cache. */
 #define LONE_TIMES_BYTES (128u << 10)
-/* Most bytes of pages that stay with a set if the query has no limit. */
-#define KEPT_PAGES_BYTES (16u << 20)
+/* Pages stay pinned between reads while a query uses less than this part of its memory. */
+#define KEPT_PAGES_PART 4
 /* Smaller amounts are not charged, because the arena has that much room anyway. */
 #define CHARGE_BYTES_MIN (32u << 10)
-/* Number of columns for which the part within the time range is remembered. */
-#define BOUNDS 256u
+/* Number of stored columns for which the part within the time range is remembered. */
+#define BOUNDS 128u
 
-/* The chunks of one series in one page. */
-struct stretch {
-    const struct tide__page *page;
-    uint32_t number; /* Number of the page. */
-    uint32_t series; /* Index of the series in the page. */
-    uint32_t first, end;
-    bool whole; /* The whole page is within the time range. */
+struct bounds {
+    uint32_t ref; /* 0 if the entry is free. */
+    uint16_t low, high;
 };
 
 /* Kept with the caller's batch, if the caller wants that. */
@@ -41,37 +39,29 @@ struct reader {
     uint64_t set_id;
     struct tide_query_limits *limits;
     bool keeps;
-    uint64_t times_charged;
+    uint64_t times_charged, pins_charged;
     struct tide__times_memo times; /* In the reader's own arena, or in that of the batch. */
-    size_t unchecked;              /* Stretches since the last check of the limits. */
+    size_t unchecked;              /* Chunks since the last check of the limits. */
+    /* These depend on the time range, which is that of the pins. */
+    struct tide__pins pins;
+    struct bounds bounds[BOUNDS];
+    size_t ahead_first, ahead_end; /* The series of the set that were prefetched last. */
 
     /* The following fields belong to the current read. */
     struct tide__block_set *set;
     struct tide_arena *arena;
     struct tide_diag *diag;
-    int64_t mint_ms, maxt_ms;
-    size_t slice_low, slice_high;     /* Time slices that overlap the time range. */
-    struct tide__span bounds[BOUNDS]; /* Parts of columns at the ends of the time range. high is 0
-                                   in free entries. */
-    uint64_t uncharged, charged;      /* Bytes of columns not charged yet, and charged. */
+    size_t position;             /* Index of the current series in the set. */
+    uint64_t uncharged, charged; /* Bytes of columns not charged yet, and charged. */
+    uint64_t chunk_bytes;
     bool gave_own_times; /* Some series have timestamps that are freed after this read. */
     const struct tide_ends *window_ends; /* Says which samples are needed. NULL: all. */
     struct tide__decoded *decoded;
     int64_t *times_room; /* The caller's room for the next series. */
     size_t room_count;
 
-    struct stretch *stretches; /* Chunks of the planned series, */
-    size_t stretch_count, stretch_capacity;
-    size_t ends[PLAN_SERIES]; /* and the end of each series in this array. */
-    struct tide__spans spans; /* The samples to read of one series. */
-    /* Pages that do not stay with the set, and are held until the read ends. `found` has some of
-     * them by number. */
-    struct tide__page **unkept;
-    size_t unkept_count, unkept_capacity;
-    struct {
-        size_t number;
-        struct tide__page *page; /* NULL if the entry is free. */
-    } found[FOUND];
+    struct tide__spans spans; /* The samples to read of the current series, */
+    unsigned kinds;           /* and the kinds of their chunks, combined. */
 };
 
 static void uncharge(struct tide_query_limits *limits, uint64_t bytes)
@@ -81,208 +71,68 @@ static void uncharge(struct tide_query_limits *limits, uint64_t bytes)
     TIDE_ASSERT(err == TIDE_OK); /* Giving memory back cannot fail. */
 }
 
-/* ---- Pages ---- */
+/* ---- Sets ---- */
 
-void tide__block_pages_release(struct tide__block_set *set)
+void tide__set_begin(struct tide__block_set *set, struct tide_block *block,
+                     struct tide_query_limits *limits)
 {
-    tide__page_slot *pages = atomic_load_explicit(&set->pages, memory_order_acquire);
-    const uint64_t bytes = atomic_load_explicit(&set->pages_bytes, memory_order_relaxed);
+    static _Atomic uint64_t sets;
 
-    for (size_t i = 0; pages != NULL && i < set->block->page_count; i++)
-        tide__page_unref(atomic_load_explicit(&pages[i], memory_order_acquire));
-    tide_mem_free(pages);
-    uncharge(set->limits, bytes);
+    set->id = atomic_fetch_add_explicit(&sets, 1, memory_order_relaxed);
+    set->block = tide_block_ref(block);
+    set->limits = limits;
+    tide__cache_count_sets(block->owner.cache, 1);
 }
 
-static enum tide_err pages_begin(struct tide__block_set *set)
+void tide__set_end(struct tide__block_set *set)
 {
-    tide__page_slot *none = NULL, *pages;
-
-    if (atomic_load_explicit(&set->pages, memory_order_acquire) != NULL)
-        return TIDE_OK;
-    pages = tide_mem_array(set->block->page_count, sizeof(*pages));
-    if (pages == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    /* Release, so that other threads see the zeroed array. */
-    if (!atomic_compare_exchange_strong_explicit(&set->pages, &none, pages, memory_order_acq_rel,
-                                                 memory_order_acquire))
-        tide_mem_free(pages);
-    return TIDE_OK;
+    tide__cache_count_sets(set->block->owner.cache, -1);
+    tide_block_unref(set->block);
 }
 
-/* Returns whether the query can afford to keep a page: it must leave half of the memory limit for
- * other purposes. */
-static bool pages_have_room(struct tide__block_set *set, uint64_t bytes)
+/* ---- Read-ahead ---- */
+
+/* Reduces *count to the number of series whose pages were prefetched. */
+static enum tide_err prefetch(const struct tide__block_set *set, size_t first, size_t *count,
+                              int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
 {
-    struct tide_query_limits *limits = set->limits;
-    const struct tide_query_budget *budget = limits == NULL ? NULL : limits->budget;
-
-    if (limits == NULL || limits->memory_bytes_max == 0)
-        return atomic_load_explicit(&set->pages_bytes, memory_order_relaxed) + bytes <=
-               KEPT_PAGES_BYTES;
-    if (atomic_load_explicit(&limits->memory_bytes, memory_order_relaxed) + bytes >
-        limits->memory_bytes_max / 2)
-        return false;
-    return budget == NULL || budget->memory_bytes_max == 0 ||
-           atomic_load_explicit(&budget->memory_bytes, memory_order_relaxed) + bytes <=
-               budget->memory_bytes_max / 2;
-}
-
-/* Keeps a page with the set if there is room, and returns whether it did. *page is then the page to
- * use, because another thread may have loaded it first. */
-static bool page_stays(struct tide__block_set *set, tide__page_slot *slot, struct tide__page **page)
-{
-    const int64_t bytes = (int64_t)(*page)->memory_bytes;
-    struct tide__page *there = NULL;
-
-    if (!pages_have_room(set, (uint64_t)bytes) || tide_query_charge(set->limits, bytes) != TIDE_OK)
-        return false;
-    if (atomic_compare_exchange_strong_explicit(slot, &there, *page, memory_order_acq_rel,
-                                                memory_order_acquire)) {
-        atomic_fetch_add_explicit(&set->pages_bytes, (uint64_t)bytes, memory_order_relaxed);
-        return true;
-    }
-    tide__page_unref(*page);
-    *page = there;
-    uncharge(set->limits, (uint64_t)bytes);
-    return true;
-}
-
-static enum tide_err page_load(struct reader *rd, size_t number, tide__page_slot *slot,
-                               const struct tide__page **out)
-{
-    struct tide__page *page = rd->found[number % FOUND].page;
+    uint32_t *numbers;
     enum tide_err err;
 
-    if (page != NULL && rd->found[number % FOUND].number == number) {
-        *out = page;
-        return TIDE_OK;
-    }
-    err = tide_mem_grow((void **)&rd->unkept, &rd->unkept_capacity, rd->unkept_count + 1,
-                        sizeof(struct tide__page *));
-    if (err == TIDE_OK) {
-        const struct tide_waiter before = tide_waiter_set(tide_query_waiter(rd->set->limits));
-
-        err = tide__block_page(rd->set->block, number, &page, rd->diag);
-        tide_waiter_set(before);
-    }
-    if (err != TIDE_OK)
-        return err;
-    if (!page_stays(rd->set, slot, &page)) {
-        rd->unkept[rd->unkept_count++] = page;
-        rd->found[number % FOUND].number = number;
-        rd->found[number % FOUND].page = page;
-    }
-    *out = page;
-    return TIDE_OK;
-}
-
-static void unkept_release(struct reader *rd)
-{
-    if (rd->unkept_count == 0)
-        return;
-    for (size_t i = 0; i < rd->unkept_count; i++)
-        tide__page_unref(rd->unkept[i]);
-    rd->unkept_count = 0;
-    memset(rd->found, 0, sizeof(rd->found));
-}
-
-/* ---- Planning ---- */
-
-/* Returns the first page from low on, but before high, whose last series is `series` or a later
- * one. */
-static size_t page_find(const struct tide_block *block, size_t low, size_t high, uint32_t series)
-{
-    while (low < high) {
-        size_t mid = low + (high - low) / 2;
-        const struct tide__page_entry *p = &block->pages[mid];
-
-        if (p->first_series + (p->series - 1) < series)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
-}
-
-static enum tide_err stretch_add(struct reader *rd, size_t number, uint32_t series)
-{
-    const struct tide__page_entry *entry = &rd->set->block->pages[number];
-    tide__page_slot *slot = &atomic_load_explicit(&rd->set->pages, memory_order_relaxed)[number];
-    const struct tide__page *page = atomic_load_explicit(slot, memory_order_acquire);
-    enum tide_err err = TIDE_OK;
-
-    if (entry->max_ms < rd->mint_ms || entry->min_ms > rd->maxt_ms)
-        return TIDE_OK;
-    if (page == NULL)
-        err = page_load(rd, number, slot, &page);
-    if (err == TIDE_OK && rd->stretch_count == rd->stretch_capacity)
-        err = tide_mem_grow((void **)&rd->stretches, &rd->stretch_capacity, rd->stretch_count + 1,
-                            sizeof(*rd->stretches));
-    if (err != TIDE_OK)
-        return err;
-    __builtin_prefetch(page);
-    rd->stretches[rd->stretch_count++] =
-        (struct stretch){.page = page,
-                         .number = (uint32_t)number,
-                         .series = series - entry->first_series,
-                         .whole = entry->min_ms >= rd->mint_ms && entry->max_ms <= rd->maxt_ms};
-    return TIDE_OK;
-}
-
-static enum tide_err series_plan(struct reader *rd, uint32_t series)
-{
-    const struct tide_block *block = rd->set->block;
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = rd->slice_low; err == TIDE_OK && i < rd->slice_high; i++) {
-        const size_t end = block->slices[i + 1].first_page;
-
-        for (size_t k = page_find(block, block->slices[i].first_page, end, series);
-             err == TIDE_OK && k < end && block->pages[k].first_series <= series; k++)
-            err = stretch_add(rd, k, series);
-    }
+    *count = *count < TIDE__PREFETCH_SERIES_MAX ? *count : TIDE__PREFETCH_SERIES_MAX;
+    numbers = tide_mem_alloc(*count * sizeof(*numbers));
+    if (numbers == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide__set_numbers(set, first, *count, numbers);
+    err = tide__samples_prefetch(set->block, numbers, count, mint_ms, maxt_ms, diag);
+    tide_mem_free(numbers);
     return err;
 }
 
-/* Looks up the chunks of all planned series. Each pass prefetches what the next one reads. */
-static void stretches_look(struct reader *rd)
+enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first, size_t count,
+                                   int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
 {
-    for (size_t i = 0; i < rd->stretch_count; i++)
-        __builtin_prefetch(&rd->stretches[i].page->first_chunks[rd->stretches[i].series]);
-    for (size_t i = 0; i < rd->stretch_count; i++) {
-        struct stretch *s = &rd->stretches[i];
+    const struct tide_waiter before = tide_waiter_set(tide_query_waiter(set->limits));
+    const enum tide_err err =
+        count == 0 ? TIDE_OK : prefetch(set, first, &count, mint_ms, maxt_ms, diag);
 
-        s->first = s->page->first_chunks[s->series];
-        s->end = s->page->first_chunks[s->series + 1];
-        __builtin_prefetch(&s->page->chunks[s->first]);
-    }
-    for (size_t i = 0; i < rd->stretch_count; i++) {
-        const struct stretch *s = &rd->stretches[i];
-        const struct tide__chunk *chunk = &s->page->chunks[s->first];
-
-        if (s->first == s->end)
-            continue;
-        __builtin_prefetch(&s->page->columns[chunk->column]);
-        __builtin_prefetch(chunk->bytes.ptr);
-        __builtin_prefetch(chunk->bytes.ptr + 64);
-    }
+    tide_waiter_set(before);
+    return err;
 }
 
-/* Plans at least one series, and sets *planned to their number. */
-static enum tide_err plan(struct reader *rd, const uint32_t *refs, size_t count, size_t *planned)
+/* Implements tide__pins.missed. A page that is missing although it was prefetched is damaged or has
+ * been evicted, and another try would not help. */
+static enum tide_err read_ahead(void *context, struct tide_diag *diag)
 {
-    enum tide_err err = TIDE_OK;
-    size_t n = 0;
+    struct reader *rd = context;
+    size_t count = rd->set->base.count - rd->position;
+    enum tide_err err;
 
-    rd->stretch_count = 0;
-    while (err == TIDE_OK && n < count && n < PLAN_SERIES && rd->stretch_count < PLAN_STRETCHES) {
-        err = series_plan(rd, refs[n]);
-        rd->ends[n++] = rd->stretch_count;
-    }
-    if (err == TIDE_OK)
-        stretches_look(rd);
-    *planned = n;
+    if (rd->position >= rd->ahead_first && rd->position < rd->ahead_end)
+        return TIDE_OK;
+    err = prefetch(rd->set, rd->position, &count, rd->pins.mint_ms, rd->pins.maxt_ms, diag);
+    rd->ahead_first = rd->position;
+    rd->ahead_end = rd->position + count;
     return err;
 }
 
@@ -296,70 +146,111 @@ static size_t time_find(const int64_t *times_ms, size_t count, int64_t from_ms)
     return low;
 }
 
-/* Limits a span to the samples within the time range. */
-static void column_cut(struct reader *rd, const struct stretch *stretch, struct tide__span *span)
+/* Returns how many samples of a regular column are not later than a time. */
+static uint16_t regular_until(const struct tide__column *column, int64_t at_ms)
 {
-    const struct tide__column *column = &stretch->page->columns[span->column];
-    struct tide__span *known = &rd->bounds[(stretch->number * 31 + span->column) % BOUNDS];
-    int64_t times_ms[TIDE_VALUES_MAX];
-
-    if (column->min_ms >= rd->mint_ms && column->max_ms <= rd->maxt_ms)
-        return;
-    if (known->high == 0 || known->page != span->page || known->column != span->column) {
-        if (column->min_ms > rd->maxt_ms || column->max_ms < rd->mint_ms) {
-            span->high = 0;
-            return;
-        }
-        tide__column_decode(stretch->page, span->column, times_ms);
-        span->low = (uint32_t)time_find(times_ms, column->count, rd->mint_ms);
-        if (column->max_ms > rd->maxt_ms)
-            span->high = (uint32_t)time_find(times_ms, column->count, rd->maxt_ms + 1);
-        *known = *span;
-    }
-    *span = *known;
+    if (at_ms >= column->max_ms)
+        return column->count;
+    return (uint16_t)(((uint64_t)at_ms - (uint64_t)column->min_ms) / column->step_ms + 1);
 }
 
-static enum tide_err span_add(struct reader *rd, const struct stretch *stretch,
-                              const struct tide__chunk *chunk)
+/* Limits a span to the samples within the time range. */
+static void column_cut(struct reader *rd, const struct tide__column *column,
+                       struct tide__span *span)
 {
-    struct tide__span span = {stretch->number, chunk->column, 0, chunk->count};
+    const int64_t mint_ms = rd->pins.mint_ms, maxt_ms = rd->pins.maxt_ms;
+    struct bounds *known =
+        &rd->bounds[span->ref * UINT32_C(0x9e3779b1) / (UINT32_MAX / BOUNDS + 1)];
+    int64_t times_ms[TIDE_VALUES_MAX];
+
+    if (column->min_ms >= mint_ms && column->max_ms <= maxt_ms)
+        return;
+    if (column->min_ms > maxt_ms || column->max_ms < mint_ms) {
+        span->high = 0;
+    } else if (span->ref == 0) {
+        span->low = column->min_ms >= mint_ms ? 0 : regular_until(column, mint_ms - 1);
+        span->high = regular_until(column, maxt_ms);
+    } else if (known->ref == span->ref) {
+        span->low = known->low;
+        span->high = known->high;
+    } else {
+        tide__column_decode(column, times_ms);
+        span->low = (uint16_t)time_find(times_ms, column->count, mint_ms);
+        if (column->max_ms > maxt_ms)
+            span->high = (uint16_t)time_find(times_ms, column->count, maxt_ms + 1);
+        *known = (struct bounds){span->ref, span->low, span->high};
+    }
+}
+
+static enum tide_err spans_grow(struct tide__spans *spans)
+{
+    const enum tide_err err = tide_mem_grow((void **)&spans->taken, &spans->taken_capacity,
+                                            spans->count + 1, sizeof(*spans->taken));
+
+    return err != TIDE_OK ? err
+                          : tide_mem_grow((void **)&spans->of, &spans->capacity, spans->count + 1,
+                                          sizeof(*spans->of));
+}
+
+static enum tide_err span_add(struct reader *rd, const struct tide__pinned *pinned,
+                              const struct tide__chunk *chunk, size_t *samples)
+{
     struct tide__spans *spans = &rd->spans;
+    struct tide__span span = {.high = chunk->count};
+    const struct tide__column *column = NULL;
     enum tide_err err = TIDE_OK;
 
     /* The timestamps of histograms are known only after decoding. */
-    if (!stretch->whole && (chunk->kind & TIDE__CHUNK_HISTOGRAMS) == 0) {
-        column_cut(rd, stretch, &span);
+    if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) == 0) {
+        column = &pinned->page->columns[chunk->column];
+        span.ref = column->ref;
+        if (span.ref != 0)
+            err = tide__pins_column(&rd->pins, column, &column, rd->diag);
+        if (err != TIDE_OK)
+            return err;
+        span.min_ms = column->min_ms;
+        span.step_ms = column->step_ms;
+        if (!pinned->whole)
+            column_cut(rd, column, &span);
         if (span.low >= span.high)
             return TIDE_OK;
     }
-    if (spans->count == spans->capacity)
-        err = tide_mem_grow((void **)&spans->of, &spans->capacity, spans->count + 1,
-                            sizeof(*spans->of));
-    if (err == TIDE_OK && spans->count >= spans->taken_capacity)
-        err = tide_mem_grow((void **)&spans->taken, &spans->taken_capacity, spans->count + 1,
-                            sizeof(*spans->taken));
+    if (spans->count == spans->capacity || spans->count == spans->taken_capacity)
+        err = spans_grow(spans);
     if (err != TIDE_OK)
         return err;
-    spans->taken[spans->count] = (struct tide__taken){stretch->page, chunk};
+    __builtin_prefetch(chunk->bytes.ptr);
+    __builtin_prefetch(chunk->bytes.ptr + 64);
+    spans->taken[spans->count] = (struct tide__taken){column, chunk};
     spans->of[spans->count++] = span;
+    rd->kinds |= chunk->kind;
+    rd->chunk_bytes += chunk->bytes.len;
+    *samples += tide__span_samples(&span);
     return TIDE_OK;
 }
 
 /* Collects the spans of a series. *samples is the most samples that they may have. */
-static enum tide_err spans_of(struct reader *rd, size_t first, size_t end, size_t *samples)
+static enum tide_err spans_of(struct reader *rd, uint32_t series, size_t *samples)
 {
     enum tide_err err = TIDE_OK;
 
-    rd->spans.count = 0;
-    *samples = 0;
-    for (size_t i = first; i < end; i++) {
-        const struct stretch *s = &rd->stretches[i];
-
-        for (uint32_t k = s->first; err == TIDE_OK && k < s->end; k++)
-            err = span_add(rd, s, &s->page->chunks[k]);
+    rd->unchecked += rd->spans.count + 1;
+    if (rd->unchecked >= CHECK_CHUNKS) {
+        err = tide_query_check(rd->limits);
+        rd->unchecked = 0;
     }
-    for (size_t i = 0; i < rd->spans.count; i++)
-        *samples += rd->spans.of[i].high - rd->spans.of[i].low;
+    rd->spans.count = 0;
+    rd->kinds = 0;
+    *samples = 0;
+    if (err == TIDE_OK)
+        err = tide__pins_seek(&rd->pins, series, rd->diag);
+    for (size_t i = 0; err == TIDE_OK && i < rd->pins.page_count; i++) {
+        const struct tide__pinned *pinned = &rd->pins.pages[i];
+        const uint32_t *first = &pinned->page->first_chunks[series - rd->pins.first_series];
+
+        for (uint32_t k = first[0]; err == TIDE_OK && k < first[1]; k++)
+            err = span_add(rd, pinned, &pinned->page->chunks[k], samples);
+    }
     return err;
 }
 
@@ -386,7 +277,7 @@ static enum tide_err times_share(struct reader *rd, size_t samples, const int64_
         return TIDE_ERR_NO_MEMORY;
     *out = times_ms;
     for (size_t i = 0; i < rd->spans.count; i++) {
-        tide__span_times(rd->spans.taken[i].page, &rd->spans.of[i], times_ms);
+        tide__span_times(&rd->spans, i, times_ms);
         times_ms += tide__span_samples(&rd->spans.of[i]);
     }
     if (lone) {
@@ -448,10 +339,10 @@ static enum tide_err optional_columns(struct reader *rd, struct columns *c)
 static size_t histograms_add(struct reader *rd, struct columns *c, size_t *count)
 {
     const struct tide__decoded *d = rd->decoded;
-    const size_t low = time_find(d->times_ms, d->count, rd->mint_ms),
-                 high = rd->maxt_ms == INT64_MAX
+    const size_t low = time_find(d->times_ms, d->count, rd->pins.mint_ms),
+                 high = rd->pins.maxt_ms == INT64_MAX
                             ? d->count
-                            : time_find(d->times_ms, d->count, rd->maxt_ms + 1);
+                            : time_find(d->times_ms, d->count, rd->pins.maxt_ms + 1);
 
     /* series_decode() allocated it, because some chunk has histograms. */
     TIDE_ASSERT(c->times_ms != NULL);
@@ -471,7 +362,7 @@ static enum tide_err span_decode(struct reader *rd, size_t i, struct columns *c)
     const bool whole = span->low == 0 && span->high == taken->chunk->count;
     uint64_t *to = (uint64_t *)(void *)(c->values + c->count); /* Values are copied as bits. */
     uint64_t bits[TIDE_VALUES_MAX];
-    size_t low = span->low, count = span->high - span->low;
+    size_t low = span->low, count = tide__span_samples(span);
     enum tide_err err = tide__chunk_decode(taken->chunk, rd->arena, whole ? to : bits, d);
 
     if (err == TIDE_OK && (d->histograms != NULL || d->has_starts))
@@ -485,7 +376,7 @@ static enum tide_err span_decode(struct reader *rd, size_t i, struct columns *c)
         if (!whole)
             memcpy(to, bits + low, count * sizeof(*to));
         if (c->times_ms != NULL)
-            tide__span_times(taken->page, span, c->times_ms + c->count);
+            tide__span_times(&rd->spans, i, c->times_ms + c->count);
     }
     if (d->has_starts)
         memcpy(c->starts_ms + c->count, d->starts_ms + low, count * sizeof(*c->starts_ms));
@@ -496,13 +387,8 @@ static enum tide_err span_decode(struct reader *rd, size_t i, struct columns *c)
 /* Returns whether samples of the series may be left out. */
 static bool may_leave_out(const struct reader *rd, size_t samples)
 {
-    if (samples == 0 || rd->window_ends == NULL ||
-        !tide__ends_pay(rd->window_ends, &rd->spans, samples))
-        return false;
-    for (size_t i = 0; i < rd->spans.count; i++)
-        if (rd->spans.taken[i].chunk->kind != TIDE__CHUNK_FLOATS)
-            return false;
-    return true;
+    return rd->window_ends != NULL && rd->kinds == TIDE__CHUNK_FLOATS &&
+           samples > 2 * rd->spans.count && tide__ends_pay(rd->window_ends, &rd->spans, samples);
 }
 
 /* Decodes the samples of one series. If room is not NULL, values are written there. If `needed` is
@@ -513,11 +399,9 @@ static enum tide_err series_decode(struct reader *rd, size_t samples, double *ro
 {
     struct columns c = {.values = room, .room = samples, .no_nan = true};
     const int64_t *times_ms = needed == NULL ? NULL : needed->times_ms;
-    bool own_times = false; /* Needed if there are histograms. */
+    const bool own_times = (rd->kinds & TIDE__CHUNK_HISTOGRAMS) != 0;
     enum tide_err err = charge(rd, samples * 2 * sizeof(double));
 
-    for (size_t i = 0; i < rd->spans.count; i++)
-        own_times |= (rd->spans.taken[i].chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0;
     rd->gave_own_times |= own_times;
     if (err == TIDE_OK && !own_times && needed == NULL)
         err = times_share(rd, samples, &times_ms);
@@ -567,38 +451,32 @@ static enum tide_err needed_decode(struct reader *rd, size_t samples, double *ro
     return err == TIDE_OK ? charge(rd, out->count * 2 * sizeof(double)) : err;
 }
 
-static enum tide_err read_all(struct reader *rd, const uint32_t *refs, size_t count,
+static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
                               const struct tide_batch *batch)
 {
-    struct tide_series_samples *out = batch->series;
+    uint32_t numbers[NUMBERS];
     uint64_t total = 0;
     enum tide_err err = TIDE_OK;
 
-    for (size_t done = 0, planned; err == TIDE_OK && done < count; done += planned) {
-        size_t first = 0;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        struct tide_series_samples *out = &batch->series[i];
+        const bool has_room = i == 0 && batch->room != NULL;
+        double *room;
+        size_t samples;
 
-        err = plan(rd, refs + done, count - done, &planned);
-        rd->unchecked += rd->stretch_count;
-        if (err == TIDE_OK && rd->unchecked >= PLAN_STRETCHES) {
-            err = tide_query_check(rd->limits);
-            rd->unchecked = 0;
-        }
-        for (size_t i = 0; err == TIDE_OK && i < planned; i++) {
-            const bool has_room = done + i == 0 && batch->room != NULL;
-            double *room;
-            size_t samples;
-
-            err = spans_of(rd, first, rd->ends[i], &samples);
-            first = rd->ends[i];
-            rd->times_room = has_room ? batch->times_room : NULL;
-            rd->room_count = has_room ? batch->room_count : 0;
-            room = samples <= rd->room_count ? batch->room : NULL;
-            if (err == TIDE_OK && may_leave_out(rd, samples))
-                err = needed_decode(rd, samples, room, &out[done + i]);
-            else if (err == TIDE_OK && samples > 0)
-                err = series_decode(rd, samples, room, NULL, &out[done + i]);
-            total += tide_samples_all(&out[done + i]);
-        }
+        rd->position = first + i;
+        if (i % NUMBERS == 0)
+            tide__set_numbers(rd->set, first + i, count - i < NUMBERS ? count - i : NUMBERS,
+                              numbers);
+        err = spans_of(rd, numbers[i % NUMBERS], &samples);
+        if (err != TIDE_OK || samples == 0)
+            continue;
+        rd->times_room = has_room ? batch->times_room : NULL;
+        rd->room_count = has_room ? batch->room_count : 0;
+        room = samples <= rd->room_count ? batch->room : NULL;
+        err = may_leave_out(rd, samples) ? needed_decode(rd, samples, room, out)
+                                         : series_decode(rd, samples, room, NULL, out);
+        total += tide_samples_all(out);
     }
     return err == TIDE_OK ? tide_query_count_samples(rd->limits, total) : err;
 }
@@ -609,14 +487,13 @@ static void reader_free(void *kept)
 {
     struct reader *rd = kept;
 
-    uncharge(rd->limits, rd->times_charged);
+    uncharge(rd->limits, rd->times_charged + rd->pins_charged);
     if (rd->keeps)
         tide_arena_free(rd->times.arena);
+    tide__pins_deinit(&rd->pins);
     tide_mem_free(rd->times.slots);
-    tide_mem_free(rd->stretches);
     tide_mem_free(rd->spans.of);
     tide_mem_free(rd->spans.taken);
-    tide_mem_free(rd->unkept);
     tide_mem_free(rd);
 }
 
@@ -631,8 +508,11 @@ static enum tide_err reader_new(struct tide__block_set *set, struct tide_batch *
     rd->limits = set->limits;
     rd->keeps = batch->keeps;
     rd->times.arena = batch->keeps ? tide_arena_new(0) : batch->arena;
-    rd->unchecked = PLAN_STRETCHES; /* Makes the first read check the limits. */
-    if (rd->times.arena == NULL) {
+    tide__pins_init(&rd->pins, set->block);
+    rd->pins.missed = read_ahead;
+    rd->pins.context = rd;
+    rd->unchecked = CHECK_CHUNKS; /* Makes the first read check the limits. */
+    if (batch->keeps && rd->times.arena == NULL) {
         tide_mem_free(rd);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -688,52 +568,77 @@ static enum tide_err charge_times(struct reader *rd)
     return err;
 }
 
-/* Finds the time slices that overlap the time range. */
-static void slices_of(struct reader *rd, int64_t mint_ms, int64_t maxt_ms)
+static bool can_keep(const _Atomic uint64_t *bytes, uint64_t bytes_max, uint64_t more)
 {
-    const struct tide_block *block = rd->set->block;
-
-    rd->mint_ms = mint_ms;
-    rd->maxt_ms = maxt_ms;
-    memset(rd->bounds, 0, sizeof(rd->bounds));
-    for (rd->slice_low = 0; rd->slice_low < block->slice_count; rd->slice_low++)
-        if (block->slices[rd->slice_low].max_ms >= mint_ms)
-            break;
-    for (rd->slice_high = block->slice_count; rd->slice_high > rd->slice_low; rd->slice_high--)
-        if (block->slices[rd->slice_high - 1].min_ms <= maxt_ms)
-            break;
+    return bytes_max == 0 ||
+           atomic_load_explicit(bytes, memory_order_relaxed) + more <= bytes_max / KEPT_PAGES_PART;
 }
 
-enum tide_err tide__block_read(struct tide__block_set *set, const uint32_t *refs, size_t count,
+/* Keeps the pinned pages for the next read if the query can afford that, and charges them. */
+static void pins_keep(struct reader *rd)
+{
+    struct tide_query_limits *limits = rd->limits;
+    const uint64_t more = rd->pins.bytes > rd->pins_charged ? rd->pins.bytes - rd->pins_charged : 0;
+
+    if (limits == NULL || more == 0)
+        return;
+    if (can_keep(&limits->memory_bytes, limits->memory_bytes_max, more) &&
+        (limits->budget == NULL ||
+         can_keep(&limits->budget->memory_bytes, limits->budget->memory_bytes_max, more)) &&
+        tide_query_charge(limits, (int64_t)more) == TIDE_OK) {
+        rd->pins_charged += more;
+        return;
+    }
+    tide__pins_release(&rd->pins);
+    uncharge(limits, rd->pins_charged);
+    rd->pins_charged = 0;
+}
+
+static void read_begin(struct reader *rd, struct tide__block_set *set, int64_t mint_ms,
+                       int64_t maxt_ms, struct tide_diag *diag)
+{
+    rd->set = set;
+    rd->diag = diag;
+    if (rd->pins.mint_ms == mint_ms && rd->pins.maxt_ms == maxt_ms)
+        return;
+    tide__pins_release(&rd->pins);
+    rd->pins.mint_ms = mint_ms;
+    rd->pins.maxt_ms = maxt_ms;
+    rd->ahead_end = 0;
+    memset(rd->bounds, 0, sizeof(rd->bounds));
+}
+
+enum tide_err tide__block_read(struct tide__block_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch,
                                struct tide_diag *diag)
 {
     /* Not part of the reader, so that readers of many blocks share this memory. */
     struct tide__decoded decoded;
+    struct tide_waiter before;
     struct reader *rd;
-    enum tide_err err = pages_begin(set);
+    enum tide_err err = reader_of(set, batch, &rd);
 
-    if (err == TIDE_OK)
-        err = reader_of(set, batch, &rd);
     if (err != TIDE_OK)
         return err;
-    rd->set = set;
+    read_begin(rd, set, mint_ms, maxt_ms, diag);
     rd->arena = batch->arena;
-    rd->diag = diag;
     rd->decoded = &decoded;
     rd->gave_own_times = false;
     rd->window_ends = batch->ends;
-    if (rd->slice_high == 0 || rd->mint_ms != mint_ms || rd->maxt_ms != maxt_ms)
-        slices_of(rd, mint_ms, maxt_ms);
-    err = read_all(rd, refs, count, batch);
-    uncharge(rd->limits, rd->charged);
-    rd->charged = rd->uncharged = 0;
-    unkept_release(rd);
+    before = tide_waiter_set(tide_query_waiter(set->limits));
+    err = read_all(rd, first, count, batch);
+    tide_waiter_set(before);
+    if (rd->charged > 0)
+        uncharge(rd->limits, rd->charged);
+    tide_metric_add(&needed_bytes, (int64_t)(rd->chunk_bytes + rd->times.column_bytes));
+    rd->charged = rd->uncharged = rd->chunk_bytes = rd->times.column_bytes = 0;
     if (rd->gave_own_times)
         batch->times_kept = false;
     if (err == TIDE_OK)
         err = charge_times(rd);
-    if (!batch->keeps)
+    if (batch->keeps)
+        pins_keep(rd);
+    else
         reader_free(rd);
     return err;
 }
@@ -753,41 +658,32 @@ static uint64_t bytes_of(const struct reader *rd, size_t samples)
     return bytes;
 }
 
-enum tide_err tide__block_count(struct tide__block_set *set, const uint32_t *refs, size_t count,
+enum tide_err tide__block_count(struct tide__block_set *set, size_t first, size_t count,
                                 int64_t mint_ms, int64_t maxt_ms, struct tide_read_size *size,
                                 struct tide_diag *diag)
 {
-    struct tide_batch batch = {.arena = tide_arena_new(0)};
-    struct reader *rd = NULL;
-    enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : pages_begin(set);
+    struct tide_batch batch = {.keeps = false};
+    uint32_t numbers[NUMBERS];
+    struct tide_waiter before;
+    struct reader *rd;
+    enum tide_err err = reader_new(set, &batch, &rd);
 
-    if (err == TIDE_OK)
-        err = reader_new(set, &batch, &rd);
-    if (err == TIDE_OK) {
-        rd->set = set;
-        rd->diag = diag;
-        slices_of(rd, mint_ms, maxt_ms);
-    }
-    for (size_t done = 0, planned; err == TIDE_OK && done < count; done += planned) {
-        size_t first = 0;
+    if (err != TIDE_OK)
+        return err;
+    read_begin(rd, set, mint_ms, maxt_ms, diag);
+    before = tide_waiter_set(tide_query_waiter(set->limits));
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        size_t samples;
 
-        err = plan(rd, refs + done, count - done, &planned);
-        for (size_t i = 0; err == TIDE_OK && i < planned; i++) {
-            size_t more = 0;
-
-            err = spans_of(rd, first, rd->ends[i], &more);
-            first = rd->ends[i];
-            size->readers = 1;
-            size->samples += more;
-            size->bytes += bytes_of(rd, more);
-        }
-        if (err == TIDE_OK)
-            err = tide_query_check(rd->limits);
+        rd->position = first + i;
+        if (i % NUMBERS == 0)
+            tide__set_numbers(set, first + i, count - i < NUMBERS ? count - i : NUMBERS, numbers);
+        err = spans_of(rd, numbers[i % NUMBERS], &samples);
+        size->readers = 1;
+        size->samples += samples;
+        size->bytes += bytes_of(rd, samples);
     }
-    if (rd != NULL) {
-        unkept_release(rd);
-        reader_free(rd);
-    }
-    tide_arena_free(batch.arena);
+    tide_waiter_set(before);
+    reader_free(rd);
     return err;
 }

@@ -21,9 +21,8 @@ static size_t first_from(const int64_t *times_ms, size_t count, int64_t at_ms)
  * before it, and for counters the one after it, and one or both ends of each span. */
 static size_t samples_max(const struct tide_ends *ends, const struct tide__spans *spans)
 {
-    const struct tide__taken *first = &spans->taken[0], *last = &spans->taken[spans->count - 1];
-    const int64_t min_ms = first->page->columns[first->chunk->column].min_ms,
-                  max_ms = last->page->columns[last->chunk->column].max_ms;
+    const int64_t min_ms = spans->taken[0].column->min_ms,
+                  max_ms = spans->taken[spans->count - 1].column->max_ms;
     size_t count = first_from(ends->end_ms, ends->count, max_ms) -
                    first_from(ends->end_ms, ends->count, min_ms) + spans->count;
 
@@ -128,16 +127,14 @@ static enum tide_err times_choose(const struct tide_ends *ends, const struct tid
     out->count = 0;
     for (size_t i = 0; i < spans->count; i++) {
         const struct tide__span *span = &spans->of[i];
-        struct column c = {.of = &spans->taken[i].page->columns[span->column],
-                           .low = span->low,
-                           .high = span->high};
+        struct column c = {.of = spans->taken[i].column, .low = span->low, .high = span->high};
 
         if (c.of->step_ms == 0) {
-            tide__column_decode(spans->taken[i].page, span->column, column_ms);
+            tide__column_decode(c.of, column_ms);
             c.times_ms = column_ms;
         }
         /* Nothing is known about the samples around the span. */
-        choose(&c, span->high - 1);
+        choose(&c, span->high - 1u);
         if (ends->start_ms != NULL) {
             choose(&c, span->low);
             /* Windows often begin where the one before ends. */
@@ -226,7 +223,7 @@ static enum tide_err samples_add(const struct tide__shared_times *times,
             if (err != TIDE_OK)
                 return err;
             memcpy(all + to, bits + span->low, samples * sizeof(*all));
-            tide__span_times(spans->taken[i].page, span, times_ms + to);
+            tide__span_times(spans, i, times_ms + to);
             for (uint32_t k = 0; k < samples; k++)
                 places[to + k] = place + k;
             to += samples;

@@ -2,12 +2,10 @@
 #ifndef TIDE_BLOCK_READ_PRIVATE_H
 #define TIDE_BLOCK_READ_PRIVATE_H
 
-#include "block_private.h"
+#include "samples_private.h"
 
 /* Bytes of the next chunk that are prefetched while one is decoded. */
 #define TIDE__FETCH_BYTES_MAX 1536u
-
-typedef _Atomic(struct tide__page *) tide__page_slot;
 
 struct tide__block_set {
     struct tide_series_set base;
@@ -16,24 +14,29 @@ struct tide__block_set {
     struct tide_query_limits *limits;
     struct tide_index_refs refs;
     atomic_bool failed; /* Samples could not be read, and that has been logged. */
-    /* Pages that were read, indexed by number; allocated by the first read. They stay as long as
-     * the set, if the query's memory limit allows it: series are not read in the order of the file,
-     * so each page is needed many times, by all threads. */
-    _Atomic(tide__page_slot *) pages;
-    _Atomic uint64_t pages_bytes;
 };
+
+/* Sets id, block and limits of a zeroed set. It holds a reference to the block until
+ * tide__set_end(). */
+void tide__set_begin(struct tide__block_set *set, struct tide_block *block,
+                     struct tide_query_limits *limits);
+void tide__set_end(struct tide__block_set *set);
+/* Gets the numbers in the block of `count` series of a set, beginning with `first`. */
+void tide__set_numbers(const struct tide__block_set *set, size_t first, size_t count,
+                       uint32_t *out);
 
 /* ---- The samples of one series ---- */
 
-/* The samples low … high-1 of a column. Pages and columns are identified by number, which stays
- * valid when memory is freed. */
+/* The samples low … high-1 of a column. The other fields identify the column in its block, and stay
+ * valid when memory is freed. There is no padding, so that spans can be compared as bytes. */
 struct tide__span {
-    uint32_t page;
-    uint32_t column;
-    uint32_t low, high;
+    int64_t min_ms;
+    uint64_t step_ms;
+    uint32_t ref;
+    uint16_t low, high;
 };
 struct tide__taken {
-    const struct tide__page *page;
+    const struct tide__column *column; /* NULL for histograms. */
     const struct tide__chunk *chunk;
 };
 struct tide__spans {
@@ -43,7 +46,7 @@ struct tide__spans {
 };
 static inline uint32_t tide__span_samples(const struct tide__span *span)
 {
-    return span->high - span->low;
+    return (uint32_t)(span->high - span->low);
 }
 
 /* Prefetches the chunk of span i, which is decoded next. Planning prefetched only its beginning.
@@ -59,8 +62,8 @@ static inline __attribute__((always_inline)) void tide__span_fetch(const struct 
         __builtin_prefetch(bytes.ptr + at);
 }
 
-/* Decodes the timestamps of a span. */
-void tide__span_times(const struct tide__page *page, const struct tide__span *span, int64_t *out);
+/* Decodes the timestamps of span i. */
+void tide__span_times(const struct tide__spans *spans, size_t i, int64_t *out);
 
 /* ---- Timestamps that several series share (read_times.c) ---- */
 
@@ -77,7 +80,8 @@ struct tide__times_memo {
     struct tide_arena *arena; /* Has the arrays. */
     struct tide__shared_times *slots;
     size_t slot_count, used;
-    size_t made, found; /* How often an array was built, and found again. */
+    size_t made, found;    /* How often an array was built, and found again. */
+    uint64_t column_bytes; /* Encoded size of the columns that arrays were built from. */
 };
 /* Finds the array of the spans, either that of all samples or that of the needed ones. If there is
  * none, *out is a free entry, whose hash is set, and span_count is 0. Errors: TIDE_ERR_NO_MEMORY.
@@ -116,16 +120,18 @@ TIDE_CHECK_RESULT enum tide_err tide__ends_read(const struct tide_ends *ends,
 
 /* Reads series as described at tide_series_set_ops.read. The caller has allocated batch->series.
  * diag says why a page cannot be read. */
-TIDE_CHECK_RESULT enum tide_err tide__block_read(struct tide__block_set *set, const uint32_t *refs,
+TIDE_CHECK_RESULT enum tide_err tide__block_read(struct tide__block_set *set, size_t first,
                                                  size_t count, int64_t mint_ms, int64_t maxt_ms,
                                                  struct tide_batch *batch, struct tide_diag *diag);
-/* Adds to *size what tide__block_read() would return at most. It reads pages, but
- * decodes no values. */
-TIDE_CHECK_RESULT enum tide_err tide__block_count(struct tide__block_set *set, const uint32_t *refs,
+/* Adds to *size what tide__block_read() would return at most. It reads pages, but decodes no
+ * values. */
+TIDE_CHECK_RESULT enum tide_err tide__block_count(struct tide__block_set *set, size_t first,
                                                   size_t count, int64_t mint_ms, int64_t maxt_ms,
                                                   struct tide_read_size *size,
                                                   struct tide_diag *diag);
-/* Releases the pages that were kept with the set. */
-void tide__block_pages_release(struct tide__block_set *set);
+/* Brings the first pages that tide__block_read() would need into the cache. */
+TIDE_CHECK_RESULT enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first,
+                                                     size_t count, int64_t mint_ms, int64_t maxt_ms,
+                                                     struct tide_diag *diag);
 
 #endif

@@ -14,7 +14,7 @@
 static struct tide__shared_times *slot_at(struct tide__shared_times *slots, size_t slot_count,
                                           uint64_t hash, size_t i)
 {
-    return &slots[((hash >> 32) + i) & (slot_count - 1)];
+    return &slots[(hash + i) & (slot_count - 1)];
 }
 
 static enum tide_err slots_grow(struct tide__times_memo *memo)
@@ -67,9 +67,10 @@ enum tide_err tide__times_find(struct tide__times_memo *memo, const struct tide_
     for (size_t i = 0; i < spans->count; i++) {
         const struct tide__span *s = &spans->of[i];
 
-        hash = (hash ^ (uint64_t)s->page << 32 ^ (uint64_t)s->column << 20 ^
-                (uint64_t)s->low << 10 ^ s->high) *
+        hash = (hash ^ (uint64_t)s->min_ms ^ (s->step_ms + s->ref) << 24 ^ (uint64_t)s->low << 44 ^
+                (uint64_t)s->high << 54) *
                UINT64_C(0x9e3779b97f4a7c15);
+        hash ^= hash >> 32;
     }
     for (size_t i = 0; i < PROBES; i++) {
         slot = slot_at(memo->slots, memo->slot_count, hash, i);
@@ -84,6 +85,8 @@ enum tide_err tide__times_find(struct tide__times_memo *memo, const struct tide_
         }
     }
     memo->made++;
+    for (size_t i = 0; i < spans->count; i++)
+        memo->column_bytes += spans->taken[i].column->len;
     memo->used -= slot->span_count > 0; /* The last one that was tried is replaced. */
     *slot = (struct tide__shared_times){.hash = hash};
     *out = slot;
@@ -105,14 +108,16 @@ enum tide_err tide__times_keep(struct tide__times_memo *memo, const struct tide_
     return TIDE_OK;
 }
 
-void tide__span_times(const struct tide__page *page, const struct tide__span *span, int64_t *out)
+void tide__span_times(const struct tide__spans *spans, size_t i, int64_t *out)
 {
+    const struct tide__column *column = spans->taken[i].column;
+    const struct tide__span *span = &spans->of[i];
     int64_t times_ms[TIDE_VALUES_MAX];
 
-    if (span->low == 0 && span->high == page->columns[span->column].count) {
-        tide__column_decode(page, span->column, out);
+    if (span->low == 0 && span->high == column->count) {
+        tide__column_decode(column, out);
         return;
     }
-    tide__column_decode(page, span->column, times_ms);
+    tide__column_decode(column, times_ms);
     memcpy(out, times_ms + span->low, tide__span_samples(span) * sizeof(*out));
 }

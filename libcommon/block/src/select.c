@@ -70,7 +70,7 @@ static enum tide_err set_read(struct tide_series_set *set, size_t first, size_t 
         s->limits->missing != NULL)
         return tide_query_check(s->limits);
     diag.text[0] = '\0';
-    err = tide__block_read(s, s->refs.refs + first, count, mint_ms, maxt_ms, batch, &diag);
+    err = tide__block_read(s, first, count, mint_ms, maxt_ms, batch, &diag);
     /* The block was removed in the meantime, so the catalog has a replacement. */
     if (err == TIDE_ERR_NOT_FOUND)
         err = TIDE_ERR_UNAVAILABLE;
@@ -86,12 +86,23 @@ static enum tide_err set_count(struct tide_series_set *set, size_t first, size_t
 {
     struct tide__block_set *s = set_of(set);
     struct tide_diag why = {""};
-    enum tide_err err =
-        tide__block_count(s, s->refs.refs + first, count, mint_ms, maxt_ms, size, &why);
+    enum tide_err err = tide__block_count(s, first, count, mint_ms, maxt_ms, size, &why);
 
     if (err == TIDE_ERR_NOT_FOUND) /* As in set_read(). */
         err = TIDE_ERR_UNAVAILABLE;
     return is_of_block(err) ? fail(s, err, why.text, diag) : err;
+}
+
+static void set_prefetch(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
+                         int64_t maxt_ms)
+{
+    /* The read that follows reports errors. */
+    (void)!tide__block_prefetch(set_of(set), first, count, mint_ms, maxt_ms, NULL);
+}
+
+void tide__set_numbers(const struct tide__block_set *set, size_t first, size_t count, uint32_t *out)
+{
+    memcpy(out, set->refs.refs + first, count * sizeof(*out));
 }
 
 static void set_free(struct tide_series_set *set)
@@ -100,9 +111,8 @@ static void set_free(struct tide_series_set *set)
 
     if (s == NULL)
         return;
-    tide__block_pages_release(s);
     tide_index_refs_deinit(&s->refs, s->limits);
-    tide_block_unref(s->block);
+    tide__set_end(s);
     tide_mem_free(s);
 }
 
@@ -172,6 +182,7 @@ static const struct tide_series_set_ops set_ops = {
     .order_key = set_order_key,
     .hashes = set_hashes,
     .count = set_count,
+    .prefetch = set_prefetch,
 };
 
 /* Removes the series that a tombstone matches. */
@@ -201,16 +212,13 @@ enum tide_err tide_block_select_without(struct tide_block *block, const struct t
                                         size_t tombstone_count, struct tide_query_limits *limits,
                                         struct tide_series_set **out)
 {
-    static _Atomic uint64_t sets;
     struct tide__block_set *set = tide_mem_new(sizeof(*set));
     enum tide_err err = TIDE_OK;
 
     if (set == NULL)
         return TIDE_ERR_NO_MEMORY;
     set->base.ops = &set_ops;
-    set->id = atomic_fetch_add_explicit(&sets, 1, memory_order_relaxed);
-    set->block = tide_block_ref(block);
-    set->limits = limits;
+    tide__set_begin(set, block, limits);
     if (select->mint_ms <= block->info.max_ms && select->maxt_ms >= block->info.min_ms)
         err = tide_index_select(block->index, select->matchers, select->matcher_count, limits, NULL,
                                 &set->refs);

@@ -1,90 +1,221 @@
-/* Checks a whole block. */
-#include "block_private.h"
+/* Checks a whole block: first the checksum of every page, then the samples. */
+#include "samples_private.h"
 
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
 
-struct sums {
-    uint64_t samples, histograms, chunks;
-    int64_t min_ms, max_ms;
+#define READ_BYTES ((uint64_t)1 << 20)
+
+/* ---- Checksums ---- */
+
+/* The part of the file that has been read but not checked: `bytes` from `at` on. */
+struct window {
+    const struct tide_blob *file;
+    uint64_t offset, end; /* Of `at` in the file, and of the last piece. */
+    struct tide_buf bytes;
+    size_t at;
 };
 
-static enum tide_err chunk_verify(const struct tide__page *page,
-                                  const struct tide__page_entry *entry, uint32_t number,
-                                  struct tide_arena *arena, struct tide__decoded *d,
-                                  struct sums *sums)
+/* Makes the window hold at least len bytes. */
+static enum tide_err window_fill(struct window *w, uint64_t len, struct tide_diag *diag)
 {
-    const struct tide__chunk *chunk = &page->chunks[number];
-    uint64_t bits[TIDE_VALUES_MAX];
-    int64_t min_ms, max_ms;
-    enum tide_err err;
+    const size_t have = w->bytes.len - w->at;
+    const uint64_t left = w->end - w->offset;
 
-    tide_arena_reset(arena);
-    err = tide__chunk_decode(chunk, arena, bits, d);
+    if (len <= have)
+        return TIDE_OK;
+    if (len > left || len > TIDE__PIECE_BYTES_MAX)
+        return TIDE_ERR_CORRUPT;
+    if (have > 0)
+        memmove(w->bytes.ptr, w->bytes.ptr + w->at, have);
+    w->bytes.len = have;
+    w->at = 0;
+    len = len > READ_BYTES ? len : READ_BYTES < left ? READ_BYTES : left;
+    return tide__file_read(w->file, w->offset + have, (size_t)len - have, &w->bytes, diag);
+}
+
+/* Takes the next len bytes. They are valid until the window is filled again. */
+static enum tide_err window_take(struct window *w, uint64_t len, struct tide_slice *out,
+                                 struct tide_diag *diag)
+{
+    const enum tide_err err = window_fill(w, len, diag);
+
     if (err != TIDE_OK)
         return err;
-    min_ms = d->histograms != NULL ? d->times_ms[0] : page->columns[chunk->column].min_ms;
-    max_ms =
-        d->histograms != NULL ? d->times_ms[d->count - 1] : page->columns[chunk->column].max_ms;
-    if (min_ms < entry->min_ms || max_ms > entry->max_ms)
-        return TIDE_ERR_CORRUPT;
-    sums->samples += d->count;
-    sums->histograms += d->histograms != NULL ? d->count : 0;
-    sums->chunks++;
-    sums->min_ms = min_ms < sums->min_ms ? min_ms : sums->min_ms;
-    sums->max_ms = max_ms > sums->max_ms ? max_ms : sums->max_ms;
+    *out = (struct tide_slice){w->bytes.ptr + w->at, (size_t)len};
+    w->at += out->len;
+    w->offset += len;
     return TIDE_OK;
 }
 
-static enum tide_err page_verify(struct tide_block *block, size_t number, struct tide_arena *arena,
-                                 struct tide__decoded *d, struct sums *sums, struct tide_diag *diag)
+static enum tide_err pieces_verify(const struct tide_block *block, struct tide_diag *diag)
 {
-    const struct tide__page_entry *entry = &block->pages[number];
-    struct tide__page *page;
-    enum tide_err err = tide__block_page(block, number, &page, diag);
+    struct window w = {.file = &block->file, .end = block->info.bytes - TIDE__FOOTER_BYTES};
+    struct tide_slice piece;
+    uint64_t hash = 0;
+    enum tide_err err = window_take(&w, TIDE__BLOCK_MAGIC_BYTES, &piece, diag);
 
-    if (err != TIDE_OK)
-        return err;
-    for (uint32_t i = 0; err == TIDE_OK && i < page->chunk_count; i++) {
-        err = chunk_verify(page, entry, i, arena, d, sums);
+    if (err == TIDE_OK && !tide_slice_eq(piece, TIDE_SLICE(TIDE__BLOCK_MAGIC)))
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: the magic bytes are missing");
+    while (err == TIDE_OK && w.offset < w.end) {
+        const uint64_t offset = w.offset;
+
+        err = window_fill(&w, TIDE__PIECE_HEAD_BYTES, diag);
+        if (err == TIDE_OK)
+            err = window_take(&w, tide__piece_bytes(w.bytes.ptr + w.at), &piece, diag);
+        if (err == TIDE_OK && !tide__piece_is_intact(piece))
+            err = TIDE_ERR_CORRUPT;
+        if (err == TIDE_OK)
+            hash = tide_hash64(piece, hash);
         if (err == TIDE_ERR_CORRUPT)
-            tide_diag_set(diag, "block: chunk %u of page %zu at offset %llu is corrupt", i, number,
-                          (unsigned long long)entry->offset);
+            tide_diag_set(diag, "block: the page at offset %llu is corrupt",
+                          (unsigned long long)offset);
     }
-    tide__page_unref(page);
+    tide_buf_deinit(&w.bytes);
+    if (err == TIDE_OK && hash != block->footer.content_hash)
+        err =
+            tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: the hash of its content does not match");
     return err;
 }
 
-static enum tide_err head_verify(struct tide_block *block, struct tide_diag *diag)
-{
-    struct tide_buf head = {0};
-    enum tide_err err =
-        block->file.read(block->file.context, 0, TIDE__BLOCK_MAGIC_BYTES, &head, diag);
+/* ---- Samples ---- */
 
-    if (err == TIDE_OK && memcmp(head.ptr, TIDE__BLOCK_MAGIC, TIDE__BLOCK_MAGIC_BYTES) != 0)
-        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: the magic bytes are missing");
-    tide_buf_deinit(&head);
+struct check {
+    struct tide_block *block;
+    struct tide__pins pins;
+    struct tide_arena *arena;
+    struct tide__decoded decoded;
+    uint32_t series;    /* The one that is being checked. */
+    uint32_t ahead_end; /* Series before it have been prefetched. */
+    uint32_t numbers[TIDE__PREFETCH_SERIES_MAX];
+    bool has_samples; /* Of the series so far, */
+    int64_t last_ms;  /* and the last of them. */
+    struct tide_block_info sums;
+};
+
+/* Implements tide__pins.missed. */
+static enum tide_err read_ahead(void *context, struct tide_diag *diag)
+{
+    struct check *c = context;
+    size_t count = 0;
+    enum tide_err err;
+
+    if (c->series < c->ahead_end)
+        return TIDE_OK;
+    for (; count < TIDE__PREFETCH_SERIES_MAX && c->series + count < c->block->info.series; count++)
+        c->numbers[count] = c->series + (uint32_t)count;
+    err = tide__samples_prefetch(c->block, c->numbers, &count, INT64_MIN, INT64_MAX, diag);
+    c->ahead_end = c->series + (uint32_t)count;
+    return err;
+}
+
+static enum tide_err chunk_verify(struct check *c, const struct tide__page *page,
+                                  const struct tide__table_entry *entry,
+                                  const struct tide__chunk *chunk, struct tide_diag *diag)
+{
+    const struct tide__decoded *d = &c->decoded;
+    uint64_t bits[TIDE_VALUES_MAX];
+    int64_t min_ms, max_ms;
+    enum tide_err err = tide__chunk_decode(chunk, c->arena, bits, &c->decoded);
+
+    if (err != TIDE_OK)
+        return err;
+    if (d->histograms != NULL) {
+        min_ms = d->times_ms[0];
+        max_ms = d->times_ms[d->count - 1];
+        c->sums.histograms += d->count;
+        tide_arena_reuse(c->arena);
+    } else {
+        const struct tide__column *column = &page->columns[chunk->column];
+
+        err = column->ref == 0 ? TIDE_OK : tide__pins_column(&c->pins, column, &column, diag);
+        if (err != TIDE_OK)
+            return err;
+        min_ms = column->min_ms;
+        max_ms = column->max_ms;
+    }
+    if (min_ms < entry->min_ms || max_ms > entry->max_ms ||
+        (c->has_samples && min_ms <= c->last_ms))
+        return TIDE_ERR_CORRUPT;
+    c->has_samples = true;
+    c->last_ms = max_ms;
+    c->sums.samples += d->count;
+    c->sums.chunks++;
+    c->sums.min_ms = min_ms < c->sums.min_ms ? min_ms : c->sums.min_ms;
+    c->sums.max_ms = max_ms > c->sums.max_ms ? max_ms : c->sums.max_ms;
+    return TIDE_OK;
+}
+
+static enum tide_err series_verify(struct check *c, struct tide_diag *diag)
+{
+    enum tide_err err = tide__pins_seek(&c->pins, c->series, diag);
+
+    c->has_samples = false;
+    /* The pins cover all times, so they have a page for each entry of the group. */
+    for (size_t i = 0; err == TIDE_OK && i < c->pins.page_count; i++) {
+        const struct tide__table_entry *entry = &c->pins.samples.group[i];
+        const struct tide__page *page = c->pins.pages[i].page;
+        const uint32_t *first = &page->first_chunks[c->series - page->first_series];
+
+        for (uint32_t k = first[0]; err == TIDE_OK && k < first[1]; k++) {
+            err = chunk_verify(c, page, entry, &page->chunks[k], diag);
+            if (err == TIDE_ERR_CORRUPT)
+                tide_diag_set(diag, "block: chunk %u of the page at offset %llu is corrupt", k,
+                              (unsigned long long)entry->extent.offset);
+        }
+    }
+    if (err == TIDE_OK && !c->has_samples)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: series %u has no samples", c->series);
+    return err;
+}
+
+static enum tide_err sums_verify(const struct tide_block_info *sums,
+                                 const struct tide_block_info *info, struct tide_diag *diag)
+{
+    if (sums->samples == info->samples && sums->histograms == info->histograms &&
+        sums->chunks == info->chunks && sums->min_ms == info->min_ms &&
+        sums->max_ms == info->max_ms)
+        return TIDE_OK;
+    return tide_diag_err(
+        diag, TIDE_ERR_CORRUPT,
+        "block: %llu samples in %llu chunks, it says %llu in %llu, or its times are others",
+        (unsigned long long)sums->samples, (unsigned long long)sums->chunks,
+        (unsigned long long)info->samples, (unsigned long long)info->chunks);
+}
+
+static enum tide_err samples_verify(struct tide_block *block, struct tide_diag *diag)
+{
+    struct check *c = tide_mem_alloc(sizeof(*c));
+    enum tide_err err;
+
+    if (c == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    c->block = block;
+    c->ahead_end = 0;
+    c->sums = (struct tide_block_info){.min_ms = INT64_MAX, .max_ms = INT64_MIN};
+    c->arena = tide_arena_new(0);
+    tide__pins_init(&c->pins, block);
+    c->pins.missed = read_ahead;
+    c->pins.context = c;
+    err = c->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    for (c->series = 0; err == TIDE_OK && c->series < block->info.series; c->series++)
+        err = series_verify(c, diag);
+    if (err == TIDE_OK)
+        err = sums_verify(&c->sums, &block->info, diag);
+    tide__pins_deinit(&c->pins);
+    tide_arena_free(c->arena);
+    tide_mem_free(c);
     return err;
 }
 
 enum tide_err tide_block_verify(struct tide_block *block, struct tide_diag *diag)
 {
-    const struct tide_block_info *info = &block->info;
-    struct tide__decoded *d = tide_mem_alloc(sizeof(*d));
-    struct tide_arena *arena = tide_arena_new(0);
-    struct sums sums = {.min_ms = INT64_MAX, .max_ms = INT64_MIN};
-    enum tide_err err = d == NULL || arena == NULL ? TIDE_ERR_NO_MEMORY : head_verify(block, diag);
+    uint64_t size;
+    int tries = 0;
+    enum tide_err err;
 
-    for (size_t i = 0; err == TIDE_OK && i < block->page_count; i++)
-        err = page_verify(block, i, arena, d, &sums, diag);
-    if (err == TIDE_OK &&
-        (sums.samples != info->samples || sums.histograms != info->histograms ||
-         sums.chunks != info->chunks || sums.min_ms != info->min_ms || sums.max_ms != info->max_ms))
-        err = tide_diag_err(
-            diag, TIDE_ERR_CORRUPT,
-            "block: %llu samples in %llu chunks, it says %llu in %llu, or its times are others",
-            (unsigned long long)sums.samples, (unsigned long long)sums.chunks,
-            (unsigned long long)info->samples, (unsigned long long)info->chunks);
-    tide_arena_free(arena);
-    tide_mem_free(d);
-    return err;
+    do
+        err = pieces_verify(block, diag);
+    while (tide__file_retries(&block->file, err, &tries, &size));
+    return err == TIDE_OK ? samples_verify(block, diag) : err;
 }

@@ -1,5 +1,7 @@
 /* Converted pages against the pages that they were made of. */
-#include "block_private.h"
+#include "samples_private.h"
+
+#include "tide/base/mem.h"
 
 #include "tide/base/file.h"
 
@@ -72,10 +74,10 @@ static double next_value(enum kind kind, size_t i, double before)
     return (double)draw() * 0x1p-64;
 }
 
-static struct tide_block *block_make(void)
+static struct tide_block *block_make(int64_t slice_ms)
 {
     const struct tide_block_builder_options options = {
-        .tenant = TIDE_SLICE("t"), .level = 1, .slice_ms = SLICE_MS};
+        .tenant = TIDE_SLICE("t"), .level = 1, .slice_ms = slice_ms};
     const char *path = "test_direct.tmp";
     struct tide_block_builder *builder;
     struct tide_block_info info;
@@ -147,13 +149,8 @@ static unsigned compare_pages(const struct tide__page *before, const struct tide
     unsigned converted = 0;
 
     assert_int_equal(after->chunk_count, before->chunk_count);
-    for (uint32_t i = 0; i < before->column_count; i++) {
-        int64_t a[TIDE_VALUES_MAX], b[TIDE_VALUES_MAX];
-
-        tide__column_decode(before, i, a);
-        tide__column_decode(after, i, b);
-        assert_memory_equal(a, b, before->columns[i].count * sizeof(*a));
-    }
+    assert_memory_equal(after->columns, before->columns,
+                        before->column_count * sizeof(*before->columns));
     for (uint32_t i = 0; i < before->chunk_count; i++) {
         const struct tide__chunk *chunk = &after->chunks[i];
         uint64_t a[TIDE_VALUES_MAX], b[TIDE_VALUES_MAX];
@@ -172,30 +169,46 @@ static unsigned compare_pages(const struct tide__page *before, const struct tide
     return converted;
 }
 
+struct tally {
+    struct tide_block *block;
+    unsigned converted, chunks;
+};
+
+static enum tide_err page_check(void *context, const struct tide_block_page *entry)
+{
+    const struct tide__extent extent = {entry->offset, entry->stored_bytes};
+    struct tally *tally = context;
+    struct tide__page *page, *once, *twice;
+    struct tide__cached *cached;
+
+    assert_int_equal(tide__page_load(tally->block, &tide__sample_page_type, extent, &cached, NULL),
+                     TIDE_OK);
+    page = (struct tide__page *)cached;
+    assert_int_equal(tide__page_convert(page, &once), TIDE_OK);
+    assert_int_equal(tide__page_convert(once, &twice), TIDE_OK);
+    tally->converted += compare_pages(page, once);
+    (void)compare_pages(page, twice);
+    tally->chunks += page->chunk_count;
+    /* Even pages that consist of counters only must not take much more memory. */
+    assert_in_range(once->base.memory_bytes, 1, 3 * page->base.memory_bytes);
+    tide__page_unref(cached);
+    tide_mem_free(once);
+    tide_mem_free(twice);
+    return TIDE_OK;
+}
+
 static void test_direct__converted_pages_have_the_same_samples(void **unused)
 {
-    struct tide_block *block = block_make();
-    unsigned converted = 0, chunks = 0;
+    static const int64_t slices_ms[] = {SLICE_MS, 5000}; /* Long chunks, and plain ones. */
 
     (void)unused;
-    for (size_t i = 0; i < tide_block_page_count(block); i++) {
-        struct tide__page *page, *once, *twice;
-        struct tide_diag diag;
+    for (size_t i = 0; i < 2; i++) {
+        struct tally tally = {.block = block_make(slices_ms[i])};
 
-        assert_int_equal(tide__block_page(block, i, &page, &diag), TIDE_OK);
-        assert_int_equal(tide__page_convert(page, &once), TIDE_OK);
-        assert_int_equal(tide__page_convert(once, &twice), TIDE_OK);
-        converted += compare_pages(page, once);
-        (void)compare_pages(page, twice);
-        chunks += page->chunk_count;
-        /* Even pages that consist of counters only must not take much more memory. */
-        assert_in_range(once->memory_bytes, 1, 3 * page->memory_bytes);
-        tide__page_unref(page);
-        tide__page_unref(once);
-        tide__page_unref(twice);
+        assert_int_equal(tide_block_pages(tally.block, page_check, &tally, NULL), TIDE_OK);
+        assert_in_range(tally.converted, tally.chunks / 2, tally.chunks - 1);
+        tide_block_unref(tally.block);
     }
-    assert_in_range(converted, chunks / 2, chunks - 1);
-    tide_block_unref(block);
 }
 
 int main(void)

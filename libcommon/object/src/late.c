@@ -105,13 +105,19 @@ static enum tide_err late_put(struct tide_objects *objects, const char *name, co
     return store != NULL ? store->kind->put(store, name, path, diag) : err;
 }
 
-static enum tide_err late_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
-                              struct tide_diag *diag)
+static enum tide_err late_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
+                                    struct tide_blob *out, struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
     const enum tide_err err = use(objects, &store, diag);
 
-    return store != NULL ? store->kind->get(store, name, out, diag) : err;
+    return store != NULL ? tide_objects_kind_get(store, name, size, out, diag) : err;
+}
+
+static enum tide_err late_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
+                              struct tide_diag *diag)
+{
+    return late_get_sized(objects, name, 0, out, diag);
 }
 
 static enum tide_err late_remove(struct tide_objects *objects, const char *name,
@@ -183,6 +189,13 @@ static bool late_own(struct tide_objects *objects)
     return own;
 }
 
+static bool late_remote(struct tide_objects *objects)
+{
+    struct tide_objects *store = NULL;
+
+    return use(objects, &store, NULL) == TIDE_OK && tide_objects_remote(store);
+}
+
 static const struct tide_objects_kind late_kind = {.put = late_put,
                                                    .get = late_get,
                                                    .remove = late_remove,
@@ -190,7 +203,9 @@ static const struct tide_objects_kind late_kind = {.put = late_put,
                                                    .cancel = late_cancel,
                                                    .close = late_close,
                                                    .exist = late_exist,
-                                                   .own = late_own};
+                                                   .own = late_own,
+                                                   .remote = late_remote,
+                                                   .get_sized = late_get_sized};
 
 enum tide_err tide_objects_late(struct tide_objects **out)
 {

@@ -118,6 +118,11 @@ bool tide_objects_own(struct tide_objects *objects)
     return objects->kind->own != NULL && objects->kind->own(objects);
 }
 
+bool tide_objects_remote(struct tide_objects *objects)
+{
+    return objects->kind->remote != NULL && objects->kind->remote(objects);
+}
+
 void tide_objects_close(struct tide_objects *objects)
 {
     if (objects != NULL)
@@ -138,12 +143,27 @@ enum tide_err tide_objects_put(struct tide_objects *objects, const char *name, c
     return err != TIDE_OK ? err : counted(PUT, objects->kind->put(objects, name, path, diag));
 }
 
-enum tide_err tide_objects_get(struct tide_objects *objects, const char *name,
-                               struct tide_blob *out, struct tide_diag *diag)
+enum tide_err tide_objects_kind_get(struct tide_objects *objects, const char *name, uint64_t size,
+                                    struct tide_blob *out, struct tide_diag *diag)
+{
+    return size > 0 && objects->kind->get_sized != NULL
+               ? objects->kind->get_sized(objects, name, size, out, diag)
+               : objects->kind->get(objects, name, out, diag);
+}
+
+enum tide_err tide_objects_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
+                                     struct tide_blob *out, struct tide_diag *diag)
 {
     enum tide_err err = check_name(name, diag);
 
-    return err != TIDE_OK ? err : counted(GET, objects->kind->get(objects, name, out, diag));
+    return err != TIDE_OK ? err
+                          : counted(GET, tide_objects_kind_get(objects, name, size, out, diag));
+}
+
+enum tide_err tide_objects_get(struct tide_objects *objects, const char *name,
+                               struct tide_blob *out, struct tide_diag *diag)
+{
+    return tide_objects_get_sized(objects, name, 0, out, diag);
 }
 
 enum tide_err tide_objects_remove(struct tide_objects *objects, const char *name,

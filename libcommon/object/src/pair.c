@@ -64,6 +64,23 @@ static enum tide_err pair_get(struct tide_objects *objects, const char *name, st
     }
 }
 
+static enum tide_err pair_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
+                                    struct tide_blob *out, struct tide_diag *diag)
+{
+    const struct pair *pair = pair_of(objects);
+    const uint64_t sets = atomic_load(&pair->sets);
+
+    if (sets % 2 == 0 && !tide_objects_exist(pair->former)) {
+        const enum tide_err err = tide_objects_kind_get(pair->newest, name, size, out, diag);
+
+        if (sets == atomic_load(&pair->sets))
+            return err;
+        if (err == TIDE_OK)
+            tide_blob_close(out);
+    }
+    return pair_get(objects, name, out, diag); /* It finds out which store has the object. */
+}
+
 static enum tide_err pair_remove(struct tide_objects *objects, const char *name,
                                  struct tide_diag *diag)
 {
@@ -103,6 +120,12 @@ static bool pair_own(struct tide_objects *objects)
     return tide_objects_own(pair_of(objects)->newest);
 }
 
+static bool pair_remote(struct tide_objects *objects)
+{
+    return tide_objects_remote(pair_of(objects)->newest) ||
+           tide_objects_remote(pair_of(objects)->former);
+}
+
 static const struct tide_objects_kind pair_kind = {.put = pair_put,
                                                    .get = pair_get,
                                                    .remove = pair_remove,
@@ -110,7 +133,9 @@ static const struct tide_objects_kind pair_kind = {.put = pair_put,
                                                    .cancel = pair_cancel,
                                                    .close = pair_close,
                                                    .exist = pair_exist,
-                                                   .own = pair_own};
+                                                   .own = pair_own,
+                                                   .remote = pair_remote,
+                                                   .get_sized = pair_get_sized};
 
 enum tide_err tide_objects_pair(struct tide_objects **out)
 {

@@ -50,37 +50,57 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
     return tide__s3_do(object->s3, &request, &answer, diag);
 }
 
+/* etag is empty if it is not known. */
+static enum tide_err object_open(struct tide__s3 *s3, const char *name, uint64_t size,
+                                 const char *etag, struct tide_blob *out)
+{
+    const size_t place_len = strlen(s3->place), name_len = strlen(name);
+    struct object *object = tide_mem_alloc(sizeof(*object) + place_len + name_len + 1);
+
+    if (object == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    object->s3 = s3;
+    object->size = size;
+    memcpy(object->etag, etag, strlen(etag) + 1);
+    memcpy(object->label, s3->place, place_len);
+    memcpy(object->label + place_len, name, name_len + 1);
+    object->name = object->label + place_len;
+    *out = (struct tide_blob){.context = object,
+                              .size = size,
+                              .read = object_read,
+                              .close = tide_mem_free,
+                              .name = object->label,
+                              .remote = true};
+    return TIDE_OK;
+}
+
 static enum tide_err s3_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
                             struct tide_diag *diag)
 {
     struct tide__s3 *s3 = s3_of(objects);
     const struct tide__s3_request request = {.method = "HEAD", .name = name};
-    size_t place_len = strlen(s3->place);
-    size_t name_len = strlen(name);
     struct tide__s3_answer answer;
-    struct object *object;
-    enum tide_err err = tide__s3_do(s3, &request, &answer, diag);
+    const enum tide_err err = tide__s3_do(s3, &request, &answer, diag);
 
     if (err != TIDE_OK)
         return err;
     if (answer.size == UINT64_MAX)
         return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the answer has no Content-Length", s3->place,
                              name);
-    object = tide_mem_alloc(sizeof(*object) + place_len + name_len + 1);
-    if (object == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    object->s3 = s3;
-    object->size = answer.size;
-    memcpy(object->etag, answer.etag, sizeof(object->etag));
-    memcpy(object->label, s3->place, place_len);
-    memcpy(object->label + place_len, name, name_len + 1);
-    object->name = object->label + place_len;
-    *out = (struct tide_blob){.context = object,
-                              .size = answer.size,
-                              .read = object_read,
-                              .close = tide_mem_free,
-                              .name = object->label};
-    return TIDE_OK;
+    return object_open(s3, name, answer.size, answer.etag, out);
+}
+
+static enum tide_err s3_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
+                                  struct tide_blob *out, struct tide_diag *diag)
+{
+    (void)diag;
+    return object_open(s3_of(objects), name, size, "", out);
+}
+
+static bool s3_remote(struct tide_objects *objects)
+{
+    (void)objects;
+    return true;
 }
 
 static enum tide_err s3_put(struct tide_objects *objects, const char *name, const char *path,
@@ -204,6 +224,8 @@ static void s3_close(struct tide_objects *objects)
 
 const struct tide_objects_kind tide__s3_kind = {.put = s3_put,
                                                 .get = s3_get,
+                                                .get_sized = s3_get_sized,
+                                                .remote = s3_remote,
                                                 .remove = s3_remove,
                                                 .list = s3_list,
                                                 .cancel = s3_cancel,

@@ -10,7 +10,6 @@
 
 #define DEADLINE_MS 60000
 #define STALL_MS 15000
-#define CONNECTIONS 16u
 #define PART_BYTES ((size_t)16 << 20)
 
 /* Returns the first of these that is not empty: the given value, the environment variable, the
@@ -154,7 +153,8 @@ static enum tide_err set_all(struct tide__s3 *s3, const struct tide_objects_opti
     s3->deadline_ms = options->deadline_ms > 0 ? options->deadline_ms : DEADLINE_MS;
     s3->stall_ms = options->stall_ms > 0 ? options->stall_ms : STALL_MS;
     s3->part_bytes = options->part_bytes > 0 ? options->part_bytes : PART_BYTES;
-    s3->handles_max = options->connections_max > 0 ? options->connections_max : CONNECTIONS;
+    s3->handles_max =
+        options->connections_max > 0 ? options->connections_max : TIDE__S3_CONNECTIONS_MAX;
     if (s3->handles_max > TIDE__S3_CONNECTIONS_MAX)
         s3->handles_max = TIDE__S3_CONNECTIONS_MAX;
     return s3->region != NULL && s3->signing != NULL && (ca_file == NULL || s3->ca_file != NULL)

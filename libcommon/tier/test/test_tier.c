@@ -632,6 +632,12 @@ static void test_tier__a_block_that_is_gone_is_named(void **state)
     tide_tier_free(tier);
 }
 
+static enum tide_err first_page(void *context, const struct tide_block_page *page)
+{
+    *(struct tide_block_page *)context = *page;
+    return TIDE_END;
+}
+
 /* Changes a byte of the first page, whose sum then tells. */
 static void block_spoil(size_t p)
 {
@@ -645,7 +651,7 @@ static void block_spoil(size_t p)
 
     assert_int_equal(tide_objects_get(objects, recent.names[p], &blob, &diag), TIDE_OK);
     assert_int_equal(tide_block_open(&blob, NULL, &block, &diag), TIDE_OK);
-    tide_block_page(block, 0, &page);
+    assert_int_equal(tide_block_pages(block, first_page, &page, &diag), TIDE_END);
     tide_block_unref(block);
     snprintf(path, sizeof(path), "%s/store/%s", folder, recent.names[p]);
     f = fopen(path, "r+b");

@@ -20,6 +20,7 @@ struct tide_blob {
     bool (*gone)(void *context);
     void (*close)(void *context); /* May be NULL. */
     const char *name; /* Named in errors about the content; borrowed until close. May be NULL. */
+    bool remote;      /* Reads wait for a network, so few large ones in parallel are fastest. */
 };
 
 /* Opens a local file. It stays readable after it has been unlinked. Errors: TIDE_ERR_NOT_FOUND,

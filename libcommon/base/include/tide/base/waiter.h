@@ -25,6 +25,8 @@ struct tide_waiter {
 
 /* Sets the waiter of this thread. Returns the one before, which the caller sets again later. */
 struct tide_waiter tide_waiter_set(struct tide_waiter waiter);
+/* Returns the waiter of this thread. */
+struct tide_waiter tide_waiter_get(void);
 /* Returns the deadline of this thread's waiter, or latest_ms if that is earlier. */
 int64_t tide_waiter_deadline(int64_t latest_ms);
 /* Returns TIDE_ERR_TIMEOUT from the deadline of this thread's waiter on, else what its check

@@ -21,13 +21,14 @@ struct tide_block_info {
     uint64_t samples; /* Includes histograms. */
     uint64_t histograms;
     uint64_t chunks;
-    uint64_t pages;
+    uint64_t pages;        /* Pages of samples. */
     uint64_t bytes;        /* Size of the file, */
-    uint64_t index_bytes;  /* and the part of it for labels and postings. */
+    uint64_t index_bytes;  /* the part of it for labels and postings, */
+    uint64_t sample_bytes; /* and that for timestamps and values. */
     uint64_t times_bytes;  /* Size before compression: timestamps, */
     uint64_t values_bytes; /* and values. */
-    /* Hash of the last 256 KiB of the file, which opening reads anyway. It tells blocks apart whose
-     * other properties are equal. */
+    /* Hash of the footer, which has a hash of all other content. It tells blocks apart whose other
+     * properties are equal. */
     uint64_t tail_hash;
 };
 
@@ -88,8 +89,9 @@ void tide_block_builder_abort(struct tide_block_builder *builder);
 
 /* ---- Reading ---- */
 
-/* A cache of pages that were read, shared by all blocks. When it exceeds bytes_max, the least
- * recently used pages are dropped. Threads: any. */
+/* A cache of pages that were read, shared by all blocks. When it exceeds bytes_max, pages
+ * that were used only once are evicted first. A small cache makes reads slower, but fails none.
+ * Threads: any. */
 struct tide_block_cache;
 TIDE_CHECK_RESULT enum tide_err tide_block_cache_new(uint64_t bytes_max,
                                                      struct tide_block_cache **out);
@@ -97,9 +99,9 @@ TIDE_CHECK_RESULT enum tide_err tide_block_cache_new(uint64_t bytes_max,
 void tide_block_cache_free(struct tide_block_cache *cache);
 
 struct tide_block;
-/* Opens a block: reads what is needed to find series and pages. Takes ownership of file, also on
- * failure. cache is borrowed and may be NULL. Errors: TIDE_ERR_CORRUPT, with the damaged part and
- * its offset in diag; TIDE_ERR_UNSUPPORTED, the block was written by a later version;
+/* Opens a block: reads its header. Takes ownership of file, also on failure. cache is borrowed; if
+ * it is NULL, the block has its own of 8 MiB. Errors: TIDE_ERR_CORRUPT, with the damaged part and
+ * its offset in diag; TIDE_ERR_UNSUPPORTED, the block was written in another version of the format;
  * TIDE_ERR_NO_MEMORY; those of file. */
 TIDE_CHECK_RESULT enum tide_err tide_block_open(const struct tide_blob *file,
                                                 struct tide_block_cache *cache,
@@ -114,6 +116,8 @@ TIDE_CHECK_RESULT enum tide_err tide_block_open_entry(const struct tide_blob *fi
 /* Take and drop a reference. The last one frees the block. Each set holds one. Threads: any. */
 struct tide_block *tide_block_ref(struct tide_block *block);
 void tide_block_unref(struct tide_block *block); /* NULL is allowed. */
+/* Returns whether the block is read over a network (tide_blob.remote). */
+bool tide_block_is_remote(const struct tide_block *block);
 /* Returns whether anyone but the caller has a reference. */
 bool tide_block_is_shared(const struct tide_block *block);
 /* Returns whether the block's file was deleted and takes disk space until the block is freed. */
@@ -149,16 +153,19 @@ tide_block_list(struct tide_block *block, const struct tide_select *select, stru
  * reading. */
 TIDE_CHECK_RESULT enum tide_err tide_block_verify(struct tide_block *block, struct tide_diag *diag);
 
-/* Describes one page, for tools. */
+/* Describes a page of samples. It does not join time slices that are a fortnight apart. */
 struct tide_block_page {
-    int64_t slice_ms; /* Start of its time slice. */
     int64_t min_ms, max_ms;
     uint64_t offset;
     uint32_t stored_bytes;
     uint32_t first_series;
     uint32_t series;
 };
-size_t tide_block_page_count(const struct tide_block *block);
-void tide_block_page(const struct tide_block *block, size_t i, struct tide_block_page *out);
+/* Calls visit for each page of samples, in the order of series. It reads only the page table.
+ * Errors: the first one that visit returns; TIDE_ERR_CORRUPT; those of reading. */
+TIDE_CHECK_RESULT enum tide_err
+tide_block_pages(struct tide_block *block,
+                 enum tide_err (*visit)(void *context, const struct tide_block_page *page),
+                 void *context, struct tide_diag *diag);
 
 #endif

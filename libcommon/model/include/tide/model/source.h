@@ -220,6 +220,11 @@ struct tide_series_set_ops {
      * values. If NULL, the set cannot tell. */
     enum tide_err (*count)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
                            int64_t maxt_ms, struct tide_read_size *size, struct tide_diag *diag);
+    /* Loads a bounded amount of what `read` would need first for the same series and times, and
+     * returns when it is there. Called for many sets at once, it makes their waits for a store
+     * overlap. Errors are left to `read`. May be NULL. */
+    void (*prefetch)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
+                     int64_t maxt_ms);
 };
 struct tide_series_set {
     const struct tide_series_set_ops *ops;

@@ -20,7 +20,15 @@ struct tide_objects_kind {
     void (*close)(struct tide_objects *objects);
     bool (*exist)(struct tide_objects *objects); /* NULL if the store always has an address. */
     bool (*own)(struct tide_objects *objects);   /* NULL if the store never is the cluster's own. */
+    bool (*remote)(struct tide_objects *objects); /* NULL if the store is local. */
+    /* NULL if the size does not help. */
+    enum tide_err (*get_sized)(struct tide_objects *objects, const char *name, uint64_t size,
+                               struct tide_blob *out, struct tide_diag *diag);
 };
+
+/* Calls get_sized of a store if it has that, or else get. */
+enum tide_err tide_objects_kind_get(struct tide_objects *objects, const char *name, uint64_t size,
+                                    struct tide_blob *out, struct tide_diag *diag);
 
 /* First member of each kind's own structure. */
 struct tide_objects {

@@ -42,7 +42,7 @@ struct tide_objects_options {
     int64_t deadline_ms;
     /* A connection without traffic for this long is closed. Default: 15,000. */
     int64_t stall_ms;
-    /* Most requests at a time, up to 64; further calls wait. Default: 16. */
+    /* Most requests at a time, up to 64; further calls wait. Default: 64. */
     size_t connections_max;
     /* Larger objects are uploaded in parts of this size, each of which is held in memory. S3
      * requires at least 5 MiB. Default: 16 MiB. */
@@ -80,6 +80,8 @@ bool tide_objects_exist(struct tide_objects *objects);
 /* Returns whether the store is the one on the disks of the cluster's ingesters, which nobody else
  * can use. */
 bool tide_objects_own(struct tide_objects *objects);
+/* Returns whether calls may wait for a network, so that several should be made at once. */
+bool tide_objects_remote(struct tide_objects *objects);
 
 /* Makes all slow calls, current and future ones, fail with TIDE_ERR_CANCELED. For a quick
  * shutdown. */
@@ -104,6 +106,12 @@ TIDE_CHECK_RESULT enum tide_err tide_objects_put(struct tide_objects *objects, c
  * still work). */
 TIDE_CHECK_RESULT enum tide_err tide_objects_get(struct tide_objects *objects, const char *name,
                                                  struct tide_blob *out, struct tide_diag *diag);
+/* Does the same for an object that is never replaced, and whose size is known (0: it is not). This
+ * saves a request to S3, but only the first read may then notice that the object is missing. */
+TIDE_CHECK_RESULT enum tide_err tide_objects_get_sized(struct tide_objects *objects,
+                                                       const char *name, uint64_t size,
+                                                       struct tide_blob *out,
+                                                       struct tide_diag *diag);
 /* Deletes an object. Returns TIDE_OK also if it does not exist. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_remove(struct tide_objects *objects, const char *name,
                                                     struct tide_diag *diag);

@@ -1,0 +1,196 @@
+/* Holds the pages that a reader works on, so that it asks the cache once for all series of a group.
+ */
+#include "samples_private.h"
+
+#include "tide/base/mem.h"
+
+/* A page that has been used this many times is worth a form that is faster to read. A single query
+ * may use a page twice, because several threads read it. */
+#define USES_TO_CONVERT 3u
+#define SLOTS_MIN 8u
+
+void tide__pins_init(struct tide__pins *pins, struct tide_block *block)
+{
+    *pins = (struct tide__pins){.mint_ms = INT64_MIN,
+                                .maxt_ms = INT64_MAX,
+                                .samples = {.block = block, .root = block->samples},
+                                .columns = {.block = block, .root = block->columns}};
+}
+
+static void unpin(struct tide__pins *pins, struct tide__cached *page)
+{
+    pins->bytes -= page->memory_bytes;
+    tide__page_unref(page);
+}
+
+static void group_release(struct tide__pins *pins)
+{
+    while (pins->page_count > 0)
+        unpin(pins, &pins->pages[--pins->page_count].page->base);
+    pins->series = 0;
+}
+
+static void displaced_release(struct tide__pins *pins)
+{
+    while (pins->displaced_count > 0)
+        unpin(pins, pins->displaced[--pins->displaced_count]);
+}
+
+static void slots_release(struct tide__pins *pins)
+{
+    for (size_t i = 0; i < pins->slot_count; i++) {
+        if (pins->slots[i].page != NULL)
+            unpin(pins, &pins->slots[i].page->base);
+        pins->slots[i].page = NULL;
+    }
+}
+
+void tide__pins_release(struct tide__pins *pins)
+{
+    group_release(pins);
+    displaced_release(pins);
+    slots_release(pins);
+    tide__table_release(&pins->samples);
+    tide__table_release(&pins->columns);
+}
+
+void tide__pins_deinit(struct tide__pins *pins)
+{
+    tide__pins_release(pins);
+    tide_mem_free(pins->pages);
+    tide_mem_free(pins->slots);
+    tide_mem_free(pins->displaced);
+}
+
+static enum tide_err load(struct tide__pins *pins, const struct tide__page_type *type,
+                          struct tide__extent extent, struct tide__cached **out,
+                          struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    *out = tide__page_find(pins->samples.block, type, extent.offset);
+    if (*out != NULL)
+        return TIDE_OK;
+    err = pins->missed == NULL ? TIDE_OK : pins->missed(pins->context, diag);
+    return err == TIDE_OK ? tide__page_load(pins->samples.block, type, extent, out, diag) : err;
+}
+
+/* ---- Samples ---- */
+
+/* Returns the page in the form that is fastest to read, if it is read often. */
+static struct tide__page *converted(struct tide_block *block, struct tide__page *page)
+{
+    struct tide__page *other;
+
+    if (page->is_converted ||
+        atomic_load_explicit(&page->base.uses, memory_order_relaxed) < USES_TO_CONVERT ||
+        tide__page_convert(page, &other) != TIDE_OK) /* Without memory, it stays as it is. */
+        return page;
+    tide__page_replace(block, &page->base, &other->base);
+    tide__page_unref(&page->base);
+    return other;
+}
+
+static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_entry *entry,
+                              struct tide_diag *diag)
+{
+    struct tide__cached *cached;
+    struct tide__page *page;
+    enum tide_err err = load(pins, &tide__sample_page_type, entry->extent, &cached, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    page = converted(pins->samples.block, (struct tide__page *)cached);
+    pins->bytes += page->base.memory_bytes;
+    pins->pages[pins->page_count++] = (struct tide__pinned){
+        page, entry->min_ms >= pins->mint_ms && entry->max_ms <= pins->maxt_ms};
+    if (page->first_series != entry->first || page->series != entry->count)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "block: the page at offset %llu has other series than the page table",
+                             (unsigned long long)entry->extent.offset);
+    return TIDE_OK;
+}
+
+/* Makes room for the columns of a series: about one page for each of its pages of samples. */
+static enum tide_err slots_grow(struct tide__pins *pins)
+{
+    size_t count = SLOTS_MIN;
+
+    while (count < 2 * pins->page_count)
+        count *= 2;
+    if (count <= pins->slot_count)
+        return TIDE_OK;
+    slots_release(pins);
+    tide_mem_free(pins->slots);
+    pins->slots = tide_mem_array(count, sizeof(*pins->slots));
+    pins->slot_count = pins->slots == NULL ? 0 : count;
+    return pins->slots == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series, struct tide_diag *diag)
+{
+    const struct tide__table_cursor *table = &pins->samples;
+    enum tide_err err;
+
+    displaced_release(pins);
+    if (series - pins->first_series < pins->series)
+        return TIDE_OK;
+    group_release(pins);
+    err = tide__table_seek(&pins->samples, series, diag);
+    if (err == TIDE_OK)
+        err = tide_mem_grow((void **)&pins->pages, &pins->page_capacity, table->group_count,
+                            sizeof(*pins->pages));
+    for (size_t i = 0; err == TIDE_OK && i < table->group_count; i++)
+        if (table->group[i].max_ms >= pins->mint_ms && table->group[i].min_ms <= pins->maxt_ms)
+            err = page_pin(pins, &table->group[i], diag);
+    if (err == TIDE_OK)
+        err = slots_grow(pins);
+    if (err != TIDE_OK)
+        return err;
+    pins->first_series = table->group->first;
+    pins->series = table->group->count;
+    return TIDE_OK;
+}
+
+/* ---- Columns ---- */
+
+static enum tide_err slot_fill(struct tide__pins *pins, struct tide__column_slot *slot,
+                               uint32_t number, struct tide_diag *diag)
+{
+    struct tide__cached *page;
+    enum tide_err err = tide_mem_grow((void **)&pins->displaced, &pins->displaced_capacity,
+                                      pins->displaced_count + 1, sizeof(struct tide__cached *));
+
+    if (err == TIDE_OK)
+        err = tide__table_seek(&pins->columns, number, diag);
+    if (err == TIDE_OK)
+        err = load(pins, &tide__column_page_type, pins->columns.group->extent, &page, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (slot->page != NULL)
+        pins->displaced[pins->displaced_count++] = &slot->page->base;
+    pins->bytes += page->memory_bytes;
+    *slot = (struct tide__column_slot){(struct tide__column_page *)page, number};
+    return TIDE_OK;
+}
+
+enum tide_err tide__pins_column(struct tide__pins *pins, const struct tide__column *reference,
+                                const struct tide__column **out, struct tide_diag *diag)
+{
+    const uint32_t number = tide__column_page_of(reference->ref),
+                   index = (reference->ref - 1) % TIDE__PAGE_COLUMNS_MAX;
+    struct tide__column_slot *slot = &pins->slots[number & (pins->slot_count - 1)];
+
+    if (slot->page == NULL || slot->number != number) {
+        const enum tide_err err = slot_fill(pins, slot, number, diag);
+
+        if (err != TIDE_OK)
+            return err;
+    }
+    if (index >= slot->page->count || slot->page->columns[index].count != reference->count) {
+        tide_diag_set(diag, "block: a chunk refers to timestamps that the block does not have");
+        return TIDE_ERR_CORRUPT;
+    }
+    *out = &slot->page->columns[index];
+    return TIDE_OK;
+}

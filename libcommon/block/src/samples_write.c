@@ -1,0 +1,283 @@
+/* Cuts series into chunks, collects neighbouring series in a group, and divides each group into
+ * pages by time. A group ends when it has about one page for each time slice of an average series.
+ * So a short query reads one small page of each group, and a long one reads adjacent pages. */
+#include "samples_write_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/block/name.h"
+
+#include <stdlib.h>
+
+/* The usual size of a page before compression. A page ends within a slice only at PAGE_BYTES_MAX.
+ */
+#define PAGE_BYTES ((size_t)8 << 10)
+#define PAGE_BYTES_MAX ((size_t)64 << 10)
+/* What a chunk adds to the size besides its bytes. This also limits the memory of a parsed page. */
+#define CHUNK_OVERHEAD_BYTES 8u
+/* A group ends with the series that reaches one of these limits. */
+#define GROUP_BYTES_MAX ((size_t)2 << 20)
+#define GROUP_CHUNKS_MAX 32768u
+
+struct tide__samples_writer {
+    struct tide__writer *writer;
+    struct tide_block_info *info;
+    int64_t last_ms; /* Of the last series. */
+
+    /* The group. */
+    uint32_t first_series, series;
+    uint64_t slices; /* Sum over its series of the slices in which they have samples. */
+    struct tide__new_chunk *chunks;
+    size_t chunk_count, chunk_capacity;
+    struct tide_buf content;
+
+    struct tide__page_build build;
+    struct tide__columns_writer columns;
+    struct tide__table_writer table;
+};
+
+enum tide_err tide__samples_writer_new(struct tide__writer *writer, struct tide_block_info *info,
+                                       struct tide__samples_writer **out)
+{
+    struct tide__samples_writer *w = tide_mem_new(sizeof(*w));
+
+    if (w == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    w->writer = w->columns.writer = writer;
+    w->info = w->columns.info = info;
+    *out = w;
+    return TIDE_OK;
+}
+
+void tide__samples_writer_free(struct tide__samples_writer *w)
+{
+    if (w == NULL)
+        return;
+    tide_mem_free(w->chunks);
+    tide_buf_deinit(&w->content);
+    tide__page_build_deinit(&w->build);
+    tide__columns_writer_deinit(&w->columns);
+    tide__table_writer_deinit(&w->table);
+    tide_mem_free(w);
+}
+
+/* ---- Groups ---- */
+
+static size_t group_bytes(const struct tide__samples_writer *w)
+{
+    return w->content.len + w->chunk_count * CHUNK_OVERHEAD_BYTES;
+}
+
+static bool group_is_full(const struct tide__samples_writer *w)
+{
+    const uint64_t bytes = group_bytes(w);
+
+    return w->series > 0 && (bytes * w->series >= PAGE_BYTES * w->slices ||
+                             bytes >= GROUP_BYTES_MAX || w->chunk_count >= GROUP_CHUNKS_MAX);
+}
+
+/* The bytes of chunks lie in the order of series and time, so `at` stands for that order. */
+static int by_slice(const void *a, const void *b)
+{
+    const struct tide__new_chunk *x = a, *y = b;
+
+    if (x->slice != y->slice)
+        return x->slice < y->slice ? -1 : 1;
+    return x->at < y->at ? -1 : x->at > y->at;
+}
+
+static int by_series(const void *a, const void *b)
+{
+    const struct tide__new_chunk *x = a, *y = b;
+
+    return x->at < y->at ? -1 : x->at > y->at;
+}
+
+static bool are_far_apart(const struct tide__samples_writer *w, int64_t slice, int64_t later_slice)
+{
+    return (uint64_t)later_slice - (uint64_t)slice >
+           (uint64_t)((TIDE_BLOCK_FORTNIGHT_MS - 1) / w->info->slice_ms);
+}
+
+/* Writes chunks that are sorted by series as a page. */
+static enum tide_err page_write(struct tide__samples_writer *w,
+                                const struct tide__new_chunk *chunks, size_t count,
+                                struct tide_diag *diag)
+{
+    struct tide__table_entry entry = {
+        .first = w->first_series, .count = w->series, .min_ms = INT64_MAX, .max_ms = INT64_MIN};
+    enum tide_err err;
+
+    for (size_t i = 0; i < count; i++) {
+        entry.min_ms = chunks[i].min_ms < entry.min_ms ? chunks[i].min_ms : entry.min_ms;
+        entry.max_ms = chunks[i].max_ms > entry.max_ms ? chunks[i].max_ms : entry.max_ms;
+    }
+    err =
+        tide__page_encode(&w->build, &entry, chunks, count, w->content.ptr, &w->info->times_bytes);
+    if (err == TIDE_OK)
+        err = tide__writer_page(w->writer, tide_buf_view(&w->build.raw), &entry.extent, diag);
+    if (err != TIDE_OK)
+        return err;
+    w->info->pages++;
+    w->info->sample_bytes += entry.extent.bytes;
+    return tide__table_add(&w->table, w->writer, &entry, diag);
+}
+
+/* Returns the end of the page that begins with a chunk, if chunks are sorted by slice. *left is the
+ * size of the chunks that have no page yet. */
+static size_t page_end(const struct tide__samples_writer *w, size_t first, size_t *left)
+{
+    size_t end = first, bytes = 0;
+
+    do {
+        bytes += w->chunks[end++].len + CHUNK_OVERHEAD_BYTES;
+        if (end < w->chunk_count && w->chunks[end].slice != w->chunks[end - 1].slice &&
+            ((bytes >= PAGE_BYTES * 3 / 4 && *left - bytes >= PAGE_BYTES / 2) ||
+             are_far_apart(w, w->chunks[first].slice, w->chunks[end].slice)))
+            break;
+    } while (end < w->chunk_count && bytes < PAGE_BYTES_MAX);
+    *left -= bytes;
+    return end;
+}
+
+/* Returns whether the group is a single page, which saves sorting it. */
+static bool is_one_page(const struct tide__samples_writer *w)
+{
+    int64_t first = INT64_MAX, last = INT64_MIN;
+
+    for (size_t i = 0; i < w->chunk_count; i++) {
+        first = w->chunks[i].slice < first ? w->chunks[i].slice : first;
+        last = w->chunks[i].slice > last ? w->chunks[i].slice : last;
+    }
+    return group_bytes(w) < (first == last ? PAGE_BYTES_MAX : PAGE_BYTES * 5 / 4) &&
+           !are_far_apart(w, first, last);
+}
+
+static enum tide_err pages_write(struct tide__samples_writer *w, struct tide_diag *diag)
+{
+    size_t left = group_bytes(w);
+    enum tide_err err = TIDE_OK;
+
+    if (is_one_page(w))
+        return page_write(w, w->chunks, w->chunk_count, diag);
+    qsort(w->chunks, w->chunk_count, sizeof(*w->chunks), by_slice);
+    for (size_t first = 0, end; err == TIDE_OK && first < w->chunk_count; first = end) {
+        end = page_end(w, first, &left);
+        if (w->chunks[first].slice != w->chunks[end - 1].slice)
+            qsort(w->chunks + first, end - first, sizeof(*w->chunks), by_series);
+        err = page_write(w, w->chunks + first, end - first, diag);
+    }
+    return err;
+}
+
+static enum tide_err group_write(struct tide__samples_writer *w, struct tide_diag *diag)
+{
+    const enum tide_err err = pages_write(w, diag);
+
+    w->info->values_bytes += w->content.len;
+    w->first_series += w->series;
+    w->series = 0;
+    w->slices = w->chunk_count = w->content.len = 0;
+    return err;
+}
+
+/* ---- Chunks ---- */
+
+static bool is_histogram(const struct tide_series_samples *s, size_t i)
+{
+    return s->histograms != NULL && s->histograms[i] != NULL;
+}
+
+/* Describes the chunk that begins with a sample: one time slice, one kind, rising timestamps, at
+ * most TIDE_VALUES_MAX. */
+static void chunk_cut(const struct tide_series_samples *s, size_t first, int64_t slice_ms,
+                      struct tide__new_chunk *chunk)
+{
+    const int64_t *times_ms = s->times_ms + first;
+    const size_t most = s->count - first < TIDE_VALUES_MAX ? s->count - first : TIDE_VALUES_MAX;
+    const int64_t rest_ms = times_ms[0] % slice_ms;
+    const uint64_t room_ms = (uint64_t)(rest_ms < 0 ? -rest_ms : slice_ms - rest_ms);
+    const bool histograms = is_histogram(s, first);
+    uint64_t step_ms = 1, other = 0;
+    size_t n = 1;
+
+    for (; n < most && times_ms[n] > times_ms[n - 1] &&
+           (uint64_t)times_ms[n] - (uint64_t)times_ms[0] < room_ms &&
+           is_histogram(s, first + n) == histograms;
+         n++) {
+        const uint64_t distance_ms = (uint64_t)times_ms[n] - (uint64_t)times_ms[n - 1];
+
+        step_ms = n == 1 ? distance_ms : step_ms;
+        other |= distance_ms ^ step_ms;
+    }
+    *chunk = (struct tide__new_chunk){.slice = times_ms[0] / slice_ms - (rest_ms < 0),
+                                      .min_ms = times_ms[0],
+                                      .max_ms = times_ms[n - 1],
+                                      .step_ms = other == 0 ? step_ms : 0,
+                                      .count = (uint16_t)n};
+}
+
+static void chunk_count(struct tide__samples_writer *w, const struct tide__new_chunk *chunk)
+{
+    struct tide_block_info *info = w->info;
+
+    w->slices +=
+        w->chunk_count == 0 || chunk[-1].series != chunk->series || chunk[-1].slice != chunk->slice;
+    w->chunk_count++;
+    w->last_ms = chunk->max_ms;
+    info->chunks++;
+    info->samples += chunk->count;
+    info->histograms += (chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0 ? chunk->count : 0;
+    info->min_ms = chunk->min_ms < info->min_ms ? chunk->min_ms : info->min_ms;
+    info->max_ms = chunk->max_ms > info->max_ms ? chunk->max_ms : info->max_ms;
+}
+
+/* Adds the chunk that begins with sample *first, and advances *first. */
+static enum tide_err chunk_add(struct tide__samples_writer *w, const struct tide_series_samples *s,
+                               size_t *first, struct tide_diag *diag)
+{
+    struct tide__new_chunk *chunk;
+    enum tide_err err = tide_mem_grow((void **)&w->chunks, &w->chunk_capacity, w->chunk_count + 1,
+                                      sizeof(*w->chunks));
+
+    if (err != TIDE_OK)
+        return err;
+    chunk = &w->chunks[w->chunk_count];
+    chunk_cut(s, *first, w->info->slice_ms, chunk);
+    chunk->series = w->series - 1;
+    chunk->at = w->content.len;
+    err = tide__chunk_encode(s, *first, chunk->count, &w->content, &chunk->kind);
+    chunk->len = (uint32_t)(w->content.len - chunk->at);
+    if (err == TIDE_OK && chunk->step_ms == 0 && !is_histogram(s, *first))
+        err = tide__columns_intern(&w->columns, chunk->slice, s->times_ms + *first, chunk->count,
+                                   &chunk->ref, diag);
+    chunk_count(w, chunk);
+    *first += chunk->count;
+    return err;
+}
+
+enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
+                                const struct tide_series_samples *s, struct tide_diag *diag)
+{
+    const bool is_new = series == w->first_series + w->series;
+    enum tide_err err = is_new && group_is_full(w) ? group_write(w, diag) : TIDE_OK;
+
+    w->series += is_new;
+    TIDE_ASSERT(s->count > 0 && series + 1 == w->first_series + w->series);
+    for (size_t i = 0; err == TIDE_OK && i < s->count;) {
+        if ((i > 0 || !is_new) && s->times_ms[i] <= w->last_ms)
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "block: timestamps do not rise");
+        err = chunk_add(w, s, &i, diag);
+    }
+    return err;
+}
+
+enum tide_err tide__samples_finish(struct tide__samples_writer *w, struct tide__roots *roots,
+                                   struct tide_diag *diag)
+{
+    enum tide_err err = w->chunk_count > 0 ? group_write(w, diag) : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide__columns_finish(&w->columns, &roots->columns, diag);
+    return err == TIDE_OK ? tide__table_finish(&w->table, w->writer, &roots->samples, diag) : err;
+}
