@@ -1,8 +1,6 @@
 /* The blocks on the disk of this node. */
 #include "blocks_private.h"
 
-#include "blocks_ahead_private.h"
-
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
@@ -31,10 +29,7 @@ enum tide_err tide_remote_blocks_new(const struct tide_remote_blocks_options *op
     if (blocks == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&blocks->doubt_lock, NULL);
-    blocks->ahead = tide__blocks_ahead_new();
-    if (blocks->ahead == NULL)
-        err = TIDE_ERR_NO_MEMORY;
-    if (err == TIDE_OK && options->folder != NULL)
+    if (options->folder != NULL)
         err = tide_objects_open(&folder, &blocks->folder, diag);
     if (err != TIDE_OK) {
         tide_remote_blocks_free(blocks);
@@ -56,7 +51,6 @@ void tide_remote_blocks_free(struct tide_remote_blocks *blocks)
     if (blocks == NULL)
         return;
     tide__blocks_service_free(blocks->service);
-    tide__blocks_ahead_free(blocks->ahead);
     tide_objects_close(blocks->folder);
     pthread_mutex_destroy(&blocks->doubt_lock);
     tide_mem_free(blocks);

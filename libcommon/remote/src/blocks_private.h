@@ -19,7 +19,6 @@
 #define TIDE__BLOCKS_DOUBT "/tide.Blocks/Doubt"
 #define TIDE__BLOCKS_LIST "/tide.Blocks/List"
 
-struct tide__blocks_ahead;
 struct tide__blocks_service;
 
 struct tide_remote_blocks {
@@ -37,8 +36,6 @@ struct tide_remote_blocks {
     atomic_bool canceled;        /* Calls of the store end now. */
     struct tide_objects *folder; /* NULL: this process is no ingester. */
     struct tide__blocks_service *service;
-    struct tide__blocks_ahead *ahead;
-    atomic_uint_fast64_t objects; /* Objects that were opened. Relaxed: it only numbers them. */
     /* Until when a node is suspected not to answer, by its number modulo the length; monotonic.
      * Relaxed: it only affects in which order nodes are asked. */
     _Atomic int64_t suspect_ms[TIDE__BLOCKS_SUSPECTS];

@@ -384,7 +384,8 @@ static enum tide_err list_blocks(struct tide_remote_blocks *blocks, const void *
 /* ---- Calls ---- */
 
 static const struct method methods[] = {
-    {TIDE__BLOCKS_READ, &blocks__read__descriptor, 64, READERS, read_range},
+    /* Each process that reads may have TIDE_THREAD_IO_MAX calls under way. */
+    {TIDE__BLOCKS_READ, &blocks__read__descriptor, 512, READERS, read_range},
     {TIDE__BLOCKS_DOUBT, &blocks__doubt__descriptor, 64, READERS, doubt_block},
     {TIDE__BLOCKS_LIST, &blocks__list__descriptor, 64, READERS, list_blocks},
     {TIDE__BLOCKS_WRITE, &blocks__write__descriptor, 32, WRITERS, write_piece},

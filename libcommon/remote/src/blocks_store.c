@@ -2,13 +2,14 @@
 #include "blocks_private.h"
 
 #include "blocks.pb-c.h"
-#include "blocks_ahead_private.h"
 #include "blocks_calls_private.h"
 #include "fetch_wire_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/waiter.h"
 #include "tide/block/name.h"
 #include "tide/proto/proto.h"
 
@@ -21,6 +22,8 @@
 #define LAST_TIMEOUT_MS 15000
 /* Nodes are asked again after this pause, so that a node that is back can be connected to. */
 #define RETRY_PAUSE_MS 100
+/* A node that refuses a read because it has too many is asked this often. */
+#define BUSY_PASSES_MAX 20
 #define LIST_TIMEOUT_MS 30000
 
 TIDE_COUNTER(passed_over, "tide_remote_blocks_passed_over_total", "",
@@ -96,7 +99,7 @@ static enum tide_err nodes_find(struct tide_remote_blocks *blocks, const char *n
 }
 
 /* Calls a node and waits for its answer, which the caller frees. Takes over the bytes of request.
- */
+ * The thread's waiter may end the wait; this says nothing about the node. */
 static enum tide_err ask(struct tide_remote_blocks *blocks, const struct node *node,
                          const char *method, struct tide_buf *request, int64_t timeout_ms,
                          struct tide_buf *out, struct tide_diag *diag)
@@ -112,7 +115,11 @@ static enum tide_err ask(struct tide_remote_blocks *blocks, const struct node *n
         return TIDE_ERR_NO_MEMORY;
     }
     tide__calls_begin(calls, 0, channel, method, request, timeout_ms);
-    err = tide__calls_next(calls, INT64_MAX, &blocks->canceled, &slot, &answer);
+    do
+        err = tide__calls_next(calls,
+                               tide_waiter_deadline(tide_clock_mono_ms() + TIDE_WAITER_POLL_MS),
+                               &blocks->canceled, &slot, &answer);
+    while (err == TIDE_ERR_TIMEOUT && tide_waiter_check(false) == TIDE_OK);
     tide__calls_free(calls);
     if (err != TIDE_OK)
         return err;
@@ -205,7 +212,7 @@ static enum tide_err read_anywhere(struct tide_remote_blocks *blocks, struct ori
     struct tide_diag why = {{0}};
     struct nodes nodes;
     enum tide_err err = nodes_find(blocks, range->name, &nodes, diag);
-    bool all_lack = err == TIDE_OK;
+    bool all_lack = err == TIDE_OK, busy = false;
 
     if (err != TIDE_OK)
         return err;
@@ -217,12 +224,13 @@ static enum tide_err read_anywhere(struct tide_remote_blocks *blocks, struct ori
     }
     if (nodes.count > 1)
         qsort(nodes.list, nodes.count, sizeof(nodes.list[0]), by_rank);
-    for (int pass = 0; pass < 2 && nodes.count > 0; pass++) {
+    for (int pass = 0; (pass < 2 || (busy && pass < BUSY_PASSES_MAX)) && nodes.count > 0; pass++) {
         const uint32_t count = nodes.count;
 
         if (pass > 0)
             nanosleep(&pause, NULL);
         nodes.count = 0;
+        busy = false;
         for (uint32_t i = 0; i < count; i++) {
             const struct node node = nodes.list[i];
 
@@ -241,6 +249,10 @@ static enum tide_err read_anywhere(struct tide_remote_blocks *blocks, struct ori
                 return err;
             if (err == TIDE_ERR_NOT_FOUND)
                 continue;
+            busy = busy || err == TIDE_ERR_LIMIT;
+            err = tide_waiter_check(false);
+            if (err != TIDE_OK)
+                return err;
             tide_metric_add(&passed_over, 1);
             all_lack = false;
             nodes.list[nodes.count++] = node;
@@ -255,35 +267,12 @@ static enum tide_err read_anywhere(struct tide_remote_blocks *blocks, struct ori
 /* An open object. */
 struct object {
     struct tide_remote_blocks *blocks;
-    uint64_t id;             /* For ranges that were read ahead. */
     struct tide_blob own;    /* On the disk of this node; read is NULL if it is not there. */
     atomic_bool own_damaged; /* Relaxed. */
     struct origin origin;    /* Where else it is read. */
     _Atomic uint64_t size;   /* Relaxed. It only changes if a copy has a wrong size. */
     char name[];
 };
-
-/* Reads a range from another node, and more behind it if the object is read in order. */
-static enum tide_err read_with_more(struct object *object, uint64_t offset, size_t len,
-                                    struct tide_buf *out, struct tide_diag *diag)
-{
-    struct tide__blocks_ahead *ahead = object->blocks->ahead;
-    const uint64_t left = atomic_load_explicit(&object->size, memory_order_relaxed) - offset;
-    struct range range = {.name = object->name, .offset = offset};
-    struct tide_buf bytes = {0};
-    enum tide_err err;
-
-    if (tide__blocks_ahead_get(ahead, object->id, offset, len, out, &last_node, &range.len))
-        return tide_buf_ok(out);
-    range.len = range.len < left ? range.len : (size_t)left;
-    err = read_anywhere(object->blocks, &object->origin, &range, &bytes, diag);
-    if (err == TIDE_OK) {
-        tide_buf_add(out, bytes.ptr, len);
-        tide__blocks_ahead_put(ahead, object->id, offset, len, last_node, &bytes);
-    }
-    tide_buf_deinit(&bytes);
-    return err == TIDE_OK ? tide_buf_ok(out) : err;
-}
 
 static enum tide_err object_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
                                  struct tide_diag *diag)
@@ -306,8 +295,6 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
             return err == TIDE_OK ? err : tide_diag_err(diag, err, "%s", why.text);
         out->len = before; /* The disk fails, or the copy has moved: read it elsewhere. */
     }
-    if (len > 0 && len <= TIDE__BLOCKS_AHEAD_BYTES)
-        return read_with_more(object, offset, len, out, diag);
     /* Reserved at once, so that the buffer does not double while data arrives. */
     if (tide_buf_reserve(out, len) == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -341,7 +328,6 @@ static bool object_doubt(void *context, uint64_t *size)
     uint64_t damaged;
 
     tide_metric_add(&damaged_reads, 1);
-    tide__blocks_ahead_drop(object->blocks->ahead, object->id);
     if (last_node != 0) {
         damaged = atomic_fetch_or_explicit(&object->origin.damaged, bit_of(last_node),
                                            memory_order_relaxed);
@@ -375,7 +361,6 @@ static void object_close(void *context)
 {
     struct object *object = context;
 
-    tide__blocks_ahead_drop(object->blocks->ahead, object->id);
     tide_blob_close(&object->own);
     tide_mem_free(object);
 }
@@ -391,7 +376,6 @@ static enum tide_err blocks_get(struct tide_objects *store, const char *name, st
     if (object == NULL)
         return TIDE_ERR_NO_MEMORY;
     object->blocks = blocks;
-    object->id = atomic_fetch_add_explicit(&blocks->objects, 1, memory_order_relaxed) + 1;
     memcpy(object->name, name, strlen(name) + 1);
     if (blocks->folder != NULL)
         err = tide_objects_get(blocks->folder, name, &object->own, NULL);
@@ -412,7 +396,8 @@ static enum tide_err blocks_get(struct tide_objects *store, const char *name, st
                               .doubt = object_doubt,
                               .gone = object_gone,
                               .close = object_close,
-                              .name = object->name};
+                              .name = object->name,
+                              .remote = object->own.read == NULL};
     return TIDE_OK;
 }
 
@@ -598,7 +583,7 @@ static void blocks_close(struct tide_objects *store)
     (void)store;
 }
 
-static bool blocks_own(struct tide_objects *store)
+static bool always(struct tide_objects *store)
 {
     (void)store;
     return true;
@@ -610,4 +595,5 @@ const struct tide_objects_kind tide__blocks_kind = {.put = tide__blocks_put,
                                                     .list = blocks_list,
                                                     .cancel = blocks_cancel,
                                                     .close = blocks_close,
-                                                    .own = blocks_own};
+                                                    .own = always,
+                                                    .remote = always};
