@@ -1,4 +1,4 @@
-#include "tide/base/slice.h"
+#include "tide/base/arena.h"
 
 #include "mem_private.h"
 
@@ -117,6 +117,29 @@ void tide_arena_reuse(struct tide_arena *arena)
         tide_mem_free(chunk);
     }
     use_again(arena, newest);
+}
+
+const void *tide_arena_mark(const struct tide_arena *arena)
+{
+    return arena->at;
+}
+
+void tide_arena_rewind(struct tide_arena *arena, const void *mark)
+{
+    arena->at = arena->end = NULL;
+    while (arena->chunks != NULL) {
+        struct chunk *chunk = arena->chunks;
+        const uintptr_t offset = (uintptr_t)mark - (uintptr_t)chunk;
+
+        if (offset >= sizeof(*chunk) && offset <= chunk->bytes) {
+            arena->at = (uint8_t *)chunk + offset;
+            arena->end = (uint8_t *)chunk + chunk->bytes;
+            return;
+        }
+        arena->chunks = chunk->next;
+        arena->bytes -= chunk->bytes;
+        tide_mem_free(chunk);
+    }
 }
 
 void *tide_arena_alloc(struct tide_arena *arena, size_t bytes)

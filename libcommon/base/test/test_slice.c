@@ -6,6 +6,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 
+#include "tide/base/arena.h"
 #include "tide/base/mem.h"
 #include "tide/base/slice.h"
 
@@ -287,6 +288,26 @@ static void test_buf__keeps_what_stood_before_a_failed_append(void **state)
 
 /* ---- Arena ---- */
 
+static void test_arena__rewinds_to_a_mark(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+
+    (void)state;
+    /* Marks at every place of the first two chunks, their ends included. */
+    for (size_t i = 0; i < 7000; i++) {
+        const void *mark = tide_arena_mark(arena);
+        const size_t bytes = tide_arena_bytes(arena);
+
+        assert_non_null(tide_arena_alloc(arena, 16));
+        assert_non_null(tide_arena_alloc(arena, i % 2 == 0 ? 100 : 100000));
+        tide_arena_rewind(arena, mark);
+        assert_int_equal(tide_arena_bytes(arena), bytes);
+        assert_ptr_equal(tide_arena_mark(arena), mark);
+        assert_non_null(tide_arena_new_array(arena, 1, 16));
+    }
+    tide_arena_free(arena);
+}
+
 static void test_arena__memory_is_apart_aligned_and_stays(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -412,6 +433,7 @@ int main(void)
         cmocka_unit_test(test_get__refuses_what_is_too_large),
         cmocka_unit_test(test_buf__printf_grows_as_needed),
         cmocka_unit_test(test_buf__an_impossible_size_fails),
+        cmocka_unit_test(test_arena__rewinds_to_a_mark),
         cmocka_unit_test(test_arena__memory_is_apart_aligned_and_stays),
         cmocka_unit_test(test_arena__never_holds_more_than_its_bound),
         cmocka_unit_test(test_arena__reuse_keeps_the_newest_chunk),

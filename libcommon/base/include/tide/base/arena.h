@@ -1,0 +1,13 @@
+/* Frees what an arena (slice.h) has allocated since an earlier time. */
+#ifndef TIDE_BASE_ARENA_H
+#define TIDE_BASE_ARENA_H
+
+#include "tide/base/slice.h"
+
+/* Returns a mark of the arena's present state. It is valid until the arena is reset or rewound to
+ * an earlier mark. NULL is the mark of an arena that has allocated nothing. */
+const void *tide_arena_mark(const struct tide_arena *arena);
+/* Frees everything that was allocated after the mark was taken. */
+void tide_arena_rewind(struct tide_arena *arena, const void *mark);
+
+#endif
