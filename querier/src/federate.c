@@ -142,7 +142,8 @@ static enum tide_err read_set(struct list *items, struct tide_series_set *set, i
                               int64_t end_ms)
 {
     struct tide_batch batch = {.arena = tide_arena_new(items->call->limits.memory_bytes_max),
-                               .diag = &items->call->diag};
+                               .diag = &items->call->diag,
+                               .keeps = true};
     enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t at = 0; err == TIDE_OK && at < set->count; at += READ_SERIES) {
@@ -152,6 +153,7 @@ static enum tide_err read_set(struct list *items, struct tide_series_set *set, i
         for (size_t i = 0; err == TIDE_OK && i < count; i++)
             err = add_latest(items, set, at + i, &batch.series[i]);
     }
+    tide_batch_end(&batch);
     tide_arena_free(batch.arena);
     return err;
 }
@@ -164,6 +166,7 @@ static enum tide_err gather(struct list *items, struct tide_select *select)
     enum tide_err err;
 
     select->present = false;
+    select->any_order = true; /* The answer is sorted later. */
     err = source->select(source->context, select, &call->limits, &set, &call->diag);
     if (err != TIDE_OK)
         return err;

@@ -1,13 +1,11 @@
 /* Remote read: answers with series and their samples, as another Prometheus asks for them. Series
  * are in the order of their labels, which its readers rely on. */
-#include "querier_private.h"
+#include "series_list_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/model/remote_read.h"
 #include "tide/model/write_encode.h"
 #include "tide/model/write_request.h"
-
-#include <stdlib.h>
 
 /* Largest request: it has only matchers. */
 #define REQUEST_BYTES_MAX (4u << 20)
@@ -26,38 +24,6 @@ struct reading {
     uint64_t out_charged;   /* Charged for result and out. */
     bool streaming;         /* The answer has begun. */
 };
-
-struct entry {
-    struct tide_labels labels;
-    size_t index;
-};
-
-static int compare_entries(const void *a, const void *b)
-{
-    return tide_labels_cmp(((const struct entry *)a)->labels, ((const struct entry *)b)->labels);
-}
-
-/* Sorts the series of a set by their labels. The result is in the call's arena. */
-static enum tide_err sort_series(struct call *call, struct tide_series_set *set, struct entry **out)
-{
-    struct entry *entries = tide_arena_new_array(call->arena, set->count + 1, sizeof(*entries));
-    enum tide_err err = entries == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        entries[i].index = i;
-        err = set->ops->labels(set, i, call->arena, &entries[i].labels);
-        if (err == TIDE_OK && i % 1024 == 0)
-            err = tide_query_check(&call->limits);
-        if (err == TIDE_OK && i % 64 == 0)
-            err = tide__call_charge(call);
-    }
-    if (err == TIDE_ERR_NO_MEMORY)
-        err = tide__call_over_memory(call);
-    if (entries != NULL && set->count > 0 && err == TIDE_OK)
-        qsort(entries, set->count, sizeof(*entries), compare_entries);
-    *out = entries;
-    return err;
-}
 
 /* Changes a charge to the bytes that are held now. */
 static enum tide_err recharge(struct call *call, uint64_t bytes, uint64_t *charged)
@@ -181,21 +147,39 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
     return err;
 }
 
-static enum tide_err read_series(struct reading *r, struct tide_series_set *set, size_t query)
+/* Adds series i of a sorted list to the answer. */
+static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
+                              struct series_list *list, size_t i, size_t query)
 {
     const struct tide_read_query *asked = &r->request.queries[query];
-    struct entry *entries = NULL;
-    enum tide_err err = sort_series(r->call, set, &entries);
+    struct tide_labels labels;
+    enum tide_err err = set->ops->read(set, tide__series_list_origin(list, i), 1, asked->start_ms,
+                                       asked->end_ms, &r->batch);
 
-    for (size_t i = 0; err == TIDE_OK && entries != NULL && i < set->count; i++) {
-        err = set->ops->read(set, entries[i].index, 1, asked->start_ms, asked->end_ms, &r->batch);
-        if (err == TIDE_OK)
-            err = recharge(r->call, tide_arena_bytes(r->batch.arena), &r->batch_charged);
-        if (err != TIDE_OK || r->batch.series[0].count == 0)
-            continue;
-        err = r->request.streamed ? add_frames(r, entries[i].labels, &r->batch.series[0], query)
-                                  : add_samples(r, entries[i].labels, &r->batch.series[0]);
-    }
+    if (err == TIDE_OK)
+        err = recharge(r->call, tide_arena_bytes(r->batch.arena), &r->batch_charged);
+    if (err != TIDE_OK || r->batch.series[0].count == 0)
+        return err;
+    err = tide__series_list_get(list, i, &labels);
+    if (err != TIDE_OK)
+        return err;
+    return r->request.streamed ? add_frames(r, labels, &r->batch.series[0], query)
+                               : add_samples(r, labels, &r->batch.series[0]);
+}
+
+/* Adds the series of a set in the order of their labels. Blocks have a similar order, so
+ * consecutive reads mostly find their pages at hand. */
+static enum tide_err read_series(struct reading *r, struct tide_series_set *set, size_t query)
+{
+    struct series_list list = {.call = r->call};
+    enum tide_err err = tide__series_list_add(&list, set, 0);
+
+    if (err == TIDE_OK)
+        err = tide__series_list_sort(&list);
+    for (size_t i = 0; err == TIDE_OK && i < list.count; i++)
+        err = read_one(r, set, &list, i, query);
+    tide_batch_end(&r->batch);
+    tide__series_list_deinit(&list);
     return err;
 }
 
@@ -208,7 +192,8 @@ static enum tide_err read_query(struct reading *r, size_t query)
                                        .matchers = asked->matchers,
                                        .matcher_count = asked->matcher_count,
                                        .mint_ms = asked->start_ms,
-                                       .maxt_ms = asked->end_ms};
+                                       .maxt_ms = asked->end_ms,
+                                       .any_order = true};
     struct tide_series_set *set;
     enum tide_err err = TIDE_OK;
 
@@ -297,7 +282,7 @@ void tide__handle_read(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
     struct call call;
-    struct reading r = {.call = &call};
+    struct reading r = {.call = &call, .batch.keeps = true};
     enum tide_err err;
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)

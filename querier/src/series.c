@@ -2,11 +2,6 @@
  * that they select together. */
 #include "series_list_private.h"
 
-#include "tide/base/mem.h"
-
-/* The deadline is checked after this many series. */
-#define CHECK_EVERY 1024u
-
 static const struct tide_slice truncated = {(const uint8_t *)"results truncated due to limit", 30};
 
 enum tide_err tide__selection_begin(struct call *call, size_t *at, int64_t start_ms, int64_t end_ms,
@@ -50,33 +45,20 @@ void tide__selection_end(struct selection *selection)
 
 /* Adds the series of a selection. Copies their labels, because the set is freed before the answer
  * is written. */
-static enum tide_err gather_series(struct series_list *series, const struct tide_select *select)
+static enum tide_err gather_series(struct series_list *series, const struct tide_select *select,
+                                   uint64_t limit)
 {
     struct call *call = series->call;
     const struct tide_source *source = call->querier->options.source;
-    struct tide_arena *arena = tide_arena_new(call->limits.memory_bytes_max);
     struct tide_series_set *set;
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    enum tide_err err = source->select(source->context, select, &call->limits, &set, &call->diag);
 
-    if (arena != NULL)
-        err = source->select(source->context, select, &call->limits, &set, &call->diag);
-    if (err != TIDE_OK) {
-        tide_arena_free(arena);
+    if (err != TIDE_OK)
         return err;
-    }
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        struct tide_labels labels;
-
-        if (i % CHECK_EVERY == 0)
-            err = tide_query_check(&call->limits);
-        tide_arena_reset(arena);
-        if (err == TIDE_OK)
-            err = set->ops->labels(set, i, arena, &labels);
-        if (err == TIDE_OK)
-            err = tide__series_list_add(series, labels);
-    }
+    /* One more shows whether the answer is truncated. */
+    err =
+        tide__series_list_add(series, set, limit > 0 && limit < set->count ? (size_t)limit + 1 : 0);
     set->ops->free(set);
-    tide_arena_free(arena);
     return err;
 }
 
@@ -96,18 +78,19 @@ static void write_series(struct series_list *series, uint64_t limit)
 }
 
 /* Gathers the series of all selections. Returns TIDE_END when that went well. */
-static enum tide_err gather_all(int64_t start_ms, int64_t end_ms, struct series_list *series)
+static enum tide_err gather_all(int64_t start_ms, int64_t end_ms, uint64_t limit,
+                                struct series_list *series)
 {
     struct selection selection;
     enum tide_err err = TIDE_OK;
     size_t at = 0;
 
-    series->count = series->number_count = 0; /* A call may be evaluated again. */
+    tide__series_list_deinit(series); /* A call may be evaluated again. */
     while (err == TIDE_OK) {
         err = tide__selection_begin(series->call, &at, start_ms, end_ms, true, &selection);
         if (err == TIDE_OK) {
             selection.select.any_order = true; /* They are sorted by their labels. */
-            err = gather_series(series, &selection.select);
+            err = gather_series(series, &selection.select, limit);
             tide__selection_end(&selection);
         }
     }
@@ -131,11 +114,13 @@ void tide__handle_series(void *context, struct tide_http_exchange *x)
         err = tide__call_partial(&call);
     if (err == TIDE_OK) {
         do
-            err = gather_all(start_ms, end_ms, &series);
+            err = gather_all(start_ms, end_ms, limit, &series);
         while (tide__call_again(&call, &err));
     }
     if (err == TIDE_END)
         err = tide__series_list_sort(&series);
+    if (err == TIDE_OK)
+        err = tide__series_list_encode(&series);
     if (err == TIDE_OK)
         write_series(&series, limit);
     else

@@ -8,22 +8,35 @@
 /* Up to this number, series are sorted by insertion, because tide_sort_by_key() takes as long for a
  * few series as for some hundred. */
 #define FEW_SERIES 48u
+/* The deadline is checked after this many series. */
+#define CHECK_EVERY 1024u
+/* Finding the first series of a set saves memory only if they are at most this part of it. */
+#define FIRST_PART 16u
+
+struct ranked_pair {
+    struct tide_label pair;
+    uint32_t number;
+};
 
 /* ---- Adding ---- */
 
-/* Charges the growth of the table of pairs and of their JSON. */
-static enum tide_err charge_pairs(struct series_list *list)
+/* Charges the call for the memory of the list, and for `more` bytes. */
+static enum tide_err recharge(struct series_list *list, uint64_t more)
 {
     const struct tide_symbols *pairs = &list->pairs;
-    const uint64_t held = pairs->text.capacity + pairs->capacity * sizeof(*pairs->items) +
-                          pairs->slot_count * sizeof(*pairs->slots) + list->json.capacity;
+    const uint64_t held = more + pairs->text.capacity + pairs->capacity * sizeof(*pairs->items) +
+                          pairs->slot_count * sizeof(*pairs->slots) +
+                          list->number_capacity * sizeof(*list->numbers) +
+                          list->capacity * sizeof(*list->items) + list->json.capacity +
+                          (list->ranked == NULL ? 0 : pairs->count * sizeof(*list->ranked)) +
+                          (list->starts == NULL ? 0 : pairs->count * sizeof(*list->starts));
 
-    if (held == list->pairs_charged)
+    if (held == list->charged)
         return TIDE_OK;
-    if (tide_query_charge(&list->call->limits, (int64_t)(held - list->pairs_charged)) != TIDE_OK)
+    if (tide_query_charge(&list->call->limits, (int64_t)held - (int64_t)list->charged) != TIDE_OK)
         return tide__call_over_memory(list->call);
-    list->call->list_bytes += held - list->pairs_charged;
-    list->pairs_charged = held;
+    list->call->list_bytes += held - list->charged;
+    list->charged = held;
     return TIDE_OK;
 }
 
@@ -37,7 +50,7 @@ static enum tide_err add_pair(struct series_list *list, struct tide_label pair, 
     err = tide_buf_ok(&list->packed);
     if (err == TIDE_OK)
         err = tide_symbols_add(&list->pairs, tide_buf_view(&list->packed), number);
-    return err == TIDE_OK ? charge_pairs(list) : err;
+    return err;
 }
 
 static struct tide_label unpack(struct tide_slice packed)
@@ -65,91 +78,151 @@ static bool was_there(const struct series_list *list, size_t i, struct tide_labe
     return tide_slice_eq(known.value, pair.value) && tide_slice_eq(known.name, pair.name);
 }
 
-enum tide_err tide__series_list_add(struct series_list *list, struct tide_labels labels)
+static enum tide_err add_series(struct series_list *list, struct tide_labels labels, size_t origin)
 {
-    const size_t at = list->number_count;
+    const size_t at = list->number_count + 1;
     enum tide_err err = TIDE_OK;
 
-    if (labels.count >= UINT32_MAX - at) /* Positions have 32 bits. */
+    if (at + labels.count >= UINT32_MAX || origin > UINT32_MAX) /* Both have 32 bits. */
         return tide__call_over_memory(list->call);
-    err = tide__call_grow(list->call, (void **)&list->numbers, &list->number_capacity,
-                          at + 1 + labels.count, sizeof(*list->numbers));
+    err = tide_mem_grow((void **)&list->numbers, &list->number_capacity, at + 1 + labels.count,
+                        sizeof(*list->numbers));
     if (err == TIDE_OK)
-        err = tide__call_grow(list->call, (void **)&list->items, &list->capacity, list->count + 1,
-                              sizeof(*list->items));
+        err = tide_mem_grow((void **)&list->items, &list->capacity, list->count + 1,
+                            sizeof(*list->items));
     for (size_t i = 0; err == TIDE_OK && i < labels.count; i++)
         if (!was_there(list, i, labels.pairs[i], &list->numbers[at + 1 + i]))
             err = add_pair(list, labels.pairs[i], &list->numbers[at + 1 + i]);
     if (err != TIDE_OK)
         return err;
+    list->numbers[at - 1] = (uint32_t)origin;
     list->numbers[at] = (uint32_t)labels.count;
     list->number_count = at + 1 + labels.count;
     list->items[list->count++] = at;
     return TIDE_OK;
 }
 
-/* ---- Numbers in the order of the pairs ---- */
-
-struct ranked {
-    struct tide_label pair;
-    uint32_t number;
+/* The first series in the order of their labels among those that were offered. */
+struct first_series {
+    size_t limit;
+    struct candidate {
+        struct tide_labels labels;
+        size_t origin;
+    } * items; /* Room for twice the limit. */
+    size_t count;
+    bool has_bound;           /* items[limit - 1] is the last series that can be wanted. */
+    struct tide_arena *arena; /* The labels of the items. */
 };
+
+static int compare_candidates(const void *a, const void *b)
+{
+    return tide_labels_cmp(((const struct candidate *)a)->labels,
+                           ((const struct candidate *)b)->labels);
+}
+
+/* Keeps the first half of a full array. */
+static enum tide_err first_prune(struct first_series *first)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    qsort(first->items, first->count, sizeof(*first->items), compare_candidates);
+    for (size_t i = 0; err == TIDE_OK && i < first->limit; i++)
+        err = tide_labels_copy(arena, first->items[i].labels, &first->items[i].labels);
+    tide_arena_free(first->arena);
+    first->arena = arena;
+    first->count = first->limit;
+    first->has_bound = true;
+    return err;
+}
+
+static enum tide_err first_offer(struct first_series *first, struct tide_labels labels,
+                                 size_t origin)
+{
+    struct candidate *item = &first->items[first->count];
+    enum tide_err err;
+
+    if (first->has_bound && tide_labels_cmp(labels, first->items[first->limit - 1].labels) > 0)
+        return TIDE_OK;
+    item->origin = origin;
+    err = tide_labels_copy(first->arena, labels, &item->labels);
+    return err == TIDE_OK && ++first->count == 2 * first->limit ? first_prune(first) : err;
+}
+
+/* Adds all series of a set, or offers them to `first` if that has a limit. */
+static enum tide_err add_all(struct series_list *list, struct tide_series_set *set,
+                             struct first_series *first)
+{
+    const uint64_t items_bytes = 2 * first->limit * sizeof(*first->items);
+    struct tide_arena *arena = tide_arena_new(list->call->limits.memory_bytes_max);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        struct tide_labels labels;
+
+        if (i % CHECK_EVERY == 0)
+            err = tide_query_check(&list->call->limits);
+        tide_arena_reset(arena);
+        if (err == TIDE_OK)
+            err = set->ops->labels(set, i, arena, &labels);
+        if (err == TIDE_OK)
+            err = first->limit > 0 ? first_offer(first, labels, i) : add_series(list, labels, i);
+        if (err == TIDE_OK)
+            err =
+                recharge(list, first->limit > 0 ? items_bytes + tide_arena_bytes(first->arena) : 0);
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+enum tide_err tide__series_list_add(struct series_list *list, struct tide_series_set *set,
+                                    size_t limit)
+{
+    struct first_series first = {.limit = limit <= set->count / FIRST_PART ? limit : 0};
+    enum tide_err err = TIDE_OK;
+
+    if (first.limit > 0) {
+        first.items = tide_mem_alloc(2 * limit * sizeof(*first.items));
+        first.arena = tide_arena_new(0);
+        if (first.items == NULL || first.arena == NULL)
+            err = TIDE_ERR_NO_MEMORY;
+    }
+    if (err == TIDE_OK)
+        err = add_all(list, set, &first);
+    for (size_t i = 0; err == TIDE_OK && i < first.count; i++)
+        err = add_series(list, first.items[i].labels, first.items[i].origin);
+    tide_mem_free(first.items);
+    tide_arena_free(first.arena);
+    return err == TIDE_OK ? recharge(list, 0) : err;
+}
+
+/* ---- Numbers in the order of the pairs ---- */
 
 static int compare_pairs(const void *a, const void *b)
 {
-    const struct ranked *x = a, *y = b;
+    const struct ranked_pair *x = a, *y = b;
     const int order = tide_slice_cmp(x->pair.name, y->pair.name);
 
     return order != 0 ? order : tide_slice_cmp(x->pair.value, y->pair.value);
 }
 
-/* Writes the JSON of the pairs in their order, and sets ranks[] for each number. */
-static enum tide_err write_pairs(struct series_list *list, const struct ranked *ranked,
-                                 uint32_t *ranks)
+/* Numbers the pairs anew in their order. `ranks` has room for all. */
+static void rank_pairs(struct series_list *list, uint32_t *ranks)
 {
     const size_t count = list->pairs.count;
-    enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        struct tide_json json = tide_json(&list->json);
-
-        ranks[ranked[i].number] = (uint32_t)i;
-        list->starts[i] = list->json.len;
-        tide_buf_byte(&list->json, ',');
-        tide_json_string(&json, ranked[i].pair.name);
-        tide_buf_byte(&list->json, ':');
-        tide_json_string(&json, ranked[i].pair.value);
-        err = charge_pairs(list);
-    }
-    list->starts[count] = list->json.len;
-    return err == TIDE_OK ? tide_buf_ok(&list->json) : err;
-}
-
-/* Numbers the pairs anew in their order. */
-static enum tide_err rank_pairs(struct series_list *list)
-{
-    const size_t count = list->pairs.count;
-    struct ranked *ranked = tide_arena_new_array(list->call->arena, count, sizeof(*ranked));
-    uint32_t *ranks = tide_arena_new_array(list->call->arena, count, sizeof(*ranks));
-    enum tide_err err;
-
-    list->starts = tide_arena_new_array(list->call->arena, count + 1, sizeof(*list->starts));
-    if (ranked == NULL || ranks == NULL || list->starts == NULL)
-        return tide__call_over_memory(list->call);
-    err = tide__call_charge(list->call);
-    if (err != TIDE_OK)
-        return err;
     for (size_t i = 0; i < count; i++)
-        ranked[i] = (struct ranked){unpack(tide_symbols_text(&list->pairs, i)), (uint32_t)i};
-    qsort(ranked, count, sizeof(*ranked), compare_pairs);
-    err = write_pairs(list, ranked, ranks);
-    for (size_t at = 0; err == TIDE_OK && at < list->number_count;) {
-        const size_t end = at + 1 + list->numbers[at];
+        list->ranked[i] =
+            (struct ranked_pair){unpack(tide_symbols_text(&list->pairs, i)), (uint32_t)i};
+    qsort(list->ranked, count, sizeof(*list->ranked), compare_pairs);
+    for (size_t i = 0; i < count; i++)
+        ranks[list->ranked[i].number] = (uint32_t)i;
+    for (size_t i = 0; i < list->count; i++) {
+        uint32_t *numbers = &list->numbers[list->items[i]];
 
-        for (at++; at < end; at++)
-            list->numbers[at] = ranks[list->numbers[at]];
+        for (uint32_t k = 1; k <= numbers[0]; k++)
+            numbers[k] = ranks[numbers[k]];
     }
-    return err;
 }
 
 /* ---- Sorting the series ---- */
@@ -210,22 +283,69 @@ static void sort_from(const struct series_list *list, uint64_t *items, uint64_t 
 
 enum tide_err tide__series_list_sort(struct series_list *list)
 {
-    uint64_t *spare = tide_arena_new_array(list->call->arena, list->count, sizeof(*spare));
+    const size_t pairs = list->pairs.count;
+    const size_t spare_bytes = (list->count > pairs ? list->count : pairs) * sizeof(uint64_t);
+    void *spare;
     size_t kept = 0;
-    enum tide_err err = spare == NULL ? tide__call_over_memory(list->call) : rank_pairs(list);
+    const enum tide_err err = recharge(list, spare_bytes + pairs * sizeof(*list->ranked));
 
     if (err != TIDE_OK)
         return err;
+    list->ranked = tide_mem_alloc(pairs * sizeof(*list->ranked));
+    spare = list->ranked == NULL ? NULL : tide_mem_alloc(spare_bytes);
+    if (spare == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    rank_pairs(list, spare);
     sort_from(list, list->items, spare, list->count, 0);
+    tide_mem_free(spare);
     for (size_t i = 0; i < list->count; i++)
         if (kept == 0 || compare_from(numbers_of(list, list->items[kept - 1]),
                                       numbers_of(list, list->items[i]), 0) != 0)
             list->items[kept++] = list->items[i];
     list->count = kept;
-    return TIDE_OK;
+    return recharge(list, 0);
 }
 
 /* ---- The answer ---- */
+
+size_t tide__series_list_origin(const struct series_list *list, size_t i)
+{
+    return numbers_of(list, list->items[i])[-1];
+}
+
+enum tide_err tide__series_list_get(struct series_list *list, size_t i, struct tide_labels *out)
+{
+    const uint32_t *numbers = numbers_of(list, list->items[i]);
+    const enum tide_err err = tide_mem_grow((void **)&list->labels, &list->label_capacity,
+                                            numbers[0], sizeof(*list->labels));
+
+    for (uint32_t k = 0; err == TIDE_OK && k < numbers[0]; k++)
+        list->labels[k] = list->ranked[numbers[1 + k]].pair;
+    *out = (struct tide_labels){list->labels, numbers[0]};
+    return err;
+}
+
+enum tide_err tide__series_list_encode(struct series_list *list)
+{
+    const size_t count = list->pairs.count;
+    enum tide_err err = TIDE_OK;
+
+    list->starts = tide_mem_array(count + 1, sizeof(*list->starts));
+    if (list->starts == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        struct tide_json json = tide_json(&list->json);
+
+        list->starts[i] = list->json.len;
+        tide_buf_byte(&list->json, ',');
+        tide_json_string(&json, list->ranked[i].pair.name);
+        tide_buf_byte(&list->json, ':');
+        tide_json_string(&json, list->ranked[i].pair.value);
+        err = recharge(list, 0);
+    }
+    list->starts[count] = list->json.len;
+    return err == TIDE_OK ? tide_buf_ok(&list->json) : err;
+}
 
 void tide__series_list_write(const struct series_list *list, size_t i, struct tide_json *json)
 {
@@ -249,5 +369,9 @@ void tide__series_list_deinit(struct series_list *list)
     tide_mem_free(list->items);
     tide_buf_deinit(&list->packed);
     tide_buf_deinit(&list->json);
-    *list = (struct series_list){.call = list->call};
+    tide_mem_free(list->ranked);
+    tide_mem_free(list->labels);
+    tide_mem_free(list->starts);
+    *list = (struct series_list){.call = list->call, .charged = list->charged};
+    (void)!recharge(list, 0); /* Giving back cannot fail. */
 }

@@ -44,6 +44,29 @@ static int compare(const void *a, const void *b)
     return tide_labels_cmp(*(const struct tide_labels *)a, *(const struct tide_labels *)b);
 }
 
+struct array_set {
+    struct tide_series_set base;
+    const struct tide_labels *labels;
+};
+
+static enum tide_err array_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
+                                  struct tide_labels *out)
+{
+    return tide_labels_copy(arena, ((struct array_set *)set)->labels[i], out);
+}
+
+/* Adds the series to an empty list, and sorts it. */
+static void fill(struct series_list *list, const struct tide_labels *labels, size_t count,
+                 size_t limit)
+{
+    static const struct tide_series_set_ops ops = {.labels = array_labels};
+    struct array_set set = {{&ops, count}, labels};
+
+    assert_int_equal(tide__series_list_add(list, &set.base, limit), TIDE_OK);
+    assert_int_equal(tide__series_list_sort(list), TIDE_OK);
+    assert_int_equal(tide__series_list_encode(list), TIDE_OK);
+}
+
 static void test_series_list__sorts_like_labels(void **state)
 {
     struct call call = {.arena = tide_arena_new(0)};
@@ -56,11 +79,15 @@ static void test_series_list__sorts_like_labels(void **state)
 
     (void)state;
     assert_non_null(call.arena);
-    for (size_t i = 0; i < SERIES; i++) {
+    for (size_t i = 0; i < SERIES; i++)
         sets[i] = random_labels(call.arena, &seed);
-        assert_int_equal(tide__series_list_add(&list, sets[i]), TIDE_OK);
+    fill(&list, sets, SERIES, 0);
+    for (size_t i = 0; i < list.count; i++) {
+        struct tide_labels labels;
+
+        assert_int_equal(tide__series_list_get(&list, i, &labels), TIDE_OK);
+        assert_true(tide_labels_eq(labels, sets[tide__series_list_origin(&list, i)]));
     }
-    assert_int_equal(tide__series_list_sort(&list), TIDE_OK);
     qsort(sets, SERIES, sizeof(sets[0]), compare);
     tide_json_array_begin(&plain);
     for (size_t i = 0; i < SERIES; i++)
@@ -80,6 +107,32 @@ static void test_series_list__sorts_like_labels(void **state)
     tide_arena_free(call.arena);
 }
 
+static void test_series_list__with_a_limit_holds_only_the_first_series(void **state)
+{
+    enum { MANY = 50000, LIMIT = 30 };
+    struct call call = {.arena = tide_arena_new(0)};
+    struct series_list list = {.call = &call};
+    struct tide_labels *sets = tide_arena_new_array(call.arena, MANY, sizeof(*sets));
+    struct tide_label *pairs = tide_arena_new_array(call.arena, MANY, sizeof(*pairs));
+
+    (void)state;
+    assert_true(sets != NULL && pairs != NULL);
+    for (size_t i = 0; i < MANY; i++) {
+        const char *value = tide_arena_printf(call.arena, "%05zu", (i + 1) * 7919 % MANY);
+
+        pairs[i] = (struct tide_label){TIDE_SLICE("a"), tide_slice_str(value)};
+        sets[i] = (struct tide_labels){&pairs[i], 1};
+    }
+    fill(&list, sets, MANY, LIMIT);
+    assert_in_range(list.count, LIMIT, 2 * LIMIT);
+    for (size_t i = 0; i < LIMIT; i++)
+        assert_int_equal((tide__series_list_origin(&list, i) + 1) * 7919 % MANY, i);
+    assert_true(atomic_load(&call.limits.memory_peak_bytes) < 100000);
+    tide__series_list_deinit(&list);
+    assert_int_equal(atomic_load(&call.limits.memory_bytes), 0);
+    tide_arena_free(call.arena);
+}
+
 /* A control character takes one byte in a label, and six in JSON. */
 static void test_series_list__is_charged_for_its_json(void **state)
 {
@@ -91,8 +144,7 @@ static void test_series_list__is_charged_for_its_json(void **state)
     (void)state;
     assert_non_null(call.arena);
     memset(text, 1, sizeof(text));
-    assert_int_equal(tide__series_list_add(&list, (struct tide_labels){&pair, 1}), TIDE_OK);
-    assert_int_equal(tide__series_list_sort(&list), TIDE_OK);
+    fill(&list, &(struct tide_labels){&pair, 1}, 1, 0);
     assert_true(atomic_load(&call.limits.memory_bytes) > 6 * sizeof(text));
     tide__series_list_deinit(&list);
     tide_arena_free(call.arena);
@@ -115,6 +167,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_series_list__sorts_like_labels),
+        cmocka_unit_test(test_series_list__with_a_limit_holds_only_the_first_series),
         cmocka_unit_test(test_series_list__is_charged_for_its_json),
         cmocka_unit_test(test_series_list__without_series_is_sorted),
     };

@@ -95,7 +95,8 @@ enum tide_err tide__written_open(struct tide__written *written, const struct tid
                                  const struct tide__rule *rule, const struct tide__environment *env,
                                  int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
 {
-    struct tide_select select = {.tenant = group->tenant, .mint_ms = mint_ms, .maxt_ms = maxt_ms};
+    struct tide_select select = {
+        .tenant = group->tenant, .mint_ms = mint_ms, .maxt_ms = maxt_ms, .any_order = true};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     *written = (struct tide__written){
