@@ -6,23 +6,20 @@
 struct absent_any {
     pthread_mutex_t lock; /* Protects `any`. No other lock is taken while it is held. */
     uint64_t *any;        /* A bit for each step at which some series has a point. */
-    size_t word_count;
 };
 
 static enum tide_err absent_batch(void *context, struct tide__batch_run *run)
 {
     struct absent_any *any = context;
-    const double *values;
-    const uint64_t *present;
 
     for (size_t k = 0; k < run->count; k++) {
-        enum tide_err err = tide__stream_row(run, k, NULL, NULL, &values, &present);
+        struct tide__segment row;
+        enum tide_err err = tide__stream_row(run, k, &row);
 
         if (err != TIDE_OK)
             return err;
         (void)pthread_mutex_lock(&any->lock);
-        for (size_t w = 0; w < any->word_count; w++)
-            any->any[w] |= present[w];
+        tide__bits_add(any->any, row.first, row.present, row.count);
         (void)pthread_mutex_unlock(&any->lock);
     }
     return TIDE_OK;
@@ -89,7 +86,7 @@ enum tide_err tide__absent(struct tide__eval *eval, const struct tide_expr *expr
         tide__matrix_free(m);
         return err;
     }
-    any = (struct absent_any){.any = m->rows[0].present, .word_count = m->word_count};
+    any = (struct absent_any){.any = m->rows[0].present};
     (void)pthread_mutex_init(&any.lock, NULL);
     err = tide__stream_run(stream, &any, absent_batch);
     (void)pthread_mutex_destroy(&any.lock);

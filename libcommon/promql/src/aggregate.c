@@ -3,6 +3,7 @@
  * when they have become large, and at the end. The result depends neither on the order of the
  * series nor on the number of threads. */
 #include "aggregate_private.h"
+#include "intervals_private.h"
 #include "usage_private.h"
 
 #include "tide/base/mem.h"
@@ -10,8 +11,9 @@
 #include <stdlib.h>
 
 /* Each thread caches groups by the addresses of their label values. This works because a source
- * returns the same address for the same text. */
-#define GROUP_CACHE_SLOTS_MAX 512u
+ * returns the same address for the same text. The cache grows if it misses often. */
+#define GROUP_CACHE_SLOTS_MIN 64u
+#define GROUP_CACHE_SLOTS_MAX 16384u
 #define GROUP_CACHE_LABELS 4
 
 struct group_cache_slot {
@@ -22,7 +24,8 @@ struct group_cache_slot {
 /* The memory that one thread uses to find groups. */
 struct group_finder {
     struct group_cache_slot *cache;
-    size_t slot_count;
+    size_t slot_count;         /* A power of two. */
+    size_t misses;             /* Since the cache has grown. */
     struct tide_arena *labels; /* Label sets of the current series. */
     struct tide_label *pairs;  /* The key that is being looked up. */
     size_t pair_capacity;
@@ -40,8 +43,19 @@ struct group_finder {
 #define PARTIAL_GROUPS_MAX 1024u
 #define PARTIAL_BYTES_MAX (2u << 20)
 
+/* A row with at most this fraction of all steps is short. It is added to its group without a
+ * partial state, which would cost all steps. */
+#define SHORT_ROW_PART 4
+
 /* Most groups that are counted to explain a query. */
 #define COUNTED_GROUPS_MAX 65536u
+
+/* A short row that waits for the end of its batch, so that the lock is taken once. */
+struct short_row {
+    struct tide__segment segment;
+    uint32_t group;
+    bool drop_name;
+};
 
 /* The states of the groups that one thread has met since the last merge. */
 struct partial {
@@ -54,6 +68,10 @@ struct partial {
     struct tide__cell *cells;
     uint32_t *slots; /* Hash table from a group to its index + 1. */
     size_t slot_count;
+    struct short_row *short_rows; /* Room for a batch. */
+    size_t short_count;
+    struct tide_arena *short_arena; /* Their arrays. */
+    uint64_t short_charged;
 };
 
 struct aggregation {
@@ -79,6 +97,7 @@ struct aggregation {
                                 be taken while it is held. */
     struct tide_arena *cells;
     uint64_t cells_charged;
+    uint64_t checked_bytes; /* Their memory at the last check_size_locked(). */
 };
 
 /* ---- Groups ---- */
@@ -171,6 +190,21 @@ static enum tide_err group_of_key(struct aggregation *agg, struct tide_labels ke
     return err;
 }
 
+/* Replaces the cache by an empty one. Returns false if there is no memory. */
+static bool cache_reset(struct group_finder *finder, size_t slot_count)
+{
+    /* Not zeroed memory: a page that is read before it is written causes two page faults. */
+    struct group_cache_slot *cache = tide_mem_alloc(slot_count * sizeof(*cache));
+
+    if (cache == NULL)
+        return false;
+    tide_mem_free(finder->cache);
+    finder->cache = memset(cache, 0, slot_count * sizeof(*cache));
+    finder->slot_count = slot_count;
+    finder->misses = 0;
+    return true;
+}
+
 static enum tide_err finder_of(struct aggregation *agg, unsigned slot, struct group_finder **out)
 {
     struct group_finder *finder = agg->finders[slot];
@@ -180,8 +214,6 @@ static enum tide_err finder_of(struct aggregation *agg, unsigned slot, struct gr
         if (finder == NULL)
             return TIDE_ERR_NO_MEMORY;
         agg->finders[slot] = finder;
-        finder->slot_count = tide__cache_slots(agg->stream->series_count, GROUP_CACHE_SLOTS_MAX);
-        finder->cache = tide_mem_alloc(finder->slot_count * sizeof(*finder->cache));
         finder->labels = tide_arena_new(0);
         finder->pair_capacity = agg->name_count;
         finder->pairs = tide_mem_array(agg->name_count + 1, sizeof(*finder->pairs));
@@ -189,9 +221,8 @@ static enum tide_err finder_of(struct aggregation *agg, unsigned slot, struct gr
         finder->values = tide_mem_alloc((agg->name_count * agg->stream->batch_series + 1) *
                                         sizeof(*finder->values));
         if (finder->labels == NULL || finder->pairs == NULL || finder->floats == NULL ||
-            finder->values == NULL || finder->cache == NULL)
+            finder->values == NULL || !cache_reset(finder, GROUP_CACHE_SLOTS_MIN))
             return TIDE_ERR_NO_MEMORY;
-        memset(finder->cache, 0, finder->slot_count * sizeof(*finder->cache));
     }
     *out = finder;
     return TIDE_OK;
@@ -258,7 +289,7 @@ static enum tide_err group_by(struct aggregation *agg, struct group_finder *find
     if (agg->name_count <= GROUP_CACHE_LABELS) {
         bool hit;
 
-        slot = &finder->cache[(hash >> 40) % finder->slot_count];
+        slot = &finder->cache[(hash >> 40) & (finder->slot_count - 1)];
         hit = slot->group_plus1 != 0;
         for (size_t l = 0; l < agg->name_count && hit; l++)
             hit = slot->values[l].ptr == values[l].ptr && slot->values[l].len == values[l].len;
@@ -271,6 +302,9 @@ static enum tide_err group_by(struct aggregation *agg, struct group_finder *find
     if (err == TIDE_OK && slot != NULL) {
         memcpy(slot->values, values, agg->name_count * sizeof(*values));
         slot->group_plus1 = *out + 1;
+        if (++finder->misses > finder->slot_count && finder->slot_count < GROUP_CACHE_SLOTS_MAX &&
+            !cache_reset(finder, 4 * finder->slot_count))
+            err = TIDE_ERR_NO_MEMORY;
     }
     return err;
 }
@@ -329,6 +363,8 @@ static void partial_free(struct partial *partial)
     tide_mem_free(partial->drop_name);
     tide_mem_free(partial->cells);
     tide_mem_free(partial->slots);
+    tide_mem_free(partial->short_rows);
+    tide_arena_free(partial->short_arena);
     tide_mem_free(partial);
 }
 
@@ -348,12 +384,51 @@ static struct partial *partial_new(const struct aggregation *agg)
     partial->drop_name = tide_mem_array(partial->room, sizeof(*partial->drop_name));
     partial->cells = tide_mem_array(partial->room, sizeof(*partial->cells));
     partial->slots = tide_mem_array(partial->slot_count, sizeof(*partial->slots));
-    if (partial->arena == NULL || partial->groups == NULL || partial->drop_name == NULL ||
-        partial->cells == NULL || partial->slots == NULL) {
+    partial->short_rows = tide_mem_alloc(agg->stream->batch_series * sizeof(*partial->short_rows));
+    partial->short_arena = tide__arena_new(agg->eval);
+    if (partial->short_rows == NULL || partial->short_arena == NULL || partial->arena == NULL ||
+        partial->groups == NULL || partial->drop_name == NULL || partial->cells == NULL ||
+        partial->slots == NULL) {
         partial_free(partial);
         return NULL;
     }
     return partial;
+}
+
+/* Gets the cell of a group for something that is added to it. Returns NULL if there is no memory.
+ */
+static struct tide__cell *cell_of_locked(struct aggregation *agg, struct tide__group *group,
+                                         bool drop_name)
+{
+    if (!group->has_cell && !tide__cell_new(agg->op, agg->step_count, agg->cells, &group->cell))
+        return NULL;
+    group->has_cell = true;
+    group->drop_name = group->drop_name || drop_name;
+    return &group->cell;
+}
+
+/* Charges the cells, and asks for fewer steps if they are too large. `series` have been read. */
+static enum tide_err check_size_locked(struct aggregation *agg, size_t series)
+{
+    struct tide__size size = {.step_count = agg->step_count,
+                              .step_bytes = tide_arena_bytes(agg->cells),
+                              .done = (double)series / (double)agg->stream->series_count};
+    const enum tide_err err = tide__charge_arena(agg->eval, agg->cells, &agg->cells_charged);
+
+    /* Counting the points takes a pass over all groups. */
+    if (err != TIDE_OK || size.step_bytes <= agg->checked_bytes + agg->checked_bytes / 8)
+        return err;
+    agg->checked_bytes = size.step_bytes;
+    (void)pthread_mutex_lock(&agg->lock);
+    for (size_t i = 0; i < agg->group_count; i++) {
+        if (!agg->groups[i]->has_cell)
+            continue;
+        size.rows++;
+        size.points +=
+            tide__bits_count(agg->groups[i]->cell.present, tide__word_count(agg->step_count));
+    }
+    (void)pthread_mutex_unlock(&agg->lock);
+    return tide__interval_check(agg->eval, &size);
 }
 
 /* Adds partial states to those of all groups and empties them. */
@@ -361,30 +436,73 @@ static enum tide_err partial_merge_locked(struct aggregation *agg, struct partia
 {
     for (size_t i = 0; i < partial->count; i++) {
         struct tide__group *group;
+        struct tide__cell *cell;
 
         (void)pthread_mutex_lock(&agg->lock); /* Another thread may be growing the array. */
         group = agg->groups[partial->groups[i]];
         (void)pthread_mutex_unlock(&agg->lock);
-        if (!group->has_cell && !tide__cell_new(agg->op, agg->step_count, agg->cells, &group->cell))
-            return tide__arena_no_memory(agg->eval, agg->cells);
-        group->has_cell = true;
-        group->drop_name = group->drop_name || partial->drop_name[i];
-        if (!tide__cell_merge(agg->op, &group->cell, 0, &partial->cells[i], 0, agg->step_count))
+        cell = cell_of_locked(agg, group, partial->drop_name[i]);
+        if (cell == NULL ||
+            !tide__cell_merge(agg->op, cell, 0, &partial->cells[i], 0, agg->step_count))
             return tide__arena_no_memory(agg->eval, agg->cells);
     }
     partial->count = 0;
     memset(partial->slots, 0, partial->slot_count * sizeof(*partial->slots));
     tide_arena_reuse(partial->arena);
-    return tide__charge_arena(agg->eval, agg->cells, &agg->cells_charged);
+    return TIDE_OK;
 }
 
-static enum tide_err partial_merge(struct aggregation *agg, struct partial *partial)
+static enum tide_err partial_merge(struct aggregation *agg, struct partial *partial, size_t series)
 {
     enum tide_err err;
 
     (void)pthread_mutex_lock(&agg->merging);
     err = partial_merge_locked(agg, partial);
+    if (err == TIDE_OK)
+        err = check_size_locked(agg, series);
     (void)pthread_mutex_unlock(&agg->merging);
+    return err;
+}
+
+/* Copies a short row without histograms, to add it at the end of the batch. */
+static enum tide_err short_row_keep(const struct aggregation *agg, struct partial *partial,
+                                    struct short_row row)
+{
+    const size_t count = row.segment.count, words = tide__word_count(count);
+    uint64_t *present = tide_arena_alloc(partial->short_arena, (words + count) * sizeof(*present));
+
+    if (present == NULL)
+        return tide__arena_no_memory(agg->eval, partial->short_arena);
+    row.segment.present = memcpy(present, row.segment.present, words * sizeof(*present));
+    row.segment.values = memcpy(present + words, row.segment.values, count * sizeof(double));
+    partial->short_rows[partial->short_count++] = row;
+    return TIDE_OK;
+}
+
+/* Adds the short rows of a batch to their groups. */
+static enum tide_err short_rows_add(struct aggregation *agg, struct partial *partial, size_t series)
+{
+    struct tide__group *groups[TIDE__BATCH_SERIES_MAX];
+    enum tide_err err =
+        tide__charge_arena(agg->eval, partial->short_arena, &partial->short_charged);
+
+    (void)pthread_mutex_lock(&agg->lock);
+    for (size_t i = 0; i < partial->short_count; i++)
+        groups[i] = agg->groups[partial->short_rows[i].group];
+    (void)pthread_mutex_unlock(&agg->lock);
+    (void)pthread_mutex_lock(&agg->merging);
+    for (size_t i = 0; err == TIDE_OK && i < partial->short_count; i++) {
+        const struct short_row *row = &partial->short_rows[i];
+        struct tide__cell *cell = cell_of_locked(agg, groups[i], row->drop_name);
+
+        if (cell == NULL || !tide__cell_add(agg->op, cell, &row->segment))
+            err = tide__arena_no_memory(agg->eval, agg->cells);
+    }
+    if (err == TIDE_OK)
+        err = check_size_locked(agg, series);
+    (void)pthread_mutex_unlock(&agg->merging);
+    partial->short_count = 0;
+    tide_arena_reuse(partial->short_arena);
     return err;
 }
 
@@ -402,7 +520,7 @@ static enum tide_err partial_for(struct aggregation *agg, const struct tide__bat
     if (partial->count + run->count <= partial->room &&
         tide_arena_bytes(partial->arena) <= PARTIAL_BYTES_MAX)
         return TIDE_OK;
-    return partial_merge(agg, partial);
+    return partial_merge(agg, partial, run->first + run->count);
 }
 
 /* Gets the index of a group in the partial states. Adds an empty cell if it is not there yet. */
@@ -427,33 +545,35 @@ static enum tide_err partial_cell(struct aggregation *agg, struct partial *parti
 }
 
 static enum tide_err add_floats(const struct aggregation *agg, struct partial *partial, size_t at,
-                                const double *values, const uint64_t *present)
+                                const struct tide__segment *row)
 {
-    if (!tide__cell_add(agg->op, &partial->cells[at], agg->step_count, values, present))
+    if (!tide__cell_add(agg->op, &partial->cells[at], row))
         return tide__arena_no_memory(agg->eval, partial->arena);
     return TIDE_OK;
 }
 
 /* Adds a series that has histograms. */
 static enum tide_err add_mixed(const struct aggregation *agg, const struct group_finder *finder,
-                               const struct tide__batch_run *run, size_t i, struct partial *partial,
-                               size_t at, const double *values, const uint64_t *present)
+                               size_t i, struct partial *partial, size_t at,
+                               const struct tide__segment *row)
 {
+    struct tide__segment floats = *row;
     bool any = false;
     struct tide_slice metric;
     enum tide_err err;
 
     tide_arena_reset(finder->labels); /* The label sets in it are no longer needed. */
     if (agg->op == TIDE_AGG_COUNT || agg->op == TIDE_AGG_GROUP)
-        return add_floats(agg, partial, at, values, present);
-    memcpy(finder->floats, present, tide__word_count(agg->step_count) * sizeof(*present));
-    for (size_t s = 0; s < agg->step_count; s++) {
-        if (!tide__bit(present, s) || run->histograms[s] == NULL)
+        return add_floats(agg, partial, at, row);
+    floats.present =
+        memcpy(finder->floats, row->present, tide__word_count(row->count) * sizeof(uint64_t));
+    for (size_t s = 0; s < row->count; s++) {
+        if (!tide__bit(row->present, s) || row->histograms[s] == NULL)
             continue;
         tide__bit_clear(finder->floats, s);
         any = true;
     }
-    err = add_floats(agg, partial, at, values, finder->floats);
+    err = add_floats(agg, partial, at, &floats);
     if (err != TIDE_OK)
         return err;
     if (agg->op != TIDE_AGG_SUM && agg->op != TIDE_AGG_AVG) {
@@ -465,9 +585,29 @@ static enum tide_err add_mixed(const struct aggregation *agg, const struct group
     err = tide__stream_metric(agg->stream, i, &metric);
     if (err != TIDE_OK)
         return err;
-    if (!tide__native_add(&partial->cells[at], present, run->histograms, metric, finder->labels))
+    if (!tide__native_add(&partial->cells[at], row, metric, finder->labels))
         return tide__arena_no_memory(agg->eval, partial->arena);
     return tide__charge_arena(agg->eval, partial->arena, &partial->charged);
+}
+
+/* Adds the row of series i. */
+static enum tide_err add_row(struct aggregation *agg, struct group_finder *finder,
+                             struct partial *partial, size_t i, const struct tide__segment *row)
+{
+    const bool drop_name = tide__stream_drops_name(agg->stream, i);
+    uint32_t group = 0;
+    size_t at = 0;
+    enum tide_err err = group_of(agg, finder, i, &group);
+
+    if (err == TIDE_OK && row->histograms == NULL && row->count <= agg->step_count / SHORT_ROW_PART)
+        return short_row_keep(agg, partial, (struct short_row){*row, group, drop_name});
+    if (err == TIDE_OK)
+        err = partial_cell(agg, partial, group, &at);
+    if (err != TIDE_OK)
+        return err;
+    partial->drop_name[at] = partial->drop_name[at] || drop_name;
+    return row->histograms == NULL ? add_floats(agg, partial, at, row)
+                                   : add_mixed(agg, finder, i, partial, at, row);
 }
 
 static enum tide_err aggregate_batch(void *context, struct tide__batch_run *run)
@@ -483,32 +623,16 @@ static enum tide_err aggregate_batch(void *context, struct tide__batch_run *run)
         err = read_values(agg, finder, run->first, run->count);
     if (err != TIDE_OK)
         return err;
-    for (size_t k = 0; k < run->count; k++) {
-        const double *values;
-        const uint64_t *present;
-        uint32_t group = 0;
-        size_t at = 0;
+    for (size_t k = 0; err == TIDE_OK && k < run->count; k++) {
+        struct tide__segment row;
 
-        err = tide__stream_row(run, k, NULL, NULL, &values, &present);
-        if (err != TIDE_OK)
-            return err;
-        if (!tide__any_present(present, agg->stream->grid->word_count))
-            continue;
-        err = group_of(agg, finder, run->first + k, &group);
-        if (err == TIDE_OK)
-            err = partial_cell(agg, partial, group, &at);
-        if (err != TIDE_OK)
-            return err;
-        if (tide__stream_drops_name(agg->stream, run->first + k))
-            partial->drop_name[at] = true;
-        if (run->histograms == NULL)
-            err = add_floats(agg, partial, at, values, present);
-        else
-            err = add_mixed(agg, finder, run, run->first + k, partial, at, values, present);
-        if (err != TIDE_OK)
-            return err;
+        err = tide__stream_row(run, k, &row);
+        if (err == TIDE_OK && tide__segment_has_points(&row))
+            err = add_row(agg, finder, partial, run->first + k, &row);
     }
-    return tide__charge_arena(agg->eval, partial->arena, &partial->charged);
+    if (err == TIDE_OK && partial->short_count > 0)
+        err = short_rows_add(agg, partial, run->first + run->count);
+    return err == TIDE_OK ? tide__charge_arena(agg->eval, partial->arena, &partial->charged) : err;
 }
 
 /* ---- The whole ---- */
@@ -555,7 +679,8 @@ static void aggregation_deinit(struct aggregation *agg)
 {
     for (unsigned slot = 0; slot < TIDE__SLOTS_MAX; slot++) {
         if (agg->partials[slot] != NULL) {
-            tide__release(agg->eval, agg->partials[slot]->charged);
+            tide__release(agg->eval,
+                          agg->partials[slot]->charged + agg->partials[slot]->short_charged);
             partial_free(agg->partials[slot]);
         }
         if (agg->finders[slot] == NULL)
@@ -634,7 +759,7 @@ aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct t
         err = tide__stream_run(stream, &agg, aggregate_batch);
     for (unsigned slot = 0; err == TIDE_OK && slot < TIDE__SLOTS_MAX; slot++)
         if (agg.partials[slot] != NULL)
-            err = partial_merge(&agg, agg.partials[slot]);
+            err = partial_merge(&agg, agg.partials[slot], stream->series_count);
     if (err == TIDE_OK)
         err = take(context, agg.groups, agg.group_count);
     aggregation_deinit(&agg);

@@ -125,23 +125,23 @@ static bool add_many(enum tide_aggregate op, struct tide__cell *cell, size_t at,
     return add_each(op, cell, at, all, count);
 }
 
-bool tide__cell_add(enum tide_aggregate op, struct tide__cell *cell, size_t step_count,
-                    const double *values, const uint64_t *present)
+bool tide__cell_add(enum tide_aggregate op, struct tide__cell *cell,
+                    const struct tide__segment *row)
 {
-    for (size_t at = 0; at < step_count; at += TIDE__WORD_STEPS) {
-        const size_t count =
-            step_count - at < TIDE__WORD_STEPS ? step_count - at : TIDE__WORD_STEPS;
-        const uint64_t bits = present[at / TIDE__WORD_STEPS];
+    tide__bits_add(cell->present, row->first, row->present, row->count);
+    for (size_t s = 0; s < row->count; s += TIDE__WORD_STEPS) {
+        const size_t count = row->count - s < TIDE__WORD_STEPS ? row->count - s : TIDE__WORD_STEPS;
+        const size_t at = row->first + s;
+        const uint64_t bits = row->present[s / TIDE__WORD_STEPS];
         const bool all = bits == tide__last_word_mask(count);
         bool ok;
 
-        cell->present[at / TIDE__WORD_STEPS] |= bits;
         if (count < MANY_STEPS || (!all && __builtin_popcountll(bits) < MANY_STEPS))
-            ok = add_some(op, cell, at, values + at, bits);
+            ok = add_some(op, cell, at, row->values + s, bits);
         else if (all)
-            ok = add_each(op, cell, at, values + at, count);
+            ok = add_each(op, cell, at, row->values + s, count);
         else
-            ok = add_many(op, cell, at, values + at, count, bits);
+            ok = add_many(op, cell, at, row->values + s, count, bits);
         if (!ok)
             return false;
     }

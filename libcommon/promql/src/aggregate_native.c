@@ -24,21 +24,20 @@ static void add_name(struct tide__native *native, struct tide_slice name)
         native->name = name;
 }
 
-bool tide__native_add(struct tide__cell *cell, const uint64_t *present,
-                      const struct tide_histogram *const *histograms, struct tide_slice name,
-                      struct tide_arena *scratch)
+bool tide__native_add(struct tide__cell *cell, const struct tide__segment *row,
+                      struct tide_slice name, struct tide_arena *scratch)
 {
-    for (size_t s = 0; s < cell->sum.count; s++) {
+    for (size_t s = 0; s < row->count; s++) {
         struct tide__native *native;
 
-        if (!tide__bit(present, s) || histograms[s] == NULL)
+        if (!tide__bit(row->present, s) || row->histograms[s] == NULL)
             continue;
-        native = native_at(cell, s);
+        native = native_at(cell, row->first + s);
         if (native == NULL)
             return false;
         add_name(native, name);
         tide_arena_reset(scratch);
-        if (!tide__exact_hist_add(&native->sum, histograms[s], scratch))
+        if (!tide__exact_hist_add(&native->sum, row->histograms[s], scratch))
             return false;
     }
     return true;

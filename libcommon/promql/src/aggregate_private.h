@@ -88,9 +88,9 @@ TIDE_CHECK_RESULT enum tide_err tide__quantile_finish(struct tide__eval *eval,
 /* Creates an empty cell, whose memory comes from `arena`, also later. */
 bool tide__cell_new(enum tide_aggregate op, size_t step_count, struct tide_arena *arena,
                     struct tide__cell *cell);
-/* Adds the values of one series. */
-bool tide__cell_add(enum tide_aggregate op, struct tide__cell *cell, size_t step_count,
-                    const double *values, const uint64_t *present);
+/* Adds the values of one series as floats. */
+bool tide__cell_add(enum tide_aggregate op, struct tide__cell *cell,
+                    const struct tide__segment *row);
 /* Adds the steps [from, from + count) of `other` to the steps of `cell` from `at` on. To copy them,
  * add them to an empty cell. */
 bool tide__cell_merge(enum tide_aggregate op, struct tide__cell *cell, size_t at,
@@ -129,9 +129,8 @@ TIDE_CHECK_RESULT enum tide_err tide__cell_read_columns(enum tide_aggregate op,
 
 /* Adds the histograms of one series at the steps where it has points. `name` is its metric name.
  * Resets `scratch`. */
-bool tide__native_add(struct tide__cell *cell, const uint64_t *present,
-                      const struct tide_histogram *const *histograms, struct tide_slice name,
-                      struct tide_arena *scratch);
+bool tide__native_add(struct tide__cell *cell, const struct tide__segment *row,
+                      struct tide_slice name, struct tide_arena *scratch);
 /* Adds the histograms of another cell at one step to those at step `at`. */
 bool tide__native_merge(struct tide__cell *cell, size_t at, const struct tide__native *other);
 void tide__native_write(const struct tide__native *native, struct tide_buf *out);

@@ -4,8 +4,8 @@
 #include "explain_private.h"
 #include "fn_rate_private.h"
 #include "hist_private.h"
+#include "intervals_private.h"
 #include "node_stats_private.h"
-#include "reuse_private.h"
 #include "usage_private.h"
 
 #include "tide/base/assert.h"
@@ -75,11 +75,11 @@ static enum tide_err answer_rows(struct tide__result *result, bool sorted)
     for (size_t i = 0; i < m->row_count; i++)
         series[i] = (struct tide_result_series){
             .labels = m->rows[i].labels,
-            .times_ms = eval->grid->times_ms,
+            .times_ms = m->is_sparse ? m->rows[i].times_ms : eval->grid->times_ms,
             .values = m->rows[i].values,
             .histograms = m->rows[i].histograms,
-            .present = m->rows[i].present,
-            .count = m->step_count,
+            .present = m->is_sparse ? NULL : m->rows[i].present,
+            .count = m->is_sparse ? m->rows[i].point_count : m->step_count,
         };
     result->answer.series = series;
     result->answer.series_count = m->row_count;
@@ -90,7 +90,7 @@ static enum tide_err answer_vector(struct tide__result *result)
 {
     struct tide__eval *eval = &result->eval;
     struct tide__matrix *m;
-    enum tide_err err = tide__reuse_vector(eval, eval->query.root, &m);
+    enum tide_err err = tide__eval_intervals(eval, eval->query.root, &m);
 
     if (err == TIDE_OK)
         err = tide__matrix_own(m, &m);
@@ -104,25 +104,14 @@ static enum tide_err answer_vector(struct tide__result *result)
 static enum tide_err answer_scalar(struct tide__result *result)
 {
     struct tide__eval *eval = &result->eval;
-    struct tide_result_series *series;
-    const double *values;
-    enum tide_err err = tide__eval_scalar(eval, eval->query.root, &values);
+    const enum tide_err err = tide__eval_intervals(eval, eval->query.root, &result->matrix);
 
     if (err != TIDE_OK)
         return err;
-    if (eval->instant) {
-        result->answer.kind = TIDE_RESULT_SCALAR;
-        result->answer.scalar = values[0];
-        return TIDE_OK;
-    }
-    series = tide__eval_alloc(eval, sizeof(*series));
-    if (series == NULL)
-        return tide__eval_no_memory(eval);
-    *series = (struct tide_result_series){
-        .times_ms = eval->grid->times_ms, .values = values, .count = eval->grid->step_count};
-    result->answer.kind = TIDE_RESULT_MATRIX;
-    result->answer.series = series;
-    result->answer.series_count = 1;
+    result->answer.kind = eval->instant ? TIDE_RESULT_SCALAR : TIDE_RESULT_MATRIX;
+    if (!eval->instant)
+        return answer_rows(result, false);
+    result->answer.scalar = result->matrix->rows[0].values[0];
     return TIDE_OK;
 }
 

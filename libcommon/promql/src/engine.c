@@ -14,6 +14,10 @@
 /* Memory that a query asks for before it takes it. Smaller pieces are counted afterwards. */
 #define ALLOC_ASK_BYTES ((size_t)1 << 20)
 
+/* See tide_engine_options.matrix_bytes_max. An operator holds three matrices at a time. */
+#define MATRIX_BYTES_MAX (UINT64_C(256) << 20)
+#define MATRIX_MEMORY_PART 4
+
 #define LOOKBACK_MS_DEFAULT INT64_C(300000)
 #define SUBQUERY_STEP_MS_DEFAULT INT64_C(60000)
 
@@ -21,6 +25,7 @@ struct tide_engine {
     struct tide__pool *pool;
     _Atomic int64_t lookback_ms;
     _Atomic int64_t subquery_step_ms;
+    uint64_t matrix_bytes_max;
     bool has_parts;
     bool use_start_timestamps;
     _Atomic int64_t parts_from_ms; /* Before this time, no parts are asked for. */
@@ -43,10 +48,12 @@ enum tide_err tide_engine_new(const struct tide_engine_options *options, struct 
     engine->lookback_ms = options->lookback_ms > 0 ? options->lookback_ms : LOOKBACK_MS_DEFAULT;
     engine->subquery_step_ms =
         options->subquery_step_ms > 0 ? options->subquery_step_ms : SUBQUERY_STEP_MS_DEFAULT;
+    engine->matrix_bytes_max = options->matrix_bytes_max;
     engine->has_parts = options->has_parts;
     engine->use_start_timestamps = options->use_start_timestamps;
     engine->selects = options->selects;
     engine->selects_context = options->selects_context;
+    tide_metrics_register("tide_promql_intervals");
     if (engine->has_parts)
         tide_metrics_register("tide_promql_parts");
     err = tide__pool_new(threads > TIDE__SLOTS_MAX ? TIDE__SLOTS_MAX : threads, &engine->pool);
@@ -113,7 +120,8 @@ enum tide_err tide__charge_arena(struct tide__eval *eval, const struct tide_aren
     return TIDE_OK;
 }
 
-void *tide__eval_alloc(struct tide__eval *eval, size_t bytes)
+static void *alloc_in(struct tide__eval *eval, struct tide_arena *arena, uint64_t *charged,
+                      size_t bytes)
 {
     void *memory;
 
@@ -123,10 +131,23 @@ void *tide__eval_alloc(struct tide__eval *eval, size_t bytes)
             return NULL;
         tide__release(eval, bytes);
     }
-    memory = tide_arena_alloc(eval->arena, bytes);
-    if (memory == NULL || tide__charge_arena(eval, eval->arena, &eval->arena_charged) != TIDE_OK)
+    memory = tide_arena_alloc(arena, bytes);
+    if (memory == NULL || tide__charge_arena(eval, arena, charged) != TIDE_OK)
         return NULL;
     return memory;
+}
+
+void *tide__eval_alloc(struct tide__eval *eval, size_t bytes)
+{
+    return alloc_in(eval, eval->arena, &eval->arena_charged, bytes);
+}
+
+void *tide__eval_alloc_lasting(struct tide__eval *eval, size_t bytes)
+{
+    if (eval->lasting == NULL)
+        eval->lasting = tide_arena_new(0);
+    return eval->lasting == NULL ? NULL
+                                 : alloc_in(eval, eval->lasting, &eval->lasting_charged, bytes);
 }
 
 bool tide__eval_over_limit(struct tide__eval *eval)
@@ -190,6 +211,17 @@ enum tide_err tide__eval_check(struct tide__eval *eval)
 
 /* ---- Setting up and tearing down ---- */
 
+void tide__eval_drop(struct tide__eval *eval, const struct tide__shared *shared,
+                     const struct tide__set_entry *sets)
+{
+    for (; eval->shared != shared; eval->shared = eval->shared->next) {
+        eval->shared->matrix->cached = false;
+        tide__matrix_free(eval->shared->matrix);
+    }
+    for (; eval->sets != sets; eval->sets = eval->sets->next)
+        eval->sets->set->ops->free(eval->sets->set);
+}
+
 void tide_engine_result_free(struct tide_engine_result *answer)
 {
     struct tide__result *result = (struct tide__result *)(void *)answer;
@@ -199,12 +231,7 @@ void tide_engine_result_free(struct tide_engine_result *answer)
         return;
     eval = &result->eval;
     tide__matrix_free(result->matrix);
-    for (struct tide__shared *shared = eval->shared; shared != NULL; shared = shared->next) {
-        shared->matrix->cached = false;
-        tide__matrix_free(shared->matrix);
-    }
-    for (struct tide__set_entry *entry = eval->sets; entry != NULL; entry = entry->next)
-        entry->set->ops->free(entry->set);
+    tide__eval_drop(eval, NULL, NULL);
     tide_promql_release(&eval->query);
     tide__notes_deinit(&eval->notes);
     for (size_t slot = 0; slot < TIDE__SLOTS_MAX; slot++) {
@@ -212,7 +239,8 @@ void tide_engine_result_free(struct tide_engine_result *answer)
         tide__release(eval, eval->slot_charged[slot]);
     }
     tide_arena_free(result->raw);
-    tide__release(eval, eval->arena_charged + result->raw_charged);
+    tide__release(eval, eval->arena_charged + eval->lasting_charged + result->raw_charged);
+    tide_arena_free(eval->lasting);
     tide_arena_free(eval->arena);
     (void)pthread_mutex_destroy(&eval->fail_lock);
     tide_mem_free(result);
@@ -248,6 +276,16 @@ void tide__engine_reuse(const struct tide_engine *engine, struct tide__eval *eva
     eval->moment = tide_moment_end();
 }
 
+static uint64_t matrix_bytes_of(const struct tide_engine *engine,
+                                const struct tide_query_limits *limits)
+{
+    const uint64_t part = limits->memory_bytes_max / MATRIX_MEMORY_PART;
+
+    if (engine->matrix_bytes_max != 0)
+        return engine->matrix_bytes_max;
+    return part > 0 && part < MATRIX_BYTES_MAX ? part : MATRIX_BYTES_MAX;
+}
+
 static enum tide_err result_new(struct tide_engine *engine, const struct tide_engine_params *params,
                                 const struct tide_source *source, struct tide_query_limits *limits,
                                 struct tide__result **out)
@@ -278,6 +316,7 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
                   params->instant ? 0 : params->step_ms},
     };
     eval->limits = limits != NULL ? limits : &eval->own_limits;
+    eval->matrix_bytes_max = matrix_bytes_of(engine, eval->limits);
     /* A result that lacks shards is not one for others. */
     if (eval->limits->missing == NULL)
         tide__engine_reuse(engine, eval);
@@ -354,29 +393,19 @@ enum tide_err tide__engine_begin(struct tide_engine *engine,
     return err;
 }
 
-/* Has parts of the query evaluated by the source. If a process does not know them, such as during
- * an upgrade, no parts are asked for in the next time. If there are none, the querier reads the
- * series itself, and what the others have read does not count. */
-static enum tide_err ask_parts(struct tide_engine *engine, struct tide__eval *eval)
+/* Evaluates a query, and has its parts evaluated by the source. If a process does not know them,
+ * such as during an upgrade, no parts are asked for in the next time. */
+static enum tide_err run_with_parts(struct tide_engine *engine, struct tide__eval *eval)
 {
-    const uint64_t series = atomic_load(&eval->limits->series);
-    const uint64_t samples = atomic_load(&eval->limits->samples);
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
-    if (!engine->has_parts || tide_clock_mono_ms() < atomic_load(&engine->parts_from_ms))
-        return TIDE_OK;
-    err = tide__parts_ask(eval);
-    if (err == TIDE_ERR_UNSUPPORTED)
+    if (engine->has_parts && tide_clock_mono_ms() >= atomic_load(&engine->parts_from_ms))
+        err = tide__parts_plan(eval);
+    if (err == TIDE_OK)
+        err = tide__engine_run(eval);
+    if (eval->parts_use.is_unsupported)
         atomic_store(&engine->parts_from_ms, tide_clock_mono_ms() + PARTS_PAUSE_MS);
-    if (err != TIDE_ERR_UNSUPPORTED && err != TIDE_ERR_TOO_LARGE)
-        return err;
-    tide__notes_clear(&eval->notes);
-    eval->usages = NULL;
-    eval->usage_buckets = NULL;
-    eval->plan = NULL;
-    atomic_store(&eval->limits->series, series);
-    atomic_store(&eval->limits->samples, samples);
-    return eval->nodes == NULL ? TIDE_OK : tide__node_stats_begin(eval);
+    return err;
 }
 
 static void tell_selectors(const struct tide_engine *engine, const struct tide__eval *eval,
@@ -405,9 +434,7 @@ enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_en
     if (eval->explains) {
         err = tide__explain(eval, engine->has_parts, &tide__result_of(eval)->answer.plan);
     } else {
-        err = ask_parts(engine, eval);
-        if (err == TIDE_OK)
-            err = tide__engine_run(eval);
+        err = run_with_parts(engine, eval);
         if (err == TIDE_OK && engine->selects != NULL && !params->browses &&
             atomic_load(&eval->limits->series) > 0)
             tell_selectors(engine, eval, eval->query.root);

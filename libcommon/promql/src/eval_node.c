@@ -1,5 +1,5 @@
+#include "intervals_private.h"
 #include "node_stats_private.h"
-#include "part_private.h"
 #include "usage_private.h"
 
 #include "tide/base/assert.h"
@@ -300,7 +300,6 @@ void tide__call_deinit(struct tide__call *call)
     call->arg_count = 0;
 }
 
-/* Evaluates vector(s). */
 static enum tide_err vector_of(struct tide__eval *eval, const double *scalar,
                                struct tide__matrix **out)
 {
@@ -312,6 +311,15 @@ static enum tide_err vector_of(struct tide__eval *eval, const double *scalar,
     for (size_t s = 0; s < (*out)->step_count; s++)
         tide__bit_set((*out)->rows[0].present, s);
     return TIDE_OK;
+}
+
+enum tide_err tide__eval_scalar_row(struct tide__eval *eval, const struct tide_expr *expr,
+                                    struct tide__matrix **out)
+{
+    const double *scalar;
+    const enum tide_err err = tide__eval_scalar(eval, expr, &scalar);
+
+    return err != TIDE_OK ? err : vector_of(eval, scalar, out);
 }
 
 /* Evaluates timestamp() for an argument that is not a selector: returns the time of each step. */
@@ -398,13 +406,10 @@ static enum tide_err eval_call(struct tide__eval *eval, const struct tide_expr *
 {
     const struct tide_call *call = &expr->u.call;
     const struct tide__function *function;
-    const double *scalar;
-    enum tide_err err;
 
     switch (call->fn) {
     case TIDE_FN_VECTOR:
-        err = tide__eval_scalar(eval, call->args[0], &scalar);
-        return err != TIDE_OK ? err : vector_of(eval, scalar, out);
+        return tide__eval_scalar_row(eval, call->args[0], out);
     case TIDE_FN_TIMESTAMP:
         return timestamp_of(eval, call->args[0], out);
     case TIDE_FN_START_TIMESTAMP:
@@ -463,6 +468,8 @@ static enum tide_err eval_plain(struct tide__eval *eval, const struct tide_expr 
     enum tide_err err = tide__eval_check(eval);
 
     if (err == TIDE_OK)
+        err = tide__interval_check_steps(eval);
+    if (err == TIDE_OK)
         err = tide__stream_open(eval, expr, &stream);
     if (err != TIDE_OK)
         return err;
@@ -516,7 +523,14 @@ static enum tide_err eval_fixed(struct tide__eval *eval, const struct tide_expr 
         return err;
     TIDE_ASSERT(one != NULL);
     *out = NULL;
-    err = tide__matrix_new(eval, one->row_count, out);
+    err = tide__interval_check(
+        eval, &(struct tide__size){.step_count = grid->step_count,
+                                   .rows = one->row_count,
+                                   .points = one->row_count * grid->step_count,
+                                   .step_bytes = one->row_count * grid->step_count * sizeof(double),
+                                   .done = 1});
+    if (err == TIDE_OK)
+        err = tide__matrix_new(eval, one->row_count, out);
     for (size_t i = 0; err == TIDE_OK && i < one->row_count; i++) {
         struct tide__row *row = &(*out)->rows[i];
 
@@ -537,21 +551,6 @@ static enum tide_err eval_fixed(struct tide__eval *eval, const struct tide_expr 
     return err;
 }
 
-/* Evaluates a node with very many steps. */
-static enum tide_err eval_in_runs(struct tide__eval *eval, const struct tide_expr *expr,
-                                  struct tide__matrix **out)
-{
-    const struct tide_expr rows = tide__rows_of(expr);
-    struct tide__part *part;
-    enum tide_err err = tide__eval_runs(eval, &rows, tide__run_steps(eval, expr), &part);
-
-    if (err != TIDE_OK)
-        return err;
-    err = tide__part_finish(part, out);
-    tide__part_free(part);
-    return err;
-}
-
 struct tide_hash128 tide__node_key(const struct tide__eval *eval, const struct tide_expr *expr,
                                    const struct tide__grid *grid)
 {
@@ -565,8 +564,8 @@ struct tide_hash128 tide__node_key(const struct tide__eval *eval, const struct t
     return tide_hash128((struct tide_slice){(const uint8_t *)&key, sizeof(key)}, 0);
 }
 
-enum tide_err tide__eval_keep(struct tide__eval *eval, const struct tide_expr *expr,
-                              struct tide__matrix *m)
+enum tide_err tide__shared_add(struct tide__eval *eval, struct tide_hash128 key,
+                               struct tide__matrix *m)
 {
     struct tide__shared *shared = tide__eval_alloc(eval, sizeof(*shared));
 
@@ -574,25 +573,32 @@ enum tide_err tide__eval_keep(struct tide__eval *eval, const struct tide_expr *e
         tide__matrix_free(m);
         return tide__eval_no_memory(eval);
     }
-    *shared = (struct tide__shared){
-        .key = tide__node_key(eval, expr, eval->grid), .matrix = m, .next = eval->shared};
+    *shared = (struct tide__shared){.key = key, .matrix = m, .next = eval->shared};
     eval->shared = shared;
     m->cached = true;
-    eval->is_shared[expr->id] = true;
     return TIDE_OK;
 }
 
-struct tide__matrix *tide__eval_kept(const struct tide__eval *eval, const struct tide_expr *expr)
+struct tide__matrix *tide__shared_find(const struct tide__eval *eval, struct tide_hash128 key)
 {
-    struct tide_hash128 key;
-
-    if (!eval->is_shared[expr->id])
-        return NULL;
-    key = tide__node_key(eval, expr, eval->grid);
     for (const struct tide__shared *shared = eval->shared; shared != NULL; shared = shared->next)
         if (tide_hash128_eq(shared->key, key))
             return shared->matrix;
     return NULL;
+}
+
+enum tide_err tide__eval_keep(struct tide__eval *eval, const struct tide_expr *expr,
+                              struct tide__matrix *m)
+{
+    eval->is_shared[expr->id] = true;
+    return tide__shared_add(eval, tide__node_key(eval, expr, eval->grid), m);
+}
+
+struct tide__matrix *tide__eval_kept(const struct tide__eval *eval, const struct tide_expr *expr)
+{
+    return eval->is_shared[expr->id]
+               ? tide__shared_find(eval, tide__node_key(eval, expr, eval->grid))
+               : NULL;
 }
 
 enum tide_err tide__eval_vector(struct tide__eval *eval, const struct tide_expr *expr,
@@ -608,8 +614,6 @@ enum tide_err tide__eval_vector(struct tide__eval *eval, const struct tide_expr 
     before = tide__node_enter(eval, expr);
     if (eval->is_fixed[expr->id] && eval->grid->step_count > 1)
         err = eval_fixed(eval, expr, out);
-    else if (tide__run_steps(eval, expr) < eval->grid->step_count)
-        err = eval_in_runs(eval, expr, out);
     else
         err = eval_plain(eval, expr, out);
     tide__node_leave(eval, before);

@@ -62,6 +62,17 @@ struct tide__notes {
     size_t capacity;
 };
 
+/* How a query with a plan asks for its parts. See parts_ask.c. */
+struct tide__parts_use {
+    bool defers_subqueries; /* Each subquery asks for its own parts, so that it can be split. */
+    bool lacks_subqueries;  /* Some subquery has to. */
+    bool is_unsupported;    /* A process did not know parts. */
+    /* The last request has failed, but changed the plan or the members above. The evaluation must
+     * be repeated. */
+    bool has_changed;
+    unsigned requests; /* The number of the last request. */
+};
+
 struct tide__eval {
     struct tide__pool *pool;
     unsigned slot_count;
@@ -92,12 +103,21 @@ struct tide__eval {
     /* Memory for label sets, one arena for each worker thread. It is freed with the query. */
     struct tide_arena *slot_arenas[TIDE__SLOTS_MAX];
     uint64_t slot_charged[TIDE__SLOTS_MAX];
+    struct tide_arena *lasting; /* See tide__eval_alloc_lasting(). NULL until it is needed. */
+    uint64_t lasting_charged;
+
+    struct tide__interval *interval; /* The innermost one. NULL: the steps cannot be split. */
+    uint64_t matrix_bytes_max;       /* tide_engine_options explains it. Not 0. */
+    unsigned split_depth;    /* Expressions that are being evaluated in several intervals. */
+    unsigned memory_retries; /* Intervals that were shortened because memory ran out. */
+    struct tide__forced_infos *forced_infos; /* See fn_histogram_calls.c. */
 
     struct tide__set_entry *sets;
     struct tide__shared *shared;
-    bool explains;                      /* Samples are only counted (explain_private.h). */
-    const struct tide__plan_node *plan; /* The nodes that other processes evaluate. NULL: none. */
-    bool counts_usage;                  /* Whether nodes are counted (usage_private.h). */
+    bool explains;                /* Samples are only counted (explain_private.h). */
+    struct tide__plan_node *plan; /* The nodes that other processes evaluate. NULL: none. */
+    struct tide__parts_use parts_use;
+    bool counts_usage; /* Whether nodes are counted (usage_private.h). */
     struct tide__usage *usages;
     struct tide__usage **usage_buckets; /* The same by key. NULL: there are none. */
     struct tide_node_stats *nodes;      /* By node id. NULL: they are not counted (node_stats.c). */
@@ -105,6 +125,7 @@ struct tide__eval {
     int64_t node_since_ns;
     struct tide_part_stats *parts; /* The parts that other processes have evaluated. */
     size_t part_count;
+    uint32_t *part_numbers;      /* By node id: its index in `parts` plus 1, or 0. */
     struct tide_hash128 *hashes; /* By node id: a hash of the subtree. */
     bool *is_shared;             /* By node id: whether the value is kept or worth keeping. */
     bool *is_fixed; /* By node id: whether the value is the same at all steps, because all selectors
@@ -139,6 +160,10 @@ void tide__release(struct tide__eval *eval, uint64_t bytes);
 TIDE_CHECK_RESULT enum tide_err
 tide__charge_arena(struct tide__eval *eval, const struct tide_arena *arena, uint64_t *charged);
 
+/* Frees the kept values and the selections that are newer than these. */
+void tide__eval_drop(struct tide__eval *eval, const struct tide__shared *shared,
+                     const struct tide__set_entry *sets);
+
 /* Begins a query: parses and checks it, and sets the grid to its steps. End it with
  * tide__engine_end(). Errors: as tide_engine_query(). */
 TIDE_CHECK_RESULT enum tide_err tide__engine_begin(struct tide_engine *engine,
@@ -165,10 +190,9 @@ TIDE_CHECK_RESULT enum tide_err tide__matrix_merge_same(struct tide__matrix *m,
 /* Returns a matrix that may be changed: m itself, or a copy if m is cached. Takes ownership of
  * m. */
 TIDE_CHECK_RESULT enum tide_err tide__matrix_own(struct tide__matrix *m, struct tide__matrix **out);
-/* Copies the histograms at the steps where the row has points into `arena`, and stores them in the
- * row. */
+/* Copies the histograms of a segment into `arena`, and stores them in the row. */
 TIDE_CHECK_RESULT enum tide_err tide__row_keep(struct tide__row *row,
-                                               const struct tide_histogram *const *histograms,
+                                               const struct tide__segment *segment,
                                                size_t step_count, struct tide_arena *arena);
 /* Removes the points that are histograms. Returns true if there were any. Changes the row's
  * presence bits in place. */
@@ -264,6 +288,12 @@ tide__eval_vector(struct tide__eval *eval, const struct tide_expr *expr, struct 
 /* Returns a hash of the node and the steps of a grid. */
 struct tide_hash128 tide__node_key(const struct tide__eval *eval, const struct tide_expr *expr,
                                    const struct tide__grid *grid);
+/* Keeps a matrix under a key until the query ends. Takes ownership of m. Errors: as
+ * tide__eval_no_memory(). */
+TIDE_CHECK_RESULT enum tide_err tide__shared_add(struct tide__eval *eval, struct tide_hash128 key,
+                                                 struct tide__matrix *m);
+/* Returns the matrix with a key, or NULL. */
+struct tide__matrix *tide__shared_find(const struct tide__eval *eval, struct tide_hash128 key);
 /* Keeps the value of an expression on the current grid until the query ends, so that it is not
  * computed. Takes ownership of m. Errors: as tide__eval_no_memory(). */
 TIDE_CHECK_RESULT enum tide_err
@@ -273,6 +303,10 @@ struct tide__matrix *tide__eval_kept(const struct tide__eval *eval, const struct
 /* Evaluates a scalar expression. Returns one value for each step of the grid. */
 TIDE_CHECK_RESULT enum tide_err tide__eval_scalar(struct tide__eval *eval,
                                                   const struct tide_expr *expr, const double **out);
+/* Does the same, and returns the values as a matrix of one row without labels. */
+TIDE_CHECK_RESULT enum tide_err tide__eval_scalar_row(struct tide__eval *eval,
+                                                      const struct tide_expr *expr,
+                                                      struct tide__matrix **out);
 /* Evaluates the arguments of a call. Range vectors, and instant vectors if skip_vectors is set, are
  * left as TIDE__ARG_NONE. */
 TIDE_CHECK_RESULT enum tide_err tide__call_init(struct tide__eval *eval,
@@ -287,11 +321,15 @@ TIDE_CHECK_RESULT enum tide_err tide__grid_new(struct tide__eval *eval, int64_t 
 
 /* ---- parts_ask.c ---- */
 
-/* Has the parts of the query evaluated by the source, and keeps their values. If the query is only
- * explained, the source tells what the whole query reads, and eval->plan has the parts. Errors: as
- * tide_engine_query(). After TIDE_ERR_TOO_LARGE, the parts of this query must be read as series.
- * TIDE_ERR_UNSUPPORTED says the same about all queries. */
-TIDE_CHECK_RESULT enum tide_err tide__parts_ask(struct tide__eval *eval);
+/* Sets eval->plan. Errors: as tide__eval_no_memory(). */
+TIDE_CHECK_RESULT enum tide_err tide__parts_plan(struct tide__eval *eval);
+/* Has the parts of an expression evaluated by the source for the steps of eval->grid, and keeps
+ * their values. If the query is only explained, the source tells what the whole query reads.
+ * Errors: as tide_engine_query(); see also tide__parts_use.has_changed. TIDE_ERR_TOO_LARGE if the
+ * parts of this query must be read as series, and TIDE_ERR_UNSUPPORTED if those of all queries
+ * must. */
+TIDE_CHECK_RESULT enum tide_err tide__parts_ask(struct tide__eval *eval,
+                                                const struct tide_expr *expr);
 
 /* ---- expr_info.c ---- */
 

@@ -112,7 +112,9 @@ enum tide_err tide__explain(struct tide__eval *eval, bool has_parts,
 
     if (plan == NULL || nodes == NULL)
         return tide__eval_no_memory(eval);
-    err = has_parts ? tide__parts_ask(eval) : tide__engine_run(eval);
+    err = has_parts ? tide__parts_plan(eval) : tide__engine_run(eval);
+    if (has_parts && err == TIDE_OK)
+        err = tide__parts_ask(eval, eval->query.root);
     if (has_parts && (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE))
         return tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED,
                                "an ingester cannot tell what the query reads: it has an older "

@@ -1,6 +1,9 @@
 /* The functions histogram_quantile, histogram_quantiles and histogram_fraction, and histogram_count
  * and similar functions. */
+#include "eval_private.h"
 #include "fn_histogram_private.h"
+
+#include "tide/base/hash.h"
 
 #include <time.h>
 
@@ -14,9 +17,26 @@ struct forced_info {
     int64_t last_ms;
 };
 
+/* If the steps are split into intervals, the infos are collected over all of them, and reported at
+ * the end. */
+#define PENDING_BUCKETS 8192
+struct pending_info {
+    struct pending_info *next;
+    struct tide_hash128 key;
+    const struct tide_expr *call;
+    size_t arg;
+    struct forced_info info;
+    size_t name_len;
+    uint8_t name[];
+};
+struct tide__forced_infos {
+    struct pending_info *buckets[PENDING_BUCKETS];
+};
+
 static void gather(struct forced_info *info, const struct tide__forced *forced, int64_t step_ms)
 {
-    if (!forced->is_forced)
+    /* The intervals of a subquery overlap, and an interval may be tried again. */
+    if (info->sample_count > 0 && step_ms <= info->last_ms)
         return;
     if (info->sample_count == 0) {
         info->all = *forced;
@@ -40,10 +60,9 @@ static void add_time(struct tide_buf *out, int64_t ms)
         tide_buf_str(out, text);
 }
 
-static void report(const struct tide__call *call, size_t arg, struct tide_labels labels,
+static void report(const struct tide__call *call, size_t arg, struct tide_slice name,
                    const struct forced_info *info)
 {
-    struct tide_slice name = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC));
     struct tide_buf text = {0};
 
     if (info->sample_count == 0)
@@ -66,6 +85,59 @@ static void report(const struct tide__call *call, size_t arg, struct tide_labels
                         "#histogram_quantile)%.*s",
                         TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
+}
+
+/* Finds the info of a row of a call's result, or adds an empty one. */
+static enum tide_err pending_info(const struct tide__call *call, size_t arg, size_t q_arg,
+                                  struct tide_labels labels, struct tide_slice name,
+                                  struct forced_info **out)
+{
+    struct tide__eval *eval = call->eval;
+    struct tide_buf bytes = {0};
+    struct pending_info **bucket, *pending;
+    struct tide_hash128 key;
+    enum tide_err err;
+
+    tide_buf_u32(&bytes, call->expr->id);
+    tide_buf_uvarint(&bytes, q_arg);
+    tide_labels_pack(labels, &bytes);
+    err = tide_buf_ok(&bytes);
+    key = tide_hash128(tide_buf_view(&bytes), 0);
+    tide_buf_deinit(&bytes);
+    if (err != TIDE_OK)
+        return err;
+    if (eval->forced_infos == NULL) {
+        eval->forced_infos = tide__eval_alloc_lasting(eval, sizeof(*eval->forced_infos));
+        if (eval->forced_infos == NULL)
+            return tide__eval_no_memory(eval);
+        memset(eval->forced_infos, 0, sizeof(*eval->forced_infos));
+    }
+    bucket = &eval->forced_infos->buckets[key.lo % PENDING_BUCKETS];
+    for (pending = *bucket; pending != NULL && !tide_hash128_eq(pending->key, key);)
+        pending = pending->next;
+    if (pending == NULL) {
+        pending = tide__eval_alloc_lasting(eval, sizeof(*pending) + name.len);
+        if (pending == NULL)
+            return tide__eval_no_memory(eval);
+        *pending = (struct pending_info){
+            .next = *bucket, .key = key, .call = call->expr, .arg = arg, .name_len = name.len};
+        if (name.len > 0)
+            memcpy(pending->name, name.ptr, name.len);
+        *bucket = pending;
+    }
+    *out = &pending->info;
+    return TIDE_OK;
+}
+
+void tide__forced_infos_report(struct tide__eval *eval)
+{
+    for (size_t i = 0; eval->forced_infos != NULL && i < PENDING_BUCKETS; i++) {
+        struct pending_info **bucket = &eval->forced_infos->buckets[i];
+
+        for (; *bucket != NULL; *bucket = (*bucket)->next)
+            report(&(struct tide__call){.eval = eval, .expr = (*bucket)->call}, (*bucket)->arg,
+                   (struct tide_slice){(*bucket)->name, (*bucket)->name_len}, &(*bucket)->info);
+    }
 }
 
 /* ---- Rows of the answer ---- */
@@ -176,12 +248,16 @@ static void warn_quantiles(const struct tide__call *call, size_t arg)
     }
 }
 
-/* Sets the quantiles of one histogram. With `only`, sets just the steps at which q equals *only. */
-static void fill_quantiles(const struct tide__call *call, size_t matrix_arg, const double *q,
-                           const double *only, struct tide__bucket *scratch,
-                           const struct tide__histogram *histogram, struct tide__row *row)
+/* Sets the quantiles of one histogram for the argument q_arg. With `only`, sets just the steps at
+ * which that equals *only. */
+static enum tide_err fill_quantiles(const struct tide__call *call, size_t matrix_arg, size_t q_arg,
+                                    const double *only, struct tide__bucket *scratch,
+                                    const struct tide__histogram *histogram, struct tide__row *row)
 {
-    struct forced_info info = {0};
+    const double *q = call->args[q_arg].scalar;
+    const struct tide_slice name =
+        tide_labels_get(histogram->labels, TIDE_SLICE(TIDE_LABEL_METRIC));
+    struct forced_info own = {0}, *info = &own;
 
     for (size_t s = 0; s < call->step_count; s++) {
         struct tide__forced forced;
@@ -199,9 +275,21 @@ static void fill_quantiles(const struct tide__call *call, size_t matrix_arg, con
             continue;
         }
         row->values[s] = tide__bucket_quantile(q[s], scratch, count, &forced);
-        gather(&info, &forced, call->step_ms[s]);
+        if (!forced.is_forced)
+            continue;
+        if (info == &own && call->eval->split_depth > 0) {
+            const enum tide_err err =
+                pending_info(call, matrix_arg, q_arg, row->labels, name, &info);
+
+            if (err != TIDE_OK)
+                return err;
+        }
+        /* A call with one value for all steps is evaluated once for each interval. */
+        if (info->sample_count == 0 || !call->eval->is_fixed[call->expr->id])
+            gather(info, &forced, call->step_ms[s]);
     }
-    report(call, matrix_arg, histogram->labels, &info);
+    report(call, matrix_arg, name, &own);
+    return TIDE_OK;
 }
 
 enum tide_err tide__fn_histogram_quantile(const struct tide__call *call, struct tide__matrix **out)
@@ -218,9 +306,13 @@ enum tide_err tide__fn_histogram_quantile(const struct tide__call *call, struct 
     if (err != TIDE_OK)
         return err;
     matrix->row_count = 0;
-    for (size_t i = 0; i < h.count; i++)
-        fill_quantiles(call, 1, call->args[0].scalar, NULL, h.scratch, &h.items[i],
-                       add_row(matrix, h.items[i].labels));
+    for (size_t i = 0; err == TIDE_OK && i < h.count; i++)
+        err = fill_quantiles(call, 1, 0, NULL, h.scratch, &h.items[i],
+                             add_row(matrix, h.items[i].labels));
+    if (err != TIDE_OK) {
+        tide__matrix_free(matrix);
+        return err;
+    }
     *out = matrix;
     return TIDE_OK;
 }
@@ -266,11 +358,12 @@ static enum tide_err quantile_text(struct tide__eval *eval, double q, struct tid
     return TIDE_OK;
 }
 
-/* Adds the rows of all histograms for the quantile q[step]. They cover all steps that have the same
- * q. */
+/* Adds the rows of all histograms for the quantile q of an argument at a step. They cover all steps
+ * that have the same q. */
 static enum tide_err add_quantile(const struct tide__call *call, const struct tide__histograms *h,
-                                  const double *q, size_t step, struct tide__matrix *out)
+                                  size_t q_arg, size_t step, struct tide__matrix *out)
 {
+    const double *q = call->args[q_arg].scalar;
     struct tide_slice text = {NULL, 0};
     enum tide_err err = quantile_text(call->eval, q[step], &text);
 
@@ -280,7 +373,8 @@ static enum tide_err add_quantile(const struct tide__call *call, const struct ti
         err =
             tide__labels_with(call->eval, h->items[i].labels, call->args[1].string, text, &labels);
         if (err == TIDE_OK)
-            fill_quantiles(call, 0, q, &q[step], h->scratch, &h->items[i], add_row(out, labels));
+            err = fill_quantiles(call, 0, q_arg, &q[step], h->scratch, &h->items[i],
+                                 add_row(out, labels));
     }
     return err;
 }
@@ -307,7 +401,7 @@ enum tide_err tide__fn_histogram_quantiles(const struct tide__call *call, struct
     for (size_t a = 2; a < call->arg_count; a++)
         for (size_t s = 0; err == TIDE_OK && s < call->step_count; s++)
             if (is_new(call->args[a].scalar, s))
-                err = add_quantile(call, &h, call->args[a].scalar, s, matrix);
+                err = add_quantile(call, &h, a, s, matrix);
     if (err != TIDE_OK) {
         tide__matrix_free(matrix);
         return err;

@@ -87,4 +87,7 @@ enum tide_err tide__fn_histogram_quantiles(const struct tide__call *call,
 enum tide_err tide__fn_histogram_fraction(const struct tide__call *call, struct tide__matrix **out);
 enum tide_err tide__fn_histogram_quantiles_check(const struct tide__call *call);
 
+/* Adds the infos about decreasing counts that the intervals of a query have collected. */
+void tide__forced_infos_report(struct tide__eval *eval);
+
 #endif

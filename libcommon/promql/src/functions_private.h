@@ -34,6 +34,15 @@ struct tide__call {
     size_t arg_count;
 };
 
+/* A call for some of its steps. */
+struct tide__call_steps {
+    struct tide__call call;
+    struct tide__arg args[4]; /* No function of single series has more. */
+};
+/* Returns the call for `count` of its steps, from `first` on. It may be in `room`. */
+const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t first,
+                                           size_t count, struct tide__call_steps *room);
+
 /* Adds "PromQL warning: <text> (line:col)" or "PromQL info: …" to the result. The position is that
  * of argument `arg`, or of the call if arg is SIZE_MAX. Duplicates are dropped. Threads: safe to
  * call from several threads. */
@@ -44,8 +53,8 @@ void tide__call_info(const struct tide__call *call, size_t arg, const char *form
 
 /* ---- Functions over a range vector ---- */
 
-/* The windows of all steps over one array of timestamps. Series with the same array share this,
- * including what the function's `prepare` returned. */
+/* The windows over one array of timestamps, for the steps from its first sample to its last one.
+ * Series with the same array share this, including what the function's `prepare` returned. */
 struct tide__windows {
     /* Strictly increasing. Staleness markers are removed. May be NULL for functions with
      * TIDE__FN_VALUES. */
@@ -54,6 +63,7 @@ struct tide__windows {
      * `rate` and `increase` get this, for floats without start timestamps. */
     const uint32_t *places;
     size_t count;
+    size_t first_step; /* The step of the grid that is step 0 here. */
     size_t step_count;
     size_t word_count;
     /* Step s has the samples lo[s] <= i < hi[s], whose times are in (start, end]. */

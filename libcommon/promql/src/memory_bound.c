@@ -2,6 +2,7 @@
  * is a sum over all nodes, as if their values were held until the end. */
 #include "aggregate_private.h"
 #include "explain_private.h"
+#include "intervals_private.h"
 #include "plan_private.h"
 #include "usage_private.h"
 
@@ -307,6 +308,11 @@ uint64_t tide__memory_bound(struct tide__eval *eval)
     (void)rows_of(&need, eval->query.root, ALL_ROWS);
     bytes = (double)atomic_load(&eval->limits->memory_peak_bytes) + need.working + need.held +
             (need.kept < ARENA / 8 ? 0 : arena(need.kept));
+    if (eval->lasting == NULL) /* Statistics would need this arena. */
+        bytes += ARENA;
+    /* If steps are split, the points of the result are copied, with their times and labels. */
+    if (need.held > (double)tide__interval_small_bytes(eval))
+        bytes += 2 * need.held + arena(need.kept);
     if (limit != 0 && (need.is_unlimited || bytes > (double)limit))
         return limit;
     return need.is_unlimited || bytes > 0x1p63 ? UINT64_MAX : (uint64_t)bytes;

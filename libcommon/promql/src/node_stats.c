@@ -75,7 +75,20 @@ void tide__node_series(struct tide__eval *eval, const struct tide_expr *expr,
     node->counted = true;
     node->series = 0;
     for (size_t i = 0; i < m->row_count; i++)
-        node->series += tide__any_present(m->rows[i].present, m->word_count);
+        node->series += m->is_sparse || tide__any_present(m->rows[i].present, m->word_count);
+}
+
+void tide__node_series_clear(struct tide__eval *eval)
+{
+    for (uint32_t id = 0; eval->nodes != NULL && id < eval->query.node_count; id++)
+        eval->nodes[id].series = 0;
+}
+
+void tide__node_series_raise(struct tide__eval *eval, const struct tide_node_stats *before)
+{
+    for (uint32_t id = 0; eval->nodes != NULL && id < eval->query.node_count; id++)
+        if (eval->nodes[id].series < before[id].series)
+            eval->nodes[id].series = before[id].series;
 }
 
 uint64_t tide__node_bytes(const struct tide__eval *eval)

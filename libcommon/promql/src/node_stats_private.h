@@ -19,6 +19,10 @@ void tide__node_leave(struct tide__eval *eval, struct tide_node_stats *before);
 /* Counts the series of a node's value. */
 void tide__node_series(struct tide__eval *eval, const struct tide_expr *expr,
                        const struct tide__matrix *m);
+/* Surround an interval, so that each node has the most series of one interval. `before` has the
+ * counts of all nodes before the first call. */
+void tide__node_series_clear(struct tide__eval *eval);
+void tide__node_series_raise(struct tide__eval *eval, const struct tide_node_stats *before);
 /* Returns the memory of all samples that the nodes have read. */
 uint64_t tide__node_bytes(const struct tide__eval *eval);
 /* Counts the samples of a range selector that is the whole query. */

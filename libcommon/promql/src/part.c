@@ -1,4 +1,5 @@
 /* Collects the states of a part, and computes its value from them. */
+#include "intervals_private.h"
 #include "part_states_private.h"
 
 #include "tide/base/assert.h"
@@ -23,6 +24,7 @@ struct tide__part {
 
     struct tide_arena *arena; /* Cells, and the values of rows. */
     uint64_t charged;
+    uint64_t checked_bytes;     /* Their memory at the last check_size(). */
     struct tide_arena *scratch; /* The group or row that is being read. */
 };
 
@@ -424,6 +426,26 @@ static enum tide_err add_item(struct tide__part *part, struct sets *sets, size_t
                             : add_row(part, &item, r, at, step_count);
 }
 
+/* Charges the states, and asks for fewer steps if they are too large. */
+static enum tide_err check_size(struct tide__part *part)
+{
+    struct tide__size size = {.step_count = part->step_count,
+                              .rows = part->map.count,
+                              .step_bytes = tide_arena_bytes(part->arena),
+                              .done = 1};
+    const enum tide_err err = tide__charge_arena(part->eval, part->arena, &part->charged);
+
+    /* Counting the points takes a pass over all states. */
+    if (err != TIDE_OK || size.step_bytes <= part->checked_bytes + part->checked_bytes / 8)
+        return err;
+    part->checked_bytes = size.step_bytes;
+    for (size_t i = 0; i < size.rows; i++)
+        size.points += tide__bits_count(part->has_groups ? part->groups[i]->cell.present
+                                                         : part->rows[i].present,
+                                        part->word_count);
+    return tide__interval_check(part->eval, &size);
+}
+
 enum tide_err tide__part_add(struct tide__part *part, int64_t at, struct tide_slice piece)
 {
     struct tide_reader r = tide_reader(piece);
@@ -458,7 +480,7 @@ enum tide_err tide__part_add(struct tide__part *part, int64_t at, struct tide_sl
         if (err == TIDE_OK && i % 64 == 0)
             err = tide__eval_check(part->eval);
         if (err == TIDE_OK)
-            err = tide__charge_arena(part->eval, part->arena, &part->charged);
+            err = check_size(part);
     }
     sets_deinit(part, &sets);
     return err == TIDE_OK ? tide_get_end(&r) : err;

@@ -38,9 +38,6 @@ TIDE_CHECK_RESULT enum tide_err tide__part_of_rows(const struct tide_expr *expr,
                                                    const struct tide__matrix *m,
                                                    struct tide__part_sink sink);
 
-/* Returns how many steps of eval->grid tide__eval_runs() shall evaluate together: usually all. */
-size_t tide__run_steps(const struct tide__eval *eval, const struct tide_expr *expr);
-
 /* ---- Using states ---- */
 
 /* Collects the states of one part. */
@@ -68,11 +65,5 @@ TIDE_CHECK_RESULT enum tide_err tide__part_write(struct tide__part *part,
  * TIDE_ERR_EXECUTION, TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err tide__part_finish(struct tide__part *part,
                                                   struct tide__matrix **out);
-
-/* Evaluates a node in runs of so many steps. The caller frees *out. Errors: as
- * tide__part_eval(). */
-TIDE_CHECK_RESULT enum tide_err tide__eval_runs(struct tide__eval *eval,
-                                                const struct tide_expr *expr, size_t steps,
-                                                struct tide__part **out);
 
 #endif

@@ -179,23 +179,11 @@ static enum tide_err writer_end(struct writer *w, enum tide_err err)
 enum tide_err tide__part_eval(struct tide__eval *eval, const struct tide_expr *expr,
                               struct tide__part_sink sink)
 {
-    const bool has_groups = tide__has_group_states(expr);
-    const size_t run_steps = has_groups ? tide__run_steps(eval, expr) : 0;
-    struct writer w;
+    struct writer w = writer_begin(eval, expr, sink);
     struct tide__matrix *m = NULL;
-    struct tide__part *part;
     enum tide_err err;
 
-    if (has_groups && run_steps < eval->grid->step_count) {
-        err = tide__eval_runs(eval, expr, run_steps, &part);
-        if (err != TIDE_OK)
-            return err;
-        err = tide__part_write(part, sink);
-        tide__part_free(part);
-        return err;
-    }
-    w = writer_begin(eval, expr, sink);
-    if (has_groups) {
+    if (tide__has_group_states(expr)) {
         err = tide__aggregate_groups(eval, expr, write_groups, &w);
     } else {
         err = tide__eval_vector(eval, expr, &m);

@@ -1,6 +1,7 @@
 /* Evaluates the parts of queries for other processes. */
 #include "tide/promql/parts.h"
 
+#include "intervals_private.h"
 #include "node_stats_private.h"
 #include "part_private.h"
 #include "parts_wire_private.h"
@@ -292,10 +293,23 @@ static enum tide_err summarize(struct answering *a, struct tide__eval *eval, uin
     return err;
 }
 
+/* Replaces all answers with the request to split the steps. */
+static enum tide_err ask_to_split(struct answering *a, const struct tide__interval *interval)
+{
+    struct tide_buf text = {0};
+
+    answers_free(a);
+    tide_buf_byte(&text, TIDE__PARTS_TOO_LONG);
+    tide_buf_uvarint(&text, atomic_load(&interval->is_too_long) ? atomic_load(&interval->load) : 0);
+    return answer_add(a, &text);
+}
+
 static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
 {
     const uint64_t series = atomic_load(&a->limits->series);
     const uint64_t samples = atomic_load(&a->limits->samples);
+    const uint64_t matrix_bytes_max = a->parts_question.matrix_bytes_max;
+    struct tide__interval interval = {.steps_max = SIZE_MAX}; /* The querier limits the steps. */
     struct tide__eval *eval;
     enum tide_err err = tide__engine_begin(a->parts->options.engine, &a->parts_question.params,
                                            &a->source, a->limits, &eval, diag);
@@ -306,6 +320,11 @@ static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
     eval->subquery_step_ms = a->parts_question.subquery_step_ms;
     eval->use_start_timestamps = a->parts_question.use_start_timestamps;
     eval->columns = a->columns;
+    if (matrix_bytes_max > 0) {
+        eval->interval = &interval;
+        if (matrix_bytes_max < eval->matrix_bytes_max)
+            eval->matrix_bytes_max = matrix_bytes_max;
+    }
     eval->scope = tide_hash64(
         (struct tide_slice){(const uint8_t *)a->shards, a->shard_count * sizeof(*a->shards)}, 0);
     /* No result is kept that lacks samples: see on_missing(). */
@@ -317,6 +336,8 @@ static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = summarize(a, eval, atomic_load(&a->limits->series) - series,
                         atomic_load(&a->limits->samples) - samples);
+    else if (matrix_bytes_max > 0 && tide__lacks_memory(eval, err))
+        err = ask_to_split(a, &interval);
     if (err == TIDE_OK) /* Blocks that cannot be read are left out, without an error. */
         err = find_missing(a);
     /* If a shard was lost, the evaluation is repeated, and nothing of this one counts. */

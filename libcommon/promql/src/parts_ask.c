@@ -1,5 +1,7 @@
 /* Has the parts of a query evaluated where the samples are, all of them with one question, before
- * the rest of the tree is evaluated with their values. */
+ * the rest of the tree is evaluated with their values. If the steps are split, there is a question
+ * for each interval. */
+#include "intervals_private.h"
 #include "node_stats_private.h"
 #include "part_private.h"
 #include "parts_wire_private.h"
@@ -37,7 +39,9 @@ struct asking {
     size_t wanted_capacity;
     size_t place_capacity;
     bool has_quantiles;
-    enum tide_err err; /* The first failure to read an answer. */
+    unsigned depth;      /* The subqueries around the node that is being visited. */
+    bool has_subqueries; /* A place is in a subquery. */
+    enum tide_err err;   /* The first failure to read an answer. */
 };
 
 /* ---- Which nodes ---- */
@@ -83,6 +87,8 @@ static enum tide_err add_place(struct asking *a, const struct tide_expr *expr)
     struct tide__part *part;
     enum tide_err err;
 
+    if (tide__eval_kept(a->eval, expr) != NULL)
+        return TIDE_OK;
     if (a->count == TIDE__PARTS_MAX || !is_worth_it(a, expr)) {
         a->plan[expr->id].is_part = false;
         a->plan[expr->id].reason = a->count == TIDE__PARTS_MAX
@@ -109,6 +115,7 @@ static enum tide_err add_place(struct asking *a, const struct tide_expr *expr)
         return err;
     a->has_quantiles = a->has_quantiles || (expr->kind == TIDE_EXPR_AGGREGATE &&
                                             expr->u.aggregation.op == TIDE_AGG_QUANTILE);
+    a->has_subqueries = a->has_subqueries || (a->depth > 0 && grid->step_count > 1);
     a->places[a->count] = place;
     a->wanted[a->count++] = (struct wanted){.expr = expr, .grid = grid, .part = part};
     return TIDE_OK;
@@ -121,26 +128,41 @@ static enum tide_err find_places(struct asking *a, const struct tide_expr *expr)
     struct tide__eval *eval = a->eval;
     const struct tide__grid *outer = eval->grid;
     const struct tide__grid *inner = outer;
+    const bool is_subquery = expr->kind == TIDE_EXPR_SUBQUERY;
     const struct tide_expr *child;
     enum tide_err err = TIDE_OK;
 
-    if (expr->kind == TIDE_EXPR_SUBQUERY)
+    if (is_subquery && eval->parts_use.defers_subqueries)
+        return TIDE_OK;
+    if (is_subquery)
         err = tide__subquery_grid(eval, expr, &inner);
     else if (expr->type == TIDE_PROMQL_VECTOR && eval->is_fixed[expr->id] && outer->step_count > 1)
         err = tide__grid_new(eval, outer->start_ms, outer->step_ms, 1, &inner);
     if (err != TIDE_OK || inner == NULL)
         return err;
+    if (is_subquery && inner->step_count > TIDE__INTERVAL_STEPS_MAX && !eval->explains) {
+        eval->parts_use.lacks_subqueries = true;
+        return TIDE_OK;
+    }
     eval->grid = inner;
+    a->depth += is_subquery;
     if (a->plan[expr->id].is_part)
         err = add_place(a, expr);
     else
         for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
             err = find_places(a, child);
+    a->depth -= is_subquery;
     eval->grid = outer;
     return err;
 }
 
 /* ---- Answers ---- */
+
+/* Returns whether fewer steps will be tried if the parts need too much memory. */
+static bool may_split(const struct asking *a)
+{
+    return a->eval->interval != NULL && (a->eval->interval->may_retry || a->has_subqueries);
+}
 
 static enum tide_err take_piece(struct asking *a, struct tide_reader *r)
 {
@@ -173,6 +195,15 @@ static enum tide_err take_cost(struct asking *a, struct tide_reader *r)
     return tide_get_end(r);
 }
 
+static enum tide_err take_too_long(struct asking *a, struct tide_reader *r)
+{
+    const uint32_t load = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
+
+    if (tide_get_end(r) != TIDE_OK || !may_split(a))
+        return TIDE_ERR_CORRUPT;
+    return tide__interval_too_long(a->eval, load);
+}
+
 static bool take_answer(void *context, const union tide_answer *answer)
 {
     struct asking *a = context;
@@ -192,6 +223,8 @@ static bool take_answer(void *context, const union tide_answer *answer)
         a->err = take_cost(a, &r);
     else if (kind == TIDE__PARTS_NODES)
         a->err = tide__node_stats_take(a->eval, &r);
+    else if (kind == TIDE__PARTS_TOO_LONG)
+        a->err = take_too_long(a, &r);
     else
         a->err = take_piece(a, &r);
     return a->err == TIDE_OK;
@@ -209,12 +242,13 @@ static enum tide_err ask(struct asking *a)
                    .step_ms = eval->times.step_ms,
                    .lookback_ms = eval->lookback_ms,
                    .row_max_ms = eval->row_max_ms,
-                   .no_cache = eval->no_cache,
+                   .no_cache = eval->no_cache || eval->split_depth > 0,
                    .counts_usage = eval->counts_usage,
                    .counts_nodes = eval->nodes != NULL || eval->explains,
                    .explains = eval->explains},
         .subquery_step_ms = eval->subquery_step_ms,
         .use_start_timestamps = eval->use_start_timestamps,
+        .matrix_bytes_max = may_split(a) ? eval->matrix_bytes_max : 0,
         .places = a->places,
         .count = eval->explains ? 0 : a->count, /* The whole query is explained. */
         .has_quantiles = a->has_quantiles && !eval->explains,
@@ -224,6 +258,7 @@ static enum tide_err ask(struct asking *a)
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
+    eval->parts_use.requests++;
     tide__parts_question_write(&question, &text);
     err = tide_buf_ok(&text);
     if (err == TIDE_OK)
@@ -284,42 +319,86 @@ static enum tide_err keep_value(struct tide__eval *eval, struct wanted *wanted)
     return err;
 }
 
-/* Keeps what each part took for the statistics of the query. */
+/* Adds a part to the statistics of the query. */
+static enum tide_err stats_new(struct tide__eval *eval, const struct tide_expr *expr)
+{
+    struct tide_buf text = {0};
+    uint8_t *copy = NULL;
+
+    tide_promql_print(expr, &text);
+    if (tide_buf_ok(&text) == TIDE_OK)
+        copy = tide__eval_alloc_lasting(eval, text.len);
+    if (copy != NULL) {
+        memcpy(copy, text.ptr, text.len);
+        eval->parts[eval->part_count++] = (struct tide_part_stats){.expr = {copy, text.len}};
+        eval->part_numbers[expr->id] = (uint32_t)eval->part_count;
+    }
+    tide_buf_deinit(&text);
+    return copy == NULL ? tide__eval_no_memory(eval) : TIDE_OK;
+}
+
+/* Adds what each part took to the statistics of the query. */
 static enum tide_err keep_stats(const struct asking *a)
 {
     struct tide__eval *eval = a->eval;
-    struct tide_part_stats *parts = tide__eval_alloc(eval, a->count * sizeof(*parts));
-    struct tide_buf text = {0};
 
-    if (parts == NULL)
-        return tide__eval_no_memory(eval);
     for (size_t i = 0; i < a->count; i++) {
-        text.len = 0;
-        tide_promql_print(a->wanted[i].expr, &text);
-        parts[i] = a->wanted[i].stats;
-        parts[i].expr = tide_arena_copy(eval->arena, tide_buf_view(&text));
-        if (tide_buf_ok(&text) != TIDE_OK || parts[i].expr.ptr == NULL) {
-            tide_buf_deinit(&text);
-            return tide__eval_no_memory(eval);
-        }
+        const struct wanted *wanted = &a->wanted[i];
+        const enum tide_err err =
+            eval->part_numbers[wanted->expr->id] == 0 ? stats_new(eval, wanted->expr) : TIDE_OK;
+        struct tide_part_stats *stats;
+
+        if (err != TIDE_OK)
+            return err;
+        stats = &eval->parts[eval->part_numbers[wanted->expr->id] - 1];
+        stats->samples += wanted->stats.samples;
+        stats->bytes += wanted->stats.bytes;
+        /* Unsigned, because another process may send anything. */
+        stats->eval_ns = (int64_t)((uint64_t)stats->eval_ns + (uint64_t)wanted->stats.eval_ns);
     }
-    tide_buf_deinit(&text);
-    eval->parts = parts;
-    eval->part_count = a->count;
     return TIDE_OK;
 }
 
-enum tide_err tide__parts_ask(struct tide__eval *eval)
+enum tide_err tide__parts_plan(struct tide__eval *eval)
 {
-    struct tide__plan_node *plan = tide__eval_alloc(eval, eval->query.node_count * sizeof(*plan));
-    struct asking a = {.eval = eval, .plan = plan};
-    enum tide_err err;
+    const size_t count = eval->query.node_count;
 
-    if (plan == NULL)
+    eval->plan = tide__eval_alloc(eval, count * sizeof(*eval->plan));
+    if (eval->plan == NULL)
         return tide__eval_no_memory(eval);
-    tide__plan_query(&eval->query, plan);
-    eval->plan = plan;
-    err = find_places(&a, eval->query.root);
+    tide__plan_query(&eval->query, eval->plan);
+    if (!eval->counts_usage)
+        return TIDE_OK;
+    eval->parts = tide__eval_alloc(eval, count * sizeof(*eval->parts));
+    eval->part_numbers = tide__eval_alloc(eval, count * sizeof(*eval->part_numbers));
+    if (eval->parts == NULL || eval->part_numbers == NULL)
+        return tide__eval_no_memory(eval);
+    memset(eval->part_numbers, 0, count * sizeof(*eval->part_numbers));
+    return TIDE_OK;
+}
+
+/* Finds another way to get the parts after a failure, if there is one. */
+static void change_use(const struct asking *a, enum tide_err err)
+{
+    struct tide__eval *eval = a->eval;
+    struct tide__parts_use *use = &eval->parts_use;
+
+    if (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE) {
+        eval->plan = NULL; /* This process reads the series itself. */
+        use->is_unsupported = err == TIDE_ERR_UNSUPPORTED;
+        use->has_changed = true;
+    } else if (a->has_subqueries && tide__lacks_memory(eval, err)) {
+        use->defers_subqueries = use->lacks_subqueries = use->has_changed = true;
+    }
+}
+
+enum tide_err tide__parts_ask(struct tide__eval *eval, const struct tide_expr *expr)
+{
+    struct asking a = {.eval = eval, .plan = eval->plan};
+    enum tide_err err = tide__interval_check_steps(eval);
+
+    if (err == TIDE_OK)
+        err = find_places(&a, expr);
     if (err == TIDE_OK && (a.count > 0 || eval->explains))
         err = ask(&a);
     if (err == TIDE_OK && !eval->explains)
@@ -336,5 +415,7 @@ enum tide_err tide__parts_ask(struct tide__eval *eval)
     }
     tide_mem_free(a.wanted);
     tide_mem_free(a.places);
+    if (err != TIDE_OK && !eval->explains)
+        change_use(&a, err);
     return err;
 }

@@ -15,6 +15,7 @@
 #define EXPLAINS 8u
 #define COUNTS_NODES 16u /* An older ingester refuses it, and its series are read instead. */
 #define USE_START_TIMESTAMPS 32u /* An older ingester refuses it, too. */
+#define MAY_SPLIT 64u            /* And this. */
 /* More than any evaluation has. It keeps times from overflowing. */
 #define STEPS_MAX (UINT64_C(1) << 32)
 
@@ -41,13 +42,16 @@ void tide__parts_question_write(const struct tide__parts_question *question, str
                             (params->counts_usage ? COUNTS_USAGE : 0u) |
                             (params->explains ? EXPLAINS : 0u) |
                             (params->counts_nodes ? COUNTS_NODES : 0u) |
-                            (question->use_start_timestamps ? USE_START_TIMESTAMPS : 0u)));
+                            (question->use_start_timestamps ? USE_START_TIMESTAMPS : 0u) |
+                            (question->matrix_bytes_max > 0 ? MAY_SPLIT : 0u)));
     tide_buf_varint(out, params->start_ms);
     tide_buf_varint(out, params->end_ms);
     tide_buf_varint(out, params->step_ms);
     tide_buf_varint(out, params->lookback_ms);
     tide_buf_varint(out, params->row_max_ms);
     tide_buf_varint(out, question->subquery_step_ms);
+    if (question->matrix_bytes_max > 0)
+        tide_buf_uvarint(out, question->matrix_bytes_max);
     tide_buf_uvarint(out, question->count);
     for (size_t i = 0; i < question->count; i++) {
         tide_buf_u64(out, question->places[i].node.hi);
@@ -96,7 +100,7 @@ enum tide_err tide__parts_question_read(struct tide_slice bytes, struct tide_are
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
     params->expr = tide_get_bytes(&r);
     flags = tide_get_kind(&r, INSTANT | NO_CACHE | COUNTS_USAGE | EXPLAINS | COUNTS_NODES |
-                                  USE_START_TIMESTAMPS);
+                                  USE_START_TIMESTAMPS | MAY_SPLIT);
     params->instant = (flags & INSTANT) != 0;
     params->no_cache = (flags & NO_CACHE) != 0;
     params->counts_usage = (flags & COUNTS_USAGE) != 0;
@@ -109,6 +113,8 @@ enum tide_err tide__parts_question_read(struct tide_slice bytes, struct tide_are
     params->lookback_ms = get_ms(&r, 1);
     params->row_max_ms = get_ms(&r, 0);
     out->subquery_step_ms = get_ms(&r, 1);
+    if ((flags & MAY_SPLIT) != 0)
+        out->matrix_bytes_max = tide_get_uvarint(&r);
     out->count = tide_get_count(&r, 19);
     if (out->count > TIDE__PARTS_MAX)
         return TIDE_ERR_CORRUPT;

@@ -20,6 +20,8 @@ struct tide__parts_question {
     struct tide_engine_params params; /* The tenant is not sent. */
     int64_t subquery_step_ms;
     bool use_start_timestamps;
+    /* tide_engine_options explains it. 0: the querier cannot split the steps into intervals. */
+    uint64_t matrix_bytes_max;
     struct tide__part_place *places;
     size_t count;
     bool has_quantiles; /* A place is the aggregation quantile. Set by the sender only. */
@@ -37,11 +39,12 @@ TIDE_CHECK_RESULT enum tide_err tide__parts_question_read(struct tide_slice byte
 
 /* The first byte of an answer. */
 enum tide__parts_answer {
-    TIDE__PARTS_SUMMARY, /* Counts of series and samples, and the notes. */
-    TIDE__PARTS_PIECE,   /* The number of a place, then a piece of its states. */
-    TIDE__PARTS_USAGE,   /* The counts of a node (usage_private.h). */
-    TIDE__PARTS_COST,    /* The number of a place, samples read, and nanoseconds. */
-    TIDE__PARTS_NODES,   /* The costs of all nodes (node_stats_private.h). */
+    TIDE__PARTS_SUMMARY,  /* Counts of series and samples, and the notes. */
+    TIDE__PARTS_PIECE,    /* The number of a place, then a piece of its states. */
+    TIDE__PARTS_USAGE,    /* The counts of a node (usage_private.h). */
+    TIDE__PARTS_COST,     /* The number of a place, samples read, and nanoseconds. */
+    TIDE__PARTS_NODES,    /* The costs of all nodes (node_stats_private.h). */
+    TIDE__PARTS_TOO_LONG, /* The steps must be split: the load of tide__interval_too_long(). */
     TIDE__PARTS_ANSWERS
 };
 

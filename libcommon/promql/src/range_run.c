@@ -5,8 +5,25 @@
 /* Most samples that a function processes between two checks of the deadline. This takes a few
  * milliseconds, or more for quantiles and histograms. */
 #define PART_SAMPLES (UINT64_C(1) << 20)
-/* Most arguments of a function with a range vector. */
-#define ARGS_MAX 4u
+
+const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t first,
+                                           size_t count, struct tide__call_steps *room)
+{
+    if (count == call->step_count)
+        return call;
+    TIDE_ASSERT(call->arg_count <= sizeof(room->args) / sizeof(*room->args));
+    for (size_t i = 0; i < call->arg_count; i++) {
+        room->args[i] = call->args[i];
+        if (room->args[i].kind == TIDE__ARG_SCALAR)
+            room->args[i].scalar += first;
+    }
+    room->call = *call;
+    room->call.args = room->args;
+    room->call.step_ms += first;
+    room->call.step_count = count;
+    room->call.word_count = tide__word_count(count);
+    return &room->call;
+}
 
 /* Returns the end of the part that starts at step `from`. A part covers whole presence words or
  * some steps of one word. A function may scan all samples once for each part, so a part has at
@@ -34,23 +51,14 @@ static bool run_part(const struct tide__function *function, tide__range_kernel k
                      const struct tide__range_args *all, size_t from, size_t to)
 {
     const size_t word = from / 64, shift = from % 64;
-    struct tide__arg arguments[ARGS_MAX];
-    struct tide__call call = *all->call;
+    struct tide__call_steps room;
     struct tide__windows w = *all->windows;
     struct tide__range_args args = *all;
     uint64_t present1, present2, out_present = 0;
     bool ok;
 
-    TIDE_ASSERT(call.arg_count <= ARGS_MAX);
-    for (size_t i = 0; i < call.arg_count; i++) {
-        arguments[i] = call.args[i];
-        if (arguments[i].kind == TIDE__ARG_SCALAR)
-            arguments[i].scalar += from;
-    }
-    call.args = arguments;
-    call.step_ms += from;
-    call.step_count = w.step_count = to - from;
-    call.word_count = w.word_count = (to - from + 63) / 64;
+    w.step_count = to - from;
+    w.word_count = tide__word_count(to - from);
     w.lo += from;
     w.hi += from;
     w.start_ms += from;
@@ -58,7 +66,7 @@ static bool run_part(const struct tide__function *function, tide__range_kernel k
     w.step_ms += from;
     w.present1 += word;
     w.present2 += word;
-    args.call = &call;
+    args.call = tide__call_narrow(all->call, from, to - from, &room);
     args.windows = &w;
     args.out += from;
     args.out_present += word;

@@ -12,7 +12,9 @@
  * If it is not, or if other notes arise, everything is evaluated anew. */
 #include "reuse_private.h"
 
+#include "intervals_private.h"
 #include "results_private.h"
+#include "sparse_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
@@ -417,6 +419,22 @@ static bool may_reuse(const struct tide__eval *eval, const struct tide_expr *exp
     return has_results(eval) && tide_promql_needs(expr, eval->lookback_ms, needs);
 }
 
+static uint64_t bytes_of(const struct tide__matrix *m)
+{
+    return m->row_count * (LABELS_BYTES + m->step_count * sizeof(double));
+}
+
+/* Puts the value of a node into the cache. */
+static enum tide_err keep_rows(struct reuse *r, const struct tide__matrix *m)
+{
+    const enum tide_err err =
+        tide__part_of_rows(r->expr, m, (struct tide__part_sink){r, keep_states});
+
+    if (err == TIDE_OK)
+        keep(r);
+    return err;
+}
+
 static enum tide_err reuse_node(struct tide__eval *eval, const struct tide_expr *expr,
                                 struct tide__matrix **out)
 {
@@ -439,19 +457,18 @@ static enum tide_err reuse_node(struct tide__eval *eval, const struct tide_expr 
         err = tide__eval_vector(eval, expr, out);
     }
     tide__part_free(part);
-    if (err == TIDE_OK &&
-        is_worth_it(&r, (*out)->row_count * (LABELS_BYTES + r.grid->step_count * sizeof(double)))) {
-        err = tide__part_of_rows(&rows, *out, (struct tide__part_sink){&r, keep_states});
-        if (err == TIDE_OK)
-            keep(&r);
-        else
+    if (err == TIDE_OK && is_worth_it(&r, bytes_of(*out))) {
+        err = keep_rows(&r, *out);
+        if (err != TIDE_OK)
             tide__matrix_free(*out);
     }
     reuse_end(&r);
     return err;
 }
 
-bool tide__joins_notes(const struct tide_expr *expr)
+/* Returns whether an expression may have notes that tell of several steps together, with their
+ * times. Then no step of it can be taken from an earlier result. */
+static bool joins_notes(const struct tide_expr *expr)
 {
     const struct tide_expr *child;
 
@@ -460,7 +477,7 @@ bool tide__joins_notes(const struct tide_expr *expr)
                                          expr->u.call.fn == TIDE_FN_HISTOGRAM_FRACTION))
         return true;
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        if (tide__joins_notes(child))
+        if (joins_notes(child))
             return true;
     return false;
 }
@@ -477,7 +494,7 @@ static enum tide_err reuse_below(struct tide__eval *eval, const struct tide_expr
         child = tide_expr_unparen(child);
         if (child->type != TIDE_PROMQL_VECTOR)
             continue;
-        if (tide__joins_notes(child)) {
+        if (joins_notes(child)) {
             err = reuse_below(eval, child);
             continue;
         }
@@ -500,7 +517,7 @@ enum tide_err tide__reuse_vector(struct tide__eval *eval, const struct tide_expr
     *out = tide__eval_kept(eval, expr);
     if (*out != NULL)
         return TIDE_OK;
-    if (tide__joins_notes(expr)) {
+    if (joins_notes(expr)) {
         err = reuse_below(eval, expr);
         return err == TIDE_OK ? tide__eval_vector(eval, expr, out) : err;
     }
@@ -508,6 +525,37 @@ enum tide_err tide__reuse_vector(struct tide__eval *eval, const struct tide_expr
     return err == TIDE_OK && eval->is_shared[expr->id] && !(*out)->cached
                ? tide__eval_keep(eval, expr, *out)
                : err;
+}
+
+enum tide_err tide__reuse_keep(struct tide__eval *eval, const struct tide_expr *expr,
+                               enum tide_err (*make)(void *context, struct tide__matrix **out),
+                               void *context, struct tide__matrix **out)
+{
+    const struct tide_expr rows = tide__rows_of(expr);
+    struct reuse r = {.eval = eval, .expr = &rows, .grid = eval->grid};
+    struct tide__matrix *dense = NULL;
+    enum tide_err err;
+
+    if (expr->type != TIDE_PROMQL_VECTOR || joins_notes(expr) || !may_reuse(eval, expr, &r.needs))
+        return make(context, out);
+    err = reuse_begin(&r);
+    if (err != TIDE_OK)
+        return err;
+    tide__cached_unref(r.old);
+    r.old = NULL;
+    err = make(context, out);
+    /* A larger result would be split again as it is read from the cache. */
+    if (err == TIDE_OK && bytes_of(*out) <= tide__interval_small_bytes(eval) &&
+        is_worth_it(&r, bytes_of(*out))) {
+        err = tide__sparse_to_dense(*out, &dense);
+        if (err == TIDE_OK)
+            err = keep_rows(&r, dense);
+        tide__matrix_free(dense);
+        if (err != TIDE_OK)
+            tide__matrix_free(*out);
+    }
+    reuse_end(&r);
+    return err;
 }
 
 struct passing {

@@ -6,10 +6,6 @@
 
 #include "tide/promql/needs.h"
 
-/* Returns whether an expression may have notes that tell of several steps together, with their
- * times. Then all its steps have to be evaluated together. */
-bool tide__joins_notes(const struct tide_expr *expr);
-
 /* Does the same as tide__eval_vector(), and as tide__part_eval(). If the query may use the cache,
  * only those steps are evaluated whose samples have changed since an earlier query. */
 TIDE_CHECK_RESULT enum tide_err tide__reuse_vector(struct tide__eval *eval,
@@ -18,5 +14,12 @@ TIDE_CHECK_RESULT enum tide_err tide__reuse_vector(struct tide__eval *eval,
 TIDE_CHECK_RESULT enum tide_err tide__reuse_part(struct tide__eval *eval,
                                                  const struct tide_expr *expr,
                                                  struct tide__part_sink sink);
+
+/* Calls make() for the sparse value of an expression at the steps of eval->grid, and puts that into
+ * the cache if it is small. */
+TIDE_CHECK_RESULT enum tide_err
+tide__reuse_keep(struct tide__eval *eval, const struct tide_expr *expr,
+                 enum tide_err (*make)(void *context, struct tide__matrix **out), void *context,
+                 struct tide__matrix **out);
 
 #endif

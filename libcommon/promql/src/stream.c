@@ -37,6 +37,7 @@ struct tide__stream_worker {
     bool times_kept;    /* Whether the last read kept its timestamps. */
     struct tide_arena *shared;  /* Cached windows. */
     uint64_t epoch;             /* Increases when the cache is cleared. */
+    size_t cached;              /* Windows that were cached since then. */
     struct tide_arena *private; /* Memory for one series. Reset for each series. */
     uint64_t shared_charged;
     uint64_t private_charged;
@@ -88,8 +89,12 @@ static struct tide__stream_worker *worker_new(const struct tide__stream *stream)
     worker->batch.keeps = true;
     worker->shared = tide_arena_new(0);
     worker->private = tide__arena_new(stream->eval);
+    /* Clearing a large cache would take longer than a query of a few series. */
+    worker->slot_count = 16;
+    while (worker->slot_count < WINDOW_CACHE_SLOTS_MAX &&
+           worker->slot_count < 2 * stream->series_count)
+        worker->slot_count *= 2;
     /* Avoid zeroed memory here: a page that is read before it is written causes two page faults. */
-    worker->slot_count = tide__cache_slots(stream->series_count, WINDOW_CACHE_SLOTS_MAX);
     worker->cache = tide_mem_alloc(worker->slot_count * sizeof(*worker->cache));
     worker->values = tide_mem_array(stream->grid->step_count, sizeof(double));
     worker->present = tide_mem_array(stream->grid->word_count, sizeof(uint64_t));
@@ -113,36 +118,45 @@ static enum tide_err row_samples(const struct tide__stream *stream,
     const struct tide__grid *grid = stream->rows_grid;
     const struct tide__row *row = &stream->rows->rows[i];
     const struct tide_histogram **histograms = NULL;
-    size_t count = 0;
+    struct tide__run run = {0, 0};
+    size_t count;
     int64_t *times;
     double *values;
 
-    for (size_t w = 0; w < grid->word_count; w++)
-        count += (size_t)__builtin_popcountll(row->present[w]);
-    if (count == grid->step_count) {
-        *out = (struct stream_samples){{.times_ms = grid->times_ms,
+    if (stream->rows->is_sparse) {
+        *out = (struct stream_samples){{.times_ms = row->times_ms,
                                         .values = row->values,
                                         .histograms = row->histograms,
-                                        .count = count},
+                                        .count = row->point_count},
                                        true};
         return TIDE_OK;
     }
-    times = tide_arena_alloc(worker->private, (count + 1) * sizeof(*times));
-    values = tide_arena_alloc(worker->private, (count + 1) * sizeof(*values));
+    count = tide__bits_count(row->present, grid->word_count);
+    (void)tide__next_run(row->present, grid->step_count, &run);
+    if (count == run.end - run.first) { /* The row has no gaps. */
+        *out = (struct stream_samples){
+            {.times_ms = grid->times_ms + run.first,
+             .values = row->values + run.first,
+             .histograms = row->histograms == NULL ? NULL : row->histograms + run.first,
+             .count = count},
+            true};
+        return TIDE_OK;
+    }
+    times = tide_arena_alloc(worker->private, count * sizeof(*times));
+    values = tide_arena_alloc(worker->private, count * sizeof(*values));
     if (row->histograms != NULL)
-        histograms =
-            tide_arena_alloc(worker->private, (count + 1) * sizeof(struct tide_histogram *));
+        histograms = tide_arena_alloc(worker->private, count * sizeof(struct tide_histogram *));
     if (times == NULL || values == NULL || (row->histograms != NULL && histograms == NULL))
         return TIDE_ERR_NO_MEMORY;
     count = 0;
-    for (size_t s = 0; s < grid->step_count; s++) {
-        if (!tide__bit(row->present, s))
-            continue;
-        if (histograms != NULL)
-            histograms[count] = row->histograms[s];
-        times[count] = grid->times_ms[s];
-        values[count++] = row->values[s];
-    }
+    do {
+        for (size_t s = run.first; s < run.end; s++, count++) {
+            if (histograms != NULL)
+                histograms[count] = row->histograms[s];
+            times[count] = grid->times_ms[s];
+            values[count] = row->values[s];
+        }
+    } while (tide__next_run(row->present, grid->step_count, &run));
     *out = (struct stream_samples){
         {.times_ms = times, .values = values, .histograms = histograms, .count = count}, false};
     return TIDE_OK;
@@ -187,6 +201,11 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
         return TIDE_OK;
     if (out->samples.all_values)
         return values_without_stale(worker, out);
+    /* A series that has ended has one marker, at its end. It goes on sharing its timestamps. */
+    if (out->samples.places == NULL && !tide__have_stale(out->samples.values, count - 1)) {
+        out->samples.count--;
+        return TIDE_OK;
+    }
     times = tide_arena_alloc(worker->private, count * sizeof(*times));
     values = tide_arena_alloc(worker->private, count * sizeof(*values));
     if (out->samples.starts_ms != NULL)
@@ -238,7 +257,7 @@ static enum tide_err windows_of(const struct tide__stream *stream,
         return TIDE_OK;
     }
     for (size_t i = 0; s->shared_times && i < WINDOW_CACHE_PROBES; i++) {
-        slot = &worker->cache[(at + i) % worker->slot_count];
+        slot = &worker->cache[(at + i) & (worker->slot_count - 1)];
         if (slot->windows == NULL || slot->epoch != worker->epoch)
             break;
         if (is_of(slot, worker, samples)) {
@@ -254,6 +273,7 @@ static enum tide_err windows_of(const struct tide__stream *stream,
     if (s->shared_times) {
         *slot = (struct window_slot){samples->times_ms, samples->count, windows, worker->epoch};
         worker->recent = slot;
+        worker->cached++;
     }
     *out = windows;
     return TIDE_OK;
@@ -327,21 +347,36 @@ static bool sees_starts(const struct tide__stream *stream)
     }
 }
 
+/* Finds the windows of a series, and begins its row with their steps and without points. */
+static enum tide_err row_begin(const struct tide__batch_run *run, const struct stream_samples *s,
+                               const struct tide__windows **windows, struct tide__segment *row)
+{
+    struct tide__stream_worker *worker = run->worker;
+    const enum tide_err err = windows_of(run->stream, worker, s, windows);
+
+    if (err != TIDE_OK)
+        return err;
+    row->first = (*windows)->first_step;
+    row->count = (*windows)->step_count;
+    memset(worker->present, 0, (*windows)->word_count * sizeof(*worker->present));
+    if (worker->tally != NULL)
+        tide__tally_windows(worker->tally, *windows, s->samples.histograms);
+    return TIDE_OK;
+}
+
 /* Computes a row from samples that include histograms. */
 static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct stream_samples *s,
-                               double *out, uint64_t *out_present)
+                               struct tide__segment *row)
 {
     struct tide__stream *stream = run->stream;
     struct tide__stream_worker *worker = run->worker;
-    size_t steps = stream->grid->step_count;
+    double *out = worker->values;
+    uint64_t *out_present = worker->present;
     const struct tide__windows *windows;
-    const struct tide_histogram **picked =
-        tide_arena_new_array(worker->private, steps, sizeof(const struct tide_histogram *));
-    struct tide__range_args args = {.call = &stream->call,
-                                    .out = out,
-                                    .out_present = out_present,
-                                    .out_histograms = picked,
-                                    .arena = worker->private};
+    const struct tide_histogram **picked;
+    struct tide__call_steps room;
+    struct tide__range_args args = {
+        .out = out, .out_present = out_present, .arena = worker->private};
     const struct tide__mixed_options options = {
         .drop_stale = stream->kind == TIDE__STREAM_RANGE || stream->smoothed,
         .of_subquery = stream->set == NULL,
@@ -349,28 +384,31 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     };
     bool dropped = false;
     bool ok;
+    size_t steps;
     enum tide_err err;
 
-    memset(out_present, 0, stream->grid->word_count * sizeof(*out_present));
-    if (picked == NULL || !tide__mixed_samples(&s->samples, &options, worker->private, &dropped))
+    if (!tide__mixed_samples(&s->samples, &options, worker->private, &dropped))
         return tide__arena_no_memory(stream->eval, worker->private);
     s->shared_times = s->shared_times && !dropped;
     if (s->samples.count == 0)
         return TIDE_OK;
-    err = windows_of(stream, worker, s, &windows);
-    if (err == TIDE_OK)
-        err = scratch_for(worker, s->samples.count);
+    err = row_begin(run, s, &windows, row);
+    if (err != TIDE_OK || row->count == 0)
+        return err;
+    steps = row->count;
+    picked = tide_arena_new_array(worker->private, steps, sizeof(const struct tide_histogram *));
+    err = picked == NULL ? TIDE_ERR_NO_MEMORY : scratch_for(worker, s->samples.count);
     if (err == TIDE_OK)
         err = tide__stream_metric(stream, run->first + k, &args.name);
     if (err != TIDE_OK)
         return err;
+    args.call = tide__call_narrow(&stream->call, row->first, steps, &room);
+    args.out_histograms = picked;
     args.windows = windows;
     args.values = s->samples.values;
     args.histograms = s->samples.histograms;
     args.starts_ms = sees_starts(stream) ? s->samples.starts_ms : NULL;
     args.scratch = worker->scratch;
-    if (worker->tally != NULL)
-        tide__tally_windows(worker->tally, windows, s->samples.histograms);
     if (stream->kind == TIDE__STREAM_RANGE) {
         err = tide__range_run(
             stream->function,
@@ -408,7 +446,7 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     for (size_t i = 0; i < steps; i++)
         if (picked[i] != NULL)
             out[i] = 0;
-    run->histograms = picked;
+    row->histograms = picked;
     return TIDE_OK;
 }
 
@@ -423,6 +461,7 @@ static void forget_windows(struct tide__stream_worker *worker)
 {
     tide_arena_reuse(worker->shared);
     worker->epoch++;
+    worker->cached = 0;
 }
 
 /* Reads the next series of the batch, as many as fit in the cache together with their results. The
@@ -448,7 +487,8 @@ static enum tide_err read_more(struct tide__batch_run *run)
                      stream->mint_ms, stream->maxt_ms, batch);
     if (err != TIDE_OK)
         return err;
-    if (!batch->times_kept || !worker->times_kept ||
+    /* With more windows than slots, the arena would fill with windows that cannot be found. */
+    if (!batch->times_kept || !worker->times_kept || worker->cached > 2 * worker->slot_count ||
         tide_arena_bytes(worker->shared) > cache_bytes(stream->eval))
         forget_windows(worker);
     worker->times_kept = batch->times_kept;
@@ -469,14 +509,17 @@ static bool floats_alone(const struct tide__function *function, const struct tid
     return true;
 }
 
-static enum tide_err sample_row(struct tide__batch_run *run, size_t k, double *out,
-                                uint64_t *out_present)
+/* Computes a row from samples, into the arrays of the worker. */
+static enum tide_err sample_row(struct tide__batch_run *run, size_t k, struct tide__segment *row)
 {
     struct tide__stream *stream = run->stream;
     struct tide__stream_worker *worker = run->worker;
+    double *out = worker->values;
+    uint64_t *out_present = worker->present;
+    struct tide__call_steps room;
     struct stream_samples s;
     struct tide__range_args args;
-    const struct tide__windows *windows;
+    const struct tide__windows *windows = NULL;
     enum tide_err err = TIDE_OK;
 
     if (stream->set != NULL && k >= worker->read_end)
@@ -488,27 +531,19 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, double *o
     else
         err = row_samples(stream, worker, run->first + k, &s);
     if (err == TIDE_OK && s.samples.histograms != NULL)
-        return mixed_row(run, k, &s, out, out_present);
+        return mixed_row(run, k, &s, row);
     if (err == TIDE_OK && (stream->kind == TIDE__STREAM_RANGE || stream->smoothed))
         err = without_stale(worker, &s);
-    if (err != TIDE_OK)
+    if (err == TIDE_OK && tide_samples_values(&s.samples) > 0)
+        err = row_begin(run, &s, &windows, row);
+    if (err != TIDE_OK || row->count == 0)
         return err;
-    if (tide_samples_values(&s.samples) == 0) {
-        memset(out_present, 0, stream->grid->word_count * sizeof(*out_present));
-        return TIDE_OK;
-    }
-    err = windows_of(stream, worker, &s, &windows);
-    if (err != TIDE_OK)
-        return err;
-    if (worker->tally != NULL)
-        tide__tally_windows(worker->tally, windows, NULL);
     if (stream->kind == TIDE__STREAM_RANGE) {
         err = scratch_for(worker, windows->count);
         if (err != TIDE_OK)
             return err;
-        memset(out_present, 0, stream->grid->word_count * sizeof(*out_present));
         args = (struct tide__range_args){
-            .call = &stream->call,
+            .call = tide__call_narrow(&stream->call, row->first, row->count, &room),
             .windows = windows,
             .values = s.samples.values,
             .scratch = worker->scratch,
@@ -524,7 +559,7 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, double *o
         if (err != TIDE_OK)
             return err;
         if (atomic_load_explicit(&stream->counter_check, memory_order_relaxed) &&
-            tide__any_present(out_present, stream->grid->word_count))
+            tide__segment_has_points(row))
             return check_counter(stream, run->first + k);
     } else if (stream->smoothed) {
         tide__pick_smoothed(windows, s.samples.values, out, out_present);
@@ -555,44 +590,54 @@ static void map_floats(const struct tide__row_op *op, size_t word_count, double 
 }
 
 /* Counts the points of a row after its samples were used (i = 0), or after operation i - 1. */
-static void tally(const struct tide__batch_run *run, size_t i, const uint64_t *present)
+static void tally(const struct tide__batch_run *run, size_t i, const struct tide__segment *row)
 {
     if (run->worker->tally == NULL)
         return;
-    tide__row_stats_row(&run->worker->stats, i, present, run->stream->grid->word_count);
-    tide__tally_points(&run->worker->tally[i], present, run->histograms);
+    tide__row_stats_row(&run->worker->stats, i, row->present, tide__word_count(row->count));
+    tide__tally_points(&run->worker->tally[i], row);
 }
 
-static enum tide_err apply_ops(struct tide__batch_run *run, double *values, uint64_t *present)
+static void apply_to_floats(struct tide__eval *eval, const struct tide__row_op *op, size_t count,
+                            double *values, uint64_t *present)
+{
+    switch (op->kind) {
+    case TIDE__ROW_MAP:
+        map_floats(op, tide__word_count(count), values, present);
+        break;
+    case TIDE__ROW_BINARY:
+        if (tide__is_trim(op->op))
+            tide__trim_floats(eval, op, tide__word_count(count), present);
+        else
+            tide__binary_row(op->op, op->return_bool, op->swapped, op->scalar, count, values,
+                             present);
+        break;
+    case TIDE__ROW_NEGATE:
+        negate_row(count, values);
+        break;
+    }
+}
+
+/* Applies the operations of the stream to a row that is in the arrays of the worker. */
+static enum tide_err apply_ops(struct tide__batch_run *run, struct tide__segment *row)
 {
     const struct tide__stream *stream = run->stream;
+    struct tide__stream_worker *worker = run->worker;
 
-    for (size_t i = 0; i < stream->op_count; i++) {
-        const struct tide__row_op *op = &stream->ops[i];
+    for (size_t i = 0; i < stream->op_count && row->count > 0; i++) {
+        struct tide__row_op op = stream->ops[i];
+        struct tide__call_steps room;
 
-        if (run->histograms != NULL) {
-            if (!tide__row_op_mixed(stream->eval, op, run->worker->private,
-                                    stream->grid->step_count, values, present, &run->histograms))
-                return tide__arena_no_memory(stream->eval, run->worker->private);
-            tally(run, i + 1, present);
-            continue;
-        }
-        switch (op->kind) {
-        case TIDE__ROW_MAP:
-            map_floats(op, stream->grid->word_count, values, present);
-            break;
-        case TIDE__ROW_BINARY:
-            if (tide__is_trim(op->op))
-                tide__trim_floats(stream->eval, op, stream->grid->word_count, present);
-            else
-                tide__binary_row(op->op, op->return_bool, op->swapped, op->scalar,
-                                 stream->grid->step_count, values, present);
-            break;
-        case TIDE__ROW_NEGATE:
-            negate_row(stream->grid->step_count, values);
-            break;
-        }
-        tally(run, i + 1, present);
+        if (op.kind == TIDE__ROW_MAP)
+            op.call = *tide__call_narrow(&stream->ops[i].call, row->first, row->count, &room);
+        else if (op.kind == TIDE__ROW_BINARY)
+            op.scalar += row->first;
+        if (row->histograms == NULL)
+            apply_to_floats(stream->eval, &op, row->count, worker->values, worker->present);
+        else if (!tide__row_op_mixed(stream->eval, &op, worker->private, row->count, worker->values,
+                                     worker->present, &row->histograms))
+            return tide__arena_no_memory(stream->eval, worker->private);
+        tally(run, i + 1, row);
     }
     return TIDE_OK;
 }
@@ -612,49 +657,38 @@ static const struct tide_arena *fuller(const struct tide__stream_worker *worker)
                                                                                 : worker->private;
 }
 
-enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, double *out,
-                               uint64_t *out_present, const double **values,
-                               const uint64_t **present)
+enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, struct tide__segment *out)
 {
     const struct tide__stream *stream = run->stream;
-    double *to = out != NULL ? out : run->worker->values;
-    uint64_t *to_present = out != NULL ? out_present : run->worker->present;
+    struct tide__stream_worker *worker = run->worker;
     enum tide_err err = TIDE_OK;
 
-    run->histograms = NULL;
-    if (run->worker->tally != NULL)
-        tide__row_stats_time(&run->worker->stats, stream->op_count + 1);
-    tide_arena_reset(run->worker->private);
+    if (worker->tally != NULL)
+        tide__row_stats_time(&worker->stats, stream->op_count + 1);
+    tide_arena_reset(worker->private);
     if (stream->kind == TIDE__STREAM_ROWS) {
-        const struct tide__row *row = &stream->rows->rows[run->first + k];
-
-        run->histograms = row->histograms;
-        if (out == NULL && stream->op_count == 0) {
-            *values = row->values;
-            *present = row->present;
+        *out = tide__row_segment(&stream->rows->rows[run->first + k], stream->grid->step_count);
+        if (stream->op_count == 0)
             return TIDE_OK;
-        }
-        if (to != row->values) {
-            memcpy(to, row->values, stream->grid->step_count * sizeof(*to));
-            memcpy(to_present, row->present, stream->grid->word_count * sizeof(*to_present));
-        }
+        out->values = memcpy(worker->values, out->values, out->count * sizeof(double));
+        out->present =
+            memcpy(worker->present, out->present, tide__word_count(out->count) * sizeof(uint64_t));
     } else {
+        *out = (struct tide__segment){.values = worker->values, .present = worker->present};
         if (stream->grid->step_count >= LONG_ROW_STEPS)
             err = long_row_begin(run);
         if (err == TIDE_OK)
-            err = sample_row(run, k, to, to_present);
+            err = sample_row(run, k, out);
         if (err == TIDE_ERR_NO_MEMORY)
-            err = tide__arena_no_memory(stream->eval, fuller(run->worker));
+            err = tide__arena_no_memory(stream->eval, fuller(worker));
         if (err != TIDE_OK)
             return err;
-        tally(run, 0, to_present);
+        tally(run, 0, out);
     }
-    err = apply_ops(run, to, to_present);
-    *values = to;
-    *present = to_present;
+    err = apply_ops(run, out);
     /* Histograms may be large, so charge them after each row. */
-    if (err == TIDE_OK && run->histograms != NULL)
-        err = tide__charge_arena(stream->eval, run->worker->private, &run->worker->private_charged);
+    if (err == TIDE_OK && out->histograms != NULL)
+        err = tide__charge_arena(stream->eval, worker->private, &worker->private_charged);
     return err;
 }
 
@@ -789,71 +823,4 @@ enum tide_err tide__stream_run(struct tide__stream *stream, void *context,
     tide__node_leave(stream->eval, job.consumer);
     (void)pthread_mutex_destroy(&job.lock);
     return job.err;
-}
-
-/* ---- Whole matrices ---- */
-
-/* Copies the histograms of a row so that they outlive the worker, unless they already live as long
- * as the query. */
-static enum tide_err keep_histograms(const struct tide__batch_run *run, struct tide__row *row)
-{
-    const struct tide__stream *stream = run->stream;
-    struct tide_arena *arena;
-
-    if (run->histograms == NULL ||
-        (stream->kind == TIDE__STREAM_ROWS && run->histograms == row->histograms)) {
-        row->histograms = run->histograms;
-        return TIDE_OK;
-    }
-    arena = tide__slot_arena(stream->eval, run->slot);
-    if (tide__row_keep(row, run->histograms, stream->grid->step_count, arena) != TIDE_OK)
-        return tide__arena_no_memory(stream->eval, arena);
-    return tide__charge_arena(stream->eval, arena, &stream->eval->slot_charged[run->slot]);
-}
-
-static enum tide_err collect_batch(void *context, struct tide__batch_run *run)
-{
-    struct tide__matrix *m = context;
-    const double *values;
-    const uint64_t *present;
-
-    for (size_t k = 0; k < run->count; k++) {
-        struct tide__row *row = &m->rows[run->first + k];
-        enum tide_err err = tide__stream_row(run, k, row->values, row->present, &values, &present);
-
-        if (err == TIDE_OK && tide__any_present(row->present, m->word_count)) {
-            err = tide__stream_labels(run->stream, run->slot, run->first + k, &row->labels);
-            if (err == TIDE_OK)
-                err = keep_histograms(run, row);
-        }
-        if (err != TIDE_OK)
-            return err;
-        row->drop_name = tide__stream_drops_name(run->stream, run->first + k);
-    }
-    return TIDE_OK;
-}
-
-enum tide_err tide__stream_collect(struct tide__stream *stream, struct tide__matrix **out)
-{
-    struct tide__matrix *m = NULL;
-    enum tide_err err;
-
-    if (stream->kind == TIDE__STREAM_ROWS) {
-        err = tide__matrix_own(stream->rows, &m);
-        if (err == TIDE_OK) {
-            stream->rows = m; /* The rows are changed in place. */
-            stream->owns_rows = false;
-        }
-    } else {
-        err = tide__matrix_new(stream->eval, stream->series_count, &m);
-    }
-    if (err == TIDE_OK)
-        err = tide__stream_run(stream, m, collect_batch);
-    tide__stream_close(stream);
-    if (err != TIDE_OK) {
-        tide__matrix_free(m);
-        return err;
-    }
-    *out = m;
-    return TIDE_OK;
 }

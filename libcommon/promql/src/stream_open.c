@@ -1,8 +1,7 @@
 /* Creates streams from expressions and selects their samples. */
 #include "explain_private.h"
+#include "intervals_private.h"
 #include "node_stats_private.h"
-
-#include "reuse_private.h"
 #include "windows_private.h"
 
 #include "tide/base/assert.h"
@@ -10,16 +9,13 @@
 #include "tide/base/number.h"
 
 /* Number of series in a batch. It is large enough to spread the cost of a read, and small enough
- * that a batch of long rows fits in the cache. It depends only on the query, because batch borders
- * affect the last bits of sums. */
-#define BATCH_SERIES_MAX 256
+ * that a batch of long rows fits in the cache. */
 #define BATCH_SERIES_MIN 32
 #define BATCH_POINTS 262144
 /* Assumed scrape interval, to estimate the number of samples in a series. */
 #define SCRAPE_MS 15000
 
-/* Most steps of one subquery. It is evaluated as a whole and needs at least 8 bytes for each step
- * of each series. */
+/* Most steps of one subquery. Its value needs at least 8 bytes for each point. */
 #define SUBQUERY_STEPS_MAX (16u << 20)
 
 static int64_t add_sat(int64_t a, int64_t b)
@@ -198,7 +194,7 @@ enum tide_err tide__subquery(struct tide__eval *eval, const struct tide_expr *ex
     if (*grid == NULL)
         return tide__matrix_new(eval, 0, out);
     eval->grid = *grid;
-    err = tide__reuse_vector(eval, expr->u.subquery.expr, out);
+    err = tide__eval_intervals(eval, expr->u.subquery.expr, out);
     eval->grid = outer;
     return err;
 }
@@ -215,7 +211,7 @@ static enum tide_err stream_new(struct tide__eval *eval, enum tide__stream_kind 
     stream->eval = eval;
     stream->grid = eval->grid;
     stream->kind = kind;
-    stream->batch_series = BATCH_SERIES_MAX;
+    stream->batch_series = TIDE__BATCH_SERIES_MAX;
     *out = stream;
     return TIDE_OK;
 }
@@ -248,8 +244,8 @@ static void choose_batch(struct tide__stream *stream)
     if (samples > points)
         points = samples;
     stream->batch_series = BATCH_POINTS / (points + 1);
-    if (stream->batch_series > BATCH_SERIES_MAX)
-        stream->batch_series = BATCH_SERIES_MAX;
+    if (stream->batch_series > TIDE__BATCH_SERIES_MAX)
+        stream->batch_series = TIDE__BATCH_SERIES_MAX;
     if (stream->batch_series < BATCH_SERIES_MIN)
         stream->batch_series = BATCH_SERIES_MIN;
 }

@@ -1,13 +1,14 @@
 /* A stream produces the rows of an expression that needs only one series at a time: a selector, a
  * range function, or operations on single elements. Several threads compute it in batches. A
  * consumer processes each row, so the whole matrix never has to be in memory.
- * The borders of the batches do not depend on the number of threads, and consumers combine batches
- * in order. The result is therefore the same for any number of threads. */
+ * No result depends on the order of the rows or on the borders of the batches. */
 #ifndef TIDE_PROMQL_STREAM_PRIVATE_H
 #define TIDE_PROMQL_STREAM_PRIVATE_H
 
 #include "eval_private.h"
 
+/* Most series in a batch. */
+#define TIDE__BATCH_SERIES_MAX 256
 /* Most operations that a stream can apply to its rows. */
 #define TIDE__STREAM_OPS_MAX 8
 
@@ -81,17 +82,6 @@ struct tide__stream {
 /* The memory that one thread needs to compute rows. */
 struct tide__stream_worker;
 
-/* Returns the number of slots of a cache for what series have in common: a power of two. Clearing a
- * large cache would take longer than a query of a few series. */
-static inline size_t tide__cache_slots(size_t series_count, size_t slots_max)
-{
-    size_t slots = 16;
-
-    while (slots < slots_max && slots < 2 * series_count)
-        slots *= 2;
-    return slots;
-}
-
 /* Opens a stream for an expression. *out is NULL if the expression cannot be a stream. */
 TIDE_CHECK_RESULT enum tide_err
 tide__stream_open(struct tide__eval *eval, const struct tide_expr *expr, struct tide__stream **out);
@@ -130,7 +120,8 @@ TIDE_CHECK_RESULT enum tide_err tide__read(struct tide__eval *eval, struct tide_
  * the lookback can be added without overflow. */
 int64_t tide__shifted(const struct tide_shift *shift, int64_t time_ms);
 /* Evaluates the inner expression of a subquery at all its steps in (start_ms, end_ms]. *grid
- * receives the steps. If there are none, *grid is NULL and the matrix is empty. */
+ * receives the steps. If there are none, *grid is NULL and the matrix is empty. The matrix may be
+ * sparse. */
 TIDE_CHECK_RESULT enum tide_err tide__subquery(struct tide__eval *eval,
                                                const struct tide_expr *expr, int64_t start_ms,
                                                int64_t end_ms, const struct tide__grid **grid,
@@ -152,15 +143,10 @@ struct tide__batch_run {
     size_t batch;
     size_t first;
     size_t count;
-    /* Set by tide__stream_row(), as in struct tide__row. Valid until the next row. */
-    const struct tide_histogram *const *histograms;
 };
-/* Computes row k of the batch. If out (step_count values) and out_present (word_count words) are
- * given, the result is written there. If they are NULL, *values and *present point to memory that
- * is valid until the next row. */
-enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, double *out,
-                               uint64_t *out_present, const double **values,
-                               const uint64_t **present);
+/* Computes row k of the batch. The arrays of *out are valid until the next row. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k,
+                                                 struct tide__segment *out);
 /* Gets the metric name of series i. Errors: those of the set. */
 TIDE_CHECK_RESULT enum tide_err tide__stream_metric(const struct tide__stream *stream, size_t i,
                                                     struct tide_slice *out);
@@ -178,7 +164,8 @@ TIDE_CHECK_RESULT enum tide_err
 tide__stream_run(struct tide__stream *stream, void *context,
                  enum tide_err (*consume)(void *context, struct tide__batch_run *run));
 
-/* Collects all rows in a matrix. Closes the stream, even on an error. */
+/* collect.c. Collects the rows that have points in a matrix, in any order. The rows of a matrix
+ * keep their order. Closes the stream, even on an error. */
 TIDE_CHECK_RESULT enum tide_err tide__stream_collect(struct tide__stream *stream,
                                                      struct tide__matrix **out);
 

@@ -1,5 +1,6 @@
 #include "usage_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 /* Returns the size of a point in units of a float with its time, as Prometheus computes it: 168
@@ -47,7 +48,7 @@ static enum tide_err make_buckets(struct tide__eval *eval)
 
     if (eval->usage_buckets != NULL)
         return TIDE_OK;
-    eval->usage_buckets = tide__eval_alloc(eval, bytes);
+    eval->usage_buckets = tide__eval_alloc_lasting(eval, bytes);
     if (eval->usage_buckets == NULL)
         return tide__eval_no_memory(eval);
     memset(eval->usage_buckets, 0, bytes);
@@ -80,13 +81,15 @@ enum tide_err tide__usage_get(struct tide__eval *eval, struct tide_hash128 key, 
     err = make_buckets(eval);
     if (err != TIDE_OK)
         return err;
-    usage = tide__eval_alloc(eval, sizeof(*usage));
-    block = tide__eval_alloc(eval, 3 * step_count * sizeof(*block));
+    usage = tide__eval_alloc_lasting(eval, sizeof(*usage));
+    block = tide__eval_alloc_lasting(eval, 3 * step_count * sizeof(*block));
     if (usage == NULL || block == NULL)
         return tide__eval_no_memory(eval);
     memset(block, 0, 3 * step_count * sizeof(*block));
-    *usage = (struct tide__usage){
-        .key = key, .next = eval->usages, .next_in_bucket = *bucket_of(eval, key)};
+    *usage = (struct tide__usage){.key = key,
+                                  .next = eval->usages,
+                                  .next_in_bucket = *bucket_of(eval, key),
+                                  .request = eval->parts_use.requests};
     arrays_set(usage, block, step_count);
     eval->usages = *bucket_of(eval, key) = usage;
     *out = usage;
@@ -153,7 +156,7 @@ void tide__tally_windows(struct tide__usage *tally, const struct tide__windows *
 {
     uint64_t size = 0, largest = 0;
 
-    for (size_t s = 0, lo = 0, hi = 0; s < tally->step_count; s++) {
+    for (size_t s = 0, lo = 0, hi = 0; s < windows->step_count; s++) {
         if (histograms == NULL) {
             size = windows->hi[s] - windows->lo[s];
         } else {
@@ -162,25 +165,25 @@ void tide__tally_windows(struct tide__usage *tally, const struct tide__windows *
             while (lo < windows->lo[s])
                 size -= size_of(histograms[lo++]);
         }
-        tally->loaded[s] += size;
+        tally->loaded[windows->first_step + s] += size;
         if (size > largest)
             largest = size;
     }
-    tally->row_window = size;
+    tally->row_window = windows->first_step + windows->step_count == tally->step_count ? size : 0;
     tally->row_largest = largest;
 }
 
-void tide__tally_points(struct tide__usage *tally, const uint64_t *present,
-                        const struct tide_histogram *const *histograms)
+void tide__tally_points(struct tide__usage *tally, const struct tide__segment *segment)
 {
+    const struct tide_histogram *const *histograms = segment->histograms;
     uint64_t row = 0;
 
-    for (size_t s = 0; s < tally->step_count; s++) {
-        const uint64_t there = tide__bit(present, s) ? 1 : 0;
+    for (size_t s = 0; s < segment->count; s++) {
+        const uint64_t there = tide__bit(segment->present, s) ? 1 : 0;
         const uint64_t size = there != 0 && histograms != NULL ? size_of(histograms[s]) : there;
 
-        tally->points[s] += there;
-        tally->sizes[s] += size;
+        tally->points[segment->first + s] += there;
+        tally->sizes[segment->first + s] += size;
         row += size;
     }
     /* Until the last step, the points of this row were not held yet. */
@@ -223,8 +226,11 @@ enum tide_err tide__usage_of_value(struct tide__eval *eval, const struct tide_ex
     err = tide__usage_get(eval, tide__node_key(eval, expr, eval->grid), m->step_count, &usage);
     if (err != TIDE_OK || usage->is_counted)
         return err;
-    for (size_t i = 0; i < m->row_count; i++)
-        tide__tally_points(usage, m->rows[i].present, m->rows[i].histograms);
+    for (size_t i = 0; i < m->row_count; i++) {
+        const struct tide__segment segment = tide__row_segment(&m->rows[i], m->step_count);
+
+        tide__tally_points(usage, &segment);
+    }
     usage->is_counted = true;
     return TIDE_OK;
 }
@@ -261,6 +267,72 @@ enum tide_err tide__usage_of_samples(struct tide__eval *eval, const struct tide_
     return TIDE_OK;
 }
 
+/* ---- Intervals ---- */
+
+/* Copies the counts of one node. Those of a step do not depend on the other steps, so intervals of
+ * a subquery may overlap. */
+static enum tide_err copy_counts(struct tide__eval *eval, const struct tide_expr *expr,
+                                 const struct tide__grid *some, const struct tide__grid *all)
+{
+    const struct tide__usage *from = tide__usage_find(eval, expr, some);
+    const size_t bytes = some->step_count * sizeof(uint64_t);
+    const size_t at =
+        all->step_count == 1 ? 0 : (size_t)((some->start_ms - all->start_ms) / all->step_ms);
+    struct tide__usage *to;
+    enum tide_err err;
+
+    if (from == NULL)
+        return TIDE_OK;
+    TIDE_ASSERT(at + some->step_count <= all->step_count);
+    err = tide__usage_get(eval, tide__node_key(eval, expr, all), all->step_count, &to);
+    if (err != TIDE_OK || to == from)
+        return err;
+    memcpy(to->loaded + at, from->loaded, bytes);
+    memcpy(to->points + at, from->points, bytes);
+    memcpy(to->sizes + at, from->sizes, bytes);
+    if (from->window > to->window)
+        to->window = from->window;
+    to->is_counted = true;
+    return TIDE_OK;
+}
+
+/* Does the same for a node and those below it, on the grids that the evaluator uses for them. */
+static enum tide_err join_node(struct tide__eval *eval, const struct tide_expr *expr,
+                               struct tide__grid some, struct tide__grid all)
+{
+    const struct tide__grid *outer = eval->grid, *inner[2] = {&some, &all};
+    const struct tide_expr *child;
+    enum tide_err err = copy_counts(eval, expr, &some, &all);
+
+    if (expr->kind == TIDE_EXPR_SUBQUERY) {
+        for (size_t i = 0; err == TIDE_OK && i < 2; i++) {
+            eval->grid = inner[i];
+            err = tide__subquery_grid(eval, expr, &inner[i]);
+        }
+        eval->grid = outer;
+    } else if (err == TIDE_OK && eval->is_fixed[expr->id]) {
+        some.step_count = all.step_count = 1;
+        err = copy_counts(eval, expr, &some, &all);
+    }
+    if (inner[0] == NULL || inner[1] == NULL)
+        return err;
+    for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
+        err = join_node(eval, child, *inner[0], *inner[1]);
+    return err;
+}
+
+enum tide_err tide__usage_join(struct tide__eval *eval, const struct tide_expr *expr,
+                               const struct tide__grid *all)
+{
+    return eval->counts_usage ? join_node(eval, expr, *eval->grid, *all) : TIDE_OK;
+}
+
+void tide__usage_forget(struct tide__eval *eval, const struct tide__usage *usages)
+{
+    for (; eval->usages != usages; eval->usages = eval->usages->next)
+        *bucket_of(eval, eval->usages->key) = eval->usages->next_in_bucket;
+}
+
 /* ---- Between processes ---- */
 
 void tide__usage_write(const struct tide__usage *usage, struct tide_buf *out)
@@ -292,6 +364,8 @@ enum tide_err tide__usage_take(struct tide__eval *eval, struct tide_reader *r)
         return err;
     if (usage->step_count != steps)
         return TIDE_ERR_CORRUPT;
+    if (usage->request != eval->parts_use.requests) /* An equal node has been counted. */
+        return TIDE_OK;
     for (size_t i = 0; i < 3 * steps; i++)
         usage->loaded[i] += tide_get_uvarint_max(r, (uint64_t)1 << 48);
     if (window > usage->window)

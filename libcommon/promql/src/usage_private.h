@@ -14,6 +14,7 @@ struct tide__usage {
     struct tide__usage *next;
     struct tide__usage *next_in_bucket;
     bool is_counted;   /* If the node occurs again in the query, it is not counted again. */
+    unsigned request;  /* Only answers to this request for parts add to it (tide__parts_use). */
     bool is_summed[2]; /* Only for explain.c. */
     /* Only for memory_bound.c: the number of threads that read, and tide_read_size.readers. */
     unsigned threads, readers;
@@ -48,9 +49,8 @@ void tide__tally_free(const struct tide__stream *stream, struct tide__usage *tal
 /* Counts the samples in the windows of one series. histograms may be NULL. */
 void tide__tally_windows(struct tide__usage *tally, const struct tide__windows *windows,
                          const struct tide_histogram *const *histograms);
-/* Counts the points of one row. histograms may be NULL. */
-void tide__tally_points(struct tide__usage *tally, const uint64_t *present,
-                        const struct tide_histogram *const *histograms);
+/* Counts the points of one row. */
+void tide__tally_points(struct tide__usage *tally, const struct tide__segment *segment);
 /* Adds the counts of one thread to those of the query. One thread at a time may call this. */
 void tide__tally_merge(const struct tide__stream *stream, const struct tide__usage *tally);
 
@@ -74,6 +74,16 @@ TIDE_CHECK_RESULT enum tide_err tide__usage_of_samples(struct tide__eval *eval,
 const struct tide__usage *tide__usage_find(const struct tide__eval *eval,
                                            const struct tide_expr *expr,
                                            const struct tide__grid *grid);
+
+/* ---- Intervals ---- */
+
+/* Copies the counts of an expression and of all nodes in it from the steps of eval->grid to the
+ * same steps of `all`. Errors: as tide__eval_no_memory(). */
+TIDE_CHECK_RESULT enum tide_err tide__usage_join(struct tide__eval *eval,
+                                                 const struct tide_expr *expr,
+                                                 const struct tide__grid *all);
+/* Removes the counts that were made after eval->usages had this value. */
+void tide__usage_forget(struct tide__eval *eval, const struct tide__usage *usages);
 
 /* ---- Between processes ---- */
 

@@ -1,6 +1,7 @@
 #include "eval_private.h"
 
 #include "hist_private.h"
+#include "sparse_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
@@ -78,12 +79,60 @@ enum tide_err tide__matrix_of_rows(struct tide__eval *eval, struct tide__row *ro
     return TIDE_OK;
 }
 
+enum tide_err tide__matrix_grow(struct tide__matrix *m, void **array, size_t *capacity,
+                                size_t count, size_t item_bytes)
+{
+    const size_t before = *capacity;
+    enum tide_err err = tide_mem_grow(array, capacity, count, item_bytes);
+
+    if (err != TIDE_OK || *capacity == before)
+        return err;
+    err = tide__charge(m->eval, (*capacity - before) * item_bytes);
+    if (err == TIDE_OK)
+        m->charged_bytes += (*capacity - before) * item_bytes;
+    return err;
+}
+
+enum tide_err tide__matrix_append(struct tide__matrix *m, const struct tide__row *rows,
+                                  size_t count)
+{
+    const enum tide_err err =
+        tide__matrix_grow(m, &m->block, &m->row_capacity, m->row_count + count, sizeof(*rows));
+
+    m->rows = m->block;
+    if (err != TIDE_OK)
+        return err;
+    memcpy(m->rows + m->row_count, rows, count * sizeof(*rows));
+    m->row_count += count;
+    return TIDE_OK;
+}
+
+enum tide_err tide__matrix_alloc(struct tide__matrix *m, size_t bytes, void **out)
+{
+    enum tide_err err = tide__matrix_grow(m, (void **)&m->blocks, &m->block_capacity,
+                                          m->block_count + 1, sizeof(*m->blocks));
+
+    if (err == TIDE_OK)
+        err = tide__charge(m->eval, bytes);
+    if (err != TIDE_OK)
+        return err;
+    m->charged_bytes += bytes;
+    *out = tide_mem_alloc(bytes);
+    if (*out == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    m->blocks[m->block_count++] = *out;
+    return TIDE_OK;
+}
+
 void tide__matrix_free(struct tide__matrix *m)
 {
     if (m == NULL || m->cached)
         return;
     tide__release(m->eval, m->charged_bytes);
     tide_arena_free(m->arena);
+    for (size_t i = 0; i < m->block_count; i++)
+        tide_mem_free(m->blocks[i]);
+    tide_mem_free(m->blocks);
     tide_mem_free(m->block);
     tide_mem_free(m);
 }
@@ -93,7 +142,7 @@ enum tide_err tide__matrix_own(struct tide__matrix *m, struct tide__matrix **out
     struct tide__matrix *copy;
     enum tide_err err;
 
-    if (!m->cached) {
+    if (!m->cached || m->is_sparse) {
         *out = m;
         return TIDE_OK;
     }
@@ -112,7 +161,27 @@ enum tide_err tide__matrix_own(struct tide__matrix *m, struct tide__matrix **out
     return TIDE_OK;
 }
 
-enum tide_err tide__row_keep(struct tide__row *row, const struct tide_histogram *const *histograms,
+struct tide__segment tide__row_segment(const struct tide__row *row, size_t step_count)
+{
+    const size_t first = tide__next_step(row->present, 0, step_count, true);
+    const size_t begin = first - first % TIDE__WORD_STEPS;
+    size_t words = tide__word_count(step_count);
+
+    if (first == step_count)
+        return (struct tide__segment){.values = row->values, .present = row->present};
+    while (row->present[words - 1] == 0)
+        words--;
+    return (struct tide__segment){
+        .first = begin,
+        .count =
+            words * TIDE__WORD_STEPS - (size_t)__builtin_clzll(row->present[words - 1]) - begin,
+        .values = row->values + begin,
+        .present = row->present + begin / TIDE__WORD_STEPS,
+        .histograms = row->histograms == NULL ? NULL : row->histograms + begin,
+    };
+}
+
+enum tide_err tide__row_keep(struct tide__row *row, const struct tide__segment *segment,
                              size_t step_count, struct tide_arena *arena)
 {
     const struct tide_histogram **kept;
@@ -124,16 +193,16 @@ enum tide_err tide__row_keep(struct tide__row *row, const struct tide_histogram 
     kept = tide_arena_new_array(arena, step_count, sizeof(struct tide_histogram *));
     if (kept == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t s = 0; s < step_count; s++) {
-        if (!tide__bit(row->present, s) || histograms[s] == NULL)
+    for (size_t s = 0; s < segment->count; s++) {
+        if (!tide__bit(segment->present, s) || segment->histograms[s] == NULL)
             continue;
-        if (histograms[s] != before) {
-            before = histograms[s];
+        if (segment->histograms[s] != before) {
+            before = segment->histograms[s];
             before_kept = tide__hist_copy(before, arena);
             if (before_kept == NULL)
                 return TIDE_ERR_NO_MEMORY;
         }
-        kept[s] = before_kept;
+        kept[segment->first + s] = before_kept;
     }
     row->histograms = kept;
     return TIDE_OK;
@@ -155,12 +224,17 @@ bool tide__row_drop_histograms(struct tide__row *row, size_t step_count)
     return any;
 }
 
+static bool has_points(const struct tide__matrix *m, const struct tide__row *row)
+{
+    return m->is_sparse || tide__any_present(row->present, m->word_count);
+}
+
 void tide__matrix_compact(struct tide__matrix *m)
 {
     size_t kept = 0;
 
     for (size_t i = 0; i < m->row_count; i++)
-        if (tide__any_present(m->rows[i].present, m->word_count))
+        if (has_points(m, &m->rows[i]))
             m->rows[kept++] = m->rows[i];
     m->row_count = kept;
 }
@@ -188,6 +262,8 @@ static enum tide_err merge_row(struct tide__matrix *m, struct tide__row *to,
     size_t step_count = m->step_count;
     enum tide_err err;
 
+    if (m->is_sparse)
+        return tide__sparse_merge_row(m, to, from, conflict);
     for (size_t w = 0; w < m->word_count; w++)
         if ((to->present[w] & from->present[w]) != 0)
             return tide__eval_fail(m->eval, TIDE_ERR_EXECUTION, "%s", conflict);
@@ -217,7 +293,7 @@ enum tide_err tide__matrix_merge_same(struct tide__matrix *m, const char *confli
     for (size_t i = 0; i < m->row_count; i++) {
         uint32_t at;
 
-        if (!tide__any_present(m->rows[i].present, m->word_count))
+        if (!has_points(m, &m->rows[i]))
             continue;
         at = tide__label_map_put_tagged(&map, m->rows[i].labels, m->rows[i].drop_name);
         if (at == kept)

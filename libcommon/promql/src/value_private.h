@@ -101,14 +101,55 @@ static inline bool tide__mark_run(uint64_t *words, struct tide__run run)
     return true;
 }
 
+/* Sets the bits of `to` from `at` on that are set in the `count` bits of `from`. */
+static inline void tide__bits_add(uint64_t *to, size_t at, const uint64_t *from, size_t count)
+{
+    const size_t shift = at % TIDE__WORD_STEPS;
+
+    to += at / TIDE__WORD_STEPS;
+    for (size_t w = 0; w < tide__word_count(count); w++) {
+        const uint64_t carry = shift == 0 ? 0 : from[w] >> (TIDE__WORD_STEPS - shift);
+
+        to[w] |= from[w] << shift;
+        if (carry != 0)
+            to[w + 1] |= carry;
+    }
+}
+static inline size_t tide__bits_count(const uint64_t *words, size_t word_count)
+{
+    size_t count = 0;
+
+    for (size_t w = 0; w < word_count; w++)
+        count += (size_t)__builtin_popcountll(words[w]);
+    return count;
+}
+
+/* The steps of a row outside of which it has no points: `count` steps from `first` on. The arrays
+ * are as in struct tide__row, but begin at step `first`. So a series that lives for a short time
+ * costs only its own steps. */
+struct tide__segment {
+    size_t first, count;
+    const double *values;
+    const uint64_t *present;
+    const struct tide_histogram *const *histograms;
+};
+static inline bool tide__segment_has_points(const struct tide__segment *segment)
+{
+    return tide__any_present(segment->present, tide__word_count(segment->count));
+}
+
 /* One series of a matrix. */
 struct tide__row {
     /* All labels. They include the metric name even if drop_name is set, because names are removed
      * only at the end of the query ("delayed name removal"). They live as long as the query. */
     struct tide_labels labels;
     bool drop_name;
-    double *values;    /* step_count values, undefined where absent. */
-    uint64_t *present; /* A bitmap of word_count words. */
+    uint32_t point_count; /* Only in a sparse matrix. */
+    double *values;       /* step_count values, undefined where absent. */
+    union {
+        uint64_t *present;       /* A bitmap of word_count words. */
+        const int64_t *times_ms; /* In a sparse matrix. */
+    };
     /* NULL if all points are floats. Otherwise one entry for each step: NULL for a float, undefined
      * where absent. Rows may share the array and the histograms, so neither may be changed. They
      * live as long as the query. */
@@ -120,6 +161,8 @@ static inline const struct tide_histogram *tide__row_histogram(const struct tide
 {
     return row->histograms == NULL ? NULL : row->histograms[step];
 }
+/* Returns the segment of a row of a dense matrix. It begins at a whole word of steps. */
+struct tide__segment tide__row_segment(const struct tide__row *row, size_t step_count);
 
 /* A matrix has one owner. tide__matrix_free() frees it and returns its memory to the query's
  * limits. */
@@ -131,9 +174,14 @@ struct tide__matrix {
     size_t row_capacity;
     struct tide__row *rows;
     bool cached; /* The matrix is cached and will be used again. It must not be changed. */
+    /* The arrays of each row have point_count entries, one for each of its points, instead of one
+     * for each step. Only tide__eval_intervals() returns such a matrix; operators never get one. */
+    bool is_sparse;
 
-    /* Private to value.c. */
+    /* Private to value.c and sparse.c. */
     void *block;
+    void **blocks; /* More memory of the values. */
+    size_t block_count, block_capacity;
     struct tide_arena *arena; /* NULL, or the memory of the values. */
     uint64_t charged_bytes;
 };
@@ -150,13 +198,28 @@ TIDE_CHECK_RESULT enum tide_err tide__matrix_of_rows(struct tide__eval *eval,
                                                      struct tide__row *rows, size_t row_count,
                                                      struct tide_arena *arena, uint64_t charged,
                                                      struct tide__matrix **out);
+/* Grows an array that belongs to a matrix with tide_mem_grow(), and charges that to the matrix.
+ * Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err tide__matrix_grow(struct tide__matrix *m, void **array,
+                                                  size_t *capacity, size_t count,
+                                                  size_t item_bytes);
+/* Appends rows to a matrix that was created without any. Errors: as above. */
+TIDE_CHECK_RESULT enum tide_err tide__matrix_append(struct tide__matrix *m,
+                                                    const struct tide__row *rows, size_t count);
+/* Allocates memory that is freed with the matrix. Errors: as above. */
+TIDE_CHECK_RESULT enum tide_err tide__matrix_alloc(struct tide__matrix *m, size_t bytes,
+                                                   void **out);
 /* Frees a matrix. NULL is allowed. */
 void tide__matrix_free(struct tide__matrix *m);
 
-/* Allocates memory that lives as long as the query and is charged to its limits. Returns NULL if
- * there is none or the limit is reached; then return tide__eval_no_memory(eval). Only the thread
- * that evaluates the tree may call this, not the functions that run in worker threads. */
+/* Allocates memory that lives as long as the query and is charged to its limits. Here and elsewhere
+ * in the evaluator, that means until the end of the interval if the steps are split
+ * (intervals_private.h). Returns NULL if there is none or the limit is reached; then return
+ * tide__eval_no_memory(eval). Only the thread that evaluates the tree may call this, not the
+ * functions that run in worker threads. */
 void *tide__eval_alloc(struct tide__eval *eval, size_t bytes);
+/* Does the same for statistics and notes that outlive all intervals. */
+void *tide__eval_alloc_lasting(struct tide__eval *eval, size_t bytes);
 bool tide__eval_over_limit(struct tide__eval *eval);
 static inline enum tide_err tide__eval_no_memory(struct tide__eval *eval)
 {

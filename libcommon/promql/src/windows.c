@@ -92,54 +92,50 @@ static void places_of(const struct tide_series_samples *samples, uint32_t *index
                                                  : (uint32_t)samples->all_count;
 }
 
-/* Sets lo[s] to the first sample of the window of step s, and hi[s] to the one after its last.
- * Returns the steps from which on windows may have samples (*begin), and do not any more (*end). Of
- * a series that lived for a short time, most windows lie before or after all samples. */
-static void find_windows(const struct tide__stream *stream,
-                         const struct tide_series_samples *samples, uint32_t *lo, uint32_t *hi,
-                         size_t *begin, size_t *end)
+/* Returns the steps whose windows may have samples. Of a series that lived for a short time, most
+ * windows lie before or after all samples. */
+static struct tide__run steps_of(const struct tide__stream *stream,
+                                 const struct tide_series_samples *samples)
 {
-    const int64_t *times_ms = samples->times_ms;
-    size_t count = samples->count;
-    size_t steps = stream->grid->step_count;
+    const size_t steps = stream->grid->step_count;
+    size_t first, end;
 
-    *begin = count == 0 ? steps : first_from(stream->end_ms, steps, times_ms[0]);
-    *end = count == 0 ? steps : first_from(stream->start_ms, steps, times_ms[count - 1]);
-    memset(lo, 0, *begin * sizeof(*lo));
-    memset(hi, 0, *begin * sizeof(*hi));
-    if (*begin < *end) {
-        all_after(times_ms, count, stream->start_ms + *begin, *end - *begin, lo + *begin);
-        all_after(times_ms, count, stream->end_ms + *begin, *end - *begin, hi + *begin);
-    }
-    for (size_t s = *end; s < steps; s++)
-        lo[s] = hi[s] = (uint32_t)count;
+    if (stream->extended) /* These selectors look beyond their windows. */
+        return (struct tide__run){0, steps};
+    if (samples->count == 0)
+        return (struct tide__run){0, 0};
+    first = first_from(stream->end_ms, steps, samples->times_ms[0]);
+    end = first + first_from(stream->start_ms + first, steps - first,
+                             samples->times_ms[samples->count - 1]);
+    return (struct tide__run){first, end};
 }
 
 struct tide__windows *tide__windows_make(const struct tide__stream *stream,
                                          const struct tide_series_samples *samples,
                                          struct tide_arena *arena)
 {
-    const struct tide__grid *grid = stream->grid;
+    const struct tide__run own = steps_of(stream, samples);
     const int64_t *times_ms = samples->times_ms;
-    size_t steps = grid->step_count;
-    size_t words = grid->word_count;
-    struct tide__windows *w = tide_arena_alloc(arena, sizeof(*w));
-    uint32_t *lo = tide_arena_alloc(arena, 2 * steps * sizeof(*lo));
-    uint64_t *present = tide_arena_new_array(arena, 2 * words, sizeof(*present));
-    size_t begin, end;
-    uint32_t *hi;
+    const size_t steps = own.end - own.first, words = tide__word_count(steps);
+    struct tide__windows *w = tide_arena_alloc(arena, sizeof(*w) + 2 * words * sizeof(uint64_t) +
+                                                          2 * steps * sizeof(uint32_t));
+    uint64_t *present;
+    uint32_t *lo, *hi;
 
-    if (w == NULL || lo == NULL || present == NULL)
+    if (w == NULL)
         return NULL;
+    present = (uint64_t *)(void *)(w + 1);
+    lo = (uint32_t *)(void *)(present + 2 * words);
     hi = lo + steps;
-    find_windows(stream, samples, lo, hi, &begin, &end);
+    all_after(times_ms, samples->count, stream->start_ms + own.first, steps, lo);
+    all_after(times_ms, samples->count, stream->end_ms + own.first, steps, hi);
     if (samples->all_values)
         places_of(samples, lo, 2 * steps);
-    for (size_t s = begin; s < end;) {
+    for (size_t s = 0; s < steps;) {
         const size_t word = s / TIDE__WORD_STEPS, next = (word + 1) * TIDE__WORD_STEPS;
         uint64_t one = 0, two = 0; /* Windows with at least one and at least two samples. */
 
-        for (; s < end && s < next; s++) {
+        for (; s < steps && s < next; s++) {
             one |= (uint64_t)(hi[s] > lo[s]) << s % TIDE__WORD_STEPS;
             two |= (uint64_t)(hi[s] > lo[s] + 1) << s % TIDE__WORD_STEPS;
         }
@@ -150,19 +146,20 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
         .times_ms = samples->all_values ? NULL : times_ms,
         .places = samples->all_values ? NULL : samples->places,
         .count = tide_samples_values(samples),
+        .first_step = own.first,
         .step_count = steps,
         .word_count = words,
         .lo = lo,
         .hi = hi,
-        .start_ms = stream->start_ms,
-        .end_ms = stream->end_ms,
-        .step_ms = grid->times_ms,
+        .start_ms = stream->start_ms + own.first,
+        .end_ms = stream->end_ms + own.first,
+        .step_ms = stream->grid->times_ms + own.first,
         .range_ms = stream->range_ms,
         .lookback_ms = stream->eval->lookback_ms,
         .present1 = present,
         .present2 = present + words,
     };
-    if (stream->function != NULL && stream->function->prepare != NULL) {
+    if (steps > 0 && stream->function != NULL && stream->function->prepare != NULL) {
         w->prepared = stream->function->prepare(w, arena);
         if (w->prepared == NULL)
             return NULL;

@@ -4,8 +4,9 @@
 
 #include "stream_private.h"
 
-/* Computes the windows of the stream's steps over the timestamps of `samples`, and calls the
- * function's `prepare`. The result is allocated in `arena`. Returns NULL if there is no memory. */
+/* Computes the windows over the timestamps of `samples`, for the steps of the stream at which they
+ * may have any: maybe none. Calls the function's `prepare`. The result is allocated in `arena`.
+ * Returns NULL if there is no memory. */
 struct tide__windows *tide__windows_make(const struct tide__stream *stream,
                                          const struct tide_series_samples *samples,
                                          struct tide_arena *arena);

@@ -42,12 +42,15 @@ static bool same_spans(const struct tide_span *a, const struct tide_span *b, uin
     return true;
 }
 
-static bool same_histogram(const struct tide_histogram *a, const struct tide_histogram *b)
+static bool same_histogram(const struct tide_histogram *a, const struct tide_histogram *b,
+                           bool ignores_hints)
 {
     if (a == NULL || b == NULL)
         return a == b;
-    return a->reset == b->reset && a->schema == b->schema && same_bits(a->count, b->count) &&
-           same_bits(a->sum, b->sum) && same_bits(a->zero_count, b->zero_count) &&
+    return (a->reset == b->reset ||
+            (ignores_hints && a->reset != TIDE_RESET_GAUGE && b->reset != TIDE_RESET_GAUGE)) &&
+           a->schema == b->schema && same_bits(a->count, b->count) && same_bits(a->sum, b->sum) &&
+           same_bits(a->zero_count, b->zero_count) &&
            same_bits(a->zero_threshold, b->zero_threshold) &&
            a->positive_count == b->positive_count && a->negative_count == b->negative_count &&
            a->positive_span_count == b->positive_span_count &&
@@ -59,27 +62,34 @@ static bool same_histogram(const struct tide_histogram *a, const struct tide_his
            same_counts(a->custom_values, b->custom_values, a->custom_count);
 }
 
-static void compare_series(const struct tide_result_series *a, const struct tide_result_series *b,
-                           struct tide_buf *difference)
+/* Returns the first point from index i on, or the end. */
+static size_t next_point(const struct tide_result_series *series, size_t i)
 {
-    if (!tide_labels_eq(a->labels, b->labels) || a->count != b->count) {
+    while (i < series->count && !tide_result_has(series, i))
+        i++;
+    return i;
+}
+
+static void compare_series(const struct tide_result_series *a, const struct tide_result_series *b,
+                           bool ignores_hints, struct tide_buf *difference)
+{
+    if (!tide_labels_eq(a->labels, b->labels)) {
         tide_buf_str(difference, "other series");
         return;
     }
-    for (size_t i = 0; i < a->count; i++) {
-        bool there = tide_result_has(a, i);
-
-        if (there != tide_result_has(b, i) || a->times_ms[i] != b->times_ms[i]) {
+    for (size_t i = next_point(a, 0), k = next_point(b, 0); i < a->count || k < b->count;
+         i = next_point(a, i + 1), k = next_point(b, k + 1)) {
+        if (i == a->count || k == b->count || a->times_ms[i] != b->times_ms[k]) {
             tide_buf_printf(difference, "point %zu is there or not", i);
             return;
         }
-        if (there && !same_bits(a->values[i], b->values[i])) {
+        if (!same_bits(a->values[i], b->values[k])) {
             tide_buf_printf(difference, "point %zu: %.17g and %.17g", i, a->values[i],
-                            b->values[i]);
+                            b->values[k]);
             return;
         }
-        if (there && !same_histogram(a->histograms == NULL ? NULL : a->histograms[i],
-                                     b->histograms == NULL ? NULL : b->histograms[i])) {
+        if (!same_histogram(a->histograms == NULL ? NULL : a->histograms[i],
+                            b->histograms == NULL ? NULL : b->histograms[k], ignores_hints)) {
             tide_buf_printf(difference, "point %zu: other histograms", i);
             return;
         }
@@ -133,7 +143,7 @@ void support_answers_compare(const struct support_answer *a, const struct suppor
     if (!same_bits(x->scalar, y->scalar) || !tide_slice_eq(x->string, y->string))
         tide_buf_str(difference, "other scalars or strings");
     for (size_t i = 0; i < x->series_count && difference->len == 0; i++)
-        compare_series(&x->series[i], &y->series[i], difference);
+        compare_series(&x->series[i], &y->series[i], a->ignores_reset_hints, difference);
     if (difference->len == 0)
         compare_notes(x->warnings, x->warning_count, y->warnings, y->warning_count, difference);
     if (difference->len == 0)

@@ -8,6 +8,9 @@ struct support_answer {
     enum tide_err err;
     struct tide_diag diag;
     struct tide_engine_result *result; /* NULL after an error. */
+    /* Of the counter reset hints, only that of gauges is compared with this answer. The others
+     * depend on whether the sample before the first window was read. */
+    bool ignores_reset_hints;
 };
 
 /* Runs one query. limits may be NULL. */

@@ -103,12 +103,16 @@ static void test_cell__is_the_same_however_it_came_about(void **state)
             cell_new(op, step_count, *state, &parts[p]);
         for (size_t i = 0; i < series_count; i++) {
             some_series(&series[i], step_count);
-            assert_true(
-                tide__cell_add(op, &plain, step_count, series[i].values, series[i].present));
+            assert_true(tide__cell_add(op, &plain,
+                                       &(struct tide__segment){.count = step_count,
+                                                               .values = series[i].values,
+                                                               .present = series[i].present}));
         }
         for (size_t i = series_count; i-- > 0;)
-            assert_true(tide__cell_add(op, &parts[below(3)], step_count, series[i].values,
-                                       series[i].present));
+            assert_true(tide__cell_add(op, &parts[below(3)],
+                                       &(struct tide__segment){.count = step_count,
+                                                               .values = series[i].values,
+                                                               .present = series[i].present}));
         for (size_t p = 0; p < 3; p++)
             join(op, &joined, &parts[p], step_count, *state);
         tide__cell_finish(op, &plain, step_count, want);
@@ -152,12 +156,18 @@ static void test_cell__adds_histograms_in_any_order(void **state)
                 histograms[i][s] = tide_histogram_parse(
                     tide_slice_str(texts[below(8) == 0 ? 2 : below(2)]), *state);
             }
-            assert_true(tide__native_add(&cells[0], present[i], histograms[i],
+            assert_true(tide__native_add(&cells[0],
+                                         &(struct tide__segment){.count = steps,
+                                                                 .present = present[i],
+                                                                 .histograms = histograms[i]},
                                          tide_slice_str(names[i]), scratch));
         }
         for (size_t i = 3; i-- > 0;) {
             cell_new(TIDE_AGG_SUM, steps, *state, &parts[i]);
-            assert_true(tide__native_add(&parts[i], present[i], histograms[i],
+            assert_true(tide__native_add(&parts[i],
+                                         &(struct tide__segment){.count = steps,
+                                                                 .present = present[i],
+                                                                 .histograms = histograms[i]},
                                          tide_slice_str(names[i]), scratch));
             join(TIDE_AGG_SUM, &cells[1], &parts[i], steps, *state);
         }
@@ -200,7 +210,8 @@ static void expect_harmless(enum tide_aggregate op, bool columns, const double *
     tide_arena_reset(arena);
     cell_new(op, 5, arena, &from);
     cell_new(op, 3, arena, &to);
-    assert_true(tide__cell_add(op, &from, 5, values, &present));
+    assert_true(tide__cell_add(
+        op, &from, &(struct tide__segment){.count = 5, .values = values, .present = &present}));
     if (columns)
         tide__cell_write_columns(&from, 5, &bytes);
     else

@@ -292,26 +292,27 @@ static void test_query__survives_each_failed_allocation(void **state)
     }
 }
 
-/* Subqueries with 530,000 steps are evaluated in runs of steps, unless there are statistics. */
-static void test_subquery__may_be_evaluated_in_runs_of_steps(void **state)
+/* Subqueries with 530,000 steps are split into intervals, and their halves are not. */
+static void test_subquery__with_many_steps_is_split(void **state)
 {
-    static const char *const exprs[] = {
-        "sum_over_time(m_total{i=\"3\"}[530s:1ms])",
-        "max_over_time(sum by (job) (m_total{i=~\"[12]\"})[530s:1ms])",
+    static const char *const exprs[][2] = {
+        {"sum_over_time(m_total{i=\"3\"}[530s:1ms])",
+         "sum_over_time(m_total{i=\"3\"}[265s:1ms]) + "
+         "sum_over_time(m_total{i=\"3\"}[265s:1ms] offset 265s)"},
+        {"max_over_time(sum by (job) (m_total{i=~\"[12]\"})[530s:1ms])",
+         "max_over_time(sum by (job) (m_total{i=~\"[12]\"})[265s:1ms])"},
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof(exprs) / sizeof(exprs[0]); i++) {
-        struct tide_engine_params params = {.expr = tide_slice_str(exprs[i]),
-                                            .instant = true,
-                                            .start_ms = 420000,
-                                            .lookback_ms = 16000};
-        struct tide_query_limits limits = {.series_max = 10}; /* Each run selects them anew. */
+        struct tide_engine_params params = {
+            .instant = true, .start_ms = 420000, .lookback_ms = 16000};
+        struct tide_query_limits limits = {.series_max = 10}; /* Each interval selects them anew. */
         struct tide_engine_result *results[2];
         struct tide_diag diag = {0};
 
         for (int whole = 0; whole < 2; whole++) {
-            params.counts_usage = whole;
+            params.expr = tide_slice_str(exprs[i][whole]);
             assert_int_equal(
                 tide_engine_query(engine, &params, &src->source, &limits, &results[whole], &diag),
                 TIDE_OK);
@@ -398,7 +399,7 @@ int main(void)
         cmocka_unit_test(test_query__refuses_bad_queries),
         cmocka_unit_test(test_query__bounds_its_notes),
         cmocka_unit_test(test_query__survives_each_failed_allocation),
-        cmocka_unit_test(test_subquery__may_be_evaluated_in_runs_of_steps),
+        cmocka_unit_test(test_subquery__with_many_steps_is_split),
         cmocka_unit_test(test_result__points_at_the_samples_of_a_range_vector),
         cmocka_unit_test(test_result__shows_the_borders_of_extended_ranges),
     };

@@ -17,8 +17,16 @@ static uint32_t below(uint64_t *state, uint32_t n)
     return (uint32_t)(*state >> 33) % n;
 }
 
-static void expect_windows(const struct tide__windows *w)
+static void expect_windows(const struct tide__stream *stream, const struct tide__windows *w)
 {
+    for (size_t s = 0; s < stream->grid->step_count; s++) {
+        const bool is_own = s >= w->first_step && s < w->first_step + w->step_count;
+
+        assert_int_equal(is_own, w->count > 0 && w->times_ms[0] <= stream->end_ms[s] &&
+                                     w->times_ms[w->count - 1] > stream->start_ms[s]);
+        if (is_own)
+            assert_int_equal(w->end_ms[s - w->first_step], stream->end_ms[s]);
+    }
     for (size_t s = 0; s < w->step_count; s++) {
         uint32_t lo = 0;
         uint32_t hi = 0;
@@ -67,7 +75,7 @@ static void test_windows__hold_what_is_after_start_and_not_after_end(void **stat
         w = tide__windows_make(
             &stream, &(struct tide_series_samples){.times_ms = times, .count = count}, arena);
         assert_non_null(w);
-        expect_windows(w);
+        expect_windows(&stream, w);
     }
     tide_arena_free(arena);
 }

@@ -18,6 +18,10 @@ struct tide_engine_options {
     /* Memory for results of queries, so that later queries compute only what has changed. It
      * is used if the source tells changes. 0 means none. */
     uint64_t cache_bytes_max;
+    /* Steps are split into intervals if one value of a query would need more memory for them, or an
+     * eighth of it if most of its steps are empty. 0 means a quarter of the query's limit on
+     * memory, and at most 256 MiB. */
+    uint64_t matrix_bytes_max;
     /* Is told each selector of a query that has read series. NULL: nobody is. */
     void (*selects)(void *context, struct tide_slice tenant, const struct tide_selector *selector);
     void *selects_context;
@@ -75,8 +79,8 @@ enum tide_result_kind {
     TIDE_RESULT_MATRIX
 };
 
-/* The points of one series. Index i is a point if `present` is NULL, or if bit (i % 64) of word (i
- * / 64) is set. */
+/* The points of one series. An index need not be a step of the query. Index i is a point if
+ * `present` is NULL, or if bit (i % 64) of word (i / 64) is set. */
 struct tide_result_series {
     struct tide_labels labels;
     const int64_t *times_ms;
@@ -127,7 +131,9 @@ struct tide_node_stats {
     /* False if the node has no value of its own: it is a scalar or a string, its function reads it,
      * or the value of an equal node was used. Its time counts for the node above. */
     bool counted;
-    uint64_t series;  /* Number of series in its value that have a point at any step. */
+    /* Number of series in its value that have a point at any step. Below an expression that was
+     * split into intervals: the most in one interval. */
+    uint64_t series;
     uint64_t samples; /* Samples that the node itself has read. */
     uint64_t bytes;   /* Memory of these samples (tide_samples_bytes()). */
     int64_t own_ns;   /* Time of all threads that worked on it, without the nodes below. */
