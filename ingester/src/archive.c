@@ -1,6 +1,6 @@
 /* Moves old samples from the heads into blocks, for the shards that this node leads, and removes
- * unused objects from the store. One worker does it, one shard after another. It costs a few
- * percent of the CPU time that taking the samples in has cost. */
+ * unused objects from the store. One worker does it, one shard after another; requests flush
+ * several at once. It costs a few percent of the CPU time that taking the samples in has cost. */
 #include "make_blocks_private.h"
 
 #include "tide/base/clock.h"
@@ -22,6 +22,9 @@
 /* How often the store of blocks is looked at while nothing is due, and while it cannot be used. */
 #define LOOK_MS 60000
 #define LOOK_AGAIN_MS 5000
+/* Most shards that are flushed at a time on request. Each takes a core, and memory for its series.
+ */
+#define REQUESTS_MAX 4u
 
 TIDE_COUNTER(failures, "tide_ingester_archive_failures_total", "",
              "Failed attempts to move old samples into blocks. The samples stay in memory until "
@@ -39,8 +42,12 @@ struct archive {
     struct tide_objects *objects;
     char dir[4096]; /* The folder for blocks that are being written. */
 
-    pthread_mutex_t lock; /* Level 0. Held while a shard is archived, so only one is at a time. */
-    _Atomic bool stop;    /* Relaxed: it orders nothing. */
+    /* Level 0. The worker holds it for writing. A request holds it for reading, and then the lock
+     * at its shard's number modulo REQUESTS_MAX. */
+    pthread_rwlock_t lock;
+    pthread_mutex_t requests[REQUESTS_MAX];
+    pthread_mutex_t store_lock; /* Held while the store is checked, which may mark it. */
+    _Atomic bool stop;          /* Relaxed: it orders nothing. */
     struct tide_worker *worker;
 
     /* Guarded by the lock. */
@@ -48,8 +55,9 @@ struct archive {
     struct looks looks;
     int64_t pause_ms; /* After the last failure; 0: none. */
     int64_t retry_ms; /* tide_clock_mono_ms() before which nothing is due. */
-    int64_t sweep_ms; /* The same for sweeping. */
-    int64_t look_ms;  /* The same for looking at the store. */
+
+    /* The same for sweeping, and for looking at the store. Requests change them, too. */
+    _Atomic int64_t sweep_ms, look_ms;
 };
 
 /* Logs when archiving pauses and when it continues. */
@@ -75,11 +83,14 @@ static void tell_store(struct archive *archive, enum tide_err err, const struct 
 static enum tide_err prove_store(struct archive *archive, struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
-    const enum tide_err err = tide__owner_check(archive->ingester, &cause);
+    enum tide_err err;
 
+    pthread_mutex_lock(&archive->store_lock);
+    err = tide__owner_check(archive->ingester, &cause);
     archive->look_ms = tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS);
     if (err != TIDE_ERR_CANCELED)
         tell_store(archive, err, &cause);
+    pthread_mutex_unlock(&archive->store_lock);
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
@@ -249,9 +260,9 @@ static int64_t turn(void *context)
     /* Writes come first. But with a lower priority than queries, memory could fill up faster than
      * samples leave it. */
     tide_thread_gives_way();
-    pthread_mutex_lock(&archive->lock);
+    pthread_rwlock_wrlock(&archive->lock);
     look_locked(archive);
-    pthread_mutex_unlock(&archive->lock);
+    pthread_rwlock_unlock(&archive->lock);
     return POLL_MS;
 }
 
@@ -283,7 +294,10 @@ enum tide_err tide__archive_start(struct tide_ingester *ingester, struct tide_di
     archive->objects = ingester->options.objects;
     /* The store may be starting too, so the first check comes a little later. */
     archive->sweep_ms = archive->look_ms = tide_clock_mono_ms() + POLL_MS;
-    pthread_mutex_init(&archive->lock, NULL);
+    pthread_rwlock_init(&archive->lock, NULL);
+    for (size_t i = 0; i < REQUESTS_MAX; i++)
+        pthread_mutex_init(&archive->requests[i], NULL);
+    pthread_mutex_init(&archive->store_lock, NULL);
     snprintf(archive->dir, sizeof(archive->dir), "%s/archive", ingester->data_dir);
     err = tide__replaced_new(&ingester->replaced);
     if (err == TIDE_OK)
@@ -305,7 +319,10 @@ void tide__archive_stop(struct tide_ingester *ingester)
     tide_worker_free(archive->worker);
     tide__replaced_free(ingester->replaced);
     ingester->replaced = NULL;
-    pthread_mutex_destroy(&archive->lock);
+    pthread_rwlock_destroy(&archive->lock);
+    for (size_t i = 0; i < REQUESTS_MAX; i++)
+        pthread_mutex_destroy(&archive->requests[i]);
+    pthread_mutex_destroy(&archive->store_lock);
     tide_mem_free(archive);
     ingester->archive = NULL;
 }
@@ -340,10 +357,12 @@ enum tide_err tide_ingester_archive(struct tide_ingester *ingester, uint32_t id,
 
     if (err != TIDE_OK)
         return err;
-    pthread_mutex_lock(&ingester->archive->lock);
+    pthread_rwlock_rdlock(&ingester->archive->lock);
+    pthread_mutex_lock(&ingester->archive->requests[id % REQUESTS_MAX]);
     err = archive_shard(ingester->archive, shard, INT64_MAX, false, diag);
     ingester->archive->sweep_ms = 0; /* The next turn also removes unused objects. */
-    pthread_mutex_unlock(&ingester->archive->lock);
+    pthread_mutex_unlock(&ingester->archive->requests[id % REQUESTS_MAX]);
+    pthread_rwlock_unlock(&ingester->archive->lock);
     tide__shard_release(shard);
     return err;
 }

@@ -6,9 +6,11 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
+#include "tide/base/thread.h"
 #include "tide/base/worker.h"
 #include "tide/maintenance/client.h"
 
+#include <pthread.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -16,6 +18,9 @@
  * one. */
 #define MERGE_POLL_MS 20
 #define MERGE_POLL_MS_MAX 500
+/* Most shards that are asked to flush at a time. An ingester has four threads for such requests,
+ * and needs one for others. */
+#define FLUSHES_MAX 3u
 
 struct tide_admin {
     struct tide_admin_options options;
@@ -32,28 +37,68 @@ struct tide_admin {
 
 /* ---- Shards ---- */
 
-/* Asks the same of all shards, one after the other. */
+/* The same request for all shards. */
+struct broadcast {
+    struct tide_admin *admin;
+    Shard__Request request;
+    int64_t deadline_ms;
+
+    pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
+    uint32_t next;
+    uint32_t failed; /* The first shard that has failed, or the number of shards. It is the end. */
+    enum tide_err err;
+    struct tide_diag diag;
+};
+
+static void broadcast_run(void *context, unsigned thread)
+{
+    struct broadcast *b = context;
+    Shard__Request request = b->request;
+
+    if (thread > 0)
+        tide_thread_gives_way();
+    pthread_mutex_lock(&b->lock);
+    while (b->next < b->failed) {
+        struct tide_diag diag = {{0}};
+        enum tide_err err;
+
+        request.shard = b->next++;
+        pthread_mutex_unlock(&b->lock);
+        if (request.ask == SHARD__REQUEST__ASK__ARCHIVE &&
+            atomic_load_explicit(&b->admin->stop, memory_order_relaxed))
+            err = TIDE_ERR_CANCELED;
+        else if (tide_clock_mono_ms() >= b->deadline_ms)
+            err = TIDE_ERR_TIMEOUT;
+        else
+            err = tide__home_ask(&b->admin->home, &request, b->deadline_ms, NULL, NULL, &diag);
+        pthread_mutex_lock(&b->lock);
+        if (err != TIDE_OK && request.shard < b->failed) {
+            b->failed = request.shard;
+            b->err = err;
+            b->diag = diag;
+        }
+    }
+    pthread_mutex_unlock(&b->lock);
+}
+
+/* Asks the same of all shards, `threads` of them at a time. */
 static enum tide_err ask_all(struct tide_admin *admin, Shard__Request__Ask ask,
-                             Store__Tombstone *tombstone, int64_t deadline_ms,
+                             Store__Tombstone *tombstone, unsigned threads, int64_t deadline_ms,
                              struct tide_diag *diag)
 {
-    Shard__Request request;
-    const uint32_t count = admin->catalog.shard_count(admin->catalog.context);
-    enum tide_err err = TIDE_OK;
+    struct broadcast b = {.admin = admin,
+                          .deadline_ms = deadline_ms,
+                          .failed = admin->catalog.shard_count(admin->catalog.context)};
 
-    if (count == 0)
+    if (b.failed == 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
-    shard__request__init(&request);
-    request.ask = ask;
-    request.tombstone = tombstone;
-    for (; err == TIDE_OK && request.shard < count; request.shard++)
-        err = ask == SHARD__REQUEST__ASK__ARCHIVE &&
-                      atomic_load_explicit(&admin->stop, memory_order_relaxed)
-                  ? TIDE_ERR_CANCELED
-              : tide_clock_mono_ms() >= deadline_ms
-                  ? TIDE_ERR_TIMEOUT
-                  : tide__home_ask(&admin->home, &request, deadline_ms, NULL, NULL, diag);
-    return err;
+    shard__request__init(&b.request);
+    b.request.ask = ask;
+    b.request.tombstone = tombstone;
+    pthread_mutex_init(&b.lock, NULL);
+    tide_thread_each(threads, broadcast_run, &b);
+    pthread_mutex_destroy(&b.lock);
+    return b.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, b.err, "%s", b.diag.text);
 }
 
 /* ---- Merging ---- */
@@ -168,10 +213,15 @@ static enum tide_err need_store(const struct tide_admin *admin, struct tide_diag
 static enum tide_err compact_now(struct tide_admin *admin, int64_t deadline_ms,
                                  struct tide_diag *diag)
 {
+    const unsigned threads = admin->options.compactor.threads;
     enum tide_err err = need_store(admin, diag);
 
     if (err == TIDE_OK)
-        err = ask_all(admin, SHARD__REQUEST__ASK__ARCHIVE, NULL, deadline_ms, diag);
+        err = ask_all(admin, SHARD__REQUEST__ASK__ARCHIVE, NULL,
+                      threads == 0            ? 1
+                      : threads < FLUSHES_MAX ? threads
+                                              : FLUSHES_MAX,
+                      deadline_ms, diag);
     return err == TIDE_OK ? merge_all(admin, deadline_ms, diag) : err;
 }
 
@@ -206,9 +256,9 @@ static enum tide_err delete_series(void *context, const struct tide_tombstone *t
 {
     struct tide_arena *arena = tide_arena_new(0);
     Store__Tombstone *message = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
-    const enum tide_err err =
-        message == NULL ? TIDE_ERR_NO_MEMORY
-                        : ask_all(context, SHARD__REQUEST__ASK__DELETE, message, deadline_ms, diag);
+    const enum tide_err err = message == NULL ? TIDE_ERR_NO_MEMORY
+                                              : ask_all(context, SHARD__REQUEST__ASK__DELETE,
+                                                        message, 1, deadline_ms, diag);
 
     tide_arena_free(arena);
     return err;
