@@ -24,6 +24,11 @@
 #define SERIES_BYTES_DUE 1024u
 #define BYTES_DUE ((uint64_t)128 << 20)
 #define WAIT_PERCENT 50u
+/* With churn, series never get that many samples. Whole fortnights then leave as soon as the series
+ * that have ended in them take the shard's part of BYTES_DUE. About PROBES series of a tenant are
+ * examined, and at most one in PROBE_STEP_MIN. */
+#define PROBES 256u
+#define PROBE_STEP_MIN 64u
 /* From this percentage of memory in use on, samples of any age go into blocks. The limits below say
  * how many samples a shard and a series must have, so that this is worth it: series that are still
  * written come back with their next sample. As soon as new series are refused, it is done in any
@@ -98,14 +103,74 @@ static bool is_due(const struct held *old, int64_t since_ms)
                          since_ms >= tide_head_options_default.partition_ms);
 }
 
-/* Returns whether the heads have enough old samples for large blocks. */
-static bool are_many(const struct shard *shard, struct shard_state *state, uint64_t series)
+static uint64_t bytes_due(const struct shard *shard)
 {
     const uint32_t shards =
         atomic_load_explicit(&shard->ingester->shard_count, memory_order_relaxed);
+
+    return BYTES_DUE / (shards == 0 ? 1 : shards);
+}
+
+/* Returns whether the heads have enough old samples for large blocks. */
+static bool are_many(const struct shard *shard, struct shard_state *state, uint64_t series)
+{
     const uint64_t bytes = bytes_held(state);
 
-    return bytes / SERIES_BYTES_DUE >= series && bytes >= BYTES_DUE / (shards == 0 ? 1 : shards);
+    return bytes / SERIES_BYTES_DUE >= series && bytes >= bytes_due(shard);
+}
+
+/* Gets the extents of evenly spaced series of a head, if all their samples are before old_ms.
+ * Returns their number, and sets *step to the number of series that each stands for. */
+static size_t probe(struct tide_head *head, int64_t old_ms, struct tide_head_extent out[PROBES],
+                    uint64_t *step)
+{
+    const uint64_t end = tide_head_ref_count(head), series = tide_head_series_count(head);
+    /* Most earlier references are those of series that have left. */
+    const uint64_t refs = end < 2 * series ? end : 2 * series;
+    size_t count = 0;
+
+    *step = refs / PROBES < PROBE_STEP_MIN ? PROBE_STEP_MIN : refs / PROBES + 1;
+    for (uint64_t back = *step; back <= refs; back += *step) {
+        tide_head_extent(head, (uint32_t)(end - back), &out[count]);
+        count += out[count].samples > 0 && out[count].last_ms < old_ms;
+    }
+    return count;
+}
+
+/* Returns the start of the fortnight that a backfill has reached in a head, if series that take
+ * bytes_min have ended before it. Otherwise returns INT64_MIN. A series has ended if it has been
+ * silent for twice as long as it was written. */
+static int64_t ended_before(struct tide_head *head, int64_t old_ms, uint64_t bytes_min)
+{
+    struct tide_head_extent extents[PROBES];
+    const uint64_t bytes = tide_head_bytes(head);
+    uint64_t step = 0, ended = 0;
+    const size_t count = bytes < bytes_min ? 0 : probe(head, old_ms, extents, &step);
+    int64_t newest_ms = 0, before_ms;
+
+    for (size_t i = 0; i < count; i++)
+        newest_ms = extents[i].last_ms > newest_ms ? extents[i].last_ms : newest_ms;
+    before_ms = newest_ms - newest_ms % TIDE_BLOCK_FORTNIGHT_MS;
+    for (size_t i = 0; i < count; i++) {
+        const struct tide_head_extent *e = &extents[i];
+
+        if (e->last_ms < before_ms && (newest_ms - e->last_ms) / 2 > e->last_ms - e->first_ms)
+            ended += step;
+    }
+    return bytes / (tide_head_series_count(head) + UINT64_C(1)) * ended >= bytes_min ? before_ms
+                                                                                     : INT64_MIN;
+}
+
+int64_t tide__due_ended_before(struct shard_state *state, int64_t old_ms, uint64_t bytes_min)
+{
+    int64_t before_ms = INT64_MIN;
+
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    for (size_t i = 0; i < TENANT_BUCKETS; i++)
+        for (struct tenant *t = state->tenants[i]; t != NULL && before_ms == INT64_MIN; t = t->next)
+            before_ms = ended_before(t->head, old_ms, bytes_min);
+    pthread_rwlock_unlock(&state->tenants_lock);
+    return before_ms;
 }
 
 /* Returns the number of samples in full chunks before before_ms. Sets *last_ms to the start of the
@@ -181,6 +246,7 @@ static int64_t due_before(struct shard *shard, struct shard_state *state, bool *
             return old_ms;
         if (used >= WAIT_PERCENT || are_many(shard, state, held.series))
             return settled_before(state, old_ms);
+        return tide__due_ended_before(state, old_ms, bytes_due(shard));
     }
     if (used < SHORT_PERCENT)
         return INT64_MIN;

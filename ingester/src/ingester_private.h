@@ -951,6 +951,9 @@ bool tide__seal_is_left(struct shard *shard);
 /* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
  * called for any replica, without a lock. */
 bool tide__due_are_many(struct shard *shard);
+/* Returns the end of the last whole fortnight of a backfill, if series of a tenant that take at
+ * least bytes_min, which is above 0, have ended before it. Otherwise returns INT64_MIN. */
+int64_t tide__due_ended_before(struct shard_state *state, int64_t old_ms, uint64_t bytes_min);
 /* Returns whether more old samples will probably follow, because their number still changes.
  * samples: their present number. */
 bool tide__due_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms);

@@ -14,6 +14,8 @@
 #define SLICES_PER_SAMPLE 4u
 /* Blocks are divided at the end of a fortnight if both parts have at least this many samples. */
 #define CUT_SAMPLES 100000u
+/* Number of series whose last samples stand for those of all series. */
+#define PROBES 256u
 /* A year. Merges cut blocks into fortnights, and each of them reads all slices that it touches. */
 #define SLICE_MS_MAX (INT64_C(365) * 24 * 3600 * 1000)
 
@@ -61,22 +63,50 @@ static int64_t slice_choose(const struct tide_head_extent *all, size_t series)
     return length_ms < SLICE_MS_MAX ? (int64_t)length_ms : SLICE_MS_MAX;
 }
 
-/* Returns the extent of all series of the set. */
-static struct tide_head_extent extent_of(struct tide_head *head, struct tide_series_set *set)
-{
-    struct tide_head_extent all = {.first_ms = INT64_MAX, .last_ms = INT64_MIN};
+/* What the series of a set have. */
+struct census {
+    struct tide_head_extent all;
+    /* The head does not know the times of the samples in open chunks. With much churn these are
+     * nearly all. They are the last ones of their series, so some series show where they lie. */
+    uint64_t open_samples;
+    int64_t last_ms[PROBES];
+    size_t probes;
+};
 
+static void census_take(struct tide_head *head, struct tide_series_set *set, struct census *out)
+{
+    struct tide_head_extent *all = &out->all;
+    int64_t ignored_ms;
+    const uint64_t full = tide_head_count_full(head, INT64_MIN, INT64_MAX, &ignored_ms);
+
+    *all = (struct tide_head_extent){.first_ms = INT64_MAX, .last_ms = INT64_MIN};
+    out->probes = 0;
     for (size_t i = 0; i < set->count; i++) {
         struct tide_head_extent extent;
 
         tide_head_extent(head, tide_head_set_ref(set, i), &extent);
         if (extent.samples == 0)
             continue;
-        all.samples += extent.samples;
-        all.first_ms = extent.first_ms < all.first_ms ? extent.first_ms : all.first_ms;
-        all.last_ms = extent.last_ms > all.last_ms ? extent.last_ms : all.last_ms;
+        all->samples += extent.samples;
+        all->first_ms = extent.first_ms < all->first_ms ? extent.first_ms : all->first_ms;
+        all->last_ms = extent.last_ms > all->last_ms ? extent.last_ms : all->last_ms;
+        if (i * PROBES >= out->probes * set->count)
+            out->last_ms[out->probes++] = extent.last_ms;
     }
-    return all;
+    out->open_samples = all->samples > full ? all->samples - full : 0;
+}
+
+/* Returns about how many samples there are from from_ms on and before before_ms. */
+static uint64_t samples_between(struct tide_head *head, const struct census *census,
+                                int64_t from_ms, int64_t before_ms)
+{
+    uint64_t probes = 0;
+    int64_t ignored_ms;
+
+    for (size_t i = 0; i < census->probes; i++)
+        probes += census->last_ms[i] >= from_ms && census->last_ms[i] < before_ms;
+    return tide_head_count_full(head, from_ms, before_ms, &ignored_ms) +
+           census->open_samples * probes / census->probes;
 }
 
 /* Writes a block with the samples of a set from min_ms to max_ms into the writer's file. Returns
@@ -146,15 +176,14 @@ static enum tide_err make_block(struct writer *w, const struct tenant *tenant,
 
 /* Returns the first end of a fortnight up to which there are CUT_SAMPLES from min_ms on, or a time
  * after all samples. Bisects, because one sample may be millions of years older than the others. */
-static int64_t fortnight_end(struct tide_head *head, int64_t min_ms)
+static int64_t fortnight_end(struct tide_head *head, const struct census *census, int64_t min_ms)
 {
-    int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_FORTNIGHT_MS, high = -low + 1, last_ms;
+    int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_FORTNIGHT_MS, high = -low + 1;
 
     while (low < high) {
         const int64_t mid = low + (high - low) / 2;
 
-        if (tide_head_count_full(head, min_ms, mid * TIDE_BLOCK_FORTNIGHT_MS, &last_ms) >=
-            CUT_SAMPLES)
+        if (samples_between(head, census, min_ms, mid * TIDE_BLOCK_FORTNIGHT_MS) >= CUT_SAMPLES)
             high = mid;
         else
             low = mid + 1;
@@ -165,15 +194,16 @@ static int64_t fortnight_end(struct tide_head *head, int64_t min_ms)
 /* Makes the blocks of a large tenant. A block ends with a fortnight where both sides have enough
  * samples, so that it need not be cut later. */
 static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
-                                  struct tide_series_set *set, int64_t slice_ms)
+                                  struct tide_series_set *set, const struct census *census)
 {
-    const int64_t cut_ms = w->work->making->cut_ms;
-    int64_t min_ms = INT64_MIN, end_ms, last_ms;
+    const int64_t cut_ms = w->work->making->cut_ms,
+                  slice_ms = slice_choose(&census->all, set->count);
+    int64_t min_ms = INT64_MIN, end_ms;
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK) {
-        end_ms = fortnight_end(tenant->head, min_ms);
-        if (tide_head_count_full(tenant->head, end_ms, cut_ms, &last_ms) < CUT_SAMPLES)
+        end_ms = fortnight_end(tenant->head, census, min_ms);
+        if (samples_between(tenant->head, census, end_ms, cut_ms) < CUT_SAMPLES)
             break;
         err = make_block(w, tenant, set, slice_ms, min_ms, end_ms - 1);
         min_ms = end_ms;
@@ -186,19 +216,20 @@ static enum tide_err make_blocks_of(struct writer *w, const struct tenant *tenan
     const int64_t cut_ms = w->work->making->cut_ms;
     const struct tide_select select = {
         .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = cut_ms - 1, .any_order = true};
-    struct tide_head_extent all;
+    struct census census;
     struct tide_series_set *set;
     enum tide_err err = tide_head_select(tenant->head, &select, NULL, &set);
 
     if (err != TIDE_OK)
         return err;
-    all = extent_of(tenant->head, set);
-    if (all.samples >= CUT_SAMPLES) {
+    census_take(tenant->head, set, &census);
+    if (census.all.samples >= CUT_SAMPLES) {
         pthread_mutex_lock(&w->work->large);
-        err = make_several(w, tenant, set, slice_choose(&all, set->count));
+        err = make_several(w, tenant, set, &census);
         pthread_mutex_unlock(&w->work->large);
-    } else if (all.samples > 0) {
-        err = make_block(w, tenant, set, slice_choose(&all, set->count), INT64_MIN, cut_ms - 1);
+    } else if (census.all.samples > 0) {
+        err = make_block(w, tenant, set, slice_choose(&census.all, set->count), INT64_MIN,
+                         cut_ms - 1);
     }
     set->ops->free(set);
     return err;

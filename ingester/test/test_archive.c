@@ -165,6 +165,34 @@ static void test_archive__large_blocks_end_with_a_fortnight(void **state)
     assert_int_equal(count_blocks(a).samples, series + parts * series * samples);
 }
 
+/* Each series has a single chunk, which is still open. */
+static void test_archive__blocks_of_short_series_end_with_a_fortnight(void **state)
+{
+    struct archived *a = *state;
+    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_FORTNIGHT_MS - 1) * TIDE_BLOCK_FORTNIGHT_MS;
+    const int series = 8000, samples = 100;
+
+    for (int first = 0; first < series; first += 100) {
+        struct request request;
+        struct outcome out;
+
+        request_init(&request, &a->store, "t");
+        for (int n = first; n < first + 100; n++) {
+            uint32_t shard;
+            const uint32_t ref = request_series(&request, "x", n, &shard);
+
+            for (int i = 0; i < (shard == 0 ? samples : 1); i++)
+                tide_push_add_sample(&request.builders[shard], ref,
+                                     end_ms + (n < series / 2 ? i - samples : i), 0);
+        }
+        request_send(&request, archive_now_ms, &out);
+        assert_int_equal(out.err, TIDE_OK);
+        request_deinit(&request);
+    }
+    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(count_blocks(a).blocks, STORE_SHARDS + 1); /* Only shard 0 has many. */
+}
+
 static enum tide_err propose(struct archived *a, uint32_t shard_id, struct tide_buf *item,
                              uint64_t *index)
 {
@@ -875,6 +903,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_archive__samples_far_apart_share_slices, archive_setup,
                                         archive_teardown),
         cmocka_unit_test_setup_teardown(test_archive__large_blocks_end_with_a_fortnight,
+                                        archive_setup, archive_teardown),
+        cmocka_unit_test_setup_teardown(test_archive__blocks_of_short_series_end_with_a_fortnight,
                                         archive_setup, archive_teardown),
         cmocka_unit_test_setup_teardown(test_archive__a_store_has_one_owner, archive_setup,
                                         archive_teardown),

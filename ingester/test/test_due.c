@@ -9,6 +9,7 @@
 #include "support_archive.h"
 
 #include "tide/base/clock.h"
+#include "tide/block/name.h"
 
 #define SECOND_MS 1000
 #define START_MS ((int64_t)5000000)
@@ -108,6 +109,44 @@ static void test_due__short_memory_takes_all_old_samples(void **state)
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
+}
+
+/* Writes two samples a day apart to 600 series, and returns up to when a shard is flushed then. */
+static int64_t ended_after(struct store *store, int first_series, int64_t at_ms, uint64_t bytes_min)
+{
+    struct request request;
+    struct outcome out;
+    struct shard *shard;
+    struct shard_state *state;
+    int64_t before_ms;
+
+    request_init(&request, store, "t");
+    for (int n = first_series; n < first_series + 600; n++) {
+        request_sample(&request, "x", n, at_ms, n);
+        request_sample(&request, "x", n, at_ms + DAY_MS, n);
+    }
+    request_send(&request, archive_now_ms, &out);
+    request_deinit(&request);
+    assert_int_equal(out.reject_count, 0);
+    shard = tide__shard_use(store->ingester, 0);
+    state = tide__shard_state(shard);
+    before_ms = tide__due_ended_before(state, archive_now_ms, bytes_min);
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return before_ms;
+}
+
+static void test_due__a_backfill_with_churn_leaves_by_fortnights(void **state)
+{
+    struct store *store = &((struct archived *)*state)->store;
+    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_FORTNIGHT_MS - 2) * TIDE_BLOCK_FORTNIGHT_MS;
+
+    assert_int_equal(ended_after(store, 0, end_ms - 13 * DAY_MS, 1), INT64_MIN);
+    assert_int_equal(ended_after(store, 0, end_ms - 6 * DAY_MS, 1), INT64_MIN);
+    /* The first series have lived for 8 days, and may go on. */
+    assert_int_equal(ended_after(store, 600, end_ms, 1), INT64_MIN);
+    assert_int_equal(ended_after(store, 600, end_ms + 12 * DAY_MS, 1), end_ms);
+    assert_int_equal(ended_after(store, 600, end_ms + 12 * DAY_MS, 1 << 30), INT64_MIN);
 }
 
 /* A flush of so few samples is not worth it until new series are refused. */
@@ -273,6 +312,8 @@ int main(void)
         cmocka_unit_test(test_due__a_trickle_is_not_awaited),
         cmocka_unit_test(test_due__samples_that_vanish_change_nothing),
         cmocka_unit_test(test_due__the_next_backfill_is_awaited_again),
+        cmocka_unit_test_setup_teardown(test_due__a_backfill_with_churn_leaves_by_fortnights,
+                                        archive_setup, archive_teardown),
         cmocka_unit_test(test_due__short_memory_takes_all_old_samples),
         cmocka_unit_test(test_due__series_are_evicted_when_new_series_are_refused),
         cmocka_unit_test(test_due__a_seal_that_is_left_ends),
