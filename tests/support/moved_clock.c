@@ -65,7 +65,7 @@ int pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock,
 
     (void)syscall(SYS_clock_gettime, id, &soon);
     soon.tv_sec++;
-    if (end.tv_sec < soon.tv_sec)
+    if (end.tv_sec < soon.tv_sec || (end.tv_sec == soon.tv_sec && end.tv_nsec <= soon.tv_nsec))
         return pthread_cond_clockwait(cond, lock, id, &end);
     result = pthread_cond_clockwait(cond, lock, id, &soon);
     return result == ETIMEDOUT ? 0 : result;
