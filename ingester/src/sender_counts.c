@@ -3,6 +3,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/search.h"
 
 /* Senders beyond this number are counted in the total alone. */
 #define SENDERS_MAX 1000u
@@ -53,14 +54,7 @@ static size_t place_of(const struct tide__sender_counts *counts, uint64_t key)
 {
     size_t low = 0, high = counts->count;
 
-    while (low < high) {
-        const size_t middle = (low + high) / 2;
-
-        if (counts->items[middle].key < key)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, mid, counts->items[mid].key < key);
     return low;
 }
 

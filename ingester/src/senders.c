@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 
 /* The distance after which another sender takes over while the interval is not known. */
 #define REACH_UNKNOWN_MS 60000
@@ -173,14 +174,7 @@ static size_t range_at(const struct tide__merged *m, int64_t ts_ms)
 
     if (ts_ms >= m->newest.from_ms) /* Usual for the sender whose samples are not taken. */
         return high;
-    while (low < high) {
-        const size_t middle = (low + high) / 2;
-
-        if (m->older[middle].to_ms < ts_ms)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, mid, m->older[mid].to_ms < ts_ms);
     return low;
 }
 
