@@ -88,18 +88,35 @@ static uint64_t find_at_risk(const struct shard *shard, const struct shard_rules
     return risk.samples;
 }
 
+/* Returns whether the rules lower the size limit of a tenant that has data. Even if all its blocks
+ * fit now, the next flush may add more than the limit has room for. */
+static bool lowers_a_size(const struct shard_state *state, const struct shard_rules *previous,
+                          const struct shard_rules *rules)
+{
+    for (size_t i = 0; i < TENANT_BUCKETS; i++)
+        for (const struct tenant *t = state->tenants[i]; t != NULL; t = t->next)
+            if (tide__rules_keep_fewer_bytes(previous, rules, t->name))
+                return true;
+    for (size_t i = 0; i < state->blocks.count; i++) /* Restored tenants have no head. */
+        if (tide__rules_keep_fewer_bytes(previous, rules,
+                                         tide__blocks_at(&state->blocks, i)->tenant))
+            return true;
+    return false;
+}
+
 /* Updates the metrics, and logs what will be deleted unless this process has done so. */
 static void report(struct shard *shard)
 {
     struct shard_state *state = shard->state;
     struct grace *grace = &state->grace;
 
-    if (!grace->active || !grace->reported)
-        atomic_store_explicit(
-            &grace->samples,
-            grace->active ? find_at_risk(shard, &grace->previous, &state->rules, true) : 0,
-            memory_order_relaxed);
-    grace->reported = true;
+    if (!grace->active || !grace->reported) {
+        const uint64_t samples =
+            grace->active ? find_at_risk(shard, &grace->previous, &state->rules, true) : 0;
+
+        atomic_store_explicit(&grace->samples, samples, memory_order_relaxed);
+        grace->reported = samples > 0;
+    }
     atomic_store_explicit(&grace->left_ms, state->time.pause_ms, memory_order_relaxed);
 }
 
@@ -123,9 +140,9 @@ enum tide_err tide__grace_rules_set(struct shard *shard, const struct shard_rule
     struct shard_rules before = state->rules;
     const struct shard_rules *previous = grace->active ? &grace->previous : &before;
     /* The first rules of a shard are no change, although pushes may come a moment before them. */
-    const bool deletes = before.tenants_max != TIDE__TENANTS_MAX_NONE &&
-                         tide__rules_keep_less(previous, rules) &&
-                         find_at_risk(shard, previous, rules, false) > 0;
+    const bool deletes =
+        before.tenants_max != TIDE__TENANTS_MAX_NONE && tide__rules_keep_less(previous, rules) &&
+        (lowers_a_size(state, previous, rules) || find_at_risk(shard, previous, rules, false) > 0);
     const bool begins = deletes && !grace->active, ends = !deletes && grace->active;
     enum tide_err err;
 

@@ -113,13 +113,20 @@ int64_t tide__rules_new_selector_time(const struct shard_rules *before,
 
 /* ---- Comparing ---- */
 
+bool tide__rules_keep_fewer_bytes(const struct shard_rules *before, const struct shard_rules *after,
+                                  struct tide_slice tenant)
+{
+    return is_less(tide__rules_retention(after, tenant).bytes_max,
+                   tide__rules_retention(before, tenant).bytes_max);
+}
+
 static bool keeps_less(const struct shard_rules *old, const struct shard_rules *new,
                        struct tide_slice tenant)
 {
     const struct tide_retention before = tide__rules_retention(old, tenant),
                                 after = tide__rules_retention(new, tenant);
     bool less = is_less((uint64_t)after.time_ms, (uint64_t)before.time_ms) ||
-                is_less(after.bytes_max, before.bytes_max) ||
+                tide__rules_keep_fewer_bytes(old, new, tenant) ||
                 (tide__rules_downsampling_wait(old, tenant) > 0 && !new->downsamples) ||
                 tide__rules_new_selector_time(old, new, tenant) > 0;
 

@@ -76,6 +76,10 @@ int64_t tide__rules_downsampling_wait(const struct shard_rules *rules, struct ti
 int64_t tide__rules_new_selector_time(const struct shard_rules *before,
                                       const struct shard_rules *after, struct tide_slice tenant);
 
+/* Returns whether the rules after have a lower limit on the size of the tenant's blocks. */
+bool tide__rules_keep_fewer_bytes(const struct shard_rules *before, const struct shard_rules *after,
+                                  struct tide_slice tenant);
+
 /* Returns whether the rules after keep some tenant's samples, blocks or rows for a shorter time, or
  * fewer bytes of them, than the rules before. */
 bool tide__rules_keep_less(const struct shard_rules *before, const struct shard_rules *after);

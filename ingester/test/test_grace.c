@@ -159,6 +159,24 @@ static void test_grace__applies_to_single_tenants(void **state)
     assert_int_equal(visible_of(a, "held"), SERIES);
 }
 
+static void test_grace__applies_to_a_size_that_only_later_blocks_exceed(void **state)
+{
+    struct archived *a = *state;
+
+    fill(a);
+    a->store.options.retention.bytes_max = 1; /* The newest block always stays. */
+    store_reload(&a->store);
+    assert_int_equal(announced(a), 0);
+    for (int n = 0; n < SERIES; n++)
+        assert_int_equal(write_at(a, "stored", n, archive_now_ms), TIDE_OK);
+    assert_int_equal(archive_all(a), TIDE_OK);
+    store_pass(&a->store, 50 * MINUTE_MS);
+    assert_int_equal(announced(a), SERIES);
+    assert_int_equal(visible_of(a, "stored"), SERIES);
+    store_pass(&a->store, 10 * MINUTE_MS);
+    assert_int_equal(visible_of(a, "stored"), 0);
+}
+
 static void test_grace__applies_to_selectors(void **state)
 {
     struct archived *a = *state;
@@ -217,6 +235,7 @@ int main(void)
         TEST(begins_again_if_more_would_be_deleted),
         TEST(keeps_the_previous_retention_in_force),
         TEST(applies_to_single_tenants),
+        TEST(applies_to_a_size_that_only_later_blocks_exceed),
         TEST(applies_to_selectors),
         TEST(samples_wait_for_downsampling_until_that_is_turned_off),
     };
