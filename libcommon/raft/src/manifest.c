@@ -1,5 +1,6 @@
 #include "manifest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 
@@ -7,15 +8,17 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#define MAGIC TIDE_SLICE("TMSEGS\0\1")
+#define MAGIC TIDE_SLICE("TMSEGS\0\2")
 /* Far less than a sector, which disks write as a whole or not at all. */
-#define MANIFEST_BYTES 20
+#define MANIFEST_BYTES 28
 
-static void encode(uint32_t first, uint32_t last, struct tide_buf *out)
+static void encode(uint32_t first, uint32_t last, uint64_t seq, struct tide_buf *out)
 {
+    tide_buf_reset(out);
     tide_buf_slice(out, MAGIC);
     tide_buf_u32(out, first);
     tide_buf_u32(out, last);
+    tide_buf_u64(out, seq);
     tide_buf_u32(out, tide_crc32c(0, tide_buf_view(out)));
 }
 
@@ -27,6 +30,7 @@ static enum tide_err decode(struct tide_slice bytes, struct tide__manifest *out,
 
     out->first = tide_get_u32(&reader);
     out->last = tide_get_u32(&reader);
+    out->seq = tide_get_u64(&reader);
     if (bytes.len != MANIFEST_BYTES || !tide_slice_eq(magic, MAGIC) ||
         tide_get_u32(&reader) !=
             tide_crc32c(0, (struct tide_slice){bytes.ptr, MANIFEST_BYTES - sizeof(uint32_t)}))
@@ -39,23 +43,22 @@ static enum tide_err decode(struct tide_slice bytes, struct tide__manifest *out,
 enum tide_err tide__manifest_open(const char *path, struct tide__manifest *out,
                                   struct tide_diag *diag)
 {
-    struct tide_buf bytes = {0};
+    struct tide_buf *bytes = &out->bytes;
     enum tide_err err;
 
     *out = (struct tide__manifest){.fd = -1, .path = path};
     if (path == NULL)
         return TIDE_OK;
     if (access(path, F_OK) == 0 || errno != ENOENT) {
-        err = tide_file_read(path, 4096, &bytes, diag);
+        err = tide_file_read(path, 4096, bytes, diag);
         if (err == TIDE_OK)
-            err = decode(tide_buf_view(&bytes), out, diag);
+            err = decode(tide_buf_view(bytes), out, diag);
     } else {
-        encode(0, 0, &bytes);
-        err = tide_buf_ok(&bytes);
+        encode(0, 0, 0, bytes);
+        err = tide_buf_ok(bytes);
         if (err == TIDE_OK)
-            err = tide_file_save(path, tide_buf_view(&bytes), diag);
+            err = tide_file_save(path, tide_buf_view(bytes), diag);
     }
-    tide_buf_deinit(&bytes);
     if (err != TIDE_OK)
         return err;
     out->fd = open(path, O_WRONLY | O_CLOEXEC);
@@ -66,25 +69,23 @@ void tide__manifest_close(struct tide__manifest *manifest)
 {
     if (manifest->fd >= 0)
         (void)close(manifest->fd);
+    tide_buf_deinit(&manifest->bytes);
 }
 
 enum tide_err tide__manifest_set(struct tide__manifest *manifest, uint32_t first, uint32_t last,
-                                 bool sync, struct tide_diag *diag)
+                                 uint64_t seq, bool sync, struct tide_diag *diag)
 {
-    struct tide_buf bytes = {0};
-    enum tide_err err;
+    const bool syncs = sync && (first != manifest->first || last != manifest->last);
 
-    if (manifest->fd < 0 || (first == manifest->first && last == manifest->last))
+    if (manifest->fd < 0)
         return TIDE_OK;
-    encode(first, last, &bytes);
-    err = tide_buf_ok(&bytes);
-    if (err == TIDE_OK && (pwrite(manifest->fd, bytes.ptr, bytes.len, 0) != (ssize_t)bytes.len ||
-                           (sync && fdatasync(manifest->fd) != 0)))
-        err = tide_file_failure(diag, "write", manifest->path, errno);
-    tide_buf_deinit(&bytes);
-    if (err == TIDE_OK) {
-        manifest->first = first;
-        manifest->last = last;
-    }
-    return err;
+    encode(first, last, seq, &manifest->bytes);
+    TIDE_ASSERT(manifest->bytes.len == MANIFEST_BYTES); /* It has held a manifest before. */
+    if (pwrite(manifest->fd, manifest->bytes.ptr, MANIFEST_BYTES, 0) != MANIFEST_BYTES ||
+        (syncs && fdatasync(manifest->fd) != 0))
+        return tide_file_failure(diag, "write", manifest->path, errno);
+    manifest->first = first;
+    manifest->last = last;
+    manifest->seq = seq;
+    return TIDE_OK;
 }

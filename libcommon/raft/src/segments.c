@@ -194,6 +194,11 @@ static enum tide_err finish_last(struct tide__segments *segments, const char *pa
 {
     if (start == 0 && segments->first + segments->count - 1 <= segments->manifest.last)
         return lost(segments, segments->manifest.last, diag);
+    if (segments->seq < segments->manifest.seq)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "raft log: %s is cut or damaged at byte %zu, and acknowledged writes "
+                             "followed: put it back, or remove %s to start without them",
+                             path, end, segments->manifest.path);
     if (end < file.len)
         tide_log(TIDE_LOG_WARN, "raft", "removed an incomplete batch from the end of the log",
                  "file=%s bytes=%zu", path, file.len - end);
@@ -436,8 +441,9 @@ enum tide_err tide__segments_append(struct tide__segments *segments, struct tide
     if (!write_both(segments->fd, tide_buf_view(&batch->records), tide_buf_view(&batch->values)) ||
         (segments->sync && fdatasync(segments->fd) != 0))
         return tide_file_failure(diag, "write the log in", segments->dir, errno);
-    /* After the first batch of a segment is durable, and before it is acknowledged. */
-    err = tide__manifest_set(&segments->manifest, segments->first, number, segments->sync, diag);
+    /* After the batch is durable, and before it is acknowledged. */
+    err = tide__manifest_set(&segments->manifest, segments->first, number, segments->seq + 1,
+                             segments->sync, diag);
     if (err != TIDE_OK)
         return err;
     *out = (struct tide__batch_view){
@@ -457,7 +463,7 @@ enum tide_err tide__segments_drop_first(struct tide__segments *segments, struct 
 
     TIDE_ASSERT(segments->count > 1);
     err = tide__manifest_set(&segments->manifest, segments->first + 1, segments->manifest.last,
-                             segments->sync, diag);
+                             segments->manifest.seq, segments->sync, diag);
     if (err != TIDE_OK)
         return err;
     path_of(segments->dir, segments->first, path);

@@ -51,8 +51,9 @@ struct tide__segments_replay {
 /* Opens the segments in dir, and replays them. An incomplete batch at the very end is removed,
  * because it was never acknowledged. out->list is complete before the first batch is replayed. The
  * caller closes *out also after an error. manifest may be NULL. Errors, with the reason in diag:
- * TIDE_ERR_CORRUPT, also if the manifest names segments that are missing; TIDE_ERR_UNSUPPORTED, the
- * format has another version; TIDE_ERR_BUSY, another process uses dir; those of the file system. */
+ * TIDE_ERR_CORRUPT, also if the manifest names segments or batches that are missing;
+ * TIDE_ERR_UNSUPPORTED, the format has another version; TIDE_ERR_BUSY, another process uses dir;
+ * those of the file system. */
 TIDE_CHECK_RESULT enum tide_err tide__segments_open(const char *dir, const char *manifest,
                                                     bool sync,
                                                     const struct tide__segments_replay *replay,

@@ -117,6 +117,31 @@ static void test_manifest__misses_the_batches_of_an_emptied_segment(void **state
     }
 }
 
+static void test_manifest__tells_a_cut_segment_from_a_torn_write(void **state)
+{
+    const off_t header = 20, each = 20; /* Sizes of a segment's header and of an empty batch. */
+    struct log *log = *state;
+    struct tide__batch batch = {{0}, {0}};
+    struct tide__batch_view written;
+
+    assert_int_equal(log_open(log), TIDE_OK);
+    assert_int_equal(tide__segments_begin(&log->segments, NULL), TIDE_OK);
+    for (int i = 0; i < 3; i++) {
+        tide__batch_reset(&batch);
+        assert_int_equal(tide__segments_append(&log->segments, &batch, &written, NULL), TIDE_OK);
+    }
+    tide__segments_close(&log->segments);
+    tide__batch_deinit(&batch);
+    assert_int_equal(truncate(segment(log, 5), header + 3 * each + 7), 0); /* A torn fourth one. */
+    assert_int_equal(try_open(log), TIDE_OK);
+    for (off_t bytes = header + 3 * each - 1; bytes >= header + each; bytes--) {
+        assert_int_equal(truncate(segment(log, 5), bytes), 0);
+        assert_lost(log, 5);
+    }
+    assert_int_equal(unlink(log->manifest), 0);
+    assert_int_equal(try_open(log), TIDE_OK);
+}
+
 static void test_manifest__misses_the_whole_folder(void **state)
 {
     struct log *log = *state;
@@ -131,8 +156,8 @@ static void test_manifest__has_the_documented_bytes(void **state)
     struct tide_buf bytes = {0};
 
     assert_int_equal(tide_file_read(log->manifest, 100, &bytes, NULL), TIDE_OK);
-    assert_int_equal(bytes.len, 20);
-    assert_memory_equal(bytes.ptr, "TMSEGS\0\1\2\0\0\0\4\0\0\0", 16);
+    assert_int_equal(bytes.len, 28);
+    assert_memory_equal(bytes.ptr, "TMSEGS\0\2\2\0\0\0\4\0\0\0\5\0\0\0\0\0\0\0", 24);
     bytes.ptr[12] = 3;
     assert_int_equal(tide_file_save(log->manifest, tide_buf_view(&bytes), NULL), TIDE_OK);
     assert_int_equal(try_open(log), TIDE_ERR_CORRUPT);
@@ -146,6 +171,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(misses_the_first_and_the_last_segment),
         TEST(misses_the_batches_of_an_emptied_segment),
+        TEST(tells_a_cut_segment_from_a_torn_write),
         TEST(misses_the_whole_folder),
         TEST(has_the_documented_bytes),
     };
