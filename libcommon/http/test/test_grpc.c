@@ -5,6 +5,8 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <linux/tcp.h>
+#include <netinet/in.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -246,13 +248,24 @@ static void test_grpc__floods_end_the_connection(void **state)
     close(fd);
 }
 
-/* The heads arrive in one read, and take several turns of the event loop. */
-static void test_grpc__heads_that_expand_much_are_all_answered(void **state)
+static uint32_t segments_received(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof(info);
+
+    assert_int_equal(getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len), 0);
+    return info.tcpi_data_segs_in;
+}
+
+/* The heads arrive in one read, and expand to ten times what a turn of the event loop decodes. A
+ * turn sends all its answers in one segment. */
+static void test_grpc__heads_that_expand_much_take_several_turns(void **state)
 {
     /* POST, http, /, an authority, and seven times the newest entry of the dynamic table. */
     const struct tide_slice block = TIDE_SLICE("\203\206\204\1\1t\276\276\276\276\276\276\276");
     const int fd = connect_grpc();
     struct tide_buf bytes = {0};
+    uint32_t segments;
 
     (void)state;
     tide_buf_add(&bytes, block.ptr, 6);
@@ -270,9 +283,11 @@ static void test_grpc__heads_that_expand_much_are_all_answered(void **state)
         tide_buf_add(&bytes, head, sizeof(head));
         tide_buf_slice(&bytes, block);
     }
+    segments = segments_received(fd);
     client_send(fd, (const char *)bytes.ptr, bytes.len);
     for (uint32_t id = 3; id < 100; id += 2)
         assert_int_equal(result_of(fd, id), 12);
+    assert_in_range(segments_received(fd) - segments, 5, 49);
     send_call(fd, 101, "/t/Echo", MESSAGE);
     assert_int_equal(result_of(fd, 101), 0);
     tide_buf_deinit(&bytes);
@@ -352,7 +367,7 @@ int main(void)
                                         setup, server_teardown),
         cmocka_unit_test_setup_teardown(test_grpc__floods_end_the_connection, setup,
                                         server_teardown),
-        cmocka_unit_test_setup_teardown(test_grpc__heads_that_expand_much_are_all_answered, setup,
+        cmocka_unit_test_setup_teardown(test_grpc__heads_that_expand_much_take_several_turns, setup,
                                         server_teardown),
         cmocka_unit_test_teardown(test_grpc__open_calls_of_a_tenant_leave_room_for_others,
                                   server_teardown),

@@ -50,7 +50,8 @@ static bool is_closed(int fd)
     return got == 0 || errno != EAGAIN;
 }
 
-/* The stranger keeps sending, so that neither a handshake nor a ping can time out. */
+/* The stranger keeps sending, so that neither a handshake nor a ping can time out. A member whose
+ * first message is a piece of a block, of 1 MiB, looks the same until its call is admitted. */
 static void test_listener__an_endless_header_ends_its_connection(void **state)
 {
     /* HEADERS, with a header "x" whose value has 1 GiB. */
@@ -66,6 +67,7 @@ static void test_listener__an_endless_header_ends_its_connection(void **state)
         rig_sleep_ms(10);
     }
     close(fd);
+    assert_true(frames * 16384 > 1 << 20);
     expect_echo(TIDE_SLICE("x"));
 }
 
