@@ -27,16 +27,11 @@ enum tide_err tide__answers_histogram(const struct tide_result_series *series,
     tide_promql_print_histogram(h, &text);
     made = text.failed ? NULL : tide_arena_alloc(arena, sizeof(*made));
     if (made != NULL)
-        *made =
-            (struct tide_template_histogram){.text = tide_arena_copy(arena, tide_buf_view(&text)),
-                                             .schema = h->schema,
-                                             .zero_threshold = h->zero_threshold,
-                                             .zero_count = h->zero_count,
-                                             .count = h->count,
-                                             .sum = h->sum};
+        made->text = tide_arena_copy(arena, tide_buf_view(&text));
     tide_buf_deinit(&text);
     *out = made;
-    return made == NULL || made->text.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    return made == NULL || made->text.ptr == NULL ? TIDE_ERR_NO_MEMORY
+                                                  : tide_histogram_copy(arena, h, &made->value);
 }
 
 static enum tide_err copy_samples(const struct tide_engine_result *result, struct tide_arena *arena,

@@ -177,7 +177,7 @@ static enum tide_err call_len(struct tide__run *run, const struct tide__value *a
 static enum tide_err index_one(struct tide__run *run, const struct tide__value *key,
                                struct tide__value *v)
 {
-    size_t len = v->kind == TIDE__VALUE_STRING ? v->u.text.len : v->u.samples.count;
+    size_t len = v->kind == TIDE__VALUE_STRING ? v->u.text.len : tide__value_count(v);
     int64_t at = key->u.integer;
 
     if ((v->kind == TIDE__VALUE_LABELS || v->kind == TIDE__VALUE_ARGS) &&
@@ -185,8 +185,7 @@ static enum tide_err index_one(struct tide__run *run, const struct tide__value *
         *v = tide__value_lookup(v, key->u.text);
         return TIDE_OK;
     }
-    if ((v->kind != TIDE__VALUE_STRING && v->kind != TIDE__VALUE_SAMPLES) ||
-        key->kind != TIDE__VALUE_INT)
+    if ((v->kind != TIDE__VALUE_STRING && !tide__value_is_list(v)) || key->kind != TIDE__VALUE_INT)
         return tide__run_fail(run, "error calling index: can't index %s with %s",
                               tide__value_type(v), tide__value_type(key));
     if (at < 0 || (uint64_t)at >= len)
@@ -194,7 +193,7 @@ static enum tide_err index_one(struct tide__run *run, const struct tide__value *
     if (v->kind == TIDE__VALUE_STRING)
         *v = tide__int(TIDE__INT_BYTE, v->u.text.ptr[at]);
     else
-        *v = (struct tide__value){.kind = TIDE__VALUE_SAMPLE, .u.sample = &v->u.samples.items[at]};
+        *v = tide__list_item(v, (size_t)at);
     return TIDE_OK;
 }
 
@@ -214,10 +213,10 @@ static enum tide_err call_slice(struct tide__run *run, const struct tide__value 
                                 struct tide__value *out)
 {
     bool is_text = args[0].kind == TIDE__VALUE_STRING;
-    size_t len = is_text ? args[0].u.text.len : args[0].u.samples.count;
+    size_t len = is_text ? args[0].u.text.len : tide__value_count(&args[0]);
     size_t bounds[3] = {0, len, len};
 
-    if (!is_text && args[0].kind != TIDE__VALUE_SAMPLES)
+    if (!is_text && !tide__value_is_list(&args[0]))
         return tide__run_fail(run, "error calling slice: can't slice item of type %s",
                               tide__value_type(&args[0]));
     if (is_text && count > 3)
@@ -235,12 +234,10 @@ static enum tide_err call_slice(struct tide__run *run, const struct tide__value 
     *out = args[0];
     if (len == 0) /* Its address may be NULL. */
         return TIDE_OK;
-    if (is_text) {
+    if (is_text)
         out->u.text = (struct tide_slice){args[0].u.text.ptr + bounds[0], bounds[1] - bounds[0]};
-    } else {
-        out->u.samples.items = args[0].u.samples.items + bounds[0];
-        out->u.samples.count = bounds[1] - bounds[0];
-    }
+    else
+        *out = tide__list_slice(&args[0], bounds[0], bounds[1]);
     return TIDE_OK;
 }
 

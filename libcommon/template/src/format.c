@@ -274,7 +274,7 @@ static bool format_float(const struct verb *verb, double v, struct tide_buf *out
 static void format_elements(const struct verb *verb, const struct tide__value *v,
                             struct tide_buf *out)
 {
-    const bool is_map = v->kind != TIDE__VALUE_SAMPLES;
+    const bool is_map = !tide__value_is_list(v);
     struct tide__element element = {0};
 
     if (verb->is_source)
@@ -345,9 +345,12 @@ static bool format_kind(const struct verb *verb, const struct tide__value *v, st
     case TIDE__VALUE_LABELS:
     case TIDE__VALUE_ARGS:
     case TIDE__VALUE_SAMPLES:
+    case TIDE__VALUE_FLOATS:
+    case TIDE__VALUE_SPANS:
         format_elements(verb, v, out);
         return true;
     case TIDE__VALUE_SAMPLE:
+    case TIDE__VALUE_SPAN:
     case TIDE__VALUE_DATA:
         tide_buf_str(out, v->kind == TIDE__VALUE_SAMPLE ? "&" : "");
         format_fields(verb, v, out);

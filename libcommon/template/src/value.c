@@ -24,6 +24,9 @@ const char *tide__value_type(const struct tide__value *v)
         [TIDE__VALUE_SAMPLE] = "*template.sample",
         [TIDE__VALUE_SAMPLES] = "template.queryResult",
         [TIDE__VALUE_HISTOGRAM] = "*histogram.FloatHistogram",
+        [TIDE__VALUE_FLOATS] = "[]float64",
+        [TIDE__VALUE_SPAN] = "histogram.Span",
+        [TIDE__VALUE_SPANS] = "[]histogram.Span",
         [TIDE__VALUE_TIME] = "*time.Time",
         [TIDE__VALUE_LOCATION] = "*time.Location",
         [TIDE__VALUE_DATA] = "struct",
@@ -97,15 +100,43 @@ static const char *sample_field(const struct tide_template_sample *sample, size_
     return pick(fields, i, out);
 }
 
-static const char *histogram_field(const struct tide_template_histogram *h, size_t i,
+static struct tide__value floats_value(const double *items, size_t count)
+{
+    return (struct tide__value){.kind = TIDE__VALUE_FLOATS, .u.floats = {items, count}};
+}
+
+static struct tide__value spans_value(const struct tide_span *items, size_t count)
+{
+    return (struct tide__value){.kind = TIDE__VALUE_SPANS, .u.spans = {items, count}};
+}
+
+static const char *span_field(const struct tide_span *span, size_t i, struct tide__value *out)
+{
+    const struct field fields[] = {{"Offset", tide__int(TIDE__INT, span->offset)},
+                                   {"Length", tide__int(TIDE__INT, span->length)},
+                                   {.name = NULL}};
+
+    return pick(fields, i, out);
+}
+
+/* A histogram is printed by its method String, so a method without arguments can be among these. */
+static const char *histogram_field(const struct tide_histogram *h, size_t i,
                                    struct tide__value *out)
 {
-    const struct field fields[] = {{"Schema", tide__int(TIDE__INT, h->schema)},
-                                   {"ZeroThreshold", tide__float(h->zero_threshold)},
-                                   {"ZeroCount", tide__float(h->zero_count)},
-                                   {"Count", tide__float(h->count)},
-                                   {"Sum", tide__float(h->sum)},
-                                   {.name = NULL}};
+    const struct field fields[] = {
+        {"CounterResetHint", tide__int(TIDE__INT_BYTE, h->reset)},
+        {"Schema", tide__int(TIDE__INT, h->schema)},
+        {"ZeroThreshold", tide__float(h->zero_threshold)},
+        {"ZeroCount", tide__float(h->zero_count)},
+        {"Count", tide__float(h->count)},
+        {"Sum", tide__float(h->sum)},
+        {"PositiveSpans", spans_value(h->positive_spans, h->positive_span_count)},
+        {"NegativeSpans", spans_value(h->negative_spans, h->negative_span_count)},
+        {"PositiveBuckets", floats_value(h->positive, h->positive_count)},
+        {"NegativeBuckets", floats_value(h->negative, h->negative_count)},
+        {"CustomValues", floats_value(h->custom_values, h->custom_count)},
+        {"UsesCustomBuckets", tide__bool(h->schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM)},
+        {.name = NULL}};
 
     return pick(fields, i, out);
 }
@@ -118,7 +149,9 @@ const char *tide__value_field(const struct tide__value *v, size_t i, struct tide
     case TIDE__VALUE_SAMPLE:
         return sample_field(v->u.sample, i, out);
     case TIDE__VALUE_HISTOGRAM:
-        return histogram_field(v->u.histogram, i, out);
+        return histogram_field(&v->u.histogram->value, i, out);
+    case TIDE__VALUE_SPAN:
+        return span_field(v->u.span, i, out);
     default:
         return NULL;
     }
@@ -151,9 +184,38 @@ size_t tide__value_count(const struct tide__value *v)
         return v->u.args.count;
     case TIDE__VALUE_SAMPLES:
         return v->u.samples.count;
+    case TIDE__VALUE_FLOATS:
+        return v->u.floats.count;
+    case TIDE__VALUE_SPANS:
+        return v->u.spans.count;
     default:
         return SIZE_MAX;
     }
+}
+
+bool tide__value_is_list(const struct tide__value *v)
+{
+    return v->kind == TIDE__VALUE_SAMPLES || v->kind == TIDE__VALUE_FLOATS ||
+           v->kind == TIDE__VALUE_SPANS;
+}
+
+struct tide__value tide__list_item(const struct tide__value *list, size_t i)
+{
+    if (list->kind == TIDE__VALUE_FLOATS)
+        return tide__float(list->u.floats.items[i]);
+    if (list->kind == TIDE__VALUE_SPANS)
+        return (struct tide__value){.kind = TIDE__VALUE_SPAN, .u.span = &list->u.spans.items[i]};
+    return (struct tide__value){.kind = TIDE__VALUE_SAMPLE, .u.sample = &list->u.samples.items[i]};
+}
+
+struct tide__value tide__list_slice(const struct tide__value *list, size_t first, size_t end)
+{
+    if (list->kind == TIDE__VALUE_FLOATS)
+        return floats_value(list->u.floats.items + first, end - first);
+    if (list->kind == TIDE__VALUE_SPANS)
+        return spans_value(list->u.spans.items + first, end - first);
+    return (struct tide__value){.kind = TIDE__VALUE_SAMPLES,
+                                .u.samples = {list->u.samples.items + first, end - first}};
 }
 
 /* Returns the number below `count` whose text follows that of n: 0, 1, 10, 11, 2, … */
@@ -183,8 +245,7 @@ bool tide__value_next(const struct tide__value *v, struct tide__element *element
         element->value = v->u.args.items[element->arg];
     } else {
         element->key = tide__int(TIDE__INT, (int64_t)i);
-        element->value =
-            (struct tide__value){.kind = TIDE__VALUE_SAMPLE, .u.sample = &v->u.samples.items[i]};
+        element->value = tide__list_item(v, i);
     }
     return true;
 }

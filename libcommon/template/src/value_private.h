@@ -15,6 +15,9 @@ enum tide__value_kind {
     TIDE__VALUE_SAMPLE,
     TIDE__VALUE_SAMPLES,
     TIDE__VALUE_HISTOGRAM,
+    TIDE__VALUE_FLOATS, /* The buckets of a histogram, or their bounds. */
+    TIDE__VALUE_SPAN,
+    TIDE__VALUE_SPANS,
     TIDE__VALUE_TIME,
     TIDE__VALUE_LOCATION, /* The time zone UTC. */
     TIDE__VALUE_DATA      /* The data of the template: `.` outside of blocks. */
@@ -54,6 +57,15 @@ struct tide__value {
             size_t count;
         } samples;
         const struct tide_template_histogram *histogram;
+        struct {
+            const double *items;
+            size_t count;
+        } floats;
+        const struct tide_span *span;
+        struct {
+            const struct tide_span *items;
+            size_t count;
+        } spans;
         struct tide__time time;
         const struct tide_template_data *data;
     } u;
@@ -92,6 +104,13 @@ const char *tide__value_field(const struct tide__value *v, size_t i, struct tide
 struct tide__value tide__value_lookup(const struct tide__value *map, struct tide_slice key);
 /* Returns the number of elements of a map or list, or SIZE_MAX if the value is neither. */
 size_t tide__value_count(const struct tide__value *v);
+
+/* Returns whether the value is a list: of samples, floats or spans. */
+bool tide__value_is_list(const struct tide__value *v);
+/* Returns element i of a list, which must have it. */
+struct tide__value tide__list_item(const struct tide__value *list, size_t i);
+/* Returns the elements from `first` to before `end` of a list that is not empty. */
+struct tide__value tide__list_slice(const struct tide__value *list, size_t first, size_t end);
 
 /* A place in a map or list. It begins zeroed. */
 struct tide__element {

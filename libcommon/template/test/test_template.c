@@ -27,8 +27,16 @@ static const struct tide_label pairs[] = {
 };
 static const struct tide_label a_pairs[] = {{TEXT("instance"), TEXT("b")}};
 static const struct tide_label b_pairs[] = {{TEXT("instance"), TEXT("a")}};
-static const struct tide_template_histogram histogram = {
-    .text = TEXT("{count:3, sum:4.5, (0.5,1]:3}"), .count = 3, .sum = 4.5};
+static const struct tide_span spans[] = {{0, 1}, {2, 1}};
+static const double buckets[] = {3, 0};
+static const struct tide_template_histogram histogram = {.text =
+                                                             TEXT("{count:3, sum:4.5, (0.5,1]:3}"),
+                                                         .value = {.count = 3,
+                                                                   .sum = 4.5,
+                                                                   .positive_spans = spans,
+                                                                   .positive_span_count = 2,
+                                                                   .positive = buckets,
+                                                                   .positive_count = 2}};
 static const struct tide_template_sample samples[] = {
     {{a_pairs, 1}, 11, NULL}, {{b_pairs, 1}, 21.5, NULL}, {.histogram = &histogram}};
 
@@ -264,6 +272,13 @@ static void test_rare_syntax(void **state)
         {"{{ js \"a\\u2028é\" }} {{ html nil }}", 0, "a\\u2028é &lt;no value&gt;"},
         {"{{ query \"h\" | first | value }} {{ (query \"h\" | first).Value.Sum }}", 0,
          "{count:3, sum:4.5, (0.5,1]:3} 4.5"},
+        {"{{ with query \"h\" | first | value }}{{ .PositiveSpans }} {{ .PositiveBuckets }} {{ "
+         ".CustomValues }} {{ .UsesCustomBuckets }}{{ end }}",
+         0, "[{0 1} {2 1}] [3 0] [] false"},
+        {"{{ with query \"h\" | first | value }}{{ range slice .PositiveSpans 1 }}{{ .Offset }}{{ "
+         "end }} {{ index .PositiveBuckets 0 }} {{ slice .PositiveBuckets 1 }} {{ len "
+         ".NegativeBuckets }}{{ end }}",
+         0, "2 3 [0] 0"},
     };
 
     (void)state;

@@ -4,6 +4,7 @@
 #ifndef TIDE_TEMPLATE_TEMPLATE_H
 #define TIDE_TEMPLATE_TEMPLATE_H
 
+#include "tide/model/histogram.h"
 #include "tide/model/labels.h"
 
 /* Longest text of a template, and longest text that one may write, in bytes. */
@@ -16,8 +17,7 @@ struct tide_template;
 /* What a template sees of a native histogram. */
 struct tide_template_histogram {
     struct tide_slice text; /* How it is printed. */
-    int32_t schema;
-    double zero_threshold, zero_count, count, sum;
+    struct tide_histogram value;
 };
 
 /* One element of the result of query(). */
