@@ -267,6 +267,8 @@ void tide__reports_release(struct tide_control *control, struct tide__kept **kep
 
 /* A process is forgotten this long after its last message. */
 #define TIDE__FORGET_MS 10000
+/* Returns whether a process with these roles, which have commas between them, has a role. */
+bool tide__has_role(const char *roles, const char *role);
 /* Keeps what a watching process says about itself; NULL: nothing. The caller holds watch_lock, also
  * for the next function. */
 void tide__process_register_locked(struct tide__watcher *watcher, const Cluster__Process *process);

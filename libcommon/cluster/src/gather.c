@@ -33,24 +33,11 @@ struct tide__gather {
     size_t waiting;
 };
 
-static bool has_role(const char *roles, const char *role)
-{
-    const size_t len = strlen(role);
-
-    for (const char *at = roles; at != NULL; at = strchr(at, ',')) {
-        at += *at == ',';
-        if (strcmp(at, "all") == 0 ||
-            (strncmp(at, role, len) == 0 && (at[len] == ',' || at[len] == '\0')))
-            return true;
-    }
-    return false;
-}
-
 /* Adds a process, unless it has been added or has not the role. Returns whether it was added. */
 static bool add(struct tide__gather *gather, const Cluster__Process *process, bool is_there)
 {
     if (process->id == 0 || process->id == gather->request->process ||
-        gather->count == gather->room || !has_role(process->roles, gather->request->role))
+        gather->count == gather->room || !tide__has_role(process->roles, gather->request->role))
         return false;
     for (size_t i = 0; i < gather->count; i++)
         if (gather->asked[i].process == process->id)

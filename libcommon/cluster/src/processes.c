@@ -30,6 +30,19 @@ bool tide__process_copy(const Cluster__Process *from, struct tide__process *out)
     return true;
 }
 
+bool tide__has_role(const char *roles, const char *role)
+{
+    const size_t len = strlen(role);
+
+    for (const char *at = roles; at != NULL; at = strchr(at, ',')) {
+        at += *at == ',';
+        if (strcmp(at, "all") == 0 ||
+            (strncmp(at, role, len) == 0 && (at[len] == ',' || at[len] == '\0')))
+            return true;
+    }
+    return false;
+}
+
 /* Frees each watcher without a stream that has been gone for silent_ms, or is id. */
 static void forget_locked(struct tide_control *control, int64_t silent_ms, uint64_t id)
 {

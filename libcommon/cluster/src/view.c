@@ -29,6 +29,8 @@
 /* The same for a node whose connection is broken. If the node still works, a new stream has brought
  * a message by then. */
 #define BROKEN_MS 2000
+/* If one ingester has a distributor, it says so within this time after another one has none. */
+#define DISTRIBUTOR_MS 1500
 /* After this many ticks without a message a node counts as lost. Ticks are counted instead of time,
  * since a halt of this process says nothing about other nodes. */
 #define LOST_TICKS (10000 / TICK_MS)
@@ -89,6 +91,8 @@ struct tide_cluster_view {
     uint32_t self;
     uint32_t differing; /* How many settings of this process differ from those of the cluster. */
     _Atomic bool has_rules; /* Changed under the lock. */
+    int64_t distributor_ms; /* When an ingester last said that it has a distributor; 0: never. */
+    int64_t outage_start_ms, outage_end_ms; /* The last time in which none said so. */
     bool map_is_old; /* The map was read from dir, and no ingester has confirmed its cluster yet. */
     bool pinned;
     bool dirty; /* changed() must be called. */
@@ -438,6 +442,8 @@ static enum tide_err take_news(const struct watch *watch, struct tide_slice byte
                               news->leads[i]->leads);
     if (news != NULL && news->question != NULL)
         tide__question_take(view, watch->channel, news->question);
+    if (news != NULL && news->map.len == 0 && news->node == 0 && news->question == NULL)
+        tide__cluster_view_distributor(view, !news->no_distributor); /* It is a sign of life. */
     tide_arena_free(arena);
     return err;
 }
@@ -542,6 +548,30 @@ void tide_cluster_view_has_rules(struct tide_cluster_view *view, bool has_rules)
     if (atomic_exchange(&view->has_rules, has_rules) != has_rules)
         send_process_locked(view);
     pthread_mutex_unlock(&view->lock);
+}
+
+void tide__cluster_view_distributor(struct tide_cluster_view *view, bool is_connected)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    pthread_mutex_lock(&view->lock);
+    if (is_connected) {
+        view->distributor_ms = now_ms;
+    } else if (view->distributor_ms != 0 && now_ms - view->distributor_ms > DISTRIBUTOR_MS) {
+        view->outage_start_ms = view->distributor_ms;
+        view->outage_end_ms = now_ms;
+    }
+    pthread_mutex_unlock(&view->lock);
+}
+
+bool tide_cluster_view_distributor_outage(struct tide_cluster_view *view, int64_t *start_ms,
+                                          int64_t *end_ms)
+{
+    pthread_mutex_lock(&view->lock);
+    *start_ms = view->outage_start_ms;
+    *end_ms = view->outage_end_ms;
+    pthread_mutex_unlock(&view->lock);
+    return *end_ms != 0;
 }
 
 static struct watch *watch_new_locked(struct tide_cluster_view *view, uint32_t node,

@@ -180,18 +180,28 @@ void tide__watch_map(void *context)
     tide_cluster_view_release(control->view, map);
 }
 
+static bool has_distributor_locked(const struct tide_control *control)
+{
+    for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
+        if (w->stream != NULL && tide__has_role(w->process.roles, "distributor"))
+            return true;
+    return tide__has_role(tide__cluster_view_process(control->view).roles, "distributor");
+}
+
 void tide__watch_alive(struct tide_control *control)
 {
-    Cluster__News nothing;
+    Cluster__News alive;
 
-    cluster__news__init(&nothing);
+    cluster__news__init(&alive);
     pthread_mutex_lock(&control->watch_lock);
+    alive.no_distributor = !has_distributor_locked(control);
+    tide__cluster_view_distributor(control->view, !alive.no_distributor);
     tide__processes_forget_locked(control, TIDE__FORGET_MS);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
          watcher = watcher->next)
         /* Messages that still wait are a sign of life already. */
         if (watcher->ready && tide_rpc_stream_queued(watcher->stream) == 0)
-            tide__watcher_send_locked(watcher, &nothing);
+            tide__watcher_send_locked(watcher, &alive);
     pthread_mutex_unlock(&control->watch_lock);
 }
 

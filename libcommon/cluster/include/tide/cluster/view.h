@@ -61,6 +61,12 @@ void tide_cluster_view_led(struct tide_cluster_view *view, uint32_t shard, uint3
  * voters for ten seconds. Nobody can lead it until one of them is back. */
 bool tide_cluster_view_lost(struct tide_cluster_view *view, uint32_t shard);
 
+/* Gets the last time of about two seconds or more in which no ingester had a distributor, by
+ * tide_clock_mono_ms(). While it lasts, its end advances once a second. Returns false if there was
+ * none since this process first heard of a distributor. */
+bool tide_cluster_view_distributor_outage(struct tide_cluster_view *view, int64_t *start_ms,
+                                          int64_t *end_ms);
+
 /* Tells all ingesters how many settings in the configuration of this process differ from those of
  * the cluster. */
 void tide_cluster_view_differing(struct tide_cluster_view *view, uint32_t count);
