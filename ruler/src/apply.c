@@ -153,7 +153,7 @@ static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
 
     if (tide__rule_set_find(&ruler->set, group->tenant, group->file, group->name) != SIZE_MAX)
         return;
-    if (group->is_managed)
+    if (group->is_managed || run->quarantine.count > 0)
         (void)!tide__quarantine_forget(ruler, group);
     if (run->state.version == 0)
         return;
@@ -317,7 +317,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
             apply_settings(ruler, settings);
         go_on(ruler);
         if (ruler->options.report_rules != NULL)
-            ruler->options.report_rules(ruler->options.report_context, ruler->set.group_count > 0);
+            ruler->options.report_rules(ruler->options.context, ruler->set.group_count > 0);
         if (ruler->options.evaluates)
             retire_rules(ruler, runs, set.group_count);
         if (ruler->options.evaluates && files != NULL && runs != NULL)

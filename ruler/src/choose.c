@@ -6,8 +6,6 @@
 #define NS_MS INT64_C(1000000)
 /* Groups of a block. */
 #define BLOCK 128u
-/* An evaluation that takes longer than this is a long one. */
-#define LONG_NS (1000 * NS_MS)
 
 /* Returns when a run is due. If that is far away, the clock has been set back since. */
 static int64_t due_of(const struct tide__run *run, int64_t now_ns)
@@ -27,19 +25,26 @@ static struct tide__need need_of(const struct tide_ruler *ruler, const struct ti
                                run->next_ns > now_ns && !ruler->repairs_hurry};
 }
 
+static bool has_taken_long(const struct tide__run *run)
+{
+    return run->state.took_ns > TIDE__LONG_NS || run->failures > 0;
+}
+
 bool tide__run_may_take_long(const struct tide__run *run)
 {
-    return run->state.evaluated_ns == 0 || run->state.took_ns > LONG_NS || run->failures > 0;
+    return run->state.evaluated_ns == 0 || has_taken_long(run);
 }
 
 /* Returns whether the run has to wait although it is due. The last thread is not for a
  * tenant that has one already. Any evaluation may turn out to be long, and other tenants, also new
- * ones, would wait for its timeouts. */
+ * ones, would wait for its timeouts. Half of the spare threads are not for groups that are known to
+ * be slow, so quick ones go on however many of those there are. */
 static bool has_to_wait(const struct tide_ruler *ruler, const struct tide__run *run)
 {
-    const bool is_last = ruler->turns.busy_all + 1 >= ruler->options.threads;
+    const uint32_t busy = ruler->turns.busy_all, threads = ruler->options.threads;
 
-    return is_last && ruler->turns.busy[run->bucket] > 0;
+    return (busy + 1 >= threads && ruler->turns.busy[run->bucket] > 0) ||
+           (busy >= threads + TIDE__SPARE_THREADS / 2 && has_taken_long(run));
 }
 
 /* Looks at the runs of a block. Returns when the first one is due. */

@@ -36,6 +36,12 @@ enum tide_err tide__run_watch(const struct tide_ruler *ruler, struct tide__run *
         return TIDE_ERR_NO_MEMORY;
     if (state->owner != ruler->id)
         state->late_seen = tide__watch_recent(run->watch);
+    /* After a start the first evaluation waits for senders. Until they are asked, shards do not
+     * note which metrics come, so imported results would pass for those of the rules. If this
+     * fails, tide__run_begin() asks again. */
+    if (!state->recalled && state->owner != ruler->id)
+        (void)!tide__watch_begin(run->watch, ruler->environment.source, next_ms - 1, ASK_TIMEOUT_MS,
+                                 NULL);
     run->is_trimmed = false;
     for (size_t i = 0; i < group->rule_count; i++) {
         struct tide__rule_state *rule = &state->rules[i];

@@ -20,15 +20,18 @@ TIDE_COUNTER(held_evaluations, "tide_ruler_rule_evaluations_held_total", "",
              "Evaluations that did not change alerts, because senders had not caught up after an "
              "outage.");
 
-void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t now_ms)
+void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t start_ms,
+                       int64_t now_ms)
 {
     struct tide__outage *outage = &state->outage;
     const int64_t last_ms = state->moment_ns / 1000000;
 
     /* Series that still lag behind since the last outage would otherwise count as ended. */
-    if (last_ms >= outage->extends_ms)
-        outage->start_ms = last_ms;
-    if (last_ms <= outage->start_ms)
+    if (start_ms > last_ms)
+        start_ms = last_ms;
+    if (start_ms >= outage->extends_ms)
+        outage->start_ms = start_ms;
+    if (start_ms <= outage->start_ms)
         outage->extends_ms = now_ms + grace_ms;
     outage->end_ms = now_ms;
     for (size_t i = 0; i < state->group->rule_count; i++)

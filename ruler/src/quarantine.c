@@ -1,34 +1,46 @@
-/* Keeps a managed group from ending or stalling rulers at each start: nobody could delete it then.
- * The first evaluation of a group in a process is recorded in a document before it begins, and the
- * document is removed when it returns. A ruler that finds one knows that such an evaluation never
- * ended. That also happens to harmless groups, when their process is killed. So the group first
- * waits briefly, and is evaluated again without other suspects. Only if that does not end either,
- * it is quarantined. */
+/* Keeps a group from ending or stalling rulers at each start. A record in a document counts its
+ * evaluations that never ended, and with QUARANTINE_COUNT of them the group is quarantined.
+ *
+ * If the thread that works on a group crashes, the crash file names the group, and the next start
+ * quarantines it at once.
+ *
+ * A process that is killed, because it stalls or lacks memory, leaves no such note. So the first
+ * evaluation of a managed group in a process is recorded before it begins, and the record is
+ * removed when it returns. Harmless groups are interrupted, too. So the group first waits briefly,
+ * and is evaluated again without other suspects. Only if that does not end either, it is
+ * quarantined. */
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/crash.h"
 #include "tide/base/log.h"
 #include "tide/proto/proto.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #define KEY_PREFIX "ruler/unfinished/"
-#define KEY_BYTES (sizeof(KEY_PREFIX) + 32)
+#define KEY_DIGITS 32
+#define KEY_BYTES (sizeof(KEY_PREFIX) + KEY_DIGITS)
 /* How long a group waits in each process after one unfinished evaluation, and after more. */
 #define SUSPECT_MS 30000
 #define QUARANTINE_MS 86400000
+#define QUARANTINE_COUNT 2u
 
-static struct tide_slice key_of(const struct tide__group *group, char key[KEY_BYTES])
+void tide__crash_note(const struct tide__group *group, char note[TIDE__CRASH_NOTE_BYTES + 1])
 {
-    char state_key[TIDE__STATE_KEY_BYTES];
+    char key[TIDE__STATE_KEY_BYTES];
 
-    tide__state_key(group, state_key);
-    (void)snprintf(key, KEY_BYTES, KEY_PREFIX "%s", state_key + strlen(TIDE__STATES_PREFIX));
-    return tide_slice_str(key);
+    tide__state_key(group, key);
+    (void)snprintf(note, TIDE__CRASH_NOTE_BYTES + 1, "%.*s%016llx", KEY_DIGITS,
+                   key + strlen(TIDE__STATES_PREFIX), (unsigned long long)group->text_hash);
 }
 
+/* ---- Records ---- */
+
 struct record {
-    const struct tide__group *group;
+    char key[KEY_BYTES];
+    uint64_t text_hash;
     uint64_t version; /* 0: there is none. */
     uint32_t count;   /* Unfinished evaluations of the group as it is now. */
 };
@@ -42,52 +54,94 @@ static void take_record(void *context, const struct tide_document *document)
         tide_proto_read_new(&ruler__unfinished__descriptor, document->value, &arena, &err);
 
     record->version = document->version;
-    if (message != NULL && message->text_hash == record->group->text_hash)
+    if (message != NULL && message->text_hash == record->text_hash)
         record->count = message->count;
     tide_arena_free(arena);
 }
 
-static enum tide_err read_record(const struct tide_ruler *ruler, const struct tide__group *group,
+/* Reads the record of the group that has this note. Errors: those of documents. */
+static enum tide_err read_record(const struct tide_ruler *ruler, const char *note,
                                  struct record *out)
 {
     const struct tide_documents *documents = ruler->options.documents;
-    char key[KEY_BYTES];
 
-    *out = (struct record){.group = group};
-    return documents->get(documents->context, key_of(group, key), take_record, out, NULL);
+    *out = (struct record){.text_hash = strtoull(note + KEY_DIGITS, NULL, 16)};
+    (void)snprintf(out->key, KEY_BYTES, KEY_PREFIX "%.*s", KEY_DIGITS, note);
+    return documents->get(documents->context, tide_slice_str(out->key), take_record, out, NULL);
 }
 
-/* Stores the record with one more evaluation. Errors: those of documents. */
-static enum tide_err add_evaluation(const struct tide_ruler *ruler, const struct record *record)
+/* Stores the record with another count. Errors: those of documents. */
+static enum tide_err write_record(const struct tide_ruler *ruler, const struct record *record,
+                                  uint32_t count)
 {
     const struct tide_documents *documents = ruler->options.documents;
     Ruler__Unfinished message = RULER__UNFINISHED__INIT;
     struct tide_buf value = {0};
-    char key[KEY_BYTES];
     uint64_t version;
     enum tide_err err;
 
-    message.text_hash = record->group->text_hash;
-    message.count = record->count + 1;
+    message.text_hash = record->text_hash;
+    message.count = count;
     tide_proto_write(&message, &value);
     err = tide_buf_ok(&value);
     if (err == TIDE_OK)
-        err = documents->put(documents->context, key_of(record->group, key), tide_buf_view(&value),
+        err = documents->put(documents->context, tide_slice_str(record->key), tide_buf_view(&value),
                              record->version, &version, NULL);
     tide_buf_deinit(&value);
     return err;
 }
 
+/* ---- Crashes ---- */
+
+void tide__quarantine_open(struct tide_ruler *ruler)
+{
+    const char *path = ruler->options.crash_path;
+    struct tide_buf note = {0};
+    struct tide_diag diag = {{0}};
+
+    ruler->options.crash_path = NULL;
+    atomic_flag_clear(&ruler->crash.is_storing);
+    if (path != NULL && tide_crash_file_open(path, &note, &diag) != TIDE_OK) {
+        tide_log(TIDE_LOG_WARN, "ruler", "cannot note which group crashes this process: going on",
+                 "error=%s", diag.text);
+    } else if (note.len == TIDE__CRASH_NOTE_BYTES) {
+        memcpy(ruler->crash.note, note.ptr, note.len);
+        atomic_store(&ruler->crash.is_pending, true);
+    }
+    tide_buf_deinit(&note);
+}
+
+bool tide__quarantine_publish(struct tide_ruler *ruler)
+{
+    struct tide__crash *crash = &ruler->crash;
+    struct record record;
+    bool is_done;
+
+    if (!atomic_load(&crash->is_pending) || atomic_flag_test_and_set(&crash->is_storing))
+        return true;
+    is_done = read_record(ruler, crash->note, &record) == TIDE_OK &&
+              write_record(ruler, &record, record.count + QUARANTINE_COUNT) == TIDE_OK;
+    if (is_done) {
+        tide_crash_file_clear();
+        atomic_store(&crash->is_pending, false);
+    } else {
+        atomic_flag_clear(&crash->is_storing);
+    }
+    return is_done;
+}
+
+/* ---- Evaluations ---- */
+
 /* Returns whether the group has waited long enough after `count` unfinished evaluations. */
 static bool has_waited(struct tide__run *run, uint32_t count)
 {
     const struct tide__group *group = run->state.group;
-    const int64_t wait_ms = count > 1 ? QUARANTINE_MS : SUSPECT_MS;
+    const int64_t wait_ms = count >= QUARANTINE_COUNT ? QUARANTINE_MS : SUSPECT_MS;
 
     if (run->quarantine.count != count) {
         run->quarantine.count = count;
         run->quarantine.since_ms = tide_clock_mono_ms();
-        tide_log(count > 1 ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "ruler",
+        tide_log(count >= QUARANTINE_COUNT ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "ruler",
                  "an evaluation of a group of rules has not finished: the next one waits",
                  "tenant=%.*s file=%.*s group=%.*s wait_s=%lld", TIDE_SLICE_ARGS(group->tenant),
                  TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name),
@@ -101,22 +155,31 @@ static void show_quarantine(struct tide__group_state *state)
     for (size_t i = 0; i < state->group->rule_count; i++) {
         state->rules[i].evaluated_ns = tide_clock_wall_ms() * 1000000;
         (void)snprintf(state->rules[i].error, sizeof(state->rules[i].error),
-                       "the group is quarantined, because rulers ended while they evaluated it: it "
+                       "the group is quarantined, because its evaluation has ended a ruler: it "
                        "is evaluated again when it is changed, or after a day");
     }
 }
 
 enum tide__admission tide__quarantine_begin(struct tide_ruler *ruler, struct tide__run *run)
 {
+    char note[TIDE__CRASH_NOTE_BYTES + 1];
     struct record record;
 
-    if (!run->state.group->is_managed || run->quarantine.has_passed)
+    if (run->quarantine.has_passed)
         return TIDE__ADMITTED;
+    tide__crash_note(run->state.group, note);
+    if (atomic_load(&ruler->crash.is_pending) && strcmp(note, ruler->crash.note) == 0)
+        return TIDE__DELAYED;
     /* While shards are away, rules are evaluated all the same: some may be alerts about that. */
-    if (read_record(ruler, run->state.group, &record) != TIDE_OK)
+    if (read_record(ruler, note, &record) != TIDE_OK)
         return run->quarantine.count == 0 ? TIDE__ADMITTED : TIDE__DELAYED;
+    /* Groups of files are not recorded: each kill would delay some of the operator's alerts. */
+    if (!run->state.group->is_managed && record.version == 0) {
+        run->quarantine.has_passed = true;
+        return TIDE__ADMITTED;
+    }
     if (record.count > 0 && !has_waited(run, record.count)) {
-        if (record.count == 1)
+        if (record.count < QUARANTINE_COUNT)
             return TIDE__DELAYED;
         show_quarantine(&run->state);
         return TIDE__QUARANTINED;
@@ -125,7 +188,7 @@ enum tide__admission tide__quarantine_begin(struct tide_ruler *ruler, struct tid
         return TIDE__DELAYED;
     run->quarantine.is_suspect = record.count > 0;
     run->quarantine.is_recorded = true; /* Also after an error, which may have come too late. */
-    (void)!add_evaluation(ruler, &record);
+    (void)!write_record(ruler, &record, record.count + 1);
     return TIDE__ADMITTED;
 }
 
@@ -133,13 +196,15 @@ enum tide_err tide__quarantine_forget(const struct tide_ruler *ruler,
                                       const struct tide__group *group)
 {
     const struct tide_documents *documents = ruler->options.documents;
+    char note[TIDE__CRASH_NOTE_BYTES + 1];
     struct record record;
-    char key[KEY_BYTES];
-    const enum tide_err err = read_record(ruler, group, &record);
+    enum tide_err err;
 
+    tide__crash_note(group, note);
+    err = read_record(ruler, note, &record);
     if (err != TIDE_OK || record.version == 0)
         return err;
-    return documents->remove(documents->context, key_of(group, key), record.version, NULL);
+    return documents->remove(documents->context, tide_slice_str(record.key), record.version, NULL);
 }
 
 void tide__quarantine_end(struct tide_ruler *ruler, struct tide__run *run)

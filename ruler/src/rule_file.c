@@ -7,6 +7,7 @@
 #include "tide/model/tenant.h"
 #include "tide/promql/parse.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -181,8 +182,8 @@ static enum tide_err read_rule(struct reader *r, const yaml_node_t *node,
         {"record", tide_yaml_text, offsetof(struct rule_node, record)},
         {"alert", tide_yaml_text, offsetof(struct rule_node, alert)},
         {"expr", tide_yaml_text, offsetof(struct rule_node, expr)},
-        {"for", tide__yaml_duration, offsetof(struct rule_node, for_ms)},
-        {"keep_firing_for", tide__yaml_duration, offsetof(struct rule_node, keep_firing_ms)},
+        {"for", tide__yaml_long_duration, offsetof(struct rule_node, for_ms)},
+        {"keep_firing_for", tide__yaml_long_duration, offsetof(struct rule_node, keep_firing_ms)},
         {"labels", tide__yaml_named_texts, offsetof(struct rule_node, labels)},
         {"annotations", tide__yaml_named_texts, offsetof(struct rule_node, annotations)},
     };
@@ -232,6 +233,20 @@ struct group_node {
     const yaml_node_t *rules;
 };
 
+/* Prometheus takes any integer, and only a positive one is a limit. */
+static enum tide_err read_limit(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide_slice text = {0};
+    double value = 0;
+    const enum tide_err err = tide_yaml_text(yaml, node, &text);
+
+    if (err == TIDE_OK && text.len > 0 &&
+        (!tide_yaml_parse_number(text, &value) || value != trunc(value) || fabs(value) > 0x1p63))
+        return tide_yaml_fail(yaml, node, "expected an integer");
+    *(uint32_t *)out = value < 0 || value > UINT32_MAX ? 0 : (uint32_t)value;
+    return err;
+}
+
 static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struct tide__group *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -239,7 +254,7 @@ static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struc
         {"interval", tide__yaml_duration, offsetof(struct group_node, interval_ms)},
         {"query_offset", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
         {"evaluation_delay", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
-        {"limit", tide_yaml_number, offsetof(struct group_node, limit)},
+        {"limit", read_limit, offsetof(struct group_node, limit)},
         {"labels", tide__yaml_named_texts, offsetof(struct group_node, labels)},
         {"rules", tide_yaml_node, offsetof(struct group_node, rules)},
     };
@@ -348,6 +363,7 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
                                    struct tide__rule_file *out, struct tide_diag *diag)
 {
     struct reader r = {.defaults = defaults, .yaml = {.diag = diag, .arena = tide_arena_new(0)}};
+    const uint64_t text_hash = tide_hash64(text, 0);
     const yaml_node_t *root = NULL;
     enum tide_err err;
 
@@ -366,8 +382,8 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
         err = tide_yaml_open(&r.yaml, text, &root);
     if (err == TIDE_OK)
         err = defaults->is_managed ? read_managed(&r, root, out) : read_groups(&r, root, out);
-    if (err == TIDE_OK && defaults->is_managed)
-        out->groups->text_hash = tide_hash64(text, 0);
+    for (size_t i = 0; err == TIDE_OK && i < out->group_count; i++)
+        out->groups[i].text_hash = text_hash;
     out->memory_bytes = tide_arena_bytes(r.yaml.arena) + r.other_bytes;
     tide_yaml_close(&r.yaml);
     return err;

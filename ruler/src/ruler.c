@@ -1,6 +1,7 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/crash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -14,6 +15,8 @@
 #define RETRY_NS (500 * NS_MS)
 /* If a group is evaluated later than this, the store may have been away. */
 #define OUTAGE_NS (5000 * NS_MS)
+/* The end of an outage of the distributors is known to about this time. */
+#define WRITE_OUTAGE_LAG_MS 2000
 /* A group leaves moments out after so many slow evaluations in a row. A few may have waited for a
  * new leader of a shard. */
 #define SLOW_MOST 10u
@@ -121,7 +124,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
         run->state.moment_ns = tide__rule_group_moment(group, tide_clock_wall_ms() * NS_MS);
         run->state.is_retired = false;
     } else if (run->state.owner != ruler->id) {
-        tide__outage_note(&run->state, ruler->settings->grace_ms, tide_clock_wall_ms());
+        tide__outage_note(&run->state, ruler->settings->grace_ms, INT64_MAX, tide_clock_wall_ms());
     }
     /* Nobody knows what the last ruler still sent, so all alerts are sent again. */
     for (size_t i = 0; i < group->rule_count; i++)
@@ -431,6 +434,22 @@ static bool has_stalled(const struct tide__run *run, int64_t late_ns, int64_t no
             tide_clock_mono_ns() - run->tried_ns > usual_ns);
 }
 
+/* Notes an outage of the distributors since the group's last evaluation. One that lasts longer than
+ * the grace period is not prolonged, because alerts about missing data may be the only sign of it.
+ */
+static void note_write_outage(const struct tide_ruler *ruler, struct tide__run *run, int64_t now_ms)
+{
+    const struct tide_ruler_options *options = &ruler->options;
+    const int64_t grace_ms = ruler->settings->grace_ms, mono_ms = tide_clock_mono_ms();
+    int64_t start_ms, end_ms;
+
+    if (options->write_outage != NULL &&
+        options->write_outage(options->context, &start_ms, &end_ms) &&
+        end_ms - start_ms <= grace_ms &&
+        mono_ms - end_ms <= run->state.group->interval_ms + WRITE_OUTAGE_LAG_MS)
+        tide__outage_note(&run->state, grace_ms, now_ms - (mono_ms - start_ms), now_ms);
+}
+
 /* Does what is due for a run, and sets when it is due again. */
 static void work(struct tide_ruler *ruler, struct tide__run *run)
 {
@@ -452,8 +471,9 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             return;
         }
         run->next_ns = 0;
+        note_write_outage(ruler, run, now_ns / NS_MS);
         if (has_stalled(run, late_ns, now_ns))
-            tide__outage_note(&run->state, ruler->settings->grace_ms, now_ns / NS_MS);
+            tide__outage_note(&run->state, ruler->settings->grace_ms, INT64_MAX, now_ns / NS_MS);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();
         if (run->repairs_first && run->repairs)
@@ -488,9 +508,30 @@ static void leave(const struct tide_ruler *ruler, struct tide__run *run)
     run->hands_over = false;
 }
 
-static int64_t turn(void *context)
+static void work_noting_crashes(struct tide_ruler *ruler, struct tide__run *run)
 {
-    struct tide_ruler *ruler = context;
+    char note[TIDE__CRASH_NOTE_BYTES + 1];
+    struct tide_crash_scope scope;
+
+    tide__crash_note(run->state.group, note);
+    tide_crash_scope_begin(&scope, tide_slice_str(note));
+    work(ruler, run);
+    tide_crash_scope_end(&scope);
+}
+
+/* Counts a regular thread that begins a turn. If it is the last one, the spare ones must watch. */
+static void begin_regular_locked(struct tide_ruler *ruler, int64_t start_ns)
+{
+    ruler->begun_ns = start_ns;
+    if (++ruler->busy_regular < ruler->options.threads || ruler->spares_are_awake)
+        return;
+    ruler->spares_are_awake = true;
+    tide_worker_wake(ruler->spares);
+}
+
+/* Works on the run that is next. Returns as a tide_worker_turn does. */
+static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
+{
     const int64_t now_ns = tide_clock_wall_ms() * NS_MS;
     const int64_t start_ns = tide_clock_mono_ns();
     struct tide__run *next;
@@ -517,10 +558,12 @@ static int64_t turn(void *context)
         tide_worker_wake(ruler->worker);
     next->readers = tide__readers_ref(ruler->readers);
     tide__turns_begin(&ruler->turns, next->bucket);
+    if (!is_spare)
+        begin_regular_locked(ruler, start_ns);
     pthread_mutex_unlock(&ruler->lock);
 
     if (owned)
-        work(ruler, next);
+        work_noting_crashes(ruler, next);
     else
         leave(ruler, next);
 
@@ -528,11 +571,45 @@ static int64_t turn(void *context)
     tide__run_done(ruler, next);
     tide__readers_unref(next->readers);
     tide__turns_end(&ruler->turns, next->bucket, (uint64_t)(tide_clock_mono_ns() - start_ns));
+    if (is_spare)
+        tide_worker_wake(ruler->worker); /* Groups may have had to wait for this one. */
+    else
+        ruler->busy_regular--;
     if (owned && !next->owned)
         tide__run_lose(next);
     pthread_cond_broadcast(&ruler->idle);
     pthread_mutex_unlock(&ruler->lock);
     return 0;
+}
+
+static int64_t at_most(int64_t wait_ms, int64_t max_ns)
+{
+    return wait_ms < max_ns / NS_MS ? wait_ms : max_ns / NS_MS;
+}
+
+static int64_t turn(void *ruler)
+{
+    const bool is_published = tide__quarantine_publish(ruler);
+    const int64_t wait_ms = take_turn(ruler, false);
+
+    return is_published ? wait_ms : at_most(wait_ms, RETRY_NS);
+}
+
+static int64_t spare_turn(void *context)
+{
+    struct tide_ruler *ruler = context;
+    int64_t left_ns;
+    bool is_full;
+
+    pthread_mutex_lock(&ruler->lock);
+    is_full = ruler->busy_regular == ruler->options.threads;
+    left_ns = ruler->begun_ns + TIDE__LONG_NS - tide_clock_mono_ns();
+    /* Staying awake for a second spares a busy ruler a wake at each turn. */
+    ruler->spares_are_awake = is_full || left_ns > 0;
+    pthread_mutex_unlock(&ruler->lock);
+    if (left_ns > 0)
+        return (is_full ? left_ns : TIDE__LONG_NS) / NS_MS + 1;
+    return is_full ? at_most(take_turn(ruler, true), TIDE__LONG_NS) : TIDE_WORKER_IDLE;
 }
 
 void tide__ruler_read_begin(struct tide_ruler *ruler)
@@ -579,6 +656,7 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
                                    .timeout_ms = options->query_timeout_ms,
                                    .memory_bytes_max = options->query_memory_bytes_max,
                                    .budget = &ruler->budget};
+    tide__quarantine_open(ruler);
     err = tide_random_bytes(&ruler->id, sizeof(ruler->id), diag);
     if (err == TIDE_OK)
         err = tide__notifier_new(&ruler->notifier);
@@ -592,6 +670,8 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
         err = tide__follower_new(ruler, &ruler->follower);
     if (err == TIDE_OK)
         err = tide_ruler_reload(ruler, settings, diag);
+    if (err == TIDE_OK && options->evaluates)
+        err = tide_worker_new(spare_turn, ruler, TIDE__SPARE_THREADS, &ruler->spares);
     if (err == TIDE_OK)
         err = tide_worker_new(turn, ruler, options->threads, &ruler->worker);
     if (err == TIDE_OK && ruler->follower != NULL)
@@ -621,6 +701,7 @@ void tide_ruler_stop(struct tide_ruler *ruler)
     pthread_mutex_unlock(&ruler->lock);
     tide__managed_stop(ruler->managed);
     tide_worker_stop(ruler->worker);
+    tide_worker_stop(ruler->spares);
     tide__follower_stop(ruler->follower);
 }
 
@@ -630,6 +711,7 @@ void tide_ruler_free(struct tide_ruler *ruler)
         return;
     tide_ruler_stop(ruler);
     tide_worker_free(ruler->worker);
+    tide_worker_free(ruler->spares);
     tide__follower_free(ruler->follower);
     tide__managed_free(ruler->managed);
     tide__discovery_free(ruler->discovery);

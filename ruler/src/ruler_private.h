@@ -31,6 +31,16 @@ struct tide__quarantine {
     int64_t since_ms; /* and when, by the monotonic clock. */
 };
 
+/* The note of a crash: the key of a group's record without its prefix, and its text_hash. */
+#define TIDE__CRASH_NOTE_BYTES (32 + 16)
+
+/* The group that has crashed the previous process: see quarantine.c. */
+struct tide__crash {
+    char note[TIDE__CRASH_NOTE_BYTES + 1];
+    _Atomic bool is_pending; /* Its record does not say so yet. */
+    atomic_flag is_storing;  /* A thread is storing that. */
+};
+
 /* A group that is evaluated again and again. */
 struct tide__run {
     struct tide__group_state state;
@@ -75,6 +85,8 @@ struct tide_ruler {
     struct tide__discovery *discovery;
     struct tide__watches *watches;
     struct tide_worker *worker;
+    struct tide_worker *spares;
+    struct tide__crash crash;
     struct tide__follower *follower; /* NULL: there is no other ruler. */
     struct tide__managed *managed;
     struct tide__orphans *orphans;
@@ -98,7 +110,10 @@ struct tide_ruler {
     struct tide__run **runs; /* One for each group of the set, in its order. */
     struct tide__readers *readers;
     struct tide__turns turns;
-    int64_t chosen_ns;  /* Wall clock: when a thread looked for work last. */
+    uint32_t busy_regular; /* Busy threads that are not spare ones. */
+    int64_t begun_ns;      /* Monotonic clock: when one of them last began a turn. */
+    bool spares_are_awake; /* They look for work every second. */
+    int64_t chosen_ns;     /* Wall clock: when a thread looked for work last. */
     int64_t repairs_ms; /* Monotonic clock: from then on, a repair is as urgent as an evaluation. */
     bool repairs_hurry; /* repairs_ms has passed. */
     bool is_mixed;      /* The groups are of several tenants. */
@@ -138,6 +153,12 @@ void tide__ruler_read_end(struct tide_ruler *ruler);
 /* After a start, moments that were missed wait for this long, since senders bring what they have
  * kept meanwhile. */
 #define TIDE__SENDERS_MS 5000
+
+/* An evaluation that takes longer than this is a long one. */
+#define TIDE__LONG_NS INT64_C(1000000000)
+/* These threads work only while all others are in long evaluations, so that a few tenants with slow
+ * rules do not stop the rules of all others until their deadlines. */
+#define TIDE__SPARE_THREADS 8u
 
 /* Returns the run that is next, or NULL if none is due. Then *due_ns is when to look again, or
  * INT64_MAX. */
@@ -195,8 +216,10 @@ TIDE_CHECK_RESULT enum tide_err tide__orphans_adopt(struct tide_ruler *ruler,
 
 /* ---- outage.c: alerts wait for senders ---- */
 
-/* Notes that the group was not evaluated from its last moment until now. */
-void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t now_ms);
+/* Notes that senders may not have reached the store until now: since the group's last moment, or
+ * since start_ms if that is earlier. */
+void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t start_ms,
+                       int64_t now_ms);
 /* Implements tide__environment.holds_alerts. */
 TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
                                                    struct tide__group_state *state,
@@ -216,6 +239,13 @@ void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
                         const struct tide_diag *diag);
 
 /* ---- quarantine.c: groups whose evaluation has ended or stalled a ruler ---- */
+
+/* Reads which group has crashed the previous process, if any. */
+void tide__quarantine_open(struct tide_ruler *ruler);
+/* Tells all rulers of that group. Returns false if this must be tried again. */
+bool tide__quarantine_publish(struct tide_ruler *ruler);
+/* Writes the note for a crash of the thread that works on a group, NUL-terminated. */
+void tide__crash_note(const struct tide__group *group, char note[TIDE__CRASH_NOTE_BYTES + 1]);
 
 enum tide__admission {
     TIDE__ADMITTED,

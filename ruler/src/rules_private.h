@@ -43,7 +43,7 @@ struct tide__group {
     struct tide__rule *rules;
     size_t rule_count;
     bool is_managed;    /* A client manages it over HTTP; else it is from a file. */
-    uint64_t text_hash; /* Hash of the YAML of a managed group. */
+    uint64_t text_hash; /* Hash of the YAML of a managed group, or of a group's whole file. */
     bool is_slo;        /* It was made from a file of objectives. */
 };
 

@@ -4,7 +4,10 @@
 
 #include <stdlib.h>
 
-enum tide_err tide__yaml_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+#define YEAR_MS (INT64_C(365) * 86400 * 1000)
+
+static enum tide_err read_duration(struct tide_yaml *yaml, const yaml_node_t *node, int64_t max_ms,
+                                   int64_t *out)
 {
     struct tide_slice text = {0};
     enum tide_err err = tide_yaml_text(yaml, node, &text);
@@ -12,10 +15,20 @@ enum tide_err tide__yaml_duration(struct tide_yaml *yaml, const yaml_node_t *nod
     if (err == TIDE_OK && text.len > 0 && !tide_duration_parse(text, out))
         return tide_yaml_fail(yaml, node, "not a valid duration string: \"%.*s\"",
                               TIDE_SLICE_ARGS(text));
-    if (err == TIDE_OK && text.len > 0 && *(int64_t *)out > TIDE__DURATION_MS_MAX)
-        return tide_yaml_fail(yaml, node, "the duration \"%.*s\" is longer than 5 years",
-                              TIDE_SLICE_ARGS(text));
+    if (err == TIDE_OK && text.len > 0 && *out > max_ms)
+        return tide_yaml_fail(yaml, node, "the duration \"%.*s\" is longer than %d years",
+                              TIDE_SLICE_ARGS(text), (int)(max_ms / YEAR_MS));
     return err;
+}
+
+enum tide_err tide__yaml_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    return read_duration(yaml, node, TIDE__DURATION_MS_MAX, out);
+}
+
+enum tide_err tide__yaml_long_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    return read_duration(yaml, node, INT64_MAX / 1000000, out);
 }
 
 static int compare_texts(const void *a, const void *b)

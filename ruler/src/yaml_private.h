@@ -25,6 +25,8 @@ TIDE_CHECK_RESULT enum tide_err tide__named_texts_join(struct tide_yaml *yaml,
 
 enum tide_err tide__yaml_duration(struct tide_yaml *yaml, const yaml_node_t *node,
                                   void *out); /* int64_t, milliseconds */
+/* The same for a duration that is only compared. It may have 292 years, as in Prometheus. */
+enum tide_err tide__yaml_long_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out);
 enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const yaml_node_t *node,
                                      void *out); /* struct tide__named_texts */
 enum tide_err tide__yaml_labels(struct tide_yaml *yaml, const yaml_node_t *node,

@@ -130,12 +130,35 @@ static void test_choose__the_last_thread_is_for_other_tenants(void **state)
     assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
 }
 
+static void test_choose__some_spare_threads_are_for_quick_groups(void **state)
+{
+    static struct world w;
+    const int64_t now_ns = 1000 * NS_S;
+    int64_t due_ns;
+
+    (void)state;
+    w = (struct world){
+        .group = {.interval_ms = 60000},
+        .ruler = {.options = {.threads = 2}, .runs = w.list, .set = {.group_count = 1}}};
+    w.list[0] = &w.runs[0];
+    w.runs[0] = (struct tide__run){
+        .state = {.group = &w.group, .took_ns = 5 * NS_S}, .bucket = 100, .owned = true};
+    for (uint8_t bucket = 0; bucket < 2 + TIDE__SPARE_THREADS / 2; bucket++) {
+        assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
+        tide__turns_begin(&w.ruler.turns, bucket);
+    }
+    assert_null(tide__run_choose(&w.ruler, now_ns, &due_ns));
+    w.runs[0].state.took_ns = NS_S / 10;
+    assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_choose__finds_the_first_run_that_is_due),
         cmocka_unit_test(test_choose__evaluations_go_before_repairs),
         cmocka_unit_test(test_choose__the_last_thread_is_for_other_tenants),
+        cmocka_unit_test(test_choose__some_spare_threads_are_for_quick_groups),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

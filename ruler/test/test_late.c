@@ -195,6 +195,18 @@ static void test_late__alerts_say_that_samples_come_too_late(void **state)
     assert_false(is_incomplete(w, 1));
 }
 
+/* Shards note which metrics come late only after a question, and the first evaluation waits for
+ * senders. Results that are imported in between must not be replaced. */
+static void test_late__a_ruler_asks_as_soon_as_it_takes_a_group_over(void **state)
+{
+    struct world *w = *state;
+
+    w->run.state.moment_ns = w->moment_ns;
+    w->run.state.owner = w->ruler.id + 1;
+    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
+    assert_int_equal(w->place, 1);
+}
+
 /* An hour is imported while a ruler dies. The next one has heard of these samples for groups of its
  * own, before it takes this one over. */
 static void test_late__the_next_ruler_knows_of_old_samples(void **state)
@@ -337,7 +349,7 @@ static void begin_outage(struct world *w, const char *text)
     w->ruler.environment.holds_context = w;
     w->run.state.moment_ns = time_of(w, -1) * 1000000;
     (void)evaluate_until(w, 0);
-    tide__outage_note(&w->run.state, w->settings.grace_ms, time_of(w, OUTAGE));
+    tide__outage_note(&w->run.state, w->settings.grace_ms, INT64_MAX, time_of(w, OUTAGE));
 }
 
 /* Another sender is back at once. A second short outage does not end the wait. */
@@ -349,7 +361,7 @@ static void test_outage__alerts_wait_for_a_sender_that_is_away(void **state)
     send_samples(w, "m{job=\"back\"}", -5, 2 * OUTAGE, 1);
     begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: 'count(m) < 2'}]}]");
     assert_int_equal(evaluate_until(w, OUTAGE + 5), TIDE__ALERT_INACTIVE);
-    tide__outage_note(&w->run.state, w->settings.grace_ms, time_of(w, OUTAGE + 6));
+    tide__outage_note(&w->run.state, w->settings.grace_ms, INT64_MAX, time_of(w, OUTAGE + 6));
     assert_int_equal(evaluate_until(w, OUTAGE + 6 + GRACE - 1), TIDE__ALERT_INACTIVE);
     assert_int_equal(evaluate_until(w, OUTAGE + 6 + GRACE), TIDE__ALERT_FIRING);
 }
@@ -450,6 +462,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late__the_next_ruler_knows_of_old_samples, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_late__a_ruler_asks_as_soon_as_it_takes_a_group_over,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_late__only_a_new_objective_gets_a_past, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late__an_edit_ends_the_corrections_of_old_results,

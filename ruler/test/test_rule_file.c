@@ -72,6 +72,22 @@ static void test_reads_everything(void **state)
     tide__rule_file_deinit(&file);
 }
 
+static void test_reads_the_numbers_that_prometheus_takes(void **state)
+{
+    struct tide__rule_file file;
+    struct tide_diag diag;
+
+    (void)state;
+    assert_int_equal(read_text("groups: [{name: g, limit: -1, rules: [{alert: a, expr: up, for: "
+                               "292y, keep_firing_for: 10y}]}, {name: h, limit: 4294967297}]",
+                               &file, &diag),
+                     TIDE_OK);
+    assert_int_equal(file.groups[0].limit, 0);
+    assert_int_equal(file.groups[1].limit, 0);
+    assert_int_equal(file.groups[0].rules[0].for_ms, INT64_C(292) * 365 * 86400000);
+    tide__rule_file_deinit(&file);
+}
+
 #define RULE(text) "groups: [{name: g, rules: [{" text "}]}]"
 
 static void test_names_mistakes(void **state)
@@ -82,6 +98,9 @@ static void test_names_mistakes(void **state)
         {"groups: [{name: g, rule: []}]", "1:20: unknown key \"rule\""},
         {"groups: [{name: ''}]", "groupname must not be empty"},
         {"groups: [{name: g}, {name: g}]", "\"g\" is repeated in the same file"},
+        {"groups: [{name: g, limit: 1.5}]", "expected an integer"},
+        {"groups: [{name: g, interval: 6y}]", "longer than 5 years"},
+        {RULE("alert: a, expr: up, for: 293y"), "duration"},
         {"groups: 5", "expected a list"},
         {"a: [", "1:"},
         {RULE("record: a, expr: 'sum('"),
@@ -264,6 +283,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reads_everything),
+        cmocka_unit_test(test_reads_the_numbers_that_prometheus_takes),
         cmocka_unit_test(test_names_mistakes),
         cmocka_unit_test(test_memory_follows_the_size_of_the_file),
         cmocka_unit_test(test_parsed_expressions_are_not_kept),

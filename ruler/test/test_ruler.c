@@ -131,7 +131,7 @@ static enum tide_err query(void *context, const struct tide_select *select,
                            struct tide_diag *diag)
 {
     struct world *w = context;
-    const bool is_slow = tide_slice_eq(select->tenant, TIDE_SLICE("slow"));
+    const bool is_slow = tide_slice_starts(select->tenant, TIDE_SLICE("slow"));
 
     pthread_mutex_lock(&w->lock);
     ++*(is_slow ? &w->slow : &w->quick);
@@ -234,6 +234,12 @@ static int count_unfinished_locked(const struct world *w)
     return count;
 }
 
+static void release_locked(struct world *w)
+{
+    w->released = true;
+    pthread_cond_broadcast(&w->changed);
+}
+
 static void slow_and_quick(struct world *w, struct tide_ruler *ruler)
 {
     add_group(ruler, "quick", 0, "record: r, expr: m");
@@ -245,8 +251,7 @@ static void slow_and_quick(struct world *w, struct tide_ruler *ruler)
     pthread_mutex_lock(&w->lock);
     assert_int_equal(w->slow, 1);
     assert_int_equal(count_unfinished_locked(w), 1); /* The next ruler would know of it. */
-    w->released = true;
-    pthread_cond_broadcast(&w->changed);
+    release_locked(w);
     pthread_mutex_unlock(&w->lock);
 }
 
@@ -257,6 +262,28 @@ static void test_ruler__slow_groups_leave_a_thread_to_other_tenants(void **state
 
     (void)state;
     run(&w, "", slow_and_quick);
+}
+
+static void many_slow_and_quick(struct world *w, struct tide_ruler *ruler)
+{
+    add_group(ruler, "slow-a", 0, "record: r, expr: m");
+    add_group(ruler, "slow-b", 0, "record: r, expr: m");
+    add_group(ruler, "slow-c", 0, "record: r, expr: m");
+    wait_for(w, &w->slow, 3);
+    add_group(ruler, "quick", 0, "record: r, expr: m");
+    wait_for(w, &w->quick, 2);
+    pthread_mutex_lock(&w->lock);
+    release_locked(w);
+    pthread_mutex_unlock(&w->lock);
+}
+
+static void test_ruler__more_slow_tenants_than_threads_stop_no_others(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER};
+
+    (void)state;
+    run(&w, "", many_slow_and_quick);
 }
 
 static void one_group(struct world *w, struct tide_ruler *ruler)
@@ -373,6 +400,32 @@ static void test_ruler__a_group_that_ends_rulers_is_quarantined(void **state)
     free_documents(&w);
 }
 
+static void test_ruler__a_group_that_has_crashed_is_quarantined_at_once(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    const struct tide_documents documents = {
+        .context = &w, .put = put, .remove = remove_document, .get = get};
+    struct tide_ruler ruler = {.options = {.documents = &documents}};
+    struct tide__group group = {.name = TIDE_SLICE("g"), .rule_count = 1, .text_hash = UINT64_MAX};
+    const struct tide__group other = {.name = TIDE_SLICE("h"), .text_hash = UINT64_MAX};
+    struct tide__run run = {.state = {.group = &group}};
+
+    (void)state;
+    assert_int_equal(start(&w, &group, 0, false), TIDE__ADMITTED);
+    assert_int_equal(start(&w, &group, 0, false), TIDE__ADMITTED); /* Kills count for no file. */
+    tide__quarantine_open(&ruler);
+    tide__crash_note(&group, ruler.crash.note);
+    ruler.crash.is_pending = true;
+    assert_int_equal(tide__quarantine_begin(&ruler, &run), TIDE__DELAYED);
+    assert_true(tide__quarantine_publish(&ruler));
+    assert_int_equal(start(&w, &group, 3600000, false), TIDE__QUARANTINED);
+    assert_int_equal(start(&w, &other, 0, true), TIDE__ADMITTED);
+    group.text_hash--;
+    assert_int_equal(start(&w, &group, 0, true), TIDE__ADMITTED);
+    assert_int_equal(count_unfinished_locked(&w), 0);
+    free_documents(&w);
+}
+
 /* A tenant with five groups, and another one with a single group. */
 static void test_ruler__states_of_a_tenant_leave_room_for_others(void **state)
 {
@@ -479,6 +532,8 @@ int main(void)
         cmocka_unit_test(test_ruler__a_group_goes_on_without_an_unreadable_state),
         cmocka_unit_test(test_ruler__tells_of_alerts_when_a_shard_is_back),
         cmocka_unit_test(test_ruler__a_group_that_ends_rulers_is_quarantined),
+        cmocka_unit_test(test_ruler__a_group_that_has_crashed_is_quarantined_at_once),
+        cmocka_unit_test(test_ruler__more_slow_tenants_than_threads_stop_no_others),
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),
         cmocka_unit_test(test_ruler__shows_alerts_without_the_states_of_others),
         cmocka_unit_test(test_ruler__shows_that_no_ruler_is_running),

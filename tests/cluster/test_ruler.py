@@ -58,6 +58,22 @@ class Ruler(unittest.TestCase):
         wait_until(lambda: querier.request("POST", step).status == 200)
         self.assertTrue(querier.query("r:0", time.time() - 3600))
 
+    def test_alerts_wait_for_senders_while_no_distributor_runs(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        with open(folder + "/rules.yml", "w") as f:
+            f.write("groups: [{name: g, rules: [{alert: Full, expr: 'last_over_time(full[25s]) > 0'}, {record: 'r:0', expr: time()}]}]")
+        cluster = self.enterContext(Cluster(ingesters=1, distributors=1, queriers=1, shards=1, replication=1,
+                                            more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s, wait_max: 0s}" % folder))
+        distributor, querier, ruler = cluster.nodes["d1"], cluster.nodes["q1"], cluster.add("r1", "ruler").start()
+        alerts = lambda: querier.get("/api/v1/alerts").json()["data"]["alerts"]
+        wait_until(lambda: len(self.values(querier, 0)) >= 3)
+        now = int(time.time())
+        self.assertEqual(distributor.write(v1_series({"__name__": "full"}, [(t * 1000, 1.0) for t in range(now - 60, now, 10)])).status, 204)
+        distributor.kill()
+        wait_until(alerts)
+        wait_until(lambda: ruler.metrics()["tide_ruler_rule_evaluations_held_total"] > 0 or not alerts())
+        self.assertEqual([alert["state"] for alert in alerts()], ["firing"])
+
     def run_with(self, cluster, manager):
         nodes = cluster.queriers
         self.assertEqual(nodes[0].write(v1_series({"__name__": "load"}, [(int(time.time() * 1000), 1.0)])).status, 204)

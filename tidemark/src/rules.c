@@ -11,12 +11,17 @@ static void report_rules(void *member, bool has_rules)
     tide_cluster_view_has_rules(member_view(member), has_rules);
 }
 
+static bool write_outage(void *member, int64_t *start_ms, int64_t *end_ms)
+{
+    return tide_cluster_view_distributor_outage(member_view(member), start_ms, end_ms);
+}
+
 enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag)
 {
     const struct config *c = process->config;
     const bool is_shared = process->member != NULL;
     const bool has_tls = process->access != NULL && tide_access_has_tls(process->access);
-    char address[TIDE_CLUSTER_ADDRESS_BYTES];
+    char address[TIDE_CLUSTER_ADDRESS_BYTES], crash_path[4200];
     struct tide_ruler_settings *settings = NULL;
     struct tide_ruler_options options = {
         .engine = process->engine,
@@ -31,13 +36,16 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .query_timeout_ms = c->query_timeout_ms,
         .query_memory_bytes_max = c->query_memory_bytes_max,
         .tenant_memory_bytes_max = c->memory_bytes_max / TENANT_MEMORY_PART,
+        .crash_path = (c->roles & CONFIG_ROLE_RULER) != 0 ? crash_path : NULL,
         .tenant = tide_tenant_of,
         .report_rules = is_shared ? report_rules : NULL,
-        .report_context = process->member};
+        .write_outage = is_shared ? write_outage : NULL,
+        .context = process->member};
     enum tide_err err = tide_ruler_settings_load(process->flags->config_path, &settings, diag);
 
     if (err != TIDE_OK)
         return err;
+    (void)snprintf(crash_path, sizeof(crash_path), "%s/ruler-crash", c->data_dir);
     member_address_write(c->http_listen, address);
     (void)snprintf(options.url, sizeof(options.url), "%s://%s", has_tls ? "https" : "http",
                    address);

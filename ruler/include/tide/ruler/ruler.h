@@ -69,7 +69,7 @@ struct tide_ruler_options {
     const struct tide_documents *documents; /* Keep the state of the groups. */
     bool is_shared;   /* Other processes have rulers, too: they share the groups. */
     bool evaluates;   /* If not, the ruler only answers questions about the rules of others. */
-    uint32_t threads; /* At least 2. One tenant never has all of them. */
+    uint32_t threads; /* At least 2. One tenant never has all of them. Spare ones come on top. */
     int64_t query_timeout_ms;
     uint64_t query_memory_bytes_max;
     /* Memory for the alerts and results of the groups that clients of one tenant manage. It is
@@ -81,7 +81,13 @@ struct tide_ruler_options {
     char url[288]; /* The default of external_url: where people reach this process. */
     /* Learns after each change of the rules whether there are any. May be NULL. */
     void (*report_rules)(void *context, bool has_rules);
-    void *report_context;
+    /* Gets the last time in which senders had no way to write although shards answered, by
+     * tide_clock_mono_ms(). Returns false if there was none. May be NULL. */
+    bool (*write_outage)(void *context, int64_t *start_ms, int64_t *end_ms);
+    void *context; /* For these two. */
+    /* The file that tells the next start which group has crashed the process (tide/base/crash.h).
+     * Only borrowed by tide_ruler_new(). NULL: there is none. */
+    const char *crash_path;
 };
 
 /* Starts a ruler, which takes over the settings on TIDE_OK. Errors with diag: those of
