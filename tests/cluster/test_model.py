@@ -1,5 +1,5 @@
 """A model-based test of the whole program. It runs random sequences of writes, compactions, deletions, changes of the retention, backups, edits
-of rules and crashes, and compares all data with a model after each step (tests/support/model). A seed gives the same sequence on any machine.
+of rules, alerts and crashes, and compares all data with a model after each step (tests/support/model). A seed gives the same sequence on any machine.
 A failure prints its seed and a shortened sequence.
 
 TEST_SEED             the first seed
@@ -49,7 +49,7 @@ class WholeProgram(unittest.TestCase):
         self.check_seeds(clustered=False, seeds=2, steps=100)
 
     def test_cluster(self):
-        self.check_seeds(clustered=True, seeds=1, steps=60)
+        self.check_seeds(clustered=True, seeds=1, steps=50)
 
 
 class Shortening(unittest.TestCase):

@@ -1,14 +1,26 @@
 """Compares what queries return with the model. Raises Mismatch."""
-from .state import DAY, OLD_DAYS, RULE_INTERVAL, TODAY, Mismatch, Series
+from .state import DAY, GAUGE, HISTOGRAM, OLD_DAYS, RULE_INTERVAL, TODAY, Alert, Mismatch, Series, buckets_of
+from .system import patiently
 
 TENANTS = ["one", "two", "limited", "rules"]
 FIRST, LAST = min(OLD_DAYS), TODAY + DAY
 # For whole days, downsampled data gives the same results as samples.
-AGGREGATES = {"count_over_time": len, "sum_over_time": sum, "min_over_time": min, "max_over_time": max}
+AGGREGATES = [(GAUGE, "count_over_time(%s[1d])", len), (GAUGE, "sum_over_time(%s[1d])", sum), (GAUGE, "min_over_time(%s[1d])", min),
+              (GAUGE, "max_over_time(%s[1d])", max), (HISTOGRAM, "count_over_time(%s[1d])", len),
+              (HISTOGRAM, "histogram_count(sum_over_time(%s[1d]))", sum)]
+
+
+def count_of(histogram):
+    count = float(histogram["count"])
+    buckets = [(float(upper), float(n)) for _, _, upper, n in histogram.get("buckets", [])]
+    if float(histogram["sum"]) != 2 * count or buckets != [(2 << i, n) for i, n in enumerate(buckets_of(count)) if n > 0]:
+        raise Mismatch("histograms have the buckets that were sent", histogram)
+    return count
 
 
 def points_of(series):
-    return {round(at * 1000): float(value) for at, value in series["values"]}
+    points = [(at, float(value)) for at, value in series.get("values", [])] + [(at, count_of(each)) for at, each in series.get("histograms", [])]
+    return {round(at * 1000): value for at, value in points}
 
 
 def samples_of(system, tenant, selector):
@@ -33,7 +45,7 @@ def expect(promise, subject, found, required, allowed=None):
 def compare_samples(system, data):
     found = {}
     for tenant in TENANTS:
-        for series in samples_of(system, tenant, '{__name__=~".+", __name__!="result"}'):
+        for series in samples_of(system, tenant, '{__name__=~".+", __name__!~"result|ALERTS.*"}'):
             if series["metric"].keys() != {"__name__", "id"}:
                 raise Mismatch("series have the labels that were sent", series["metric"])
             found[Series(tenant, series["metric"]["__name__"], series["metric"]["id"])] = points_of(series)
@@ -44,18 +56,22 @@ def compare_samples(system, data):
 
 
 def compare_aggregates(system, data):
+    query = " or ".join('label_replace(%s, "number", "%d", "", "")' % (text % name, number) for number, (name, text, _) in enumerate(AGGREGATES))
     for tenant in TENANTS[:2]:
-        days = {}
+        required = {}
         for series, samples in data.samples.items():
-            if series[:2] == (tenant, "load_value"):
-                for ms, value in samples.items():
-                    days.setdefault(series.id, {}).setdefault(-(-ms // DAY) * DAY, []).append(value)
-        for function, aggregate in AGGREGATES.items():
-            result = system.get("query_range", tenant, query=function + "(load_value[1d])", start=FIRST / 1000, end=LAST / 1000, step="1d")["result"]
-            found = {series["metric"]["id"]: points_of(series) for series in result}
-            for id in sorted(found.keys() | days.keys()):
-                expect("aggregates of days are those of the samples", "%s of %s" % (function, Series(tenant, "load_value", id)), found.get(id, {}),
-                       {day: aggregate(values) for day, values in days.get(id, {}).items()})
+            days = {}
+            for ms, value in samples.items():
+                days.setdefault(-(-ms // DAY) * DAY, []).append(value)
+            for number, (name, _, aggregate) in enumerate(AGGREGATES):
+                if series[:2] == (tenant, name):
+                    required[number, series.id] = {day: aggregate(values) for day, values in days.items()}
+        result = system.get("query_range", tenant, query=query, start=FIRST / 1000, end=LAST / 1000, step="1d")["result"]
+        found = {(int(series["metric"]["number"]), series["metric"]["id"]): points_of(series) for series in result}
+        for number, id in sorted(found.keys() | required.keys()):
+            name, text, _ = AGGREGATES[number]
+            expect("aggregates of days are those of the samples", "%s of %s" % (text % name, Series(tenant, name, id)), found.get((number, id), {}),
+                   required.get((number, id), {}))
 
 
 def compare_exemplars_and_metadata(system, data):
@@ -77,10 +93,30 @@ def compare_results(system, model):
     expect("results of rules stay as they are", "result", found, model.data.results, found)
     expect("a result belongs to the expression that was in force at its time", "result", found, possible)
     times = sorted(ms for ms, _ in found.items() - model.backfilled)
-    close = [(later, found[later]) for earlier, later in zip(times, times[1:]) if later - earlier < RULE_INTERVAL]
+    close = [(later, found[later]) for earlier, later in zip(times, times[1:])
+             if later - earlier < RULE_INTERVAL and not any(start <= earlier <= end for start, end in model.overlaps)]
     if len(close) > model.renames:  # A group with another name has other evaluation times.
         raise Mismatch("an interval has one result", "too early are " + describe(close))
     model.data.results = found
+
+
+def alert_of(system):
+    alerts = system.get("alerts", "rules")["alerts"]
+    if len(alerts) > 1:
+        raise Mismatch("a series has one alert", alerts)
+    return Alert(alerts[0]["activeAt"], alerts[0]["state"] == "firing") if alerts else None
+
+
+def compare_alert(system, model):
+    """The ruler chooses when an alert begins. Then it stays as it is until its input changes, and only goes from pending to firing."""
+    def attempt():  # Also in a cluster, where a process shows a renamed group only after its ruler has stored a state.
+        alert = alert_of(system)
+        return bool(alert) == model.is_alerting(), alert
+
+    before, alert = model.data.alert, patiently("an alert follows its input", attempt)
+    if before and alert and (alert.active_at != before.active_at or alert.is_firing < before.is_firing):
+        raise Mismatch("an alert goes on", "%s after %s" % (alert, before))
+    model.data.alert = alert
 
 
 def compare(system, model):
@@ -88,3 +124,4 @@ def compare(system, model):
     compare_aggregates(system, model.data)
     compare_exemplars_and_metadata(system, model.data)
     compare_results(system, model)
+    compare_alert(system, model)

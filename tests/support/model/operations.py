@@ -7,8 +7,8 @@ import time
 
 from . import protocols
 from .compare import compare, results_of
-from .state import (DAY, HOUR, LIVE, MINUTE, OLD, OLD_DAYS, RECENT_DAYS, RETENTION, RULE_INTERVAL, SECOND, SERIES_LIMIT, START, TODAY, Data, Expression,
-                    Mismatch, Senders, Series, value_at)
+from .state import (ALERT_INPUT, DAY, DEFAULT_SETTINGS, GAUGE, HISTOGRAM, HOUR, LIVE, MINUTE, OLD, OLD_DAYS, RECENT_DAYS, RETENTION, RULE_INTERVAL, SECOND,
+                    SELECTED_ID, SELECTED_OLD, SERIES_LIMIT, START, TODAY, Data, Expression, Mismatch, Senders, Series, value_at)
 from .system import patiently
 
 Operation = collections.namedtuple("Operation", "run weight choices")
@@ -32,10 +32,10 @@ def stored(refusal):
         raise Mismatch("a valid write is stored", refusal)
 
 
-# ---- Gauges ----
+# ---- Gauges and native histograms ----
 
-def write_gauge(system, model, protocol, series, times, **labels):
-    samples = [(ms, value_at(series, ms)) for ms in times if not model.data.hides(series, ms)]
+def write_samples(system, model, protocol, series, times, **labels):
+    samples = [(ms, value_at(series, ms)) for ms in times if not model.data.hides(series, ms) and not model.may_delete(series, ms)]
     if not samples:
         return
 
@@ -47,7 +47,8 @@ def write_gauge(system, model, protocol, series, times, **labels):
     if refusal is None or not model.may_refuse(min(times)):
         stored(refusal)
         model.data.add(series, samples)
-    model.last_write = (series, times)
+    if series.name == GAUGE:
+        model.last_write = (series, times)
 
 
 def times_of(days_ago, hour, count):
@@ -57,29 +58,35 @@ def times_of(days_ago, hour, count):
 
 @operation(6, protocol=PROTOCOLS, tenant=TENANTS, id=IDS, count=[1, 3, 70])
 def write(system, model, protocol, tenant, id, count):
-    write_gauge(system, model, protocol, Series(tenant, "load_value", id), [model.next_live_time() for _ in range(count)])
+    write_samples(system, model, protocol, Series(tenant, GAUGE, id), [model.next_live_time() for _ in range(count)])
 
 
 @operation(10, protocol=PROTOCOLS, tenant=TENANTS, id=IDS, days_ago=DAYS_AGO, hour=[0, 1, 20], count=[1, 9, 30], reverse=BOTH)
 def write_late(system, model, protocol, tenant, id, days_ago, hour, count, reverse):
-    write_gauge(system, model, protocol, Series(tenant, "load_value", id), sorted(times_of(days_ago, hour, count), reverse=reverse))
+    write_samples(system, model, protocol, Series(tenant, GAUGE, id), sorted(times_of(days_ago, hour, count), reverse=reverse))
+
+
+@operation(4, protocol=["histograms_1", "histograms_2"], tenant=TENANTS, id="ab", days_ago=DAYS_AGO + 3 * [None], hour=[0, 20], count=[1, 9, 30], reverse=BOTH)
+def write_histograms(system, model, protocol, tenant, id, days_ago, hour, count, reverse):
+    times = [model.next_live_time() for _ in range(count)] if days_ago is None else times_of(days_ago, hour, count)
+    write_samples(system, model, protocol, Series(tenant, HISTOGRAM, id), sorted(times, reverse=reverse))
 
 
 @operation(2, protocol=PROTOCOLS)
 def write_repeated(system, model, protocol):
     if model.last_write:
-        write_gauge(system, model, protocol, *model.last_write)
+        write_samples(system, model, protocol, *model.last_write)
 
 
 @operation(1, protocol=PROTOCOLS, id=IDS)
 def write_relabelled(system, model, protocol, id):
     """Sends a label that is over the limit, and that relabelling drops."""
-    write_gauge(system, model, protocol, Series("one", "load_value", id), [model.next_live_time()], padding="x" * 5000)
+    write_samples(system, model, protocol, Series("one", GAUGE, id), [model.next_live_time()], padding="x" * 5000)
 
 
 @operation(1, tenant=TENANTS, id=IDS, days_ago=DAYS_AGO, hour=[0, 1, 20])
 def import_blocks(system, model, tenant, id, days_ago, hour):
-    write_gauge(system, model, "import_blocks", Series(tenant, "load_value", id), times_of(days_ago, hour, 12))
+    write_samples(system, model, "import_blocks", Series(tenant, GAUGE, id), times_of(days_ago, hour, 12))
 
 
 @operation(2)
@@ -96,7 +103,7 @@ def write_limited(system, model, protocol, numbers):
     """Writes to a tenant that may have SERIES_LIMIT series."""
     active = model.senders.active
     for number in numbers:
-        series, samples = Series("limited", "load_value", "%s-%d" % (model.senders.id, number)), [(model.next_live_time(), 1.0)]
+        series, samples = Series("limited", GAUGE, "%s-%d" % (model.senders.id, number)), [(model.next_live_time(), 1.0)]
         refusal = protocols.SENDERS[protocol](system, series, samples, {})
         if (refusal is None) != (series in active or len(active) < SERIES_LIMIT):
             raise Mismatch("the limit admits the first series, and only them", "%s after %s: %s" % (series.id, sorted(s.id for s in active), refusal or "stored"))
@@ -201,9 +208,11 @@ def compact(system, model):
 def delete(system, model, tenant, ids, days_ago, erase):
     """Deletes the first hour of a day, or all samples. Downsampled data is deleted in whole hours."""
     start, end = (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY + 1, TODAY - days_ago * DAY + HOUR)
-    system.call("POST", "/api/v1/admin/tsdb/delete_series", tenant, start=start / 1000, end=end / 1000, **{"match[]": 'load_value{id=~"%s"}' % ids})
+    system.call("POST", "/api/v1/admin/tsdb/delete_series", tenant, start=start / 1000, end=end / 1000,
+                **{"match[]": '{__name__=~"%s|%s", id=~"%s"}' % (GAUGE, HISTOGRAM, ids)})
     for id in IDS if ids == ".+" else ids.split("|"):
-        model.data.delete(Series(tenant, "load_value", id), start, end)
+        for name in (GAUGE, HISTOGRAM):
+            model.data.delete(Series(tenant, name, id), start, end)
     if erase:
         system.call("POST", "/api/v1/admin/tsdb/clean_tombstones", tenant)
 
@@ -234,6 +243,18 @@ def retention_unlimited(system, model, restart):
     configure(system, model, restart, retention="0s", keep_downsampled=False)
 
 
+@operation(1, enabled=[True, True, False], restart=BOTH)
+def retention_selector(system, model, enabled, restart):
+    """Keeps some series for a shorter time than all others."""
+    model.had_selector |= enabled
+    configure(system, model, restart, selector=enabled)
+
+
+@operation(2, enabled=BOTH, restart=BOTH)
+def retention_bytes(system, model, enabled, restart):
+    configure(system, model, restart, size_limit=enabled)
+
+
 @operation(0)
 def pass_grace_period(system, model):
     """Lets the time pass that a shorter retention waits. This is always the last step, because series would expire at times that the model
@@ -241,6 +262,12 @@ def pass_grace_period(system, model):
     if system.clustered:
         return
     system.set_rule(None, None)
+    model.data.delete(ALERT_INPUT, 0, START + DAY)
+    system.call("POST", "/api/v1/admin/tsdb/delete_series", "rules", **{"match[]": ALERT_INPUT.name})
+    configure(system, model, False, size_limit=False)  # The model does not know which samples are in the blocks that this would delete.
+    for series in list(model.data.samples):
+        if model.settings["selector"] and series.id == SELECTED_ID:
+            model.data.delete(series, 0, SELECTED_OLD)
     if model.settings["keep_downsampled"]:
         downsample(system, model, True, False)  # Otherwise the model would have to know which samples were downsampled in time.
     elif model.settings["retention"] != "0s":
@@ -263,13 +290,15 @@ def pass_grace_period(system, model):
 @operation(3)
 def backup(system, model):
     system.command("backup", "--to", system.backups, "--keep", "2")
-    model.backup = model.data.copy()
+    model.backup, model.backup_renames = model.data.copy(), model.renames
 
 
 @operation(2)
 def restore(system, model):
     """Restores into the store as it is. With a retention, old samples of the backup would be deleted again."""
-    if model.backup and model.settings["retention"] == "0s" and not model.data.hides_some(model.backup) and not model.backup.hides_some(model.data):
+    if not model.backup or model.settings["retention"] != "0s" or model.settings["size_limit"] or model.had_selector:
+        return
+    if not model.data.hides_some(model.backup) and not model.backup.hides_some(model.data):
         system.command("restore", "--from", system.backups)
         model.data.merge(model.backup)
 
@@ -280,9 +309,12 @@ def restore_new(system, model, shards):
     if model.backup:
         system.create(shards)
         model.data, model.senders = Data(), Senders(str(int(model.senders.id) + 1))
-        model.settings.update(retention="0s", downsample=False, keep_downsampled=False)
-        if model.expressions and model.backup.results:  # The evaluations since the backup are made up.
-            model.expressions[-1].since = min(model.expressions[-1].since, max(model.backup.results))
+        model.settings, model.had_selector = dict(DEFAULT_SETTINGS), False
+        if model.renames == model.backup_renames:  # A backup has the states of alerts under the names of their groups.
+            model.data.alert = model.backup.alert
+        if model.expressions:  # The evaluations since the backup are made up.
+            model.gap_since = last_evaluation(model, model.backup)
+            model.expressions[-1].since = min(model.expressions[-1].since, model.gap_since)
         restore(system, model)
 
 
@@ -297,6 +329,11 @@ def write_rule_input(system, model):
     model.data.add(RULE_INPUT, samples)
 
 
+def last_evaluation(model, data):
+    """Returns a time up to which the rule has been evaluated at least."""
+    return max(data.results, default=model.expressions[0].since - RULE_INTERVAL)
+
+
 def load_rule(system, model):
     """Loads the last expression, and waits for a result of it. From then on, no earlier expression may be evaluated."""
     factor = model.expressions[-1].factor
@@ -304,12 +341,14 @@ def load_rule(system, model):
         write_rule_input(system, model)
     system.set_rule(model.renames, factor)
     loaded = system.now()
+    system.skip_wait_for_senders()
 
     def attempt():
         results = results_of(system)
         return any(ms > loaded and value == factor for ms, value in results.items()), "the last results are %s" % sorted(results.items())[-3:]
 
     patiently("a rule has results", attempt)
+    model.gap_since = float("inf")
     for expression in model.expressions[:-1]:
         expression.until = min(expression.until, system.now())
 
@@ -317,8 +356,8 @@ def load_rule(system, model):
 @operation(2)
 def rule_edit(system, model):
     """Creates the rule, or changes its expression. The new one also makes up the evaluations that are still due, as after a restart."""
-    since = max(model.data.results) + RULE_INTERVAL if model.data.results else system.now()
-    model.expressions.append(Expression(len(model.expressions) + 1, min(since, system.now())))
+    since = last_evaluation(model, model.data) + RULE_INTERVAL if model.expressions else system.now()
+    model.expressions.append(Expression(len(model.expressions) + 1, min(since, model.gap_since, system.now())))
     load_rule(system, model)
 
 
@@ -328,6 +367,8 @@ def rule_rename(system, model):
     if model.expressions:
         model.renames += 1
         load_rule(system, model)
+        if system.clustered:  # Its rulers read their files one after the other.
+            model.overlaps.append((max(model.data.results, default=0), system.now()))
 
 
 @operation(1)
@@ -353,6 +394,16 @@ def rule_input_late(system, model):
 def rule_input_delete(system, model):
     system.call("POST", "/api/v1/admin/tsdb/delete_series", "rules", **{"match[]": "input"})
     model.data.delete(RULE_INPUT, 0, START + DAY)
+
+
+@operation(3, value=[1.0, 1.0, 0.0])
+def alert_input(system, model, value):
+    """Begins or ends the alert, or changes nothing."""
+    samples = [(model.next_live_time(), value)]
+    stored(protocols.remote_write_1(system, ALERT_INPUT, samples, {}))
+    model.data.add(ALERT_INPUT, samples)
+    if not model.expressions:
+        rule_edit(system, model)
 
 
 # ---- Processes ----

@@ -6,9 +6,9 @@ import subprocess
 import tempfile
 
 from proto import Fixed64, fields, message
-from tidemark import V1, V2, snappy, v1_series, v2_request
+from tidemark import V1, V2, histogram, snappy, v1_series, v2_request
 
-from .state import Mismatch
+from .state import Mismatch, buckets_of
 
 
 def post(system, series, path, body, headers=(), **params):
@@ -32,6 +32,18 @@ def remote_write_1(system, series, samples, labels):
 
 def remote_write_2(system, series, samples, labels, exemplars=(), metadata=None):
     return remote_write(system, series, v2_request([(dict(labels, __name__=series.name, id=series.id), samples, exemplars, metadata)]), V2)
+
+
+def histograms_of(samples):
+    return [histogram(ms, int(count), 2 * count, positive=[(1, buckets_of(count))]) for ms, count in samples]
+
+
+def histograms_1(system, series, samples, labels):
+    return remote_write(system, series, v1_series(dict(labels, __name__=series.name, id=series.id), [], (), histograms_of(samples)), V1)
+
+
+def histograms_2(system, series, samples, labels):
+    return remote_write(system, series, v2_request([(dict(labels, __name__=series.name, id=series.id), [], (), None, *histograms_of(samples))]), V2)
 
 
 def exposition(series, samples, labels):
@@ -81,4 +93,4 @@ def import_blocks(system, series, samples, labels):
 
 
 REQUESTS = [remote_write_1, remote_write_2, text_format, influx, otlp_protobuf, otlp_json]
-SENDERS = {sender.__name__: sender for sender in REQUESTS + [import_blocks]}
+SENDERS = {sender.__name__: sender for sender in REQUESTS + [histograms_1, histograms_2, import_blocks]}

@@ -18,12 +18,22 @@ RECENT_DAYS = [TODAY - DAY, TODAY - 3 * DAY, TODAY - 15 * DAY]
 OLD_DAYS = [TODAY - 50 * DAY, TODAY - 63 * DAY, TODAY - 64 * DAY]
 RETENTION = "35d"
 OLD = TODAY - 35 * DAY
+# The retention by selector. It ends between two of RECENT_DAYS.
+SELECTED_ID, SELECTED_RETENTION = "b", "10d"
+SELECTED_OLD = TODAY - 10 * DAY
+# This tenant may get a `retention_bytes` that no block fits into.
+SIZED_TENANT = "two"
 
 SERIES_LIMIT = 5
 RULE_INTERVAL = 500
 
 # A series has one label besides its name, `id`.
 Series = collections.namedtuple("Series", "tenant name id")
+# The metrics that get late samples. The model has the count of a native histogram as its value, and buckets_of() gives the rest.
+GAUGE, HISTOGRAM = "load_value", "latency"
+# The alerting rule is active while the last sample of this series is 1.
+ALERT_INPUT = Series("rules", "alarm", "a")
+Alert = collections.namedtuple("Alert", "active_at is_firing")
 
 
 class Mismatch(AssertionError):
@@ -42,6 +52,7 @@ class Data:
     exemplars: set = dataclasses.field(default_factory=set)  # (time, trace id)
     metadata: dict = dataclasses.field(default_factory=dict)  # {metric: help}
     results: dict = dataclasses.field(default_factory=dict)  # {time: value} of the recording rule, as far as queries have shown them
+    alert: Alert = None  # As the API has shown it last.
 
     def add(self, series, samples):
         self.samples.setdefault(series, {}).update(samples)
@@ -90,16 +101,23 @@ class Expression:
     until: float = float("inf")
 
 
+DEFAULT_SETTINGS = {"retention": "0s", "downsample": False, "keep_downsampled": False, "selector": False, "size_limit": False}
+
+
 class Model:
     def __init__(self):
         self.data = Data()
         self.backup = None
         self.senders = Senders("0")
-        self.settings = {"retention": "0s", "downsample": False, "keep_downsampled": False}
+        self.settings = dict(DEFAULT_SETTINGS)
+        self.had_selector = False
         self.live_samples = 0
         self.last_write = None
         self.expressions = []
         self.renames = 0
+        self.gap_since = float("inf")  # After a restore, evaluations from this time on may be due although later ones have results.
+        self.backup_renames = 0
+        self.overlaps = []  # The (start, end) of times in which a renamed group may have run under both names.
         self.backfilled = set()  # The (time, value) of results that were filled in on request.
 
     def next_live_time(self):
@@ -109,12 +127,28 @@ class Model:
     def may_refuse(self, ms):
         return self.settings["retention"] != "0s" and ms < OLD
 
+    def may_delete(self, series, ms):
+        """Returns true if a new sample might be accepted and then deleted, because a shard without older data applies a setting at once."""
+        return ((self.had_selector and series.id == SELECTED_ID and ms < SELECTED_OLD)
+                or (self.settings["size_limit"] and series.tenant == SIZED_TENANT))
+
+    def is_alerting(self):
+        samples = self.data.samples.get(ALERT_INPUT)
+        return bool(self.expressions and samples and samples[max(samples)] == 1)
+
     def expire(self):
         """A shorter retention deletes nothing during its grace period. Only samples that are downsampled may go at once."""
-        if self.settings["retention"] != "0s" and self.settings["keep_downsampled"]:
-            self.data.downsampled |= {(series, ms // HOUR) for series, samples in self.data.samples.items() for ms in samples if ms < OLD}
+        by_age = self.settings["retention"] != "0s" and self.settings["keep_downsampled"]
+        for series, samples in self.data.samples.items():
+            by_size = self.settings["size_limit"] and series.tenant == SIZED_TENANT
+            self.data.downsampled |= {(series, ms // HOUR) for ms in samples if (by_age and ms < OLD) or (by_size and ms < SELECTED_OLD)}
 
 
 def value_at(series, ms):
     """Returns the value of a gauge. It depends only on series and time, so that no two writes conflict. Sums of such values are exact."""
     return float((ms // SECOND * 7 + ord(series.id[0])) % 101)
+
+
+def buckets_of(count):
+    """Returns the counts of a native histogram's buckets in schema 0, from (1, 2] on. The bucket layout changes from sample to sample."""
+    return [0] * (int(count) % 3) + [int(count) // 2, int(count) - int(count) // 2]

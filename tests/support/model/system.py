@@ -10,20 +10,25 @@ from clocks import LIBRARY, MINUTE, PASSED_TIME, Clock
 from cluster import Cluster
 from tidemark import PROGRAM, Tidemark
 
-from .state import RULE_INTERVAL, SERIES_LIMIT, START, Mismatch
+from .state import RULE_INTERVAL, SELECTED_ID, SELECTED_RETENTION, SERIES_LIMIT, SIZED_TENANT, START, Mismatch
 
 PATIENCE_S = 120
+# After a start, the ruler waits this long for senders.
+SENDERS_S = 5
 CONFIG = """
 ha: {replica_label: __replica__, cluster_label: id}
 otlp: {delta: cumulative}
 write_relabel_configs: [{regex: padding, action: labeldrop}]
-limits: {tenants: [{name: limited, series_max: %d}]}
 ruler: {rule_files: ["%s/*.yml"], tenant: rules, wait_max: 0s}
 """
+LIMITS = "limits: {tenants: [{name: limited, series_max: %d}, {name: %s, retention_bytes: %%d}]}\n" % (SERIES_LIMIT, SIZED_TENANT)
+SELECTORS = """[{match: '{id="%s"}', retention: %s}]""" % (SELECTED_ID, SELECTED_RETENTION)
 RULES = """groups:
   - name: group-%d
     interval: %dms
-    rules: [{record: result, expr: "%d * max(last_over_time(input[1d]))"}]
+    rules:
+      - {record: result, expr: "%d * max(last_over_time(input[1d]))"}
+      - {alert: Alarm, expr: "last_over_time(alarm[1d]) == 1", for: 1s}
 """
 
 
@@ -45,10 +50,11 @@ class System:
         self.folder = tempfile.TemporaryDirectory(prefix="tidemark-model-")
         self.backups, self.rules = self.folder.name + "/backups", self.folder.name + "/rules"
         os.mkdir(self.rules)
-        self.config = CONFIG % (SERIES_LIMIT, self.rules)
+        self.config = CONFIG % self.rules
         self.clock = Clock(LIBRARY if clustered else PASSED_TIME, wall_ahead=START // 1000 - int(time.time()))
         self.cluster, self.nodes = None, []
         self.turn = 0
+        self.started = 0
 
     def now(self):
         return int((time.time() + self.clock.wall_ahead + self.clock.seconds) * 1000)
@@ -59,6 +65,10 @@ class System:
             self.clock.pass_grace_period(self.node)
         else:
             self.clock.move(self.clock.seconds + 11 * MINUTE)
+
+    def skip_wait_for_senders(self):
+        if not self.clustered and self.now() < self.started + SENDERS_S * 1000:
+            self.clock.move(self.clock.seconds + SENDERS_S)
 
     @property
     def node(self):
@@ -72,10 +82,11 @@ class System:
         self.destroy()
         self.shards = shards
         if self.clustered:
-            self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=shards, checkpoint_log_bytes="64KiB", more=self.config)
+            self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=shards, checkpoint_log_bytes="64KiB",
+                                   more=self.config + LIMITS % 0)
             self.nodes = list(self.cluster.nodes.values())
         else:
-            self.nodes = [Tidemark(config=self.config + "shards: %d\n" % shards)]
+            self.nodes = [Tidemark(config=self.config + LIMITS % 0 + "shards: %d\n" % shards)]
         for node in self.nodes:
             node.env.update(self.clock.env)
         self.start(self.nodes)
@@ -85,6 +96,7 @@ class System:
             node.launch()
         for node in self.nodes:
             node.wait_for("/-/ready")
+        self.started = self.now()
 
     def restart(self):
         code = self.node.stop()
@@ -158,8 +170,10 @@ class System:
         """Changes the shared settings of a cluster. A single process reads its file again, or is restarted."""
         keep = "0s" if settings["keep_downsampled"] else settings["retention"]
         blocks = {"downsample": str(settings["downsample"]).lower(), "retention_5m": settings["retention"], "retention_1h": keep}
+        selectors = SELECTORS if settings["selector"] else ""
         if self.clustered:
-            words = ["retention=" + settings["retention"]] + ["blocks.%s=%s" % pair for pair in blocks.items()]
+            words = ["retention=" + settings["retention"], "retention_selectors=" + selectors,
+                     "limits.tenants.%s.retention_bytes=%d" % (SIZED_TENANT, settings["size_limit"])] + ["blocks.%s=%s" % pair for pair in blocks.items()]
 
             def attempt():
                 code, text = self.cluster.cli("set", *words, check=False)
@@ -168,7 +182,8 @@ class System:
             patiently("tidemark cluster set succeeds", attempt)
             return
         with open(self.node.config_path, "w") as file:
-            file.write(self.config + "shards: %d\nretention: %s\nblocks:\n" % (self.shards, settings["retention"]))
+            file.write("retention_selectors: %s\n" % selectors if selectors else "")
+            file.write(self.config + LIMITS % settings["size_limit"] + "shards: %d\nretention: %s\nblocks:\n" % (self.shards, settings["retention"]))
             file.writelines("  %s: %s\n" % pair for pair in blocks.items())
         if restart:
             self.restart()
