@@ -45,33 +45,54 @@ struct blocks {
     size_t count;
 };
 
+struct series {
+    struct tide_fleet_target target;
+    uint32_t k;
+    struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
+    struct tide_labels labels;
+};
+
+static int series_compare(const void *a, const void *b)
+{
+    return tide_series_cmp((*(const struct series *const *)a)->labels,
+                           (*(const struct series *const *)b)->labels);
+}
+
 /* Adds the samples first to end - 1 of all series. */
 static void write_series(struct tide_block_builder *builder, const struct tide_fleet *fleet,
                          uint32_t first, uint32_t end)
 {
+    static struct series all[SERIES], *sorted[SERIES];
     int64_t *times_ms = tide_mem_array(end - first, sizeof(*times_ms));
     double *values = tide_mem_array(end - first, sizeof(*values));
     const struct tide_series_samples samples = {
         .times_ms = times_ms, .values = values, .count = end - first};
     struct tide_diag diag = {""};
+    size_t count = 0;
 
     for (uint32_t t = 0; t < tide_fleet_target_count(fleet); t++) {
-        struct tide_fleet_target target;
-
-        tide_fleet_target_init(fleet, t, 0, &target);
-        for (uint32_t i = first; i < end; i++)
-            times_ms[i - first] = tide_fleet_time_ms(fleet, t, i);
         for (uint32_t k = 0; k < tide_fleet_series_of(fleet, t); k++) {
-            struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
-            struct tide_labels labels = {pairs, tide_fleet_labels(&target, k, pairs)};
+            struct series *s = &all[count];
 
-            for (uint32_t i = first; i < end; i++)
-                values[i - first] = tide_fleet_value(&target, k, i);
-            check(tide_block_builder_series(
-                      builder, tide_labels_identity(TIDE_SLICE("t"), labels, 0), labels, &diag),
-                  &diag);
-            check(tide_block_builder_add(builder, &samples, &diag), &diag);
+            TIDE_ASSERT(count < SERIES);
+            sorted[count++] = s;
+            tide_fleet_target_init(fleet, t, 0, &s->target);
+            s->k = k;
+            s->labels = (struct tide_labels){s->pairs, tide_fleet_labels(&s->target, k, s->pairs)};
         }
+    }
+    qsort(sorted, count, sizeof(struct series *), series_compare);
+    for (size_t n = 0; n < count; n++) {
+        struct series *s = sorted[n];
+
+        for (uint32_t i = first; i < end; i++) {
+            times_ms[i - first] = tide_fleet_time_ms(fleet, s->target.index, i);
+            values[i - first] = tide_fleet_value(&s->target, s->k, i);
+        }
+        check(tide_block_builder_series(
+                  builder, tide_labels_identity(TIDE_SLICE("t"), s->labels, 0), s->labels, &diag),
+              &diag);
+        check(tide_block_builder_add(builder, &samples, &diag), &diag);
     }
     tide_mem_free(times_ms);
     tide_mem_free(values);

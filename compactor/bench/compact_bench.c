@@ -136,10 +136,10 @@ static double next_value(struct shape *s)
 static uint64_t make_block(int64_t from_ms, int64_t interval_ms, uint32_t targets,
                            struct shape *shapes, const char *path)
 {
-    const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"),
-                                                       .slice_ms = PARTITION_MS};
+    const struct tide_block_builder_options options = {
+        .tenant = TIDE_SLICE("t"), .slice_ms = PARTITION_MS, .identity_seed = SEED};
     const size_t count = (size_t)(PARTITION_MS / interval_ms);
-    int64_t *times_ms = tide_mem_array(count, sizeof(*times_ms));
+    int64_t *all_times_ms = tide_mem_array(targets * count, sizeof(*all_times_ms));
     double *values = tide_mem_array(count, sizeof(*values));
     struct tide_diag diag = {""};
     struct tide_block_builder *builder;
@@ -148,13 +148,12 @@ static uint64_t make_block(int64_t from_ms, int64_t interval_ms, uint32_t target
     struct tide_block_entry entry;
 
     check(tide_block_builder_new(&options, path, &builder, &diag), "build", &diag);
-    for (uint32_t target = 0; target < targets; target++) {
-        const int64_t offset_ms = (int64_t)target * 7919 % interval_ms;
-
-        for (size_t i = 0; i < count; i++) /* One scrape in eight is a millisecond late. */
-            times_ms[i] =
-                from_ms + (int64_t)i * interval_ms + (offset_ms + (draw() % 8 == 0)) % interval_ms;
-        for (uint32_t s = 0; s < SERIES_OF_TARGET; s++) {
+    for (size_t at = 0; at < targets * count; at++) /* One scrape in eight is a millisecond late. */
+        all_times_ms[at] = from_ms + (int64_t)(at % count) * interval_ms +
+                           ((int64_t)(at / count) * 7919 + (draw() % 8 == 0)) % interval_ms;
+    for (uint32_t s = 0; s < SERIES_OF_TARGET; s++) {
+        for (uint32_t target = 0; target < targets; target++) {
+            const int64_t *times_ms = all_times_ms + target * count;
             char text[2][32];
             struct tide_label pairs[3];
             const struct tide_labels labels = {pairs, 3};
@@ -183,7 +182,7 @@ static uint64_t make_block(int64_t from_ms, int64_t interval_ms, uint32_t target
     unlink(path);
     entry = tide_block_entry_of(&info, &name);
     catalog_add(&entry);
-    tide_mem_free(times_ms);
+    tide_mem_free(all_times_ms);
     tide_mem_free(values);
     return info.samples;
 }

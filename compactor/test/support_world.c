@@ -371,6 +371,9 @@ static struct tide_labels labels_of(uint32_t series, struct world_series *out)
     return (struct tide_labels){out->pairs, 3};
 }
 
+/* The series in the order of tide_series_cmp(). */
+static const uint32_t sorted[SERIES] = {0, 3, 6, 9, 1, 10, 11, 2, 4, 5, 7, 8};
+
 static void model_add(uint64_t *place, double value)
 {
     if (*place == 0 || tide_sample_wins(value, NULL, tide_value(*place), NULL))
@@ -418,9 +421,9 @@ bool world_bring(struct world *w, uint32_t tenant, uint32_t shard, unsigned firs
 
     snprintf(path, sizeof(path), "%s/brought", w->folder);
     assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
-    for (uint32_t series = shard; series < SERIES; series += SHARDS)
-        if (draw(w, 3) != 0)
-            assert_int_equal(series_bring(w, builder, tenant, series, first, end), TIDE_OK);
+    for (size_t i = 0; i < SERIES; i++)
+        if (sorted[i] % SHARDS == shard && draw(w, 3) != 0)
+            assert_int_equal(series_bring(w, builder, tenant, sorted[i], first, end), TIDE_OK);
     err = tide_block_builder_finish(builder, &info, NULL);
     if (err == TIDE_END)
         return false;
@@ -527,9 +530,12 @@ static uint64_t compare(struct world *w, uint32_t tenant, uint32_t shard,
         const struct tide_series_samples *s;
         struct tide_labels labels;
         unsigned long series;
+        char number[16];
 
         assert_int_equal(set->ops->labels(set, i, arena, &labels), TIDE_OK);
-        series = strtoul((const char *)tide_labels_get(labels, TIDE_SLICE("series")).ptr, NULL, 10);
+        snprintf(number, sizeof(number), "%.*s",
+                 TIDE_SLICE_ARGS(tide_labels_get(labels, TIDE_SLICE("series"))));
+        series = strtoul(number, NULL, 10);
         assert_int_equal(set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
         s = &batch.series[0];
         for (size_t k = 0; k < s->count; k++) {

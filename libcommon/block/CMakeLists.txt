@@ -1,4 +1,4 @@
-tide_library(block DEPS base model index chunk PACKAGES liblz4)
+tide_library(block DEPS base model chunk PACKAGES liblz4)
 
 # Loops over values are written for the vectoriser, which -O2 holds back.
 set_source_files_properties(src/kernels_scalar.c src/integers_decode.c src/values_decode.c src/page.c src/direct.c

@@ -105,6 +105,12 @@ static struct tide_head *make_head(const struct support_source *src, int64_t fro
     return head;
 }
 
+static int series_compare(const void *a, const void *b)
+{
+    return tide_series_cmp(((const struct support_series *)a)->labels,
+                           ((const struct support_series *)b)->labels);
+}
+
 static struct tide_block *make_block(const struct support_source *src, int64_t to_ms)
 {
     const struct tide_block_builder_options options = {.tenant = TENANT, .slice_ms = SLICE_MS};
@@ -115,12 +121,16 @@ static struct tide_block *make_block(const struct support_source *src, int64_t t
     struct tide_blob blob;
     char path[] = "/tmp/fuzz_stored_XXXXXX";
     int fd = mkstemp(path);
+    struct support_series *sorted = calloc(src->count + 1, sizeof(*sorted));
 
-    TIDE_ASSERT(fd >= 0);
+    TIDE_ASSERT(fd >= 0 && sorted != NULL);
+    for (size_t i = 0; i < src->count; i++)
+        sorted[i] = src->series[i];
+    qsort(sorted, src->count, sizeof(*sorted), series_compare);
     (void)close(fd);
     must(tide_block_builder_new(&options, path, &builder, &diag), diag.text);
     for (size_t i = 0; i < src->count; i++) {
-        const struct support_series *s = &src->series[i];
+        const struct support_series *s = &sorted[i];
         struct tide_series_samples samples = {.times_ms = s->times_ms,
                                               .values = s->values,
                                               .histograms = s->histograms,
@@ -131,6 +141,7 @@ static struct tide_block *make_block(const struct support_source *src, int64_t t
         must(tide_block_builder_series(builder, identity_of(s), s->labels, &diag), diag.text);
         must(tide_block_builder_add(builder, &samples, &diag), diag.text);
     }
+    free(sorted);
     must(tide_block_builder_finish(builder, &info, &diag), diag.text);
     must(tide_blob_open_file(path, &blob, &diag), diag.text);
     must(tide_block_open(&blob, NULL, &block, &diag), diag.text);

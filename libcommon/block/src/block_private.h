@@ -4,9 +4,8 @@
 #define TIDE_BLOCK_BLOCK_PRIVATE_H
 
 #include "file_private.h"
+#include "index_private.h"
 #include "table_private.h"
-
-#include "tide/index/index.h"
 
 #include <pthread.h>
 
@@ -111,9 +110,7 @@ struct tide_block {
     struct tide__footer footer;
     struct tide_block_info info;
     struct tide__table_node *samples, *columns; /* The roots of both page tables. */
-    struct tide_index *index;
-    _Atomic uint64_t *fingerprints;    /* Indexed by reference; 0 if not computed yet. */
-    _Atomic uint64_t fingerprint_seed; /* Seed plus 1; 0 if there is none yet. */
+    struct tide__block_index index;
 };
 
 /* Appends bytes of a file to out, and counts them. Errors: those of the file. */

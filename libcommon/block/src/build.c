@@ -1,5 +1,6 @@
 /* Writes a block: passes series to the index and samples to their pages. */
 #include "build_private.h"
+#include "index_write_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
@@ -9,13 +10,12 @@
 struct tide_block_builder {
     struct tide__writer *writer;
     struct tide__samples_writer *samples;
-    struct tide_index *index;
-    struct tide_arena *arena; /* Holds the labels of the current series. */
-    struct tide_hash128 identity;
+    struct tide__index_writer *index;
+    struct tide_buf copy; /* Holds the labels of the current series. */
+    uint32_t key;
     struct tide_labels labels;
-    bool begun;   /* The current series is not in the index yet. */
-    uint32_t ref; /* Reference of the current series, if has_ref. */
-    bool has_ref;
+    bool begun;      /* There is a current series, */
+    bool is_indexed; /* and it has had samples. */
     struct tide_block_info info;
 };
 
@@ -27,8 +27,8 @@ void tide_block_builder_abort(struct tide_block_builder *b)
         return;
     tide__samples_writer_free(b->samples);
     tide__writer_free(b->writer);
-    tide_index_free(b->index);
-    tide_arena_free(b->arena);
+    tide__index_writer_free(b->index);
+    tide_buf_deinit(&b->copy);
     tide_mem_free(b);
 }
 
@@ -51,8 +51,7 @@ enum tide_err tide_block_builder_new(const struct tide_block_builder_options *op
     b->info.slice_ms = options->slice_ms;
     b->info.min_ms = INT64_MAX;
     b->info.max_ms = INT64_MIN;
-    b->arena = tide_arena_new(0);
-    err = b->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_index_new(&b->index);
+    err = tide__index_writer_new(options, path, &b->index);
     if (err == TIDE_OK)
         err = tide__writer_new(path, options->high_compression, &b->writer, diag);
     if (err == TIDE_OK)
@@ -71,53 +70,46 @@ void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_has
                                    struct tide_labels labels)
 {
     b->labels = labels;
-    b->identity = identity;
+    b->key = (uint32_t)(identity.hi >> 32);
     b->begun = true;
-    b->has_ref = false;
+    b->is_indexed = false;
 }
 
-void tide__builder_prefetch(const struct tide_block_builder *b, struct tide_hash128 identity)
+void tide__builder_seed(struct tide_block_builder *b, uint64_t identity_seed)
 {
-    tide_index_prefetch_identity(b->index, identity);
+    tide__index_writer_seed(b->index, identity_seed);
+}
+
+static struct tide_slice text_copy(struct tide_slice text, uint8_t **to)
+{
+    const struct tide_slice copy = {*to, text.len};
+
+    if (text.len > 0)
+        memcpy(*to, text.ptr, text.len);
+    *to += text.len;
+    return copy;
 }
 
 enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tide_hash128 identity,
                                         struct tide_labels labels, struct tide_diag *diag)
 {
+    size_t bytes = labels.count * sizeof(*labels.pairs);
     struct tide_label *pairs;
+    uint8_t *texts;
 
     (void)diag;
-    tide_arena_reset(b->arena);
-    pairs = tide_arena_alloc(b->arena, labels.count * sizeof(*pairs));
-    if (pairs == NULL && labels.count > 0)
+    for (size_t i = 0; i < labels.count; i++)
+        bytes += labels.pairs[i].name.len + labels.pairs[i].value.len;
+    tide_buf_reset(&b->copy);
+    pairs = (void *)tide_buf_reserve(&b->copy, bytes);
+    if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
+    texts = (uint8_t *)(pairs + labels.count);
     for (size_t i = 0; i < labels.count; i++) {
-        pairs[i].name = tide_arena_copy(b->arena, labels.pairs[i].name);
-        pairs[i].value = tide_arena_copy(b->arena, labels.pairs[i].value);
-        if ((pairs[i].name.ptr == NULL && pairs[i].name.len > 0) ||
-            (pairs[i].value.ptr == NULL && pairs[i].value.len > 0))
-            return TIDE_ERR_NO_MEMORY;
+        pairs[i].name = text_copy(labels.pairs[i].name, &texts);
+        pairs[i].value = text_copy(labels.pairs[i].value, &texts);
     }
     tide__builder_series_borrowed(b, identity, (struct tide_labels){pairs, labels.count});
-    return TIDE_OK;
-}
-
-static enum tide_err series_number(struct tide_block_builder *b, struct tide_diag *diag)
-{
-    bool created = false;
-    enum tide_err err;
-
-    if (b->has_ref)
-        return TIDE_OK;
-    if (!b->begun)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "block: samples before the first series");
-    err = tide_index_add(b->index, b->identity, b->labels, &b->ref, &created);
-    if (err == TIDE_OK && !created)
-        err = tide_diag_err(diag, TIDE_ERR_EXISTS, "block: a series was added twice");
-    if (err != TIDE_OK)
-        return err;
-    b->has_ref = true;
-    b->info.series++;
     return TIDE_OK;
 }
 
@@ -128,38 +120,22 @@ enum tide_err tide_block_builder_add(struct tide_block_builder *b,
 
     if (s->count == 0)
         return TIDE_OK;
-    err = series_number(b, diag);
-    return err == TIDE_OK ? tide__samples_add(b->samples, b->ref, s, diag) : err;
+    if (!b->begun)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "block: samples before the first series");
+    if (!b->is_indexed) {
+        err = tide__index_writer_series(b->index, b->key, b->labels, diag);
+        if (err != TIDE_OK)
+            return err;
+        b->is_indexed = true;
+        b->info.series++;
+    }
+    err = tide__samples_add(b->samples, (uint32_t)b->info.series - 1, s, diag);
+    if (err == TIDE_OK)
+        tide__index_writer_times(b->index, s->times_ms, s->count);
+    return err;
 }
 
 /* ---- Finishing ---- */
-
-static enum tide_err index_write(struct tide_block_builder *b, struct tide_buf *root,
-                                 struct tide_diag *diag)
-{
-    struct tide_index_frozen *frozen = NULL;
-    struct tide_buf raw = {0};
-    enum tide_err err = tide_index_freeze(b->index, &frozen);
-    enum tide_err more = TIDE_OK;
-
-    while (err == TIDE_OK && more == TIDE_OK) {
-        struct tide__extent extent;
-
-        raw.len = 0;
-        more = tide_index_frozen_next(frozen, &raw);
-        err = more == TIDE_END ? tide_buf_ok(&raw) : more;
-        if (err == TIDE_OK)
-            err = tide__writer_page(b->writer, tide_buf_view(&raw), &extent, diag);
-        if (err != TIDE_OK)
-            break;
-        tide_buf_uvarint(root, extent.offset);
-        tide_buf_uvarint(root, extent.bytes);
-        b->info.index_bytes += extent.bytes;
-    }
-    tide_index_frozen_free(frozen);
-    tide_buf_deinit(&raw);
-    return err == TIDE_OK ? tide_buf_ok(root) : err;
-}
 
 enum tide_err tide_block_builder_finish(struct tide_block_builder *b, struct tide_block_info *info,
                                         struct tide_diag *diag)
@@ -170,7 +146,8 @@ enum tide_err tide_block_builder_finish(struct tide_block_builder *b, struct tid
         b->info.samples == 0 ? TIDE_END : tide__samples_finish(b->samples, &roots, diag);
 
     if (err == TIDE_OK)
-        err = index_write(b, &index_root, diag);
+        err =
+            tide__index_writer_finish(b->index, b->writer, &index_root, &b->info.index_bytes, diag);
     if (err == TIDE_OK) {
         TIDE_ASSERT(b->info.series <= b->info.chunks);
         roots.index = tide_buf_view(&index_root);

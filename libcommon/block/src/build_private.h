@@ -8,7 +8,7 @@
 void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_hash128 identity,
                                    struct tide_labels labels);
 
-/* Prefetches the place in the index of a series that the caller adds soon. */
-void tide__builder_prefetch(const struct tide_block_builder *b, struct tide_hash128 identity);
+/* Sets identity_seed of the builder's options, unless series have been added. */
+void tide__builder_seed(struct tide_block_builder *b, uint64_t identity_seed);
 
 #endif

@@ -9,49 +9,6 @@
 #define TAIL_BYTES ((uint64_t)12 << 10)
 /* The cache of a block that was opened without one: enough to read it in order. */
 #define OWN_CACHE_BYTES ((uint64_t)8 << 20)
-/* Approximate size of a restored index in memory, relative to its compressed size. */
-#define INDEX_MEMORY_FACTOR 8u
-
-static enum tide_err index_open(struct tide_block *block, struct tide_slice root,
-                                struct tide_diag *diag)
-{
-    struct tide_buf stored = {0}, raw = {0}, all = {0};
-    struct tide_reader r = tide_reader(root);
-    enum tide_err err = TIDE_OK;
-
-    while (err == TIDE_OK && r.rest.len > 0) {
-        const uint64_t offset = tide_get_uvarint_max(&r, block->file.size);
-        const uint64_t bytes = tide_get_uvarint_max(&r, TIDE__PIECE_BYTES_MAX);
-
-        stored.len = 0;
-        err = tide__file_read(&block->file, offset, (size_t)bytes, &stored, diag);
-        if (err == TIDE_OK)
-            err = tide__piece_read(tide_buf_view(&stored), &raw);
-        if (err == TIDE_ERR_CORRUPT)
-            tide_diag_set(diag, "block: the index is corrupt at offset %llu",
-                          (unsigned long long)offset);
-        tide_buf_slice(&all, tide_buf_view(&raw));
-    }
-    if (err == TIDE_OK)
-        err = tide_buf_ok(&all);
-    if (err == TIDE_OK && block->info.series > TIDE_INDEX_REF_MAX)
-        err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                            "block: it claims more series than an index can hold");
-    r = tide_reader(tide_buf_view(&all));
-    if (err == TIDE_OK)
-        err = tide_index_restore(&r, (uint32_t)block->info.series, &block->index, diag);
-    if (err == TIDE_OK &&
-        (r.rest.len != 0 || tide_index_series_count(block->index) != block->info.series))
-        err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                            "block: the index has another number of series than the header");
-    tide_buf_deinit(&stored);
-    tide_buf_deinit(&raw);
-    tide_buf_deinit(&all);
-    if (err != TIDE_OK)
-        return err;
-    block->fingerprints = tide_mem_array((size_t)block->info.series, sizeof(uint64_t));
-    return block->fingerprints == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
 
 /* Reads the footer, and the content of the header into raw. */
 static enum tide_err tail_read(struct tide_block *block, struct tide_buf *tail,
@@ -100,7 +57,8 @@ static enum tide_err header_open(struct tide_block *block, struct tide_slice raw
         err = tide__table_parse(roots.columns, &block->columns);
     if (err == TIDE_ERR_CORRUPT)
         tide_diag_set(diag, "block: the header is inconsistent");
-    return err == TIDE_OK ? index_open(block, roots.index, diag) : err;
+    return err == TIDE_OK ? tide__index_open(&block->index, roots.index, block->info.series, diag)
+                          : err;
 }
 
 /* The entry of a downsampled block has the times of its samples, which the block does not know. */
@@ -191,8 +149,7 @@ void tide_block_unref(struct tide_block *block)
         tide__cache_drop(&block->owner);
     if (block->owns_cache)
         tide_block_cache_free(block->owner.cache);
-    tide_index_free(block->index);
-    tide_mem_free(block->fingerprints);
+    tide__index_close(&block->index);
     tide_mem_free(block->samples);
     tide_mem_free(block->columns);
     tide_blob_close(&block->file);
@@ -224,6 +181,5 @@ const struct tide_block_info *tide_block_info(const struct tide_block *block)
 uint64_t tide_block_memory_bytes(const struct tide_block *block)
 {
     return sizeof(*block) + block->samples->base.memory_bytes + block->columns->base.memory_bytes +
-           block->info.series * sizeof(*block->fingerprints) +
-           block->info.index_bytes * INDEX_MEMORY_FACTOR;
+           tide__index_memory_bytes(&block->index);
 }

@@ -12,8 +12,15 @@ struct tide__block_set {
     uint64_t id; /* Unique within the process. */
     struct tide_block *block;
     struct tide_query_limits *limits;
-    struct tide_index_refs refs;
     atomic_bool failed; /* Samples could not be read, and that has been logged. */
+    struct tide__ranges series;
+    uint64_t *sorted; /* Order key << 32 | series. NULL: the set has the order of the block. */
+    _Atomic(struct tide__label_reader *) label_reader; /* Kept between calls, or NULL. */
+    pthread_mutex_t lock;            /* Guards the next four. No other lock is taken under it. */
+    struct tide__kept_value *values; /* The label values that callers were given. */
+    size_t value_slots, value_count;
+    uint64_t charged_bytes;
+    uint32_t ends[]; /* For each range of series, the position in the set after it. */
 };
 
 /* Sets id, block and limits of a zeroed set. It holds a reference to the block until

@@ -217,5 +217,7 @@ enum tide_err tide_block_verify(struct tide_block *block, struct tide_diag *diag
     do
         err = pieces_verify(block, diag);
     while (tide__file_retries(&block->file, err, &tries, &size));
+    if (err == TIDE_OK)
+        err = tide__index_verify(block, diag);
     return err == TIDE_OK ? samples_verify(block, diag) : err;
 }

@@ -108,19 +108,30 @@ static struct tide_labels model_labels(const struct model_series *m)
     return (struct tide_labels){m->labels, 2};
 }
 
+static int numbers_compare(const void *a, const void *b)
+{
+    return tide_series_cmp(model_labels(&model[*(const size_t *)a]),
+                           model_labels(&model[*(const size_t *)b]));
+}
+
 static void build(const char *path, bool high_compression, struct tide_block_info *info)
 {
     const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("team-a"),
                                                        .shard = 3,
                                                        .level = 1,
                                                        .slice_ms = SLICE_MS,
-                                                       .high_compression = high_compression};
+                                                       .high_compression = high_compression,
+                                                       .identity_seed = 7};
     struct tide_block_builder *b;
     struct tide_diag diag = {""};
+    size_t order[SERIES];
 
+    for (size_t s = 0; s < SERIES; s++)
+        order[s] = s;
+    qsort(order, SERIES, sizeof(*order), numbers_compare);
     assert_int_equal(tide_block_builder_new(&options, path, &b, &diag), TIDE_OK);
     for (size_t s = 0; s < SERIES; s++) {
-        const struct model_series *m = &model[s];
+        const struct model_series *m = &model[order[s]];
         const struct tide_labels labels = model_labels(m);
         struct tide_series_samples samples = {.times_ms = m->times_ms,
                                               .values = m->values,

@@ -9,15 +9,16 @@
 
 #include <cmocka.h>
 
-/* More series than the builder looks up in one call. Series n belongs to target n / METRICS. */
-#define TARGETS 20u
-#define METRICS 30u
-#define SERIES (TARGETS * METRICS)
+/* More series than the builder looks up in one call. Series n belongs to group n / MEMBERS,
+ * whose series have the same metric and target. */
+#define GROUPS 20u
+#define MEMBERS 30u
+#define SERIES (GROUPS * MEMBERS)
 
-/* The labels of a series. The first target has no job and no instance. The order of the numbers is
- * that of job, instance and name. */
+/* The labels of a series. The first group has no metric, job and instance. The order of the numbers
+ * is that of metric, job, instance and code. */
 struct texts {
-    char name[8], instance[8], job[8];
+    char name[8], code[8], instance[8], job[8];
 };
 
 /* A set whose series i is series number i * step % SERIES, counted from the end. The builder must
@@ -27,8 +28,8 @@ struct stepping_set {
     size_t step, reads;
     uint64_t bytes; /* The size that stepping_count() reports. */
     struct texts texts[SERIES];
-    struct tide_series_samples samples[METRICS];
-    double values[METRICS];
+    struct tide_series_samples samples[MEMBERS];
+    double values[MEMBERS];
 };
 
 static struct stepping_set *stepping(struct tide_series_set *set)
@@ -42,28 +43,29 @@ static size_t number_of(struct tide_series_set *set, size_t i)
 }
 
 static struct tide_labels labels_in(struct tide_series_set *set, size_t i,
-                                    struct tide_label pairs[3])
+                                    struct tide_label pairs[4])
 {
     const size_t number = number_of(set, i);
     const struct texts *texts = &stepping(set)->texts[number];
 
     pairs[0] = (struct tide_label){TIDE_SLICE(TIDE_LABEL_METRIC), tide_slice_str(texts->name)};
-    pairs[1] = (struct tide_label){TIDE_SLICE("instance"), tide_slice_str(texts->instance)};
-    pairs[2] = (struct tide_label){TIDE_SLICE("job"), tide_slice_str(texts->job)};
-    return (struct tide_labels){pairs, number < METRICS ? 1 : 3};
+    pairs[1] = (struct tide_label){TIDE_SLICE("code"), tide_slice_str(texts->code)};
+    pairs[2] = (struct tide_label){TIDE_SLICE("instance"), tide_slice_str(texts->instance)};
+    pairs[3] = (struct tide_label){TIDE_SLICE("job"), tide_slice_str(texts->job)};
+    return number < MEMBERS ? (struct tide_labels){pairs + 1, 1} : (struct tide_labels){pairs, 4};
 }
 
 static enum tide_err stepping_labels(struct tide_series_set *set, size_t i,
                                      struct tide_arena *arena, struct tide_labels *out)
 {
-    *out = labels_in(set, i, tide_arena_new_array(arena, 3, sizeof(struct tide_label)));
+    *out = labels_in(set, i, tide_arena_new_array(arena, 4, sizeof(struct tide_label)));
     return TIDE_OK;
 }
 
 static struct tide_slice stepping_label(struct tide_series_set *set, size_t i,
                                         struct tide_slice name)
 {
-    struct tide_label pairs[3];
+    struct tide_label pairs[4];
 
     return tide_labels_get(labels_in(set, i, pairs), name);
 }
@@ -74,7 +76,7 @@ static enum tide_err stepping_read(struct tide_series_set *set, size_t first, si
     static const int64_t time_ms = 1000;
     struct stepping_set *s = stepping(set);
 
-    assert_in_range(count, 1, METRICS);
+    assert_in_range(count, 1, MEMBERS);
     assert_true(mint_ms <= time_ms && time_ms <= maxt_ms);
     if (count == 1)
         assert_int_equal(number_of(set, first), s->reads);
@@ -122,9 +124,10 @@ static size_t build(size_t step, uint64_t bytes, struct tide_buf *out)
     s.reads = 0;
     s.bytes = bytes;
     for (unsigned n = 0; n < SERIES; n++) {
-        snprintf(s.texts[n].name, sizeof(s.texts[n].name), "m%02u", n % METRICS);
-        snprintf(s.texts[n].instance, sizeof(s.texts[n].instance), "i%u", n / METRICS % 4);
-        snprintf(s.texts[n].job, sizeof(s.texts[n].job), "j%u", n / METRICS / 4);
+        snprintf(s.texts[n].name, sizeof(s.texts[n].name), "m%u", n / MEMBERS / 4);
+        snprintf(s.texts[n].job, sizeof(s.texts[n].job), "j%u", n / MEMBERS / 2 % 2);
+        snprintf(s.texts[n].instance, sizeof(s.texts[n].instance), "i%u", n / MEMBERS % 2);
+        snprintf(s.texts[n].code, sizeof(s.texts[n].code), "%02u", n % MEMBERS);
     }
     snprintf(path, sizeof(path), "/tmp/tide-build-set-test-%ld", (long)getpid());
     assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
@@ -136,7 +139,7 @@ static size_t build(size_t step, uint64_t bytes, struct tide_buf *out)
     return s.reads;
 }
 
-static void test_build_set__sorts_by_target_whatever_the_order_of_the_set(void **state)
+static void test_build_set__sorts_by_metric_and_target_whatever_the_order_of_the_set(void **state)
 {
     /* Backwards, in order, some series of each target in turn, and scattered. */
     static const size_t steps[] = {1, SERIES - 1, 7, 271};
@@ -148,13 +151,13 @@ static void test_build_set__sorts_by_target_whatever_the_order_of_the_set(void *
     tide_buf_deinit(&file);
 }
 
-static void test_build_set__reads_short_series_of_a_target_together(void **state)
+static void test_build_set__reads_short_series_of_a_group_together(void **state)
 {
     struct tide_buf singly = {0}, together = {0};
 
     (void)state;
     assert_int_equal(build(1, 0, &singly), SERIES);
-    assert_int_equal(build(1, 1000, &together), TARGETS);
+    assert_int_equal(build(1, 1000, &together), GROUPS);
     assert_true(tide_slice_eq(tide_buf_view(&singly), tide_buf_view(&together)));
     tide_buf_deinit(&singly);
     tide_buf_deinit(&together);
@@ -163,8 +166,8 @@ static void test_build_set__reads_short_series_of_a_target_together(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_build_set__sorts_by_target_whatever_the_order_of_the_set),
-        cmocka_unit_test(test_build_set__reads_short_series_of_a_target_together),
+        cmocka_unit_test(test_build_set__sorts_by_metric_and_target_whatever_the_order_of_the_set),
+        cmocka_unit_test(test_build_set__reads_short_series_of_a_group_together),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -296,15 +296,6 @@ static enum tide_err add(struct tide_index *index, uint32_t key, struct tide_lab
     return err;
 }
 
-void tide_index_prefetch_identity(const struct tide_index *index, struct tide_hash128 identity)
-{
-    const struct tide__table_probe probe =
-        tide__table_probe(&index->series_table, tide__series_fingerprint(order_key(identity)));
-
-    if (probe.part != NULL)
-        __builtin_prefetch(&probe.part->slots[probe.next], 1);
-}
-
 enum tide_err tide_index_add(struct tide_index *index, struct tide_hash128 identity,
                              struct tide_labels labels, uint32_t *ref, bool *created)
 {

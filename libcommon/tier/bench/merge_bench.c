@@ -88,6 +88,7 @@ static struct tide_block *block_make(const struct data *d, size_t first, size_t 
 {
     const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"),
                                                        .slice_ms = SLICE_MS};
+    const size_t targets = (d->series + SERIES_PER_TARGET - 1) / SERIES_PER_TARGET;
     int64_t *times_ms = tide_mem_array(count, sizeof(*times_ms));
     struct tide_block_builder *builder;
     struct tide_block_info info;
@@ -96,8 +97,8 @@ static struct tide_block *block_make(const struct data *d, size_t first, size_t 
     struct tide_blob blob;
 
     check(tide_block_builder_new(&options, path, &builder, &diag), &diag);
-    for (size_t i = 0; i < d->series; i++) {
-        const size_t target = i / SERIES_PER_TARGET;
+    for (size_t n = 0; n < targets * SERIES_PER_TARGET; n++) { /* Metric by metric. */
+        const size_t target = n % targets, i = target * SERIES_PER_TARGET + n / targets;
         char text[3][64];
         const struct tide_label pairs[] = {
             {TIDE_SLICE("__name__"), {(const uint8_t *)text[0], strlen(text[0])}},
@@ -106,9 +107,12 @@ static struct tide_block *block_make(const struct data *d, size_t first, size_t 
         struct tide_label labels[3];
         struct tide_labels set = {labels, 3};
 
-        (void)snprintf(text[0], sizeof(text[0]), "metric_%zu_total", i % SERIES_PER_TARGET);
-        (void)snprintf(text[1], sizeof(text[1]), "10.0.%zu.%zu:9100", target / 250, target % 250);
-        (void)snprintf(text[2], sizeof(text[2]), "job-%zu", target / 10);
+        if (i >= d->series)
+            continue;
+        (void)snprintf(text[0], sizeof(text[0]), "metric_%03zu_total", i % SERIES_PER_TARGET);
+        (void)snprintf(text[1], sizeof(text[1]), "10.0.%03zu.%03zu:9100", target / 250,
+                       target % 250);
+        (void)snprintf(text[2], sizeof(text[2]), "job-%04zu", target / 10);
         for (size_t k = 0; k < 3; k++)
             labels[k] = (struct tide_label){pairs[k].name, tide_slice_str(text[k])};
         for (size_t k = 0; k < count; k++)

@@ -106,6 +106,12 @@ static const struct tide_source recent_source = {.select = recent_select, .ask =
 
 /* ---- Blocks ---- */
 
+static int numbers_compare(const void *a, const void *b)
+{
+    return tide_series_cmp(world_labels(&world, *(const size_t *)a),
+                           world_labels(&world, *(const size_t *)b));
+}
+
 static void part_to_block(size_t p)
 {
     struct plain_part *part = &world.parts[p];
@@ -115,12 +121,17 @@ static void part_to_block(size_t p)
     struct tide_block_info info;
     struct tide_diag diag = {""};
     char path[96];
+    size_t order[SERIES_MAX];
     enum tide_err err;
 
+    for (size_t i = 0; i < world.series_count; i++)
+        order[i] = i;
+    qsort(order, world.series_count, sizeof(*order), numbers_compare);
     snprintf(path, sizeof(path), "%s/built", folder);
     snprintf(recent.names[p], sizeof(recent.names[p]), "t/%zu.block", p);
     assert_int_equal(tide_block_builder_new(&options, path, &builder, &diag), TIDE_OK);
-    for (size_t i = 0; i < world.series_count; i++) {
+    for (size_t n = 0; n < world.series_count; n++) {
+        const size_t i = order[n];
         const struct plain_series *s = &part->series[i];
         const struct tide_labels labels = world_labels(&world, i);
         const struct tide_histogram *histograms[SAMPLES_MAX];

@@ -43,6 +43,12 @@ struct tide_block_builder_options {
     int64_t slice_ms;      /* 1 to 2^40. */
     bool high_compression; /* Use LZ4HC, which gives smaller files, for blocks that will be read for
                               years. */
+    /* The seed of the series' identities. Fingerprints with this seed are stored; those with
+     * another one have to be computed from the labels when they are asked for. */
+    uint64_t identity_seed;
+    /* About the most memory for the index; 0 means 32 MiB. The rest goes to an unlinked temporary
+     * file beside the block. */
+    size_t memory_bytes_max;
 };
 
 /* Begins a block. Nothing exists under path until tide_block_builder_finish(). One thread. Errors:
@@ -50,16 +56,16 @@ struct tide_block_builder_options {
 TIDE_CHECK_RESULT enum tide_err
 tide_block_builder_new(const struct tide_block_builder_options *options, const char *path,
                        struct tide_block_builder **out, struct tide_diag *diag);
-/* Begins the next series. Each may come only once; if it does not, adding its samples fails. Files
- * are smallest if series that were scraped together follow each other. Errors:
+/* Begins the next series, which must come after the one before in the order of tide_series_cmp();
+ * if it does not, adding its samples fails. Only the top 32 bits of identity are used. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_block_builder_series(struct tide_block_builder *builder,
                                                           struct tide_hash128 identity,
                                                           struct tide_labels labels,
                                                           struct tide_diag *diag);
 /* Appends samples to the current series, later than those before. Series without samples are left
- * out. Errors: TIDE_ERR_EXISTS, the series came before; TIDE_ERR_INVALID, timestamps do not rise;
- * TIDE_ERR_LIMIT; TIDE_ERR_NO_MEMORY; those of files. */
+ * out. Errors: TIDE_ERR_EXISTS, the series equals the one before; TIDE_ERR_INVALID, it is out of
+ * order, or timestamps do not rise; TIDE_ERR_LIMIT; TIDE_ERR_NO_MEMORY; those of files. */
 TIDE_CHECK_RESULT enum tide_err tide_block_builder_add(struct tide_block_builder *builder,
                                                        const struct tide_series_samples *samples,
                                                        struct tide_diag *diag);
@@ -73,9 +79,9 @@ struct tide_block_set_options {
      * are then read together. */
     bool in_memory;
 };
-/* Adds all series of a set, in the order that gives the smallest file. The file does not depend on
- * the order of the set, but it is built fastest if the series of a scrape target are neighbours.
- * Returns the errors of the set and of the functions above. */
+/* Sorts all series of a set, which takes 24 bytes for each, and adds them. If they are the first of
+ * the block, options->identity_seed replaces that of the builder. Returns the errors of the set and
+ * of the functions above. */
 TIDE_CHECK_RESULT enum tide_err
 tide_block_builder_add_set(struct tide_block_builder *builder, struct tide_series_set *set,
                            const struct tide_block_set_options *options, struct tide_diag *diag);
@@ -126,11 +132,17 @@ const struct tide_block_info *tide_block_info(const struct tide_block *block);
 /* Returns approximately how much memory the index takes. */
 uint64_t tide_block_memory_bytes(const struct tide_block *block);
 
-/* Implements tide_source.select for one block. Series are sorted by identity. They are not counted,
- * because other blocks may have the same ones. Only samples in the time range of the selection can
- * be read.
- * Reading samples can fail with TIDE_ERR_CORRUPT or the errors of file; batch->diag then names the
- * block. If limits->missing is set, it gets the shard instead, and the series have no samples. */
+/* Implements tide_source.select for one block, and reads only the pages of the index that it needs.
+ * Series whose first and last sample show that they have none in the time range are left out, and
+ * with `present` all that have none. Only samples in that range can be read. Series are not
+ * counted, because other blocks may have the same ones. With any_order, series are in the order of
+ * tide_series_cmp(), which is the fastest to read, and the set takes 12 bytes for each range of
+ * neighbours; its order_key is NULL until it is sorted. Otherwise they are sorted by identity,
+ * which takes 8 bytes for each. Errors, also of the set's functions for labels and hashes:
+ * TIDE_ERR_CORRUPT and those of the file, which are logged; TIDE_ERR_UNAVAILABLE, the block has
+ * been replaced; those of the limits; TIDE_ERR_NO_MEMORY. Reading samples can fail with
+ * TIDE_ERR_CORRUPT or the errors of file; batch->diag then names the block. If limits->missing is
+ * set, it gets the shard instead, and the series have no samples. */
 TIDE_CHECK_RESULT enum tide_err tide_block_select(struct tide_block *block,
                                                   const struct tide_select *select,
                                                   struct tide_query_limits *limits,
@@ -141,10 +153,20 @@ TIDE_CHECK_RESULT enum tide_err
 tide_block_select_without(struct tide_block *block, const struct tide_select *select,
                           const struct tide_tombstone *const *tombstones, size_t tombstone_count,
                           struct tide_query_limits *limits, struct tide_series_set **out);
-/* Lists values of the label name, or all label names when name is empty: as tide_index_list(). */
+/* Lists the values of the label name, or all label names when name is empty, that the selected
+ * series have: sorted, and each once. Without `present`, it may add some that only series outside
+ * the time range have. It ignores select->limit; sink can stop it. Errors: those of
+ * tide_block_select(). */
 TIDE_CHECK_RESULT enum tide_err
 tide_block_list(struct tide_block *block, const struct tide_select *select, struct tide_slice name,
                 struct tide_query_limits *limits, tide_string_sink sink, void *sink_context);
+/* Receives a pair, which is borrowed during the call. Returns false to stop. */
+typedef bool (*tide_block_pair_sink)(void *context, const struct tide_pair_count *count);
+/* Lists the pairs of the label name, or all when name is empty, with their numbers of series in the
+ * whole block, sorted. It reads no series. Errors: those of tide_block_select(). */
+TIDE_CHECK_RESULT enum tide_err tide_block_pairs(struct tide_block *block, struct tide_slice name,
+                                                 struct tide_query_limits *limits,
+                                                 tide_block_pair_sink sink, void *sink_context);
 
 /* ---- Checking ---- */
 

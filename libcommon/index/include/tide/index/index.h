@@ -1,4 +1,4 @@
-/* The index of one head or block: the series of one tenant in one shard, their labels, and which of
+/* The index of one head: the series of one tenant in one shard, their labels, and which of
  * them satisfy a set of matchers. Deterministic: no function reads the clock or the environment.
  * libcommon/index/README.md explains its structure.
  * Threads: one writer and many readers, under a read-write lock that belongs to the caller (the
@@ -95,8 +95,6 @@ void tide_index_label_values(const struct tide_index *index, const uint32_t *ref
                              struct tide_slice name, struct tide_slice *out);
 /* [none] Prefetches the labels of many series, for callers that will soon read some of them. */
 void tide_index_prefetch(const struct tide_index *index, const uint32_t *refs, size_t count);
-/* [shared] Prefetches what finding or adding a series reads first. */
-void tide_index_prefetch_identity(const struct tide_index *index, struct tide_hash128 identity);
 
 /* [none] Gets tide_labels_fingerprint() of count series, none of which was removed before a
  * restore. */

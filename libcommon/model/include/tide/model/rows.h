@@ -30,6 +30,10 @@ enum tide_lane {
     TIDE_LANES
 };
 #define TIDE_LANE_BIT(lane) (1u << (lane))
+/* In a block the times of lane n are shifted by n times this, so that a lane is read as a range of
+ * time. It is a multiple of a fortnight. Rows can have times up to half of it before and after
+ * 1970. */
+#define TIDE_LANE_MS (INT64_C(14) * 86400000 << 20)
 
 /* Says which rows a reader can use. If it is zeroed, rows are never used in place of existing
  * samples; where only rows exist, their FIRST and LAST samples are returned. */

@@ -4,10 +4,6 @@
 
 #include "tide/model/source.h"
 
-/* In a block the times of lane n are shifted by n times this, so that a lane is read as a range of
- * time. It is a multiple of a fortnight. Rows can have times up to half of it before and after
- * 1970. */
-#define TIDE_LANE_MS (INT64_C(14) * 86400000 << 20)
 /* Rows in a slice of a block: a fortnight has a whole number of slices, and a chunk has room for
  * one. */
 #define TIDE_ROWS_PER_SLICE 336

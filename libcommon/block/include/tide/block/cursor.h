@@ -1,0 +1,38 @@
+/* Reads the series of a block one after the other, in the order of tide_series_cmp(), with memory
+ * that does not depend on their number. Pages go through the cache that the block was opened with,
+ * so give work in the background a cache of its own. One thread for each cursor. */
+#ifndef TIDE_BLOCK_CURSOR_H
+#define TIDE_BLOCK_CURSOR_H
+
+#include "tide/block/block.h"
+
+struct tide_block_cursor;
+
+struct tide_block_series {
+    uint32_t key; /* The top 32 bits of its identity. */
+    /* Its first and last sample. In a downsampled block, these are times within the lanes. */
+    int64_t min_ms, max_ms;
+};
+
+/* Creates a cursor before the first series. Of the selection, which is borrowed, it obeys the
+ * matchers, the hashes, and the time range without `present`. It holds a reference to the block.
+ * limits may be NULL. Errors: those of tide_block_select(). */
+TIDE_CHECK_RESULT enum tide_err tide_block_cursor_new(struct tide_block *block,
+                                                      const struct tide_select *select,
+                                                      struct tide_query_limits *limits,
+                                                      struct tide_block_cursor **out);
+void tide_block_cursor_free(struct tide_block_cursor *cursor); /* NULL is allowed. */
+/* Moves to the next series. The labels are valid until the next call. Returns TIDE_END after the
+ * last one. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY, those of the file. */
+TIDE_CHECK_RESULT enum tide_err tide_block_cursor_next(struct tide_block_cursor *cursor,
+                                                       struct tide_labels *labels,
+                                                       struct tide_block_series *series,
+                                                       struct tide_diag *diag);
+/* Reads the samples of the current series from min_ms to max_ms, both inclusive. They are valid
+ * until the next read. Errors: those above, and those of the limits. */
+TIDE_CHECK_RESULT enum tide_err tide_block_cursor_read(struct tide_block_cursor *cursor,
+                                                       int64_t min_ms, int64_t max_ms,
+                                                       struct tide_series_samples *out,
+                                                       struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,233 @@
+/* Checks the whole index of a block in bounded memory. Postings and series list the same labels in
+ * different orders, so both are compared by a sum of hashes. */
+#include "block_private.h"
+
+#include "tide/base/mem.h"
+
+#define POSTINGS_RANGES 4096u
+#define LEADING_NAMES 3u
+
+/* The labels of a series: name << 32 | value, after the values of the names that sort first. */
+struct label_list {
+    uint64_t *items;
+    size_t count, capacity;
+};
+
+struct check {
+    struct tide__index_reader reader;
+    struct tide__ranges series, pairs, hits;
+    struct tide__postings_reader postings;
+    uint64_t sum; /* Postings add to it, and series subtract. */
+    uint32_t leading[LEADING_NAMES];
+    struct label_list lists[2]; /* Of even and odd series. */
+    struct tide__time_range times;
+};
+
+static uint64_t mix(uint64_t x)
+{
+    x = (x ^ x >> 31) * UINT64_C(0x9e3779b97f4a7c15);
+    return x ^ x >> 29;
+}
+
+/* Returns the hash of a label of some series, which is the sum of the hashes for each of them. */
+static uint64_t label_hash(uint64_t label, struct tide__range series)
+{
+    return (mix(label) | 1) * (mix(series.end) - mix(series.first));
+}
+
+/* ---- Names, pairs and postings ---- */
+
+/* Reads a symbol, and checks that it follows the text before, and that a search finds it. */
+static enum tide_err symbol_verify(struct tide__btree_cursor *cursor, struct tide__range siblings,
+                                   uint32_t id, struct tide_buf *before, struct tide__symbol *out)
+{
+    enum tide_err err = tide__symbol_read(cursor, id, out);
+
+    if (err != TIDE_OK)
+        return err;
+    if (id > siblings.first && tide_slice_cmp(tide_buf_view(before), out->text) >= 0)
+        return tide__index_corrupt(cursor->reader, "labels are not sorted");
+    before->len = 0;
+    tide_buf_slice(before, out->text);
+    if (id == cursor->first || id + 1 == cursor->end) { /* Only these are next to separators. */
+        const struct tide__btree_target target = {siblings.first, siblings.end, out->text, false};
+        struct tide__btree_cursor search = {.reader = cursor->reader, .tree = cursor->tree};
+        uint32_t at;
+        bool found;
+
+        err = tide__btree_search(&search, &target, &at, &found);
+        tide__btree_release(&search);
+        if (err == TIDE_OK && (!found || at != id))
+            err = tide__index_corrupt(cursor->reader, "a label cannot be found");
+    }
+    return err == TIDE_OK ? tide_buf_ok(before) : err;
+}
+
+static enum tide_err postings_verify(struct check *c, const struct tide__symbol *pair,
+                                     uint64_t label)
+{
+    uint64_t series = 0;
+
+    for (uint32_t from = 0; from < pair->span.end;) {
+        enum tide_err err;
+
+        tide__ranges_clear(&c->hits);
+        err = tide__postings_intersect(&c->postings, pair, from, POSTINGS_RANGES, &c->hits);
+        if (err != TIDE_OK)
+            return err;
+        if (c->hits.count == 0)
+            break;
+        for (size_t i = 0; i < c->hits.count; i++)
+            c->sum += label_hash(label, tide__ranges_at(&c->hits, i));
+        series += c->hits.numbers;
+        from = tide__ranges_at(&c->hits, c->hits.count - 1).end;
+    }
+    return series == pair->series ? TIDE_OK
+                                  : tide__index_corrupt(&c->reader, "postings are missing");
+}
+
+static enum tide_err pairs_verify(struct check *c, struct tide__btree_cursor *cursor,
+                                  const struct tide__symbol *name)
+{
+    struct tide_buf before = {0};
+    uint64_t series = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t id = name->pairs.first; err == TIDE_OK && id < name->pairs.end; id++) {
+        struct tide__symbol pair;
+
+        err = symbol_verify(cursor, name->pairs, id, &before, &pair);
+        if (err == TIDE_OK)
+            err =
+                postings_verify(c, &pair, (uint64_t)name->id << 32 | (id - name->pairs.first + 1));
+        if (err == TIDE_OK &&
+            (pair.span.first < name->span.first || pair.span.end > name->span.end ||
+             pair.times.min_ms < name->times.min_ms || pair.times.max_ms > name->times.max_ms))
+            err = tide__index_corrupt(&c->reader, "a pair does not fit its name");
+        series += pair.series;
+    }
+    tide_buf_deinit(&before);
+    return err != TIDE_OK || series == name->series
+               ? err
+               : tide__index_corrupt(&c->reader, "a name has another number of series");
+}
+
+static enum tide_err names_verify(struct check *c)
+{
+    const struct tide__block_index *index = &c->reader.block->index;
+    const struct tide__range all = {0, index->name_count};
+    struct tide__btree_cursor names = {.reader = &c->reader, .tree = &index->names};
+    struct tide__btree_cursor pairs = {
+        .reader = &c->reader, .tree = &index->pairs, .wanted = &c->pairs};
+    struct tide_buf before = {0};
+    uint32_t next_pair = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t id = 0; err == TIDE_OK && id < all.end; id++) {
+        struct tide__symbol name;
+
+        err = symbol_verify(&names, all, id, &before, &name);
+        if (err == TIDE_OK && name.pairs.first != next_pair)
+            break;
+        if (err == TIDE_OK)
+            err = pairs_verify(c, &pairs, &name);
+        next_pair = id + 1 < all.end && name.pairs.end == index->pair_count ? TIDE__INDEX_NONE
+                                                                            : name.pairs.end;
+    }
+    tide__btree_release(&names);
+    tide__btree_release(&pairs);
+    tide_buf_deinit(&before);
+    return err != TIDE_OK || next_pair == index->pair_count
+               ? err
+               : tide__index_corrupt(&c->reader, "pairs do not belong to a name");
+}
+
+/* ---- Series ---- */
+
+/* Returns whether a comes before b, like tide_series_cmp(). */
+static bool is_before(const struct label_list *a, const struct label_list *b)
+{
+    for (size_t i = 0; i < a->count && i < b->count; i++)
+        if (a->items[i] != b->items[i])
+            return a->items[i] < b->items[i];
+    return a->count < b->count;
+}
+
+static enum tide_err series_verify(struct check *c, const struct tide__btree_node *leaf,
+                                   uint32_t row, uint32_t number)
+{
+    struct label_list *list = &c->lists[number % 2];
+    const struct tide__time_range times = tide__time_range_read(leaf, row);
+
+    if (list->capacity < leaf->column_count &&
+        tide_mem_grow((void **)&list->items, &list->capacity, leaf->column_count,
+                      sizeof(*list->items)) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    memset(list->items, 0, LEADING_NAMES * sizeof(*list->items));
+    list->count = LEADING_NAMES;
+    for (uint32_t i = TIDE__SERIES_LABELS; i < leaf->column_count; i++) {
+        const uint32_t name = leaf->columns[i].tag;
+        const uint64_t value = tide__btree_get(leaf, i, row), label = (uint64_t)name << 32 | value;
+
+        if (value > UINT32_MAX || (i > TIDE__SERIES_LABELS && name <= leaf->columns[i - 1].tag) ||
+            name >= c->reader.block->index.name_count)
+            return tide__index_corrupt(&c->reader, "the labels of a series are out of range");
+        if (value == 0)
+            continue;
+        for (size_t k = 0; k < LEADING_NAMES; k++)
+            list->items[k] = name == c->leading[k] ? value : list->items[k];
+        list->items[list->count++] = label;
+        c->sum -= label_hash(label, (struct tide__range){number, number + 1});
+    }
+    if (times.min_ms > times.max_ms || (number > 0 && !is_before(&c->lists[1 - number % 2], list)))
+        return tide__index_corrupt(&c->reader, "series or their times are not sorted");
+    c->times.min_ms = times.min_ms < c->times.min_ms ? times.min_ms : c->times.min_ms;
+    c->times.max_ms = times.max_ms > c->times.max_ms ? times.max_ms : c->times.max_ms;
+    return TIDE_OK;
+}
+
+static enum tide_err leaf_verify(void *context, const struct tide__btree_node *leaf, uint32_t row,
+                                 struct tide__range series)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t n = series.first; err == TIDE_OK && n < series.end; n++)
+        err = series_verify(context, leaf, row++, n);
+    return err;
+}
+
+enum tide_err tide__index_verify(struct tide_block *block, struct tide_diag *diag)
+{
+    const struct tide_slice leading[LEADING_NAMES] = {TIDE_SLICE(TIDE_LABEL_METRIC),
+                                                      TIDE_SLICE("job"), TIDE_SLICE("instance")};
+    struct check c = {.reader = {block, NULL, diag}, .times = {INT64_MAX, INT64_MIN, 0}};
+    enum tide_err err = tide__ranges_add(&c.series, 0, block->index.series_count);
+
+    tide__postings_begin(&c.postings, &c.reader, &c.pairs, &c.series);
+    if (err == TIDE_OK)
+        err = tide__ranges_add(&c.pairs, 0, block->index.pair_count);
+    for (size_t k = 0; err == TIDE_OK && k < LEADING_NAMES; k++) {
+        struct tide__symbol name;
+
+        err = tide__index_name(&c.reader, leading[k], &name);
+        c.leading[k] = name.id;
+    }
+    /* Series come first: their number is bounded by the size of the file only once they are read.
+     */
+    if (err == TIDE_OK)
+        err = tide__series_scan(&c.reader, &c.series, leaf_verify, &c);
+    if (err == TIDE_OK)
+        err = names_verify(&c);
+    if (err == TIDE_OK && c.sum != 0)
+        err = tide__index_corrupt(&c.reader, "postings and series differ");
+    if (err == TIDE_OK && tide_level_row_ms(block->info.level) == 0 &&
+        (c.times.min_ms != block->info.min_ms || c.times.max_ms != block->info.max_ms))
+        err = tide__index_corrupt(&c.reader, "series have other times than the block");
+    tide__btree_release(&c.postings.cursor);
+    tide__ranges_deinit(&c.series);
+    tide__ranges_deinit(&c.pairs);
+    tide__ranges_deinit(&c.hits);
+    tide_mem_free(c.lists[0].items);
+    tide_mem_free(c.lists[1].items);
+    return err;
+}

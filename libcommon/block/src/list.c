@@ -1,0 +1,212 @@
+/* Lists the label names, values and pairs of a block. */
+#include "block_private.h"
+
+/* Nanoseconds to find out whether a candidate has a pair, like tide__series_scan_cost(). */
+#define PROBE_COST 200u
+/* The series of a pair are tested in batches of so many ranges. */
+#define PROBE_RANGES 64u
+#define CHECK_EVERY 1024u
+
+struct listing {
+    struct tide__index_reader reader;
+    const struct tide_select *select;
+    struct tide__time_filter times;
+    struct tide__ranges candidates;
+    bool has_all;             /* Only the time range leaves out series. */
+    struct tide__ranges ids;  /* The symbols to visit. */
+    struct tide__ranges some; /* The pairs of the name that is probed. */
+    struct tide__ranges hits;
+    struct tide__postings_reader postings;
+    tide_string_sink sink;
+    void *context;
+};
+
+/* Calls visit with symbols of a tree, until it returns TIDE_END or an error. Returns that. */
+static enum tide_err symbols_each(const struct tide__index_reader *reader,
+                                  const struct tide__btree *tree, const struct tide__ranges *ids,
+                                  enum tide_err (*visit)(void *, const struct tide__symbol *),
+                                  void *context)
+{
+    struct tide__btree_cursor cursor = {.reader = reader, .tree = tree, .wanted = ids};
+    size_t visits = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < ids->count; i++) {
+        const struct tide__range range = tide__ranges_at(ids, i);
+
+        for (uint32_t id = range.first; err == TIDE_OK && id < range.end; id++) {
+            struct tide__symbol symbol;
+
+            err = tide__symbol_read(&cursor, id, &symbol);
+            if (err == TIDE_OK)
+                err = visit(context, &symbol);
+            if (err == TIDE_OK && ++visits % CHECK_EVERY == 0)
+                err = tide_query_check(reader->limits);
+        }
+    }
+    tide__btree_release(&cursor);
+    return err;
+}
+
+/* ---- Names and values ---- */
+
+static enum tide_err symbol_give(void *context, const struct tide__symbol *symbol)
+{
+    const struct listing *l = context;
+
+    return l->sink(l->context, symbol->text) ? TIDE_OK : TIDE_END;
+}
+
+/* Returns whether a selected series has a symbol, as far as its own row tells. */
+static enum tide__presence symbol_test(const struct listing *l, const struct tide__symbol *symbol)
+{
+    const enum tide__presence presence = tide__time_filter_test(&l->times, &symbol->times);
+
+    return presence == TIDE__PRESENT && !l->has_all ? TIDE__UNCERTAIN : presence;
+}
+
+/* Returns TIDE_END if a selected series has a pair. */
+static enum tide_err pair_probe(void *context, const struct tide__symbol *pair)
+{
+    struct listing *l = context;
+    const enum tide__presence presence = symbol_test(l, pair);
+    const size_t ranges_max = l->times.takes_all && l->select->hashes == NULL ? 1 : PROBE_RANGES;
+    enum tide_err err = TIDE_OK;
+
+    if (presence != TIDE__UNCERTAIN)
+        return presence == TIDE__PRESENT ? TIDE_END : TIDE_OK;
+    for (uint32_t from = 0; err == TIDE_OK;) {
+        tide__ranges_clear(&l->hits);
+        err = tide__postings_intersect(&l->postings, pair, from, ranges_max, &l->hits);
+        if (err != TIDE_OK || l->hits.count == 0)
+            break;
+        from = tide__ranges_at(&l->hits, l->hits.count - 1).end;
+        err = tide__index_filter(&l->reader, l->select, 1, &l->hits);
+        if (err == TIDE_OK && l->hits.count > 0)
+            return TIDE_END;
+    }
+    return err;
+}
+
+static enum tide_err value_try(void *context, const struct tide__symbol *pair)
+{
+    const enum tide_err err = pair_probe(context, pair);
+
+    return err == TIDE_END ? symbol_give(context, pair) : err;
+}
+
+static enum tide_err name_try(void *context, const struct tide__symbol *name)
+{
+    struct listing *l = context;
+    const enum tide__presence presence = symbol_test(l, name);
+    enum tide_err err;
+
+    if (presence != TIDE__UNCERTAIN)
+        return presence == TIDE__PRESENT ? symbol_give(l, name) : TIDE_OK;
+    tide__ranges_clear(&l->some);
+    err = tide__ranges_add(&l->some, name->pairs.first, name->pairs.end);
+    if (err == TIDE_OK)
+        err = symbols_each(&l->reader, &l->reader.block->index.pairs, &l->some, pair_probe, l);
+    return err == TIDE_END ? symbol_give(l, name) : err;
+}
+
+/* Lists the values of a name, or the names if it is NULL: either those that the selected series
+ * have, or each one for which such a series is found, whichever is cheaper. */
+static enum tide_err symbols_list(struct listing *l, const struct tide__symbol *name)
+{
+    const struct tide__block_index *index = &l->reader.block->index;
+    const struct tide__btree *tree = name == NULL ? &index->names : &index->pairs;
+    const uint64_t pairs = name == NULL ? index->pair_count : name->pairs.end - name->pairs.first;
+    enum tide_err err;
+
+    l->has_all = l->candidates.numbers == index->series_count && l->select->hashes == NULL;
+    if (!l->has_all && tide__series_scan_cost(&l->candidates) < pairs * PROBE_COST) {
+        err = tide__index_filter(&l->reader, l->select, UINT64_MAX, &l->candidates);
+        if (err == TIDE_OK)
+            err = tide__series_symbols(&l->reader, &l->candidates, name, &l->ids);
+        return err == TIDE_OK ? symbols_each(&l->reader, tree, &l->ids, symbol_give, l) : err;
+    }
+    tide__postings_begin(&l->postings, &l->reader, name == NULL ? &l->some : &l->ids,
+                         &l->candidates);
+    err = name == NULL ? tide__ranges_add(&l->ids, 0, index->name_count)
+                       : tide__ranges_add(&l->ids, name->pairs.first, name->pairs.end);
+    if (err == TIDE_OK)
+        err = symbols_each(&l->reader, tree, &l->ids, name == NULL ? name_try : value_try, l);
+    tide__btree_release(&l->postings.cursor);
+    return err;
+}
+
+enum tide_err tide_block_list(struct tide_block *block, const struct tide_select *select,
+                              struct tide_slice name, struct tide_query_limits *limits,
+                              tide_string_sink sink, void *sink_context)
+{
+    struct tide_diag diag = {""};
+    struct listing l = {.reader = {block, limits, &diag},
+                        .select = select,
+                        .times = tide__time_filter_of(&block->info, select),
+                        .ids.limits = limits,
+                        .some.limits = limits,
+                        .hits.limits = limits,
+                        .sink = sink,
+                        .context = sink_context};
+    struct tide__symbol symbol = {.id = 0};
+    enum tide_err err = name.len == 0 ? TIDE_OK : tide__index_name(&l.reader, name, &symbol);
+
+    if (err == TIDE_OK && symbol.id != TIDE__INDEX_NONE)
+        err = tide__index_candidates(&l.reader, select, &l.candidates);
+    if (err == TIDE_OK && l.candidates.count > 0)
+        err = symbols_list(&l, name.len == 0 ? NULL : &symbol);
+    tide__ranges_deinit(&l.candidates);
+    tide__ranges_deinit(&l.ids);
+    tide__ranges_deinit(&l.some);
+    tide__ranges_deinit(&l.hits);
+    return tide__index_result(&l.reader, err == TIDE_END ? TIDE_OK : err);
+}
+
+/* ---- Pairs ---- */
+
+struct counting {
+    struct tide__index_reader reader;
+    struct tide_slice name;
+    tide_block_pair_sink sink;
+    void *context;
+};
+
+static enum tide_err pair_give(void *context, const struct tide__symbol *pair)
+{
+    const struct counting *c = context;
+    const struct tide_pair_count count = {{c->name, pair->text}, pair->series};
+
+    return c->sink(c->context, &count) ? TIDE_OK : TIDE_END;
+}
+
+static enum tide_err pairs_give(void *context, const struct tide__symbol *name)
+{
+    struct counting *c = context;
+    struct tide__ranges ids = {.limits = c->reader.limits};
+    enum tide_err err = tide__ranges_add(&ids, name->pairs.first, name->pairs.end);
+
+    c->name = name->text;
+    if (err == TIDE_OK)
+        err = symbols_each(&c->reader, &c->reader.block->index.pairs, &ids, pair_give, c);
+    tide__ranges_deinit(&ids);
+    return err;
+}
+
+enum tide_err tide_block_pairs(struct tide_block *block, struct tide_slice name,
+                               struct tide_query_limits *limits, tide_block_pair_sink sink,
+                               void *sink_context)
+{
+    struct tide_diag diag = {""};
+    struct counting c = {.reader = {block, limits, &diag}, .sink = sink, .context = sink_context};
+    struct tide__ranges ids = {.limits = limits};
+    struct tide__symbol symbol;
+    enum tide_err err = name.len == 0 ? tide__ranges_add(&ids, 0, block->index.name_count)
+                                      : tide__index_name(&c.reader, name, &symbol);
+
+    if (err == TIDE_OK)
+        err = name.len == 0 ? symbols_each(&c.reader, &block->index.names, &ids, pairs_give, &c)
+                            : pairs_give(&c, &symbol);
+    tide__ranges_deinit(&ids);
+    return tide__index_result(&c.reader, err == TIDE_END ? TIDE_OK : err);
+}
