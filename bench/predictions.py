@@ -51,7 +51,7 @@ class Store:
         return spent() - before
 
     def memory_bytes(self):
-        return sum(node.metrics()["process_resident_memory_bytes"] for node in self.nodes)
+        return sum(node.metrics()["process_resident_memory_anon_bytes"] for node in self.nodes)
 
     def write(self, seconds, ended_s=0, interval=None, more=()):
         """Writes samples of so many seconds, the last of which is ended_s seconds old."""

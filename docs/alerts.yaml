@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "A process has started several times within an hour", runbook: "docs/alerts.md#tidemarkrestarts"}
       - alert: TidemarkMemoryNearlyFull
-        expr: process_resident_memory_bytes > 0.9 * tide_memory_limit_bytes
+        expr: process_resident_memory_anon_bytes > 0.9 * tide_memory_limit_bytes
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "Writes will soon be rejected", runbook: "docs/alerts.md#tidemarkmemorynearlyfull"}

@@ -27,7 +27,7 @@ DASHBOARDS = {
         ("Duration of write requests, 99 %", "s", {p99("tide_distributor_write_seconds"): ALL}),
         ("Duration of queries, 99 %", "s", {p99("tide_querier_query_seconds", "kind"): "{{kind}}"}),
         ("Alarms of the cluster", "short", {"max by (alarm) (tide_cluster_alarm{F})": "{{alarm}}"}),
-        ("Memory, in parts of the limit for writes", "percentunit", {"process_resident_memory_bytes{F} / tide_memory_limit_bytes{F}": ALL}),
+        ("Memory, in parts of the limit for writes", "percentunit", {"process_resident_memory_anon_bytes{F} / tide_memory_limit_bytes{F}": ALL}),
         ("CPU", "short", {"rate(process_cpu_seconds_total{F}[$__rate_interval])": ALL}),
         ("Free part of the disk", "percentunit", {"tide_disk_free_bytes{F} / tide_disk_size_bytes{F}": ALL}),
         ("Series in memory", "short", {"tide_head_series{F}": ALL}),

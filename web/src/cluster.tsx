@@ -9,7 +9,7 @@ const HISTORY = [
   ["Log entries that replicas are behind", "tide_raft_lag_entries"],
   ["Shards that each ingester leads", "tide_raft_leaders"],
   ["Series in memory", "tide_head_series"],
-  ["Memory", "process_resident_memory_bytes and on (instance) tide_build_info"],
+  ["Memory", "process_resident_memory_anon_bytes and on (instance) tide_build_info"],
 ] as const;
 
 interface Node {

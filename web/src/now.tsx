@@ -111,7 +111,7 @@ function Gauges() {
         <Gauge name="queries" values={rate('tide_querier_requests_total{outcome="success"}')} text={perSecond} />
         <Gauge name="samples read" values={rate("tide_querier_samples_read_total")} text={perSecond} />
         <Gauge name="series in memory" values={value("tide_head_series")} text={countText} />
-        <Gauge name="memory" values={value("process_resident_memory_bytes")} text={bytesText} title={limit ? `Writes are refused above ${bytesText(limit)}.` : undefined} />
+        <Gauge name="memory" values={value("process_resident_memory_anon_bytes")} text={bytesText} title={limit ? `Writes are refused above ${bytesText(limit)}.` : undefined} />
       </dl>
     </>
   );

@@ -258,14 +258,15 @@ static int statm(void)
 struct tide_memory_use tide_memory_use(void)
 {
     const uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
-    uint8_t text[256]; /* "size resident …", in pages. */
+    uint8_t text[256]; /* "size resident shared …", in pages. */
     const ssize_t length = pread(statm(), text, sizeof(text), 0);
     struct tide_slice rest = {text, length > 0 ? (size_t)length : 0}, field;
-    int64_t pages[2];
+    int64_t pages[3];
 
-    for (size_t i = 0; i < 2; i++)
+    for (size_t i = 0; i < 3; i++)
         if (!next(&rest, ' ', &field) || !tide_number_parse_i64(field, &pages[i]) || pages[i] < 0)
             return (struct tide_memory_use){0};
-    return (struct tide_memory_use){.resident = (uint64_t)pages[1] * page_bytes,
-                                    .address = (uint64_t)pages[0] * page_bytes};
+    return (struct tide_memory_use){
+        .resident = (uint64_t)(pages[1] > pages[2] ? pages[1] - pages[2] : 0) * page_bytes,
+        .address = (uint64_t)pages[0] * page_bytes};
 }

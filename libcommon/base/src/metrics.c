@@ -3,6 +3,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
+#include "tide/base/memory_limit.h"
 #include "tide/base/number.h"
 
 #include <dirent.h>
@@ -309,6 +310,9 @@ static void process_write(struct tide_buf *out)
                "Total user and system CPU time spent in seconds.", stat.cpu_seconds);
         single(out, "process_resident_memory_bytes", "gauge", "Resident memory size in bytes.",
                stat.resident_bytes);
+        single(out, "process_resident_memory_anon_bytes", "gauge",
+               "Resident memory without the pages of mapped files, in bytes.",
+               (double)tide_memory_use().resident);
         single(out, "process_start_time_seconds", "gauge",
                "Start time of the process since unix epoch in seconds.", stat.start_seconds);
         single(out, "process_threads", "gauge", "Threads of the process.", stat.threads);

@@ -17,8 +17,8 @@ uint64_t tide_cpu_quota(const char *root);
 
 /* In bytes. */
 struct tide_memory_use {
-    uint64_t resident;
-    uint64_t address; /* Address space. */
+    uint64_t resident; /* Anonymous memory. The kernel can drop the pages of mapped files. */
+    uint64_t address;  /* Address space. */
 };
 
 /* Returns what this process uses now, or zeros if the system does not tell. The first call opens a
