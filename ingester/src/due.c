@@ -68,7 +68,7 @@ static struct held held_before(struct shard_state *state, int64_t cut_ms)
     return held;
 }
 
-/* Returns the memory of all series and samples. */
+/* Returns the size of all series and samples, on the heap or mapped. */
 static uint64_t bytes_held(struct shard_state *state)
 {
     uint64_t bytes = 0;
@@ -76,7 +76,7 @@ static uint64_t bytes_held(struct shard_state *state)
     pthread_rwlock_rdlock(&state->tenants_lock);
     for (size_t i = 0; i < TENANT_BUCKETS; i++)
         for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
-            bytes += tide_head_bytes(tenant->head);
+            bytes += tide_head_bytes(tenant->head) + tide_head_mapped_bytes(tenant->head);
     pthread_rwlock_unlock(&state->tenants_lock);
     return bytes;
 }

@@ -4,6 +4,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/head/chunk_file.h"
 
 #include <stdio.h>
 
@@ -163,6 +164,20 @@ static void collect_needs(struct tide_ingester *ingester, struct tide_buf *out)
     }
 }
 
+static void collect_chunk_file(const struct tide_ingester *ingester, struct tide_buf *out)
+{
+    const struct tide_chunk_file_stats stats = tide_chunk_file_stats(ingester->chunk_file);
+
+    tide_metrics_family(out, "tide_head_chunk_file_bytes", "gauge",
+                        "Disk space of the mapped file with the sealed chunks of the heads.");
+    tide_metrics_sample(out, "tide_head_chunk_file_bytes", "", (double)stats.bytes);
+    tide_metrics_family(
+        out, "tide_head_chunk_file_write_failures_total", "counter",
+        "Writes to the head chunk file that failed, so that chunks stayed on the heap.");
+    tide_metrics_sample(out, "tide_head_chunk_file_write_failures_total", "",
+                        (double)stats.write_failures);
+}
+
 static void collect(void *context, struct tide_buf *out)
 {
     static const struct {
@@ -214,6 +229,7 @@ static void collect(void *context, struct tide_buf *out)
         tide__shard_release(shard);
     }
     collect_needs(ingester, out);
+    collect_chunk_file(ingester, out);
     tide__grace_print(ingester, out);
     tide__sender_counts_print(&ingester->sender_counts, out);
     tide__series_counts_print(ingester, out);
@@ -250,6 +266,7 @@ static void destroy(struct tide_ingester *ingester)
     tide__shards_free(ingester);
     tide__replicas_free(ingester);
     tide__quotas_free(ingester);
+    tide_chunk_file_close(ingester->chunk_file);
     pthread_rwlock_destroy(&ingester->shards_lock);
     pthread_rwlock_destroy(&ingester->publish_lock);
     pthread_mutex_destroy(&ingester->drained_lock);
@@ -277,6 +294,21 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
     return err;
 }
 
+/* The file leaves twice the usual reserve free, so that it stops growing before writes are refused.
+ */
+static enum tide_err open_chunk_file(struct tide_ingester *ingester)
+{
+    const uint64_t reserve = ingester->options.disk_free_bytes_min;
+
+    if (tide_chunk_file_saves_memory(ingester->data_dir))
+        return tide_chunk_file_open(ingester->data_dir,
+                                    reserve < UINT64_MAX / 2 ? 2 * reserve : UINT64_MAX,
+                                    &ingester->chunk_file);
+    tide_log(TIDE_LOG_INFO, "ingester", "sealed chunks stay in memory", "reason=%s",
+             "the data directory is in memory, or the address space has a limit");
+    return TIDE_OK;
+}
+
 static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_options *options = &ingester->options;
@@ -289,6 +321,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
                                              .sync = true};
     enum tide_err err = tide__store_open(ingester, diag);
 
+    if (err == TIDE_OK)
+        err = open_chunk_file(ingester);
     if (err == TIDE_OK && options->cluster != NULL) {
         raft_options.node = options->cluster->node;
         raft_options.transport = options->cluster->transport;

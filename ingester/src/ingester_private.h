@@ -97,7 +97,8 @@ struct grace {
  * Reference-counted: a checkpoint of another replica may replace it while it is read. */
 struct shard_state {
     atomic_uint_fast32_t refs;
-    uint32_t exemplars_max; /* Limit for one tenant. */
+    uint32_t exemplars_max;             /* Limit for one tenant. */
+    struct tide_chunk_file *chunk_file; /* That of the ingester. */
 
     /* The moment (tide/model/changes.h) when the shard got this state, or when a tenant was last
      * removed, or blocks of one changed that has no head. Relaxed: the locks of what has changed
@@ -380,6 +381,7 @@ struct tide_ingester {
     struct tide_forecast fill; /* Its own: of memory. */
     _Atomic int64_t full_ms;   /* Wall clock time when memory will be full; 0: not soon. Relaxed. */
     struct disk disk;
+    struct tide_chunk_file *chunk_file; /* For all heads. NULL: their chunks stay on the heap. */
     struct tide__sender_counts sender_counts;
     struct quota_needs *quota_needs;
     struct quota_rounds *quota_rounds;
@@ -767,7 +769,8 @@ void tide__pace_note(struct tide_ingester *ingester, const struct tide_push *pus
 /* ---- publish.c ---- */
 
 /* Takes over head on TIDE_OK; NULL makes a new one. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__deferred_new(struct tide_head *head, struct deferred **out);
+TIDE_CHECK_RESULT enum tide_err tide__deferred_new(const struct shard_state *state,
+                                                   struct tide_head *head, struct deferred **out);
 struct deferred *tide__deferred_ref(struct deferred *deferred);
 void tide__deferred_unref(struct deferred *deferred); /* NULL is allowed. */
 /* Returns whether the push must be refused until the sealed samples are in blocks. */

@@ -232,6 +232,8 @@ static enum tide_err make_blocks_of(struct writer *w, const struct tenant *tenan
                          cut_ms - 1);
     }
     set->ops->free(set);
+    if (err == TIDE_OK && census.all.samples > 0)
+        tide_head_verify(tenant->head); /* Before the blocks are published. */
     return err;
 }
 

@@ -40,9 +40,10 @@ void tide__deferred_unref(struct deferred *deferred)
     tide_mem_free(deferred);
 }
 
-enum tide_err tide__deferred_new(struct tide_head *head, struct deferred **out)
+enum tide_err tide__deferred_new(const struct shard_state *state, struct tide_head *head,
+                                 struct deferred **out)
 {
-    struct tide_head_options options = tide_head_options_default;
+    struct tide_head_options options = tide__state_head_options(state);
     struct deferred *deferred = tide_mem_new(sizeof(*deferred));
     enum tide_err err = deferred == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -260,7 +261,7 @@ enum tide_err tide__defer(struct shard *shard, struct tenant *tenant, const stru
     if (!is_old(shard->state, push))
         return TIDE_OK;
     if (tenant->deferred == NULL)
-        err = tide__deferred_new(NULL, &tenant->deferred);
+        err = tide__deferred_new(shard->state, NULL, &tenant->deferred);
     if (err != TIDE_OK)
         return err;
     r.to = tenant->deferred->head;

@@ -19,7 +19,7 @@ static enum tide_err restore_deferred(const struct shard_state *state, struct te
     err = tide_head_restore(&options, r, &head, diag);
     if (err != TIDE_OK)
         return err;
-    err = tide__deferred_new(head, &tenant->deferred);
+    err = tide__deferred_new(state, head, &tenant->deferred);
     if (err != TIDE_OK)
         tide_head_free(head);
     return err;

@@ -26,6 +26,7 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
         return TIDE_ERR_NO_MEMORY;
     atomic_init(&state->refs, 1);
     state->exemplars_max = ingester->options.exemplars_max / ingester->shard_count + 1;
+    state->chunk_file = ingester->chunk_file;
     /* These rules apply until the log has others. */
     state->rules = (struct shard_rules){.tenants_max = TIDE__TENANTS_MAX_NONE,
                                         .series_max = tide_head_options_default.series_max};
@@ -106,6 +107,7 @@ struct tide_head_options tide__state_head_options(const struct shard_state *stat
     struct tide_head_options options = tide_head_options_default;
 
     options.series_max = state->rules.series_max;
+    options.chunk_file = state->chunk_file;
     return options;
 }
 

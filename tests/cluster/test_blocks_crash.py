@@ -12,7 +12,7 @@ import unittest
 from moving import AT, TIMES, Refusing, compacting, deleting, hours_pass, tidy
 from seed import SEED
 from steps import Load, Watcher
-from tidemark import PROGRAM, Tidemark, v1_series
+from tidemark import PROGRAM, Tidemark, no_room_for_chunks, v1_series
 
 SECONDS = float(os.environ.get("BLOCKS_SECONDS", "25"))
 
@@ -64,11 +64,11 @@ class Crash(unittest.TestCase):
 
     def test_a_store_that_refuses_costs_no_more_than_time(self):
         """Memory fills up to its limit, and writes wait while queries still work. Then the store accepts blocks again, and everything
-        continues."""
-        series, scrapes = 30_000, 500
+        continues. The disk has no room for the head chunk file, which would take the samples."""
+        series, scrapes = 45_000, 340
         load = [PROGRAM, "bench", "load", "--series", str(series), "--scrapes", str(scrapes), "--at-once", "20",
                 "--retry", "--metrics", "service_saturation_percent", "--start-ms", str(int((time.time() - 50 * 3600) * 1000))]
-        with Tidemark(config="storage: {memory_bytes_max: 64MiB}\n") as tide:
+        with Tidemark(config="storage: {memory_bytes_max: 64MiB, %s}\n" % no_room_for_chunks()) as tide:
             def count():
                 result = tide.query("sum(count_over_time(service_saturation_percent[60h]))", time.time())
                 return int(result[0]["value"][1]) if result else 0
@@ -90,7 +90,8 @@ class Crash(unittest.TestCase):
                 self.addCleanup(loading.kill)  # It would retry for ever after a failure.
                 await_refusal()
                 with open("/proc/%d/status" % tide.process.pid) as status:
-                    peak = next(int(line.split()[1]) // 1024 for line in status if line.startswith("VmHWM"))
+                    mib = {line.split(":")[0]: int(line.split()[1]) // 1024 for line in status if line.startswith(("VmHWM", "RssFile"))}
+                peak = mib["VmHWM"] - mib["RssFile"]  # The limit does not count the program's own pages.
                 found = count()
                 self.assertGreater(found, 0)
                 for _ in range(20):

@@ -173,6 +173,11 @@ def free_port():
         return port
 
 
+def no_room_for_chunks():
+    """Returns a key of `storage` with which the disk has room for writes, but not for the head chunk file, which leaves twice as much free."""
+    return "disk_free_bytes_min: %dMiB" % (shutil.disk_usage(tempfile.gettempdir()).free * 2 // 3 >> 20)
+
+
 class Reply:
     def __init__(self, status, headers, body):
         self.status, self.headers, self.body = status, headers, body

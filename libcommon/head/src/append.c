@@ -117,6 +117,7 @@ static enum tide_err seal(struct tide_head *head, uint32_t ref, struct tide__rec
     }
     memcpy(tide__sealed_data(chunk) + skip, stream.ptr, stream.len);
     r->sealed = id;
+    tide__map_slab_later(head, &head->store, &head->mapping.queue);
     if (r->count >= TIDE__FIT_SAMPLES)
         r->misfits = 0;
     tide__open_drop(head, r);

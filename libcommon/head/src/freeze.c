@@ -220,9 +220,12 @@ enum tide_err tide_head_freeze(struct tide_head *head, struct tide_head_frozen *
 
     if (frozen == NULL)
         return TIDE_ERR_NO_MEMORY;
-    /* A shared lock is enough: only the writer changes the head, and it is the caller. */
-    tide__head_lock_read(head);
+    tide__head_lock_write(head);
     TIDE_ASSERT(head->frozen == NULL);
+    head->frozen = frozen;
+    tide__head_unlock(head);
+    /* A shared lock is enough, because the writer is the caller. */
+    tide__head_lock_read(head);
     frozen->head = head;
     frozen->options = head->options;
     frozen->min_ms = head->min_ms;
@@ -244,12 +247,9 @@ enum tide_err tide_head_freeze(struct tide_head *head, struct tide_head_frozen *
         err = copy_starts(&head->starts, frozen);
     tide__head_unlock(head);
     if (err != TIDE_OK) {
-        frozen_destroy(frozen);
+        tide_head_frozen_free(frozen);
         return err;
     }
-    tide__head_lock_write(head);
-    head->frozen = frozen;
-    tide__head_unlock(head);
     *out = frozen;
     return TIDE_OK;
 }
@@ -270,6 +270,9 @@ void tide_head_frozen_free(struct tide_head_frozen *frozen)
     head->graveyard = NULL;
     head->grave_count = head->grave_capacity = 0;
     head->frozen = NULL;
+    for (size_t i = 0; i < count; i++)
+        if (tide__mapping_release(head, graves[i]))
+            graves[i] = NULL;
     tide__head_unlock(head);
     for (size_t i = 0; i < count; i++)
         tide_mem_free(graves[i]);
@@ -621,6 +624,9 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
         err = write_starts(out);
     if (err == TIDE_OK)
         err = write_section(out, TIDE__SECTION_END, &out->series);
+    /* Afterwards, because a page that is damaged on the disk may be read again at any time. */
+    if (err == TIDE_OK)
+        tide_head_verify(frozen->head);
     tide_buf_deinit(&out->columns);
     tide_buf_deinit(&out->series);
     tide_mem_free(out->ids);

@@ -58,7 +58,7 @@ static bool are_valid(const struct tide_head_options *options)
            options->chunk_samples >= 2 && options->chunk_samples <= TIDE_CHUNK_SAMPLES_MAX / 2;
 }
 
-enum tide_err tide_head_new(const struct tide_head_options *options, struct tide_head **out)
+enum tide_err tide__head_new(const struct tide_head_options *options, struct tide_head **out)
 {
     struct tide_index *index;
     struct tide_head *head;
@@ -93,20 +93,28 @@ enum tide_err tide_head_new(const struct tide_head_options *options, struct tide
     return TIDE_OK;
 }
 
+enum tide_err tide_head_new(const struct tide_head_options *options, struct tide_head **out)
+{
+    const enum tide_err err = tide__head_new(options, out);
+
+    if (err == TIDE_OK)
+        tide__mapping_start(*out);
+    return err;
+}
+
 void tide_head_free(struct tide_head *head)
 {
     if (head == NULL)
         return;
     TIDE_ASSERT(head->frozen == NULL);
-    for (size_t i = 0; i < head->grave_count; i++)
-        tide_mem_free(head->graveyard[i]);
-    tide_mem_free(head->graveyard);
-    tide__late_deinit(&head->late);
-    tide__histograms_deinit(&head->histograms);
+    tide__mapping_stop(head);
+    tide__late_deinit(&head->late, &head->mapping);
+    tide__histograms_deinit(&head->histograms, &head->mapping);
+    tide__head_free_store(head, &head->store);
+    tide__mapping_deinit(head);
     tide__starts_deinit(&head->starts);
     tide__arrivals_deinit(&head->arrivals);
     tide__columns_deinit(&head->columns);
-    tide__store_deinit(&head->store);
     tide_segments_deinit(&head->segments);
     tide_pages_deinit(&head->clocks);
     tide_pages_deinit(&head->records);
@@ -155,11 +163,29 @@ enum tide_err tide__head_dig(struct tide_head *head, size_t count)
 void tide__head_bury(struct tide_head *head, void *memory)
 {
     if (head->frozen == NULL || memory == NULL) {
-        tide_mem_free(memory);
+        if (!tide__mapping_release(head, memory))
+            tide_mem_free(memory);
         return;
     }
     TIDE_ASSERT(head->grave_count < head->grave_capacity);
     head->graveyard[head->grave_count++] = memory;
+}
+
+void tide__head_bury_chunk(struct tide_head *head, void *chunk, size_t bytes, uint64_t *mapped)
+{
+    if (tide__is_mapped(&head->mapping, chunk))
+        *mapped -= bytes;
+    tide__head_bury(head, chunk);
+}
+
+void tide__head_free_store(struct tide_head *head, struct tide__store *store)
+{
+    tide__head_lock_write(head);
+    for (size_t i = 0; i < store->slab_count; i++)
+        if (tide__mapping_release(head, store->slabs[i].memory))
+            store->slabs[i].memory = NULL;
+    tide__head_unlock(head);
+    tide__store_deinit(store);
 }
 
 /* ---- Records and clocks ---- */
@@ -333,10 +359,16 @@ uint32_t tide_head_ref_count(struct tide_head *head)
     return count;
 }
 
+static uint64_t mapped_bytes_locked(const struct tide_head *head)
+{
+    return head->store.mapped + head->late.mapped + head->histograms.mapped;
+}
+
 /* Returns all statistics except those of an index that is awake. */
 static struct tide_head_stats own_stats_locked(const struct tide_head *head)
 {
     const struct tide__index_bytes *bytes = head->hibernation.bytes;
+    const struct tide__mapping *mapping = &head->mapping;
 
     return (struct tide_head_stats){
         .series = tide__index_series(head),
@@ -350,13 +382,17 @@ static struct tide_head_stats own_stats_locked(const struct tide_head *head)
                          sizeof(*head) + head->live_capacity * sizeof(*head->live),
         .bytes_open = tide_segments_bytes(&head->segments) +
                       tide_pages_bytes(&head->clocks, sizeof(struct tide__clock)),
-        .bytes_sealed = head->store.bytes + head->store.slab_capacity * sizeof(*head->store.slabs),
+        .bytes_sealed = head->store.bytes - head->store.mapped +
+                        head->store.slab_capacity * sizeof(*head->store.slabs) +
+                        mapping->extent_capacity * sizeof(*mapping->extents) +
+                        mapping->queue.capacity * sizeof(*mapping->queue.items),
         .bytes_columns = head->columns.bytes +
                          head->columns.capacity * sizeof(struct tide__column *) +
                          head->columns.slot_count * sizeof(*head->columns.slots),
-        .bytes_late = head->late.bytes,
-        .bytes_histograms = head->histograms.bytes,
+        .bytes_late = head->late.bytes - head->late.mapped,
+        .bytes_histograms = head->histograms.bytes - head->histograms.mapped,
         .bytes_starts = head->starts.bytes,
+        .bytes_mapped = mapped_bytes_locked(head),
     };
 }
 
@@ -388,6 +424,16 @@ uint64_t tide_head_bytes(struct tide_head *head)
     tide__head_unlock(head);
     return bytes + own.bytes_labels + own.bytes_records + own.bytes_open + own.bytes_sealed +
            own.bytes_columns + own.bytes_late + own.bytes_histograms + own.bytes_starts;
+}
+
+uint64_t tide_head_mapped_bytes(struct tide_head *head)
+{
+    uint64_t bytes;
+
+    tide__head_lock_read(head);
+    bytes = mapped_bytes_locked(head);
+    tide__head_unlock(head);
+    return bytes;
 }
 
 bool tide_head_has_before(struct tide_head *head, int64_t before_ms, uint64_t *samples)

@@ -9,6 +9,7 @@
 #include "hibernation_private.h"
 #include "histograms_private.h"
 #include "late_private.h"
+#include "mapping_private.h"
 #include "starts_private.h"
 #include "store_private.h"
 
@@ -69,7 +70,8 @@ struct tide__scratch {
 struct tide_head {
     struct tide_head_options options;
     /* Level 4 in docs/LOCKS.md. Prefers writers. Guards all fields below. Only the writer changes
-     * them (and tide_head_frozen_free()), so the writer reads them without the lock. */
+     * them, so it reads them without the lock. The exceptions are `frozen`, the graveyard,
+     * `mapping`, and the pointers to chunks that mapping.c replaces. */
     pthread_rwlock_t lock;
     /* NULL while the index hibernates. Use tide__head_index() or tide__index_hold(). */
     _Atomic(struct tide_index *) index;
@@ -106,8 +108,12 @@ struct tide_head {
     struct tide__histogram_table histograms; /* Guarded by the lock as well. */
     struct tide__starts_table starts;
     struct tide__arrivals arrivals;
+    struct tide__mapping mapping;
 };
 
+/* Does what tide_head_new() does, except for tide__mapping_start(). */
+TIDE_CHECK_RESULT enum tide_err tide__head_new(const struct tide_head_options *options,
+                                               struct tide_head **out);
 void tide__head_lock_read(struct tide_head *head);
 void tide__head_lock_write(struct tide_head *head);
 void tide__head_unlock(struct tide_head *head);
@@ -221,6 +227,11 @@ void tide__open_drop(struct tide_head *head, struct tide__record *r);
 TIDE_CHECK_RESULT enum tide_err tide__head_dig(struct tide_head *head, size_t count);
 /* NULL is allowed. */
 void tide__head_bury(struct tide_head *head, void *memory);
+/* Does the same for a late chunk or a histogram chunk. If it is mapped, subtracts its bytes from
+ * *mapped. */
+void tide__head_bury_chunk(struct tide_head *head, void *chunk, size_t bytes, uint64_t *mapped);
+/* Frees a store that nobody reads. Takes the lock. */
+void tide__head_free_store(struct tide_head *head, struct tide__store *store);
 
 /* The result of adding a sample: stored, already there, another value is there, or no room. */
 enum tide__outcome { TIDE__STORED, TIDE__THERE, TIDE__CONFLICT, TIDE__FULL };
@@ -249,6 +260,9 @@ TIDE_CHECK_RESULT enum tide_err tide__late_put(struct tide_head *head, uint32_t 
 TIDE_CHECK_RESULT enum tide_err tide__sample_there(struct tide_head *head, uint32_t ref,
                                                    const struct tide__record *r, int64_t ts_ms,
                                                    bool *there);
+/* Seals the open histogram chunk of a series. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__head_seal_histograms(struct tide_head *head, uint32_t ref,
+                                                           struct tide__histograms *series);
 /* Sets *there to whether the series has a histogram at ts_ms. Errors: like tide__late_append(). */
 TIDE_CHECK_RESULT enum tide_err tide__histogram_there(struct tide_head *head, uint32_t ref,
                                                       int64_t ts_ms, bool *there);

@@ -114,7 +114,7 @@ enum tide_err tide__histograms_insert(struct tide__histogram_table *table,
     series->count++;
     table->chunks++;
     table->samples += chunk->count;
-    table->bytes += sizeof(*chunk) + chunk->bytes +
+    table->bytes += tide__histogram_chunk_bytes(chunk) +
                     (series->capacity - capacity) * sizeof(struct tide__histogram_chunk *);
     return TIDE_OK;
 }
@@ -127,7 +127,7 @@ void tide__histograms_take(struct tide__histogram_table *table, struct tide__his
 
         table->chunks--;
         table->samples -= chunk->count;
-        table->bytes -= sizeof(*chunk) + chunk->bytes;
+        table->bytes -= tide__histogram_chunk_bytes(chunk);
     }
     series->count -= count;
     memmove(&series->chunks[at], &series->chunks[at + count],
@@ -164,13 +164,8 @@ enum tide_err tide__histograms_add(struct tide__histogram_table *table,
                                    struct tide__histograms *series, int64_t ts_ms,
                                    const struct tide_histogram *h)
 {
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
-    if (series->open.count >= TIDE__HISTOGRAM_SAMPLES ||
-        series->open.stream.len >= TIDE__HISTOGRAM_BYTES)
-        err = tide__histograms_seal(table, series);
-    if (err != TIDE_OK)
-        return err;
     table->bytes -= open_bytes(&series->open);
     err = tide_histogram_chunk_append(&series->open, ts_ms, h);
     table->bytes += open_bytes(&series->open);
@@ -179,7 +174,8 @@ enum tide_err tide__histograms_add(struct tide__histogram_table *table,
     return err;
 }
 
-void tide__histograms_deinit(struct tide__histogram_table *table)
+void tide__histograms_deinit(struct tide__histogram_table *table,
+                             const struct tide__mapping *mapping)
 {
     for (size_t i = 0; i < table->page_count; i++) {
         struct tide__histogram_page *page = table->pages[i];
@@ -190,7 +186,8 @@ void tide__histograms_deinit(struct tide__histogram_table *table)
             if (series == NULL)
                 continue;
             for (size_t c = 0; c < series->count; c++)
-                tide_mem_free(series->chunks[c]);
+                if (!tide__is_mapped(mapping, series->chunks[c]))
+                    tide_mem_free(series->chunks[c]);
             tide_histogram_chunk_deinit(&series->open);
             tide_mem_free(series->chunks);
             tide_mem_free(series);

@@ -81,6 +81,11 @@ static size_t chunk_at(const struct tide__histograms *series, int64_t ts_ms)
     return low;
 }
 
+static bool is_full(uint32_t count, size_t bytes)
+{
+    return count >= TIDE__HISTOGRAM_SAMPLES || bytes >= TIDE__HISTOGRAM_BYTES;
+}
+
 /* Returns whether chunk k can be extended by a sample at ts_ms, which is outside its range. */
 static bool has_room(const struct tide_head *head, const struct tide__histograms *series, size_t k,
                      int64_t ts_ms)
@@ -88,7 +93,7 @@ static bool has_room(const struct tide_head *head, const struct tide__histograms
     uint32_t count;
     struct tide_slice stream = stream_of(series, k, &count);
 
-    return count < TIDE__HISTOGRAM_SAMPLES && stream.len < TIDE__HISTOGRAM_BYTES &&
+    return !is_full(count, stream.len) &&
            tide__partition_start(head, first_ms(series, k)) == tide__partition_start(head, ts_ms);
 }
 
@@ -137,6 +142,27 @@ bool tide__newest_ms(const struct tide_head *head, uint32_t ref, const struct ti
 
 /* ---- Inserting ---- */
 
+static void map_later(struct tide_head *head, uint32_t ref, struct tide__histogram_chunk *chunk)
+{
+    tide__map_later(head, TIDE__KIND_HISTOGRAMS, ref, chunk, tide__histogram_chunk_bytes(chunk));
+}
+
+static void bury(struct tide_head *head, struct tide__histogram_chunk *chunk)
+{
+    tide__head_bury_chunk(head, chunk, tide__histogram_chunk_bytes(chunk),
+                          &head->histograms.mapped);
+}
+
+enum tide_err tide__head_seal_histograms(struct tide_head *head, uint32_t ref,
+                                         struct tide__histograms *series)
+{
+    const enum tide_err err = tide__histograms_seal(&head->histograms, series);
+
+    if (err == TIDE_OK)
+        map_later(head, ref, series->chunks[series->count - 1]);
+    return err;
+}
+
 /* Inserts a sealed chunk with the samples low … high-1 of the run at index k. */
 static enum tide_err insert_sealed(struct tide_head *head, struct tide__histograms *series,
                                    size_t k, const struct run *run, size_t low, size_t high)
@@ -179,7 +205,7 @@ static enum tide_err replace(struct tide_head *head, struct tide__histograms *se
         return err;
     old = series->chunks[k];
     tide__histograms_take(&head->histograms, series, k, 1);
-    tide__head_bury(head, old);
+    bury(head, old);
     err = insert_sealed(head, series, k, run, half, run->count);
     if (err == TIDE_OK && half > 0)
         err = insert_sealed(head, series, k, run, 0, half);
@@ -187,8 +213,8 @@ static enum tide_err replace(struct tide_head *head, struct tide__histograms *se
 }
 
 /* Inserts a histogram that is not newer than all others. */
-static enum tide_err insert(struct tide_head *head, struct tide__histograms *series, int64_t ts_ms,
-                            const struct tide_histogram *h, struct tide_arena *arena,
+static enum tide_err insert(struct tide_head *head, uint32_t ref, struct tide__histograms *series,
+                            int64_t ts_ms, const struct tide_histogram *h, struct tide_arena *arena,
                             enum tide__outcome *outcome)
 {
     size_t k = chunk_at(series, ts_ms), at;
@@ -219,7 +245,17 @@ static enum tide_err insert(struct tide_head *head, struct tide__histograms *ser
     run.times_ms[at] = ts_ms;
     run.histograms[at] = *h;
     run.count++;
-    return replace(head, series, k, &run);
+    err = replace(head, series, k, &run);
+    if (err != TIDE_OK || k == series->count)
+        return err;
+    /* Each older histogram rewrites a chunk. So a chunk is written to the file again only when it
+     * has become full, or was split into k and the next. */
+    if (count >= TIDE__HISTOGRAM_SAMPLES && k + 1 < series->count)
+        map_later(head, ref, series->chunks[k + 1]);
+    if (run.count >= TIDE__HISTOGRAM_SAMPLES ||
+        (stream.len < TIDE__HISTOGRAM_BYTES && series->chunks[k]->bytes >= TIDE__HISTOGRAM_BYTES))
+        map_later(head, ref, series->chunks[k]);
+    return TIDE_OK;
 }
 
 /* ---- Append ---- */
@@ -240,10 +276,9 @@ static enum tide_err append_one(struct tide_head *head, uint32_t ref, struct tid
     if (err != TIDE_OK)
         return err;
     if (series->open.count > 0 && ts_ms <= series->open.last_ms)
-        return insert(head, series, ts_ms, h, arena, outcome);
-    if (series->open.count > 0 &&
-        tide__partition_start(head, series->open.last_ms) != tide__partition_start(head, ts_ms))
-        err = tide__histograms_seal(table, series);
+        return insert(head, ref, series, ts_ms, h, arena, outcome);
+    if (series->open.count > 0 && !has_room(head, series, series->count, ts_ms))
+        err = tide__head_seal_histograms(head, ref, series);
     if (err == TIDE_OK)
         err = tide__histograms_add(table, series, ts_ms, h);
     if (err == TIDE_OK)
@@ -344,7 +379,7 @@ static enum tide_err truncate_one(struct tide_head *head, uint32_t ref,
         struct tide__histogram_chunk *chunk = series->chunks[gone - 1 - i];
 
         tide__histograms_take(&head->histograms, series, gone - 1 - i, 1);
-        tide__head_bury(head, chunk);
+        bury(head, chunk);
     }
     if (series->count == 0 && series->open.first_ms < cut_ms) {
         struct tide__record *r = tide__record(&head->records, ref);

@@ -5,6 +5,8 @@
 #ifndef TIDE_HEAD_HISTOGRAMS_PRIVATE_H
 #define TIDE_HEAD_HISTOGRAMS_PRIVATE_H
 
+#include "mapping_private.h"
+
 #include "tide/chunk/histogram_chunk.h"
 
 /* A chunk is sealed when it has this many samples or this many bytes. */
@@ -43,6 +45,7 @@ struct tide__histogram_table {
     uint64_t samples;
     uint64_t chunks; /* Sealed chunks. */
     uint64_t bytes;
+    uint64_t mapped; /* The part of bytes that is in the chunk file. */
     /* Scratch memory of the writer, for one histogram or chunk at a time. */
     struct tide_arena *arena;
 };
@@ -60,6 +63,11 @@ tide__histograms_find(const struct tide__histogram_table *table, uint32_t ref)
 static inline struct tide_slice tide__histogram_stream(const struct tide__histogram_chunk *chunk)
 {
     return (struct tide_slice){chunk->data, chunk->bytes};
+}
+
+static inline size_t tide__histogram_chunk_bytes(const struct tide__histogram_chunk *chunk)
+{
+    return sizeof(*chunk) + chunk->bytes;
 }
 
 /* Returns the writer's arena, emptied, or NULL if there is no memory. */
@@ -86,11 +94,13 @@ void tide__histograms_set_open(struct tide__histogram_table *table, struct tide_
 /* Seals the open chunk. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__histograms_seal(struct tide__histogram_table *table,
                                                       struct tide__histograms *series);
-/* Appends a histogram that is newer than all others. Seals the open chunk first if it is full.
- * Errors: TIDE_ERR_NO_MEMORY. */
+/* Appends a histogram that is newer than all others to the open chunk. Errors: TIDE_ERR_NO_MEMORY.
+ */
 TIDE_CHECK_RESULT enum tide_err tide__histograms_add(struct tide__histogram_table *table,
                                                      struct tide__histograms *series, int64_t ts_ms,
                                                      const struct tide_histogram *h);
-void tide__histograms_deinit(struct tide__histogram_table *table);
+/* Frees everything but the mapped chunks. */
+void tide__histograms_deinit(struct tide__histogram_table *table,
+                             const struct tide__mapping *mapping);
 
 #endif

@@ -167,7 +167,7 @@ static enum tide_err remove_chunks(struct tide_head *head, struct tide__late *la
         head->late.chunks--;
         head->late.samples -= chunk->count;
         head->late.bytes -= tide__late_chunk_bytes(chunk);
-        tide__head_bury(head, chunk);
+        tide__head_bury_chunk(head, chunk, tide__late_chunk_bytes(chunk), &head->late.mapped);
     }
     memmove(&late->chunks[low], &late->chunks[high],
             (late->chunk_count - high) * sizeof(struct tide__late_chunk *));
@@ -241,6 +241,8 @@ static enum tide_err rewrite(struct tide_head *head, struct tide__late *late, si
         err = tide__late_add_chunk(&head->late, late, chunk);
         if (err != TIDE_OK)
             tide_mem_free(chunk);
+        else if (run_count > 0) /* Chunks that overlapped will probably be merged again soon. */
+            tide__map_later(head, TIDE__KIND_LATE, late->ref, chunk, tide__late_chunk_bytes(chunk));
     }
     sort_in(late, added);
     tide_mem_free(all);

@@ -6,6 +6,8 @@
 #ifndef TIDE_HEAD_LATE_PRIVATE_H
 #define TIDE_HEAD_LATE_PRIVATE_H
 
+#include "mapping_private.h"
+
 #include "tide/chunk/chunk.h"
 #include "tide/model/sample.h"
 
@@ -63,6 +65,7 @@ struct tide__late_table {
     size_t page_count;
     size_t count; /* Number of entries in use. */
     uint64_t bytes;
+    uint64_t mapped; /* The part of bytes that is in the chunk file. */
     uint64_t samples;
     uint64_t chunks;
     int64_t last_ms; /* No sample is later than this, or than 1970. */
@@ -106,7 +109,8 @@ void tide__late_reach(struct tide__late_table *table, int64_t ts_ms);
 size_t tide__late_chunk_bytes(const struct tide__late_chunk *chunk);
 /* Sorts samples by time. */
 void tide__late_sort(struct tide_sample *samples, size_t count);
-void tide__late_deinit(struct tide__late_table *table);
+/* Frees everything but the mapped chunks. mapping may be NULL if there are no chunks. */
+void tide__late_deinit(struct tide__late_table *table, const struct tide__mapping *mapping);
 
 /* ---- late_samples.c: uncompressed samples ---- */
 

@@ -94,8 +94,6 @@ enum tide_err tide__late_get(struct tide__late_table *table, uint32_t ref, struc
 /* Frees what an entry points to, which leaves it unused. */
 static void entry_deinit(struct tide__late *late)
 {
-    for (size_t k = 0; k < late->chunk_count; k++)
-        tide_mem_free(late->chunks[k]);
     for (size_t k = 0; k < late->leaf_count; k++)
         tide_mem_free(late->leaves[k]);
     if (late->leaves != &late->only_leaf)
@@ -124,7 +122,7 @@ void tide__late_remove(struct tide__late_table *table, struct tide__late *late)
         *page = NULL;
     }
     if (table->count == 0)
-        tide__late_deinit(table);
+        tide__late_deinit(table, NULL);
 }
 
 size_t tide__late_chunk_at(const struct tide__late *late, int64_t start_ms)
@@ -216,8 +214,13 @@ void tide__late_sort(struct tide_sample *samples, size_t count)
         }
 }
 
-void tide__late_deinit(struct tide__late_table *table)
+void tide__late_deinit(struct tide__late_table *table, const struct tide__mapping *mapping)
 {
+    for (const struct tide__late *late = tide__late_from(table, 0); late != NULL;
+         late = tide__late_from(table, late->ref + 1))
+        for (size_t k = 0; k < late->chunk_count; k++)
+            if (!tide__is_mapped(mapping, late->chunks[k]))
+                tide_mem_free(late->chunks[k]);
     for (size_t number = 0; number < table->page_count; number++) {
         struct tide__late_page *page = table->pages[number];
 

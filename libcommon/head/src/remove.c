@@ -198,18 +198,20 @@ struct moved {
 
 struct packing {
     struct tide__store store;
-    struct tide_buf moved; /* Array of struct moved. */
-    struct tide_buf chain; /* Array of uint32_t: chunks of one series, newest first. */
+    struct tide__map_queue queue; /* Its full slabs. */
+    struct tide_buf moved;        /* Array of struct moved. */
+    struct tide_buf chain;        /* Array of uint32_t: chunks of one series, newest first. */
 };
 
-static enum tide_err pack_series(const struct tide_head *head, struct packing *packing,
-                                 uint32_t ref, uint32_t sealed)
+static enum tide_err pack_series(struct tide_head *head, struct packing *packing, uint32_t ref,
+                                 uint32_t sealed)
 {
     struct moved moved = {.ref = ref};
     struct tide__sealed *chunk;
     enum tide_err err;
 
     packing->chain.len = 0;
+    tide__head_lock_read(head); /* Keeps the slabs from being mapped meanwhile. */
     for (uint32_t id = sealed; (chunk = tide__store_at(&head->store, id)); id = chunk->older)
         tide_buf_add(&packing->chain, &id, sizeof(id));
     err = tide_buf_ok(&packing->chain);
@@ -217,7 +219,11 @@ static enum tide_err pack_series(const struct tide_head *head, struct packing *p
         const uint32_t id = ((const uint32_t *)(const void *)packing->chain.ptr)[left - 1];
 
         err = tide__store_copy(&packing->store, &head->store, id, moved.sealed, &moved.sealed);
+        if (err == TIDE_OK)
+            tide__map_slab_later(head, &packing->store, &packing->queue);
     }
+    tide__head_unlock(head);
+    tide__map_ahead(head, &packing->store, &packing->queue);
     tide_buf_add(&packing->moved, &moved, sizeof(moved));
     return err == TIDE_OK ? tide_buf_ok(&packing->moved) : err;
 }
@@ -237,6 +243,7 @@ static enum tide_err pack_end(struct tide_head *head, struct packing *packing)
         old = head->store;
         head->store = packing->store;
         packing->store = old;
+        tide__map_queue_adopt(head, &packing->queue);
         head->epoch++; /* Makes readers forget the chunk ids they remember. */
         for (size_t i = 0; head->frozen != NULL && i < old.slab_count; i++) {
             tide__head_bury(head, old.slabs[i].memory);
@@ -260,9 +267,12 @@ static enum tide_err repack_chunks(struct tide_head *head)
         if (r != NULL && r->sealed != 0)
             err = pack_series(head, &packing, ref, r->sealed);
     }
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        tide_head_verify(head); /* The copies get new checksums. */
         err = pack_end(head, &packing);
-    tide__store_deinit(&packing.store);
+    }
+    tide__head_free_store(head, &packing.store);
+    tide_mem_free(packing.queue.items);
     tide_buf_deinit(&packing.moved);
     tide_buf_deinit(&packing.chain);
     return err;

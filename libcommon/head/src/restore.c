@@ -184,6 +184,7 @@ static enum tide_err read_sealed(struct input *in, struct tide_reader *r,
     if (stream.len > 0)
         memcpy(tide__sealed_data(chunk) + (c.timed ? sizeof(uint32_t) : 0), stream.ptr, stream.len);
     record->sealed = id;
+    tide__map_slab_later(in->head, &in->head->store, &in->head->mapping.queue);
     *last_ms = c.last_ms;
     return TIDE_OK;
 }
@@ -324,7 +325,9 @@ static enum tide_err read_late_chunk(struct input *in, struct tide_reader *r,
     if (stream.len > 0)
         memcpy(chunk->data, stream.ptr, stream.len);
     err = tide__late_add_chunk(&in->head->late, late, chunk);
-    if (err != TIDE_OK)
+    if (err == TIDE_OK)
+        tide__map_later(in->head, TIDE__KIND_LATE, late->ref, chunk, tide__late_chunk_bytes(chunk));
+    else
         tide_mem_free(chunk);
     return err;
 }
@@ -368,7 +371,7 @@ static enum tide_err read_late(struct input *in, struct tide_reader *r)
 
 /* Decodes a chunk and encodes it again as the open chunk. That way no field that reads and appends
  * rely on comes from the file. */
-static enum tide_err read_histogram_chunk(struct input *in, struct tide_reader *r,
+static enum tide_err read_histogram_chunk(struct input *in, struct tide_reader *r, uint32_t ref,
                                           struct tide__histograms *series)
 {
     struct tide_head *head = in->head;
@@ -394,7 +397,7 @@ static enum tide_err read_histogram_chunk(struct input *in, struct tide_reader *
         (series->open.count > 0 && times[0] <= series->open.last_ms))
         return TIDE_ERR_CORRUPT;
     if (series->open.count > 0)
-        err = tide__histograms_seal(&head->histograms, series);
+        err = tide__head_seal_histograms(head, ref, series);
     for (uint32_t i = 0; i < count && err == TIDE_OK; i++)
         err = tide_histogram_chunk_append(&open, times[i], &histograms[i]);
     if (err == TIDE_OK)
@@ -427,7 +430,7 @@ static enum tide_err read_histograms(struct input *in, struct tide_reader *r)
         return TIDE_ERR_NO_MEMORY;
     err = tide__histograms_get(&head->histograms, ref, &series);
     for (size_t i = 0; i < chunks && err == TIDE_OK; i++)
-        err = read_histogram_chunk(in, r, series);
+        err = read_histogram_chunk(in, r, ref, series);
     if (err == TIDE_OK)
         record->open.owner |= TIDE__HISTOGRAMS;
     return err;
@@ -548,6 +551,8 @@ static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_rea
         /* No reader is needed for the last section, which is empty. */
         TIDE_ASSERT(readers[kind].read != NULL);
         err = readers[kind].read(in, payload);
+        if (err == TIDE_OK)
+            tide__map_ahead(in->head, &in->head->store, &in->head->mapping.queue);
     }
     return err == TIDE_ERR_CORRUPT ? corrupt(in, readers[kind].fault) : err;
 }
@@ -600,7 +605,7 @@ enum tide_err tide_head_restore(const struct tide_head_options *options, struct 
 {
     struct input in = {.diag = diag};
     struct tide_reader r = *reader;
-    enum tide_err err = tide_head_new(options, &in.head);
+    enum tide_err err = tide__head_new(options, &in.head);
 
     if (err != TIDE_OK)
         return err;
@@ -614,6 +619,7 @@ enum tide_err tide_head_restore(const struct tide_head_options *options, struct 
         return err;
     }
     in.head->has_empty = has_empty(in.head);
+    tide__mapping_start(in.head);
     *reader = r;
     *out = in.head;
     return TIDE_OK;

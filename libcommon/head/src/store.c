@@ -4,6 +4,11 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
+/* The newest slab of a partition stays on the heap. So from this size on, it is at most one part in
+ * SLAB_PARTS of the partition. */
+#define SLAB_BYTES_SMALL 4096u
+#define SLAB_PARTS 8u
+
 /* Returns the index of the first partition that starts at or after start_ms. */
 static size_t lower_bound(const struct tide__store *store, int64_t start_ms)
 {
@@ -42,20 +47,30 @@ static enum tide_err find_partition(struct tide__store *store, int64_t start_ms,
     return TIDE_OK;
 }
 
-/* Adds a slab. Slabs grow with the partition, so that a partition with a single old sample takes
- * little memory. */
+/* Returns the size of the next slab. Slabs grow with the partition, so that a partition with a
+ * single old sample takes little memory. */
+static size_t slab_bytes(const struct tide__partition *partition, size_t bytes_min)
+{
+    size_t bytes = TIDE__SLAB_BYTES_MIN;
+
+    while (bytes < SLAB_BYTES_SMALL && bytes < partition->bytes)
+        bytes *= 2;
+    while (bytes < TIDE__SLAB_BYTES_MAX &&
+           (bytes < bytes_min || 2 * bytes <= partition->bytes / SLAB_PARTS))
+        bytes *= 2;
+    TIDE_ASSERT(bytes >= bytes_min);
+    return bytes;
+}
+
 static enum tide_err add_slab(struct tide__store *store, struct tide__partition *partition,
                               size_t bytes_min)
 {
-    size_t bytes = TIDE__SLAB_BYTES_MIN;
+    const size_t bytes = slab_bytes(partition, bytes_min);
     uint32_t number = store->free;
     struct tide__slab *slab;
     uint8_t *memory;
     enum tide_err err;
 
-    while (bytes < TIDE__SLAB_BYTES_MAX && (bytes < partition->bytes || bytes < bytes_min))
-        bytes *= 2;
-    TIDE_ASSERT(bytes >= bytes_min);
     if (number == 0) {
         if (store->slab_count >= TIDE__SLABS_MAX)
             return TIDE_ERR_NO_MEMORY;
@@ -73,6 +88,7 @@ static enum tide_err add_slab(struct tide__store *store, struct tide__partition 
         number = (uint32_t)store->slab_count++;
     else
         store->free = store->slabs[number].next;
+    store->filled = partition->slab;
     slab = &store->slabs[number];
     *slab = (struct tide__slab){.memory = memory,
                                 .partition = partition,
@@ -118,6 +134,7 @@ enum tide_err tide__store_add(struct tide__store *store, int64_t start_ms, size_
 
     if (err != TIDE_OK)
         return err;
+    store->filled = 0;
     if (partition->slab == 0 ||
         need + TIDE_CHUNK_PAD > store->slabs[partition->slab].bytes - partition->used) {
         err = add_slab(store, partition, need + TIDE_CHUNK_PAD);
@@ -166,17 +183,17 @@ enum tide_err tide__store_copy(struct tide__store *store, const struct tide__sto
     return TIDE_OK;
 }
 
-enum tide_err tide__store_drop(struct tide__store *store, int64_t cut_ms, void ***slabs,
+enum tide_err tide__store_drop(struct tide__store *store, int64_t cut_ms, struct tide__slab **slabs,
                                size_t *count)
 {
     size_t partitions = lower_bound(store, cut_ms), capacity = 0, n = 0;
-    void **memory = NULL;
+    struct tide__slab *dropped = NULL;
     enum tide_err err;
 
     for (size_t i = 0; i < partitions; i++)
         for (uint32_t s = store->partitions[i]->slab; s != 0; s = store->slabs[s].next)
             n++;
-    err = tide_mem_grow((void **)&memory, &capacity, n + 1, sizeof(*memory));
+    err = tide_mem_grow((void **)&dropped, &capacity, n + 1, sizeof(*dropped));
     if (err != TIDE_OK)
         return err;
     n = 0;
@@ -186,7 +203,7 @@ enum tide_err tide__store_drop(struct tide__store *store, int64_t cut_ms, void *
 
         for (uint32_t s = partition->slab; s != 0; s = next) {
             next = store->slabs[s].next;
-            memory[n++] = store->slabs[s].memory;
+            dropped[n++] = store->slabs[s];
             store->slabs[s] = (struct tide__slab){.next = store->dead};
             store->dead = s;
             store->dead_count++;
@@ -202,7 +219,7 @@ enum tide_err tide__store_drop(struct tide__store *store, int64_t cut_ms, void *
         memmove(store->partitions, &store->partitions[partitions],
                 store->partition_count * sizeof(struct tide__partition *));
     store->recent = NULL;
-    *slabs = memory;
+    *slabs = dropped;
     *count = n;
     return TIDE_OK;
 }

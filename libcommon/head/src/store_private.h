@@ -52,7 +52,9 @@ struct tide__partition {
 };
 
 struct tide__slab {
-    uint8_t *memory; /* NULL if the number is not in use, or if the partition was dropped. */
+    /* NULL if the number is not in use, or if the partition was dropped. All slabs of a partition
+     * but the newest may be mapped read-only (mapping_private.h). */
+    uint8_t *memory;
     struct tide__partition *partition;
     uint32_t next; /* Previous slab of the partition, or next free number; 0 if there is none. */
     uint32_t bytes;
@@ -67,12 +69,14 @@ struct tide__store {
     /* List of slab numbers whose memory is freed, but to which chains may still refer. */
     uint32_t dead;
     uint32_t dead_count;
+    uint32_t filled; /* The slab that the last tide__store_add() found full, or 0. */
     struct tide__partition **partitions; /* Sorted by start. */
     size_t partition_count;
     size_t partition_capacity;
     struct tide__partition *recent; /* The partition that was used last, or NULL. */
     uint64_t bytes;
     uint64_t removed; /* The part of bytes that removed chunks take. */
+    uint64_t mapped;  /* The part of bytes that is in the chunk file. */
     uint64_t samples;
     uint64_t chunks;
 };
@@ -133,13 +137,15 @@ TIDE_CHECK_RESULT enum tide_err tide__store_copy(struct tide__store *store,
                                                  const struct tide__store *from, uint32_t from_id,
                                                  uint32_t older, uint32_t *id);
 
-/* Drops the partitions that start before cut_ms. The caller frees the memory of their slabs: *slabs
- * is an array of *count blocks. Errors: TIDE_ERR_NO_MEMORY, and nothing is dropped. */
+/* Drops the partitions that start before cut_ms. The caller frees the memory of their slabs, and
+ * *slabs, which is an array of *count of them. Errors: TIDE_ERR_NO_MEMORY, and nothing is dropped.
+ */
 TIDE_CHECK_RESULT enum tide_err tide__store_drop(struct tide__store *store, int64_t cut_ms,
-                                                 void ***slabs, size_t *count);
+                                                 struct tide__slab **slabs, size_t *count);
 /* Makes all dead slab numbers available again. The caller has removed all references to them from
  * the chains. */
 void tide__store_revive(struct tide__store *store);
+/* Frees a store that has no mapped slabs. */
 void tide__store_deinit(struct tide__store *store);
 
 #endif

@@ -22,11 +22,11 @@ static bool is_kept(const struct keeping *keeping, uint32_t ref)
     return keeping->keeps != NULL && keeping->keeps(keeping->context, ref);
 }
 
-/* Drops the sealed chunks of partitions before cut_ms. Nothing refers to their memory any more, so
- * it is freed without the lock. */
+/* Drops the sealed chunks of partitions before cut_ms. Heap memory to which nothing refers any more
+ * is freed without the lock. */
 static enum tide_err drop_sealed(struct tide_head *head, int64_t cut_ms)
 {
-    void **slabs = NULL;
+    struct tide__slab *slabs = NULL;
     size_t count = 0;
     enum tide_err err;
 
@@ -34,14 +34,16 @@ static enum tide_err drop_sealed(struct tide_head *head, int64_t cut_ms)
     err = tide__head_dig(head, head->store.slab_count);
     if (err == TIDE_OK)
         err = tide__store_drop(&head->store, cut_ms, &slabs, &count);
-    if (head->frozen != NULL) {
-        for (size_t i = 0; i < count; i++)
-            tide__head_bury(head, slabs[i]);
-        count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (head->frozen != NULL || tide__is_mapped(&head->mapping, slabs[i].memory)) {
+            tide__head_bury_chunk(head, slabs[i].memory, slabs[i].bytes, &head->store.mapped);
+            slabs[i].memory = NULL;
+        }
     }
+    tide__map_queue_prune(head);
     tide__head_unlock(head);
     for (size_t i = 0; i < count; i++)
-        tide_mem_free(slabs[i]);
+        tide_mem_free(slabs[i].memory);
     tide_mem_free(slabs);
     return err;
 }
@@ -129,21 +131,46 @@ static enum tide_err drop_columns(struct tide_head *head, int64_t cut_ms)
     return TIDE_OK;
 }
 
-/* Cuts the chains of sealed chunks where they refer to dropped slabs. */
-static void cut_chains(struct tide_head *head, uint32_t first, uint32_t end)
+/* Cuts the chain of a series where it refers to a dropped slab. */
+static enum tide_err cut_chain(struct tide_head *head, struct tide__record *r)
 {
-    for (uint32_t ref = first; ref < end; ref++) {
-        struct tide__record *r = tide__record(&head->records, ref);
-        struct tide__sealed *chunk;
-        uint32_t *link;
+    const struct tide__sealed *chunk;
+    uint32_t id = r->sealed, oldest = 0;
+    enum tide_err err;
 
-        if (r == NULL)
-            continue;
-        for (link = &r->sealed; (chunk = tide__store_at(&head->store, *link)) != NULL;
-             link = &chunk->older)
-            ;
-        *link = 0;
+    for (; (chunk = tide__store_at(&head->store, id)) != NULL; id = chunk->older)
+        oldest = id;
+    if (oldest == 0)
+        r->sealed = 0;
+    if (oldest == 0 || id == 0)
+        return TIDE_OK;
+    err = tide__unmap_slab(head, oldest >> TIDE__SLAB_OFFSET_BITS);
+    if (err == TIDE_OK)
+        tide__store_at(&head->store, oldest)->older = 0;
+    return err;
+}
+
+/* Makes the numbers of dropped slabs available again. There must be no frozen view. */
+static enum tide_err revive_slabs(struct tide_head *head)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t ref = 0; ref < head->records.count && err == TIDE_OK;) {
+        const uint32_t end =
+            head->records.count - ref < SLICE_SERIES ? head->records.count : ref + SLICE_SERIES;
+
+        tide__head_lock_write(head);
+        for (; ref < end && err == TIDE_OK; ref++) {
+            struct tide__record *r = tide__record(&head->records, ref);
+
+            if (r != NULL)
+                err = cut_chain(head, r);
+        }
+        if (err == TIDE_OK && end == head->records.count)
+            tide__store_revive(&head->store);
+        tide__head_unlock(head);
     }
+    return err;
 }
 
 static void cut_starts(struct tide_head *head, int64_t cut_ms)
@@ -237,16 +264,5 @@ enum tide_err tide_head_truncate_keeping(struct tide_head *head, int64_t before_
     tide__head_unlock(head);
     if (err != TIDE_OK || head->store.dead_count < DEAD_SLABS_MAX || head->frozen != NULL)
         return err;
-    for (uint32_t ref = 0; ref < head->records.count;) {
-        uint32_t end =
-            head->records.count - ref < SLICE_SERIES ? head->records.count : ref + SLICE_SERIES;
-
-        tide__head_lock_write(head);
-        cut_chains(head, ref, end);
-        if (end == head->records.count)
-            tide__store_revive(&head->store);
-        tide__head_unlock(head);
-        ref = end;
-    }
-    return TIDE_OK;
+    return revive_slabs(head);
 }

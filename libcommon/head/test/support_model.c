@@ -51,8 +51,14 @@ struct tide_labels model_labels(size_t i, const struct model_series *s)
 
 void model_init(struct model *m, uint64_t seed)
 {
+    model_init_with(m, seed, NULL);
+}
+
+void model_init_with(struct model *m, uint64_t seed, struct tide_chunk_file *file)
+{
     *m = (struct model){.random = seed};
     m->options = tide_head_options_default;
+    m->options.chunk_file = file;
     m->options.partition_ms = (int64_t)(60000 * (1 + below(m, 20)));
     m->options.chunk_samples = (uint32_t)(2 + below(m, 40));
     m->count = 8 + (size_t)below(m, MODEL_SERIES_MAX - 8);
@@ -712,17 +718,42 @@ void model_compare(struct model *m)
     tide_arena_free(arena);
 }
 
-/* ---- Checkpoints ---- */
+/* ---- Files ---- */
+
+const char *model_folder(void)
+{
+    const char *folder = getenv("TMPDIR");
+
+    return folder != NULL ? folder : "/tmp";
+}
+
+struct tide_chunk_file *model_chunk_file(uint64_t free_bytes_min)
+{
+    struct tide_chunk_file *file;
+
+    assert_int_equal(tide_chunk_file_open(model_folder(), free_bytes_min, &file), TIDE_OK);
+    return file;
+}
+
+void model_map(struct tide_head *head)
+{
+    size_t count;
+
+    do {
+        assert_int_equal(tide__map_batch(head, &head->store, &head->mapping.queue, false), TIDE_OK);
+        tide__head_lock_read(head);
+        count = head->mapping.queue.count;
+        tide__head_unlock(head);
+    } while (count > 0);
+}
 
 struct tide_buf model_write(struct tide_head_frozen *frozen)
 {
-    const char *folder = getenv("TMPDIR");
     char path[512];
     struct tide_file_writer *writer;
     struct tide_buf bytes = {0};
 
-    (void)snprintf(path, sizeof(path), "%s/tide-head-test-%ld", folder != NULL ? folder : "/tmp",
-                   (long)getpid());
+    (void)snprintf(path, sizeof(path), "%s/tide-head-test-%ld", model_folder(), (long)getpid());
     assert_int_equal(tide_file_writer_begin(path, &writer, NULL), TIDE_OK);
     assert_int_equal(tide_head_frozen_write(frozen, writer, NULL), TIDE_OK);
     assert_int_equal(tide_file_writer_commit(writer, NULL), TIDE_OK);

@@ -3,6 +3,7 @@
 #ifndef TIDE_HEAD_TEST_SUPPORT_MODEL_H
 #define TIDE_HEAD_TEST_SUPPORT_MODEL_H
 
+#include "tide/head/chunk_file.h"
 #include "tide/head/head.h"
 
 #define MODEL_SERIES_MAX 64u
@@ -57,6 +58,8 @@ struct model {
 };
 
 void model_init(struct model *m, uint64_t seed);
+/* The same with a chunk file, which may be NULL. */
+void model_init_with(struct model *m, uint64_t seed, struct tide_chunk_file *file);
 void model_deinit(struct model *m);
 /* Labels of series i; storage is static, until the next call. */
 struct tide_labels model_labels(size_t i, const struct model_series *s);
@@ -67,6 +70,12 @@ void model_backfill(struct model *m);
 void model_truncate(struct model *m, int64_t before_ms);
 /* Makes the index hibernate, if it is awake and packed. */
 void model_hibernate(struct tide_head *head);
+/* Returns the folder for temporary files. */
+const char *model_folder(void);
+/* Opens a chunk file in that folder. */
+struct tide_chunk_file *model_chunk_file(uint64_t free_bytes_min);
+/* Maps all queued chunks, however few. */
+void model_map(struct tide_head *head);
 /* Reads all series in a random time range, all at once and some in part. */
 void model_compare(struct model *m);
 /* The bytes of a checkpoint. The caller frees the buffer. */

@@ -27,6 +27,8 @@ static void work(struct model *m, int steps, bool restarts)
             model_compare(m);
         else if (choice < 16)
             model_hibernate(m->head);
+        else if (choice < 20 && m->options.chunk_file != NULL)
+            model_map(m->head);
         else
             model_scrape(m);
     }
@@ -35,17 +37,22 @@ static void work(struct model *m, int steps, bool restarts)
 
 static void test_head__equals_arrays_of_samples(void **state)
 {
+    struct tide_chunk_file *file = model_chunk_file(0);
+
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct model m;
 
         print_message("seed %d\n", (int)seed);
-        model_init(&m, seed);
+        model_init_with(&m, seed, seed % 2 == 0 ? file : NULL);
         work(&m, 400, true);
+        assert_int_equal(tide_chunk_file_stats(file).write_failures, 0);
         model_truncate(&m, INT64_MAX);
+        assert_int_equal(tide_head_mapped_bytes(m.head), 0);
         model_compare(&m);
         model_deinit(&m);
     }
+    tide_chunk_file_close(file);
 }
 
 int main(void)

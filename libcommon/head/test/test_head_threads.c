@@ -1,5 +1,5 @@
-/* One writer, several readers, and a thread that writes frozen views: what readers see is a prefix
- * of what was written. Run under the thread sanitizer by the tsan preset. */
+/* One writer, several readers, and threads that write frozen views and map chunks: what readers see
+ * is a prefix of what was written. Run under the thread sanitizer by the tsan preset. */
 #include "support_model.h"
 
 #include "tide/base/mem.h"
@@ -172,6 +172,7 @@ static void test_head__lets_readers_in_while_it_is_written(void **state)
     (void)state;
     options.partition_ms = INT64_C(100) * STEP_MS;
     options.chunk_samples = 20;
+    options.chunk_file = model_chunk_file(0);
     assert_int_equal(tide_head_new(&options, &shared.head), TIDE_OK);
     for (uint32_t i = 0; i < SERIES; i++) {
         struct model_series s = {.kind = i % 5 == 0 ? MODEL_LONE : MODEL_STEADY, .target = i % 3};
@@ -224,6 +225,7 @@ static void test_head__lets_readers_in_while_it_is_written(void **state)
     if (freezing)
         assert_int_equal(pthread_join(freezer, NULL), 0);
     tide_head_free(shared.head);
+    tide_chunk_file_close(options.chunk_file);
 }
 
 int main(void)

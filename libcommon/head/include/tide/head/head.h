@@ -11,6 +11,7 @@
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 
+struct tide_chunk_file;
 struct tide_head;
 
 struct tide_head_options {
@@ -19,6 +20,9 @@ struct tide_head_options {
     uint32_t chunk_samples; /* Approximate length of a chunk; it varies by series. 2 to 1,024;
                                default 60. */
     uint32_t series_max;    /* Further series are refused with TIDE_ERR_LIMIT. */
+    /* Sealed chunks move from the heap into this file (chunk_file.h), which must outlive the head.
+     * That changes no answer and no checkpoint. Default: NULL, they stay. */
+    struct tide_chunk_file *chunk_file;
 };
 extern const struct tide_head_options tide_head_options_default;
 
@@ -72,8 +76,8 @@ static inline enum tide_err tide_head_span_check(const struct tide_head_span *sp
 /* Appends count samples, given as columns, in any order of time. Repeating a stored sample has no
  * effect. Samples are added to *rejects with one of these reasons: DUPLICATE_TIMESTAMP, the series
  * has another value at that time; TOO_OLD or TOO_NEW, the timestamp is outside span (NULL: no
- * limits); NOT_FOUND, the reference is unknown; LIMIT, the head has no room for more chunks (28
- * GiB).
+ * limits); NOT_FOUND, the reference is unknown; LIMIT, the head has no room for more chunks (up to
+ * 28 GiB).
  * starts_ms  Start timestamps, 0 for none; NULL if no sample has one. A repeated sample keeps the
  *            start timestamp it has.
  * Readers may see the first part of a call before it returns, because the lock is released between
@@ -243,14 +247,17 @@ struct tide_head_stats {
     uint64_t chunks;        /* Sealed. */
     int64_t min_ms, max_ms; /* INT64_MAX and INT64_MIN if empty. After tide_head_truncate(), min_ms
                                may be as early as the start of the oldest partition left. */
-    /* Memory in bytes, by purpose. */
+    /* Heap memory in bytes, by purpose. */
     uint64_t bytes_records, bytes_open, bytes_sealed, bytes_columns, bytes_late, bytes_histograms,
         bytes_labels, bytes_postings, bytes_starts;
+    uint64_t bytes_mapped; /* Chunks in the chunk file. */
 };
 void tide_head_stats(struct tide_head *head, struct tide_head_stats *out);
-/* Returns approximately how much memory the head uses. Fast, unlike tide_head_stats(), which walks
- * through all postings. */
+/* Returns approximately how much heap memory the head uses. Fast, unlike tide_head_stats(), which
+ * walks through all postings. */
 uint64_t tide_head_bytes(struct tide_head *head);
+/* Returns the size of its chunks in the chunk file. Fast. */
+uint64_t tide_head_mapped_bytes(struct tide_head *head);
 /* Returns one number of tide_head_stats(). Fast. */
 uint32_t tide_head_series_count(struct tide_head *head);
 uint64_t
@@ -264,6 +271,11 @@ TIDE_CHECK_RESULT enum tide_err
 tide_head_count_pairs(struct tide_head *head, struct tide_slice name, struct tide_answer_sink sink);
 
 /* ---- Checkpoints ---- */
+
+/* Checks the checksums of all mapped chunks, and ends the process if one has changed on the disk
+ * (chunk_file.h). Call it after samples were read for a copy that replaces the Raft log, such as a
+ * block. tide_head_frozen_write() does so itself. Threads: any. */
+void tide_head_verify(struct tide_head *head);
 
 /* A frozen view of the head, from which a checkpoint is written while the writer continues. It
  * copies what can change (open chunks, records, late samples), and reads the rest in place (sealed
