@@ -127,6 +127,13 @@ class S3(Contract, unittest.TestCase):
         self.ok(self.store.remove("a"))
         self.assertEqual(self.store.read(0, 3, folder + "/got").status, "NOT_FOUND")
 
+    def test_an_object_of_known_size_is_checked_by_its_first_read(self):
+        self.ok(self.store.put("a", file_of(b"0123456789")))
+        for name, size, status in (("a", 10, "ok"), ("a", 9, "CORRUPT"), ("a", 11, "CORRUPT"), ("a", 100, "CORRUPT"), ("b", 10, "NOT_FOUND")):
+            with self.subTest(name=name, size=size):
+                self.ok(self.store.open(name, size))
+                self.assertEqual(self.store.read(size - 3, 3, folder + "/got").status, status)
+
 
 class Access(unittest.TestCase):
     """Access to a bucket, and the messages if it fails."""

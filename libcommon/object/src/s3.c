@@ -34,6 +34,7 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
         .if_match = object->etag[0] != '\0' ? object->etag : NULL,
         .offset = offset,
         .range_bytes = len,
+        .object_bytes = object->etag[0] == '\0' ? object->size : 0,
         .into = out,
         .into_bytes_max = len,
     };

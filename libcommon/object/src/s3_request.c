@@ -59,6 +59,7 @@ struct transfer {
     bool too_long;
     char range[64]; /* Expected beginning of the Content-Range header, such as "bytes 0-9/". */
     bool range_seen;
+    bool other_size; /* That header contradicts object_bytes of the request. */
 };
 
 /* ---- Connections ---- */
@@ -192,7 +193,12 @@ static size_t on_header(char *bytes, size_t one, size_t count, void *context)
     } else if (is_header(line, "x-amz-server-side-encryption", &value)) {
         answer->etag_is_digest = tide_slice_eq(value, TIDE_SLICE("AES256"));
     } else if (is_header(line, "Content-Range", &value)) {
+        char size[32];
+
+        snprintf(size, sizeof(size), "/%llu", (unsigned long long)transfer->request->object_bytes);
         transfer->range_seen = tide_slice_starts(value, tide_slice_str(transfer->range));
+        transfer->other_size = !tide_slice_ends(value, tide_slice_str(size)) &&
+                               !tide_slice_ends(value, TIDE_SLICE("/*"));
     }
     return line.len;
 }
@@ -429,6 +435,12 @@ static enum tide_err judge_answer(const struct transfer *transfer, bool *again,
     long status = status_of(transfer->handle);
     char code[64];
 
+    if (request->object_bytes > 0 && (status == 416 || (status == 206 && transfer->other_size))) {
+        *again = false;
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "the object does not have the expected %llu bytes",
+                             (unsigned long long)request->object_bytes);
+    }
     if (status / 100 != 2)
         return judge_error(status, tide_buf_view(&transfer->error), again, diag);
     if (request->range_bytes > 0) {

@@ -3,7 +3,7 @@
  *
  *   object_tool URL [deadline_ms=N] [stall_ms=N] [part_bytes=N] [connections_max=N] [path_style=1]
  *
- *   put NAME PATH          open NAME: the object that is read from then on; tells its size
+ *   put NAME PATH          open NAME [SIZE]: the object to read from then on; tells its size
  *   remove NAME            read OFFSET LEN PATH: into a file
  *   list [PREFIX]          readers THREADS TIMES: ranges of it by many, compared with one read
  *   metrics */
@@ -162,11 +162,13 @@ static enum tide_err obey(struct session *session, char *line, struct tide_diag 
     if (strcmp(words[0], "list") == 0 && count <= 2)
         return tide_objects_list(session->store, count == 2 ? words[1] : "", add_object,
                                  &session->answer, diag);
-    if (strcmp(words[0], "open") == 0 && count == 2) {
+    if (strcmp(words[0], "open") == 0 && (count == 2 || count == 3)) {
         enum tide_err err;
 
         tide_blob_close(&session->blob);
-        err = tide_objects_get(session->store, words[1], &session->blob, diag);
+        err = tide_objects_get_sized(session->store, words[1],
+                                     count == 3 ? strtoull(words[2], NULL, 10) : 0, &session->blob,
+                                     diag);
         if (err == TIDE_OK)
             tide_buf_printf(&session->answer, " %llu", (unsigned long long)session->blob.size);
         return err;

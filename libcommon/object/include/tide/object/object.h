@@ -107,7 +107,8 @@ TIDE_CHECK_RESULT enum tide_err tide_objects_put(struct tide_objects *objects, c
 TIDE_CHECK_RESULT enum tide_err tide_objects_get(struct tide_objects *objects, const char *name,
                                                  struct tide_blob *out, struct tide_diag *diag);
 /* Does the same for an object that is never replaced, and whose size is known (0: it is not). This
- * saves a request to S3, but only the first read may then notice that the object is missing. */
+ * saves a request to S3, but only the first read may then notice that the object is missing, or has
+ * another size (TIDE_ERR_CORRUPT). */
 TIDE_CHECK_RESULT enum tide_err tide_objects_get_sized(struct tide_objects *objects,
                                                        const char *name, uint64_t size,
                                                        struct tide_blob *out,
