@@ -1,4 +1,5 @@
 #include "tide/base/thread.h"
+#include "tide/base/waiter.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -55,11 +56,41 @@ static void test_thread_each__makes_each_call_once(void **state)
     }
 }
 
+/* More calls at once than there are threads. */
+#define NESTED 40u
+
+static void inner_call(void *context, size_t i)
+{
+    atomic_uint *calls = context;
+
+    atomic_fetch_add(&calls[i], tide_waiter_deadline(INT64_MAX) == 12345);
+}
+
+static void outer_call(void *context, size_t i)
+{
+    tide_thread_each_io(NESTED, inner_call, (atomic_uint *)context + i * NESTED);
+}
+
+static void test_thread_each_io__nests_and_passes_the_waiter_on(void **state)
+{
+    static atomic_uint calls[NESTED * NESTED];
+    const struct tide_waiter before =
+        tide_waiter_set((struct tide_waiter){.deadline_mono_ms = 12345});
+
+    (void)state;
+    tide_thread_each_io(0, outer_call, calls);
+    tide_thread_each_io(NESTED, outer_call, calls);
+    tide_waiter_set(before);
+    for (unsigned i = 0; i < NESTED * NESTED; i++)
+        assert_int_equal(atomic_load(&calls[i]), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_thread_gives_way__changes_only_itself),
         cmocka_unit_test(test_thread_each__makes_each_call_once),
+        cmocka_unit_test(test_thread_each_io__nests_and_passes_the_waiter_on),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,6 +15,7 @@
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/waiter.h"
 #include "tide/proto/proto.h"
 #include "tide/raft/node.h"
 
@@ -501,6 +502,26 @@ static void test_blocks__a_node_that_hangs_is_not_waited_for(void **state)
 }
 
 /* Sends a message as it is. Returns the error of the answer. */
+static void test_blocks__a_read_ends_at_the_deadline_of_its_query(void **state)
+{
+    struct tide_buf out = {0};
+    struct tide_waiter before;
+    struct tide_blob blob;
+
+    (void)state;
+    assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
+    assert_true(blob.remote);
+    hold_set(true);
+    for (uint32_t node = 1; node <= REPLICAS; node++)
+        replace(node, hold);
+    before = tide_waiter_set((struct tide_waiter){.deadline_mono_ms = tide_clock_mono_ms() + 50});
+    assert_int_equal(blob.read(blob.context, 0, 10, &out, NULL), TIDE_ERR_TIMEOUT);
+    tide_waiter_set(before);
+    tide_buf_deinit(&out);
+    tide_blob_close(&blob);
+}
+
 static enum tide_err say(const char *method, const void *message)
 {
     struct tide_buf request = {0}, response = {0};
@@ -603,6 +624,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_blocks__a_full_disk_hinders_no_other, start, stop),
         cmocka_unit_test_setup_teardown(test_blocks__a_node_that_hangs_is_not_waited_for, start,
                                         stop),
+        cmocka_unit_test_setup_teardown(test_blocks__a_read_ends_at_the_deadline_of_its_query,
+                                        start, stop),
         cmocka_unit_test_setup_teardown(test_blocks__a_node_that_lost_pieces_gets_them_again, start,
                                         stop),
         cmocka_unit_test_setup_teardown(test_blocks__no_name_leads_out_of_the_folder, start, stop),
