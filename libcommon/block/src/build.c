@@ -11,7 +11,8 @@ struct tide_block_builder {
     struct tide__writer *writer;
     struct tide__samples_writer *samples;
     struct tide__index_writer *index;
-    struct tide_buf copy; /* Holds the labels of the current series. */
+    struct tide_buf copy;   /* Holds the labels of the current series. */
+    struct tide_buf metric; /* The metric name of the last series with samples. */
     uint32_t key;
     struct tide_labels labels;
     bool begun;      /* There is a current series, */
@@ -29,6 +30,7 @@ void tide_block_builder_abort(struct tide_block_builder *b)
     tide__writer_free(b->writer);
     tide__index_writer_free(b->index);
     tide_buf_deinit(&b->copy);
+    tide_buf_deinit(&b->metric);
     tide_mem_free(b);
 }
 
@@ -113,8 +115,21 @@ enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tid
     return TIDE_OK;
 }
 
-enum tide_err tide_block_builder_add(struct tide_block_builder *b,
-                                     const struct tide_series_samples *s, struct tide_diag *diag)
+/* Tells the writer of samples if the current series begins another metric. */
+static enum tide_err metric_note(struct tide_block_builder *b, struct tide_diag *diag)
+{
+    const struct tide_slice name = tide_labels_get(b->labels, TIDE_SLICE("__name__"));
+
+    if (tide_slice_eq(name, tide_buf_view(&b->metric)))
+        return TIDE_OK;
+    b->metric.len = 0;
+    tide_buf_slice(&b->metric, name);
+    return b->metric.failed ? TIDE_ERR_NO_MEMORY : tide__samples_metric_ends(b->samples, diag);
+}
+
+enum tide_err tide__builder_add(struct tide_block_builder *b, const struct tide_series_samples *s,
+                                struct tide__source_chunks *sources, size_t source_count,
+                                struct tide_diag *diag)
 {
     enum tide_err err;
 
@@ -124,15 +139,24 @@ enum tide_err tide_block_builder_add(struct tide_block_builder *b,
         return tide_diag_err(diag, TIDE_ERR_INVALID, "block: samples before the first series");
     if (!b->is_indexed) {
         err = tide__index_writer_series(b->index, b->key, b->labels, diag);
+        if (err == TIDE_OK)
+            err = metric_note(b, diag);
         if (err != TIDE_OK)
             return err;
         b->is_indexed = true;
         b->info.series++;
     }
-    err = tide__samples_add(b->samples, (uint32_t)b->info.series - 1, s, diag);
+    err =
+        tide__samples_add(b->samples, (uint32_t)b->info.series - 1, s, sources, source_count, diag);
     if (err == TIDE_OK)
         tide__index_writer_times(b->index, s->times_ms, s->count);
     return err;
+}
+
+enum tide_err tide_block_builder_add(struct tide_block_builder *b,
+                                     const struct tide_series_samples *s, struct tide_diag *diag)
+{
+    return tide__builder_add(b, s, NULL, 0, diag);
 }
 
 /* ---- Finishing ---- */

@@ -10,5 +10,10 @@ void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_has
 
 /* Sets identity_seed of the builder's options, unless series have been added. */
 void tide__builder_seed(struct tide_block_builder *b, uint64_t identity_seed);
+/* Works like tide_block_builder_add(). For sources, see tide__samples_add(). */
+TIDE_CHECK_RESULT enum tide_err tide__builder_add(struct tide_block_builder *b,
+                                                  const struct tide_series_samples *samples,
+                                                  struct tide__source_chunks *sources,
+                                                  size_t source_count, struct tide_diag *diag);
 
 #endif

@@ -60,7 +60,8 @@ static struct tide__known_column *slot_of(const struct tide__columns_writer *w, 
 static enum tide_err known_grow(struct tide__columns_writer *w)
 {
     struct tide__known_column *old = w->known, *known;
-    const size_t old_slots = w->known_slots, slots = old == NULL ? KNOWN_SLOTS_MIN : old_slots * 2;
+    const size_t old_slots = w->known_slots,
+                 slots = old_slots == 0 ? KNOWN_SLOTS_MIN : old_slots * 2;
 
     if (w->known_count < old_slots / 2 || slots > KNOWN_SLOTS_MAX)
         return TIDE_OK;

@@ -1,8 +1,12 @@
 #include "tide/block/cursor.h"
 
+#include "build_private.h"
 #include "set_private.h"
 
 #include "tide/base/mem.h"
+
+/* Chunks are copied from this many cursors. */
+#define SOURCES_MAX 64u
 
 struct tide_block_cursor {
     struct tide__block_set *set; /* Also has the series that times and hashes leave out. */
@@ -90,4 +94,19 @@ enum tide_err tide_block_cursor_read(struct tide_block_cursor *cursor, int64_t m
     if (err == TIDE_OK)
         *out = cursor->batch.series[0];
     return err;
+}
+
+enum tide_err tide_block_builder_add_merged(struct tide_block_builder *builder,
+                                            const struct tide_series_samples *samples,
+                                            struct tide_block_cursor *const *cursors, size_t count,
+                                            struct tide_diag *diag)
+{
+    struct tide__source_chunks sources[SOURCES_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < count && n < SOURCES_MAX; i++) {
+        sources[n] = tide__block_last_chunks(&cursors[i]->batch);
+        n += sources[n].count > 0;
+    }
+    return tide__builder_add(builder, samples, sources, n, diag);
 }

@@ -43,13 +43,16 @@ static enum tide_err histograms_write(const struct tide_series_samples *s, size_
 }
 
 enum tide_err tide__chunk_encode(const struct tide_series_samples *s, size_t first, size_t count,
-                                 struct tide_buf *out, uint8_t *kind)
+                                 struct tide_slice encoded, struct tide_buf *out, uint8_t *kind)
 {
     enum tide_err err = TIDE_OK;
 
     if (s->histograms != NULL && s->histograms[first] != NULL) {
         *kind = TIDE__CHUNK_HISTOGRAMS;
         err = histograms_write(s, first, count, out);
+    } else if (encoded.len > 0) {
+        *kind = TIDE__CHUNK_FLOATS;
+        tide_buf_slice(out, encoded);
     } else {
         uint64_t bits[TIDE_VALUES_MAX];
 

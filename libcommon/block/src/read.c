@@ -590,6 +590,7 @@ static void pins_keep(struct reader *rd)
         return;
     }
     tide__pins_release(&rd->pins);
+    rd->spans.count = 0;
     uncharge(limits, rd->pins_charged);
     rd->pins_charged = 0;
 }
@@ -641,6 +642,18 @@ enum tide_err tide__block_read(struct tide__block_set *set, size_t first, size_t
     else
         reader_free(rd);
     return err;
+}
+
+struct tide__source_chunks tide__block_last_chunks(const struct tide_batch *batch)
+{
+    const struct reader *rd = batch->kept;
+
+    /* After a failed read the series has no samples. */
+    if (rd == NULL || batch->series == NULL || batch->series[0].count == 0 ||
+        rd->kinds != TIDE__CHUNK_FLOATS)
+        return (struct tide__source_chunks){.count = 0};
+    return (struct tide__source_chunks){rd->spans.of, rd->spans.taken, rd->spans.count,
+                                        batch->series[0].values};
 }
 
 /* Returns the most memory that the samples of the collected spans need. Each count of a histogram

@@ -136,6 +136,18 @@ TIDE_CHECK_RESULT enum tide_err tide__block_count(struct tide__block_set *set, s
                                                   size_t count, int64_t mint_ms, int64_t maxt_ms,
                                                   struct tide_read_size *size,
                                                   struct tide_diag *diag);
+/* Chunks of floats without start timestamps, and the values of their spans, one after the other. */
+struct tide__source_chunks {
+    const struct tide__span *spans;
+    const struct tide__taken *taken;
+    size_t count;
+    const double *values;
+};
+/* Returns the chunks of the series that the last read with a batch got, which must have asked for
+ * all samples of one series. They are valid until the next read. count is 0 if they are not at
+ * hand.
+ */
+struct tide__source_chunks tide__block_last_chunks(const struct tide_batch *batch);
 /* Brings the first pages that tide__block_read() would need into the cache. */
 TIDE_CHECK_RESULT enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first,
                                                      size_t count, int64_t mint_ms, int64_t maxt_ms,

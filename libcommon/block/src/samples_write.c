@@ -15,6 +15,9 @@
 #define PAGE_BYTES_MAX ((size_t)64 << 10)
 /* What a chunk adds to the size besides its bytes. This also limits the memory of a parsed page. */
 #define CHUNK_OVERHEAD_BYTES 8u
+/* A group ends with a metric if it has this part of its full size, and at least half a page. Its
+ * pages then cover several slices. */
+#define METRIC_GROUP_PART 16u
 /* A group ends with the series that reaches one of these limits. */
 #define GROUP_BYTES_MAX ((size_t)2 << 20)
 #define GROUP_CHUNKS_MAX 32768u
@@ -232,9 +235,32 @@ static void chunk_count(struct tide__samples_writer *w, const struct tide__new_c
     info->max_ms = chunk->max_ms > info->max_ms ? chunk->max_ms : info->max_ms;
 }
 
+/* Returns the encoding of a chunk's values if a source has it. Encoding takes most of the time of a
+ * compaction, which leaves most chunks as they are. */
+static struct tide_slice encoding_find(struct tide__source_chunks *sources, size_t count,
+                                       const struct tide__new_chunk *chunk, const double *values)
+{
+    for (struct tide__source_chunks *s = sources; count > 0; s++, count--) {
+        const struct tide__chunk *found;
+
+        for (; s->count > 0 && s->spans->min_ms < chunk->min_ms; s->count--, s->taken++)
+            s->values += tide__span_samples(s->spans++);
+        if (s->count == 0 || s->spans->min_ms != chunk->min_ms)
+            continue;
+        found = s->taken->chunk;
+        if (!found->is_direct && found->count == chunk->count &&
+            tide__span_samples(s->spans) == chunk->count &&
+            memcmp((const void *)s->values, (const void *)values, chunk->count * sizeof(*values)) ==
+                0)
+            return found->bytes;
+    }
+    return (struct tide_slice){NULL, 0};
+}
+
 /* Adds the chunk that begins with sample *first, and advances *first. */
 static enum tide_err chunk_add(struct tide__samples_writer *w, const struct tide_series_samples *s,
-                               size_t *first, struct tide_diag *diag)
+                               size_t *first, struct tide__source_chunks *sources,
+                               size_t source_count, struct tide_diag *diag)
 {
     struct tide__new_chunk *chunk;
     enum tide_err err = tide_mem_grow((void **)&w->chunks, &w->chunk_capacity, w->chunk_count + 1,
@@ -246,7 +272,9 @@ static enum tide_err chunk_add(struct tide__samples_writer *w, const struct tide
     chunk_cut(s, *first, w->info->slice_ms, chunk);
     chunk->series = w->series - 1;
     chunk->at = w->content.len;
-    err = tide__chunk_encode(s, *first, chunk->count, &w->content, &chunk->kind);
+    err = tide__chunk_encode(s, *first, chunk->count,
+                             encoding_find(sources, source_count, chunk, s->values + *first),
+                             &w->content, &chunk->kind);
     chunk->len = (uint32_t)(w->content.len - chunk->at);
     if (err == TIDE_OK && chunk->step_ms == 0 && !is_histogram(s, *first))
         err = tide__columns_intern(&w->columns, chunk->slice, s->times_ms + *first, chunk->count,
@@ -257,7 +285,9 @@ static enum tide_err chunk_add(struct tide__samples_writer *w, const struct tide
 }
 
 enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
-                                const struct tide_series_samples *s, struct tide_diag *diag)
+                                const struct tide_series_samples *s,
+                                struct tide__source_chunks *sources, size_t source_count,
+                                struct tide_diag *diag)
 {
     const bool is_new = series == w->first_series + w->series;
     enum tide_err err = is_new && group_is_full(w) ? group_write(w, diag) : TIDE_OK;
@@ -267,9 +297,19 @@ enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
     for (size_t i = 0; err == TIDE_OK && i < s->count;) {
         if ((i > 0 || !is_new) && s->times_ms[i] <= w->last_ms)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "block: timestamps do not rise");
-        err = chunk_add(w, s, &i, diag);
+        err = chunk_add(w, s, &i, sources, source_count, diag);
     }
     return err;
+}
+
+enum tide_err tide__samples_metric_ends(struct tide__samples_writer *w, struct tide_diag *diag)
+{
+    const uint64_t bytes = group_bytes(w);
+
+    return bytes >= PAGE_BYTES / 2 &&
+                   bytes * w->series * METRIC_GROUP_PART >= PAGE_BYTES * w->slices
+               ? group_write(w, diag)
+               : TIDE_OK;
 }
 
 enum tide_err tide__samples_finish(struct tide__samples_writer *w, struct tide__roots *roots,

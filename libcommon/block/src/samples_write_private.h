@@ -3,7 +3,7 @@
 #ifndef TIDE_BLOCK_SAMPLES_WRITE_PRIVATE_H
 #define TIDE_BLOCK_SAMPLES_WRITE_PRIVATE_H
 
-#include "samples_private.h"
+#include "read_private.h"
 
 /* ---- Samples (samples_write.c) ---- */
 
@@ -16,10 +16,16 @@ TIDE_CHECK_RESULT enum tide_err tide__samples_writer_new(struct tide__writer *wr
                                                          struct tide__samples_writer **out);
 void tide__samples_writer_free(struct tide__samples_writer *w); /* NULL is allowed. */
 /* Appends at least one sample to the series of the last call, or to the next one. The first is 0.
+ * Values that equal a whole chunk of a source are copied in its encoding. The sources are used up.
  * Errors: TIDE_ERR_INVALID, timestamps do not rise; those of tide__writer_page(). */
 TIDE_CHECK_RESULT enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
                                                   const struct tide_series_samples *samples,
-                                                  struct tide_diag *diag);
+                                                  struct tide__source_chunks *sources,
+                                                  size_t source_count, struct tide_diag *diag);
+/* Says that the next series is of another metric, and so is rarely read with those before it.
+ * Errors: those of tide__writer_page(). */
+TIDE_CHECK_RESULT enum tide_err tide__samples_metric_ends(struct tide__samples_writer *w,
+                                                          struct tide_diag *diag);
 /* Writes what is left. Sets the roots `samples` and `columns`, which live as long as w. */
 TIDE_CHECK_RESULT enum tide_err tide__samples_finish(struct tide__samples_writer *w,
                                                      struct tide__roots *roots,
@@ -83,9 +89,11 @@ TIDE_CHECK_RESULT enum tide_err tide__page_encode(struct tide__page_build *build
                                                   uint64_t *times_bytes);
 void tide__page_build_deinit(struct tide__page_build *build);
 /* Appends the bytes of a chunk with the samples first to first + count - 1, which are of one kind,
- * and sets *kind. Errors: TIDE_ERR_NO_MEMORY. */
+ * and sets *kind. `encoded` is empty, or has the encoding of these floats. Errors:
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__chunk_encode(const struct tide_series_samples *samples,
-                                                   size_t first, size_t count, struct tide_buf *out,
+                                                   size_t first, size_t count,
+                                                   struct tide_slice encoded, struct tide_buf *out,
                                                    uint8_t *kind);
 
 #endif

@@ -34,5 +34,10 @@ TIDE_CHECK_RESULT enum tide_err tide_block_cursor_read(struct tide_block_cursor 
                                                        int64_t min_ms, int64_t max_ms,
                                                        struct tide_series_samples *out,
                                                        struct tide_diag *diag);
+/* Writes the same as tide_block_builder_add(), but faster where the samples include whole chunks
+ * that one of the cursors has read last: these are copied without being encoded again. */
+TIDE_CHECK_RESULT enum tide_err tide_block_builder_add_merged(
+    struct tide_block_builder *builder, const struct tide_series_samples *samples,
+    struct tide_block_cursor *const *cursors, size_t count, struct tide_diag *diag);
 
 #endif
