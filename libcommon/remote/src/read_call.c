@@ -11,6 +11,8 @@
 
 /* Bound of the ranges that wait to be sent. */
 #define RANGES_BYTES_MAX ((size_t)1 << 20)
+/* Most series that one Range lists. The rest is asked for when they have come. */
+#define LISTED_SERIES_MAX 1024u
 #define TIMEOUT_MS_DEFAULT 3600000
 #define PROBE_EVERY_MS 1000
 #define PROBE_TIMEOUT_MS 200
@@ -106,11 +108,17 @@ static void piece_complete(struct tide__read_call *call, struct tide__read_piece
 static enum tide_err send_range(struct tide__read_call *call, const Read__Range *range)
 {
     struct tide_buf message = {0};
+    Read__Range sent = *range;
     enum tide_err err;
 
     if (call->stream == NULL)
         return call->err == TIDE_OK ? TIDE_ERR_UNAVAILABLE : call->err;
-    tide_proto_write(range, &message);
+    if (call->order != NULL) {
+        sent.series = call->order + range->first;
+        sent.n_series = range->count < LISTED_SERIES_MAX ? (size_t)range->count : LISTED_SERIES_MAX;
+        sent.first = sent.count = 0;
+    }
+    tide_proto_write(&sent, &message);
     err = tide_rpc_stream_send(call->stream, &message, RANGES_BYTES_MAX);
     tide_buf_deinit(&message);
     return err;
@@ -184,6 +192,7 @@ static void call_free(struct tide__read_call *call)
     TIDE_ASSERT(call->pieces == NULL);
     tide__read_messages_free(call->first);
     tide_label_table_deinit(&call->table);
+    tide_mem_free(call->order);
     tide_mem_free(call->shards);
     tide_mem_free(call);
 }

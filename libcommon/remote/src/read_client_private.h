@@ -68,6 +68,9 @@ struct tide__read_call {
     struct tide__read_piece *pieces;
 
     struct tide_label_table table; /* Only the caller uses it, without the lock. */
+    /* For each series its number in the node's set, or NULL if the caller keeps that order. Does
+     * not change once samples were asked for. */
+    uint32_t *order;
 };
 
 /* Asks a node through channel. The session sets the timeout of terms. Errors: TIDE_ERR_NO_MEMORY,

@@ -29,6 +29,9 @@
 #define SMALL_SERIES 256u
 /* Series that are read at once, even if a range has more. */
 #define READ_SERIES_MAX 1024u
+/* Listed series are read one by one. This many earlier ones are searched for equal timestamps,
+ * which are then sent once. */
+#define SHARED_SERIES_BACK 64u
 #define THREADS_MAX 64u
 
 TIDE_COUNTER(calls_total, "tide_remote_reads_served_total", "",
@@ -420,6 +423,57 @@ static void run_open(struct call *call, struct tide_slice message)
 
 /* ---- Samples ---- */
 
+/* Returns whether a range has series, and the selection has them all. */
+static bool is_selected(const Read__Range *range, size_t count)
+{
+    for (size_t i = 0; i < range->n_series; i++)
+        if (range->series[i] >= count)
+            return false;
+    return range->n_series > 0 ||
+           (range->count > 0 && range->first < count && range->count <= count - range->first);
+}
+
+/* Makes series i of a batch share the timestamps of a series shortly before it, if they are equal.
+ */
+static void times_share(struct tide_batch *batch, size_t i)
+{
+    struct tide_series_samples *s = &batch->series[i];
+
+    for (size_t back = 1; s->count > 0 && back <= i && back <= SHARED_SERIES_BACK; back++) {
+        const struct tide_series_samples *other = s - back;
+
+        if (other->count == s->count && other->times_ms[0] == s->times_ms[0] &&
+            memcmp(other->times_ms, s->times_ms, s->count * sizeof(*s->times_ms)) == 0) {
+            s->times_ms = other->times_ms;
+            return;
+        }
+    }
+}
+
+/* Reads the first series that a range lists. The list is in the batch's arena. */
+static enum tide_err listed_read(struct tide_series_set *set, const Read__Range *range,
+                                 struct tide_batch *batch)
+{
+    const size_t count = range->n_series < READ_SERIES_MAX ? range->n_series : READ_SERIES_MAX;
+    struct tide_batch one = {.arena = tide_arena_new(0), .keeps = true};
+    enum tide_err err = TIDE_OK;
+
+    batch->series = tide_arena_new_array(batch->arena, count, sizeof(*batch->series));
+    if (one.arena == NULL || batch->series == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    for (batch->count = 0; err == TIDE_OK && batch->count < count; batch->count++) {
+        err =
+            set->ops->read(set, range->series[batch->count], 1, range->min_ms, range->max_ms, &one);
+        if (err == TIDE_OK)
+            err = tide_batch_copy(batch, batch->count, &one);
+        if (err == TIDE_OK)
+            times_share(batch, batch->count);
+    }
+    tide_batch_end(&one);
+    tide_arena_free(one.arena);
+    return err;
+}
+
 static void run_range(struct call *call, struct tide_slice message, struct reader *reader)
 {
     const Read__Range *request = NULL;
@@ -435,8 +489,7 @@ static void run_range(struct call *call, struct tide_slice message, struct reade
         call_finish(call, err, tide_err_text(err));
         return;
     }
-    if (request->count == 0 || request->first >= call->set->count ||
-        request->count > call->set->count - request->first) {
+    if (!is_selected(request, call->set->count)) {
         call_finish(call, TIDE_ERR_CORRUPT, "a range that the selection does not have");
         return;
     }
@@ -444,7 +497,9 @@ static void run_range(struct call *call, struct tide_slice message, struct reade
     if (range.count > READ_SERIES_MAX)
         range.count = READ_SERIES_MAX;
     err = tide_query_check(&call->limits);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && range.n_series > 0)
+        err = listed_read(call->set, &range, &reader->batch);
+    else if (err == TIDE_OK)
         err = call->set->ops->read(call->set, (size_t)range.first, (size_t)range.count,
                                    range.min_ms, range.max_ms, &reader->batch);
     if (err == TIDE_OK)

@@ -76,11 +76,19 @@ static struct part *part_of(const struct set *set, size_t i)
 
 /* ---- Labels ---- */
 
+/* Returns the number that series i has in the set of its node. */
+static size_t node_number(const struct part *part, size_t i)
+{
+    const size_t at = part->first + (i - part->start);
+
+    return part->call != NULL && part->call->order != NULL ? part->call->order[at] : at;
+}
+
 static enum tide_err set_labels(struct tide_series_set *base, size_t i, struct tide_arena *arena,
                                 struct tide_labels *out)
 {
     const struct part *part = part_of((struct set *)base, i);
-    const size_t at = part->first + (i - part->start);
+    const size_t at = node_number(part, i);
 
     if (part->call != NULL)
         return tide_label_table_get(&part->call->table, at, arena, out);
@@ -94,7 +102,7 @@ static enum tide_err set_label_values(struct tide_series_set *base, size_t first
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         const struct part *part = part_of((struct set *)base, first + i);
-        const size_t at = part->first + (first + i - part->start);
+        const size_t at = node_number(part, first + i);
 
         if (part->call != NULL)
             out[i] = tide_label_table_value(&part->call->table, at, name);
@@ -501,6 +509,10 @@ static enum tide_err set_sort(struct tide_series_set *base)
     const struct set *set = (const struct set *)base;
     enum tide_err err = TIDE_OK;
 
+    for (size_t i = 0; i < set->fan.call_count; i++) {
+        tide_mem_free(set->fan.calls[i]->order);
+        set->fan.calls[i]->order = NULL;
+    }
     for (const struct tide__read_local *l = set->fan.locals; err == TIDE_OK && l != NULL;
          l = l->next)
         if (l->set != NULL && l->set->ops->sort != NULL)
@@ -508,11 +520,61 @@ static enum tide_err set_sort(struct tide_series_set *base)
     return err;
 }
 
+/* Translates an order of the whole set into one of the `count` series of a call or of a local set.
+ * The caller frees *out, also after a failure. */
+static enum tide_err node_order(const struct set *set, const uint32_t *order, struct part node,
+                                size_t count, uint32_t **out)
+{
+    *out = tide_mem_array(count, sizeof(**out));
+    if (*out == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (const struct part *part = set->parts; part < set->parts + set->part_count; part++) {
+        if (part->call != node.call || part->local != node.local)
+            continue;
+        for (size_t i = 0; i < part->count; i++) {
+            const size_t from = order[part->start + i];
+
+            if (from < part->start || from - part->start >= part->count)
+                return TIDE_ERR_UNSUPPORTED;
+            (*out)[part->first + i] = (uint32_t)(part->first + (from - part->start));
+        }
+    }
+    return TIDE_OK;
+}
+
+/* Other nodes keep their order, and are asked for lists of series. */
+static enum tide_err set_reorder(struct tide_series_set *base, const uint32_t *order)
+{
+    const struct set *set = (const struct set *)base;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < set->fan.call_count; i++) {
+        struct tide__read_call *call = set->fan.calls[i];
+
+        TIDE_ASSERT(call->order == NULL); /* The set is sorted. */
+        err = node_order(set, order, (struct part){.call = call}, call->table.series_count,
+                         &call->order);
+    }
+    for (struct tide__read_local *l = set->fan.locals; err == TIDE_OK && l != NULL; l = l->next) {
+        uint32_t *own;
+
+        if (l->set == NULL || l->set->count == 0)
+            continue;
+        err = node_order(set, order, (struct part){.local = l}, l->set->count, &own);
+        if (err == TIDE_OK)
+            err = l->set->ops->reorder == NULL ? TIDE_ERR_UNSUPPORTED
+                                               : l->set->ops->reorder(l->set, own);
+        tide_mem_free(own);
+    }
+    return err;
+}
+
 static const struct tide_series_set_ops set_ops = {.labels = set_labels,
                                                    .label_values = set_label_values,
                                                    .read = set_read,
                                                    .free = set_free,
-                                                   .sort = set_sort};
+                                                   .sort = set_sort,
+                                                   .reorder = set_reorder};
 
 /* Finds which series of a node belong to which shard. They stand in the order of shards, and the
  * upper bits of a series' identity name its shard. */

@@ -162,6 +162,18 @@ static enum tide_err fake_sort(struct tide_series_set *base)
     return TIDE_OK;
 }
 
+static enum tide_err fake_reorder(struct tide_series_set *base, const uint32_t *order)
+{
+    struct fake_set *set = (struct fake_set *)base;
+    uint32_t *indexes = tide_mem_array(base->count, sizeof(*indexes));
+
+    for (size_t i = 0; i < base->count; i++)
+        indexes[i] = set->indexes[order[i]];
+    tide_mem_free(set->indexes);
+    set->indexes = indexes;
+    return TIDE_OK;
+}
+
 /* Reverses the series of each shard. */
 static void disorder(struct fake_set *set)
 {
@@ -184,7 +196,8 @@ static const struct tide_series_set_ops fake_ops = {.labels = fake_labels,
                                                     .label = fake_label,
                                                     .read = fake_read,
                                                     .free = fake_free,
-                                                    .sort = fake_sort};
+                                                    .sort = fake_sort,
+                                                    .reorder = fake_reorder};
 
 /* ---- The source ---- */
 

@@ -389,6 +389,43 @@ static void test_read__shards_led_here_are_read_directly(void **state)
     check_same(true);
 }
 
+static void test_read__a_selection_takes_another_order_within_its_shards(void **state)
+{
+    static uint32_t order[SERIES];
+    const struct tide_select select = select_all();
+    struct tide_query_limits limits = {0}, here_limits = {0};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_series_set *there, *here;
+    struct tide_diag diag = {{0}};
+    struct cluster c;
+
+    (void)state;
+    cluster_start(&c, true);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &there, &diag), TIDE_OK);
+    assert_int_equal(
+        c.here.source.select(c.here.source.context, &select, &here_limits, &here, &diag), TIDE_OK);
+    for (uint32_t i = 0; i < SERIES; i++)
+        order[i] = SERIES - 1 - i;
+    assert_int_equal(there->ops->reorder(there, order), TIDE_ERR_UNSUPPORTED);
+    assert_int_equal(there->ops->sort(there), TIDE_OK);
+    for (uint32_t first = 0, end = 0; first < SERIES; first = end) {
+        while (end < SERIES && c.here.series[end].shard == c.here.series[first].shard)
+            end++;
+        for (uint32_t i = first; i < end; i++)
+            order[i] = end - 1 - (i - first);
+    }
+    assert_int_equal(there->ops->reorder(there, order), TIDE_OK);
+    assert_int_equal(here->ops->reorder(here, order), TIDE_OK);
+    for (size_t i = 0; i < SERIES; i++)
+        same_labels(there, here, i, arena);
+    same_reads(there, here, 100);
+    same_reads(there, here, SERIES);
+    there->ops->free(there);
+    here->ops->free(here);
+    tide_arena_free(arena);
+    cluster_stop(&c);
+}
+
 static void test_read__matchers_and_shards_travel(void **state)
 {
     static const uint32_t shards[] = {6, 1, 99};
@@ -985,6 +1022,7 @@ int main(void)
         cmocka_unit_test(test_read__selections_are_as_in_one_process),
         cmocka_unit_test(test_read__shards_led_here_are_read_directly),
         cmocka_unit_test(test_read__several_readers_share_a_selection),
+        cmocka_unit_test(test_read__a_selection_takes_another_order_within_its_shards),
         cmocka_unit_test(test_read__matchers_and_shards_travel),
         cmocka_unit_test(test_read__follows_leaders_inside_a_call),
         cmocka_unit_test(test_read__a_node_that_hangs_is_left),

@@ -209,8 +209,8 @@ struct tide_series_set_ops {
     enum tide_err (*sort)(struct tide_series_set *set);
     /* Gives the series an order of the caller's choice: series i becomes the one that had the
      * number order[i]. Call it after `sort` and before the first read. Errors:
-     * TIDE_ERR_UNSUPPORTED, and nothing is changed: the set cannot take this order, such as one
-     * that mixes shards. May be NULL. */
+     * TIDE_ERR_UNSUPPORTED: the set cannot take this order, such as one that mixes shards, and must
+     * be sorted again. May be NULL. */
     enum tide_err (*reorder)(struct tide_series_set *set, const uint32_t *order);
     /* Gets the order keys and tide_labels_fingerprint() of `count` series, beginning with `first`.
      * Either array may be NULL. If the function is NULL, callers compute both from the labels. */
