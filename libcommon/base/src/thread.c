@@ -126,6 +126,8 @@ void tide_thread_each_io(size_t count, void (*call)(void *context, size_t i), vo
            atomic_load(&calls.next) + 1 < count && io_start(&calls, &threads[started]))
         started++;
     io_calls_make(&calls);
+    if (started > 0)
+        tide_waiter_count_wait();
     while (started > 0)
         pthread_join(threads[--started], NULL);
 }

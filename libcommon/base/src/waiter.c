@@ -5,6 +5,7 @@
 #include <stddef.h>
 
 static _Thread_local struct tide_waiter current;
+static _Thread_local uint64_t waits;
 
 struct tide_waiter tide_waiter_set(struct tide_waiter waiter)
 {
@@ -31,4 +32,14 @@ enum tide_err tide_waiter_check(bool stalled)
     if (current.deadline_mono_ms != 0 && tide_clock_mono_ms() >= current.deadline_mono_ms)
         return TIDE_ERR_TIMEOUT;
     return current.check == NULL ? TIDE_OK : current.check(current.context, stalled);
+}
+
+void tide_waiter_count_wait(void)
+{
+    waits++;
+}
+
+uint64_t tide_waiter_waits(void)
+{
+    return waits;
 }

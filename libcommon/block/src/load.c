@@ -31,6 +31,8 @@ enum tide_err tide__file_read(const struct tide_blob *file, uint64_t offset, siz
 {
     const enum tide_err err = file->read(file->context, offset, len, out, diag);
 
+    if (file->remote)
+        tide_waiter_count_wait();
     if (err == TIDE_OK) {
         tide_metric_add(&reads, 1);
         tide_metric_add(&read_bytes, (int64_t)len);

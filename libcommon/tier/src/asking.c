@@ -1,8 +1,10 @@
-/* Opens the blocks that one call needs, many at once, since the store may be far away. */
+/* Opens the blocks that one call needs, and works on them: on many at once if the store is remote
+ * and their pages are not cached. */
 #include "tier_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/thread.h"
 
 /* How long a query goes on looking for blocks that are not in the store. */
 #define MISSED_MS_MAX 2000
@@ -84,23 +86,47 @@ static enum tide_err result(struct tide__asking *a, struct tide_diag *diag)
     return a->err;
 }
 
-static void block_open(void *context, size_t i)
+/* Work on each block from `first` on. */
+struct job {
+    struct tide__asking *asking;
+    size_t first;
+    enum tide_err (*call)(void *context, size_t i); /* NULL: the block is opened. */
+    void *context;
+};
+
+static void job_run(void *context, size_t k)
 {
-    struct tide__asking *a = context;
-    struct tide_diag diag = {""};
+    const struct job *job = context;
+    struct tide__asking *a = job->asking;
+    const size_t i = job->first + k;
+    struct tide_diag diag;
     enum tide_err err;
 
-    if (a->blocks[i] != NULL || has_failed(a))
+    if ((a->blocks[i] == NULL) != (job->call == NULL) || has_failed(a))
         return;
+    diag.text[0] = '\0';
     err = tide_query_check(a->limits);
-    if (err == TIDE_OK) {
-        const struct tide_waiter before = tide_waiter_set(tide_query_waiter(a->limits));
-
+    if (err == TIDE_OK && job->call != NULL)
+        err = job->call(job->context, i);
+    else if (err == TIDE_OK)
         err = tide__open_blocks_get(a->tier->blocks, &a->list.blocks[i], &a->blocks[i], &diag);
-        tide_waiter_set(before);
-    }
     if (err != TIDE_OK)
         block_failed(a, i, err == TIDE_ERR_NOT_FOUND ? block_missed(a->limits) : err, diag.text);
+}
+
+static void jobs_run(struct job job)
+{
+    struct tide__asking *a = job.asking;
+    const struct tide_waiter before = tide_waiter_set(tide_query_waiter(a->limits));
+    const uint64_t waits = tide_waiter_waits();
+
+    for (; !a->parallel && job.first < a->list.block_count; job.first++) {
+        job_run(&job, 0);
+        a->parallel = tide_waiter_waits() != waits;
+    }
+    if (job.first < a->list.block_count)
+        tide_thread_each_io(a->list.block_count - job.first, job_run, &job);
+    tide_waiter_set(before);
 }
 
 enum tide_err tide__asking_open(struct tide__asking *a, struct tide_diag *diag)
@@ -117,40 +143,30 @@ enum tide_err tide__asking_open(struct tide__asking *a, struct tide_diag *diag)
         a->blocks[i] = tide__open_blocks_find(a->tier->blocks, a->list.blocks[i].name);
         closed += a->blocks[i] == NULL;
     }
-    if (closed > 0)
-        tide__each_run(
-            a->tier,
-            &(struct tide__each){.call = block_open, .context = a, .count = a->list.block_count});
+    if (closed > 0) {
+        a->parallel = closed > 1 && tide_objects_remote(a->tier->objects);
+        jobs_run((struct job){.asking = a});
+        /* Some or all blocks of a cluster's own store are on this node. */
+        a->parallel = a->parallel && tide__asking_remote(a) > 1;
+    }
     tide__open_blocks_trim(a->tier->blocks);
     return result(a, diag);
 }
 
-struct job {
-    struct tide__asking *asking;
-    enum tide_err (*call)(void *context, size_t i);
-    void *context;
-};
-
-static void job_run(void *context, size_t i)
+size_t tide__asking_remote(const struct tide__asking *a)
 {
-    const struct job *job = context;
-    enum tide_err err;
+    size_t count = 0;
 
-    if (job->asking->blocks[i] == NULL || has_failed(job->asking))
-        return;
-    err = job->call(job->context, i);
-    if (err != TIDE_OK)
-        block_failed(job->asking, i, err, "");
+    for (size_t i = 0; i < a->list.block_count; i++)
+        count += a->blocks[i] != NULL && tide_block_is_remote(a->blocks[i]);
+    return count;
 }
 
 enum tide_err tide__asking_each(struct tide__asking *a,
                                 enum tide_err (*call)(void *context, size_t i), void *context,
                                 struct tide_diag *diag)
 {
-    struct job job = {a, call, context};
-
-    for (size_t i = 0; i < a->list.block_count; i++)
-        job_run(&job, i);
+    jobs_run((struct job){.asking = a, .call = call, .context = context});
     return result(a, diag);
 }
 
@@ -169,22 +185,34 @@ struct tide_merge_options tide__asking_merge_options(const struct tide__asking *
                                        .maxt_ms = select->maxt_ms};
 }
 
+/* ---- Tombstones ---- */
+
+enum hiding { HIDES_NONE, HIDES_SOME, HIDES_ALL };
+
+/* Returns which of a matching series' samples in a block and in the range of the call are hidden.
+ */
+static enum hiding hiding_of(const struct tide__asking *a, const struct tide_block_entry *entry,
+                             const struct tide_tombstone *t)
+{
+    const int64_t min_ms = entry->min_ms > a->list.mint_ms ? entry->min_ms : a->list.mint_ms,
+                  max_ms = entry->max_ms < a->list.maxt_ms ? entry->max_ms : a->list.maxt_ms;
+
+    if (t->shard != tide__part_shard(entry) || t->index <= entry->index || t->min_ms > max_ms ||
+        t->max_ms < min_ms)
+        return HIDES_NONE;
+    return t->step_ms == 0 && t->min_ms <= min_ms && t->max_ms >= max_ms ? HIDES_ALL : HIDES_SOME;
+}
+
 size_t tide__asking_hidden(const struct tide__asking *a, size_t i,
                            const struct tide_tombstone **out)
 {
-    const struct tide_block_entry *entry = &a->list.blocks[i];
-    const int64_t min_ms = entry->min_ms > a->list.mint_ms ? entry->min_ms : a->list.mint_ms,
-                  max_ms = entry->max_ms < a->list.maxt_ms ? entry->max_ms : a->list.maxt_ms;
     size_t count = 0;
 
     for (size_t k = 0; k < a->list.tombstone_count; k++) {
-        const struct tide_tombstone *t = &a->list.tombstones[k];
-
-        if (t->shard != tide__part_shard(entry) || t->index <= entry->index || t->step_ms != 0 ||
-            t->min_ms > min_ms || t->max_ms < max_ms)
+        if (hiding_of(a, &a->list.blocks[i], &a->list.tombstones[k]) != HIDES_ALL)
             continue;
         if (out != NULL)
-            out[count] = t;
+            out[count] = &a->list.tombstones[k];
         count++;
     }
     return count;
@@ -196,16 +224,8 @@ bool tide__asking_present(const struct tide__asking *a, size_t i)
 
     if (tide_level_row_ms(entry->level) > 0)
         return true;
-    if (entry->min_ms < a->list.mint_ms || entry->max_ms > a->list.maxt_ms)
-        return false;
-    for (size_t k = 0; k < a->list.tombstone_count; k++) {
-        const struct tide_tombstone *t = &a->list.tombstones[k];
-
-        /* The series of a tombstone that covers the whole block are not selected. */
-        if (t->shard == tide__part_shard(entry) && t->index > entry->index &&
-            t->min_ms <= entry->max_ms && t->max_ms >= entry->min_ms &&
-            (t->min_ms > entry->min_ms || t->max_ms < entry->max_ms || t->step_ms != 0))
+    for (size_t k = 0; k < a->list.tombstone_count; k++)
+        if (hiding_of(a, entry, &a->list.tombstones[k]) == HIDES_SOME)
             return false;
-    }
     return true;
 }

@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/thread.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -221,6 +222,36 @@ void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tid
     }
 }
 
+struct prefetch {
+    const struct tide__merge *merge;
+    const struct tide__merge_ranges *run;
+    bool all;
+    int64_t mint_ms, maxt_ms;
+};
+
+static void part_prefetch(void *context, size_t i)
+{
+    const struct prefetch *p = context;
+    const size_t number = p->all ? i : p->run->parts[i];
+    const struct tide__merge_part *part = &p->merge->parts[number];
+    const size_t first = p->run->of[number].first, left = part->set->count - first;
+
+    if (part->prefetch_series > 0 && part->min_ms <= p->maxt_ms && part->max_ms >= p->mint_ms)
+        part->set->ops->prefetch(part->set, first,
+                                 left < part->prefetch_series ? left : part->prefetch_series,
+                                 p->mint_ms, p->maxt_ms);
+}
+
+void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
+                          int64_t mint_ms, int64_t maxt_ms)
+{
+    struct prefetch p = {merge, run,
+                         !atomic_exchange_explicit(&merge->prefetched, true, memory_order_relaxed),
+                         mint_ms, maxt_ms};
+
+    tide_thread_each_io(p.all ? merge->part_count : run->count, part_prefetch, &p);
+}
+
 /* ---- Tombstones ---- */
 
 static bool may_hide(const struct tide_tombstone *t, const struct tide__merge_part *part)
@@ -346,6 +377,7 @@ static enum tide_err parts_take(struct tide__merge *merge, const struct tide_mer
             .by_labels = parts[i].by_labels,
             .present = parts[i].present,
             .precedence = parts[i].precedence,
+            .prefetch_series = parts[i].prefetch_series,
             .min_key = parts[i].min_key,
             .max_key = parts[i].max_key == 0 ? UINT32_MAX : parts[i].max_key,
             .row_ms = parts[i].row_ms,

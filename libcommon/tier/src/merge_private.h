@@ -14,6 +14,7 @@ struct tide__merge_part {
     bool overrides;          /* Its rows may take the place of what another part has. */
     bool overridden;         /* The rows of another part may take the place of what it has. */
     uint32_t precedence;
+    size_t prefetch_series;
     uint32_t min_key, max_key;
     int64_t min_ms, max_ms, row_ms, samples_max_ms;
     uint32_t *tombstones; /* The numbers of those that may hide some of its samples. */
@@ -37,6 +38,7 @@ struct tide__merge {
     uint64_t charged;
     struct tide__merge_part *parts;
     size_t part_count;
+    atomic_bool prefetched; /* A reader has prefetched the first series of all parts. */
     /* The table: a bit matrix of series and parts, in compressed sparse rows. Row r has the words
      * from starts[r] to starts[r + 1] - 1, sorted by part. */
     size_t *starts;
@@ -107,6 +109,10 @@ void tide__merge_ranges_deinit(struct tide__merge_ranges *ranges);
 /* Finds the ranges of a run. Takes no time for parts that have none of its series. */
 void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tide__merge *merge,
                              size_t first, size_t count);
+/* Prefetches for all remote parts of a run at once, from its first series on. The first call for a
+ * set does that for the other parts, too. */
+void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
+                          int64_t mint_ms, int64_t maxt_ms);
 
 /* Returns a time, moved by by_ms as far as there is room. */
 static inline int64_t tide__time_moved(int64_t ts_ms, int64_t by_ms)

@@ -665,6 +665,8 @@ static void parts_end(struct reader *rd)
 static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, size_t ahead,
                                 int64_t mint_ms, int64_t maxt_ms, bool *kept)
 {
+    const uint64_t waits = tide_waiter_waits();
+    bool prefetched = false;
     enum tide_err err = TIDE_OK;
 
     rd->run++;
@@ -680,6 +682,12 @@ static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, s
 
         if (part->min_ms <= to_ms && part->max_ms >= from_ms)
             err = part_read(rd, rd->ranges.parts[i], from_ms, to_ms, kept);
+        /* If the pages of one part were not cached, those of the others probably are not either. */
+        if (err == TIDE_OK && !prefetched && part->prefetch_series > 0 &&
+            tide_waiter_waits() != waits) {
+            tide__merge_prefetch(rd->merge, &rd->ranges, mint_ms, maxt_ms);
+            prefetched = true;
+        }
     }
     parts_trim(rd, kept);
     return err;

@@ -167,8 +167,8 @@ static enum tide_err open_one(struct tide__open_blocks *blocks,
                               struct tide_diag *diag)
 {
     struct tide_blob blob;
-    enum tide_err err =
-        tide_objects_get(blocks->objects, (const char *)entry->name.ptr, &blob, diag);
+    enum tide_err err = tide_objects_get_sized(blocks->objects, (const char *)entry->name.ptr,
+                                               entry->bytes, &blob, diag);
 
     if (err == TIDE_OK)
         err = tide_block_open_entry(&blob, entry, blocks->cache, out, diag);

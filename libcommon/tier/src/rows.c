@@ -47,7 +47,7 @@ static enum tide_err view_sort(struct tide_series_set *set)
 {
     struct tide_series_set *inner = view_of(set)->inner;
 
-    return inner->ops->sort == NULL ? TIDE_OK : inner->ops->sort(inner);
+    return inner->ops->sort(inner);
 }
 
 static enum tide_err view_hashes(struct tide_series_set *set, size_t first, size_t count,
@@ -198,6 +198,15 @@ static enum tide_err lane_count(struct tide_series_set *set, size_t first, size_
                                    tide_lane_time(maxt_ms, view->lane), size, diag);
 }
 
+static void lane_prefetch(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
+                          int64_t maxt_ms)
+{
+    const struct view *view = view_of(set);
+
+    view->inner->ops->prefetch(view->inner, first, count, tide_lane_time(mint_ms, view->lane),
+                               tide_lane_time(maxt_ms, view->lane));
+}
+
 /* The sets of blocks have all of these functions. */
 static const struct tide_series_set_ops lane_ops = {.labels = view_labels,
                                                     .label_values = view_label_values,
@@ -205,7 +214,8 @@ static const struct tide_series_set_ops lane_ops = {.labels = view_labels,
                                                     .free = view_free,
                                                     .sort = view_sort,
                                                     .hashes = view_hashes,
-                                                    .count = lane_count};
+                                                    .count = lane_count,
+                                                    .prefetch = lane_prefetch};
 
 enum tide_err tide_rows_lane(struct tide_series_set *rows, enum tide_lane lane,
                              struct tide_series_set **out)

@@ -6,6 +6,8 @@
 #include "tide/base/mem.h"
 
 #define HASHES_AT_ONCE 256u
+/* What the blocks of one selection prefetch at a time takes at most this part of the page cache. */
+#define PREFETCH_CACHE_PART 8u
 
 /* The parts of one block. */
 struct selected {
@@ -16,6 +18,7 @@ struct selected {
 struct selection {
     struct tide__asking asking;
     struct tide_select select;
+    uint64_t prefetch_bytes;       /* For each remote block. */
     struct selected *blocks;       /* One more than there are blocks. */
     struct tide_merge_part *parts; /* One for each lane of each block. Some have no set. */
 };
@@ -70,7 +73,7 @@ enum tide_err tide__part_select(const struct tide__asking *a, size_t i,
     tide_mem_free(hidden);
     if (err != TIDE_OK)
         return err;
-    out->by_labels = select->any_order && set->ops->sort != NULL;
+    out->by_labels = select->any_order;
     if (row_ms > 0)
         return tide_rows_lane(set, lane, &out->set);
     out->set = set;
@@ -164,6 +167,48 @@ static void part_free(struct tide_merge_part *part)
     part->set = NULL;
 }
 
+/* Loads what the merge will need of a part, while other threads wait for other blocks. */
+static enum tide_err part_prepare(struct selection *s, size_t i, struct tide_merge_part *part)
+{
+    struct tide__asking *a = &s->asking;
+    const struct tide_block_info *info = tide_block_info(a->blocks[i]);
+    struct tide_series_set *set = part->set;
+
+    if (set->count > 0 && tide_block_is_remote(a->blocks[i])) {
+        const uint64_t series = s->prefetch_bytes / (info->sample_bytes / info->series + 1) + 1;
+
+        part->prefetch_series = series < set->count ? (size_t)series : set->count;
+    }
+    if (a->parallel && part->prefetch_series > 0 && !s->select.present)
+        set->ops->prefetch(set, 0, part->prefetch_series, s->select.mint_ms, s->select.maxt_ms);
+    return part_hashes(a, part, a->parallel ? &s->blocks[i].digest : NULL);
+}
+
+/* Loads the first labels of a block, unless the next block of its shard has the same series. The
+ * merged set then takes all labels from that one. */
+static enum tide_err labels_prefetch(void *context, size_t i)
+{
+    const struct selection *s = context;
+    const struct tide__block_list *list = &s->asking.list;
+    struct tide_series_set *set = s->parts[s->blocks[i].first].set;
+    struct tide_arena *arena;
+    struct tide_labels labels;
+    size_t next = i + 1;
+
+    if (set == NULL || set->count == 0 || !tide_block_is_remote(s->asking.blocks[i]))
+        return TIDE_OK;
+    while (next < list->block_count && list->blocks[next].shard != list->blocks[i].shard)
+        next++;
+    if (next < list->block_count && s->blocks[next].digest == s->blocks[i].digest)
+        return TIDE_OK;
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    (void)!set->ops->labels(set, 0, arena, &labels); /* Whoever needs them gets the error. */
+    tide_arena_free(arena);
+    return TIDE_OK;
+}
+
 static enum tide_err block_select(void *context, size_t i)
 {
     struct selection *s = context;
@@ -176,7 +221,7 @@ static enum tide_err block_select(void *context, size_t i)
             continue;
         err = tide__part_select(&s->asking, i, &s->select, (enum tide_lane)lane, part);
         if (err == TIDE_OK)
-            err = part_hashes(&s->asking, part, NULL);
+            err = part_prepare(s, i, part);
         part++;
     }
     while (err != TIDE_OK && part > first)
@@ -223,7 +268,11 @@ static enum tide_err blocks_select(struct selection *s, size_t *count, struct ti
     s->parts = tide_mem_array(s->blocks[list->block_count].first + 1, sizeof(*s->parts));
     if (s->parts == NULL)
         return TIDE_ERR_NO_MEMORY;
+    s->prefetch_bytes = s->asking.tier->cache_bytes_max / PREFETCH_CACHE_PART /
+                        (tide__asking_remote(&s->asking) + 1);
     err = tide__asking_each(&s->asking, block_select, s, diag);
+    if (err == TIDE_OK && s->asking.parallel)
+        err = tide__asking_each(&s->asking, labels_prefetch, s, diag);
     *count = parts_gather(s);
     return err;
 }

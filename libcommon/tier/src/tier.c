@@ -44,6 +44,8 @@ enum tide_err tide_tier_new(const struct tide_tier_options *options, struct tide
     if (tier == NULL)
         return TIDE_ERR_NO_MEMORY;
     tier->recent = options->recent;
+    tier->objects = options->objects;
+    tier->cache_bytes_max = options->cache_bytes_max;
     tier->identity_seed = options->identity_seed;
     err = tide__open_blocks_new(options->objects, options->cache_bytes_max, &tier->blocks);
     if (err != TIDE_OK) {

@@ -7,7 +7,6 @@
 #include "tide/tier/tier.h"
 
 #include <pthread.h>
-#include <stdatomic.h>
 
 /* ---- The blocks of a call ---- */
 
@@ -95,19 +94,10 @@ void tide__open_blocks_trim(struct tide__open_blocks *blocks);
 struct tide_tier {
     const struct tide_source *recent;
     struct tide__open_blocks *blocks;
+    struct tide_objects *objects;
     uint64_t identity_seed;
-    atomic_uint helpers; /* Threads that help to open blocks. */
+    uint64_t cache_bytes_max;
 };
-
-/* Work that call does for each number from 0 to count-1, some of it at once. */
-struct tide__each {
-    void (*call)(void *context, size_t i);
-    void *context;
-    size_t count;
-    atomic_size_t next;
-};
-/* Does the work on this thread and on helpers. */
-void tide__each_run(struct tide_tier *tier, struct tide__each *each);
 
 /* ---- Opening the blocks of a call ---- */
 
@@ -117,7 +107,7 @@ struct tide__asking {
     struct tide_query_limits *limits;
     struct tide__block_list list;
     struct tide_block **blocks; /* One for each of list. NULL: missing. */
-    bool parallel;              /* The store is slow, so several threads work on the blocks. */
+    bool parallel; /* A remote store had to be waited for, so several threads work on the blocks. */
 
     pthread_mutex_t lock; /* A leaf. Guards the fields below. */
     enum tide_err err;
@@ -134,11 +124,13 @@ void tide__asking_end(struct tide__asking *asking); /* Also after begin has fail
 /* Opens the blocks. */
 TIDE_CHECK_RESULT enum tide_err tide__asking_open(struct tide__asking *asking,
                                                   struct tide_diag *diag);
-/* Calls `call` for each block that is open: on this thread, and on several ones once the store has
- * proven slow. An error makes the call fail, or reports the block's shard as missing. */
+/* Calls `call` for each block that is open: on this thread, and on several ones once a remote store
+ * had to be waited for. An error makes the call fail, or reports the block's shard as missing. */
 TIDE_CHECK_RESULT enum tide_err tide__asking_each(struct tide__asking *asking,
                                                   enum tide_err (*call)(void *context, size_t i),
                                                   void *context, struct tide_diag *diag);
+/* Returns how many of the open blocks are read over a network. */
+size_t tide__asking_remote(const struct tide__asking *asking);
 /* Returns the options for merging the parts of a selection. They borrow from asking. */
 struct tide_merge_options tide__asking_merge_options(const struct tide__asking *asking,
                                                      const struct tide_select *select);
@@ -146,9 +138,9 @@ struct tide_merge_options tide__asking_merge_options(const struct tide__asking *
  * number. out has room for them, or is NULL. */
 size_t tide__asking_hidden(const struct tide__asking *asking, size_t i,
                            const struct tide_tombstone **out);
-/* Returns whether all series of block i have a sample in the range of the call, apart from those
- * that tombstones of tide__asking_hidden() match. Rows are assumed to, since they only know times
- * to the length of a row. */
+/* Returns whether no tombstone hides a sample of block i in the range of the call, apart from those
+ * of tide__asking_hidden(). Then the block knows which series are present. Rows are assumed to be,
+ * since they only know times to the length of a row. */
 bool tide__asking_present(const struct tide__asking *asking, size_t i);
 
 /* Selects the series of block i: one lane of its rows, or its samples. Threads: any. */

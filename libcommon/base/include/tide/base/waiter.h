@@ -33,4 +33,9 @@ int64_t tide_waiter_deadline(int64_t latest_ms);
  * returns. */
 TIDE_CHECK_RESULT enum tide_err tide_waiter_check(bool stalled);
 
+/* Count and return how often this thread has waited for a remote store. Work whose data may be
+ * cached uses this to start threads only if it is not. */
+void tide_waiter_count_wait(void);
+uint64_t tide_waiter_waits(void);
+
 #endif

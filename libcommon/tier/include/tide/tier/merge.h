@@ -23,6 +23,9 @@ struct tide_merge_part {
     /* The range of its order keys, both inclusive; both 0 if it is not known. Parts whose ranges do
      * not overlap, such as those of different shards, are not compared with each other. */
     uint32_t min_key, max_key;
+    /* Above 0 if its samples are in a remote store. When a reader has had to wait for the store,
+     * this many next series of the set are prefetched, together with those of other parts. */
+    size_t prefetch_series;
     /* Tombstones of this shard with a higher index hide its samples. UINT64_MAX and UINT32_MAX:
      * none does. */
     uint64_t index;
