@@ -144,6 +144,7 @@ static enum tide_err word_finish(struct match *m)
 
         merge->words[at++] = (struct tide__merge_word){
             .has = progress->has, .part = m->touched[i], .before = progress->before};
+        merge->parts[m->touched[i]].end_row = word + 1;
         progress->before += (uint32_t)__builtin_popcountll(progress->has);
         progress->has = 0;
     }

@@ -15,6 +15,7 @@ struct tide__merge_part {
     bool overridden;         /* The rows of another part may take the place of what it has. */
     uint32_t precedence;
     size_t prefetch_series;
+    size_t end_row; /* From this row of the table on, it has no series. */
     uint32_t min_key, max_key;
     int64_t min_ms, max_ms, row_ms, samples_max_ms;
     uint32_t *tombstones; /* The numbers of those that may hide some of its samples. */
@@ -128,6 +129,19 @@ static inline int64_t tide__time_moved(int64_t ts_ms, int64_t by_ms)
 enum tide_err tide__merge_read(struct tide_series_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch);
 
+/* Copies timestamps or values. Many pieces are too short for a call of memcpy() to pay off. */
+static inline void tide__words_copy(void *to, const void *from, size_t count)
+{
+    if (count == 0 || count > 4) {
+        memcpy(to, from, count * 8);
+    } else if (count == 1) {
+        memcpy(to, from, 8);
+    } else { /* The two copies may overlap. */
+        memcpy(to, from, 16);
+        memcpy((char *)to + count * 8 - 16, (const char *)from + count * 8 - 16, 16);
+    }
+}
+
 /* ---- Timestamps of several pieces ---- */
 
 /* Samples from … from+count-1 of a piece become samples to … to+count-1 of the series. */
@@ -149,16 +163,17 @@ struct tide__merge_times {
 /* Remembers merged timestamps, so that series whose pieces share timestamps get the same array.
  * Threads: one at a time. */
 struct tide__merge_memo;
-TIDE_CHECK_RESULT enum tide_err tide__merge_memo_new(struct tide__merge_memo **out);
+TIDE_CHECK_RESULT enum tide_err tide__merge_memo_new(size_t series, struct tide__merge_memo **out);
 void tide__merge_memo_free(struct tide__merge_memo *memo); /* NULL is allowed. */
 /* Forgets all results and frees their arrays. */
 void tide__merge_memo_forget(struct tide__merge_memo *memo);
 uint64_t tide__merge_memo_bytes(const struct tide__merge_memo *memo);
 /* Merges the timestamps of at least two pieces, which are not empty and sorted by their first
- * timestamp. *out lives until the memo forgets. */
+ * timestamp. overlap: some piece does not follow the one before it. *out lives until the memo
+ * forgets. */
 TIDE_CHECK_RESULT enum tide_err tide__merge_times(struct tide__merge_memo *memo,
                                                   const struct tide_series_samples *pieces,
-                                                  size_t count,
+                                                  size_t count, bool overlap,
                                                   const struct tide__merge_times **out);
 
 #endif

@@ -14,8 +14,7 @@
 #define KEPT_TIMES_BYTES (32u << 20)
 #define KEPT_TIMES_PART 16
 
-/* A part is released after this many reads that did not need it. Most readers go forward, and the
- * parts of one shard have no series of the next shard. */
+/* A part is released after this many reads that did not need it. */
 #define IDLE_READS_MAX 64u
 
 /* Several series are read ahead when each part has few samples of a series: at most this many
@@ -303,21 +302,13 @@ static enum tide_err pieces_override(struct reader *rd)
 
 /* ---- All pieces of a series ---- */
 
-static int compare_pieces(const void *a, const void *b)
-{
-    const int64_t x = ((const struct tide_series_samples *)a)->times_ms[0],
-                  y = ((const struct tide_series_samples *)b)->times_ms[0];
-
-    return (x > y) - (x < y);
-}
-
-/* Gathers the pieces of a series, in the order of their first timestamps. */
+/* Gathers the pieces of a series, part by part. */
 static enum tide_err pieces_gather(struct reader *rd, size_t series)
 {
     const struct tide__merge *merge = rd->merge;
     const struct tide__merge_word *word = merge->words + merge->starts[series / 64],
                                   *end = merge->words + merge->starts[series / 64 + 1];
-    bool sorted = true, overrides = false;
+    bool overrides = false;
     enum tide_err err = TIDE_OK;
 
     rd->piece_count = rd->share_count = 0;
@@ -343,14 +334,53 @@ static enum tide_err pieces_gather(struct reader *rd, size_t series)
     }
     if (err == TIDE_OK && overrides)
         err = pieces_override(rd);
-    for (size_t i = 1; i < rd->piece_count; i++)
-        sorted = sorted && rd->pieces[i - 1].times_ms[0] <= rd->pieces[i].times_ms[0];
-    if (!sorted)
-        qsort(rd->pieces, rd->piece_count, sizeof(*rd->pieces), compare_pieces);
     return err;
 }
 
 /* ---- Samples ---- */
+
+/* What the pieces of a series have, taken together. */
+struct summary {
+    size_t values;
+    bool overlap; /* Some piece does not follow the one before it. */
+    bool partly;  /* Some piece lacks samples. */
+    bool histograms, starts, all_values, no_nan;
+};
+
+static struct summary summary_of(const struct reader *rd)
+{
+    struct summary sum = {.no_nan = true};
+    int64_t last_ms = 0;
+
+    for (size_t i = 0; i < rd->piece_count; i++) {
+        const struct tide_series_samples *piece = &rd->pieces[i];
+
+        sum.values += tide_samples_values(piece);
+        sum.overlap |= i > 0 && last_ms >= piece->times_ms[0];
+        sum.partly |= piece->places != NULL;
+        sum.histograms |= piece->histograms != NULL;
+        sum.starts |= piece->starts_ms != NULL;
+        sum.all_values |= piece->all_values;
+        sum.no_nan &= piece->no_nan;
+        last_ms = piece->times_ms[piece->count - 1];
+    }
+    return sum;
+}
+
+static int compare_pieces(const void *a, const void *b)
+{
+    const int64_t x = ((const struct tide_series_samples *)a)->times_ms[0],
+                  y = ((const struct tide_series_samples *)b)->times_ms[0];
+
+    return (x > y) - (x < y);
+}
+
+/* Sorts the pieces by their first timestamps. They may then follow one another. */
+static struct summary pieces_sort(struct reader *rd)
+{
+    qsort(rd->pieces, rd->piece_count, sizeof(*rd->pieces), compare_pieces);
+    return summary_of(rd);
+}
 
 /* The columns of one series that are being filled. */
 struct columns {
@@ -381,17 +411,13 @@ static bool is_room_in_order(const struct reader *rd, const struct tide__merge_t
     return true;
 }
 
-/* Makes columns for `count` values. */
 static enum tide_err columns_make(const struct reader *rd, struct tide_arena *arena,
-                                  const struct tide__merge_times *times, size_t count,
+                                  const struct tide__merge_times *times, const struct summary *sum,
                                   struct columns *out)
 {
-    bool histograms = false, starts = false;
+    const size_t count = times->runs == NULL ? sum->values : times->count;
+    const bool histograms = sum->histograms, starts = sum->starts;
 
-    for (size_t i = 0; i < rd->piece_count; i++) {
-        histograms = histograms || rd->pieces[i].histograms != NULL;
-        starts = starts || rd->pieces[i].starts_ms != NULL;
-    }
     *out = (struct columns){.values = is_room_in_order(rd, times, count)
                                           ? rd->room
                                           : tide_arena_alloc(arena, count * sizeof(double))};
@@ -405,11 +431,11 @@ static enum tide_err columns_make(const struct reader *rd, struct tide_arena *ar
                : TIDE_OK;
 }
 
-static void run_copy(const struct columns *out, const struct tide_series_samples *piece,
-                     size_t from, size_t to, size_t count)
+static inline void run_copy(const struct columns *out, const struct tide_series_samples *piece,
+                            size_t from, size_t to, size_t count)
 {
     if (out->values + to != piece->values + from)
-        memcpy(out->values + to, piece->values + from, count * sizeof(double));
+        tide__words_copy(out->values + to, piece->values + from, count);
     if (piece->histograms != NULL) {
         TIDE_ASSERT(out->histograms != NULL); /* columns_make() has looked at all pieces. */
         memcpy(out->histograms + to, piece->histograms + from,
@@ -468,8 +494,6 @@ static bool are_times_in_room(const struct reader *rd, size_t *count)
     for (size_t i = 0; rd->room != NULL && i < rd->piece_count; i++) {
         const struct tide_series_samples *piece = &rd->pieces[i];
 
-        if (i > 0 && rd->pieces[i - 1].times_ms[rd->pieces[i - 1].count - 1] >= piece->times_ms[0])
-            return false;
         if (piece->places != NULL ||
             (i + 1 < rd->piece_count && piece->times_ms != rd->times_room + at))
             return false;
@@ -479,14 +503,14 @@ static bool are_times_in_room(const struct reader *rd, size_t *count)
     return rd->room != NULL && at <= rd->room_count;
 }
 
-static enum tide_err times_make(struct reader *rd, struct tide__merge_times *own,
+static enum tide_err times_make(struct reader *rd, bool overlap, struct tide__merge_times *own,
                                 const struct tide__merge_times **out)
 {
     const struct tide_series_samples *last = &rd->pieces[rd->piece_count - 1];
     size_t count = 0;
 
-    if (!are_times_in_room(rd, &count))
-        return tide__merge_times(rd->memo, rd->pieces, rd->piece_count, out);
+    if (overlap || !are_times_in_room(rd, &count))
+        return tide__merge_times(rd->memo, rd->pieces, rd->piece_count, overlap, out);
     if (last->times_ms != rd->times_room + (count - last->count))
         memmove(rd->times_room + (count - last->count), last->times_ms,
                 last->count * sizeof(*rd->times_room));
@@ -496,22 +520,17 @@ static enum tide_err times_make(struct reader *rd, struct tide__merge_times *own
 }
 
 /* Joins the samples of all pieces. */
-static enum tide_err pieces_join(struct reader *rd, struct tide_arena *arena,
-                                 struct tide_series_samples *out)
+static enum tide_err pieces_join(struct reader *rd, const struct summary *sum,
+                                 struct tide_arena *arena, struct tide_series_samples *out)
 {
     const struct tide__merge_times *times;
     struct tide__merge_times own_times;
     struct columns columns;
-    size_t at = 0, count = 0;
-    bool no_nan = true, all_values = false;
-    enum tide_err err = times_make(rd, &own_times, &times);
+    size_t at = 0;
+    enum tide_err err = times_make(rd, sum->overlap, &own_times, &times);
 
-    for (size_t i = 0; i < rd->piece_count; i++) {
-        all_values = all_values || rd->pieces[i].all_values;
-        count += tide_samples_values(&rd->pieces[i]);
-    }
     if (err == TIDE_OK)
-        err = columns_make(rd, arena, times, times->runs == NULL ? count : times->count, &columns);
+        err = columns_make(rd, arena, times, sum, &columns);
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; times->runs == NULL && i < rd->piece_count; i++) {
@@ -524,35 +543,24 @@ static enum tide_err pieces_join(struct reader *rd, struct tide_arena *arena,
         (run->again ? run_compare : run_copy)(&columns, &rd->pieces[run->piece], run->from, run->to,
                                               run->count);
     }
-    for (size_t i = 0; i < rd->piece_count; i++)
-        no_nan = no_nan && rd->pieces[i].no_nan;
     *out = (struct tide_series_samples){.times_ms = times->times_ms,
                                         .values = columns.values,
                                         .histograms = columns.histograms,
                                         .starts_ms = columns.starts_ms,
                                         .count = times->count,
-                                        .no_nan = no_nan,
+                                        .no_nan = sum->no_nan,
                                         .places = times->places,
                                         .all_count = times->all_count,
-                                        .all_values = all_values};
+                                        .all_values = sum->all_values};
     return TIDE_OK;
 }
 
 /* Returns whether the pieces lack samples that the series needs. The needed samples of two pieces
  * are those of the series only if one follows the other, and the reader expects all samples if
  * there are histograms or start timestamps. */
-static bool lacks_samples(const struct reader *rd)
+static bool lacks_samples(const struct summary *sum)
 {
-    bool partly = false, needs_all = false;
-
-    for (size_t i = 0; i < rd->piece_count; i++) {
-        const struct tide_series_samples *piece = &rd->pieces[i], *before = piece - 1;
-
-        partly = partly || piece->places != NULL;
-        needs_all = needs_all || piece->histograms != NULL || piece->starts_ms != NULL ||
-                    (i > 0 && before->times_ms[before->count - 1] >= piece->times_ms[0]);
-    }
-    return partly && needs_all;
+    return sum->partly && (sum->overlap || sum->histograms || sum->starts);
 }
 
 static enum tide_err series_read(struct reader *rd, size_t series, struct tide_arena *arena,
@@ -563,12 +571,18 @@ static enum tide_err series_read(struct reader *rd, size_t series, struct tide_a
     *out = (struct tide_series_samples){.count = 0};
     if (err != TIDE_OK || rd->piece_count == 0)
         return err;
-    if (rd->piece_count == 1)
+    if (rd->piece_count == 1) {
         *out = rd->pieces[0];
-    else if (lacks_samples(rd))
-        rd->again = true;
-    else
-        err = pieces_join(rd, arena, out);
+    } else {
+        struct summary sum = summary_of(rd);
+
+        if (sum.overlap)
+            sum = pieces_sort(rd);
+        if (lacks_samples(&sum))
+            rd->again = true;
+        else
+            err = pieces_join(rd, &sum, arena, out);
+    }
     if (err == TIDE_OK)
         columns_drop_empty(out);
     return err;
@@ -637,15 +651,15 @@ static enum tide_err part_read(struct reader *rd, uint32_t number, int64_t mint_
     return TIDE_OK;
 }
 
-/* Releases the parts that were not needed for long, and adds up the memory of the others. */
-static void parts_trim(struct reader *rd, bool *kept)
+/* Releases the parts that have no series from `first` on, and those that were not needed for long.
+ */
+static void parts_trim(struct reader *rd, size_t first, bool *kept)
 {
-    rd->parts_bytes = 0;
     for (size_t i = 0; i < rd->open_count;) {
         struct part_read *read = &rd->parts[rd->open[i]];
 
-        if (rd->run - read->run <= IDLE_READS_MAX) {
-            rd->parts_bytes += tide_arena_bytes(read->batch.arena);
+        if (rd->merge->parts[rd->open[i]].end_row > first / 64 &&
+            rd->run - read->run <= IDLE_READS_MAX) {
             i++;
             continue;
         }
@@ -670,6 +684,7 @@ static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, s
     enum tide_err err = TIDE_OK;
 
     rd->run++;
+    parts_trim(rd, first, kept);
     tide__merge_ranges_find(&rd->ranges, rd->merge, first, count);
     tide__merge_ranges_find(&rd->announced, rd->merge, first + count,
                             ahead < ANNOUNCED_SERIES_MAX ? ahead : ANNOUNCED_SERIES_MAX);
@@ -689,7 +704,9 @@ static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, s
             prefetched = true;
         }
     }
-    parts_trim(rd, kept);
+    rd->parts_bytes = 0;
+    for (size_t i = 0; i < rd->open_count; i++)
+        rd->parts_bytes += tide_arena_bytes(rd->parts[rd->open[i]].batch.arena);
     return err;
 }
 
@@ -734,7 +751,7 @@ static enum tide_err reader_new(struct tide__merge *merge, struct reader **out)
     if (rd->parts == NULL || rd->open == NULL || rd->shares == NULL || rd->matched == NULL ||
         tide__merge_ranges_init(&rd->ranges, merge) != TIDE_OK ||
         tide__merge_ranges_init(&rd->announced, merge) != TIDE_OK ||
-        tide__merge_memo_new(&rd->memo) != TIDE_OK) {
+        tide__merge_memo_new(merge->base.count, &rd->memo) != TIDE_OK) {
         reader_free(rd);
         return TIDE_ERR_NO_MEMORY;
     }

@@ -6,7 +6,7 @@
 #include "tide/base/mem.h"
 
 /* About one for each scrape target. The evaluator remembers as many windows. */
-#define SLOTS 2048u
+#define SLOTS_MAX 2048u
 /* Slots that are tried for one hash. */
 #define PROBES 8u
 
@@ -24,7 +24,6 @@ struct slot {
 
 struct tide__merge_memo {
     struct tide_arena *arena;
-    struct slot slots[SLOTS];
     uint64_t epoch; /* Increases when all slots become free. */
     bool used;      /* At least one slot is in use. */
     /* Scratch memory of a merge. */
@@ -36,14 +35,21 @@ struct tide__merge_memo {
     size_t filled_capacity;
     struct tide__merge_run *runs;
     size_t run_count, run_capacity;
+    size_t slot_count; /* A power of two. */
+    struct slot slots[];
 };
 
-enum tide_err tide__merge_memo_new(struct tide__merge_memo **out)
+enum tide_err tide__merge_memo_new(size_t series, struct tide__merge_memo **out)
 {
-    struct tide__merge_memo *memo = tide_mem_new(sizeof(*memo));
+    size_t slot_count = PROBES;
+    struct tide__merge_memo *memo;
 
+    while (slot_count < series && slot_count < SLOTS_MAX)
+        slot_count *= 2;
+    memo = tide_mem_new(sizeof(*memo) + slot_count * sizeof(struct slot));
     if (memo == NULL)
         return TIDE_ERR_NO_MEMORY;
+    memo->slot_count = slot_count;
     memo->epoch = 1;
     memo->arena = tide_arena_new(0);
     if (memo->arena == NULL) {
@@ -78,7 +84,7 @@ void tide__merge_memo_forget(struct tide__merge_memo *memo)
 
 uint64_t tide__merge_memo_bytes(const struct tide__merge_memo *memo)
 {
-    return sizeof(*memo) + tide_arena_bytes(memo->arena) +
+    return sizeof(*memo) + memo->slot_count * sizeof(struct slot) + tide_arena_bytes(memo->arena) +
            (memo->spare_capacity[0] + memo->spare_capacity[1]) * sizeof(int64_t) +
            memo->filled_capacity + memo->run_capacity * sizeof(*memo->runs);
 }
@@ -270,7 +276,7 @@ static enum tide_err times_in_a_row(struct tide__merge_memo *memo,
         return TIDE_ERR_NO_MEMORY;
     *out = (struct tide__merge_times){.times_ms = times_ms, .count = samples};
     for (size_t i = 0; i < count; i++) {
-        memcpy(times_ms, pieces[i].times_ms, pieces[i].count * sizeof(*times_ms));
+        tide__words_copy(times_ms, pieces[i].times_ms, pieces[i].count);
         times_ms += pieces[i].count;
         partly = partly || pieces[i].places != NULL;
     }
@@ -279,20 +285,19 @@ static enum tide_err times_in_a_row(struct tide__merge_memo *memo,
 
 enum tide_err tide__merge_times(struct tide__merge_memo *memo,
                                 const struct tide_series_samples *pieces, size_t count,
-                                const struct tide__merge_times **out)
+                                bool overlap, const struct tide__merge_times **out)
 {
     struct slot *slot = NULL; /* After the loop: the slot to use for a new result. */
     struct source *sources;
     uint64_t hash = count;
     size_t samples = 0;
-    bool in_a_row = true;
     enum tide_err err;
 
     for (size_t i = 0; i < count; i++)
         hash = (hash ^ (uint64_t)(uintptr_t)pieces[i].times_ms ^ (uint64_t)pieces[i].count << 48) *
                UINT64_C(0x9e3779b97f4a7c15);
     for (size_t i = 0; i < PROBES; i++) {
-        slot = &memo->slots[((hash >> 32) + i) % SLOTS];
+        slot = &memo->slots[((hash >> 32) + i) & (memo->slot_count - 1)];
         if (slot->epoch != memo->epoch)
             break;
         if (is_slot_of(slot, hash, pieces, count)) {
@@ -300,20 +305,17 @@ enum tide_err tide__merge_times(struct tide__merge_memo *memo,
             return TIDE_OK;
         }
     }
-    for (size_t i = 0; i < count; i++) {
-        samples += pieces[i].count;
-        in_a_row = in_a_row && (i == 0 || pieces[i - 1].times_ms[pieces[i - 1].count - 1] <
-                                              pieces[i].times_ms[0]);
-    }
     sources = tide_arena_alloc(memo->arena, count * sizeof(*sources));
     if (sources == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         sources[i] = (struct source){pieces[i].times_ms, pieces[i].count};
+        samples += pieces[i].count;
+    }
     slot->epoch = memo->epoch - 1;
     slot->times = (struct tide__merge_times){.count = 0};
     memo->used = true;
-    err = in_a_row ? times_in_a_row(memo, pieces, count, samples, &slot->times)
+    err = !overlap ? times_in_a_row(memo, pieces, count, samples, &slot->times)
                    : times_overlapping(memo, pieces, count, samples, &slot->times);
     if (err != TIDE_OK)
         return err;

@@ -5,6 +5,7 @@
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
+#include "tide/object/kind.h"
 #include "tide/tier/tier.h"
 
 #include <setjmp.h>
@@ -815,6 +816,103 @@ static void test_tier__reads_more_blocks_than_there_are_descriptors(void **state
     tide_arena_free(batch.arena);
 }
 
+/* ---- A remote store ---- */
+
+/* A store that passes for remote. After the reads of one block, the next read waits until a read of
+ * yet another block has begun, which takes a second thread. */
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t begun;
+    const void *first, *waiting; /* Blobs. */
+    bool met, alone;
+    struct tide_blob blobs[PARTS_MAX];
+    atomic_size_t blob_count;
+} far = {.lock = PTHREAD_MUTEX_INITIALIZER, .begun = PTHREAD_COND_INITIALIZER};
+
+static enum tide_err far_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
+                              struct tide_diag *diag)
+{
+    const struct tide_blob *blob = context;
+    const struct timespec until = {.tv_sec = time(NULL) + 30};
+
+    pthread_mutex_lock(&far.lock);
+    if (far.first == NULL)
+        far.first = blob;
+    if (blob != far.first && far.waiting == NULL)
+        far.waiting = blob;
+    far.met |= blob != far.first && blob != far.waiting && !far.alone;
+    pthread_cond_broadcast(&far.begun);
+    while (blob == far.waiting && !far.met && !far.alone)
+        far.alone = pthread_cond_timedwait(&far.begun, &far.lock, &until) != 0;
+    pthread_mutex_unlock(&far.lock);
+    return blob->read(blob->context, offset, len, out, diag);
+}
+
+static void far_close(void *blob)
+{
+    tide_blob_close(blob);
+}
+
+static enum tide_err far_get(struct tide_objects *store, const char *name, struct tide_blob *out,
+                             struct tide_diag *diag)
+{
+    struct tide_blob *blob = &far.blobs[far.blob_count++];
+    const enum tide_err err = tide_objects_get(objects, name, blob, diag);
+
+    (void)store;
+    *out = (struct tide_blob){
+        .context = blob, .size = blob->size, .read = far_read, .close = far_close, .remote = true};
+    return err;
+}
+
+static bool far_remote(struct tide_objects *store)
+{
+    (void)store;
+    return true;
+}
+
+/* Returns whether blocks were read at the same time since the last call. */
+static bool far_has_met(void)
+{
+    const bool met = far.met;
+
+    far.first = far.waiting = NULL;
+    far.met = far.alone = false;
+    return met;
+}
+
+static void test_tier__remote_blocks_are_read_at_once_unless_they_are_cached(void **state)
+{
+    static const struct tide_objects_kind kind = {.get = far_get, .remote = far_remote};
+    struct tide_objects store = {&kind};
+    const struct tide_tier_options options = {.recent = &recent_source,
+                                              .objects = &store,
+                                              .identity_seed = IDENTITY_SEED,
+                                              .cache_bytes_max = ROOM};
+    struct tide_select all = select_all(), *select = &all;
+    struct tide_series_set *set;
+    struct tide_source source;
+    struct tide_tier *tier;
+    uint64_t waits;
+
+    (void)state;
+    store_make(3, BY_TIME, 9);
+    select->any_order = true;
+    assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
+    source = tide_tier_source(tier);
+    presence_check(&source, *select); /* Opens the blocks, and reads their indexes. */
+    assert_true(far_has_met());
+    for (int cached = 0; cached < 2; cached++) {
+        waits = tide_waiter_waits();
+        assert_int_equal(source.select(source.context, select, NULL, &set, NULL), TIDE_OK);
+        assert_int_equal(compare_set(set, select), samples_expected(select));
+        set->ops->free(set);
+        assert_int_equal(far_has_met(), !cached);
+        assert_int_equal(tide_waiter_waits() == waits, cached); /* Starting threads counts, too. */
+    }
+    tide_tier_free(tier);
+}
+
 /* Returns how many open files of this process were deleted. */
 static unsigned deleted_files(void)
 {
@@ -1031,6 +1129,7 @@ int main(void)
         cmocka_unit_test(test_tier__limits_hold_for_heads_and_blocks_together),
         cmocka_unit_test(test_tier__unused_blocks_are_closed_if_they_take_too_much),
         cmocka_unit_test(test_tier__reads_more_blocks_than_there_are_descriptors),
+        cmocka_unit_test(test_tier__remote_blocks_are_read_at_once_unless_they_are_cached),
         cmocka_unit_test(test_tier__answers_need_no_cache),
         cmocka_unit_test(test_tier__deleted_blocks_are_closed),
         cmocka_unit_test(test_tier__statistics_are_those_of_blocks_too),
