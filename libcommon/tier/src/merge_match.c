@@ -3,7 +3,9 @@
  * million series is about 1e-15.
  *
  * Parts whose next series is the same one advance together, and labels are only decoded to order
- * series that differ. So parts with the same series cost no more than comparing their hashes. */
+ * series that differ. So parts with the same series cost no more than comparing their hashes.
+ * With churn most series are in one part only. If any order will do, a Bloom filter finds these,
+ * and they are not compared at all. */
 #include "merge_private.h"
 
 #include "tide/base/mem.h"
@@ -13,6 +15,11 @@
 /* Series whose hashes a cursor gets at once. */
 #define CHUNK_SERIES 256u
 #define NONE UINT32_MAX
+/* A group gets a filter when so many more of its series were in one part than in several. */
+#define LONE_SERIES_MIN 16
+/* Series for each word of a filter. About 3 % of them then pass for shared although they are not.
+ */
+#define FILTER_WORD_SERIES 8u
 
 struct hashes {
     uint32_t *keys;
@@ -46,6 +53,12 @@ struct probe {
     size_t next; /* All series before this one have a place. */
 };
 
+/* A word of two blocked Bloom filters of fingerprints. */
+struct filter_word {
+    uint64_t seen;   /* Of all series. */
+    uint64_t shared; /* Of those that had been seen before. */
+};
+
 /* What is known of a part while the table is written. */
 struct progress {
     uint64_t has;    /* Its series in the current word. */
@@ -64,6 +77,11 @@ struct match {
     /* One cursor for each different next series, sorted so that the least comes last. */
     struct cursor **queue;
     size_t queue_count;
+    bool may_filter;
+    /* For the current group: */
+    int64_t lone_lead;          /* Series in one part, minus those in several. */
+    struct filter_word *filter; /* NULL until lone_lead is large enough. */
+    size_t filter_words;
 
     size_t series; /* Of the merged set, so far. */
     struct progress *progress;
@@ -332,6 +350,104 @@ static int cursor_cmp(const struct match *m, struct cursor *a, struct cursor *b,
     return (m->by_labels ? tide_series_cmp : tide_labels_cmp)(a->labels, b->labels);
 }
 
+/* Adds the next series of a list of cursors to the merged set. They are all in the arrays. */
+static enum tide_err cursors_emit(struct match *m, const struct cursor *list, size_t count)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
+        here = word_room(m, count - done);
+        for (const struct cursor *c = list; c != NULL; c = c->same)
+            word_mark(m, c->part, 0, here);
+        if (m->probe.count > 0)
+            probe_match(m, list, list->at + done, here);
+        err = series_add(m, here);
+    }
+    return err;
+}
+
+/* ---- Series that only one part has ---- */
+
+/* Returns the word of a fingerprint, and sets *bits to its bits there. */
+static inline struct filter_word *filter_word(const struct match *m, uint64_t fingerprint,
+                                              uint64_t *bits)
+{
+    const uint64_t hash = fingerprint * UINT64_C(0x9e3779b97f4a7c15);
+
+    *bits = UINT64_C(1) << (hash >> 26) % 64 | UINT64_C(1) << (hash >> 20) % 64 |
+            UINT64_C(1) << (hash >> 14) % 64;
+    return &m->filter[(hash >> 32) * m->filter_words >> 32];
+}
+
+static enum tide_err filter_add(struct match *m, struct tide_series_set *set)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
+        uint32_t keys[CHUNK_SERIES];
+        uint64_t fingerprints[CHUNK_SERIES], bits;
+
+        count = set->count - first < CHUNK_SERIES ? set->count - first : CHUNK_SERIES;
+        err = hashes_get(m, set, first, count, (struct hashes){keys, fingerprints});
+        for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+            struct filter_word *word = filter_word(m, fingerprints[i], &bits);
+
+            word->shared |= (word->seen & bits) == bits ? bits : 0;
+            word->seen |= bits;
+        }
+    }
+    return err;
+}
+
+/* Makes the filter of a group, whose parts are those of the first `count` cursors. */
+static enum tide_err filter_make(struct match *m, size_t count)
+{
+    size_t series = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < count; i++)
+        series += m->cursors[i].set->count;
+    m->filter_words = series / FILTER_WORD_SERIES + 1;
+    m->filter = array_new(m, m->filter_words, sizeof(*m->filter), &err);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = filter_add(m, m->cursors[i].set);
+    return err;
+}
+
+static void filter_free(struct match *m)
+{
+    const uint64_t bytes = m->filter == NULL ? 0 : m->filter_words * sizeof(*m->filter);
+
+    (void)!tide_query_charge(m->merge->limits, -(int64_t)bytes);
+    m->charged -= bytes;
+    tide_mem_free(m->filter);
+    m->filter = NULL;
+}
+
+/* Adds the next series of a cursor, up to one that another part may have. */
+static enum tide_err lone_emit(struct match *m, struct cursor *c)
+{
+    enum tide_err err = TIDE_OK;
+
+    c->same = NULL;
+    while (err == TIDE_OK && c->count > 0) {
+        size_t end = c->at;
+
+        for (uint64_t bits; end < c->count; end++) {
+            const struct filter_word *word = filter_word(m, c->fingerprints[end], &bits);
+
+            if ((word->shared & bits) == bits)
+                break;
+        }
+        err = cursors_emit(m, c, end - c->at);
+        c->at = end;
+        if (err != TIDE_OK || end < c->count)
+            break;
+        err = cursor_fill(m, c);
+    }
+    return err;
+}
+
 /* ---- The k-way merge ---- */
 
 /* Puts a list of cursors that stand at one series into the queue. */
@@ -374,6 +490,8 @@ static enum tide_err cursors_advance(struct match *m, struct cursor *list, size_
         c->decoded = false;
         if (c->at == c->count)
             err = cursor_fill(m, c);
+        if (err == TIDE_OK && m->filter != NULL)
+            err = lone_emit(m, c);
         if (err != TIDE_OK || c->count == 0)
             continue;
         if (first != NULL && is_same(first, c)) {
@@ -411,16 +529,9 @@ static enum tide_err step(struct match *m)
 {
     struct cursor *least = m->queue[--m->queue_count];
     const size_t count = m->queue_count == 0 ? common_length(least) : 1;
-    enum tide_err err = TIDE_OK;
+    const enum tide_err err = cursors_emit(m, least, count);
 
-    for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
-        here = word_room(m, count - done);
-        for (const struct cursor *c = least; c != NULL; c = c->same)
-            word_mark(m, c->part, 0, here);
-        if (m->probe.count > 0)
-            probe_match(m, least, least->at + done, here);
-        err = series_add(m, here);
-    }
+    m->lone_lead += least->same == NULL ? 1 : -(int64_t)count;
     return err == TIDE_OK ? cursors_advance(m, least, count) : err;
 }
 
@@ -468,8 +579,14 @@ static enum tide_err group_merge(struct match *m, keyed_part *parts, size_t coun
     }
     if (err == TIDE_OK)
         err = cursors_advance(m, m->cursors, 0);
-    while (err == TIDE_OK && m->queue_count > 0)
-        err = step(m);
+    for (m->lone_lead = 0; err == TIDE_OK && m->queue_count > 0;) {
+        if (m->may_filter && m->filter == NULL && m->lone_lead >= LONE_SERIES_MIN &&
+            m->queue_count > 1)
+            err = filter_make(m, count);
+        if (err == TIDE_OK)
+            err = step(m);
+    }
+    filter_free(m);
     return err;
 }
 
@@ -540,6 +657,7 @@ static enum tide_err match_run(struct tide__merge *merge, enum tide_merge_order 
 {
     struct match m = {.merge = merge,
                       .by_labels = order != TIDE_MERGE_BY_IDENTITY,
+                      .may_filter = order == TIDE_MERGE_ANY_ORDER,
                       .scratch = tide_arena_new(0),
                       .probe.part = probe};
     enum tide_err err = m.scratch == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;

@@ -75,7 +75,8 @@ static enum tide_err part_hashes(struct tide_series_set *set, size_t first, size
     for (size_t i = 0; i < count; i++) {
         keys[i] = key_of(part_of(set)->numbers[first + i]);
         /* Some are equal, too, but not those of equal keys. */
-        fingerprints[i] = seed + part_of(set)->numbers[first + i] % 1000;
+        fingerprints[i] =
+            tide_hash64(tide_slice_str(texts[part_of(set)->numbers[first + i] % 2900]), seed);
     }
     return TIDE_OK;
 }
@@ -282,7 +283,7 @@ static void test_match__each_order_has_each_series_once(void **state)
 
 static void test_match__labels_are_decoded_only_where_parts_differ(void **state)
 {
-    static const size_t most[] = {[STABLE] = 0, [CHURNING] = SERIES * 11 / 10, [MOSTLY] = 400};
+    static const size_t most[] = {[STABLE] = 0, [CHURNING] = SERIES / 4, [MOSTLY] = 400};
 
     (void)state;
     for (unsigned fleet = STABLE; fleet <= MOSTLY; fleet++) {
