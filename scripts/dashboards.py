@@ -67,7 +67,7 @@ DASHBOARDS = {
         "Blocks",
         ("Pages found in the cache", "percentunit",
          {"%s / (%s + %s)" % (rate("tide_block_cache_hits_total"), rate("tide_block_cache_hits_total"), rate("tide_block_cache_misses_total")): "pages"}),
-        ("Memory of pages and indexes", "bytes", {"sum(tide_block_cache_bytes{F})": "pages", "sum(tide_tier_open_bytes{F})": "indexes"}),
+        ("Memory of pages and headers", "bytes", {"sum(tide_block_cache_bytes{F})": "pages", "sum(tide_tier_open_bytes{F})": "headers"}),
         ("Opened blocks", "cps", {rate("tide_tier_blocks_opened_total"): "opened", rate("tide_tier_open_failures_total"): "failures"}),
         "Rules",
         ("Evaluations of rules", "cps", {rate("tide_ruler_rule_evaluations_total"): "all", rate("tide_ruler_rule_evaluation_failures_total"): "failures"}),
