@@ -60,7 +60,7 @@ static int setup_little_memory(void **state)
 {
     (void)state;
     memory_source_init(&memory, series, 1);
-    service_start(&service, &memory, (struct tide_querier_options){.total_memory_bytes_max = 1000});
+    service_start(&service, &memory, (struct tide_querier_options){.total_memory_bytes_max = 100});
     return 0;
 }
 

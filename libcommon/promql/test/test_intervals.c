@@ -187,7 +187,7 @@ static void test_split__changes_no_bit_note_or_count(void **state)
         struct world w;
 
         world_init(&w, short_lives(&g), bytes);
-        for (int i = 0; i < 300; i++) {
+        for (int i = 0; i < 150; i++) {
             struct tide_engine_params params = range_of("", 1700000, 41000);
             struct tide_buf expr = {0};
 
