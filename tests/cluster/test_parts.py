@@ -114,6 +114,26 @@ class Parts(unittest.TestCase):
         for query in OTHERS:
             self.ask(query)
 
+    def test_long_queries_over_churn_are_split_and_evaluated_by_the_ingesters(self):
+        """A matrix of all pods and steps would have 80 MB. Each pod lives for five steps."""
+        pods, first = 1400, START_MS // 1000 - 7 * 86400
+        body = b"".join(v1_series({"__name__": name, "pod": str(pod)}, [((first + 300 * pod + 60 * i) * 1000, value) for i in range(5)])
+                        for pod in range(pods) for name, value in (("used", float(pod)), ("limit", 2.0)))
+        for node in (self.alone, self.cluster.distributors[0]):
+            self.assertEqual(node.write(body, tenant="churn").status, 204)
+        times = {"start": first, "end": first + 300 * pods - 60, "step": 60, "lookback_delta": 30}
+        sent = sum(node.metrics()["tide_remote_read_batches_served_total"] for node in self.cluster.ingesters)
+        for query in ("sum(used / limit)", "sum by (pod) (used) / 2"):
+            for node in (self.alone, self.querier):
+                before = node.metrics()["tide_promql_intervals_total"]
+                data = node.get("/api/v1/query_range", tenant="churn", query=query, **times).json()["data"]
+                points = sorted((at, float(value)) for series in data["result"] for at, value in series["values"])
+                self.assertEqual(len(points), 5 * pods, query)
+                for step, point in enumerate(points):
+                    self.assertEqual(point, (first + 60 * step, step // 5 / 2), query)
+                self.assertGreater(node.metrics()["tide_promql_intervals_total"], before, query)
+        self.assertEqual(sum(node.metrics()["tide_remote_read_batches_served_total"] for node in self.cluster.ingesters), sent)
+
     def test_sums_take_few_bytes(self):
         before = self.querier.metrics()["tide_promql_parts_bytes_total"]
         self.ask(PARTS[0])
