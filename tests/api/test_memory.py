@@ -1,7 +1,5 @@
 """A process with a limited address space rejects writes before it runs out of memory. It still answers queries, and it restarts after a
-crash with the same limit. No acknowledged sample is lost.
-
-It has no store of blocks. With one, the series would be flushed, and a query would need the indexes of all blocks in memory at once."""
+crash with the same limit. No acknowledged sample is lost."""
 import random
 import shutil
 import unittest
@@ -27,7 +25,7 @@ class AddressSpace(unittest.TestCase):
         if shutil.which("prlimit") is None:
             self.skipTest("prlimit is not installed")
         rng, stored, refused = random.Random(1), [], []
-        with Tidemark(prefix=["prlimit", "--as=%d" % LIMIT], config="blocks: {store: none}\n") as server:
+        with Tidemark(prefix=["prlimit", "--as=%d" % LIMIT], config="blocks: {after: 24h}\n") as server:
             for batch in range(1000):
                 reply = server.write(self.body(rng, batch))
                 if reply.status == 204:
