@@ -31,6 +31,9 @@ TIDE_COUNTER(intervals_total, "tide_promql_intervals_total", "",
 /* A long interval has at least this many times the steps of the windows before it, whose samples
  * are read twice. */
 #define WINDOWS_MIN 8
+/* The points of a subquery may have the memory of so many sparse values, if its outer steps can be
+ * split. */
+#define SUBQUERY_SMALL_VALUES 2
 /* The load that the next interval should have, and the most that it grows at a time. */
 #define LOAD_WANTED 800.0
 #define GROWTH_MAX 4.0
@@ -62,16 +65,17 @@ static void raise_load(struct tide__interval *interval, double load)
     }
 }
 
-static enum tide_err fail_too_long(struct tide__eval *eval, double load)
+static enum tide_err fail_too_long(struct tide__eval *eval, struct tide__interval *interval,
+                                   double load)
 {
-    raise_load(eval->interval, load);
-    atomic_store_explicit(&eval->interval->is_too_long, true, memory_order_relaxed);
+    raise_load(interval, load);
+    atomic_store_explicit(&interval->is_too_long, true, memory_order_relaxed);
     return fail_for_memory(eval);
 }
 
 enum tide_err tide__interval_too_long(struct tide__eval *eval, uint32_t load)
 {
-    return load == 0 ? fail_for_memory(eval) : fail_too_long(eval, load);
+    return load == 0 ? fail_for_memory(eval) : fail_too_long(eval, eval->interval, load);
 }
 
 /* Returns the load of a value that has `scale` times this size. */
@@ -95,7 +99,7 @@ enum tide_err tide__interval_check(struct tide__eval *eval, const struct tide__s
         return TIDE_OK;
     load = load_of(eval, size, 1);
     if (load > 1000 && size->step_count >= 2 * STEPS_MIN)
-        return fail_too_long(eval, load_of(eval, size, 1 / size->done));
+        return fail_too_long(eval, eval->interval, load_of(eval, size, 1 / size->done));
     raise_load(eval->interval, load);
     return TIDE_OK;
 }
@@ -106,7 +110,8 @@ enum tide_err tide__interval_check_steps(struct tide__eval *eval)
 
     if (eval->interval == NULL || steps / 2 <= eval->interval->steps_max)
         return TIDE_OK;
-    return fail_too_long(eval, LOAD_WANTED * (double)steps / (double)eval->interval->steps_max);
+    return fail_too_long(eval, eval->interval,
+                         LOAD_WANTED * (double)steps / (double)eval->interval->steps_max);
 }
 
 static bool exceeds(const _Atomic uint64_t *count, uint64_t max)
@@ -196,6 +201,8 @@ struct split {
     const struct tide__grid *all;
     struct tide__grid grid; /* The steps of the current interval. */
     struct tide__interval interval;
+    /* The interval around a subquery, if a shorter one would make the subquery much shorter. */
+    struct tide__interval *outer;
     struct savepoint savepoint;
     bool asks_parts;      /* They have not been evaluated with those of an outer expression. */
     size_t length;        /* Steps of the next interval. */
@@ -312,6 +319,21 @@ static bool shorten(struct split *s, size_t steps, enum tide_err err)
     return true;
 }
 
+/* Asks for a shorter outer interval if the points of a subquery up to step `at` are too many. */
+static enum tide_err check_outer(const struct split *s, const struct tide__sparse *sparse,
+                                 size_t at)
+{
+    const double load = 1000.0 * (double)tide__sparse_bytes(sparse) /
+                        (double)(SUBQUERY_SMALL_VALUES * tide__interval_small_bytes(s->eval));
+
+    if (s->outer == NULL)
+        return TIDE_OK;
+    if (load > 1000)
+        return fail_too_long(s->eval, s->outer, load * (double)s->all->step_count / (double)at);
+    raise_load(s->outer, load);
+    return TIDE_OK;
+}
+
 /* Evaluates the next interval, which begins at step *at, and appends its points. */
 static enum tide_err add_interval(struct split *s, struct tide__sparse *sparse, size_t *at)
 {
@@ -347,7 +369,7 @@ static enum tide_err add_interval(struct split *s, struct tide__sparse *sparse, 
     if (s->length_failed < s->all->step_count)
         s->length_failed += s->length_failed / 8;
     set_length(s, steps, wanted_factor(s));
-    return err;
+    return err == TIDE_OK ? check_outer(s, sparse, *at) : err;
 }
 
 /* Evaluates all intervals; context is the split. */
@@ -398,8 +420,10 @@ static enum tide_err split_if_needed(struct split *s, struct tide__matrix **out)
     return tide__shared_add(eval, sparse_key(eval, s->expr), *out);
 }
 
-enum tide_err tide__eval_intervals(struct tide__eval *eval, const struct tide_expr *expr,
-                                   struct tide__matrix **out)
+/* Evaluates an expression at the steps of eval->grid. `shrinks` tells that a shorter outer interval
+ * would reduce them. */
+static enum tide_err eval_steps(struct tide__eval *eval, const struct tide_expr *expr, bool shrinks,
+                                struct tide__matrix **out)
 {
     struct tide__interval *outer = eval->interval;
     struct split *s;
@@ -418,6 +442,7 @@ enum tide_err tide__eval_intervals(struct tide__eval *eval, const struct tide_ex
     s->eval = eval;
     s->expr = expr;
     s->all = eval->grid;
+    s->outer = shrinks ? outer : NULL;
     s->interval.steps_max = steps_max_of(eval, expr);
     s->savepoint.nodes = eval->nodes == NULL ? NULL : (struct tide_node_stats *)(void *)(s + 1);
     s->asks_parts = outer == NULL || eval->parts_use.lacks_subqueries;
@@ -426,5 +451,27 @@ enum tide_err tide__eval_intervals(struct tide__eval *eval, const struct tide_ex
     err = split_if_needed(s, out);
     eval->interval = outer;
     tide_mem_free(s);
+    return err;
+}
+
+enum tide_err tide__eval_intervals(struct tide__eval *eval, const struct tide_expr *expr,
+                                   struct tide__matrix **out)
+{
+    return eval_steps(eval, expr, false, out);
+}
+
+enum tide_err tide__subquery_intervals(struct tide__eval *eval, const struct tide_expr *expr,
+                                       const struct tide__grid *grid, struct tide__matrix **out)
+{
+    const struct tide__grid *outer = eval->grid;
+    const int64_t span_ms = grid->times_ms[grid->step_count - 1] - grid->start_ms;
+    enum tide_err err;
+
+    eval->grid = grid;
+    err = eval_steps(eval, expr->u.subquery.expr,
+                     outer->step_count >= 2 * STEPS_MIN &&
+                         span_ms / WINDOWS_MIN >= expr->u.subquery.range_ms,
+                     out);
+    eval->grid = outer;
     return err;
 }

@@ -21,13 +21,19 @@ struct tide__interval {
     bool may_retry;           /* If memory runs out, a shorter interval will be tried. */
 };
 
-/* Evaluates a vector or a scalar that is the whole query, or the inner expression of a subquery, at
- * the steps of eval->grid. A scalar is returned as one row. Has the parts evaluated by the source
- * if there is a plan, and uses the results cache. If the steps were split, the matrix is sparse and
- * belongs to the query. Errors: as tide_engine_query(). */
+/* Evaluates a vector or a scalar that is the whole query at the steps of eval->grid. A scalar is
+ * returned as one row. Has the parts evaluated by the source if there is a plan, and uses the
+ * results cache. If the steps were split, the matrix is sparse and belongs to the query. Errors: as
+ * tide_engine_query(). */
 TIDE_CHECK_RESULT enum tide_err tide__eval_intervals(struct tide__eval *eval,
                                                      const struct tide_expr *expr,
                                                      struct tide__matrix **out);
+/* Does the same for the inner expression of a subquery, at the steps of `grid`. eval->grid has the
+ * outer steps. */
+TIDE_CHECK_RESULT enum tide_err tide__subquery_intervals(struct tide__eval *eval,
+                                                         const struct tide_expr *expr,
+                                                         const struct tide__grid *grid,
+                                                         struct tide__matrix **out);
 
 /* The size of a matrix, or of the groups of an aggregation, while it is being filled. */
 struct tide__size {

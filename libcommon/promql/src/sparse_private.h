@@ -23,6 +23,11 @@ TIDE_CHECK_RESULT enum tide_err tide__sparse_begin(struct tide__sparse *sparse,
  * as above; TIDE_ERR_EXECUTION if two rows have the same labels at a step. */
 TIDE_CHECK_RESULT enum tide_err tide__sparse_append(struct tide__sparse *sparse,
                                                     const struct tide__matrix *m, size_t at);
+/* Returns the memory that the matrix has now. */
+static inline uint64_t tide__sparse_bytes(const struct tide__sparse *sparse)
+{
+    return sparse->m->charged_bytes + sparse->arena_charged;
+}
 /* Sets *out to the matrix if err is TIDE_OK, and frees everything else. Returns err. */
 enum tide_err tide__sparse_end(struct tide__sparse *sparse, enum tide_err err,
                                struct tide__matrix **out);

@@ -186,17 +186,13 @@ enum tide_err tide__subquery(struct tide__eval *eval, const struct tide_expr *ex
                              int64_t start_ms, int64_t end_ms, const struct tide__grid **grid,
                              struct tide__matrix **out)
 {
-    const struct tide__grid *outer = eval->grid;
-    enum tide_err err = subquery_grid(eval, &expr->u.subquery, start_ms, end_ms, grid);
+    const enum tide_err err = subquery_grid(eval, &expr->u.subquery, start_ms, end_ms, grid);
 
     if (err != TIDE_OK)
         return err;
     if (*grid == NULL)
         return tide__matrix_new(eval, 0, out);
-    eval->grid = *grid;
-    err = tide__eval_intervals(eval, expr->u.subquery.expr, out);
-    eval->grid = outer;
-    return err;
+    return tide__subquery_intervals(eval, expr, *grid, out);
 }
 
 /* ---- Streams ---- */

@@ -178,7 +178,7 @@ struct tide__matrix {
      * for each step. Only tide__eval_intervals() returns such a matrix; operators never get one. */
     bool is_sparse;
 
-    /* Private to value.c and sparse.c. */
+    /* Private to value.c and sparse_private.h. */
     void *block;
     void **blocks; /* More memory of the values. */
     size_t block_count, block_capacity;

@@ -266,6 +266,7 @@ static void test_memory__stays_flat_if_the_range_grows_tenfold(void **state)
         "scalar(count(a_total unless b_total > 9))",
         "absent(a_total > 1000)",
         "max_over_time(sum(a_total + b_total)[2m:1m])",
+        "sum(max_over_time(a_total[2m:1m]))",
     };
     const unsigned scrapes = 4000;
     struct world w;
