@@ -23,13 +23,13 @@ static size_t samples_max(const struct tide_ends *ends, const struct tide__spans
 {
     const int64_t min_ms = spans->taken[0].column->min_ms,
                   max_ms = spans->taken[spans->count - 1].column->max_ms;
-    size_t count = first_from(ends->end_ms, ends->count, max_ms) -
-                   first_from(ends->end_ms, ends->count, min_ms) + spans->count;
+    size_t count = tide_search_steps(ends->end_ms, ends->count, max_ms) -
+                   tide_search_steps(ends->end_ms, ends->count, min_ms) + spans->count;
 
     if (ends->start_ms == NULL)
         return count;
-    count += first_from(ends->start_ms, ends->count, max_ms) -
-             first_from(ends->start_ms, ends->count, min_ms);
+    count += tide_search_steps(ends->start_ms, ends->count, max_ms) -
+             tide_search_steps(ends->start_ms, ends->count, min_ms);
     return 2 * count;
 }
 

@@ -24,8 +24,9 @@ struct group_cache_slot {
 /* The memory that one thread uses to find groups. */
 struct group_finder {
     struct group_cache_slot *cache;
-    size_t slot_count;         /* A power of two. */
-    size_t misses;             /* Since the cache has grown. */
+    size_t slot_count;  /* A power of two. */
+    uint32_t group_max; /* The highest group number in it. Some slots for each group are enough. */
+    size_t misses;      /* Since the cache has grown. */
     struct tide_arena *labels; /* Label sets of the current series. */
     struct tide_label *pairs;  /* The key that is being looked up. */
     size_t pair_capacity;
@@ -302,7 +303,10 @@ static enum tide_err group_by(struct aggregation *agg, struct group_finder *find
     if (err == TIDE_OK && slot != NULL) {
         memcpy(slot->values, values, agg->name_count * sizeof(*values));
         slot->group_plus1 = *out + 1;
-        if (++finder->misses > finder->slot_count && finder->slot_count < GROUP_CACHE_SLOTS_MAX &&
+        if (*out > finder->group_max)
+            finder->group_max = *out;
+        if (++finder->misses > finder->slot_count && finder->slot_count / 4 <= finder->group_max &&
+            finder->slot_count < GROUP_CACHE_SLOTS_MAX &&
             !cache_reset(finder, 4 * finder->slot_count))
             err = TIDE_ERR_NO_MEMORY;
     }

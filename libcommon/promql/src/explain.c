@@ -34,8 +34,8 @@ static enum tide_err measure_labels(struct tide__eval *eval, struct tide_series_
 }
 
 enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_expr *expr,
-                                    struct tide_series_set *set, size_t batch_series,
-                                    int64_t mint_ms, int64_t maxt_ms)
+                                    struct tide_series_set *set, size_t batch_series_min,
+                                    size_t batch_series, int64_t mint_ms, int64_t maxt_ms)
 {
     struct tide_diag diag = {""};
     struct tide__usage *usage;
@@ -67,7 +67,7 @@ enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_e
     usage->points[0] += set->count;
     usage->loaded[0] += all.samples;
     usage->sizes[0] += all.bytes;
-    usage->threads = set->count <= batch_series ? 1 : eval->slot_count;
+    usage->threads = set->count <= batch_series_min ? 1 : eval->slot_count;
     return TIDE_OK;
 }
 

@@ -9,6 +9,7 @@
 
 /* Number of timestamp arrays whose windows a worker caches, about one for each scrape target.
  * Windows that are not cached are computed again. */
+#define WINDOW_CACHE_SLOTS_MIN 16u
 #define WINDOW_CACHE_SLOTS_MAX 2048u
 /* Number of slots that are tried for one array. */
 #define WINDOW_CACHE_PROBES 8u
@@ -18,6 +19,9 @@
 /* Most samples in one read. The samples and their times then stay in the L2 cache until they are
  * used. */
 #define READ_SAMPLES 65536u
+/* Batches grow if they would have at most this many samples even with series that span the whole
+ * range. A short series may be followed by long ones. */
+#define BATCH_SAMPLES (UINT64_C(1) << 21)
 /* A row with this many steps takes milliseconds. Only subqueries have such rows. */
 #define LONG_ROW_STEPS 65536u
 
@@ -34,10 +38,12 @@ struct tide__stream_worker {
     size_t read_end;    /* Number of series in the batch that were read. */
     size_t read_from;   /* The first series of the last read. */
     size_t row_samples; /* Samples of each series in the last read. 0 before the first read. */
+    uint64_t scrape_ms; /* The shortest distance of samples that was seen. 0: none. */
     bool times_kept;    /* Whether the last read kept its timestamps. */
-    struct tide_arena *shared;  /* Cached windows. */
-    uint64_t epoch;             /* Increases when the cache is cleared. */
-    size_t cached;              /* Windows that were cached since then. */
+    struct tide_arena *shared; /* Cached windows. */
+    uint64_t epoch;            /* Increases when the cache is cleared. */
+    size_t hits;   /* Windows that were found in it since then, other than the recent ones. */
+    size_t cached; /* Windows that were cached since then. */
     struct tide_arena *private; /* Memory for one series. Reset for each series. */
     uint64_t shared_charged;
     uint64_t private_charged;
@@ -90,7 +96,7 @@ static struct tide__stream_worker *worker_new(const struct tide__stream *stream)
     worker->shared = tide_arena_new(0);
     worker->private = tide__arena_new(stream->eval);
     /* Clearing a large cache would take longer than a query of a few series. */
-    worker->slot_count = 16;
+    worker->slot_count = WINDOW_CACHE_SLOTS_MIN;
     while (worker->slot_count < WINDOW_CACHE_SLOTS_MAX &&
            worker->slot_count < 2 * stream->series_count)
         worker->slot_count *= 2;
@@ -262,6 +268,7 @@ static enum tide_err windows_of(const struct tide__stream *stream,
             break;
         if (is_of(slot, worker, samples)) {
             worker->recent = slot;
+            worker->hits++;
             *out = slot->windows;
             return TIDE_OK;
         }
@@ -461,7 +468,22 @@ static void forget_windows(struct tide__stream_worker *worker)
 {
     tide_arena_reuse(worker->shared);
     worker->epoch++;
-    worker->cached = 0;
+    worker->cached = worker->hits = 0;
+}
+
+static void note_scrape_interval(struct tide__stream_worker *worker,
+                                 const struct tide_series_samples *samples)
+{
+    uint64_t distance_ms;
+
+    if (samples->count < 2)
+        return;
+    distance_ms =
+        ((uint64_t)samples->times_ms[samples->count - 1] - (uint64_t)samples->times_ms[0]) /
+            (tide_samples_all(samples) - 1) +
+        1;
+    if (worker->scrape_ms == 0 || distance_ms < worker->scrape_ms)
+        worker->scrape_ms = distance_ms;
 }
 
 /* Reads the next series of the batch, as many as fit in the cache together with their results. The
@@ -487,6 +509,9 @@ static enum tide_err read_more(struct tide__batch_run *run)
                      stream->mint_ms, stream->maxt_ms, batch);
     if (err != TIDE_OK)
         return err;
+    /* If series do not share their timestamps, a small cache at least stays in that of the CPU. */
+    if (worker->cached > worker->slot_count && worker->hits < worker->cached / 8)
+        worker->slot_count = WINDOW_CACHE_SLOTS_MIN;
     /* With more windows than slots, the arena would fill with windows that cannot be found. */
     if (!batch->times_kept || !worker->times_kept || worker->cached > 2 * worker->slot_count ||
         tide_arena_bytes(worker->shared) > cache_bytes(stream->eval))
@@ -497,6 +522,7 @@ static enum tide_err read_more(struct tide__batch_run *run)
         samples += tide_samples_all(&batch->series[i]); /* The next series may need all. */
     tide__row_stats_read(&worker->stats, batch);
     worker->row_samples = samples / count + 1;
+    note_scrape_interval(worker, &batch->series[count - 1]);
     worker->read_from = worker->read_end;
     worker->read_end += count;
     return tide__charge_arena(stream->eval, batch->arena, &worker->batch_charged);
@@ -731,11 +757,11 @@ struct stream_job {
     struct tide__stream *stream;
     void *context;
     enum tide_err (*consume)(void *context, struct tide__batch_run *run);
-    size_t batch_count;
+    unsigned threads;
     struct tide_node_stats *consumer; /* NULL: nodes are not counted. */
 
     pthread_mutex_t lock; /* Protects the members below. No other lock is taken while it is held. */
-    size_t next;
+    size_t next;          /* The first series that is in no batch yet. */
     enum tide_err err;
 };
 
@@ -756,10 +782,6 @@ static enum tide_err job_batch(const struct stream_job *job, struct tide__batch_
     struct tide__eval *eval = run->stream->eval;
     enum tide_err err;
 
-    run->first = run->batch * run->stream->batch_series;
-    run->count = run->stream->series_count - run->first;
-    if (run->count > run->stream->batch_series)
-        run->count = run->stream->batch_series;
     err = batch_begin(run);
     if (err == TIDE_OK)
         err = job->consume(job->context, run);
@@ -773,6 +795,27 @@ static enum tide_err job_batch(const struct stream_job *job, struct tide__batch_
     return err;
 }
 
+/* Returns how many series a worker takes next. Few of them are left for other threads at the end.
+ */
+static size_t next_batch_locked(const struct stream_job *job,
+                                const struct tide__stream_worker *worker)
+{
+    const struct tide__stream *stream = job->stream;
+    const size_t left = stream->series_count - job->next;
+    uint64_t count = 0;
+
+    if (worker->scrape_ms > 0)
+        count = BATCH_SAMPLES /
+                (((uint64_t)stream->maxt_ms - (uint64_t)stream->mint_ms) / worker->scrape_ms + 1);
+    if (count > stream->batch_series)
+        count = stream->batch_series;
+    if (count > left / job->threads)
+        count = left / job->threads;
+    if (count < stream->batch_series_min)
+        count = stream->batch_series_min;
+    return count < left ? (size_t)count : left;
+}
+
 static void job_run(void *context, unsigned slot)
 {
     struct stream_job *job = context;
@@ -781,11 +824,15 @@ static void job_run(void *context, unsigned slot)
     (void)pthread_mutex_lock(&job->lock);
     if (worker == NULL && job->err == TIDE_OK)
         job->err = TIDE_ERR_NO_MEMORY;
-    while (job->err == TIDE_OK && job->next < job->batch_count) {
-        struct tide__batch_run run = {
-            .stream = job->stream, .worker = worker, .slot = slot, .batch = job->next++};
+    while (worker != NULL && job->err == TIDE_OK && job->next < job->stream->series_count) {
+        struct tide__batch_run run = {.stream = job->stream,
+                                      .worker = worker,
+                                      .slot = slot,
+                                      .first = job->next,
+                                      .count = next_batch_locked(job, worker)};
         enum tide_err err;
 
+        job->next += run.count;
         (void)pthread_mutex_unlock(&job->lock);
         err = job_batch(job, &run);
         (void)pthread_mutex_lock(&job->lock);
@@ -803,23 +850,23 @@ static void job_run(void *context, unsigned slot)
 enum tide_err tide__stream_run(struct tide__stream *stream, void *context,
                                enum tide_err (*consume)(void *context, struct tide__batch_run *run))
 {
+    const size_t batches =
+        (stream->series_count + stream->batch_series_min - 1) / stream->batch_series_min;
     struct stream_job job = {
         .stream = stream,
         .context = context,
         .consume = consume,
-        .batch_count = (stream->series_count + stream->batch_series - 1) / stream->batch_series,
+        .threads =
+            batches < stream->eval->slot_count ? (unsigned)batches : stream->eval->slot_count,
     };
-    unsigned threads = stream->eval->slot_count;
     enum tide_err err = tide__usage_begin(stream);
 
     tide__row_stats_mark(stream);
-    if (err != TIDE_OK || job.batch_count == 0)
+    if (err != TIDE_OK || batches == 0)
         return err;
-    if (threads > job.batch_count)
-        threads = (unsigned)job.batch_count;
     (void)pthread_mutex_init(&job.lock, NULL);
     job.consumer = tide__node_enter(stream->eval, NULL);
-    tide__pool_run(stream->eval->pool, threads, job_run, &job);
+    tide__pool_run(stream->eval->pool, job.threads, job_run, &job);
     tide__node_leave(stream->eval, job.consumer);
     (void)pthread_mutex_destroy(&job.lock);
     return job.err;

@@ -233,17 +233,22 @@ size_t tide__stream_samples(const struct tide__stream *stream)
     return samples > BATCH_POINTS ? BATCH_POINTS : (size_t)samples;
 }
 
+/* Returns the number of series in a batch if each has so many points. */
+static size_t batch_of(size_t points)
+{
+    const size_t series = BATCH_POINTS / (points + 1);
+
+    if (series > TIDE__BATCH_SERIES_MAX)
+        return TIDE__BATCH_SERIES_MAX;
+    return series < BATCH_SERIES_MIN ? BATCH_SERIES_MIN : series;
+}
+
 static void choose_batch(struct tide__stream *stream)
 {
-    size_t points = stream->grid->step_count, samples = tide__stream_samples(stream);
+    const size_t steps = stream->grid->step_count, samples = tide__stream_samples(stream);
 
-    if (samples > points)
-        points = samples;
-    stream->batch_series = BATCH_POINTS / (points + 1);
-    if (stream->batch_series > TIDE__BATCH_SERIES_MAX)
-        stream->batch_series = TIDE__BATCH_SERIES_MAX;
-    if (stream->batch_series < BATCH_SERIES_MIN)
-        stream->batch_series = BATCH_SERIES_MIN;
+    stream->batch_series = batch_of(steps);
+    stream->batch_series_min = batch_of(samples > steps ? samples : steps);
 }
 
 enum tide_err tide__stream_of(struct tide__eval *eval, struct tide__matrix *m,
@@ -298,8 +303,8 @@ static enum tide_err select_series(struct tide__stream *stream, const struct tid
                        &stream->set);
 
     if (err == TIDE_OK && eval->explains)
-        return tide__explain_reading(eval, stream->expr, stream->set, stream->batch_series,
-                                     stream->mint_ms, stream->maxt_ms);
+        return tide__explain_reading(eval, stream->expr, stream->set, stream->batch_series_min,
+                                     stream->batch_series, stream->mint_ms, stream->maxt_ms);
     if (err == TIDE_OK)
         stream->series_count = stream->set->count;
     return err;

@@ -39,7 +39,8 @@ struct tide__stream {
     const struct tide__grid *grid;
     enum tide__stream_kind kind;
     size_t series_count;
-    size_t batch_series;
+    size_t batch_series;     /* Most series in a batch. */
+    size_t batch_series_min; /* Those in a batch until it is known that series have few samples. */
     bool drop_name;
 
     /* The source of the samples: selected series, or the rows of a subquery. For TIDE__STREAM_ROWS
@@ -140,7 +141,6 @@ struct tide__batch_run {
     struct tide__stream *stream;
     struct tide__stream_worker *worker;
     unsigned slot;
-    size_t batch;
     size_t first;
     size_t count;
 };

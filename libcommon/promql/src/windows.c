@@ -14,16 +14,6 @@ static uint32_t first_after(const int64_t *times_ms, size_t count, int64_t t)
     return (uint32_t)lo;
 }
 
-/* Returns the first index whose time is t or later. */
-static size_t first_from(const int64_t *times_ms, size_t count, int64_t t)
-{
-    size_t lo = 0;
-    size_t hi = count;
-
-    TIDE_SEARCH(lo, hi, mid, times_ms[mid] < t);
-    return lo;
-}
-
 /* Returns the first index from `from` on whose time is after t. It is probably near from + stride.
  */
 static uint32_t search_after(const int64_t *times_ms, size_t count, uint32_t from, uint32_t stride,
@@ -104,9 +94,9 @@ static struct tide__run steps_of(const struct tide__stream *stream,
         return (struct tide__run){0, steps};
     if (samples->count == 0)
         return (struct tide__run){0, 0};
-    first = first_from(stream->end_ms, steps, samples->times_ms[0]);
-    end = first + first_from(stream->start_ms + first, steps - first,
-                             samples->times_ms[samples->count - 1]);
+    first = tide_search_steps(stream->end_ms, steps, samples->times_ms[0]);
+    end = first + tide_search_steps(stream->start_ms + first, steps - first,
+                                    samples->times_ms[samples->count - 1]);
     return (struct tide__run){first, end};
 }
 

@@ -68,7 +68,7 @@ static void test_windows__hold_what_is_after_start_and_not_after_end(void **stat
         for (size_t i = 0; i < count; i++)
             times[i] = i == 0 ? 0 : times[i - 1] + 1 + below(&seed, 1 + below(&seed, 40));
         for (size_t s = 0; s < steps; s++) {
-            end[s] = t + (int64_t)s * step;
+            end[s] = t + (int64_t)s * step + (round % 4 == 0 ? (int64_t)(s * s / 9) : 0);
             start[s] = end[s] - range;
         }
         tide_arena_reset(arena);
