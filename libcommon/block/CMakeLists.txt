@@ -13,3 +13,7 @@ target_link_libraries(block_values_bench PRIVATE tide_block)
 add_executable(block_bench EXCLUDE_FROM_ALL bench/block_bench.c)
 target_include_directories(block_bench PRIVATE src)
 target_link_libraries(block_bench PRIVATE tide_block)
+
+# The costs of the index for any number of series.
+add_executable(block_index_bench EXCLUDE_FROM_ALL bench/block_index_bench.c)
+target_link_libraries(block_index_bench PRIVATE tide_block)
