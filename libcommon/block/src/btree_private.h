@@ -156,6 +156,8 @@ void tide__packed_write(uint32_t tag, uint64_t *values, uint32_t rows, struct ti
 TIDE_CHECK_RESULT enum tide_err tide__btree_add(struct tide__btree_writer *writer,
                                                 const uint64_t *values, struct tide_slice text,
                                                 struct tide_diag *diag);
+/* Returns whether the next row would begin a new leaf. */
+bool tide__btree_is_full(const struct tide__btree_writer *writer);
 /* Writes the current leaf, which has rows. Another row must follow. */
 TIDE_CHECK_RESULT enum tide_err tide__btree_flush(struct tide__btree_writer *writer,
                                                   struct tide_diag *diag);

@@ -234,6 +234,11 @@ static enum tide_err level_flush(struct tide__btree_writer *w, uint32_t level,
     return err;
 }
 
+bool tide__btree_is_full(const struct tide__btree_writer *w)
+{
+    return is_full(w, 0);
+}
+
 enum tide_err tide__btree_flush(struct tide__btree_writer *w, struct tide_diag *diag)
 {
     return level_flush(w, 0, diag);

@@ -235,6 +235,18 @@ const struct tide__packed *tide__label_column(const struct tide__btree_node *lea
     return low < leaf->column_count && leaf->columns[low].tag == name ? &leaf->columns[low] : NULL;
 }
 
+struct tide_slice tide__inline_value(struct tide_reader *text, uint32_t name)
+{
+    struct tide_reader r = *text;
+    struct tide_slice value = {NULL, 0};
+
+    if (r.rest.len > 0 && tide_get_uvarint(&r) == name) {
+        value = tide_get_bytes(&r);
+        *text = r;
+    }
+    return value;
+}
+
 enum tide__presence tide__series_test(const struct tide__time_filter *times,
                                       const struct tide_hash_range *hashes,
                                       const struct tide__btree_node *leaf, uint32_t row)

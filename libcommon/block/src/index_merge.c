@@ -6,6 +6,9 @@
 
 /* A leaf of series is full with this many labels. It has a column for each distinct name. */
 #define LEAF_CELLS_MAX 4096u
+/* A series is short-lived if it is absent for half of its block's time, and for at least this long.
+ */
+#define SHORT_LIVED_MS 3600000u
 
 /* A run in the merge, at its next pair. */
 struct input {
@@ -14,13 +17,20 @@ struct input {
     struct tide_label pair;
     uint32_t id;
     struct tide__symbol_summary summary;
-    /* For each pair of the run: its id there, the id of its name, 1 + the rank of its value. */
+    /* For each pair of the run: its id there, the id of its name, 1 + the rank of its value, and
+     * the value if it is inline. */
     struct tide__spill_stream ranks;
 };
 
 /* A label of a series. */
 struct cell {
     uint32_t name, value;
+};
+
+/* What the id of a pair in its run stands for. */
+struct resolved {
+    struct cell cell;
+    uint32_t inline_at, inline_len; /* Its inline value, in merge.inlined. */
 };
 
 struct merge {
@@ -37,10 +47,14 @@ struct merge {
     /* The current name. */
     struct tide_buf name;
     uint32_t first_pair;
+    uint64_t value_bytes;
     struct tide__symbol_summary summary;
 
-    /* The labels of the current leaf of series, row by row. */
-    struct cell *cells;
+    struct tide_buf inlined, text; /* The inline values of the current run, and series. */
+
+    /* The current leaf of series. */
+    uint32_t short_lived;
+    struct cell *cells; /* Row by row. */
     size_t cell_capacity;
     uint32_t rows, starts[TIDE__BTREE_LEAF_ROWS_MAX + 1];
 };
@@ -133,6 +147,7 @@ static enum tide_err name_end(struct merge *m)
         err = symbol_write(m, &m->names, m->name_count++, &m->summary, tide_buf_view(&m->name));
     m->first_pair = m->pair_count;
     m->summary.series = 0;
+    m->value_bytes = 0;
     m->name.len = 0;
     return err;
 }
@@ -164,6 +179,7 @@ static enum tide_err pair_merge(struct merge *m)
     struct tide__symbol_summary summary = {.series = 0};
     struct tide__symbol symbol;
     size_t count = 0;
+    bool is_inline;
     enum tide_err err = TIDE_OK;
 
     if (m->pair_count == TIDE__INDEX_PAIRS_MAX)
@@ -177,6 +193,8 @@ static enum tide_err pair_merge(struct merge *m)
         tide_buf_slice(&m->name, pair.name);
     }
     tide__symbol_summary_join(&m->summary, &summary);
+    is_inline = tide__value_is_inline(summary.series, pair.value.len, m->value_bytes);
+    m->value_bytes += pair.value.len;
     if (err == TIDE_OK)
         err = tide_buf_ok(&m->name);
     if (err == TIDE_OK)
@@ -189,6 +207,7 @@ static enum tide_err pair_merge(struct merge *m)
         tide_buf_uvarint(&in->ranks.buf, in->id);
         tide_buf_uvarint(&in->ranks.buf, m->name_count);
         tide_buf_uvarint(&in->ranks.buf, m->pair_count - m->first_pair + 1);
+        tide_buf_bytes(&in->ranks.buf, is_inline ? in->pair.value : (struct tide_slice){NULL, 0});
         err = tide__spill_put(m->runs->spill, &in->ranks, m->diag);
         if (err == TIDE_OK)
             err = postings_copy(m, in, tide__symbol_has_postings(&symbol));
@@ -224,10 +243,28 @@ static void labels_pack(struct merge *m)
         if (is_used)
             tide__packed_write(name, values, m->rows, &m->series.more_columns);
     }
-    m->rows = 0;
 }
 
-static enum tide_err series_write(struct merge *m, uint32_t number, const struct cell *by_id)
+/* Completes the current leaf. Fingerprints take a third of the index, and serve to find a series in
+ * other blocks. That is rare for short-lived ones, so readers compute theirs from the labels. */
+static void leaf_end(struct merge *m)
+{
+    labels_pack(m);
+    for (size_t row = 0; m->short_lived > m->rows / 2 && row < m->rows; row++)
+        m->series.levels[0].values[row * TIDE__SERIES_LABELS + TIDE__SERIES_FINGERPRINT] = 0;
+    m->rows = m->short_lived = 0;
+}
+
+static bool is_short_lived(const struct tide__time_range *series,
+                           const struct tide__time_range *all)
+{
+    const uint64_t span_ms = (uint64_t)series->max_ms - (uint64_t)series->min_ms;
+    const uint64_t absent_ms = (uint64_t)all->max_ms - (uint64_t)all->min_ms - span_ms;
+
+    return absent_ms > span_ms && absent_ms >= SHORT_LIVED_MS;
+}
+
+static enum tide_err series_write(struct merge *m, uint32_t number, const struct resolved *by_id)
 {
     struct tide_reader *r = &m->runs->rows.rest;
     uint64_t values[TIDE__SERIES_LABELS] = {[TIDE__COLUMN_KEY] = number};
@@ -236,8 +273,8 @@ static enum tide_err series_write(struct merge *m, uint32_t number, const struct
     enum tide_err err = tide__spill_get(m->runs->spill, &m->runs->rows, m->diag);
 
     if (err == TIDE_OK &&
-        (m->rows == TIDE__BTREE_LEAF_ROWS_MAX || m->starts[m->rows] >= LEAF_CELLS_MAX)) {
-        labels_pack(m);
+        (tide__btree_is_full(&m->series) || m->starts[m->rows] >= LEAF_CELLS_MAX)) {
+        leaf_end(m);
         err = tide__btree_flush(&m->series, m->diag);
     }
     if (err != TIDE_OK)
@@ -246,34 +283,51 @@ static enum tide_err series_write(struct merge *m, uint32_t number, const struct
     values[TIDE__SERIES_FINGERPRINT] = tide_get_u64(r);
     times = tide__time_range_get(r);
     times_set(&times, values);
+    m->short_lived += is_short_lived(&times, &m->runs->times);
+    m->text.len = 0;
     at = m->starts[m->rows];
     end = at + (uint32_t)tide_get_uvarint(r);
     if (tide_mem_grow((void **)&m->cells, &m->cell_capacity, end, sizeof(*m->cells)) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     for (uint32_t i = at; i < end; i++) {
-        m->cells[i] = by_id[tide_get_uvarint(r)];
+        const struct resolved *pair = &by_id[tide_get_uvarint(r)];
+
+        m->cells[i] = pair->cell;
+        if (pair->inline_len > 0) {
+            tide_buf_uvarint(&m->text, pair->cell.name);
+            tide_buf_bytes(&m->text,
+                           (struct tide_slice){m->inlined.ptr + pair->inline_at, pair->inline_len});
+        }
         if (i > at && m->cells[i].name <= m->cells[i - 1].name)
             return tide_diag_err(m->diag, TIDE_ERR_INVALID, "block: label names are not sorted");
     }
     m->starts[++m->rows] = end;
-    return tide__btree_add(&m->series, values, (struct tide_slice){NULL, 0}, m->diag);
+    return m->text.failed ? TIDE_ERR_NO_MEMORY
+                          : tide__btree_add(&m->series, values, tide_buf_view(&m->text), m->diag);
 }
 
 /* Writes the series of a run, the first of which has the number `first`. */
 static enum tide_err run_write(struct merge *m, struct input *in, uint32_t first)
 {
-    struct cell *by_id = tide_mem_array(in->run->pairs, sizeof(*by_id));
+    struct resolved *by_id = tide_mem_array(in->run->pairs, sizeof(*by_id));
+    struct tide_reader *r = &in->ranks.rest;
     enum tide_err err = by_id == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
+    m->inlined.len = 0;
     for (uint32_t i = 0; err == TIDE_OK && i < in->run->pairs; i++) {
-        struct cell *cell;
+        struct resolved *pair;
 
         err = tide__spill_get(m->runs->spill, &in->ranks, m->diag);
-        cell = &by_id[tide_get_uvarint(&in->ranks.rest)];
-        cell->name = (uint32_t)tide_get_uvarint(&in->ranks.rest);
-        cell->value = (uint32_t)tide_get_uvarint(&in->ranks.rest);
+        pair = &by_id[tide_get_uvarint(r)];
+        pair->cell.name = (uint32_t)tide_get_uvarint(r);
+        pair->cell.value = (uint32_t)tide_get_uvarint(r);
+        pair->inline_at = (uint32_t)m->inlined.len;
+        tide_buf_slice(&m->inlined, tide_get_bytes(r));
+        pair->inline_len = (uint32_t)m->inlined.len - pair->inline_at;
     }
     tide__spill_stream_deinit(&in->ranks);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&m->inlined);
     for (uint32_t i = 0; err == TIDE_OK && i < in->run->series; i++)
         err = series_write(m, first + i, by_id);
     tide_mem_free(by_id);
@@ -307,7 +361,7 @@ static enum tide_err trees_write(struct merge *m, struct tide_buf *header)
         err = run_write(m, &m->inputs[i], first);
     if (err != TIDE_OK)
         return err;
-    labels_pack(m);
+    leaf_end(m);
     err = tide__btree_finish(&m->series, header, m->diag);
     tide_buf_uvarint(header, m->pair_count);
     tide_buf_uvarint(header, m->name_count);
@@ -341,6 +395,8 @@ enum tide_err tide__index_merge(struct tide__index_runs *runs, struct tide__writ
     tide__btree_writer_deinit(&m.series);
     tide__postings_writer_deinit(&m.postings);
     tide_buf_deinit(&m.name);
+    tide_buf_deinit(&m.inlined);
+    tide_buf_deinit(&m.text);
     tide_mem_free(m.inputs);
     tide_mem_free(m.heap);
     tide_mem_free(m.equal);

@@ -88,6 +88,14 @@ static inline bool tide__symbol_has_postings(const struct tide__symbol *pair)
 {
     return pair->series > 2 && pair->series < pair->span.end - pair->span.first;
 }
+/* Returns whether the series of a pair also have its value in their own rows. Otherwise, reading
+ * the labels of all series would need a page for each one if a label is unique and its values do
+ * not fit into the cache. bytes_before is the length of all earlier values of the name. Long values
+ * have a page nearly to themselves anyway, and all those of a series might not fit into one. */
+static inline bool tide__value_is_inline(uint32_t series, size_t len, uint64_t bytes_before)
+{
+    return series <= 4 && len <= 1024 && bytes_before >= (256u << 10);
+}
 /* Reads a symbol with a cursor on the tree of names or of pairs. */
 TIDE_CHECK_RESULT enum tide_err tide__symbol_read(struct tide__btree_cursor *cursor, uint32_t id,
                                                   struct tide__symbol *out);
@@ -108,6 +116,17 @@ tide__label_pair(const struct tide__index_reader *reader, struct tide__range pai
     *out = value == 0 ? TIDE__INDEX_NONE : pairs.first + (uint32_t)value - 1;
     return value <= pairs.end - pairs.first ? TIDE_OK
                                             : tide__index_corrupt(reader, "a value is unknown");
+}
+
+/* Takes the value of a name from the text of a series, if it is the next one there. Otherwise
+ * returns an empty slice. */
+struct tide_slice tide__inline_value(struct tide_reader *text, uint32_t name);
+/* Returns whether a leaf has the fingerprints of its series. */
+static inline bool tide__has_fingerprints(const struct tide__btree_node *leaf)
+{
+    const struct tide__packed *column = &leaf->columns[TIDE__SERIES_FINGERPRINT];
+
+    return (column->base | column->slope | column->width) != 0;
 }
 
 /* Tests the series in a row of a leaf. hashes may be NULL. */

@@ -90,16 +90,19 @@ static enum tide_err pairs_verify(struct check *c, struct tide__btree_cursor *cu
                                   const struct tide__symbol *name)
 {
     struct tide_buf before = {0};
-    uint64_t series = 0;
+    uint64_t series = 0, value_bytes = 0;
     enum tide_err err = TIDE_OK;
 
     for (uint32_t id = name->pairs.first; err == TIDE_OK && id < name->pairs.end; id++) {
+        const uint64_t label = (uint64_t)name->id << 32 | (id - name->pairs.first + 1);
         struct tide__symbol pair;
 
         err = symbol_verify(cursor, name->pairs, id, &before, &pair);
+        if (err == TIDE_OK && tide__value_is_inline(pair.series, pair.text.len, value_bytes))
+            c->sum += pair.series * tide_hash64(pair.text, label);
+        value_bytes += pair.text.len;
         if (err == TIDE_OK)
-            err =
-                postings_verify(c, &pair, (uint64_t)name->id << 32 | (id - name->pairs.first + 1));
+            err = postings_verify(c, &pair, label);
         if (err == TIDE_OK &&
             (pair.span.first < name->span.first || pair.span.end > name->span.end ||
              pair.times.min_ms < name->times.min_ms || pair.times.max_ms > name->times.max_ms))
@@ -158,6 +161,7 @@ static enum tide_err series_verify(struct check *c, const struct tide__btree_nod
 {
     struct label_list *list = &c->lists[number % 2];
     const struct tide__time_range times = tide__time_range_read(leaf, row);
+    struct tide_reader inlined = tide_reader(tide__btree_text(leaf, row));
 
     if (list->capacity < leaf->column_count &&
         tide_mem_grow((void **)&list->items, &list->capacity, leaf->column_count,
@@ -168,6 +172,7 @@ static enum tide_err series_verify(struct check *c, const struct tide__btree_nod
     for (uint32_t i = TIDE__SERIES_LABELS; i < leaf->column_count; i++) {
         const uint32_t name = leaf->columns[i].tag;
         const uint64_t value = tide__btree_get(leaf, i, row), label = (uint64_t)name << 32 | value;
+        struct tide_slice text;
 
         if (value > UINT32_MAX || (i > TIDE__SERIES_LABELS && name <= leaf->columns[i - 1].tag) ||
             name >= c->reader.block->index.name_count)
@@ -178,7 +183,11 @@ static enum tide_err series_verify(struct check *c, const struct tide__btree_nod
             list->items[k] = name == c->leading[k] ? value : list->items[k];
         list->items[list->count++] = label;
         c->sum -= label_hash(label, (struct tide__range){number, number + 1});
+        text = tide__inline_value(&inlined, name);
+        c->sum -= text.len == 0 ? 0 : tide_hash64(text, label);
     }
+    if (tide_get_end(&inlined) != TIDE_OK)
+        return tide__index_corrupt(&c->reader, "a series has a value without a label");
     if (times.min_ms > times.max_ms || (number > 0 && !is_before(&c->lists[1 - number % 2], list)))
         return tide__index_corrupt(&c->reader, "series or their times are not sorted");
     c->times.min_ms = times.min_ms < c->times.min_ms ? times.min_ms : c->times.min_ms;

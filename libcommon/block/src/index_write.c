@@ -198,6 +198,9 @@ static enum tide_err series_end(struct tide__index_writer *w, struct tide_diag *
         fingerprint += w->dictionary.entries[ids[i]].hash;
         tide__symbol_summary_join(&w->summaries[ids[i]], &own);
     }
+    if (number == 0)
+        w->runs.times = w->times;
+    tide__time_range_join(&w->runs.times, &w->times);
     tide_buf_u32(out, w->key);
     tide_buf_u64(out, fingerprint);
     tide__time_range_put(&w->times, out);

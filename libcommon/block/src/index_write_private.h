@@ -61,6 +61,7 @@ struct tide__index_runs {
     size_t count, capacity;
     uint32_t series;
     uint64_t seed;
+    struct tide__time_range times; /* Of all series. */
     /* For each series: u32 key, u64 fingerprint, times, number of pairs, their ids in the run. */
     struct tide__spill_stream rows;
 };

@@ -7,8 +7,6 @@
 #define BATCH_SERIES 256u
 /* The values of so many series are read from a remote store together. */
 #define AHEAD_SERIES 1024u
-/* A smaller set is not worth keeping pages between calls. */
-#define KEPT_READER_SERIES_MIN 16u
 #define VALUE_SLOTS_MIN 16u
 
 static size_t batch_count(size_t left)
@@ -16,11 +14,17 @@ static size_t batch_count(size_t left)
     return left < BATCH_SERIES ? left : BATCH_SERIES;
 }
 
+/* Returns the series to read ahead. A sorted set jumps between pages, so it would not use them. */
+static const struct tide__ranges *series_ahead(const struct tide__block_set *set)
+{
+    return set->sorted == NULL ? &set->series : NULL;
+}
+
 static struct tide__btree_cursor series_cursor(const struct tide__block_set *set,
                                                const struct tide__index_reader *reader)
 {
     return (struct tide__btree_cursor){
-        .reader = reader, .tree = &set->block->index.series, .wanted = &set->series};
+        .reader = reader, .tree = &set->block->index.series, .wanted = series_ahead(set)};
 }
 
 /* ---- The reader ---- */
@@ -55,14 +59,19 @@ static void values_ahead(void *context, struct tide__btree_prefetch *prefetch, u
     tide__set_numbers(lr->set, lr->position, count, numbers);
     for (size_t i = 0; err == TIDE_OK && i < count && !tide__btree_prefetch_is_full(prefetch);
          i++) {
+        struct tide_reader inlined = {.failed = false};
+
         err = tide__btree_seek_row(&series, numbers[i], &row);
+        if (err == TIDE_OK && lr->name == TIDE__INDEX_NONE)
+            inlined = tide_reader(tide__btree_text(series.leaf, row));
         for (uint32_t c = TIDE__SERIES_LABELS; err == TIDE_OK && c < series.leaf->column_count;
              c++) {
             const struct tide__packed *column = &series.leaf->columns[c];
             const uint64_t value = tide__packed_get(column, row);
             struct tide__range pairs;
 
-            if (value == 0 || (lr->name != TIDE__INDEX_NONE && lr->name != column->tag))
+            if (value == 0 || (lr->name != TIDE__INDEX_NONE && lr->name != column->tag) ||
+                tide__inline_value(&inlined, column->tag).len > 0)
                 continue;
             err = name_seek(&names, column, &name_row, &pairs);
             (void)tide__btree_prefetch_add(
@@ -98,7 +107,9 @@ void tide__label_reader_deinit(struct tide__label_reader *lr)
     tide__btree_release(&lr->names);
     for (size_t i = 0; i < TIDE__LABEL_CURSORS; i++)
         tide__btree_release(&lr->pairs[i]);
-    tide_buf_deinit(&lr->texts);
+    for (size_t i = 0; i < lr->capacity; i++)
+        tide_buf_deinit(&lr->last[i].text);
+    tide_mem_free(lr->last);
     tide_mem_free(lr->labels);
 }
 
@@ -107,6 +118,7 @@ enum tide_err tide__label_reader_seek(struct tide__label_reader *lr, size_t posi
     uint32_t number;
 
     lr->position = position;
+    lr->series.wanted = series_ahead(lr->set);
     tide__set_numbers(lr->set, position, 1, &number);
     return tide__btree_seek_row(&lr->series, number, row);
 }
@@ -123,52 +135,85 @@ static enum tide_err value_read(struct tide__btree_cursor *cursor, uint32_t pair
                                           : tide__index_corrupt(cursor->reader, "a value is empty");
 }
 
-/* Points the labels at their texts, which follow each other. */
-static void texts_assign(struct tide_label *labels, size_t count, const uint8_t *texts)
+/* Makes room for the labels of any series in lr->series. */
+static enum tide_err labels_reserve(struct tide__label_reader *lr)
 {
-    for (size_t i = 0; i < count; i++) {
-        labels[i].name.ptr = texts;
-        labels[i].value.ptr = texts + labels[i].name.len;
-        texts += labels[i].name.len + labels[i].value.len;
+    const size_t count = lr->series.leaf->column_count - TIDE__SERIES_LABELS;
+    struct tide_label *labels;
+    struct tide__last_label *last;
+
+    if (count <= lr->capacity)
+        return TIDE_OK;
+    labels = tide_mem_realloc(lr->labels, count * sizeof(*labels));
+    if (labels == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    lr->labels = labels;
+    last = tide_mem_realloc(lr->last, count * sizeof(*last));
+    if (last == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    lr->last = last;
+    memset(last + lr->capacity, 0, (count - lr->capacity) * sizeof(*last));
+    lr->capacity = count;
+    return TIDE_OK;
+}
+
+/* Makes label i that of a column with a value other than 0. text is its inline value, or empty. */
+static enum tide_err label_read(struct tide__label_reader *lr, size_t i,
+                                const struct tide__packed *column, uint64_t value,
+                                struct tide_slice text)
+{
+    struct tide__last_label *last = &lr->last[i];
+    size_t name_len;
+    uint32_t row, pair;
+    enum tide_err err = TIDE_OK;
+
+    if (last->value != 0 && last->name == column->tag) {
+        last->text.len = lr->labels[i].name.len;
+    } else {
+        tide_buf_reset(&last->text);
+        last->name = column->tag;
+        err = name_seek(&lr->names, column, &row, &last->pairs);
+        if (err == TIDE_OK)
+            tide_buf_slice(&last->text, tide__btree_text(lr->names.leaf, row));
     }
+    last->value = last->fingerprint = 0;
+    name_len = last->text.len;
+    if (err == TIDE_OK)
+        err = tide__label_pair(&lr->reader, last->pairs, value, &pair);
+    if (err == TIDE_OK && text.len == 0)
+        err = value_read(&lr->pairs[i % TIDE__LABEL_CURSORS], pair, &text);
+    if (err != TIDE_OK)
+        return err;
+    tide_buf_slice(&last->text, text);
+    if (last->text.failed)
+        return TIDE_ERR_NO_MEMORY;
+    last->value = value;
+    lr->labels[i] =
+        (struct tide_label){{last->text.ptr, name_len}, {last->text.ptr + name_len, text.len}};
+    return TIDE_OK;
 }
 
 enum tide_err tide__label_reader_get(struct tide__label_reader *lr, uint32_t row,
                                      struct tide_labels *out)
 {
     const struct tide__btree_node *leaf = lr->series.leaf;
+    struct tide_reader inlined = tide_reader(tide__btree_text(leaf, row));
     size_t count = 0;
-    enum tide_err err = leaf->column_count <= lr->capacity
-                            ? TIDE_OK
-                            : tide_mem_grow((void **)&lr->labels, &lr->capacity, leaf->column_count,
-                                            sizeof(*lr->labels));
+    enum tide_err err = labels_reserve(lr);
 
-    tide_buf_reset(&lr->texts);
     for (uint32_t c = TIDE__SERIES_LABELS; err == TIDE_OK && c < leaf->column_count; c++) {
-        const uint64_t value = tide__btree_get(leaf, c, row);
-        struct tide_label *label = &lr->labels[count];
-        struct tide__range pairs;
-        uint32_t name_row, pair = 0;
-        uint8_t *to;
+        const struct tide__packed *column = &leaf->columns[c];
+        const uint64_t value = tide__packed_get(column, row);
+        struct tide_slice text = {NULL, 0};
 
         if (value == 0)
             continue;
-        err = name_seek(&lr->names, &leaf->columns[c], &name_row, &pairs);
-        if (err == TIDE_OK)
-            err = tide__label_pair(&lr->reader, pairs, value, &pair);
-        if (err == TIDE_OK)
-            err = value_read(&lr->pairs[count++ % TIDE__LABEL_CURSORS], pair, &label->value);
-        if (err != TIDE_OK)
-            return err;
-        label->name = tide__btree_text(lr->names.leaf, name_row);
-        to = tide_buf_reserve(&lr->texts, label->name.len + label->value.len);
-        if (to == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        memcpy(to, label->name.ptr, label->name.len);
-        memcpy(to + label->name.len, label->value.ptr, label->value.len);
-        lr->texts.len += label->name.len + label->value.len;
+        if (inlined.rest.len > 0)
+            text = tide__inline_value(&inlined, column->tag);
+        if (lr->last[count].value != value || lr->last[count].name != column->tag)
+            err = label_read(lr, count, column, value, text);
+        count++;
     }
-    texts_assign(lr->labels, count, lr->texts.ptr);
     *out = (struct tide_labels){lr->labels, count};
     return err;
 }
@@ -182,19 +227,27 @@ static void reader_free(struct tide__label_reader *lr)
     tide_mem_free(lr);
 }
 
+/* Copies labels of the reader into one allocation. */
 static enum tide_err labels_copy(const struct tide__label_reader *lr, struct tide_arena *arena,
                                  struct tide_labels *labels)
 {
-    const size_t bytes = labels->count * sizeof(*labels->pairs);
-    struct tide_label *pairs = tide_arena_alloc(arena, bytes + lr->texts.len + 1);
+    size_t bytes = labels->count * sizeof(*labels->pairs) + 1;
+    struct tide_label *pairs;
+    uint8_t *text;
 
+    for (size_t i = 0; i < labels->count; i++)
+        bytes += lr->last[i].text.len;
+    pairs = tide_arena_alloc(arena, bytes);
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (labels->count > 0) {
-        memcpy(pairs, labels->pairs, bytes);
-        memcpy(pairs + labels->count, lr->texts.ptr, lr->texts.len);
+    text = (uint8_t *)(pairs + labels->count);
+    for (size_t i = 0; i < labels->count; i++) {
+        const size_t name_len = lr->labels[i].name.len, len = lr->last[i].text.len;
+
+        memcpy(text, lr->last[i].text.ptr, len);
+        pairs[i] = (struct tide_label){{text, name_len}, {text + name_len, len - name_len}};
+        text += len;
     }
-    texts_assign(pairs, labels->count, (const uint8_t *)(pairs + labels->count));
     labels->pairs = pairs;
     return TIDE_OK;
 }
@@ -224,7 +277,7 @@ enum tide_err tide__set_labels(struct tide_series_set *base, size_t i, struct ti
         err = labels_copy(lr, arena, out);
     err = tide__index_result(&lr->reader, err);
     lr->reader.diag = NULL;
-    if (base->count >= KEPT_READER_SERIES_MIN && i + 1 < base->count)
+    if (i + 1 < base->count) /* Its pages are probably needed again. */
         lr = atomic_exchange(&set->label_reader, lr);
     reader_free(lr);
     return err;
@@ -378,7 +431,26 @@ void tide__set_labels_free(struct tide__block_set *set)
 
 /* ---- Hashes ---- */
 
-/* Computes fingerprints with another seed than that of the stored ones. */
+/* Computes the fingerprint of a row of lr->series. The seed is the same in all calls. */
+static enum tide_err fingerprint_compute(struct tide__label_reader *lr, uint32_t row, uint64_t seed,
+                                         uint64_t *out)
+{
+    struct tide_labels labels;
+    const enum tide_err err = tide__label_reader_get(lr, row, &labels);
+
+    *out = 0;
+    for (size_t i = 0; err == TIDE_OK && i < labels.count; i++) {
+        struct tide__last_label *last = &lr->last[i];
+
+        if (last->fingerprint == 0)
+            last->fingerprint =
+                tide_label_fingerprint(labels.pairs[i].name, labels.pairs[i].value, seed);
+        *out += last->fingerprint;
+    }
+    return err;
+}
+
+/* Computes the fingerprints that are 0. */
 static enum tide_err fingerprints_compute(const struct tide__block_set *set, size_t first,
                                           size_t count, uint64_t seed, uint64_t *out,
                                           struct tide_diag *diag)
@@ -388,14 +460,13 @@ static enum tide_err fingerprints_compute(const struct tide__block_set *set, siz
 
     tide__label_reader_init(&lr, set, diag);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        struct tide_labels labels;
         uint32_t row;
 
+        if (out[i] != 0)
+            continue;
         err = tide__label_reader_seek(&lr, first + i, &row);
         if (err == TIDE_OK)
-            err = tide__label_reader_get(&lr, row, &labels);
-        if (err == TIDE_OK)
-            out[i] = tide_labels_fingerprint(labels, seed);
+            err = fingerprint_compute(&lr, row, seed, &out[i]);
     }
     tide__label_reader_deinit(&lr);
     return err;
@@ -405,38 +476,42 @@ enum tide_err tide__set_hashes(struct tide_series_set *base, size_t first, size_
                                uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
     const struct tide__block_set *set = (const struct tide__block_set *)base;
+    const bool has_seed =
+        fingerprints != NULL && tide__index_seed_check(seed) == set->block->index.seed_check;
     struct tide_diag diag;
     const struct tide__index_reader reader = {set->block, set->limits, &diag};
     struct tide__btree_cursor cursor = series_cursor(set, &reader);
+    bool are_stored = has_seed;
     enum tide_err err = TIDE_OK;
 
     diag.text[0] = '\0';
-    if (fingerprints != NULL && tide__index_seed_check(seed) != set->block->index.seed_check) {
-        err = fingerprints_compute(set, first, count, seed, fingerprints, &diag);
-        fingerprints = NULL;
-    }
     for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         uint32_t numbers[BATCH_SERIES], row;
 
         here = batch_count(count - done);
         tide__set_numbers(set, first + done, here, numbers);
         for (size_t i = 0; i < here;) {
-            const struct tide__btree_node *leaf;
-            uint32_t leaf_first;
+            struct tide__packed key, fingerprint; /* Copies, which the stores cannot change. */
+            uint32_t leaf_first, rows;
 
             err = tide__btree_seek_row(&cursor, numbers[i], &row);
             if (err != TIDE_OK)
                 break;
-            leaf = cursor.leaf;
+            key = cursor.leaf->columns[TIDE__SERIES_HASH];
+            fingerprint = cursor.leaf->columns[TIDE__SERIES_FINGERPRINT];
+            are_stored = are_stored && tide__has_fingerprints(cursor.leaf);
             leaf_first = numbers[i] - row;
-            for (; i < here && (row = numbers[i] - leaf_first) < leaf->rows; i++) {
+            rows = cursor.leaf->rows;
+            for (; i < here && (row = numbers[i] - leaf_first) < rows; i++) {
                 if (keys != NULL)
-                    keys[done + i] = (uint32_t)tide__btree_get(leaf, TIDE__SERIES_HASH, row);
+                    keys[done + i] = (uint32_t)tide__packed_get(&key, row);
                 if (fingerprints != NULL)
-                    fingerprints[done + i] = tide__btree_get(leaf, TIDE__SERIES_FINGERPRINT, row);
+                    fingerprints[done + i] = has_seed ? tide__packed_get(&fingerprint, row) : 0;
             }
         }
     }
     tide__btree_release(&cursor);
+    if (err == TIDE_OK && fingerprints != NULL && !are_stored)
+        err = fingerprints_compute(set, first, count, seed, fingerprints, &diag);
     return tide__index_result(&reader, err);
 }

@@ -1,4 +1,4 @@
-/* Lists the label names, values and pairs of a block. */
+/* Lists the label names and values of a block. */
 #include "block_private.h"
 
 /* Nanoseconds to find out whether a candidate has a pair, like tide__series_scan_cost(). */
@@ -47,8 +47,6 @@ static enum tide_err symbols_each(const struct tide__index_reader *reader,
     tide__btree_release(&cursor);
     return err;
 }
-
-/* ---- Names and values ---- */
 
 static enum tide_err symbol_give(void *context, const struct tide__symbol *symbol)
 {
@@ -161,52 +159,4 @@ enum tide_err tide_block_list(struct tide_block *block, const struct tide_select
     tide__ranges_deinit(&l.some);
     tide__ranges_deinit(&l.hits);
     return tide__index_result(&l.reader, err == TIDE_END ? TIDE_OK : err);
-}
-
-/* ---- Pairs ---- */
-
-struct counting {
-    struct tide__index_reader reader;
-    struct tide_slice name;
-    tide_block_pair_sink sink;
-    void *context;
-};
-
-static enum tide_err pair_give(void *context, const struct tide__symbol *pair)
-{
-    const struct counting *c = context;
-    const struct tide_pair_count count = {{c->name, pair->text}, pair->series};
-
-    return c->sink(c->context, &count) ? TIDE_OK : TIDE_END;
-}
-
-static enum tide_err pairs_give(void *context, const struct tide__symbol *name)
-{
-    struct counting *c = context;
-    struct tide__ranges ids = {.limits = c->reader.limits};
-    enum tide_err err = tide__ranges_add(&ids, name->pairs.first, name->pairs.end);
-
-    c->name = name->text;
-    if (err == TIDE_OK)
-        err = symbols_each(&c->reader, &c->reader.block->index.pairs, &ids, pair_give, c);
-    tide__ranges_deinit(&ids);
-    return err;
-}
-
-enum tide_err tide_block_pairs(struct tide_block *block, struct tide_slice name,
-                               struct tide_query_limits *limits, tide_block_pair_sink sink,
-                               void *sink_context)
-{
-    struct tide_diag diag = {""};
-    struct counting c = {.reader = {block, limits, &diag}, .sink = sink, .context = sink_context};
-    struct tide__ranges ids = {.limits = limits};
-    struct tide__symbol symbol;
-    enum tide_err err = name.len == 0 ? tide__ranges_add(&ids, 0, block->index.name_count)
-                                      : tide__index_name(&c.reader, name, &symbol);
-
-    if (err == TIDE_OK)
-        err = name.len == 0 ? symbols_each(&c.reader, &block->index.names, &ids, pairs_give, &c)
-                            : pairs_give(&c, &symbol);
-    tide__ranges_deinit(&ids);
-    return tide__index_result(&c.reader, err == TIDE_END ? TIDE_OK : err);
 }

@@ -26,6 +26,7 @@ struct term {
     bool removes;
     bool untested; /* `pairs` has candidates, which must still be tested with the pattern. */
     bool done;
+    struct tide__symbol pair; /* If `pairs` is tested and has only one: that, without its text. */
     uint64_t lists, postings; /* Pairs with postings, and the sum of their series. */
 };
 
@@ -121,11 +122,9 @@ static enum tide_err term_measure(struct matching *m, struct term *term)
         const struct tide__range range = tide__ranges_at(&term->pairs, i);
 
         for (uint32_t id = range.first; err == TIDE_OK && id < range.end; id++) {
-            struct tide__symbol pair;
-
-            err = tide__symbol_read(&m->pairs, id, &pair);
-            term->lists += tide__symbol_has_postings(&pair);
-            term->postings += tide__symbol_has_postings(&pair) ? pair.series : 0;
+            err = tide__symbol_read(&m->pairs, id, &term->pair);
+            term->lists += tide__symbol_has_postings(&term->pair);
+            term->postings += tide__symbol_has_postings(&term->pair) ? term->pair.series : 0;
         }
     }
     return err;
@@ -227,9 +226,10 @@ static enum tide_err hits_by_postings(struct matching *m, const struct term *ter
         const struct tide__range range = tide__ranges_at(&term->pairs, i);
 
         for (uint32_t id = range.first; err == TIDE_OK && id < range.end; id++) {
-            struct tide__symbol pair;
+            struct tide__symbol pair = term->pair;
 
-            err = tide__symbol_read(&m->pairs, id, &pair);
+            if (term->pairs.numbers > 1)
+                err = tide__symbol_read(&m->pairs, id, &pair);
             if (err == TIDE_OK)
                 err = tide__postings_intersect(&postings, &pair, 0, SIZE_MAX, hits);
             if (err == TIDE_OK && ++done % CHECK_PAIRS_EVERY == 0)

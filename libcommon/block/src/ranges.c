@@ -6,10 +6,16 @@
 
 #define CAPACITY_MIN 4u
 
+/* The smallest array is not charged, because that would take longer than using it. */
+static int64_t charge_of(size_t capacity)
+{
+    return capacity <= CAPACITY_MIN ? 0 : (int64_t)(capacity * sizeof(uint64_t));
+}
+
 void tide__ranges_deinit(struct tide__ranges *ranges)
 {
-    if (ranges->capacity > 0)
-        (void)!tide_query_charge(ranges->limits, -(int64_t)(ranges->capacity * sizeof(uint64_t)));
+    if (ranges->capacity > CAPACITY_MIN)
+        (void)!tide_query_charge(ranges->limits, -charge_of(ranges->capacity));
     tide_mem_free(ranges->items);
     *ranges = (struct tide__ranges){.limits = ranges->limits};
 }
@@ -29,8 +35,8 @@ static enum tide_err reserve(struct tide__ranges *ranges, size_t capacity)
 
     if (capacity <= ranges->capacity)
         return TIDE_OK;
-    bytes = (int64_t)((capacity - ranges->capacity) * sizeof(*items));
-    err = tide_query_charge(ranges->limits, bytes);
+    bytes = charge_of(capacity) - charge_of(ranges->capacity);
+    err = bytes == 0 ? TIDE_OK : tide_query_charge(ranges->limits, bytes);
     if (err != TIDE_OK)
         return err;
     items = tide_mem_realloc(ranges->items, capacity * sizeof(*items));

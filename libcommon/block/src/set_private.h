@@ -14,6 +14,15 @@ TIDE_CHECK_RESULT enum tide_err tide__set_new(struct tide_block *block, struct t
 /* Each label of a series is usually on another page. */
 #define TIDE__LABEL_CURSORS 8u
 
+/* A label of the series that was read last. Neighbours have most labels in common. */
+struct tide__last_label {
+    uint32_t name;
+    uint64_t value;       /* As in the column; 0 if the entry is not valid. */
+    uint64_t fingerprint; /* 0 if it has not been computed. */
+    struct tide__range pairs;
+    struct tide_buf text; /* The name, and then the value. */
+};
+
 /* Reads the labels of one series after the other, and keeps the pages of the last one. It must not
  * move. One thread. */
 struct tide__label_reader {
@@ -22,9 +31,9 @@ struct tide__label_reader {
     size_t position; /* Of the current series, in the set. */
     uint32_t name;   /* The only name that is read, or TIDE__INDEX_NONE. */
     struct tide__btree_cursor series, names, pairs[TIDE__LABEL_CURSORS];
-    struct tide_buf texts;
     struct tide_label *labels;
-    size_t capacity;
+    struct tide__last_label *last; /* They own the texts of `labels`. */
+    size_t capacity;               /* Of both. */
 };
 void tide__label_reader_init(struct tide__label_reader *lr, const struct tide__block_set *set,
                              struct tide_diag *diag);

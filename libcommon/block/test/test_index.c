@@ -435,19 +435,7 @@ static void test_index__deep_trees_equal_the_model(void **state)
     queries_check(1, false, 10);
 }
 
-static bool pair_check(void *context, const struct tide_pair_count *count)
-{
-    uint64_t series = 0;
-
-    for (size_t i = 0; i < world.count; i++)
-        series += tide_slice_eq(tide_labels_get(world.series[i].labels, count->pair.name),
-                                count->pair.value);
-    assert_int_equal(count->series, series);
-    *(uint64_t *)context += series;
-    return true;
-}
-
-static void test_index__counts_pairs_and_has_a_cursor(void **state)
+static void test_index__a_cursor_gives_series_in_order(void **state)
 {
     const struct tide_hash_range hashes = {1, 1u << 31};
     const struct tide_select select = {.mint_ms = 3000, .maxt_ms = 4000, .hashes = &hashes};
@@ -456,22 +444,13 @@ static void test_index__counts_pairs_and_has_a_cursor(void **state)
     struct tide_series_samples samples;
     struct tide_labels labels;
     struct tide_block *block;
-    uint64_t counted = 0;
 
     (void)state;
     world_make(mixed_labels, 600);
     assert_int_equal(build(0, 0), TIDE_OK);
     block = block_open(NULL, false);
-    assert_int_equal(tide_block_pairs(block, TIDE_SLICE("none"), NULL, pair_check, &counted),
-                     TIDE_OK);
-    assert_int_equal(tide_block_pairs(block, TIDE_SLICE("le"), NULL, pair_check, &counted),
-                     TIDE_OK);
-    assert_int_equal(counted, world.count);
-    counted = 0;
-    assert_int_equal(tide_block_pairs(block, TIDE_SLICE(""), NULL, pair_check, &counted), TIDE_OK);
     assert_int_equal(tide_block_cursor_new(block, &select, NULL, &cursor), TIDE_OK);
     for (const struct series *s = world.series; s < world.series + world.count; s++) {
-        counted -= s->labels.count;
         if (!is_selected(s, &select, false))
             continue;
         assert_int_equal(tide_block_cursor_next(cursor, &labels, &series, NULL), TIDE_OK);
@@ -482,9 +461,24 @@ static void test_index__counts_pairs_and_has_a_cursor(void **state)
         assert_memory_equal(samples.times_ms, s->times_ms, s->count * sizeof(*s->times_ms));
     }
     assert_int_equal(tide_block_cursor_next(cursor, &labels, &series, NULL), TIDE_END);
-    assert_int_equal(counted, 0);
     tide_block_cursor_free(cursor);
     tide_block_unref(block);
+}
+
+/* Short-lived series have no stored fingerprints, so their index is smaller. */
+static void test_index__fingerprints_of_short_lived_series_are_computed(void **state)
+{
+    size_t bytes;
+
+    (void)state;
+    world_make(mixed_labels, 1000);
+    assert_int_equal(build(0, 0), TIDE_OK);
+    bytes = world.file.len;
+    for (size_t i = 0; i < 300; i++) /* Only the first leaf has mostly long-lived ones. */
+        world.series[i].times_ms[world.series[i].count - 1] += 7200000;
+    assert_int_equal(build(0, 0), TIDE_OK);
+    assert_true(world.file.len < bytes);
+    queries_check(1u << 26, true, 40);
 }
 
 /* Series 0 has rows early, and series 1 late. Only series 1 has one in the second lane. */
@@ -564,6 +558,79 @@ static void test_index__a_selection_reads_the_same_among_more_series(void **stat
     }
 }
 
+static void unique_labels(struct series *s, uint32_t i)
+{
+    label_add(s, TIDE_SLICE("__name__"), TEXT("m%04u", i));
+    label_add(s, TIDE_SLICE("uid"), TEXT("%09u%01000u", draw(1000000000), i));
+}
+
+static void test_index__unique_values_are_read_with_their_series(void **state)
+{
+    const struct tide_select all = {.maxt_ms = INT64_MAX};
+    struct tide_block_cursor *cursor;
+    struct tide_block_series series;
+    struct tide_block_cache *cache;
+    struct tide_labels labels;
+    struct tide_block *block;
+
+    (void)state;
+    world_make(unique_labels, 3000);
+    assert_int_equal(build(1u << 20, 0), TIDE_OK);
+    verify();
+    queries_check(1u << 26, true, 8);
+    assert_int_equal(tide_block_cache_new(1, &cache), TIDE_OK);
+    block = block_open(cache, false);
+    world.read_bytes = 0;
+    assert_int_equal(tide_block_cursor_new(block, &all, NULL, &cursor), TIDE_OK);
+    for (size_t i = 0; i < world.count; i++) {
+        assert_int_equal(tide_block_cursor_next(cursor, &labels, &series, NULL), TIDE_OK);
+        assert_true(tide_labels_eq(labels, world.series[i].labels));
+    }
+    assert_in_range(world.read_bytes, 1, tide_block_info(block)->index_bytes);
+    tide_block_cursor_free(cursor);
+    tide_block_unref(block);
+    tide_block_cache_free(cache);
+}
+
+/* The failure of any allocation is an error, and leaks nothing. */
+static void test_index__survives_a_lack_of_memory(void **state)
+{
+    const struct tide_select all = {.mint_ms = 4000, .maxt_ms = 4100, .present = true};
+    struct tide_series_set *set;
+    struct tide_block *block;
+    bool fired = true;
+
+    (void)state;
+    world_make(fleet_labels, 100);
+    for (int nth = 1; fired; nth += 1 + nth / 40) {
+        long live;
+        enum tide_err err;
+
+        tide_buf_deinit(&world.file);
+        live = tide_test_mem_live();
+        tide_test_mem_fail_nth(nth);
+        err = build(1u << 14, 0);
+        fired = tide_test_mem_fired();
+        assert_true(err == TIDE_OK || (fired && err == TIDE_ERR_NO_MEMORY));
+        assert_int_equal(tide_test_mem_live(), live + (world.file.ptr != NULL));
+    }
+    fired = true;
+    for (int nth = 1; fired; nth++) {
+        const long live = tide_test_mem_live();
+        enum tide_err err;
+
+        block = block_open(NULL, false);
+        tide_test_mem_fail_nth(nth);
+        err = tide_block_select(block, &all, NULL, &set);
+        fired = tide_test_mem_fired();
+        assert_true(err == TIDE_OK || (fired && err == TIDE_ERR_NO_MEMORY));
+        if (err == TIDE_OK)
+            set->ops->free(set);
+        tide_block_unref(block);
+        assert_int_equal(tide_test_mem_live(), live);
+    }
+}
+
 static void test_index__a_label_that_cannot_be_read_is_an_error(void **state)
 {
     static const enum tide_err causes[][2] = {{TIDE_ERR_IO, TIDE_ERR_IO},
@@ -630,9 +697,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_index__selections_and_lists_equal_the_model),
         cmocka_unit_test(test_index__deep_trees_equal_the_model),
-        cmocka_unit_test(test_index__counts_pairs_and_has_a_cursor),
+        cmocka_unit_test(test_index__a_cursor_gives_series_in_order),
         cmocka_unit_test(test_index__times_of_downsampled_blocks_are_within_lanes),
         cmocka_unit_test(test_index__a_selection_reads_the_same_among_more_series),
+        cmocka_unit_test(test_index__fingerprints_of_short_lived_series_are_computed),
+        cmocka_unit_test(test_index__unique_values_are_read_with_their_series),
+        cmocka_unit_test(test_index__survives_a_lack_of_memory),
         cmocka_unit_test(test_index__a_label_that_cannot_be_read_is_an_error),
         cmocka_unit_test(test_index__series_out_of_order_are_refused),
     };

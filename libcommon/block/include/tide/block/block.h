@@ -160,13 +160,6 @@ tide_block_select_without(struct tide_block *block, const struct tide_select *se
 TIDE_CHECK_RESULT enum tide_err
 tide_block_list(struct tide_block *block, const struct tide_select *select, struct tide_slice name,
                 struct tide_query_limits *limits, tide_string_sink sink, void *sink_context);
-/* Receives a pair, which is borrowed during the call. Returns false to stop. */
-typedef bool (*tide_block_pair_sink)(void *context, const struct tide_pair_count *count);
-/* Lists the pairs of the label name, or all when name is empty, with their numbers of series in the
- * whole block, sorted. It reads no series. Errors: those of tide_block_select(). */
-TIDE_CHECK_RESULT enum tide_err tide_block_pairs(struct tide_block *block, struct tide_slice name,
-                                                 struct tide_query_limits *limits,
-                                                 tide_block_pair_sink sink, void *sink_context);
 
 /* ---- Checking ---- */
 
