@@ -162,8 +162,8 @@ struct child {
 
 enum tide_err tide__index_corrupt(const struct tide__index_reader *reader, const char *what)
 {
-    return tide_diag_err(reader->diag, TIDE_ERR_CORRUPT, "block: the index is inconsistent: %s",
-                         what);
+    tide_diag_set(reader->diag, "block: the index is inconsistent: %s", what);
+    return TIDE_ERR_CORRUPT;
 }
 
 static struct tide__btree_node *node_find(const struct tide__index_reader *reader,
@@ -330,7 +330,8 @@ static enum tide_err cursor_move(struct tide__btree_cursor *cursor,
     if (leaf->level > 0) {
         enum tide_err err = leaf_find(cursor, target, &child);
 
-        if (err != TIDE_OK || (child.first == cursor->first && child.end == cursor->end))
+        if (err != TIDE_OK ||
+            (cursor->leaf != NULL && child.first == cursor->first && child.end == cursor->end))
             return err;
         leaf = node_find(cursor->reader, &child);
         if (leaf == NULL)
@@ -353,7 +354,7 @@ static enum tide_err cursor_move(struct tide__btree_cursor *cursor,
 
 enum tide_err tide__btree_seek(struct tide__btree_cursor *cursor, uint64_t key)
 {
-    if (key >= cursor->first && key < cursor->end)
+    if (cursor->leaf != NULL && key >= cursor->first && key < cursor->end)
         return TIDE_OK;
     return cursor_move(cursor, &(struct tide__btree_target){.first = key});
 }

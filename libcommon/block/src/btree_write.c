@@ -84,7 +84,7 @@ void tide__packed_write(uint32_t tag, uint64_t *values, uint32_t rows, struct ti
     struct tide__packed line = {.width = 0};
     uint64_t base, step = 0;
 
-    if (line_fit(values, rows, 0, &base) > 0) {
+    if (line_fit(values, rows, 0, &base) > 0 && rows > 1) {
         struct tide__packed sloped = {.width = 0};
 
         step = values_reduce(values, rows, base);
