@@ -9,6 +9,8 @@
 /* More columns than one series can have labels. It bounds the memory of a parsed node. */
 #define COLUMNS_MAX ((uint32_t)1 << 18)
 #define PREFETCH_PAGES_MAX 256u
+/* The descriptions of the columns, and where the first texts begin. */
+#define FETCH_BYTES 1024u
 
 /* ---- Nodes ---- */
 
@@ -38,8 +40,11 @@ static bool keys_check(struct tide__btree_node *node)
     for (uint32_t row = 1; !node->is_dense && row < node->rows; row++)
         if (tide__packed_get(keys, row - 1) >= tide__packed_get(keys, row))
             return false;
-    return node->rows == 0 || (tide__packed_get(keys, 0) <= INT64_MAX &&
-                               tide__packed_get(keys, node->rows - 1) <= INT64_MAX);
+    if (node->rows > 0) {
+        node->first_key = tide__packed_get(keys, 0);
+        node->last_key = tide__packed_get(keys, node->rows - 1);
+    }
+    return node->first_key <= INT64_MAX && node->last_key <= INT64_MAX;
 }
 
 static bool text_starts_make(struct tide__btree_node *node, size_t bytes, uint32_t *starts)
@@ -125,7 +130,8 @@ uint32_t tide__btree_row(const struct tide__btree_node *node, uint64_t key)
 static int row_compare(const struct tide__btree_node *node, uint32_t row,
                        const struct tide__btree_target *target)
 {
-    const uint64_t key = tide__btree_get(node, TIDE__COLUMN_KEY, row);
+    const uint64_t key =
+        node->is_dense ? node->first_key + row : tide__btree_get(node, TIDE__COLUMN_KEY, row);
     struct tide_slice text;
 
     /* The separator of the first row in the range compares it with a row outside. */
@@ -204,9 +210,12 @@ static enum tide_err node_get(const struct tide__index_reader *reader, const str
             return err;
         *node = (struct tide__btree_node *)page;
     }
-    if ((*node)->level == child->level && (*node)->rows > 0 &&
-        tide__btree_get(*node, TIDE__COLUMN_KEY, 0) == child->key &&
-        tide__btree_get(*node, TIDE__COLUMN_KEY, (*node)->rows - 1) < child->end)
+    /* A query over many blocks finds few nodes in the processor's cache. Let the misses overlap. */
+    for (size_t at = 0; at < FETCH_BYTES && sizeof(**node) + at < (*node)->cached.memory_bytes;
+         at += 64)
+        __builtin_prefetch((const uint8_t *)(*node)->columns + at);
+    if ((*node)->level == child->level && (*node)->rows > 0 && (*node)->first_key == child->key &&
+        (*node)->last_key < child->end)
         return TIDE_OK;
     tide__page_unref(&(*node)->cached);
     *node = NULL;
@@ -367,7 +376,7 @@ enum tide_err tide__btree_seek_row(struct tide__btree_cursor *cursor, uint64_t k
     *row = 0;
     if (err != TIDE_OK)
         return err;
-    distance = key - cursor->leaf->columns[TIDE__COLUMN_KEY].base;
+    distance = key - cursor->leaf->first_key;
     if (!cursor->leaf->is_dense || distance >= cursor->leaf->rows)
         return tide__index_corrupt(cursor->reader, "a row is missing");
     *row = (uint32_t)distance;
@@ -391,7 +400,7 @@ enum tide_err tide__btree_search(struct tide__btree_cursor *cursor,
         return err;
     high = cursor->leaf->rows;
     TIDE_SEARCH(low, high, mid, row_compare(cursor->leaf, mid, target) < 0);
-    at = cursor->leaf->columns[TIDE__COLUMN_KEY].base + low;
+    at = cursor->leaf->first_key + low;
     if (!cursor->leaf->is_dense || at < target->first || at > target->end)
         return tide__index_corrupt(cursor->reader, "a row is missing");
     *key = (uint32_t)at;

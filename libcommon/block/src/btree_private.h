@@ -38,6 +38,7 @@ struct tide__btree_node {
     uint32_t level; /* 0 for a leaf. */
     uint32_t rows;  /* 0 only in the root of an empty tree. */
     uint32_t column_count;
+    uint64_t first_key, last_key;
     bool is_dense; /* The keys are consecutive. */
     const uint8_t *texts;
     const uint32_t *text_starts; /* rows + 1 items; NULL if all texts are empty. */

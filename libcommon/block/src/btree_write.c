@@ -196,7 +196,8 @@ static enum tide_err node_write(struct tide__btree_writer *w, uint32_t level,
     enum tide_err err = node_encode(w, level);
 
     if (err == TIDE_OK)
-        err = tide__writer_page(w->file, tide_buf_view(&w->raw), &extent, diag);
+        err = (w->is_searched ? tide__writer_page : tide__writer_packed_page)(
+            w->file, tide_buf_view(&w->raw), &extent, diag);
     if (err != TIDE_OK)
         return err;
     w->bytes += extent.bytes;

@@ -26,6 +26,11 @@ struct tide__writer;
 TIDE_CHECK_RESULT enum tide_err tide__writer_page(struct tide__writer *writer,
                                                   struct tide_slice raw, struct tide__extent *out,
                                                   struct tide_diag *diag);
+/* Does the same for packed numbers, which LZ4HC would not make smaller than LZ4 does. */
+TIDE_CHECK_RESULT enum tide_err tide__writer_packed_page(struct tide__writer *writer,
+                                                         struct tide_slice raw,
+                                                         struct tide__extent *out,
+                                                         struct tide_diag *diag);
 
 /* ---- Reading (load.c, cache.c). Threads: any. ---- */
 

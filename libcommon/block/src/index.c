@@ -251,11 +251,14 @@ enum tide__presence tide__series_test(const struct tide__time_filter *times,
                                       const struct tide_hash_range *hashes,
                                       const struct tide__btree_node *leaf, uint32_t row)
 {
-    const struct tide__time_range range = tide__time_range_read(leaf, row);
+    struct tide__time_range range;
 
     if (hashes != NULL && (tide__btree_get(leaf, TIDE__SERIES_HASH, row) < hashes->first ||
                            tide__btree_get(leaf, TIDE__SERIES_HASH, row) > hashes->last))
         return TIDE__ABSENT;
+    if (times->takes_all)
+        return TIDE__PRESENT;
+    range = tide__time_range_read(leaf, row);
     return tide__time_filter_test(times, &range);
 }
 

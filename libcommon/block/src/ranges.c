@@ -4,7 +4,11 @@
 #include "tide/base/search.h"
 #include "tide/base/sort.h"
 
+#include <stdlib.h>
+
 #define CAPACITY_MIN 4u
+/* Below this, qsort() is faster than a radix sort. */
+#define RADIX_SORT_MIN 128u
 
 /* The smallest array is not charged, because that would take longer than using it. */
 static int64_t charge_of(size_t capacity)
@@ -69,6 +73,21 @@ enum tide_err tide__ranges_add(struct tide__ranges *ranges, uint32_t first, uint
     return TIDE_OK;
 }
 
+static int items_compare(const void *a, const void *b)
+{
+    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+void tide__items_sort(uint64_t *items, uint64_t *spare, size_t count)
+{
+    if (count < RADIX_SORT_MIN)
+        qsort(items, count, sizeof(*items), items_compare);
+    else
+        tide_sort_by_key(items, spare, count);
+}
+
 enum tide_err tide__ranges_sort(struct tide__ranges *ranges)
 {
     const size_t count = ranges->count;
@@ -81,7 +100,7 @@ enum tide_err tide__ranges_sort(struct tide__ranges *ranges)
 
         if (err != TIDE_OK)
             return err;
-        tide_sort_by_key(ranges->items, ranges->items + count, count);
+        tide__items_sort(ranges->items, ranges->items + count, count);
     }
     tide__ranges_clear(ranges);
     for (size_t i = 0; i < count;) {

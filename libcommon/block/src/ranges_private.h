@@ -38,6 +38,9 @@ TIDE_CHECK_RESULT enum tide_err tide__ranges_add(struct tide__ranges *ranges, ui
 /* Sorts the ranges, and joins those that overlap or touch. */
 TIDE_CHECK_RESULT enum tide_err tide__ranges_sort(struct tide__ranges *ranges);
 
+/* Sorts any number of items above 0 by their upper halves. spare has room for as many. */
+void tide__items_sort(uint64_t *items, uint64_t *spare, size_t count);
+
 /* Returns the index of the first range, from index `from` on, that ends after number; or count. */
 size_t tide__ranges_find(const struct tide__ranges *ranges, size_t from, uint64_t number);
 bool tide__ranges_contain(const struct tide__ranges *ranges, uint32_t number);

@@ -4,13 +4,12 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
-#include "tide/base/sort.h"
 #include "tide/base/thread.h"
 
 #include <stdlib.h>
 
-/* Below this, qsort() is faster than a radix sort. */
-#define RADIX_SORT_MIN 128u
+/* A smaller set is not charged, because that would take as long as selecting it. */
+#define CHARGED_BYTES_MIN 256u
 
 static struct tide__block_set *set_of(struct tide_series_set *set)
 {
@@ -151,13 +150,6 @@ static int tied_compare(const void *a, const void *b)
     return tide_labels_cmp(((const struct tied *)a)->labels, ((const struct tied *)b)->labels);
 }
 
-static int items_compare(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 /* Sorts the items of series with the same key by their labels. */
 static enum tide_err ties_sort(struct tide_series_set *set, uint64_t *items, size_t count)
 {
@@ -188,10 +180,7 @@ static enum tide_err items_sort(struct tide_series_set *set, uint64_t *items, vo
         return err;
     for (size_t i = 0; i < count; i++)
         items[i] = (uint64_t)words[i] << 32 | i;
-    if (count < RADIX_SORT_MIN)
-        qsort(items, count, sizeof(*items), items_compare);
-    else
-        tide_sort_by_key(items, spare, count);
+    tide__items_sort(items, spare, count);
     for (size_t first = 0, end; err == TIDE_OK && first < count; first = end) {
         for (end = first + 1; end < count && items[end] >> 32 == items[first] >> 32;)
             end++;
@@ -251,7 +240,8 @@ static void set_free(struct tide_series_set *base)
         return;
     tide__set_labels_free(set);
     tide__ranges_deinit(&set->series);
-    (void)!tide_query_charge(set->limits, -(int64_t)set->charged_bytes);
+    if (set->charged_bytes > 0)
+        (void)!tide_query_charge(set->limits, -(int64_t)set->charged_bytes);
     tide_mem_free(set->sorted);
     pthread_mutex_destroy(&set->lock);
     tide__set_end(set);
@@ -271,9 +261,11 @@ enum tide_err tide__set_new(struct tide_block *block, struct tide__ranges *serie
 {
     const size_t bytes = sizeof(**out) + series->count * sizeof((*out)->ends[0]);
     struct tide__block_set *set = tide_mem_new(bytes);
-    const enum tide_err err =
-        set == NULL ? TIDE_ERR_NO_MEMORY : tide_query_charge(series->limits, (int64_t)bytes);
+    const size_t charged = bytes < CHARGED_BYTES_MIN ? 0 : bytes;
+    enum tide_err err = set == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
+    if (err == TIDE_OK && charged > 0)
+        err = tide_query_charge(series->limits, (int64_t)charged);
     if (err != TIDE_OK) {
         tide__ranges_deinit(series);
         tide_mem_free(set);
@@ -282,7 +274,7 @@ enum tide_err tide__set_new(struct tide_block *block, struct tide__ranges *serie
     tide__set_begin(set, block, series->limits);
     pthread_mutex_init(&set->lock, NULL);
     set->base.ops = &unsorted_ops;
-    set->charged_bytes = bytes;
+    set->charged_bytes = charged;
     tide__ranges_move(&set->series, series);
     for (size_t i = 0; i < set->series.count; i++) {
         const struct tide__range range = tide__ranges_at(&set->series, i);

@@ -48,19 +48,31 @@ uint64_t tide__writer_bytes(const struct tide__writer *writer)
     return tide_file_writer_bytes(writer->file);
 }
 
-enum tide_err tide__writer_page(struct tide__writer *writer, struct tide_slice raw,
-                                struct tide__extent *out, struct tide_diag *diag)
+static enum tide_err page_write(struct tide__writer *writer, struct tide_slice raw,
+                                bool high_compression, struct tide__extent *out,
+                                struct tide_diag *diag)
 {
     enum tide_err err;
 
     tide_buf_reset(&writer->stored);
-    err = tide__piece_write(raw, writer->high_compression ? &writer->high_state : NULL,
-                            &writer->stored);
+    err = tide__piece_write(raw, high_compression ? &writer->high_state : NULL, &writer->stored);
     if (err != TIDE_OK)
         return err;
     *out = (struct tide__extent){tide__writer_bytes(writer), (uint32_t)writer->stored.len};
     writer->content_hash = tide_hash64(tide_buf_view(&writer->stored), writer->content_hash);
     return tide_file_writer_add(writer->file, tide_buf_view(&writer->stored), diag);
+}
+
+enum tide_err tide__writer_page(struct tide__writer *writer, struct tide_slice raw,
+                                struct tide__extent *out, struct tide_diag *diag)
+{
+    return page_write(writer, raw, writer->high_compression, out, diag);
+}
+
+enum tide_err tide__writer_packed_page(struct tide__writer *writer, struct tide_slice raw,
+                                       struct tide__extent *out, struct tide_diag *diag)
+{
+    return page_write(writer, raw, false, out, diag);
 }
 
 enum tide_err tide__writer_finish(struct tide__writer *writer, struct tide_block_info *info,
