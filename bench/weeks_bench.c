@@ -139,14 +139,18 @@ static enum tide_err blocks_select(void *context, const struct tide_select *sele
                                    struct tide_query_limits *limits, struct tide_series_set **out,
                                    struct tide_diag *diag)
 {
-    const struct tide_merge_options options = {.tenant = select->tenant, .limits = limits};
+    const struct tide_merge_options options = {.tenant = select->tenant,
+                                               .limits = limits,
+                                               .order = select->any_order ? TIDE_MERGE_ANY_ORDER
+                                                                          : TIDE_MERGE_BY_IDENTITY};
     const struct blocks *b = context;
     struct tide_merge_part parts[BLOCKS_MAX];
 
     for (size_t i = 0; i < b->count; i++) {
         const struct tide_block_info *info = tide_block_info(b->blocks[i]);
 
-        parts[i] = (struct tide_merge_part){.min_ms = info->min_ms, .max_ms = info->max_ms};
+        parts[i] = (struct tide_merge_part){
+            .min_ms = info->min_ms, .max_ms = info->max_ms, .by_labels = select->any_order};
         check(tide_block_select(b->blocks[i], select, limits, &parts[i].set), diag);
     }
     return tide_merge_sets(&options, parts, b->count, out);

@@ -133,7 +133,7 @@ enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series, struct t
     enum tide_err err;
 
     displaced_release(pins);
-    if (series - pins->first_series < pins->series)
+    if (tide__pins_are_at(pins, series))
         return TIDE_OK;
     group_release(pins);
     err = tide__table_seek(&pins->samples, series, diag);

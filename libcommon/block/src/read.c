@@ -13,6 +13,8 @@ TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
 
 /* Series whose numbers are looked up in one call. */
 #define NUMBERS 128u
+/* How far ahead the descriptions of chunks and columns are prefetched. */
+#define PREFETCH_ITEMS 6
 /* The limits of the query are checked after about this many chunks. */
 #define CHECK_CHUNKS 512u
 /* Most bytes of timestamps kept between reads, and most as a fraction of the query's memory
@@ -196,36 +198,42 @@ static enum tide_err span_add(struct reader *rd, const struct tide__pinned *pinn
                               const struct tide__chunk *chunk, size_t *samples)
 {
     struct tide__spans *spans = &rd->spans;
-    struct tide__span span = {.high = chunk->count};
     const struct tide__column *column = NULL;
-    enum tide_err err = TIDE_OK;
+    struct tide__span *span;
 
+    if ((spans->count == spans->capacity || spans->count == spans->taken_capacity) &&
+        spans_grow(spans) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    span = &spans->of[spans->count];
+    *span = (struct tide__span){.high = chunk->count};
     /* The timestamps of histograms are known only after decoding. */
     if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) == 0) {
         column = &pinned->page->columns[chunk->column];
-        span.ref = column->ref;
-        if (span.ref != 0)
-            err = tide__pins_column(&rd->pins, column, &column, rd->diag);
-        if (err != TIDE_OK)
-            return err;
-        span.min_ms = column->min_ms;
-        span.step_ms = column->step_ms;
+        span->ref = column->ref;
+        if (span->ref != 0) {
+            const enum tide_err err = tide__pins_column(&rd->pins, column, &column, rd->diag);
+
+            if (err != TIDE_OK)
+                return err;
+        }
+        span->min_ms = column->min_ms;
+        span->step_ms = column->step_ms;
         if (!pinned->whole)
-            column_cut(rd, column, &span);
-        if (span.low >= span.high)
+            column_cut(rd, column, span);
+        if (span->low >= span->high)
             return TIDE_OK;
     }
-    if (spans->count == spans->capacity || spans->count == spans->taken_capacity)
-        err = spans_grow(spans);
-    if (err != TIDE_OK)
-        return err;
     __builtin_prefetch(chunk->bytes.ptr);
     __builtin_prefetch(chunk->bytes.ptr + 64);
-    spans->taken[spans->count] = (struct tide__taken){column, chunk};
-    spans->of[spans->count++] = span;
+    /* A query reads many pages in turn, more than the processor can follow by itself. */
+    if (pinned->page->chunks + pinned->page->chunk_count - chunk > PREFETCH_ITEMS)
+        __builtin_prefetch(chunk + PREFETCH_ITEMS);
+    if (pinned->page->column_count - chunk->column > PREFETCH_ITEMS)
+        __builtin_prefetch(&pinned->page->columns[chunk->column + PREFETCH_ITEMS]);
+    spans->taken[spans->count++] = (struct tide__taken){column, chunk};
     rd->kinds |= chunk->kind;
     rd->chunk_bytes += chunk->bytes.len;
-    *samples += tide__span_samples(&span);
+    *samples += tide__span_samples(span);
     return TIDE_OK;
 }
 
@@ -242,7 +250,7 @@ static enum tide_err spans_of(struct reader *rd, uint32_t series, size_t *sample
     rd->spans.count = 0;
     rd->kinds = 0;
     *samples = 0;
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && !tide__pins_are_at(&rd->pins, series))
         err = tide__pins_seek(&rd->pins, series, rd->diag);
     for (size_t i = 0; err == TIDE_OK && i < rd->pins.page_count; i++) {
         const struct tide__pinned *pinned = &rd->pins.pages[i];
@@ -451,6 +459,36 @@ static enum tide_err needed_decode(struct reader *rd, size_t samples, double *ro
     return err == TIDE_OK ? charge(rd, out->count * 2 * sizeof(double)) : err;
 }
 
+/* Returns whether the series is one whole chunk of a few floats at regular times, as most are with
+ * long intervals or much churn. */
+static bool is_short(const struct reader *rd, size_t samples)
+{
+    return samples <= TIDE__SHORT_SAMPLES_MAX && rd->spans.count == 1 &&
+           rd->kinds == TIDE__CHUNK_FLOATS && rd->spans.of[0].ref == 0 &&
+           samples == rd->spans.taken[0].chunk->count;
+}
+
+/* Like series_decode(), whose preparations would take longer than decoding a short series. */
+static enum tide_err short_decode(struct reader *rd, double *room, struct tide_series_samples *out)
+{
+    const struct tide__chunk *chunk = rd->spans.taken[0].chunk;
+    const int64_t *times_ms = tide__short_times(&rd->times, rd->spans.taken[0].column);
+    double *values =
+        room != NULL ? room : tide_arena_alloc(rd->arena, chunk->count * sizeof(*values));
+    size_t used;
+
+    if (times_ms == NULL || values == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (tide__floats_decode(chunk, (uint64_t *)(void *)values, &used) != TIDE_OK ||
+        used != chunk->bytes.len)
+        return TIDE_ERR_CORRUPT;
+    out->times_ms = times_ms;
+    out->values = values;
+    out->count = chunk->count;
+    out->no_nan = chunk->is_direct || tide_values_have_no_nan(chunk->bytes);
+    return charge(rd, out->count * 2 * sizeof(double));
+}
+
 static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
                               const struct tide_batch *batch)
 {
@@ -474,8 +512,12 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
         rd->times_room = has_room ? batch->times_room : NULL;
         rd->room_count = has_room ? batch->room_count : 0;
         room = samples <= rd->room_count ? batch->room : NULL;
-        err = may_leave_out(rd, samples) ? needed_decode(rd, samples, room, out)
-                                         : series_decode(rd, samples, room, NULL, out);
+        if (is_short(rd, samples))
+            err = short_decode(rd, room, out);
+        else if (may_leave_out(rd, samples))
+            err = needed_decode(rd, samples, room, out);
+        else
+            err = series_decode(rd, samples, room, NULL, out);
         total += tide_samples_all(out);
     }
     return err == TIDE_OK ? tide_query_count_samples(rd->limits, total) : err;
@@ -528,7 +570,7 @@ static uint64_t kept_times_max(const struct reader *rd)
 {
     const uint64_t part = rd->limits == NULL ? 0 : rd->limits->memory_bytes_max / KEPT_TIMES_PART;
 
-    if (tide__times_are_lone(&rd->times))
+    if (tide__times_are_lone(&rd->times) || rd->times.made == 0) /* Or all were short. */
         return LONE_TIMES_BYTES;
     return part > 0 && part < KEPT_TIMES_BYTES ? part : KEPT_TIMES_BYTES;
 }

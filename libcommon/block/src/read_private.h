@@ -83,13 +83,26 @@ struct tide__shared_times {
     const uint32_t *places; /* NULL: the array has the times of all samples. */
     size_t count;
 };
+/* Series with one regular column of up to this many samples are short. */
+#define TIDE__SHORT_SAMPLES_MAX 32u
+#define TIDE__SHORT_SLOTS 64u
+
 struct tide__times_memo {
     struct tide_arena *arena; /* Has the arrays. */
     struct tide__shared_times *slots;
     size_t slot_count, used;
     size_t made, found;    /* How often an array was built, and found again. */
     uint64_t column_bytes; /* Encoded size of the columns that arrays were built from. */
+    /* The latest arrays of short series. Building them takes less time than searching `slots`. */
+    struct tide__short_times {
+        int64_t min_ms;
+        uint64_t step_ms;
+        size_t count; /* 0 if the entry is free. */
+        const int64_t *times_ms;
+    } shorts[TIDE__SHORT_SLOTS];
 };
+/* Returns the timestamps of a short series, or NULL if there is no memory. */
+const int64_t *tide__short_times(struct tide__times_memo *memo, const struct tide__column *column);
 /* Finds the array of the spans, either that of all samples or that of the needed ones. If there is
  * none, *out is a free entry, whose hash is set, and span_count is 0. Errors: TIDE_ERR_NO_MEMORY.
  */

@@ -48,6 +48,24 @@ void tide__times_forget(struct tide__times_memo *memo)
     if (memo->used > 0)
         memset(memo->slots, 0, memo->slot_count * sizeof(*memo->slots));
     memo->used = 0;
+    memset(memo->shorts, 0, sizeof(memo->shorts));
+}
+
+const int64_t *tide__short_times(struct tide__times_memo *memo, const struct tide__column *column)
+{
+    const uint64_t hash = (uint64_t)column->min_ms * UINT64_C(0x9e3779b97f4a7c15);
+    struct tide__short_times *slot = &memo->shorts[hash / (UINT64_MAX / TIDE__SHORT_SLOTS + 1)];
+    int64_t *times_ms;
+
+    if (slot->min_ms == column->min_ms && slot->step_ms == column->step_ms &&
+        slot->count == column->count)
+        return slot->times_ms;
+    times_ms = tide_arena_alloc(memo->arena, column->count * sizeof(*times_ms));
+    if (times_ms == NULL)
+        return NULL;
+    tide__column_decode(column, times_ms);
+    *slot = (struct tide__short_times){column->min_ms, column->step_ms, column->count, times_ms};
+    return times_ms;
 }
 
 bool tide__times_are_lone(const struct tide__times_memo *memo)

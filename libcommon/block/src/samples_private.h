@@ -147,6 +147,11 @@ void tide__pins_deinit(struct tide__pins *pins);
  * those of tide__page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series,
                                                 struct tide_diag *diag);
+/* Returns whether tide__pins_seek() would have nothing to do. */
+static inline bool tide__pins_are_at(const struct tide__pins *pins, uint32_t series)
+{
+    return series - pins->first_series < pins->series && pins->displaced_count == 0;
+}
 /* Gets the stored column that a column of a pinned page refers to. Errors: those of
  * tide__page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__pins_column(struct tide__pins *pins,

@@ -13,8 +13,9 @@
  */
 #define PAGE_BYTES ((size_t)8 << 10)
 #define PAGE_BYTES_MAX ((size_t)64 << 10)
-/* What a chunk adds to the size besides its bytes. This also limits the memory of a parsed page. */
-#define CHUNK_OVERHEAD_BYTES 8u
+/* What a chunk adds to the size besides its bytes: about half of what describes it in memory. Pages
+ * of tiny chunks are thus small in the file, and take little time to parse for a single series. */
+#define CHUNK_OVERHEAD_BYTES 32u
 /* A group ends with a metric if it has this part of its full size, and at least half a page. Its
  * pages then cover several slices. */
 #define METRIC_GROUP_PART 16u

@@ -208,6 +208,67 @@ static void test_pages__timestamps_are_stored_once(void **unused)
     tide_block_unref(block);
 }
 
+/* Series n has 2 or 3 samples, with one of two steps. Seven starts take turns. */
+static size_t short_series(unsigned n, int64_t *times_ms, double *values)
+{
+    const size_t count = 2 + n / 7 % 2;
+
+    for (size_t i = 0; i < count; i++) {
+        times_ms[i] = n % 7 + (int64_t)i * (1000 + n / 14 % 2);
+        values[i] = n + (double)i / 4;
+    }
+    return count;
+}
+
+static void test_pages__short_series_come_back(void **unused)
+{
+    const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"),
+                                                       .slice_ms = SLICE_MS};
+    const unsigned count = 1000;
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    int64_t times_ms[3];
+    double values[3];
+    struct tide_series_samples samples = {.times_ms = times_ms, .values = values};
+    struct tide_block_builder *builder;
+    struct tide_block_info info;
+    struct tide_series_set *set;
+    struct tide_block *block;
+    struct tide_blob blob;
+
+    (void)unused;
+    assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
+    for (unsigned n = 0; n < count; n++) {
+        char text[16];
+        const struct tide_label pair = {
+            TIDE_SLICE("instance"),
+            {(const uint8_t *)text, (size_t)snprintf(text, sizeof(text), "%04u", n)}};
+
+        samples.count = short_series(n, times_ms, values);
+        assert_int_equal(tide_block_builder_series(builder, (struct tide_hash128){.hi = 0},
+                                                   (struct tide_labels){&pair, 1}, NULL),
+                         TIDE_OK);
+        assert_int_equal(tide_block_builder_add(builder, &samples, NULL), TIDE_OK);
+    }
+    assert_int_equal(tide_block_builder_finish(builder, &info, NULL), TIDE_OK);
+    assert_in_range(info.pages, 4, 8); /* One series does not cost the parsing of all. */
+    assert_int_equal(tide_blob_open_file(path, &blob, NULL), TIDE_OK);
+    assert_int_equal(tide_block_open(&blob, NULL, &block, NULL), TIDE_OK);
+    set = select_by(block, "instance", NULL, NULL);
+    for (int round = 0; round < 4; round++) { /* The last ones read converted pages. */
+        assert_int_equal(set->ops->read(set, 0, count, 0, SLICE_MS, &batch), TIDE_OK);
+        for (unsigned n = 0; n < count; n++) {
+            const struct tide_series_samples *got = &batch.series[n];
+
+            assert_int_equal(got->count, short_series(n, times_ms, values));
+            assert_memory_equal(got->times_ms, times_ms, got->count * sizeof(*times_ms));
+            assert_memory_equal(got->values, values, got->count * sizeof(*values));
+        }
+    }
+    tide_arena_free(batch.arena);
+    set->ops->free(set);
+    tide_block_unref(block);
+}
+
 static void test_pages__a_read_costs_what_it_selects(void **unused)
 {
     const uint64_t metric_bytes = fleet_info.values_bytes / METRICS + fleet_info.times_bytes;
@@ -508,6 +569,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_pages__timestamps_are_stored_once),
+        cmocka_unit_test(test_pages__short_series_come_back),
         cmocka_unit_test(test_pages__a_read_costs_what_it_selects),
         cmocka_unit_test(test_pages__a_reader_pins_one_group),
         cmocka_unit_test(test_pages__copying_chunks_gives_the_same_file),
