@@ -16,9 +16,6 @@
 /* What a chunk adds to the size besides its bytes: about half of what describes it in memory. Pages
  * of tiny chunks are thus small in the file, and take little time to parse for a single series. */
 #define CHUNK_OVERHEAD_BYTES 32u
-/* A group ends with a metric if it has this part of its full size, and at least half a page. Its
- * pages then cover several slices. */
-#define METRIC_GROUP_PART 16u
 /* A group ends with the series that reaches one of these limits. */
 #define GROUP_BYTES_MAX ((size_t)2 << 20)
 #define GROUP_CHUNKS_MAX 32768u
@@ -305,12 +302,8 @@ enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
 
 enum tide_err tide__samples_metric_ends(struct tide__samples_writer *w, struct tide_diag *diag)
 {
-    const uint64_t bytes = group_bytes(w);
-
-    return bytes >= PAGE_BYTES / 2 &&
-                   bytes * w->series * METRIC_GROUP_PART >= PAGE_BYTES * w->slices
-               ? group_write(w, diag)
-               : TIDE_OK;
+    /* The pages of a group that ends early cover several slices. */
+    return group_bytes(w) >= PAGE_BYTES / 2 ? group_write(w, diag) : TIDE_OK;
 }
 
 enum tide_err tide__samples_finish(struct tide__samples_writer *w, struct tide__roots *roots,

@@ -211,7 +211,7 @@ static void test_pages__timestamps_are_stored_once(void **unused)
 /* Series n has 2 or 3 samples, with one of two steps. Seven starts take turns. */
 static size_t short_series(unsigned n, int64_t *times_ms, double *values)
 {
-    const size_t count = 2 + n / 7 % 2;
+    const size_t count = 2 + (n + 7) / 14 % 2;
 
     for (size_t i = 0; i < count; i++) {
         times_ms[i] = n % 7 + (int64_t)i * (1000 + n / 14 % 2);
