@@ -515,8 +515,14 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = tide__outputs_write(list, e->waiting_count, &e->env->store, e->group->tenant,
                                   e->data_ms, true, &refused, diag);
-    for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
-        e->waiting[i]->stored_ns = e->moment_ns;
+    for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++) {
+        struct tide__rule_state *rule = e->waiting[i];
+
+        rule->stored_ns = e->moment_ns;
+        /* The store may have refused them for the results of the previous expression. */
+        if (refused > 0 && e->data_ms <= rule->edited_ms)
+            tide__spans_add(&rule->foreign, e->data_ms, e->data_ms + 1);
+    }
     e->waiting_count = e->waiting_series = 0;
     tide_mem_free(list);
     tide_metric_add(&refused_samples, (int64_t)refused);

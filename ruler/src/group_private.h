@@ -61,6 +61,10 @@ struct tide__rule_state {
     /* Times for which others have stored results, or may have. There, results are only added. */
     struct tide__spans foreign;
     int64_t since_ms; /* Results before this time are not those of this expression; 0: not set. */
+    /* This expression came into force when data of this time was due; 0: not in this run. It may
+     * make up earlier moments, for which the previous one has stored results that its state lacks.
+     */
+    int64_t edited_ms;
     /* For alerting rules: since this time of data, senders have caught up; 0: not known. */
     int64_t caught_up_ms;
 };

@@ -53,6 +53,7 @@ enum tide_err tide__run_watch(const struct tide_ruler *ruler, struct tide__run *
             next_ms - (group->is_slo && !rule->is_known ? ruler->environment.repair_ms : 0);
         tide__spans_add(&rule->wrong, rule->since_ms, next_ms);
         rule->foreign = rule->wrong;
+        rule->edited_ms = data_ms(group, tide_clock_wall_ms() * NS_MS);
     }
     return TIDE_OK;
 }

@@ -34,7 +34,8 @@ struct world {
     struct tide_query_budget budget;
     int64_t left_bytes; /* Each selection charges them, and does not give them back. */
     bool fails;
-    bool is_away; /* Questions get no answer. */
+    bool has_result; /* The store has another value for the first sample of each push. */
+    bool is_away;    /* Questions get no answer. */
 };
 
 static enum tide_err ask(void *context, const struct tide_question *question,
@@ -77,10 +78,12 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
-    const struct tide_push_result result = {.err = TIDE_OK};
+    struct world *w = context;
+    const struct tide_push_reject reject = {0, TIDE_ERR_DUPLICATE_TIMESTAMP};
+    const struct tide_push_result result = {.rejects = &reject, .reject_count = w->has_result};
 
     (void)shard;
-    ((struct world *)context)->pushes++;
+    w->pushes++;
     tide_buf_deinit(bytes);
     done(done_context, &result);
 }
@@ -205,6 +208,23 @@ static void test_late__a_ruler_asks_as_soon_as_it_takes_a_group_over(void **stat
     w->run.state.owner = w->ruler.id + 1;
     assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
     assert_int_equal(w->place, 1);
+}
+
+/* A state may be older than the results: after a kill, or a restore into a running ruler. */
+static void test_late__an_edited_rule_leaves_results_that_it_finds_alone(void **state)
+{
+    struct world *w = *state;
+    const int64_t interval_ns = INTERVAL_MS * 1000000, free_ns = w->moment_ns - interval_ns;
+    const struct tide__spans *foreign = &w->run.state.rules[2].foreign;
+
+    support_series_append(support_source_series(w->data, "m"), free_ns / 1000000, 1);
+    w->run.state.moment_ns = free_ns - interval_ns;
+    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
+    evaluate(w, free_ns);
+    w->has_result = true;
+    evaluate(w, w->moment_ns);
+    assert_int_equal(foreign->count, 1);
+    assert_int_equal(foreign->list[0].from_ms, w->moment_ns / 1000000);
 }
 
 /* An hour is imported while a ruler dies. The next one has heard of these samples for groups of its
@@ -464,6 +484,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late__a_ruler_asks_as_soon_as_it_takes_a_group_over,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_late__an_edited_rule_leaves_results_that_it_finds_alone, setup, teardown),
         cmocka_unit_test_setup_teardown(test_late__only_a_new_objective_gets_a_past, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late__an_edit_ends_the_corrections_of_old_results,
