@@ -21,6 +21,8 @@
 #define KEPT_TIMES_BYTES (32u << 20)
 /* At most this fraction of the query's memory limit. */
 #define KEPT_TIMES_PART 16
+/* Fewer bytes of evicted timestamps are no reason to free all of them. */
+#define EVICTED_BYTES_MIN (1u << 20)
 
 /* ---- Decode ---- */
 
@@ -296,6 +298,8 @@ static enum tide_err share_times(struct tide__reader *rd, const struct tide__rea
                    times + n);
         n += (size_t)ranges[i].high - ranges[i].low;
     }
+    if (shared->range_count > 0) /* The array that it evicts is about as long. */
+        rd->evicted_bytes += n * sizeof(*times);
     *shared = (struct tide__read_shared){
         .hash = hash, .ranges = ranges, .range_count = count, .times = times};
     *out = times;
@@ -561,6 +565,7 @@ static enum tide_err reader_new(struct tide_head *head, struct tide_query_limits
     rd->owns_times = batch->keeps;
     rd->times = batch->keeps ? tide_arena_new(0) : batch->arena;
     rd->times_charged = 0;
+    rd->evicted_bytes = 0;
     rd->gave_own_times = false;
     rd->wanted_mint_ms = INT64_MIN;
     rd->maxt_ms = INT64_MIN;
@@ -588,6 +593,14 @@ static uint64_t kept_bytes(const struct tide_query_limits *limits)
     return part > 0 && part < KEPT_TIMES_BYTES ? part : KEPT_TIMES_BYTES;
 }
 
+/* Returns whether most of the kept timestamps can no longer be found. That happens when there are
+ * more targets than slots, as in a flush, which reads one metric of all targets after another. */
+static bool is_mostly_evicted(const struct tide__reader *rd)
+{
+    return rd->evicted_bytes > EVICTED_BYTES_MIN &&
+           rd->evicted_bytes > tide_arena_bytes(rd->times) / 2;
+}
+
 /* Returns the reader that is kept with the batch, or a new one, which is kept if the caller wants
  * that. */
 static enum tide_err reader_of(struct tide_head *head, int64_t mint_ms, int64_t maxt_ms,
@@ -609,7 +622,8 @@ static enum tide_err reader_of(struct tide_head *head, int64_t mint_ms, int64_t 
     if (batch->keeps) {
         batch->kept = rd;
         batch->free_kept = reader_free;
-        if (tide_arena_bytes(rd->times) > kept_bytes(limits)) {
+        if (tide_arena_bytes(rd->times) > kept_bytes(limits) || is_mostly_evicted(rd)) {
+            rd->evicted_bytes = 0;
             tide_arena_reset(rd->times);
             memset(rd->shared, 0, rd->shared_slots * sizeof(*rd->shared));
             batch->times_kept = false;

@@ -77,6 +77,7 @@ struct tide__reader {
     struct tide_arena *times;
     bool owns_times; /* Otherwise `times` is the arena of the batch. */
     uint64_t times_charged;
+    uint64_t evicted_bytes; /* The part of the arena of timestamps that no slot refers to. */
     /* Some series of this read have timestamp arrays of their own, which are freed together with
      * the other columns. */
     bool gave_own_times;

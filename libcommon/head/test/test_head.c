@@ -443,6 +443,35 @@ static void test_repack__gives_back_open_chunks_of_removed_series(void **state)
     tide_head_free(head);
 }
 
+/* A flush reads like this. Keeping all timestamps would take 12 MB. */
+static void test_read__frees_timestamps_that_it_cannot_share(void **state)
+{
+    struct tide_head *head = new_head();
+    struct tide_query_limits limits = {0};
+    struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
+    struct tide_series_set *set;
+
+    (void)state;
+    for (unsigned target = 0; target < 250; target++) {
+        const uint32_t ref = add_series(head, target, target);
+
+        for (int64_t k = 0; k < 300; k++)
+            append(head, ref, START_MS + k * 1000 + target, 1);
+    }
+    set = select_all(head, &limits);
+    for (size_t i = 0; i < 20 * set->count; i++) {
+        tide_arena_reset(batch.arena);
+        assert_int_equal(set->ops->read(set, i % set->count, 1, INT64_MIN, INT64_MAX, &batch),
+                         TIDE_OK);
+        assert_int_equal(batch.series[0].times_ms[299] - batch.series[0].times_ms[0], 299000);
+    }
+    assert_in_range(limits.memory_peak_bytes, 1, 4 << 20);
+    tide_batch_end(&batch);
+    set->ops->free(set);
+    tide_arena_free(batch.arena);
+    tide_head_free(head);
+}
+
 /* Samples of a partition that are worth a slab of its own. */
 static void append_slab(struct tide_head *head, uint32_t ref, int64_t partition)
 {
@@ -825,6 +854,7 @@ int main(void)
         cmocka_unit_test(test_head__is_small_with_few_series),
         cmocka_unit_test(test_restore__of_a_head_without_series_takes_new_ones),
         cmocka_unit_test(test_read__counts_against_the_limits),
+        cmocka_unit_test(test_read__frees_timestamps_that_it_cannot_share),
         cmocka_unit_test(test_select__leaves_out_series_that_ended),
         cmocka_unit_test(test_head__lists_labels),
         cmocka_unit_test(test_move__is_one_change_to_readers),
