@@ -3,6 +3,7 @@ import argparse
 import collections
 import contextlib
 import json
+import math
 import os
 import shutil
 import statistics
@@ -132,12 +133,14 @@ class ThreeIngesters(Deployment):
         self.cluster.close()
 
 
-def deploy(name, directory, options):
+def deploy(name, fleet, directory, options):
     commands = {name: command for name, command, _ in compare.commands(os.path.abspath(options.build))}
     if name == "cluster":
         return ThreeIngesters(commands["tidemark"][0])
     if name == PEER:
-        return VictoriaMetrics(name, [options.victoria_metrics or newest_victoria_metrics()] + commands[PEER][1:], directory)
+        # With a sample a week, each sample adds entries to the index of its day, and loading takes more than an hour.
+        flags = commands[PEER][1:] + ["-disablePerDayIndex"] * (fleet.interval_ms >= years.DAY_MS)
+        return VictoriaMetrics(name, [options.victoria_metrics or newest_victoria_metrics()] + flags, directory)
     return (ProcessWithS3 if name == "s3" else Process)(name, commands["tidemark"], directory)
 
 
@@ -158,7 +161,7 @@ def loaded(name, fleet, directory, options):
     if not os.path.exists(done):
         shutil.rmtree(directory, ignore_errors=True)
         os.makedirs(directory)
-    store = deploy(name, directory, options)
+    store = deploy(name, fleet, directory, options)
     try:
         store.start()
         if not os.path.exists(done):
@@ -239,6 +242,27 @@ def print_ratios(figures):
                   f"{statistics.geometric_mean(cpu):.1f}; least {wall[worst]:.1f} ({worst})")
 
 
+def write_plot(path, costs):
+    """Draws the costs of one query against the number of stored series, as SVG. `costs` is {series: (cold, warm)}."""
+    panels = {"cold: CPU ms": lambda cold, _: cold.cpu_s * 1e3, "cold: MB read": lambda cold, _: cold.read_bytes / 1e6,
+              "cold: MiB of memory": lambda cold, _: cold.memory_bytes / 2**20, "warm: CPU ms": lambda _, warm: warm.cpu_s * 1e3}
+    low, high = math.log(min(costs)), math.log(max(costs))
+    out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{220 * len(panels)}" height="200" font-family="sans-serif" font-size="11" '
+           'text-anchor="middle">', '<rect width="100%" height="100%" fill="white"/>']
+    for n, (title, value_of) in enumerate(panels.items()):
+        values = {series: value_of(*pair) for series, pair in sorted(costs.items())}
+        points = {series: (round(220 * n + 35 + 150 * (math.log(series) - low) / (high - low)),
+                           round(160 - 110 * value / (max(values.values()) or 1))) for series, value in values.items()}
+        out += [f'<text x="{220 * n + 110}" y="18" font-weight="bold">{title}</text>',
+                f'<path d="M{220 * n + 15} 30V160h190" fill="none" stroke="gray"/>',
+                f'<text x="{220 * n + 110}" y="192">stored series</text>',
+                '<polyline points="%s" fill="none" stroke="steelblue" stroke-width="2"/>' % " ".join("%d,%d" % xy for xy in points.values())]
+        out += [f'<text x="{x}" y="{y - 6}">{values[series]:.2g}</text><text x="{x}" y="175">{series / 1e6:g} M</text>'
+                for series, (x, y) in points.items()]
+    with open(path, "w") as f:
+        f.write("\n".join(out + ["</svg>\n"]))
+
+
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--load", action="append", choices=list(LOADS), help="default: all")
@@ -246,12 +270,15 @@ def parse_options():
     parser.add_argument("--length", type=int, help="weeks of wide, or days of churn and dense")
     parser.add_argument("--server", action="append", choices=SERVERS, help=f"default: tidemark, cluster and {PEER}")
     parser.add_argument("--query", action="append", metavar="TEXT", help="only queries whose name has it")
+    parser.add_argument("--plot", metavar="FILE", help="with several --series: draw the first query's cost in the first server, as SVG")
     parser.add_argument("--data", metavar="DIR", help="keep the data there, and use it again in later runs")
     parser.add_argument("--json", metavar="FILE", help="append the figures, a line for each load and server, for predictions.py")
     parser.add_argument("--victoria-metrics", metavar="FILE", help="default: the newest in the Debian archive")
     parser.add_argument("--build", default=ROOT + "/build/release/bin", help="where tidemark is")
     options = parser.parse_args()
     options.server = options.server or ["tidemark", "cluster", PEER]
+    if options.plot and len(set(options.series or ())) < 2:
+        parser.error("--plot needs several --series")
     return options
 
 
@@ -268,7 +295,7 @@ def end_ms_of(directory, fleet):
 
 def main():
     options = parse_options()
-    everything, failures = {}, 0
+    everything, by_series, failures = {}, {}, 0
     with tempfile.TemporaryDirectory(prefix="tidemark-years-") as temporary:
         for load in options.load or LOADS:
             for series in options.series or [None]:
@@ -281,6 +308,10 @@ def main():
                 print_ratios(figures)
                 everything.update({f"{load}, {query}": costs for query, costs in figures.items()})
                 failures += failed
+                if not failed and figures:
+                    by_series[fleet.series] = next(iter(figures.values()))[options.server[0]]
+    if options.plot and not failures:
+        write_plot(options.plot, by_series)
     if len(options.load or LOADS) > 1:
         print("\nall loads")
         print_ratios(everything)
