@@ -133,7 +133,23 @@ static void end_locked(struct shard_state *state)
     state->truncated_ms = INT64_MIN;
 }
 
-enum tide_err tide__grace_rules_set(struct shard *shard, const struct shard_rules *rules)
+/* Adds the rules in force to the previous ones. They may have accepted and kept other data than
+ * those before the grace period, and that data gets its hour, too. */
+static enum tide_err previous_extend(struct shard_state *state)
+{
+    struct shard_rules old = state->grace.previous, both;
+    const enum tide_err err = tide__rules_union(&old, &state->rules, &both);
+
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    state->grace.previous = both;
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__rules_deinit(&old);
+    return TIDE_OK;
+}
+
+static enum tide_err rules_replace(struct shard *shard, const struct shard_rules *rules)
 {
     struct shard_state *state = shard->state;
     struct grace *grace = &state->grace;
@@ -171,6 +187,16 @@ enum tide_err tide__grace_rules_set(struct shard *shard, const struct shard_rule
     err = tide__quotas_rules_changed(shard, &before);
     if (!begins)
         tide__rules_deinit(&before);
+    return err;
+}
+
+enum tide_err tide__grace_rules_set(struct shard *shard, struct shard_rules *rules)
+{
+    const enum tide_err err = shard->state->grace.active ? previous_extend(shard->state) : TIDE_OK;
+
+    if (err == TIDE_OK)
+        return rules_replace(shard, rules);
+    tide__rules_deinit(rules);
     return err;
 }
 

@@ -668,7 +668,7 @@ int64_t tide__retention_step(int64_t now_ms);
 /* Puts new rules in force, and begins, continues or ends the grace period. Takes over rules. For
  * the applier. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__grace_rules_set(struct shard *shard,
-                                                      const struct shard_rules *rules);
+                                                      struct shard_rules *rules);
 /* Ends the grace period if its time is over. For the applier, after the time has advanced. */
 void tide__grace_advance(struct shard *shard);
 /* Appends the metrics of the grace periods of all shards. */

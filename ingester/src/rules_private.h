@@ -84,6 +84,12 @@ bool tide__rules_keep_fewer_bytes(const struct shard_rules *before, const struct
  * fewer bytes of them, than the rules before. */
 bool tide__rules_keep_less(const struct shard_rules *before, const struct shard_rules *after);
 
+/* Creates rules whose retention keeps all that a or b keeps. They borrow nothing. Their other
+ * limits have no meaning. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rules_union(const struct shard_rules *a,
+                                                  const struct shard_rules *b,
+                                                  struct shard_rules *out);
+
 /* Returns the message in arena, which borrows from the rules, with sizes divided by shards, at
  * least
  * 1. NULL: no memory. */

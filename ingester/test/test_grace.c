@@ -142,6 +142,30 @@ static void test_grace__keeps_the_previous_retention_in_force(void **state)
     assert_int_equal(write_at(a, "held", 1, archive_now_ms - 19 * DAY_MS), TIDE_OK);
 }
 
+static void test_grace__protects_what_any_setting_in_the_period_has_kept(void **state)
+{
+    static const struct tide_tenant_retention own = {.tenant = {(const uint8_t *)"stored", 6},
+                                                     .retention = {.time_ms = DAY_MS}};
+    struct archived *a = *state;
+
+    fill(a);
+    retention_set(a, 20 * DAY_MS);
+    a->store.options.tenants = &own; /* This begins the grace period. */
+    a->store.options.tenant_count = 1;
+    retention_set(a, 0);
+    for (int n = 0; n < SERIES; n++)
+        write_one(&a->store, "older", "x", n, archive_now_ms - 30 * DAY_MS, 1);
+    retention_set(a, 20 * DAY_MS);
+    restart(a);
+    store_pass(&a->store, 50 * MINUTE_MS);
+    assert_int_equal(visible_of(a, "older"), SERIES);
+    assert_int_equal(visible_of(a, "stored"), SERIES);
+    store_pass(&a->store, 10 * MINUTE_MS);
+    assert_int_equal(visible_of(a, "older"), 0);
+    assert_int_equal(visible_of(a, "stored"), 0);
+    assert_int_equal(visible_of(a, "held"), SERIES);
+}
+
 static void test_grace__applies_to_single_tenants(void **state)
 {
     static const struct tide_tenant_retention own = {.tenant = {(const uint8_t *)"stored", 6},
@@ -234,6 +258,7 @@ int main(void)
         TEST(a_setting_can_be_taken_back),
         TEST(begins_again_if_more_would_be_deleted),
         TEST(keeps_the_previous_retention_in_force),
+        TEST(protects_what_any_setting_in_the_period_has_kept),
         TEST(applies_to_single_tenants),
         TEST(applies_to_a_size_that_only_later_blocks_exceed),
         TEST(applies_to_selectors),
