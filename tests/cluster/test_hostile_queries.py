@@ -219,7 +219,10 @@ class HostileQueries(unittest.TestCase):
                               1000 * took[int(len(took) * 0.99)], 1000 * took[-1], dict(outcomes)), flush=True)
         self.assertEqual([wrong for client in clients for wrong in client.wrong][:5], [])
         self.assertGreater(outcomes["200"], 0)
-        self.assertGreater(outcomes["422 execution"], 0)
+        # Under load, a query whose result is too large may time out before it has filled its memory.
+        now = int(time.time())
+        reply = self.tide.get("/api/v1/query_range", query="last_over_time(wide[1y])", start=now, end=now + 10000, step=1)
+        self.assertEqual((reply.status, b"query.memory_bytes_max" in reply.body[:1000]), (422, True), reply.body[:1000])
         self.check_nothing_is_lost(times, count)
 
     def check_nothing_is_lost(self, times, count):
