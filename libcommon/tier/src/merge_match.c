@@ -176,7 +176,7 @@ static inline void word_mark(struct match *m, uint32_t part, size_t skip, size_t
 {
     if (m->progress[part].has == 0)
         m->touched[m->touched_count++] = part;
-    m->progress[part].has |= UINT64_MAX >> (64 - count) << (m->series % 64 + skip);
+    m->progress[part].has |= tide__merge_bits(m->series % 64 + skip, m->series % 64 + skip + count);
 }
 
 /* Counts series that were marked. */

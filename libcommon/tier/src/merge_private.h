@@ -54,7 +54,7 @@ struct tide__merge {
 /* Returns a word with the bits from low to high - 1, where low < high <= 64. */
 static inline uint64_t tide__merge_bits(size_t low, size_t high)
 {
-    return UINT64_MAX >> (64 - (high - low)) << low;
+    return UINT64_MAX >> (64 - (high - low)) % 64 << low % 64;
 }
 
 /* Returns the first series of the row after that of series i. */
