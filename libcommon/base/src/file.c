@@ -432,7 +432,7 @@ uint32_t tide_file_writer_crc(const struct tide_file_writer *writer)
     return writer->crc;
 }
 
-static enum tide_err seal(struct tide_file_writer *writer, struct tide_diag *diag)
+static enum tide_err seal(struct tide_file_writer *writer, bool durable, struct tide_diag *diag)
 {
     enum tide_err err;
     int fd = writer->fd;
@@ -441,7 +441,7 @@ static enum tide_err seal(struct tide_file_writer *writer, struct tide_diag *dia
         return tide_diag_err(diag, TIDE_ERR_IO, "cannot write %s: an earlier write failed",
                              writer->path_tmp);
     err = flush(writer, diag);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && durable)
         err = tide_file_sync(fd, writer->path_tmp, diag);
     if (err != TIDE_OK)
         return err;
@@ -449,18 +449,29 @@ static enum tide_err seal(struct tide_file_writer *writer, struct tide_diag *dia
     if (close(fd) != 0)
         return tide_file_failure(diag, "close", writer->path_tmp, errno);
     err = tide_file_rename(writer->path_tmp, writer->path, diag);
-    return err == TIDE_OK ? sync_parent(writer->path, diag) : err;
+    return err == TIDE_OK && durable ? sync_parent(writer->path, diag) : err;
 }
 
-enum tide_err tide_file_writer_commit(struct tide_file_writer *writer, struct tide_diag *diag)
+static enum tide_err writer_end(struct tide_file_writer *writer, bool durable,
+                                struct tide_diag *diag)
 {
-    enum tide_err err = seal(writer, diag);
+    enum tide_err err = seal(writer, durable, diag);
 
     if (err != TIDE_OK)
         unlink(writer->path_tmp); /* Fails harmlessly if the file has been renamed and only the
                                      directory did not sync. */
     writer_free(writer);
     return err;
+}
+
+enum tide_err tide_file_writer_commit(struct tide_file_writer *writer, struct tide_diag *diag)
+{
+    return writer_end(writer, true, diag);
+}
+
+enum tide_err tide_file_writer_rename(struct tide_file_writer *writer, struct tide_diag *diag)
+{
+    return writer_end(writer, false, diag);
 }
 
 void tide_file_writer_abort(struct tide_file_writer *writer)

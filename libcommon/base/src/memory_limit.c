@@ -162,7 +162,7 @@ static uint64_t limit_of(const char *root, const struct controller *c)
     if (c->root.len > 1)
         group = tide_slice_starts(group, c->root)
                     ? (struct tide_slice){group.ptr + c->root.len, group.len - c->root.len}
-                    : (struct tide_slice){NULL, 0};
+                    : TIDE_SLICE("");
     for (;;) {
         uint64_t here;
 
@@ -209,9 +209,12 @@ uint64_t tide_address_space_limit(void)
 static uint64_t group_limit(const char *root, const char *name, uint64_t (*in_v1)(const char *),
                             uint64_t (*in_v2)(const char *))
 {
-    struct controller v1 = {
-        .name = tide_slice_str(name), .limit_in = in_v1, .type = TIDE_SLICE("cgroup")};
-    struct controller v2 = {.name = v1.name, .limit_in = in_v2, .type = TIDE_SLICE("cgroup2")};
+    struct controller v1 = {.name = tide_slice_str(name),
+                            .limit_in = in_v1,
+                            .group = TIDE_SLICE(""),
+                            .type = TIDE_SLICE("cgroup")};
+    struct controller v2 = {
+        .name = v1.name, .limit_in = in_v2, .group = v1.group, .type = TIDE_SLICE("cgroup2")};
     struct tide_buf groups = {0}, mounts = {0};
     uint64_t of_v1, of_v2;
 

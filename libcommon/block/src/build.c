@@ -159,6 +159,11 @@ enum tide_err tide_block_builder_add(struct tide_block_builder *b,
     return tide__builder_add(b, s, NULL, 0, diag);
 }
 
+uint64_t tide_block_builder_sample_bytes(const struct tide_block_builder *b)
+{
+    return tide__writer_bytes(b->writer) + tide__samples_buffered_bytes(b->samples);
+}
+
 /* ---- Finishing ---- */
 
 enum tide_err tide_block_builder_finish(struct tide_block_builder *b, struct tide_block_info *info,

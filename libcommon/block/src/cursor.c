@@ -82,12 +82,13 @@ enum tide_err tide_block_cursor_next(struct tide_block_cursor *cursor, struct ti
 }
 
 enum tide_err tide_block_cursor_read(struct tide_block_cursor *cursor, int64_t min_ms,
-                                     int64_t max_ms, struct tide_series_samples *out,
-                                     struct tide_diag *diag)
+                                     int64_t max_ms, uint64_t bytes_max,
+                                     struct tide_series_samples *out, struct tide_diag *diag)
 {
     struct tide_series_set *set = &cursor->set->base;
     enum tide_err err;
 
+    cursor->set->series_bytes_max = bytes_max;
     cursor->batch.diag = diag;
     cursor->batch.ahead = set->count - cursor->next;
     err = set->ops->read(set, cursor->next - 1, 1, min_ms, max_ms, &cursor->batch);

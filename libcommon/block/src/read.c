@@ -262,6 +262,21 @@ static enum tide_err spans_of(struct reader *rd, uint32_t series, size_t *sample
     return err;
 }
 
+/* Returns the most memory that the samples of the collected spans need. Each count of a histogram
+ * has at least one byte in its chunk, and 8 in memory. */
+static uint64_t bytes_of(const struct reader *rd, size_t samples)
+{
+    uint64_t bytes = samples * 2 * sizeof(double);
+
+    for (size_t i = 0; i < rd->spans.count; i++) {
+        const struct tide__chunk *chunk = rd->spans.taken[i].chunk;
+
+        if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0)
+            bytes += chunk->count * sizeof(struct tide_histogram) + chunk->bytes.len * 8;
+    }
+    return bytes;
+}
+
 /* ---- Timestamps ---- */
 
 /* Gets the timestamps of a series. Series with the same rows of the same columns get the same
@@ -507,6 +522,9 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
             tide__set_numbers(rd->set, first + i, count - i < NUMBERS ? count - i : NUMBERS,
                               numbers);
         err = spans_of(rd, numbers[i % NUMBERS], &samples);
+        if (err == TIDE_OK && rd->set->series_bytes_max > 0 &&
+            bytes_of(rd, samples) > rd->set->series_bytes_max)
+            err = TIDE_ERR_TOO_LARGE;
         if (err != TIDE_OK || samples == 0)
             continue;
         rd->times_room = has_room ? batch->times_room : NULL;
@@ -588,7 +606,9 @@ static enum tide_err reader_of(struct tide__block_set *set, struct tide_batch *b
     batch->times_kept = rd != NULL;
     if (rd == NULL)
         return reader_new(set, batch, out);
-    if (tide_arena_bytes(rd->times.arena) > kept_times_max(rd)) {
+    /* Cursors keep little, because a merge has many. */
+    if (tide_arena_bytes(rd->times.arena) >
+        (set->series_bytes_max > 0 ? LONE_TIMES_BYTES : kept_times_max(rd))) {
         tide_arena_reuse(rd->times.arena);
         tide__times_forget(&rd->times);
         batch->times_kept = false;
@@ -696,21 +716,6 @@ struct tide__source_chunks tide__block_last_chunks(const struct tide_batch *batc
         return (struct tide__source_chunks){.count = 0};
     return (struct tide__source_chunks){rd->spans.of, rd->spans.taken, rd->spans.count,
                                         batch->series[0].values};
-}
-
-/* Returns the most memory that the samples of the collected spans need. Each count of a histogram
- * has at least one byte in its chunk, and 8 in memory. */
-static uint64_t bytes_of(const struct reader *rd, size_t samples)
-{
-    uint64_t bytes = samples * 2 * sizeof(double);
-
-    for (size_t i = 0; i < rd->spans.count; i++) {
-        const struct tide__chunk *chunk = rd->spans.taken[i].chunk;
-
-        if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0)
-            bytes += chunk->count * sizeof(struct tide_histogram) + chunk->bytes.len * 8;
-    }
-    return bytes;
 }
 
 enum tide_err tide__block_count(struct tide__block_set *set, size_t first, size_t count,

@@ -12,6 +12,8 @@ struct tide__block_set {
     uint64_t id; /* Unique within the process. */
     struct tide_block *block;
     struct tide_query_limits *limits;
+    /* Above 0 only for a cursor: reading a series that may take more is TIDE_ERR_TOO_LARGE. */
+    uint64_t series_bytes_max;
     atomic_bool failed; /* Samples could not be read, and that has been logged. */
     struct tide__ranges series;
     uint64_t *sorted; /* Order key << 32 | series. NULL: the set has the order of the block. */

@@ -62,6 +62,11 @@ void tide__samples_writer_free(struct tide__samples_writer *w)
     tide_mem_free(w);
 }
 
+size_t tide__samples_buffered_bytes(const struct tide__samples_writer *w)
+{
+    return w->content.len;
+}
+
 /* ---- Groups ---- */
 
 static size_t group_bytes(const struct tide__samples_writer *w)

@@ -41,7 +41,7 @@ void tide__set_numbers(const struct tide__block_set *set, size_t first, size_t c
 static bool is_of_block(enum tide_err err)
 {
     return err != TIDE_OK && err != TIDE_ERR_NO_MEMORY && err != TIDE_ERR_LIMIT &&
-           err != TIDE_ERR_TIMEOUT && err != TIDE_ERR_CANCELED;
+           err != TIDE_ERR_TIMEOUT && err != TIDE_ERR_CANCELED && err != TIDE_ERR_TOO_LARGE;
 }
 
 /* Reports why the block cannot be read. Returns TIDE_OK if the query continues without it. */

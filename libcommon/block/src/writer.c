@@ -97,8 +97,8 @@ enum tide_err tide__writer_finish(struct tide__writer *writer, struct tide_block
     if (err == TIDE_OK) {
         info->tail_hash = tide_hash64(tide_buf_view(&raw), 0);
         info->bytes = tide__writer_bytes(writer);
-        err = tide_file_writer_commit(writer->file, diag);
-        writer->file = NULL; /* tide_file_writer_commit() has freed it, even if it failed. */
+        err = tide_file_writer_rename(writer->file, diag);
+        writer->file = NULL; /* tide_file_writer_rename() has freed it, even if it failed. */
     }
     tide_buf_deinit(&raw);
     return err;

@@ -454,7 +454,8 @@ static void test_index__a_cursor_gives_series_in_order(void **state)
         if (!is_selected(s, &select, false))
             continue;
         assert_int_equal(tide_block_cursor_next(cursor, &labels, &series, NULL), TIDE_OK);
-        assert_int_equal(tide_block_cursor_read(cursor, 0, END_MS, &samples, NULL), TIDE_OK);
+        assert_int_equal(tide_block_cursor_read(cursor, 0, END_MS, UINT64_MAX, &samples, NULL),
+                         TIDE_OK);
         assert_true(tide_labels_eq(labels, s->labels) && series.key == s->key);
         assert_true(series.min_ms == s->times_ms[0] && series.max_ms == s->times_ms[s->count - 1]);
         assert_int_equal(samples.count, s->count);

@@ -341,8 +341,9 @@ static uint64_t rewrite(size_t cursor_count)
         double values[SAMPLES];
 
         assert_int_equal(tide_block_cursor_next(cursor, &labels, &series, NULL), TIDE_OK);
-        assert_int_equal(tide_block_cursor_read(cursor, i * 1000, INT64_MAX, &samples, NULL),
-                         TIDE_OK);
+        assert_int_equal(
+            tide_block_cursor_read(cursor, i * 1000, INT64_MAX, UINT64_MAX, &samples, NULL),
+            TIDE_OK);
         samples.values = memcpy(values, samples.values, samples.count * sizeof(*values));
         values[i * 13] += 1;
         assert_int_equal(

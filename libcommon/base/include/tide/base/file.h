@@ -57,6 +57,9 @@ uint64_t tide_file_writer_bytes(const struct tide_file_writer *writer);
 uint32_t tide_file_writer_crc(const struct tide_file_writer *writer);
 TIDE_CHECK_RESULT enum tide_err tide_file_writer_commit(struct tide_file_writer *writer,
                                                         struct tide_diag *diag);
+/* Does the same without the syncs, for a file that is not needed after a crash. */
+TIDE_CHECK_RESULT enum tide_err tide_file_writer_rename(struct tide_file_writer *writer,
+                                                        struct tide_diag *diag);
 /* Deletes the temporary file. NULL is allowed. */
 void tide_file_writer_abort(struct tide_file_writer *writer);
 /* Replaces a file atomically with the given bytes. */

@@ -69,6 +69,8 @@ TIDE_CHECK_RESULT enum tide_err tide_block_builder_series(struct tide_block_buil
 TIDE_CHECK_RESULT enum tide_err tide_block_builder_add(struct tide_block_builder *builder,
                                                        const struct tide_series_samples *samples,
                                                        struct tide_diag *diag);
+/* Returns about how many bytes of the file the samples so far will take. */
+uint64_t tide_block_builder_sample_bytes(const struct tide_block_builder *builder);
 struct tide_block_set_options {
     struct tide_slice tenant;
     uint64_t identity_seed;
@@ -85,8 +87,9 @@ struct tide_block_set_options {
 TIDE_CHECK_RESULT enum tide_err
 tide_block_builder_add_set(struct tide_block_builder *builder, struct tide_series_set *set,
                            const struct tide_block_set_options *options, struct tide_diag *diag);
-/* Writes the rest of the file and makes it durable under its name. Returns TIDE_END, and leaves no
- * file, if there were no samples. Frees the builder in any case. */
+/* Writes the rest of the file and gives it its name. It is not synced, because tide_objects_put()
+ * does that. Returns TIDE_END, and leaves no file, if there were no samples. Frees the builder in
+ * any case. */
 TIDE_CHECK_RESULT enum tide_err tide_block_builder_finish(struct tide_block_builder *builder,
                                                           struct tide_block_info *info,
                                                           struct tide_diag *diag);
