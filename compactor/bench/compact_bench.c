@@ -1,8 +1,8 @@
 /* Question: what does merging cost in time, memory and bytes? Merges the two-hour blocks of heads
  * into days and a fortnight.
- * Usage: compact_bench [targets [interval_s [days [memory_mib]]]]. Each target has 500 series: 40 %
- * constant, 30 % counters, 20 % gauges with whole numbers and 10 % other gauges. Each target is
- * scraped at its own times. */
+ * Usage: compact_bench [targets [interval_s [days [memory_mib [churn]]]]]. With churn 1, all
+ * targets are replaced every two hours. Each target has 500 series: 40 % constant, 30 % counters,
+ * 20 % gauges with whole numbers and 10 % other gauges. Each target is scraped at its own times. */
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
@@ -21,6 +21,7 @@
 #define ENTRIES_MAX 1024u
 #define SEED 1u
 
+static bool churns;
 static uint64_t state = 88172645463325252U;
 
 static uint64_t draw(void)
@@ -159,7 +160,8 @@ static uint64_t make_block(int64_t from_ms, int64_t interval_ms, uint32_t target
             const struct tide_labels labels = {pairs, 3};
 
             snprintf(text[0], sizeof(text[0]), "node_metric_%03u", s);
-            snprintf(text[1], sizeof(text[1]), "host-%05u:9100", target);
+            snprintf(text[1], sizeof(text[1]), "host-%05u-%03u:9100", target,
+                     churns ? (unsigned)((from_ms - START_MS) / PARTITION_MS) : 0);
             pairs[0] = (struct tide_label){TIDE_SLICE("__name__"), tide_slice_str(text[0])};
             pairs[1] = (struct tide_label){TIDE_SLICE("instance"), tide_slice_str(text[1])};
             pairs[2] = (struct tide_label){TIDE_SLICE("job"), TIDE_SLICE("node")};
@@ -222,6 +224,7 @@ int main(int argc, char **argv)
     uint64_t samples = 0, before;
     double cpu, seconds;
 
+    churns = argc > 5 && strtol(argv[5], NULL, 10) != 0;
     if (mkdtemp(folder) == NULL)
         return 1;
     snprintf(path, sizeof(path), "%s/new", folder);

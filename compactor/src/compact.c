@@ -1,4 +1,4 @@
-/* One merge: opens the source blocks, reads them as one series set, writes a block for each
+/* One merge: opens the source blocks, merges their series, writes a block for each
  * fortnight, verifies the new blocks, uploads them and asks the catalog to replace the sources.
  * Until the catalog agrees, the sources stay valid. */
 #include "work_private.h"
@@ -6,22 +6,20 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/block/values.h"
-#include "tide/tier/merge.h"
+#include "tide/tier/block_merge.h"
 #include "tide/tier/rows.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Estimated memory for a page. Each source has one open page for each slice, plus one for series
- * that extend into the next. */
-#define PAGE_MEMORY_BYTES ((uint64_t)256 << 10)
-#define PAGE_STORED_BYTES_MIN ((uint64_t)16 << 10)
-#define CACHE_BYTES_MIN ((uint64_t)8 << 20)
-#define CACHE_BYTES_MAX ((uint64_t)512 << 20)
+/* The parts of a merge's memory for the page cache, for the index of the new block, and for the
+ * samples of a series, which exist in several copies. */
+#define CACHE_PART 2u
+#define INDEX_PART 4u
+#define READ_PART 16u
 /* The slice length of heads. No slice is shorter. */
 #define SLICE_MS (INT64_C(2) * 3600 * 1000)
-#define SEARCH_SERIES 64u
 /* Up to this many fortnights always get their own blocks. With more, neighbours with little data
  * share a block; otherwise one sample in each fortnight since 1970 would give 1,500 blocks. */
 #define RANGES_OWN_MAX 64u
@@ -45,8 +43,8 @@ struct compaction {
                        have samples. */
     struct tide_block_cache *cache;
     const struct tide_block_entry **entries; /* Sorted by time. */
-    struct tide_block **blocks;
-    struct tide_tombstone *tombstones; /* The tombstones of the tenant. */
+    struct tide_block_merge_source *sources; /* The block of each entry. */
+    struct tide_tombstone *tombstones;       /* The tombstones of the tenant. */
     size_t tombstone_count;
     struct range *ranges; /* The time range of each new block. */
     size_t range_count, range_capacity;
@@ -75,27 +73,6 @@ static const char *name_text(const struct tide_block_entry *entry, struct tide_b
     return out->text;
 }
 
-/* Returns how many pages of a block are read in parallel. This is one for each slice, or fewer if
- * the block is small. */
-static uint64_t pages_at_once(const struct tide_block_entry *entry)
-{
-    const uint64_t slices =
-        ((uint64_t)entry->max_ms - (uint64_t)entry->min_ms) / (uint64_t)SLICE_MS + 2;
-    const uint64_t most = entry->bytes / PAGE_STORED_BYTES_MIN + 1;
-
-    return slices < most ? slices : most;
-}
-
-/* Returns for how many pages of a source to read ahead, which takes half as much memory as the
- * pages themselves. */
-static uint64_t pages_ahead(const struct compaction *c, const struct tide_block_entry *entry)
-{
-    const uint64_t pages = pages_at_once(entry);
-    const uint64_t most = c->shop->cache_bytes_max / (PAGE_MEMORY_BYTES / 2) / c->job->count;
-
-    return pages < most ? pages : most;
-}
-
 static enum tide_err source_open(struct compaction *c, const struct tide_block_entry *entry,
                                  struct tide_block **out, struct tide_diag *diag)
 {
@@ -105,8 +82,7 @@ static enum tide_err source_open(struct compaction *c, const struct tide_block_e
     enum tide_err err = tide_objects_get(c->shop->objects, name_text(entry, &name), &blob, diag);
 
     if (err == TIDE_OK)
-        err = tide__ahead_open(&blob, pages_ahead(c, entry), &c->shop->pace, c->limits,
-                               c->bytes_read, &blob);
+        err = tide__throttle_wrap(&c->shop->throttle, c->limits, c->bytes_read, &blob);
     if (err != TIDE_OK)
         return err;
     err = tide_block_open_entry(&blob, entry, c->cache, out, &cause);
@@ -118,23 +94,15 @@ static enum tide_err source_open(struct compaction *c, const struct tide_block_e
 
 static enum tide_err sources_open(struct compaction *c, struct tide_diag *diag)
 {
-    uint64_t pages = 0, cache_bytes;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = tide_block_cache_new(c->shop->memory_bytes / CACHE_PART, &c->cache);
 
-    for (size_t i = 0; i < c->job->count; i++) {
+    for (size_t i = 0; i < c->job->count; i++)
         c->entries[i] = &c->survey->blocks[c->job->blocks[i]].entry;
-        pages += pages_at_once(c->entries[i]);
-    }
     qsort(c->entries, c->job->count, sizeof(struct tide_block_entry *), by_time);
-    cache_bytes = pages * PAGE_MEMORY_BYTES;
-    if (cache_bytes > c->shop->cache_bytes_max)
-        cache_bytes = c->shop->cache_bytes_max;
-    err = tide_block_cache_new(cache_bytes < CACHE_BYTES_MIN   ? CACHE_BYTES_MIN
-                               : cache_bytes > CACHE_BYTES_MAX ? CACHE_BYTES_MAX
-                                                               : cache_bytes,
-                               &c->cache);
     for (size_t i = 0; err == TIDE_OK && i < c->job->count; i++) {
-        err = source_open(c, c->entries[i], &c->blocks[i], diag);
+        c->sources[i].shard = c->entries[i]->shard;
+        c->sources[i].index = c->entries[i]->index;
+        err = source_open(c, c->entries[i], &c->sources[i].block, diag);
         if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_NOT_FOUND)
             c->out->bad = c->entries[i];
     }
@@ -148,12 +116,23 @@ static void blame(struct compaction *c, struct tide_diag *diag)
         struct tide_diag cause = {""};
         struct tide_block_name name;
 
-        if (tide_block_verify(c->blocks[i], &cause) != TIDE_ERR_CORRUPT)
+        if (tide_block_verify(c->sources[i].block, &cause) != TIDE_ERR_CORRUPT)
             continue;
         c->out->bad = c->entries[i];
         tide_diag_set(diag, "%s: %s", name_text(c->entries[i], &name), cause.text);
         return;
     }
+}
+
+/* Returns the options for a merge of the sources between two times. */
+static struct tide_block_merge_options merge_options(const struct compaction *c, int64_t min_ms,
+                                                     int64_t max_ms)
+{
+    return (struct tide_block_merge_options){.sources = c->sources,
+                                             .source_count = c->job->count,
+                                             .select = {.mint_ms = min_ms, .maxt_ms = max_ms},
+                                             .read_bytes_max = c->shop->memory_bytes / READ_PART,
+                                             .limits = c->limits};
 }
 
 /* ---- Deleted samples ---- */
@@ -180,48 +159,39 @@ static enum tide_err tombstones_take(struct compaction *c)
     return TIDE_OK;
 }
 
-static enum tide_err any_sample(struct tide_series_set *set, const struct tide_tombstone *t,
-                                bool *out)
+/* Sets *out if the sources have a sample in the series and the time range of a tombstone. */
+static enum tide_err any_sample(const struct compaction *c, const struct tide_tombstone *t,
+                                bool *out, struct tide_diag *diag)
 {
-    struct tide_batch batch = {.arena = tide_arena_new(0)};
-    enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct tide_block_merge_options options = merge_options(c, t->min_ms, t->max_ms);
+    struct tide_block_merge *merge = NULL;
+    struct tide_series_samples samples;
+    struct tide_labels labels;
+    uint32_t key;
+    enum tide_err err;
 
-    for (size_t i = 0; err == TIDE_OK && !*out && i < set->count; i += SEARCH_SERIES) {
-        const size_t rest = set->count - i;
-
-        err = set->ops->read(set, i, rest < SEARCH_SERIES ? rest : SEARCH_SERIES, t->min_ms,
-                             t->max_ms, &batch);
-        for (size_t k = 0; err == TIDE_OK && k < batch.count; k++)
-            *out |= batch.series[k].count > 0;
+    options.select.matchers = t->matchers;
+    options.select.matcher_count = t->matcher_count;
+    err = tide_block_merge_new(&options, &merge, diag);
+    while (err == TIDE_OK && !*out &&
+           (err = tide_block_merge_next(merge, &labels, &key, diag)) == TIDE_OK) {
+        err = tide_block_merge_read(merge, &samples, diag);
+        *out = err == TIDE_OK;
+        err = err == TIDE_END ? TIDE_OK : err;
     }
-    tide_arena_free(batch.arena);
-    return err;
+    tide_block_merge_free(merge);
+    return err == TIDE_END ? TIDE_OK : err;
 }
 
 /* Searches the only source block for samples to erase. A tombstone has matchers, and most shards
  * have no series that match them. */
-static enum tide_err find_deleted(struct compaction *c, bool *out)
+static enum tide_err find_deleted(const struct compaction *c, bool *out, struct tide_diag *diag)
 {
-    const struct tide_block_entry *entry = c->entries[0];
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && !*out && i < c->tombstone_count; i++) {
-        const struct tide_tombstone *t = &c->tombstones[i];
-        const struct tide_select select = {.tenant = entry->tenant,
-                                           .matchers = t->matchers,
-                                           .matcher_count = t->matcher_count,
-                                           .mint_ms = t->min_ms,
-                                           .maxt_ms = t->max_ms};
-        struct tide_series_set *set;
-
-        if (t->index <= entry->index)
-            continue;
-        err = tide_block_select(c->blocks[0], &select, c->limits, &set);
-        if (err != TIDE_OK)
-            break;
-        err = any_sample(set, t, out);
-        set->ops->free(set);
-    }
+    for (size_t i = 0; err == TIDE_OK && !*out && i < c->tombstone_count; i++)
+        if (c->tombstones[i].index > c->entries[0]->index)
+            err = any_sample(c, &c->tombstones[i], out, diag);
     return err;
 }
 
@@ -304,46 +274,12 @@ static enum tide_err ranges_take(struct compaction *c, struct tide_diag *diag)
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < c->job->count; i++)
-        err = tide_block_pages(c->blocks[i], page_note, c, diag);
+        err = tide_block_pages(c->sources[i].block, page_note, c, diag);
     if (err != TIDE_OK || c->range_count == 0)
         return err;
     qsort(c->ranges, c->range_count, sizeof(*c->ranges), by_number);
     ranges_join(c);
     return TIDE_OK;
-}
-
-static enum tide_err merged_set(struct compaction *c, struct tide_series_set **out)
-{
-    const struct tide_select all = {
-        .tenant = c->entries[0]->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    const struct tide_merge_options options = {.tenant = c->entries[0]->tenant,
-                                               .identity_seed = c->shop->identity_seed,
-                                               .tombstones = c->tombstones,
-                                               .tombstone_count = c->tombstone_count,
-                                               .limits = c->limits};
-    struct tide_merge_part *parts = tide_mem_array(c->job->count, sizeof(*parts));
-    enum tide_err err = parts == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    size_t count = 0;
-
-    for (; err == TIDE_OK && count < c->job->count; count++) {
-        const struct tide_block_entry *entry = c->entries[count];
-
-        parts[count] = (struct tide_merge_part){.index = entry->index, .shard = entry->shard};
-        if (c->row_ms == 0) { /* The lanes of rows have other timestamps. */
-            parts[count].min_ms = entry->min_ms;
-            parts[count].max_ms = entry->max_ms;
-        }
-        err = tide_block_select(c->blocks[count], &all, c->limits, &parts[count].set);
-        if (err != TIDE_OK)
-            break;
-    }
-    if (err == TIDE_OK)
-        err = tide_merge_sets(&options, parts, count, out);
-    else
-        for (size_t i = 0; i < count; i++)
-            parts[i].set->ops->free(parts[i].set);
-    tide_mem_free(parts);
-    return err;
 }
 
 /* Gets the path of the file for part i. */
@@ -359,7 +295,7 @@ static double samples_in(const struct compaction *c, int64_t slice_ms)
     double samples = 0, series_ms = 0, chunks_ms = 0;
 
     for (size_t i = 0; i < c->job->count; i++) {
-        const struct tide_block_info *info = tide_block_info(c->blocks[i]);
+        const struct tide_block_info *info = tide_block_info(c->sources[i].block);
 
         samples += (double)info->samples;
         series_ms += (double)info->series * ((double)info->max_ms - (double)info->min_ms + 1);
@@ -369,11 +305,10 @@ static double samples_in(const struct compaction *c, int64_t slice_ms)
 }
 
 /* Chooses a slice length that fills the chunks of most series. Few long chunks take less space and
- * are faster to read over weeks. The limit is a day, so that a query over an hour does not read too
- * much. */
+ * are faster to read over weeks. */
 static int64_t slice_choose(const struct compaction *c)
 {
-    static const int64_t lengths[] = {12, 6, 4, 3, 2}; /* Each length divides a day. */
+    static const int64_t lengths[] = {168, 84, 24, 12, 6, 4, 3, 2}; /* They divide a fortnight. */
 
     /* Allow 1 % more. Otherwise most series would have a full chunk and a tiny one. */
     for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++)
@@ -391,8 +326,12 @@ static int64_t rows_of(const struct compaction *c, size_t i)
 static void options_init(const struct compaction *c, size_t i,
                          struct tide_block_builder_options *options)
 {
-    *options = (struct tide_block_builder_options){
-        .tenant = c->entries[0]->tenant, .shard = c->entries[0]->shard, .high_compression = true};
+    *options =
+        (struct tide_block_builder_options){.tenant = c->entries[0]->tenant,
+                                            .shard = c->entries[0]->shard,
+                                            .high_compression = true,
+                                            .identity_seed = c->shop->identity_seed,
+                                            .memory_bytes_max = c->shop->memory_bytes / INDEX_PART};
     if (rows_of(c, i) > 0) {
         options->slice_ms = rows_of(c, i) * TIDE_ROWS_PER_SLICE;
         options->level = tide_row_level(rows_of(c, i));
@@ -404,37 +343,50 @@ static void options_init(const struct compaction *c, size_t i,
             options->level = c->entries[k]->level + 1;
 }
 
-/* Opens the series set for part i: the merged samples, or the rows computed from them. */
-static enum tide_err part_set(struct compaction *c, size_t i, struct tide_series_set **out)
+/* Adds all series of a merge to a block. */
+static enum tide_err series_copy(const struct tide_block_merge_options *options,
+                                 struct tide_block_builder *builder, struct tide_diag *diag)
 {
-    enum tide_err err = merged_set(c, out);
+    struct tide_block_merge *merge = NULL;
+    struct tide_series_samples samples;
+    struct tide_labels labels;
+    uint32_t key;
+    enum tide_err err = tide_block_merge_new(options, &merge, diag);
 
-    return err == TIDE_OK && c->job->rows ? tide_rows_make(*out, rows_of(c, i), out) : err;
+    while (err == TIDE_OK && (err = tide_block_merge_next(merge, &labels, &key, diag)) == TIDE_OK) {
+        err = tide_block_builder_series(builder, (struct tide_hash128){.hi = (uint64_t)key << 32},
+                                        labels, diag);
+        while (err == TIDE_OK && (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK)
+            err = tide_block_builder_add(builder, &samples, diag);
+        err = err == TIDE_END ? TIDE_OK : err;
+    }
+    tide_block_merge_free(merge);
+    return err == TIDE_END ? TIDE_OK : err;
 }
 
-/* Writes part i. Returns TIDE_END and leaves no file if it would be empty. */
-static enum tide_err write_part(struct compaction *c, struct tide_series_set *set, size_t i,
-                                const char *path, struct tide_block_info *info,
-                                struct tide_diag *diag)
+/* Writes part i in one pass over the sources. Returns TIDE_END and leaves no file if it would be
+ * empty. */
+static enum tide_err write_part(struct compaction *c, size_t i, const char *path,
+                                struct tide_block_info *info, struct tide_diag *diag)
 {
-    struct tide_block_set_options set_options = {.tenant = c->entries[0]->tenant,
-                                                 .identity_seed = c->shop->identity_seed,
-                                                 .min_ms = INT64_MIN,
-                                                 .max_ms = INT64_MAX,
-                                                 .stop = &c->limits->canceled};
+    struct tide_block_merge_options merging = merge_options(c, INT64_MIN, INT64_MAX);
     struct tide_block_builder_options options;
     struct tide_block_builder *builder;
     enum tide_err err;
 
-    if (rows_of(c, i) == 0) {
-        set_options.min_ms = c->ranges[i].first * TIDE__FORTNIGHT_MS;
-        set_options.max_ms = c->ranges[i].last * TIDE__FORTNIGHT_MS + (TIDE__FORTNIGHT_MS - 1);
-    }
     options_init(c, i, &options);
+    if (rows_of(c, i) == 0) {
+        merging.select.mint_ms = c->ranges[i].first * TIDE__FORTNIGHT_MS;
+        merging.select.maxt_ms = c->ranges[i].last * TIDE__FORTNIGHT_MS + (TIDE__FORTNIGHT_MS - 1);
+    }
+    merging.tombstones = c->tombstones;
+    merging.tombstone_count = c->tombstone_count;
+    merging.row_ms = c->job->rows ? rows_of(c, i) : 0;
+    merging.slice_ms = options.slice_ms;
     err = tide_block_builder_new(&options, path, &builder, diag);
     if (err != TIDE_OK)
         return err;
-    err = tide_block_builder_add_set(builder, set, &set_options, diag);
+    err = series_copy(&merging, builder, diag);
     if (err != TIDE_OK) {
         tide_block_builder_abort(builder);
         return err;
@@ -449,14 +401,15 @@ static enum tide_err write_part(struct compaction *c, struct tide_series_set *se
 }
 
 /* Reads a new block completely to verify it, because the sources will be deleted. */
-static enum tide_err verify_part(const char *path, struct tide_diag *diag)
+static enum tide_err verify_part(const struct compaction *c, const char *path,
+                                 struct tide_diag *diag)
 {
     struct tide_block *block;
     struct tide_blob file;
     enum tide_err err = tide_blob_open_file(path, &file, diag);
 
     if (err == TIDE_OK)
-        err = tide_block_open(&file, NULL, &block, diag);
+        err = tide_block_open(&file, c->cache, &block, diag);
     if (err != TIDE_OK)
         return err;
     err = tide_block_verify(block, diag);
@@ -468,7 +421,6 @@ static enum tide_err write_parts(struct compaction *c, struct tide_diag *diag)
 {
     const size_t count = c->job->rows ? TIDE_ROW_LENGTHS : c->row_ms > 0 ? 1 : c->range_count;
     struct tide__compacted *out = c->out;
-    struct tide_series_set *set = NULL;
     enum tide_err err = TIDE_OK;
 
     out->made = tide_mem_array(count, sizeof(*out->made));
@@ -477,26 +429,16 @@ static enum tide_err write_parts(struct compaction *c, struct tide_diag *diag)
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         char path[PATH_BYTES];
 
-        if (set == NULL)
-            err = part_set(c, i, &set);
-        if (err != TIDE_OK)
-            return err;
         part_path(c, out->count, path);
-        err = write_part(c, set, i, path, &out->made[out->count].info, diag);
-        if (c->job->rows || i + 1 == count || (err != TIDE_OK && err != TIDE_END)) {
-            set->ops->free(set);
-            set = NULL;
-        }
+        err = write_part(c, i, path, &out->made[out->count].info, diag);
         if (err == TIDE_END) {
             err = TIDE_OK;
             continue;
         }
         out->count += err == TIDE_OK;
         if (err == TIDE_OK)
-            err = verify_part(path, diag);
+            err = verify_part(c, path, diag);
     }
-    if (set != NULL)
-        set->ops->free(set);
     return err;
 }
 
@@ -616,7 +558,7 @@ static enum tide_err compact(struct compaction *c, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = tombstones_take(c);
     if (err == TIDE_OK && c->job->erases) {
-        err = find_deleted(c, &deleted);
+        err = find_deleted(c, &deleted, diag);
         /* The block has no deleted samples. It replaces itself, so that it counts as newer than the
          * deletion. */
         if (err == TIDE_OK && !deleted) {
@@ -651,11 +593,12 @@ enum tide_err tide__compact(struct tide__shop *shop, const struct tide__survey *
                            .bytes_read = bytes_read,
                            .out = out,
                            .entries = tide_mem_array(job->count, sizeof(struct tide_block_entry *)),
-                           .blocks = tide_mem_array(job->count, sizeof(struct tide_block *))};
+                           .sources =
+                               tide_mem_array(job->count, sizeof(struct tide_block_merge_source))};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     *out = (struct tide__compacted){.made = NULL};
-    if (c.entries != NULL && c.blocks != NULL)
+    if (c.entries != NULL && c.sources != NULL)
         err = compact(&c, diag);
     for (size_t i = 0; i <= out->count; i++) { /* Some of the files may not exist. */
         char part[PATH_BYTES];
@@ -663,12 +606,12 @@ enum tide_err tide__compact(struct tide__shop *shop, const struct tide__survey *
         part_path(&c, i, part);
         unlink(part);
     }
-    for (size_t i = 0; c.blocks != NULL && i < job->count; i++)
-        tide_block_unref(c.blocks[i]);
+    for (size_t i = 0; c.sources != NULL && i < job->count; i++)
+        tide_block_unref(c.sources[i].block);
     tide_block_cache_free(c.cache);
     tide_mem_free(c.ranges);
     tide_mem_free(c.tombstones);
-    tide_mem_free(c.blocks);
+    tide_mem_free(c.sources);
     tide_mem_free(c.entries);
     return err;
 }

@@ -17,9 +17,7 @@
 #include <unistd.h>
 
 #define BLOCK_BYTES_MAX ((uint64_t)16 << 30)
-#define MERGE_SERIES_MAX ((uint64_t)4 << 20)
-#define SERIES_MEMORY_BYTES 150u
-/* Most blocks in one merge. Each is an open file and a part of the merged set. */
+/* Most blocks in one merge. Each is an open file and a cursor with some pages. */
 #define MERGE_BLOCKS_MAX 64u
 /* Interval between checks of a shard that has no work. Heads create blocks every two hours. */
 #define LOOK_MS 30000
@@ -29,9 +27,9 @@
 /* Delay after an error of the catalog. It doubles with each further error. */
 #define ERROR_WAIT_MS 100
 #define ERROR_DOUBLINGS_MAX 8u
-/* Merges run at the same time only if each has this much memory: large ones, and small ones. */
-#define MERGE_MEMORY_BYTES_MIN ((uint64_t)64 << 20)
-#define SMALL_MEMORY_BYTES_MIN ((uint64_t)4 << 20)
+/* The memory of a large and of a small merge. More would not make them faster. */
+#define MERGE_MEMORY_BYTES ((uint64_t)64 << 20)
+#define SMALL_MEMORY_BYTES ((uint64_t)4 << 20)
 
 /* ---- One shard ---- */
 
@@ -110,7 +108,6 @@ static enum tide_err look(struct tide_compactor *c, struct tide__shard *shard,
     struct tide__plan_options options = {.now_ms = tide_clock_wall_ms(),
                                          .mono_ms = tide_clock_mono_ms(),
                                          .bytes_max = c->options.block_bytes_max,
-                                         .series_max = c->options.merge_series_max,
                                          .blocks_max = MERGE_BLOCKS_MAX};
     bool forgive;
     enum tide_err err;
@@ -476,22 +473,17 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
     c->options = *options;
     snprintf(c->temp_dir, sizeof(c->temp_dir), "%s", options->temp_dir);
     c->options.temp_dir = c->temp_dir;
-    c->options.threads = fitting(options->threads, memory_bytes, MERGE_MEMORY_BYTES_MIN);
+    c->options.threads = fitting(options->threads, memory_bytes, MERGE_MEMORY_BYTES);
     memory_bytes /= c->options.threads;
-    c->small_jobs_max = fitting(TIDE_COMPACTOR_THREADS_MAX / c->options.threads, memory_bytes,
-                                SMALL_MEMORY_BYTES_MIN);
+    c->small_jobs_max =
+        fitting(TIDE_COMPACTOR_THREADS_MAX / c->options.threads, memory_bytes, SMALL_MEMORY_BYTES);
     if (c->options.block_bytes_max == 0)
         c->options.block_bytes_max = BLOCK_BYTES_MAX;
-    if (c->options.merge_series_max == 0)
-        c->options.merge_series_max = MERGE_SERIES_MAX;
     c->shop.catalog = options->catalog;
     c->shop.objects = options->objects;
     c->shop.identity_seed = options->identity_seed;
-    c->shop.pace.bytes_per_s = options->bytes_per_s;
-    /* One half is for series, a quarter for pages, and a quarter for reading ahead. */
-    c->shop.cache_bytes_max = memory_bytes / 4;
-    if (c->options.merge_series_max > memory_bytes / 2 / SERIES_MEMORY_BYTES)
-        c->options.merge_series_max = memory_bytes / 2 / SERIES_MEMORY_BYTES;
+    c->shop.throttle.bytes_per_s = options->bytes_per_s;
+    c->shop.memory_bytes = memory_bytes < MERGE_MEMORY_BYTES ? memory_bytes : MERGE_MEMORY_BYTES;
 }
 
 enum tide_err tide_compactor_new(const struct tide_compactor_options *options,

@@ -92,17 +92,13 @@ static void merge_add(struct planner *p, size_t first, size_t end, bool erases)
 static void merge_smallest(struct planner *p, size_t first, size_t end, size_t min, uint64_t growth)
 {
     const struct tide__plan_options *options = p->options;
-    uint64_t bytes = 0, series = 0;
+    uint64_t bytes = 0;
     size_t good = first;
 
     qsort(p->blocks + first, end - first, sizeof(*p->blocks), by_bytes);
     for (size_t i = first; i < end && i - first < options->blocks_max; i++) {
         bytes += p->blocks[i].bytes;
-        series += p->blocks[i].series;
-        /* Always allow two blocks, or a block with a large index could never be merged. Always
-         * allow a single block, which is split. */
-        if ((bytes > options->bytes_max && i > first) ||
-            (series > options->series_max && i - first >= 2))
+        if (bytes > options->bytes_max && i > first) /* A single block is always split. */
             break;
         if (bytes / growth >= p->blocks[i].bytes)
             good = i + 1;
@@ -115,7 +111,7 @@ static void merge_smallest(struct planner *p, size_t first, size_t end, size_t m
 
 struct run {
     size_t first, end;
-    uint64_t bytes, bytes_largest, series;
+    uint64_t bytes, bytes_largest;
     int64_t seen_ms; /* When the oldest block except the largest was first seen. */
 };
 
@@ -126,7 +122,6 @@ static struct run run_of(const struct planner *p, size_t first, size_t end)
 
     for (size_t i = first; i < end; i++) {
         run.bytes += p->blocks[i].bytes;
-        run.series += p->blocks[i].series;
         if (p->blocks[i].bytes > p->blocks[largest].bytes)
             largest = i;
     }
@@ -241,8 +236,7 @@ static size_t days_end(const struct planner *p, size_t first, size_t end)
 
 static bool fits(const struct planner *p, const struct run *run)
 {
-    return run->bytes <= p->options->bytes_max && run->end - run->first <= p->options->blocks_max &&
-           run->series <= p->options->series_max;
+    return run->bytes <= p->options->bytes_max && run->end - run->first <= p->options->blocks_max;
 }
 
 /* Plans a fortnight that is too large for one block: as many consecutive days as fit become one. No

@@ -36,7 +36,6 @@ struct tide__plan_block {
     size_t id; /* An identifier for the caller. */
     int64_t min_ms, max_ms;
     uint64_t bytes;
-    uint64_t series;
     uint64_t index; /* Tombstones up to this log index do not apply to the block. */
     /* When this block, or the first of the blocks it was merged from, was first seen. Monotonic
      * time. */
@@ -60,9 +59,7 @@ struct tide__plan_options {
     int64_t mono_ms;    /* Monotonic time. Decides how long blocks have waited. */
     bool all;           /* Merge everything now, whatever it costs. */
     uint64_t bytes_max; /* Most bytes in one merge. */
-    /* Most series in all blocks of one merge, because they are kept in memory. */
-    uint64_t series_max;
-    size_t blocks_max; /* Most blocks in one merge, at least 2. */
+    size_t blocks_max;  /* Most blocks in one merge, at least 2. */
 };
 
 struct tide__plan {

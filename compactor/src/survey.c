@@ -228,7 +228,6 @@ static void tenant_fill(const struct tide__survey *survey, const struct tide__pl
                                       .min_ms = b->entry.min_ms,
                                       .max_ms = b->entry.max_ms,
                                       .bytes = b->entry.bytes,
-                                      .series = b->entry.series,
                                       .index = b->entry.index,
                                       .seen_ms = b->known.seen_ms,
                                       .merged = b->entry.level > 0};

@@ -7,29 +7,18 @@
 #include "tide/block/name.h"
 #include "tide/compactor/compactor.h"
 
-/* ---- pace.c: limits the read rate ---- */
+/* ---- throttle.c: limits the read rate ---- */
 
-struct tide__pace {
+struct tide__throttle {
     uint64_t bytes_per_s;    /* 0 means no limit. */
     _Atomic int64_t free_ns; /* When the next read may start. */
 };
-/* Waits until `bytes` may be read. Errors: those of tide_query_check(). Threads: safe to call from
- * several threads. */
-TIDE_CHECK_RESULT enum tide_err tide__pace_take(struct tide__pace *pace, uint64_t bytes,
-                                                const struct tide_query_limits *limits);
-
-/* ---- ahead.c: reads a blob in larger pieces ---- */
-
-#define TIDE__AHEAD_PIECE_BYTES ((size_t)256 << 10)
-/* Wraps a blob. Takes ownership of `inner`, even on an error. The new blob may be used by one
- * thread.
- * pages       About how many pages of the block are read in parallel.
- * bytes_read  Counts the bytes that are read. */
-TIDE_CHECK_RESULT enum tide_err tide__ahead_open(const struct tide_blob *inner, uint64_t pages,
-                                                 struct tide__pace *pace,
-                                                 const struct tide_query_limits *limits,
-                                                 _Atomic uint64_t *bytes_read,
-                                                 struct tide_blob *out);
+/* Replaces a blob by one whose reads wait for the throttle, and are added to *bytes_read. They also
+ * have the errors of tide_query_check(). Errors: TIDE_ERR_NO_MEMORY; the blob is closed then. */
+TIDE_CHECK_RESULT enum tide_err tide__throttle_wrap(struct tide__throttle *throttle,
+                                                    const struct tide_query_limits *limits,
+                                                    _Atomic uint64_t *bytes_read,
+                                                    struct tide_blob *blob);
 
 /* ---- survey.c: the blocks of one shard and their history ---- */
 
@@ -134,8 +123,8 @@ struct tide__shop {
     const struct tide_catalog *catalog;
     struct tide_objects *objects;
     uint64_t identity_seed;
-    struct tide__pace pace;
-    uint64_t cache_bytes_max; /* For the pages of a merge. */
+    struct tide__throttle throttle;
+    uint64_t memory_bytes; /* For one merge. */
 };
 
 struct tide__compacted {

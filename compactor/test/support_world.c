@@ -408,11 +408,22 @@ static enum tide_err series_bring(struct world *w, struct tide_block_builder *bu
     return err;
 }
 
-bool world_bring(struct world *w, uint32_t tenant, uint32_t shard, unsigned first, unsigned end)
+struct tide_block_builder *world_builder(struct world *w, uint32_t tenant, uint32_t shard)
 {
-    const struct tide_block_builder_options options = {
-        .tenant = tide_slice_str(tenants[tenant]), .shard = shard, .slice_ms = 48 * TICK_MS};
+    const struct tide_block_builder_options options = {.tenant = tide_slice_str(tenants[tenant]),
+                                                       .shard = shard,
+                                                       .slice_ms = 48 * TICK_MS,
+                                                       .identity_seed = SEED};
     struct tide_block_builder *builder;
+    char path[96];
+
+    snprintf(path, sizeof(path), "%s/brought", w->folder);
+    assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
+    return builder;
+}
+
+bool world_publish(struct world *w, struct tide_block_builder *builder)
+{
     struct tide_block_info info;
     struct tide_block_name name;
     struct tide_block_entry entry;
@@ -420,10 +431,6 @@ bool world_bring(struct world *w, uint32_t tenant, uint32_t shard, unsigned firs
     enum tide_err err;
 
     snprintf(path, sizeof(path), "%s/brought", w->folder);
-    assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
-    for (size_t i = 0; i < SERIES; i++)
-        if (sorted[i] % SHARDS == shard && draw(w, 3) != 0)
-            assert_int_equal(series_bring(w, builder, tenant, sorted[i], first, end), TIDE_OK);
     err = tide_block_builder_finish(builder, &info, NULL);
     if (err == TIDE_END)
         return false;
@@ -437,6 +444,16 @@ bool world_bring(struct world *w, uint32_t tenant, uint32_t shard, unsigned firs
     entry_add(w->shared, &entry, w->shared->index);
     pthread_mutex_unlock(&w->shared->lock);
     return true;
+}
+
+bool world_bring(struct world *w, uint32_t tenant, uint32_t shard, unsigned first, unsigned end)
+{
+    struct tide_block_builder *builder = world_builder(w, tenant, shard);
+
+    for (size_t i = 0; i < SERIES; i++)
+        if (sorted[i] % SHARDS == shard && draw(w, 3) != 0)
+            assert_int_equal(series_bring(w, builder, tenant, sorted[i], first, end), TIDE_OK);
+    return world_publish(w, builder);
 }
 
 void world_bring_some(struct world *w, size_t count)
@@ -740,6 +757,7 @@ struct tide_compactor *world_compactor(struct world *w, const char *temp, uint64
                                              .identity_seed = SEED,
                                              .temp_dir = path,
                                              .threads = w->threads,
+                                             .memory_bytes_max = w->memory_bytes_max,
                                              .downsamples = w->downsamples ? yes : NULL,
                                              .bytes_per_s = bytes_per_s},
             &compactor, &diag),

@@ -59,6 +59,7 @@ struct world {
     uint64_t random;
     bool downsamples;                       /* Its compactors. */
     unsigned threads;                       /* Of its compactors. */
+    uint64_t memory_bytes_max;              /* The same. */
     uint64_t model[TENANTS][SERIES][TICKS]; /* Bits; 0: no sample. */
 };
 
@@ -71,6 +72,10 @@ bool fault_happened(void);
 /* After a process has died by one: the catalog's lock was its last. */
 void world_inherit(struct world *world);
 
+/* Begin a block, and add it to the store and the catalog, but not to the model. False: it had no
+ * samples. */
+struct tide_block_builder *world_builder(struct world *world, uint32_t tenant, uint32_t shard);
+bool world_publish(struct world *world, struct tide_block_builder *builder);
 /* A block with some samples of some series between two ticks, the second not included. Now and then
  * one has another value than before. False: it had none. */
 bool world_bring(struct world *world, uint32_t tenant, uint32_t shard, unsigned first,

@@ -38,10 +38,8 @@ static struct store *store_new(uint64_t seed)
     struct store *s = test_calloc(1, sizeof(*s));
 
     s->random = seed * UINT64_C(0x9e3779b97f4a7c15) + 1;
-    s->options = (struct tide__plan_options){.now_ms = START_MS,
-                                             .bytes_max = UINT64_C(1) << 50,
-                                             .series_max = UINT64_MAX,
-                                             .blocks_max = 32};
+    s->options = (struct tide__plan_options){
+        .now_ms = START_MS, .bytes_max = UINT64_C(1) << 50, .blocks_max = 32};
     return s;
 }
 
@@ -52,7 +50,6 @@ static void bring(struct store *s, int64_t min_ms, int64_t max_ms, uint64_t byte
                                                       .min_ms = min_ms,
                                                       .max_ms = max_ms,
                                                       .bytes = bytes,
-                                                      .series = 1,
                                                       .index = s->index,
                                                       .seen_ms = s->options.now_ms};
     s->index++;
@@ -108,7 +105,6 @@ static bool step(struct store *s)
         }
         merged++;
         result.bytes += b->bytes;
-        result.series += b->series;
         result.min_ms = b->min_ms < result.min_ms ? b->min_ms : result.min_ms;
         result.max_ms = b->max_ms > result.max_ms ? b->max_ms : result.max_ms;
         result.seen_ms = b->seen_ms < result.seen_ms ? b->seen_ms : result.seen_ms;
@@ -117,7 +113,6 @@ static bool step(struct store *s)
     assert_true(merged >= 1);
     assert_true(merged <= s->options.blocks_max);
     assert_true(merged == 1 || result.bytes <= s->options.bytes_max);
-    assert_true(merged <= 2 || result.series <= s->options.series_max);
     /* One alone has to be cut, or has something to erase. */
     assert_true(!plan.next_erases || merged == 1);
     assert_true(plan.next_erases || merged > 1 ||
@@ -160,7 +155,6 @@ static void test_plan__makes_one_block_a_range_when_told(void **state)
 
         s->options.all = true;
         s->options.blocks_max = 2 + draw(s, 40);
-        s->options.series_max = 1 + draw(s, 100);
         for (size_t i = 0; i < count; i++) {
             /* Before 1970 too, and some over years. */
             const int64_t min_ms = (int64_t)draw(s, 100 * WEEKS_MS) - 50 * WEEKS_MS;

@@ -55,7 +55,6 @@ static bool is_due(struct shard *shard, int64_t mono_ms, bool all)
                                                .mono_ms = mono_ms,
                                                .all = all,
                                                .bytes_max = 1 << 30,
-                                               .series_max = 1000,
                                                .blocks_max = 10};
 
     assert_int_equal(tide__survey_take(&shard->survey, &catalog, 0, mono_ms, all, NULL), TIDE_OK);

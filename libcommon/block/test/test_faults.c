@@ -60,7 +60,7 @@ static void expect_whole(const char *path)
     tide_block_unref(block);
 }
 
-/* There is no block after a failure, or a whole one if only its folder could not be synced. */
+/* There is no block after a failure. */
 static void test_builder__leaves_no_half_block(void **state)
 {
     char path[64], temporary[80];
@@ -81,13 +81,12 @@ static void test_builder__leaves_no_half_block(void **state)
         assert_int_equal(fired, diag.text[0] != '\0');
         failures += fired;
         assert_int_not_equal(access(temporary, F_OK), 0);
-        if (access(path, F_OK) == 0)
-            expect_whole(path);
+        assert_int_equal(access(path, F_OK) == 0, !fired);
         assert_int_equal(build(path, &diag), TIDE_OK);
         expect_whole(path);
         unlink(path);
     }
-    assert_true(failures >= 7); /* Create, two writes, sync, rename, open and sync the folder. */
+    assert_true(failures >= 4); /* Create, two writes, rename. */
 }
 
 int main(void)

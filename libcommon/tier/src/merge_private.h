@@ -2,6 +2,8 @@
 #ifndef TIDE_TIER_MERGE_PRIVATE_H
 #define TIDE_TIER_MERGE_PRIVATE_H
 
+#include "pieces_private.h"
+
 #include "tide/tier/merge.h"
 
 /* One of the sets that were merged. Its series have the same order in the merged set, so a run of
@@ -128,52 +130,5 @@ static inline int64_t tide__time_moved(int64_t ts_ms, int64_t by_ms)
 /* Implements tide_series_set_ops.read. */
 enum tide_err tide__merge_read(struct tide_series_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch);
-
-/* Copies timestamps or values. Many pieces are too short for a call of memcpy() to pay off. */
-static inline void tide__words_copy(void *to, const void *from, size_t count)
-{
-    if (count == 0 || count > 4) {
-        memcpy(to, from, count * 8);
-    } else if (count == 1) {
-        memcpy(to, from, 8);
-    } else { /* The two copies may overlap. */
-        memcpy(to, from, 16);
-        memcpy((char *)to + count * 8 - 16, (const char *)from + count * 8 - 16, 16);
-    }
-}
-
-/* ---- Timestamps of several pieces ---- */
-
-/* Samples from … from+count-1 of a piece become samples to … to+count-1 of the series. */
-struct tide__merge_run {
-    uint32_t piece;
-    bool again; /* There are samples at these timestamps already; the one that wins stays. */
-    size_t from, to, count;
-};
-struct tide__merge_times {
-    const int64_t *times_ms;
-    size_t count;
-    /* See struct tide_series_samples. */
-    const uint32_t *places;
-    size_t all_count;
-    const struct tide__merge_run *runs; /* NULL: the pieces follow one another. */
-    size_t run_count;
-};
-
-/* Remembers merged timestamps, so that series whose pieces share timestamps get the same array.
- * Threads: one at a time. */
-struct tide__merge_memo;
-TIDE_CHECK_RESULT enum tide_err tide__merge_memo_new(size_t series, struct tide__merge_memo **out);
-void tide__merge_memo_free(struct tide__merge_memo *memo); /* NULL is allowed. */
-/* Forgets all results and frees their arrays. */
-void tide__merge_memo_forget(struct tide__merge_memo *memo);
-uint64_t tide__merge_memo_bytes(const struct tide__merge_memo *memo);
-/* Merges the timestamps of at least two pieces, which are not empty and sorted by their first
- * timestamp. overlap: some piece does not follow the one before it. *out lives until the memo
- * forgets. */
-TIDE_CHECK_RESULT enum tide_err tide__merge_times(struct tide__merge_memo *memo,
-                                                  const struct tide_series_samples *pieces,
-                                                  size_t count, bool overlap,
-                                                  const struct tide__merge_times **out);
 
 #endif

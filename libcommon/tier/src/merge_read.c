@@ -66,8 +66,7 @@ struct reader {
     size_t room_count, room_used;
     uint64_t parts_bytes; /* Memory of the parts' batches. */
     struct tide__merge_memo *memo;
-    struct tide_series_samples *pieces; /* The samples of one series, by part; none is empty. */
-    size_t piece_count, piece_capacity;
+    struct tide__pieces pieces;   /* The samples of one series, by part. */
     const struct tide_ends *ends; /* See tide_batch. */
     /* Some series cannot be put together from the needed samples alone, so from now on the parts
      * give all samples. The run is read again. */
@@ -79,47 +78,6 @@ struct reader {
 enum { NOT_ASKED, MATCHES, OTHER };
 
 /* ---- Pieces ---- */
-
-static inline enum tide_err piece_add(struct reader *rd, const struct tide_series_samples *samples,
-                                      size_t from, size_t end)
-{
-    struct tide_series_samples *piece;
-
-    if (from >= end)
-        return TIDE_OK;
-    if (rd->piece_count == rd->piece_capacity) {
-        const enum tide_err err = tide_mem_grow((void **)&rd->pieces, &rd->piece_capacity,
-                                                rd->piece_count + 1, sizeof(*rd->pieces));
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    piece = &rd->pieces[rd->piece_count++];
-    *piece = (struct tide_series_samples){.times_ms = samples->times_ms + from,
-                                          .values = samples->values + from,
-                                          .count = end - from,
-                                          .no_nan = samples->no_nan};
-    if (samples->histograms != NULL)
-        piece->histograms = samples->histograms + from;
-    if (samples->starts_ms != NULL)
-        piece->starts_ms = samples->starts_ms + from;
-    if (samples->places != NULL) {
-        TIDE_ASSERT(end - from == samples->count); /* No tombstone hides a part of them. */
-        piece->places = samples->places;
-        piece->all_count = samples->all_count;
-        piece->all_values = samples->all_values;
-    }
-    return TIDE_OK;
-}
-
-/* Returns the index of the first sample that is not before at_ms. */
-static size_t time_find(const struct tide_series_samples *samples, int64_t at_ms)
-{
-    size_t low = 0, high = samples->count;
-
-    TIDE_SEARCH(low, high, mid, samples->times_ms[mid] < at_ms);
-    return low;
-}
 
 /* Finds out whether the matchers of a tombstone accept the series, unless that is known. */
 static enum tide_err match_find(struct reader *rd, size_t series, size_t tombstone)
@@ -140,67 +98,25 @@ static enum tide_err match_find(struct reader *rd, size_t series, size_t tombsto
     return err;
 }
 
-/* Leaves out the samples from low to high - 1 that a tombstone hides, and keeps the rest in pieces.
- */
-static enum tide_err piece_cut(struct reader *rd, size_t i, size_t low, size_t high,
-                               const struct tide_tombstone *tombstone)
-{
-    const struct tide_series_samples piece = rd->pieces[i];
-    enum tide_err err = TIDE_OK;
-
-    rd->pieces[i].count = low;
-    while (low < high && err == TIDE_OK) {
-        size_t end;
-
-        while (low < high && tide_tombstone_hits(tombstone, piece.times_ms[low]))
-            low++;
-        for (end = low; end < high && !tide_tombstone_hits(tombstone, piece.times_ms[end]);)
-            end++;
-        err = piece_add(rd, &piece, low, end);
-        low = end;
-    }
-    return err == TIDE_OK ? piece_add(rd, &piece, high, piece.count) : err;
-}
-
-/* Removes the empty pieces from first on. Their order does not matter yet. */
-static void pieces_drop_empty(struct reader *rd, size_t first)
-{
-    for (size_t i = first; i < rd->piece_count;) {
-        if (rd->pieces[i].count == 0)
-            rd->pieces[i] = rd->pieces[--rd->piece_count];
-        else
-            i++;
-    }
-}
-
 /* Removes the samples that tombstones hide from the pieces from first on, which are of one part. */
 static enum tide_err pieces_hide(struct reader *rd, const struct tide__merge_part *part,
                                  size_t series, size_t first)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t k = 0; k < part->tombstone_count; k++) {
+    for (size_t k = 0; err == TIDE_OK && k < part->tombstone_count; k++) {
         const size_t t = part->tombstones[k];
         const struct tide_tombstone *tombstone = &rd->merge->tombstones[t];
-        const size_t end = rd->piece_count;
+        bool overlaps = false;
 
-        for (size_t i = first; err == TIDE_OK && i < end; i++) {
-            const struct tide_series_samples piece = rd->pieces[i];
-            size_t low, high;
-
-            if (piece.count == 0 || piece.times_ms[0] > tombstone->max_ms ||
-                piece.times_ms[piece.count - 1] < tombstone->min_ms)
-                continue;
+        for (size_t i = first; i < rd->pieces.count && !overlaps; i++)
+            overlaps = rd->pieces.of[i].times_ms[0] <= tombstone->max_ms &&
+                       rd->pieces.of[i].times_ms[rd->pieces.of[i].count - 1] >= tombstone->min_ms;
+        if (overlaps)
             err = match_find(rd, series, t);
-            if (rd->matched[t] != MATCHES)
-                break;
-            low = time_find(&piece, tombstone->min_ms);
-            high = tombstone->max_ms == INT64_MAX ? piece.count
-                                                  : time_find(&piece, tombstone->max_ms + 1);
-            err = piece_cut(rd, i, low, high, tombstone);
-        }
+        if (overlaps && rd->matched[t] == MATCHES)
+            err = tide__pieces_hide(&rd->pieces, first, tombstone);
     }
-    pieces_drop_empty(rd, first);
     return err;
 }
 
@@ -216,7 +132,7 @@ static void mark_replaced(const struct tide_series_samples *piece,
     /* Other samples may share the first or the last row, but they are not in it. */
     const int64_t min_ms = part->row_ms > 0 ? INT64_MIN : by->min_ms,
                   max_ms = part->row_ms > 0 ? INT64_MAX : by->samples_max_ms;
-    size_t at = time_find(piece, tide_row_begin(rows->times_ms[0], row_ms));
+    size_t at = tide__time_find(piece, tide_row_begin(rows->times_ms[0], row_ms));
 
     for (size_t i = 0; i < rows->count && at < piece->count; i++) {
         const int64_t begin_ms = tide_row_begin(rows->times_ms[i], row_ms),
@@ -251,7 +167,7 @@ static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_p
                     return TIDE_ERR_NO_MEMORY;
                 memset(*marks, 0, piece->count);
             }
-            mark_replaced(piece, part, &rd->pieces[k], by, *marks);
+            mark_replaced(piece, part, &rd->pieces.of[k], by, *marks);
         }
     }
     return TIDE_OK;
@@ -261,9 +177,10 @@ static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_p
  * rows replace them. */
 static enum tide_err piece_keep(struct reader *rd, const struct tide__merge_part *part, size_t i)
 {
-    const struct tide_series_samples piece = rd->pieces[i];
-    const size_t high = rd->maxt_ms == INT64_MAX ? piece.count : time_find(&piece, rd->maxt_ms + 1);
-    size_t low = time_find(&piece, rd->mint_ms);
+    const struct tide_series_samples piece = rd->pieces.of[i];
+    const size_t high =
+        rd->maxt_ms == INT64_MAX ? piece.count : tide__time_find(&piece, rd->maxt_ms + 1);
+    size_t low = tide__time_find(&piece, rd->mint_ms);
     uint8_t *marks;
     enum tide_err err = replaced_find(rd, part, &piece, &marks);
 
@@ -272,7 +189,7 @@ static enum tide_err piece_keep(struct reader *rd, const struct tide__merge_part
 
         while (end < high && !marks[end])
             end++;
-        err = piece_add(rd, &piece, low, end);
+        err = tide__pieces_add(&rd->pieces, &piece, low, end);
         low = end + 1;
     }
     return err;
@@ -290,13 +207,13 @@ static enum tide_err pieces_override(struct reader *rd)
 
             for (size_t k = share->piece_first; err == TIDE_OK && k < share->piece_end; k++) {
                 if (drops)
-                    rd->pieces[k].count = 0;
+                    rd->pieces.of[k].count = 0;
                 else
                     err = piece_keep(rd, share->part, k);
             }
         }
     }
-    pieces_drop_empty(rd, 0);
+    tide__pieces_drop_empty(&rd->pieces, 0);
     return err;
 }
 
@@ -311,24 +228,24 @@ static enum tide_err pieces_gather(struct reader *rd, size_t series)
     bool overrides = false;
     enum tide_err err = TIDE_OK;
 
-    rd->piece_count = rd->share_count = 0;
+    rd->pieces.count = rd->share_count = 0;
     memset(rd->matched, NOT_ASKED, merge->tombstone_count);
     for (; err == TIDE_OK && word < end; word++) {
         const struct tide__merge_part *part = &merge->parts[word->part];
         struct part_read *read = &rd->parts[word->part];
         const struct tide_series_samples *samples;
-        const size_t first = rd->piece_count;
+        const size_t first = rd->pieces.count;
 
         if (!tide__merge_has(word, series) || read->run != rd->run)
             continue;
         samples = &read->batch.series[read->next++];
         if (samples->count == 0)
             continue;
-        err = piece_add(rd, samples, 0, samples->count);
+        err = tide__pieces_add(&rd->pieces, samples, 0, samples->count);
         if (err == TIDE_OK && part->tombstone_count > 0)
             err = pieces_hide(rd, part, series, first);
-        if ((part->overrides || part->overridden) && rd->piece_count > first) {
-            rd->shares[rd->share_count++] = (struct share){part, first, rd->piece_count};
+        if ((part->overrides || part->overridden) && rd->pieces.count > first) {
+            rd->shares[rd->share_count++] = (struct share){part, first, rd->pieces.count};
             overrides = overrides || part->overrides;
         }
     }
@@ -338,56 +255,6 @@ static enum tide_err pieces_gather(struct reader *rd, size_t series)
 }
 
 /* ---- Samples ---- */
-
-/* What the pieces of a series have, taken together. */
-struct summary {
-    size_t values;
-    bool overlap; /* Some piece does not follow the one before it. */
-    bool partly;  /* Some piece lacks samples. */
-    bool histograms, starts, all_values, no_nan;
-};
-
-static struct summary summary_of(const struct reader *rd)
-{
-    struct summary sum = {.no_nan = true};
-    int64_t last_ms = 0;
-
-    for (size_t i = 0; i < rd->piece_count; i++) {
-        const struct tide_series_samples *piece = &rd->pieces[i];
-
-        sum.values += tide_samples_values(piece);
-        sum.overlap |= i > 0 && last_ms >= piece->times_ms[0];
-        sum.partly |= piece->places != NULL;
-        sum.histograms |= piece->histograms != NULL;
-        sum.starts |= piece->starts_ms != NULL;
-        sum.all_values |= piece->all_values;
-        sum.no_nan &= piece->no_nan;
-        last_ms = piece->times_ms[piece->count - 1];
-    }
-    return sum;
-}
-
-static int compare_pieces(const void *a, const void *b)
-{
-    const int64_t x = ((const struct tide_series_samples *)a)->times_ms[0],
-                  y = ((const struct tide_series_samples *)b)->times_ms[0];
-
-    return (x > y) - (x < y);
-}
-
-/* Sorts the pieces by their first timestamps. They may then follow one another. */
-static struct summary pieces_sort(struct reader *rd)
-{
-    qsort(rd->pieces, rd->piece_count, sizeof(*rd->pieces), compare_pieces);
-    return summary_of(rd);
-}
-
-/* The columns of one series that are being filled. */
-struct columns {
-    double *values;
-    const struct tide_histogram **histograms; /* NULL: no piece has any. */
-    int64_t *starts_ms;                       /* NULL: no piece has any. */
-};
 
 /* Returns whether the values that parts have put into the room are in their final place, with space
  * for all others. */
@@ -401,88 +268,14 @@ static bool is_room_in_order(const struct reader *rd, const struct tide__merge_t
         return false;
     low = (uintptr_t)rd->room;
     high = (uintptr_t)(rd->room + rd->room_count);
-    for (size_t i = 0; i < rd->piece_count; i++) {
-        const uintptr_t values = (uintptr_t)rd->pieces[i].values;
+    for (size_t i = 0; i < rd->pieces.count; i++) {
+        const uintptr_t values = (uintptr_t)rd->pieces.of[i].values;
 
-        if (values >= low && values < high && rd->pieces[i].values != rd->room + at)
+        if (values >= low && values < high && rd->pieces.of[i].values != rd->room + at)
             return false;
-        at += tide_samples_values(&rd->pieces[i]);
+        at += tide_samples_values(&rd->pieces.of[i]);
     }
     return true;
-}
-
-static enum tide_err columns_make(const struct reader *rd, struct tide_arena *arena,
-                                  const struct tide__merge_times *times, const struct summary *sum,
-                                  struct columns *out)
-{
-    const size_t count = times->runs == NULL ? sum->values : times->count;
-    const bool histograms = sum->histograms, starts = sum->starts;
-
-    *out = (struct columns){.values = is_room_in_order(rd, times, count)
-                                          ? rd->room
-                                          : tide_arena_alloc(arena, count * sizeof(double))};
-    if (histograms)
-        out->histograms = tide_arena_new_array(arena, count, sizeof(struct tide_histogram *));
-    if (starts)
-        out->starts_ms = tide_arena_new_array(arena, count, sizeof(int64_t));
-    return out->values == NULL || (histograms && out->histograms == NULL) ||
-                   (starts && out->starts_ms == NULL)
-               ? TIDE_ERR_NO_MEMORY
-               : TIDE_OK;
-}
-
-static inline void run_copy(const struct columns *out, const struct tide_series_samples *piece,
-                            size_t from, size_t to, size_t count)
-{
-    if (out->values + to != piece->values + from)
-        tide__words_copy(out->values + to, piece->values + from, count);
-    if (piece->histograms != NULL) {
-        TIDE_ASSERT(out->histograms != NULL); /* columns_make() has looked at all pieces. */
-        memcpy(out->histograms + to, piece->histograms + from,
-               count * sizeof(struct tide_histogram *));
-    }
-    if (piece->starts_ms != NULL) {
-        TIDE_ASSERT(out->starts_ms != NULL);
-        memcpy(out->starts_ms + to, piece->starts_ms + from, count * sizeof(int64_t));
-    }
-}
-
-/* Adds samples at timestamps that already have one: the sample that wins stays. */
-static void run_compare(const struct columns *out, const struct tide_series_samples *piece,
-                        size_t from, size_t to, size_t count)
-{
-    for (; count > 0; from++, to++, count--) {
-        const struct tide_histogram *there = out->histograms == NULL ? NULL : out->histograms[to],
-                                    *here =
-                                        piece->histograms == NULL ? NULL : piece->histograms[from];
-        const int64_t start_ms = piece->starts_ms == NULL ? 0 : piece->starts_ms[from];
-
-        if (tide_sample_wins(piece->values[from], here, out->values[to], there))
-            run_copy(out, piece, from, to, 1);
-        else if (out->starts_ms == NULL || start_ms <= out->starts_ms[to] ||
-                 tide_sample_wins(out->values[to], there, piece->values[from], here))
-            continue;
-        /* Equal samples keep the latest start timestamp. */
-        if (out->starts_ms != NULL)
-            out->starts_ms[to] = start_ms;
-        if (out->histograms != NULL)
-            out->histograms[to] = here;
-    }
-}
-
-/* Drops columns without an entry, so that the result does not show which samples have lost. */
-static void columns_drop_empty(struct tide_series_samples *samples)
-{
-    bool histograms = false, starts = false;
-
-    for (size_t i = 0; samples->histograms != NULL && i < samples->count && !histograms; i++)
-        histograms = samples->histograms[i] != NULL;
-    for (size_t i = 0; samples->starts_ms != NULL && i < samples->count && !starts; i++)
-        starts = samples->starts_ms[i] != 0;
-    if (!histograms)
-        samples->histograms = NULL;
-    if (!starts)
-        samples->starts_ms = NULL;
 }
 
 /* Returns whether the timestamps of all pieces but the last stand side by side in the room, and
@@ -491,11 +284,11 @@ static bool are_times_in_room(const struct reader *rd, size_t *count)
 {
     size_t at = 0;
 
-    for (size_t i = 0; rd->room != NULL && i < rd->piece_count; i++) {
-        const struct tide_series_samples *piece = &rd->pieces[i];
+    for (size_t i = 0; rd->room != NULL && i < rd->pieces.count; i++) {
+        const struct tide_series_samples *piece = &rd->pieces.of[i];
 
         if (piece->places != NULL ||
-            (i + 1 < rd->piece_count && piece->times_ms != rd->times_room + at))
+            (i + 1 < rd->pieces.count && piece->times_ms != rd->times_room + at))
             return false;
         at += piece->count;
     }
@@ -506,11 +299,11 @@ static bool are_times_in_room(const struct reader *rd, size_t *count)
 static enum tide_err times_make(struct reader *rd, bool overlap, struct tide__merge_times *own,
                                 const struct tide__merge_times **out)
 {
-    const struct tide_series_samples *last = &rd->pieces[rd->piece_count - 1];
+    const struct tide_series_samples *last = &rd->pieces.of[rd->pieces.count - 1];
     size_t count = 0;
 
     if (overlap || !are_times_in_room(rd, &count))
-        return tide__merge_times(rd->memo, rd->pieces, rd->piece_count, overlap, out);
+        return tide__merge_times(rd->memo, rd->pieces.of, rd->pieces.count, overlap, out);
     if (last->times_ms != rd->times_room + (count - last->count))
         memmove(rd->times_room + (count - last->count), last->times_ms,
                 last->count * sizeof(*rd->times_room));
@@ -519,46 +312,24 @@ static enum tide_err times_make(struct reader *rd, bool overlap, struct tide__me
     return TIDE_OK;
 }
 
-/* Joins the samples of all pieces. */
-static enum tide_err pieces_join(struct reader *rd, const struct summary *sum,
+static enum tide_err pieces_join(struct reader *rd, const struct tide__summary *sum,
                                  struct tide_arena *arena, struct tide_series_samples *out)
 {
     const struct tide__merge_times *times;
     struct tide__merge_times own_times;
-    struct columns columns;
-    size_t at = 0;
-    enum tide_err err = times_make(rd, sum->overlap, &own_times, &times);
+    const enum tide_err err = times_make(rd, sum->overlap, &own_times, &times);
 
-    if (err == TIDE_OK)
-        err = columns_make(rd, arena, times, sum, &columns);
     if (err != TIDE_OK)
         return err;
-    for (size_t i = 0; times->runs == NULL && i < rd->piece_count; i++) {
-        run_copy(&columns, &rd->pieces[i], 0, at, tide_samples_values(&rd->pieces[i]));
-        at += tide_samples_values(&rd->pieces[i]);
-    }
-    for (size_t i = 0; times->runs != NULL && i < times->run_count; i++) {
-        const struct tide__merge_run *run = &times->runs[i];
-
-        (run->again ? run_compare : run_copy)(&columns, &rd->pieces[run->piece], run->from, run->to,
-                                              run->count);
-    }
-    *out = (struct tide_series_samples){.times_ms = times->times_ms,
-                                        .values = columns.values,
-                                        .histograms = columns.histograms,
-                                        .starts_ms = columns.starts_ms,
-                                        .count = times->count,
-                                        .no_nan = sum->no_nan,
-                                        .places = times->places,
-                                        .all_count = times->all_count,
-                                        .all_values = sum->all_values};
-    return TIDE_OK;
+    return tide__pieces_join(&rd->pieces, sum, times,
+                             is_room_in_order(rd, times, sum->values) ? rd->room : NULL, arena,
+                             out);
 }
 
 /* Returns whether the pieces lack samples that the series needs. The needed samples of two pieces
  * are those of the series only if one follows the other, and the reader expects all samples if
  * there are histograms or start timestamps. */
-static bool lacks_samples(const struct summary *sum)
+static bool lacks_samples(const struct tide__summary *sum)
 {
     return sum->partly && (sum->overlap || sum->histograms || sum->starts);
 }
@@ -569,22 +340,20 @@ static enum tide_err series_read(struct reader *rd, size_t series, struct tide_a
     enum tide_err err = pieces_gather(rd, series);
 
     *out = (struct tide_series_samples){.count = 0};
-    if (err != TIDE_OK || rd->piece_count == 0)
+    if (err != TIDE_OK || rd->pieces.count == 0)
         return err;
-    if (rd->piece_count == 1) {
-        *out = rd->pieces[0];
+    if (rd->pieces.count == 1) {
+        *out = rd->pieces.of[0];
     } else {
-        struct summary sum = summary_of(rd);
+        const struct tide__summary sum = tide__pieces_sort(&rd->pieces);
 
-        if (sum.overlap)
-            sum = pieces_sort(rd);
         if (lacks_samples(&sum))
             rd->again = true;
         else
             err = pieces_join(rd, &sum, arena, out);
     }
     if (err == TIDE_OK)
-        columns_drop_empty(out);
+        tide__samples_trim(out);
     return err;
 }
 
@@ -728,7 +497,7 @@ static void reader_free(void *kept)
     tide_mem_free(rd->parts);
     tide_mem_free(rd->open);
     tide_mem_free(rd->shares);
-    tide_mem_free(rd->pieces);
+    tide_mem_free(rd->pieces.of);
     tide_mem_free(rd->matched);
     tide_buf_deinit(&rd->replaced);
     tide_mem_free(rd);
@@ -789,7 +558,7 @@ static uint64_t kept_bytes_max(const struct tide_query_limits *limits)
 static enum tide_err charge_held(struct reader *rd)
 {
     const uint64_t bytes = rd->parts_bytes + tide__merge_memo_bytes(rd->memo) +
-                           rd->piece_capacity * sizeof(*rd->pieces) + rd->replaced.capacity +
+                           rd->pieces.capacity * sizeof(*rd->pieces.of) + rd->replaced.capacity +
                            rd->part_count * sizeof(*rd->parts);
     enum tide_err err = TIDE_OK;
 

@@ -1,7 +1,7 @@
 /* Merges the timestamps of the pieces of a series, and says where the samples of each piece go.
  * This depends on timestamps alone, so it is done once for all series that were scraped together.
  */
-#include "merge_private.h"
+#include "pieces_private.h"
 
 #include "tide/base/mem.h"
 

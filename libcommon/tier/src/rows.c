@@ -1,4 +1,4 @@
-/* Sets that show the samples of another set as rows, or its rows as the samples of one lane. */
+/* Sets that show the rows of a block as the samples of one lane. */
 #include "rows_private.h"
 
 #include "tide/base/mem.h"
@@ -10,8 +10,7 @@
 struct view {
     struct tide_series_set base;
     struct tide_series_set *inner;
-    int64_t row_ms;      /* For a set that makes rows. */
-    enum tide_lane lane; /* For a set that reads rows. */
+    enum tide_lane lane;
 };
 
 static struct view *view_of(struct tide_series_set *set)
@@ -56,53 +55,6 @@ static enum tide_err view_hashes(struct tide_series_set *set, size_t first, size
     struct tide_series_set *inner = view_of(set)->inner;
 
     return inner->ops->hashes(inner, first, count, seed, keys, fingerprints);
-}
-
-static enum tide_err view_new(const struct tide_series_set_ops *ops, struct tide_series_set *inner,
-                              struct view **out)
-{
-    struct view *view = tide_mem_new(sizeof(*view));
-
-    if (view == NULL) {
-        inner->ops->free(inner);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    view->base = (struct tide_series_set){ops, inner->count};
-    view->inner = inner;
-    *out = view;
-    return TIDE_OK;
-}
-
-/* ---- Making ---- */
-
-static enum tide_err make_read(struct tide_series_set *set, size_t first, size_t count,
-                               int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
-{
-    const struct view *view = view_of(set);
-    enum tide_err err;
-
-    batch->ends = NULL;
-    err = view->inner->ops->read(view->inner, first, count, mint_ms, maxt_ms, batch);
-    batch->times_kept = false;
-    for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        err = tide__rows_make(&batch->series[i], view->row_ms, batch->arena, &batch->series[i]);
-    return err;
-}
-
-static const struct tide_series_set_ops make_ops = {
-    .labels = view_labels, .label_values = view_label_values, .read = make_read, .free = view_free};
-
-enum tide_err tide_rows_make(struct tide_series_set *samples, int64_t row_ms,
-                             struct tide_series_set **out)
-{
-    struct view *view;
-    enum tide_err err = view_new(&make_ops, samples, &view);
-
-    if (err != TIDE_OK)
-        return err;
-    view->row_ms = row_ms;
-    *out = &view->base;
-    return TIDE_OK;
 }
 
 /* ---- Reading ---- */
@@ -220,12 +172,13 @@ static const struct tide_series_set_ops lane_ops = {.labels = view_labels,
 enum tide_err tide_rows_lane(struct tide_series_set *rows, enum tide_lane lane,
                              struct tide_series_set **out)
 {
-    struct view *view;
-    enum tide_err err = view_new(&lane_ops, rows, &view);
+    struct view *view = tide_mem_new(sizeof(*view));
 
-    if (err != TIDE_OK)
-        return err;
-    view->lane = lane;
+    if (view == NULL) {
+        rows->ops->free(rows);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    *view = (struct view){.base = {&lane_ops, rows->count}, .inner = rows, .lane = lane};
     *out = &view->base;
     return TIDE_OK;
 }

@@ -244,8 +244,8 @@ static void put_sum(struct maker *m, size_t first, size_t end, int64_t row_time_
         put(m, row_time_ms, isfinite(sum) ? sum + lost : sum, NULL, TIDE_ROW_COUNT_BASE + count);
 }
 
-static void (*const lanes[TIDE_LANES])(struct maker *m, size_t first, size_t end,
-                                       int64_t row_time_ms) = {
+static void (*const put_lane[TIDE_LANES])(struct maker *m, size_t first, size_t end,
+                                          int64_t row_time_ms) = {
     [TIDE_LANE_LAST] = put_last, [TIDE_LANE_FIRST] = put_first, [TIDE_LANE_RESETS] = put_resets,
     [TIDE_LANE_MIN] = put_min,   [TIDE_LANE_MAX] = put_max,     [TIDE_LANE_SUM] = put_sum,
 };
@@ -262,7 +262,8 @@ static size_t row_end(const struct tide_series_samples *in, size_t first, int64_
 }
 
 enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t row_ms,
-                              struct tide_arena *arena, struct tide_series_samples *out)
+                              unsigned lanes, struct tide_arena *arena,
+                              struct tide_series_samples *out)
 {
     struct maker m = {.in = samples, .arena = arena};
     size_t rows = 0;
@@ -295,12 +296,14 @@ enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t
             return TIDE_ERR_NO_MEMORY;
     }
     for (unsigned lane = 0; lane < TIDE_LANES; lane++) {
+        if ((lanes & TIDE_LANE_BIT(lane)) == 0)
+            continue;
         m.lane_ms = lane * TIDE_LANE_MS;
         for (size_t first = 0, end; first < samples->count; first = end) {
             const int64_t row_time_ms = tide_row_time(samples->times_ms[first], row_ms);
 
             end = row_end(samples, first, row_time_ms);
-            lanes[lane](&m, first, end, row_time_ms);
+            put_lane[lane](&m, first, end, row_time_ms);
         }
     }
     tide_arena_free(m.scratch);

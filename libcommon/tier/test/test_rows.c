@@ -1,6 +1,7 @@
 /* Rows against the samples they stand for: made, put into a block, read from it. */
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
+#include "tide/tier/block_merge.h"
 #include "tide/tier/merge.h"
 
 #include "rows_private.h"
@@ -201,22 +202,54 @@ static struct tide_block *samples_block(int64_t from_ms, int64_t to_ms)
     return block_of(builder);
 }
 
-static struct tide_block *rows_block(struct tide_block *samples, int64_t row_ms)
+/* Downsamples a block, or copies one that has rows. */
+static struct tide_block *merged_block(struct tide_block *samples, int64_t row_ms,
+                                       uint64_t read_bytes_max)
 {
     const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"),
                                                        .level = tide_row_level(row_ms),
                                                        .slice_ms = row_ms * TIDE_ROWS_PER_SLICE};
-    const struct tide_block_set_options set_options = {
-        .tenant = TIDE_SLICE("t"), .identity_seed = SEED, .min_ms = INT64_MIN, .max_ms = INT64_MAX};
+    const struct tide_block_merge_source source = {.block = samples};
+    const struct tide_block_merge_options merging = {
+        .sources = &source,
+        .source_count = 1,
+        .select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX},
+        .row_ms = tide_block_info(samples)->level == 0 ? row_ms : 0,
+        .read_bytes_max = read_bytes_max};
     struct tide_block_builder *builder;
-    struct tide_series_set *set;
-    struct tide_diag diag = {""};
+    struct tide_block_merge *merge;
+    struct tide_series_samples rows;
+    struct tide_labels labels;
+    uint32_t key;
 
-    assert_int_equal(tide_rows_make(all_of(samples), row_ms, &set), TIDE_OK);
-    assert_int_equal(tide_block_builder_new(&options, path, &builder, &diag), TIDE_OK);
-    assert_int_equal(tide_block_builder_add_set(builder, set, &set_options, &diag), TIDE_OK);
-    set->ops->free(set);
+    assert_int_equal(tide_block_merge_new(&merging, &merge, NULL), TIDE_OK);
+    assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
+    while (tide_block_merge_next(merge, &labels, &key, NULL) == TIDE_OK) {
+        assert_int_equal(
+            tide_block_builder_series(builder, tide_labels_identity(TIDE_SLICE("t"), labels, SEED),
+                                      labels, NULL),
+            TIDE_OK);
+        while (tide_block_merge_read(merge, &rows, NULL) == TIDE_OK)
+            assert_int_equal(tide_block_builder_add(builder, &rows, NULL), TIDE_OK);
+    }
+    tide_block_merge_free(merge);
     return block_of(builder);
+}
+
+/* In half of the blocks all series are read in parts, and so are their rows when they are copied.
+ */
+static struct tide_block *rows_block(struct tide_block *samples, int64_t row_ms)
+{
+    static unsigned calls;
+    const bool in_parts = calls++ % 4 < 2;
+    struct tide_block *rows = merged_block(samples, row_ms, in_parts ? 10000 : 0), *copy;
+
+    if (!in_parts)
+        return rows;
+    copy = merged_block(rows, row_ms, 10000);
+    assert_int_equal(tide_block_info(copy)->samples, tide_block_info(rows)->samples);
+    tide_block_unref(rows);
+    return copy;
 }
 
 /* Blocks end at midnight: so do rows. */
@@ -352,7 +385,7 @@ static void test_rows__floats_and_unlike_histograms_in_one(void **state)
     struct tide_series_samples rows;
 
     (void)state;
-    assert_int_equal(tide__rows_make(&samples, 300000, arena, &rows), TIDE_OK);
+    assert_int_equal(tide__rows_make(&samples, 300000, ~0u, arena, &rows), TIDE_OK);
     for (size_t i = 1; i < rows.count; i++)
         assert_true(rows.times_ms[i] > rows.times_ms[i - 1]);
     tide_arena_free(arena);
@@ -372,7 +405,7 @@ static void test_rows__leave_it_to_queries_whether_starts_are_resets(void **stat
     size_t at = 0;
 
     (void)state;
-    assert_int_equal(tide__rows_make(&samples, 300000, arena, &rows), TIDE_OK);
+    assert_int_equal(tide__rows_make(&samples, 300000, ~0u, arena, &rows), TIDE_OK);
     while (rows.times_ms[at] < TIDE_LANE_RESETS * TIDE_LANE_MS)
         at++;
     for (size_t i = 0; i < 4; i++, at++) {

@@ -28,11 +28,8 @@ struct tide_compactor_options {
      * means no limit. */
     uint64_t bytes_per_s;
     uint64_t block_bytes_max; /* Largest block that a merge creates. 0 means 16 GiB. */
-    /* Most series in all blocks of one merge. Each needs about 150 bytes of memory. 0 means 4
-     * million. Two blocks may always be merged. */
-    uint64_t merge_series_max;
-    /* About how much memory all merges may use. It lowers the limit of series, so that blocks with
-     * more are merged in several steps, and pages may have to be read twice. 0 means no limit. */
+    /* About how much memory all merges may use. A merge takes up to 64 MiB, whatever the size of
+     * its blocks. With less it is slower. 0 means no limit. */
     uint64_t memory_bytes_max;
     /* Returns whether to merge only what is asked for, because others merge the rest. The answer
      * may change. NULL means no. Threads: called from any thread. */

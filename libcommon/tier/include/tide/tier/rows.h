@@ -1,4 +1,4 @@
-/* Makes the rows of downsampled blocks, and reads them (tide/model/rows.h). */
+/* Reads the rows of downsampled blocks (tide/model/rows.h). block_merge.h makes them. */
 #ifndef TIDE_TIER_ROWS_H
 #define TIDE_TIER_ROWS_H
 
@@ -8,11 +8,6 @@
  * one. */
 #define TIDE_ROWS_PER_SLICE 336
 
-/* Makes a set of the same series with all lanes of their rows, one after the other, for a block
- * builder. It can only be read for all times. Takes over samples, also when it fails. Errors:
- * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_rows_make(struct tide_series_set *samples, int64_t row_ms,
-                                               struct tide_series_set **out);
 /* Makes a set of one lane, with its real times, from the set of a block of rows. Takes over rows,
  * also when it fails. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_rows_lane(struct tide_series_set *rows, enum tide_lane lane,
