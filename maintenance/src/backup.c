@@ -7,6 +7,7 @@
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/block/cursor.h"
 #include "tide/block/name.h"
 #include "tide/model/tenant.h"
 #include "tide/querier/querier.h"
@@ -264,7 +265,7 @@ static void handle_block(void *context, struct tide_http_exchange *x)
 
 /* ---- Adding blocks ---- */
 
-/* Checks that all series belong to the shard that the block names, and are sorted by identities of
+/* Checks that all series belong to the shard that the block names, and have the identities of
  * this store. */
 static enum tide_err check_series(const struct tide_backup *backup, struct tide_block *block,
                                   struct tide_diag *diag)
@@ -272,29 +273,23 @@ static enum tide_err check_series(const struct tide_backup *backup, struct tide_
     const struct tide_block_info *info = tide_block_info(block);
     const struct tide_slice tenant = tide_slice_str(info->tenant);
     const struct tide_select all = {.tenant = tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    struct tide_arena *arena = tide_arena_new(0);
-    struct tide_series_set *set = NULL;
-    enum tide_err err =
-        arena == NULL ? TIDE_ERR_NO_MEMORY : tide_block_select(block, &all, NULL, &set);
+    struct tide_block_cursor *cursor = NULL;
+    struct tide_block_series series;
+    struct tide_labels labels;
+    enum tide_err err = tide_block_cursor_new(block, &all, NULL, &cursor);
 
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        struct tide_hash128 identity;
-        struct tide_labels labels;
+    while (err == TIDE_OK &&
+           (err = tide_block_cursor_next(cursor, &labels, &series, diag)) == TIDE_OK) {
+        const struct tide_hash128 identity =
+            tide_labels_identity(tenant, labels, backup->options.identity_seed);
 
-        tide_arena_reset(arena);
-        err = set->ops->labels(set, i, arena, &labels);
-        if (err != TIDE_OK)
-            break;
-        identity = tide_labels_identity(tenant, labels, backup->options.identity_seed);
-        if (set->ops->order_key(set, i) != (uint32_t)(identity.hi >> 32) ||
+        if (series.key != (uint32_t)(identity.hi >> 32) ||
             tide_shard_of(identity, backup->options.shard_count) != info->shard)
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
                                 "the block was made for another store, or for another shard");
     }
-    if (set != NULL)
-        set->ops->free(set);
-    tide_arena_free(arena);
-    return err;
+    tide_block_cursor_free(cursor);
+    return err == TIDE_END ? TIDE_OK : err;
 }
 
 /* Reads the whole block, since it may come from a damaged backup. */

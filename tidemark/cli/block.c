@@ -7,6 +7,7 @@
 #include "tide/base/number.h"
 #include "tide/block/block.h"
 #include "tide/http/json.h"
+#include "tide/tier/block_merge.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,9 +16,8 @@
 
 enum { EXIT_GOOD = 0, EXIT_BAD = 1 };
 
-/* Pages are read in the order of series, several times when they are not kept. */
-#define CACHE_BYTES ((uint64_t)256 << 20)
-#define BATCH_SERIES 64u
+#define CACHE_BYTES ((uint64_t)32 << 20)
+#define READ_BYTES_MAX ((uint64_t)8 << 20)
 /* Text that waits to be printed. */
 #define TEXT_BYTES ((size_t)1 << 20)
 
@@ -65,69 +65,38 @@ struct listed {
     uint64_t samples;
 };
 
-struct list {
-    struct listed *series; /* By rising labels. */
-    size_t count;
-    struct tide_arena *arena;
-    struct tide_series_set *set; /* Holds the labels' bytes. */
-};
-
-static void list_deinit(struct list *list)
+/* Calls visit for each series, in the order of the block. */
+static enum tide_err series_each(struct tide_block *block,
+                                 void (*visit)(void *context, const struct listed *series),
+                                 void *context, struct tide_diag *diag)
 {
-    if (list->set != NULL)
-        list->set->ops->free(list->set);
-    tide_arena_free(list->arena);
-    tide_mem_free(list->series);
-}
+    const struct tide_block_merge_source source = {.block = block};
+    const struct tide_block_merge_options options = {
+        .sources = &source,
+        .source_count = 1,
+        .select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX},
+        .read_bytes_max = READ_BYTES_MAX};
+    struct tide_block_merge *merge = NULL;
+    struct tide_series_samples samples;
+    struct listed s;
+    uint32_t key;
+    enum tide_err err = tide_block_merge_new(&options, &merge, diag);
 
-static int by_labels(const void *a, const void *b)
-{
-    return tide_labels_cmp(((const struct listed *)a)->labels, ((const struct listed *)b)->labels);
-}
-
-static enum tide_err list_read(struct list *list, size_t first, struct tide_batch *batch)
-{
-    struct tide_series_set *set = list->set;
-    const size_t rest = set->count - first;
-    enum tide_err err = set->ops->read(set, first, rest < BATCH_SERIES ? rest : BATCH_SERIES,
-                                       INT64_MIN, INT64_MAX, batch);
-
-    for (size_t i = 0; err == TIDE_OK && i < batch->count; i++) {
-        const struct tide_series_samples *s = &batch->series[i];
-        struct listed *listed = &list->series[first + i];
-
-        err = set->ops->labels(set, first + i, list->arena, &listed->labels);
-        listed->samples = s->count;
-        if (s->count > 0) {
-            listed->min_ms = s->times_ms[0];
-            listed->max_ms = s->times_ms[s->count - 1];
+    while (err == TIDE_OK &&
+           (err = tide_block_merge_next(merge, &s.labels, &key, diag)) == TIDE_OK) {
+        s = (struct listed){.labels = s.labels};
+        while ((err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK) {
+            s.min_ms = s.samples == 0 ? samples.times_ms[0] : s.min_ms;
+            s.max_ms = samples.times_ms[samples.count - 1];
+            s.samples += samples.count;
+        }
+        if (err == TIDE_END) {
+            visit(context, &s);
+            err = TIDE_OK;
         }
     }
-    return err;
-}
-
-static enum tide_err list_make(struct tide_block *block, struct list *list, struct tide_diag *diag)
-{
-    const struct tide_select all = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    struct tide_batch batch = {.arena = tide_arena_new(0), .diag = diag};
-    enum tide_err err;
-
-    list->arena = tide_arena_new(0);
-    err = batch.arena == NULL || list->arena == NULL
-              ? TIDE_ERR_NO_MEMORY
-              : tide_block_select(block, &all, NULL, &list->set);
-    if (err == TIDE_OK) {
-        list->series = tide_mem_array(list->set->count, sizeof(*list->series));
-        err = list->series == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    }
-    for (size_t i = 0; err == TIDE_OK && i < list->set->count; i += BATCH_SERIES)
-        err = list_read(list, i, &batch);
-    if (err == TIDE_OK && list->set->count > 0)
-        qsort(list->series, list->set->count, sizeof(*list->series), by_labels);
-    if (err == TIDE_OK)
-        list->count = list->set->count;
-    tide_arena_free(batch.arena);
-    return err;
+    tide_block_merge_free(merge);
+    return err == TIDE_END ? TIDE_OK : err;
 }
 
 /* ---- For people ---- */
@@ -158,23 +127,19 @@ static double per(uint64_t bytes, uint64_t count)
     return count == 0 ? 0 : (double)bytes / (double)count;
 }
 
-static void print_series(const struct list *list)
+static void print_series(void *context, const struct listed *s)
 {
     struct tide_buf labels = {0};
     char from[40], to[40];
 
-    for (size_t i = 0; i < list->count; i++) {
-        const struct listed *s = &list->series[i];
-
-        labels.len = 0;
-        tide_labels_print(s->labels, &labels);
-        printf("  %s  %s  %8" PRIu64 "  %.*s\n", time_text(s->min_ms, from),
-               time_text(s->max_ms, to), s->samples, TIDE_SLICE_ARGS(tide_buf_view(&labels)));
-    }
+    (void)context;
+    tide_labels_print(s->labels, &labels);
+    printf("  %s  %s  %8" PRIu64 "  %.*s\n", time_text(s->min_ms, from), time_text(s->max_ms, to),
+           s->samples, TIDE_SLICE_ARGS(tide_buf_view(&labels)));
     tide_buf_deinit(&labels);
 }
 
-static void print_text(const char *path, const struct tide_block *block, const struct list *list)
+static void print_text(const char *path, const struct tide_block *block)
 {
     const struct tide_block_info *info = tide_block_info(block);
     const uint64_t pages = info->sample_bytes;
@@ -204,7 +169,6 @@ static void print_text(const char *path, const struct tide_block *block, const s
            info->values_bytes);
     printf("  pages       %" PRIu64 ", each of %s, with %" PRIu64 " chunks\n", info->pages, slice,
            info->chunks);
-    print_series(list);
 }
 
 /* ---- For programs ---- */
@@ -225,37 +189,33 @@ static void flush_text(struct tide_buf *text)
     text->len = 0;
 }
 
-static void series_json(struct tide_json *json, const struct list *list)
+static void series_json(void *context, const struct listed *s)
 {
-    tide_json_field_array(json, "labelSets");
-    for (size_t i = 0; i < list->count; i++) {
-        const struct listed *s = &list->series[i];
+    struct tide_json *json = context;
 
-        tide_json_object_begin(json);
-        tide_json_field_object(json, "labels");
-        for (size_t k = 0; k < s->labels.count; k++) {
-            tide_json_key(json, s->labels.pairs[k].name);
-            tide_json_string(json, s->labels.pairs[k].value);
-        }
-        tide_json_object_end(json);
-        pair_i64(json, "minTimeMs", s->min_ms);
-        pair_i64(json, "maxTimeMs", s->max_ms);
-        pair_u64(json, "samples", s->samples);
-        tide_json_object_end(json);
-        if (json->out->len > TEXT_BYTES)
-            flush_text(json->out);
+    tide_json_object_begin(json);
+    tide_json_field_object(json, "labels");
+    for (size_t k = 0; k < s->labels.count; k++) {
+        tide_json_key(json, s->labels.pairs[k].name);
+        tide_json_string(json, s->labels.pairs[k].value);
     }
-    tide_json_array_end(json);
+    tide_json_object_end(json);
+    pair_i64(json, "minTimeMs", s->min_ms);
+    pair_i64(json, "maxTimeMs", s->max_ms);
+    pair_u64(json, "samples", s->samples);
+    tide_json_object_end(json);
+    if (json->out->len > TEXT_BYTES)
+        flush_text(json->out);
 }
 
-static enum tide_err print_json(const char *path, const struct tide_block *block,
-                                const struct list *list, bool with_series)
+static enum tide_err print_json(const char *path, struct tide_block *block, bool with_series,
+                                struct tide_diag *diag)
 {
     const struct tide_block_info *info = tide_block_info(block);
     const uint64_t pages = info->sample_bytes;
     struct tide_buf text = {0};
     struct tide_json json = tide_json(&text);
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     tide_json_object_begin(&json);
     tide_json_field_str(&json, "file", path);
@@ -277,12 +237,17 @@ static enum tide_err print_json(const char *path, const struct tide_block *block
     pair_u64(&json, "indexBytes", info->index_bytes);
     pair_u64(&json, "rawTimestampBytes", info->times_bytes);
     pair_u64(&json, "rawValueBytes", info->values_bytes);
-    if (with_series)
-        series_json(&json, list);
+    if (with_series) {
+        tide_json_field_array(&json, "labelSets");
+        err = series_each(block, series_json, &json, diag);
+        tide_json_array_end(&json);
+    }
     tide_json_object_end(&json);
     tide_buf_byte(&text, '\n');
-    err = tide_buf_ok(&text);
-    flush_text(&text);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&text);
+    if (err == TIDE_OK)
+        flush_text(&text);
     tide_buf_deinit(&text);
     return err;
 }
@@ -298,22 +263,16 @@ static int inspect_file(const struct inspect *how, const char *path)
 {
     struct tide_diag diag = {""};
     struct tide_block *block = NULL;
-    struct list list = {.count = 0};
     enum tide_err err = file_open(path, how->cache, &block, &diag);
 
-    if (err == TIDE_OK && how->series)
-        err = list_make(block, &list, &diag);
     if (err == TIDE_OK && how->json)
-        err = print_json(path, block, &list, how->series);
+        err = print_json(path, block, how->series, &diag);
     else if (err == TIDE_OK)
-        print_text(path, block, &list);
-    list_deinit(&list);
-    if (err == TIDE_OK) {
-        tide_block_unref(block);
-        return EXIT_GOOD;
-    }
+        print_text(path, block);
+    if (err == TIDE_OK && how->series && !how->json)
+        err = series_each(block, print_series, NULL, &diag);
     tide_block_unref(block);
-    return file_failure(path, err, &diag);
+    return err == TIDE_OK ? EXIT_GOOD : file_failure(path, err, &diag);
 }
 
 static int verify_file(const struct inspect *how, const char *path)

@@ -1,14 +1,13 @@
-/* The series of a backup are sorted by identities that depend on its store, and so does the shard
- * of each. So blocks are written anew for the store that gets them: those of the same fortnight are
- * read as one set of series, which is divided among the new shards. Several threads do this, each
- * for another fortnight or tenant. */
+/* The shard of a series depends on the store. So blocks are written anew for the store that gets
+ * them: those of the same fortnight are merged, and their series are divided among the new shards.
+ * Several threads do this, each for another fortnight or tenant. */
 #include "restore.h"
 
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
 #include "tide/maintenance/backup.h"
-#include "tide/tier/merge.h"
+#include "tide/tier/block_merge.h"
 #include "tide/tier/rows.h"
 
 #include <inttypes.h>
@@ -18,18 +17,36 @@
 #include <unistd.h>
 
 #define FORTNIGHT_MS (INT64_C(14) * 86400000)
-#define CACHE_BYTES ((uint64_t)256 << 20)
-/* About how large the new blocks are. The store merges them. */
-#define PART_BYTES ((uint64_t)12 << 20)
-/* Each has the series of a fortnight in memory. */
+#define CACHE_BYTES ((uint64_t)64 << 20)
 #define SENDERS_MAX 4
+/* Most blocks that a thread reads at once. */
+#define GROUP_BLOCKS_MAX 64u
+/* Most blocks that a thread writes at once, and the memory for the index of each. With more shards
+ * it reads a group several times. */
+#define PARTS_MAX 16u
+#define PART_MEMORY_BYTES ((uint64_t)2 << 20)
+/* A new block ends when it may have this size. The store merges them. */
+#define PART_BYTES ((uint64_t)12 << 20)
+/* Most memory of the samples that are added to a block at once. They are smaller in the file. */
+#define READ_BYTES_MAX ((uint64_t)8 << 20)
+_Static_assert(PART_BYTES + 2 * READ_BYTES_MAX <= TIDE_BACKUP_ADDED_BYTES_MAX,
+               "a block may be too large to be sent");
+/* The index of a block takes at most this much for a label, besides its text. */
+#define LABEL_BYTES_MAX 16u
+
+/* A block that is being written. */
+struct part {
+    struct tide_block_builder *builder; /* NULL until it has a series. */
+    uint64_t index_bytes_max;
+};
 
 /* A thread that sends groups of blocks. */
 struct sender {
     struct restore *restore;
     struct tide_block_cache *cache; /* Shared by all. */
     struct http_client *client;
-    char path[4300]; /* The file of the block that it writes. */
+    char path[4300];              /* Prefix of the files that it writes. */
+    struct part parts[PARTS_MAX]; /* That of shard n is at n % PARTS_MAX. */
     uint64_t samples;
     pthread_t thread;
 };
@@ -41,12 +58,11 @@ struct group {
     size_t count;
     int64_t row_ms;   /* 0: samples. */
     int64_t slice_ms; /* Slice length of the largest block. */
-    uint64_t bytes;
     int64_t min_ms, max_ms;
     struct tide_slice tenant; /* The tenant that gets the series. */
     struct tide_tombstone *tombstones;
     size_t tombstone_count, tombstone_capacity;
-    struct tide_series_set *set;
+    struct tide_block_merge_source sources[GROUP_BLOCKS_MAX];
 };
 
 /* ---- Groups ---- */
@@ -74,6 +90,14 @@ static int by_group(const void *a, const void *b)
     return order != 0 ? order : compare(fortnight_of(x->max_ms), fortnight_of(y->max_ms));
 }
 
+static int by_group_and_time(const void *a, const void *b)
+{
+    const struct tide_block_entry *x = a, *y = b;
+    const int order = by_group(a, b);
+
+    return order != 0 ? order : compare(x->min_ms, y->min_ms);
+}
+
 /* Copies the tombstones that hide samples of a block. In a block of rows they hide whole rows. */
 static enum tide_err add_tombstones(const struct restore *restore, struct group *group,
                                     const struct tide_block_entry *block)
@@ -97,147 +121,79 @@ static enum tide_err add_tombstones(const struct restore *restore, struct group 
     return err;
 }
 
-static enum tide_err select_block(const struct restore *restore, struct tide_block_cache *cache,
-                                  const struct tide_block_entry *entry, int64_t *slice_ms,
-                                  struct tide_merge_part *out, struct tide_diag *diag)
-{
-    const struct tide_select all = {
-        .tenant = entry->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
-    struct tide_block *block = NULL;
-    struct tide_blob blob;
-    enum tide_err err;
-
-    snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(entry->name));
-    *out = (struct tide_merge_part){.index = entry->index, .shard = entry->shard};
-    if (tide_level_row_ms(entry->level) == 0) { /* The lanes of rows have other timestamps. */
-        out->min_ms = entry->min_ms;
-        out->max_ms = entry->max_ms;
-    }
-    err = tide_objects_get(restore->place.objects, name, &blob, diag);
-    if (err == TIDE_OK)
-        err = tide_block_open(&blob, cache, &block, diag);
-    if (err == TIDE_OK) {
-        *slice_ms = tide_block_info(block)->slice_ms;
-        err = tide_block_select(block, &all, NULL, &out->set);
-    }
-    tide_block_unref(block); /* The set has a reference. */
-    return err;
-}
-
-/* Opens all blocks of a group as one set of series. */
 static enum tide_err group_open(const struct restore *restore, struct tide_block_cache *cache,
                                 struct group *group, struct tide_diag *diag)
 {
-    struct tide_merge_part *parts = tide_mem_array(group->count, sizeof(*parts));
-    struct tide_merge_options options = {.tenant = group->blocks[0].tenant,
-                                         .identity_seed = restore->backup->identity_seed};
     uint64_t largest = 0;
-    size_t count = 0;
-    enum tide_err err = parts == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     group->min_ms = INT64_MAX;
     group->max_ms = INT64_MIN;
-    for (; err == TIDE_OK && count < group->count; count++) {
-        const struct tide_block_entry *block = &group->blocks[count];
-        int64_t slice_ms;
+    for (size_t i = 0; i < group->count; i++) {
+        const struct tide_block_entry *entry = &group->blocks[i];
+        struct tide_block_merge_source *source = &group->sources[i];
+        char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
+        struct tide_blob blob;
+        enum tide_err err = add_tombstones(restore, group, entry);
 
-        err = add_tombstones(restore, group, block);
+        snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(entry->name));
+        *source = (struct tide_block_merge_source){.shard = entry->shard, .index = entry->index};
         if (err == TIDE_OK)
-            err = select_block(restore, cache, block, &slice_ms, &parts[count], diag);
+            err = tide_objects_get(restore->place.objects, name, &blob, diag);
+        if (err == TIDE_OK)
+            err = tide_block_open(&blob, cache, &source->block, diag);
         if (err != TIDE_OK)
-            break;
-        if (block->bytes > largest) {
-            largest = block->bytes;
-            group->slice_ms = slice_ms;
+            return err;
+        if (entry->bytes > largest) {
+            largest = entry->bytes;
+            group->slice_ms = tide_block_info(source->block)->slice_ms;
         }
-        group->bytes += block->bytes;
-        group->min_ms = block->min_ms < group->min_ms ? block->min_ms : group->min_ms;
-        group->max_ms = block->max_ms > group->max_ms ? block->max_ms : group->max_ms;
+        group->min_ms = entry->min_ms < group->min_ms ? entry->min_ms : group->min_ms;
+        group->max_ms = entry->max_ms > group->max_ms ? entry->max_ms : group->max_ms;
     }
-    options.tombstones = group->tombstones;
-    options.tombstone_count = group->tombstone_count;
-    if (err == TIDE_OK)
-        err = tide_merge_sets(&options, parts, count, &group->set);
-    else
-        for (size_t i = 0; i < count; i++)
-            parts[i].set->ops->free(parts[i].set);
-    tide_mem_free(parts);
-    return err;
+    return TIDE_OK;
 }
 
-/* ---- A part of a set ---- */
-
-/* Some series of another set, for a block builder, which reads them one at a time. */
-struct part {
-    struct tide_series_set set;
-    struct tide_series_set *of;
-    const size_t *numbers;
-};
-
-static enum tide_err part_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
-                                 struct tide_labels *out)
+static void group_close(struct group *group)
 {
-    const struct part *part = (const struct part *)set;
-
-    return part->of->ops->labels(part->of, part->numbers[i], arena, out);
+    for (size_t i = 0; i < group->count; i++)
+        tide_block_unref(group->sources[i].block);
+    tide_mem_free(group->tombstones);
 }
-
-static enum tide_err part_label_values(struct tide_series_set *set, size_t first, size_t count,
-                                       struct tide_slice name, struct tide_slice *out)
-{
-    const struct part *part = (const struct part *)set;
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        err = tide_series_label_values(part->of, part->numbers[first + i], 1, name, &out[i]);
-    return err;
-}
-
-static enum tide_err part_read(struct tide_series_set *set, size_t first, size_t count,
-                               int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
-{
-    const struct part *part = (const struct part *)set;
-
-    return count != 1
-               ? TIDE_ERR_UNSUPPORTED
-               : part->of->ops->read(part->of, part->numbers[first], 1, mint_ms, maxt_ms, batch);
-}
-
-static const struct tide_series_set_ops part_ops = {
-    .labels = part_labels, .label_values = part_label_values, .read = part_read};
 
 /* ---- Sending ---- */
 
-static enum tide_err write_block(const struct sender *sender, const struct group *group,
-                                 struct part *part, uint32_t shard,
-                                 struct tide_block_set_options *options,
-                                 struct tide_block_info *info, struct tide_diag *diag)
+#define PATH_BYTES (sizeof(((struct sender *)NULL)->path) + 16)
+
+static void part_path(const struct sender *sender, const struct part *part, char out[PATH_BYTES])
 {
-    const struct tide_block_builder_options made = {
+    snprintf(out, PATH_BYTES, "%s-%u", sender->path, (unsigned)(part - sender->parts));
+}
+
+static enum tide_err part_begin(struct sender *sender, const struct group *group, uint32_t shard,
+                                struct tide_diag *diag)
+{
+    const struct tide_block_builder_options options = {
         .tenant = group->tenant,
         .shard = shard,
         .level = group->row_ms > 0 ? tide_row_level(group->row_ms) : 0,
-        .slice_ms = group->slice_ms};
-    struct tide_block_builder *builder;
-    enum tide_err err = tide_block_builder_new(&made, sender->path, &builder, diag);
+        .slice_ms = group->slice_ms,
+        .identity_seed = sender->restore->identity_seed,
+        .memory_bytes_max = PART_MEMORY_BYTES};
+    struct part *part = &sender->parts[shard % PARTS_MAX];
+    char path[PATH_BYTES];
 
-    if (err != TIDE_OK)
-        return err;
-    err = tide_block_builder_add_set(builder, &part->set, options, diag);
-    if (err == TIDE_OK)
-        return tide_block_builder_finish(builder, info, diag);
-    tide_block_builder_abort(builder);
-    return err;
+    part_path(sender, part, path);
+    part->index_bytes_max = 0;
+    return tide_block_builder_new(&options, path, &part->builder, diag);
 }
 
 static enum tide_err send_file(struct sender *sender, const struct group *group,
-                               struct tide_diag *diag)
+                               const char *file_path, struct tide_diag *diag)
 {
     struct http_answer answer;
     struct tide_file_map file;
     char path[160];
-    enum tide_err err = tide_file_map(sender->path, &file, diag);
+    enum tide_err err = tide_file_map(file_path, &file, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -251,105 +207,87 @@ static enum tide_err send_file(struct sender *sender, const struct group *group,
     return err;
 }
 
-/* Sends some series of a group, which belong to one shard. If the block gets too large, sends half
- * of the series, or of the time, after the other. */
-static enum tide_err send_part(struct sender *sender, const struct group *group,
-                               const size_t *numbers, size_t count, uint32_t shard, int64_t min_ms,
-                               int64_t max_ms, struct tide_diag *diag)
+/* Finishes a block and sends it. */
+static enum tide_err part_send(struct sender *sender, const struct group *group, struct part *part,
+                               struct tide_diag *diag)
 {
-    struct tide_block_set_options options = {.tenant = group->tenant,
-                                             .identity_seed = sender->restore->identity_seed,
-                                             .min_ms = min_ms,
-                                             .max_ms = max_ms};
-    struct part part = {.set = {&part_ops, count}, .of = group->set, .numbers = numbers};
-    const int64_t middle_ms = min_ms / 2 + max_ms / 2;
     struct tide_block_info info;
-    enum tide_err err = write_block(sender, group, &part, shard, &options, &info, diag);
+    char path[PATH_BYTES];
+    enum tide_err err = tide_block_builder_finish(part->builder, &info, diag);
 
-    if (err != TIDE_OK)
-        return err == TIDE_END ? TIDE_OK : err;
-    if (info.bytes <= TIDE_BACKUP_ADDED_BYTES_MAX) {
-        err = send_file(sender, group, diag);
-        sender->samples += err == TIDE_OK ? info.samples : 0;
-        return err;
-    }
-    if (count > 1) {
-        err = send_part(sender, group, numbers, count / 2, shard, min_ms, max_ms, diag);
-        return err != TIDE_OK ? err
-                              : send_part(sender, group, numbers + count / 2, count - count / 2,
-                                          shard, min_ms, max_ms, diag);
-    }
-    if (min_ms == max_ms)
-        return TIDE_ERR_TOO_LARGE;
-    err = send_part(sender, group, numbers, 1, shard, min_ms, middle_ms, diag);
-    return err != TIDE_OK
-               ? err
-               : send_part(sender, group, numbers, 1, shard, middle_ms + 1, max_ms, diag);
-}
-
-/* A series and the shard that gets it. */
-struct placed {
-    uint32_t shard;
-    size_t number; /* In the set. */
-};
-
-static int by_shard(const void *a, const void *b)
-{
-    const struct placed *x = a, *y = b;
-
-    if (x->shard != y->shard)
-        return x->shard < y->shard ? -1 : 1;
-    return (x->number > y->number) - (x->number < y->number);
-}
-
-static enum tide_err place_series(const struct restore *restore, const struct group *group,
-                                  struct placed *placed)
-{
-    struct tide_arena *arena = tide_arena_new(0);
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < group->set->count; i++) {
-        struct tide_labels labels;
-
-        tide_arena_reset(arena);
-        err = group->set->ops->labels(group->set, i, arena, &labels);
-        if (err == TIDE_OK)
-            placed[i] = (struct placed){
-                tide_shard_of(tide_labels_identity(group->tenant, labels, restore->identity_seed),
-                              restore->shard_count),
-                i};
-    }
-    tide_arena_free(arena);
+    part->builder = NULL;
+    part_path(sender, part, path);
+    if (err == TIDE_OK)
+        err = send_file(sender, group, path, diag);
+    sender->samples += err == TIDE_OK ? info.samples : 0;
+    (void)unlink(path);
     return err;
 }
 
-static enum tide_err send_group(struct sender *sender, const struct group *group,
-                                struct tide_diag *diag)
+/* Adds the current series to the block of its shard. A long one may go on in the next block. */
+static enum tide_err send_series(struct sender *sender, const struct group *group,
+                                 struct tide_block_merge *merge, struct tide_labels labels,
+                                 struct tide_hash128 identity, struct tide_diag *diag)
 {
-    const size_t count = group->set->count;
-    const size_t most = (size_t)(PART_BYTES * count / (group->bytes + 1)) + 1;
-    /* Rows have their lanes at other times. */
-    const int64_t min_ms = group->row_ms > 0 ? INT64_MIN : group->min_ms,
-                  max_ms = group->row_ms > 0 ? INT64_MAX : group->max_ms;
-    struct placed *placed = tide_mem_array(count, sizeof(*placed));
-    size_t *numbers = tide_mem_array(count, sizeof(*numbers));
-    enum tide_err err = placed == NULL || numbers == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : place_series(sender->restore, group, placed);
+    const uint32_t shard = tide_shard_of(identity, sender->restore->shard_count);
+    struct part *part = &sender->parts[shard % PARTS_MAX];
+    struct tide_series_samples samples;
+    enum tide_err err;
 
-    if (err == TIDE_OK && count > 0)
-        qsort(placed, count, sizeof(*placed), by_shard);
-    for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        numbers[i] = placed[i].number;
-    for (size_t first = 0, end; err == TIDE_OK && first < count; first = end) {
-        end = first + 1;
-        while (end < count && end - first < most && placed[end].shard == placed[first].shard)
-            end++;
-        err = send_part(sender, group, numbers + first, end - first, placed[first].shard, min_ms,
-                        max_ms, diag);
+    for (bool begun = false; (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK;
+         begun = part->builder != NULL) {
+        if (part->builder == NULL)
+            err = part_begin(sender, group, shard, diag);
+        if (err == TIDE_OK && !begun)
+            err = tide_block_builder_series(part->builder, identity, labels, diag);
+        for (size_t i = 0; !begun && i < labels.count; i++)
+            part->index_bytes_max +=
+                labels.pairs[i].name.len + labels.pairs[i].value.len + LABEL_BYTES_MAX;
+        if (err == TIDE_OK)
+            err = tide_block_builder_add(part->builder, &samples, diag);
+        if (err == TIDE_OK &&
+            tide_block_builder_sample_bytes(part->builder) + part->index_bytes_max >= PART_BYTES)
+            err = part_send(sender, group, part, diag);
+        if (err != TIDE_OK)
+            return err;
     }
-    tide_mem_free(placed);
-    tide_mem_free(numbers);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
+/* Sends the series of a group that belong to PARTS_MAX shards, from `first` on. */
+static enum tide_err send_shards(struct sender *sender, const struct group *group, uint32_t first,
+                                 struct tide_diag *diag)
+{
+    const struct restore *restore = sender->restore;
+    const struct tide_block_merge_options options = {
+        .sources = group->sources,
+        .source_count = group->count,
+        .select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX},
+        .tombstones = group->tombstones,
+        .tombstone_count = group->tombstone_count,
+        .read_bytes_max = READ_BYTES_MAX,
+        .slice_ms = group->slice_ms};
+    struct tide_block_merge *merge = NULL;
+    struct tide_labels labels;
+    uint32_t key;
+    enum tide_err err = tide_block_merge_new(&options, &merge, diag);
+
+    while (err == TIDE_OK && (err = tide_block_merge_next(merge, &labels, &key, diag)) == TIDE_OK) {
+        const struct tide_hash128 identity =
+            tide_labels_identity(group->tenant, labels, restore->identity_seed);
+
+        if (tide_shard_of(identity, restore->shard_count) - first < PARTS_MAX)
+            err = send_series(sender, group, merge, labels, identity, diag);
+    }
+    tide_block_merge_free(merge);
+    if (err == TIDE_END)
+        err = TIDE_OK;
+    for (struct part *part = sender->parts; part < sender->parts + PARTS_MAX; part++) {
+        if (err == TIDE_OK && part->builder != NULL)
+            err = part_send(sender, group, part, diag);
+        tide_block_builder_abort(part->builder);
+        part->builder = NULL;
+    }
     return err;
 }
 
@@ -362,7 +300,7 @@ static bool group_take(struct restore *restore, struct group *group)
     first = &restore->blocks[restore->blocks_taken];
     *group = (struct group){.blocks = first};
     while (restore->err == TIDE_OK && restore->blocks_taken < restore->block_count &&
-           by_group(first, first + group->count) == 0) {
+           group->count < GROUP_BLOCKS_MAX && by_group(first, first + group->count) == 0) {
         group->count++;
         restore->blocks_taken++;
     }
@@ -395,13 +333,11 @@ static void *send_groups(void *context)
         struct tide_diag diag = {""};
         enum tide_err err = group_open(sender->restore, sender->cache, &group, &diag);
 
-        if (err == TIDE_OK)
-            err = send_group(sender, &group, &diag);
+        for (uint32_t i = 0; err == TIDE_OK && i < sender->restore->shard_count; i += PARTS_MAX)
+            err = send_shards(sender, &group, i, &diag);
         if (err != TIDE_OK)
             fail(sender->restore, err, &diag);
-        if (group.set != NULL)
-            group.set->ops->free(group.set);
-        tide_mem_free(group.tombstones);
+        group_close(&group);
     }
     return NULL;
 }
@@ -416,7 +352,7 @@ enum tide_err restore_blocks(struct restore *restore, const struct http_client_o
     enum tide_err err = tide_block_cache_new(CACHE_BYTES, &cache);
 
     if (restore->block_count > 0)
-        qsort(restore->blocks, restore->block_count, sizeof(*restore->blocks), by_group);
+        qsort(restore->blocks, restore->block_count, sizeof(*restore->blocks), by_group_and_time);
     pthread_mutex_init(&restore->lock, NULL);
     for (unsigned i = 0; err == TIDE_OK && i < SENDERS_MAX; i++) {
         senders[i] = (struct sender){.restore = restore, .cache = cache};
@@ -430,7 +366,6 @@ enum tide_err restore_blocks(struct restore *restore, const struct http_client_o
         fail(restore, err, &cause);
     for (unsigned i = 0; i < started; i++) {
         pthread_join(senders[i].thread, NULL);
-        (void)unlink(senders[i].path);
         restore->samples += senders[i].samples;
     }
     for (unsigned i = 0; i < SENDERS_MAX; i++)
