@@ -357,7 +357,7 @@ static enum tide_err series_copy(const struct tide_block_merge_options *options,
         err = tide_block_builder_series(builder, (struct tide_hash128){.hi = (uint64_t)key << 32},
                                         labels, diag);
         while (err == TIDE_OK && (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK)
-            err = tide_block_builder_add(builder, &samples, diag);
+            err = tide_block_merge_add(merge, &samples, builder, diag);
         err = err == TIDE_END ? TIDE_OK : err;
     }
     tide_block_merge_free(merge);

@@ -244,7 +244,7 @@ static enum tide_err send_series(struct sender *sender, const struct group *grou
             part->index_bytes_max +=
                 labels.pairs[i].name.len + labels.pairs[i].value.len + LABEL_BYTES_MAX;
         if (err == TIDE_OK)
-            err = tide_block_builder_add(part->builder, &samples, diag);
+            err = tide_block_merge_add(merge, &samples, part->builder, diag);
         if (err == TIDE_OK &&
             tide_block_builder_sample_bytes(part->builder) + part->index_bytes_max >= PART_BYTES)
             err = part_send(sender, group, part, diag);

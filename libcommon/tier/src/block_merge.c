@@ -40,6 +40,8 @@ struct tide_block_merge {
     int64_t from_ms;  /* Where the next part begins. */
     unsigned lane;    /* Lanes follow each other in time, so all parts are read once for each. */
 
+    struct tide_block_cursor **read; /* Those that the last samples came from. */
+    size_t read_count;
     struct tide__pieces pieces;
     struct tide__merge_memo *memo; /* NULL until a series has several pieces. */
     struct tide_arena *arena;      /* Holds the samples of the last read. */
@@ -161,13 +163,14 @@ static enum tide_err pieces_read(struct tide_block_merge *m, int64_t min_ms, int
 {
     enum tide_err err = TIDE_OK;
 
-    m->pieces.count = 0;
+    m->pieces.count = m->read_count = 0;
     for (struct input *input = m->current; err == TIDE_OK && input != NULL; input = input->same) {
         const size_t first = m->pieces.count;
         struct tide_series_samples samples;
 
         if (input->series.min_ms > max_ms || input->series.max_ms < min_ms)
             continue;
+        m->read[m->read_count++] = input->cursor;
         err = tide_block_cursor_read(input->cursor, min_ms, max_ms, bytes_max, &samples, diag);
         if (err == TIDE_OK)
             err = tide__pieces_add(&m->pieces, &samples, 0, samples.count);
@@ -285,6 +288,13 @@ enum tide_err tide_block_merge_read(struct tide_block_merge *m, struct tide_seri
     return TIDE_END;
 }
 
+enum tide_err tide_block_merge_add(const struct tide_block_merge *m,
+                                   const struct tide_series_samples *samples,
+                                   struct tide_block_builder *builder, struct tide_diag *diag)
+{
+    return tide_block_builder_add_merged(builder, samples, m->read, m->read_count, diag);
+}
+
 /* ---- Creating and freeing ---- */
 
 void tide_block_merge_free(struct tide_block_merge *m)
@@ -295,6 +305,7 @@ void tide_block_merge_free(struct tide_block_merge *m)
         tide_block_cursor_free(m->inputs[i].cursor);
     tide_mem_free(m->inputs);
     tide_mem_free(m->queue);
+    tide_mem_free(m->read);
     tide_mem_free(m->tombstones);
     tide_mem_free(m->pieces.of);
     tide__merge_memo_free(m->memo);
@@ -355,8 +366,10 @@ enum tide_err tide_block_merge_new(const struct tide_block_merge_options *option
         m->inputs = tide_mem_array(options->source_count, sizeof(*m->inputs));
         m->queue = tide_mem_array(options->source_count, sizeof(struct input *));
         m->tombstones = tide_mem_array(options->tombstone_count, sizeof(struct tide_tombstone *));
+        m->read = tide_mem_array(options->source_count, sizeof(struct tide_block_cursor *));
         m->arena = tide_arena_new(0);
-        if (m->inputs != NULL && m->queue != NULL && m->tombstones != NULL && m->arena != NULL)
+        if (m->inputs != NULL && m->queue != NULL && m->read != NULL && m->tombstones != NULL &&
+            m->arena != NULL)
             err = inputs_open(m);
     }
     if (err != TIDE_OK) {

@@ -230,7 +230,7 @@ static struct tide_block *merged_block(struct tide_block *samples, int64_t row_m
                                       labels, NULL),
             TIDE_OK);
         while (tide_block_merge_read(merge, &rows, NULL) == TIDE_OK)
-            assert_int_equal(tide_block_builder_add(builder, &rows, NULL), TIDE_OK);
+            assert_int_equal(tide_block_merge_add(merge, &rows, builder, NULL), TIDE_OK);
     }
     tide_block_merge_free(merge);
     return block_of(builder);

@@ -50,5 +50,11 @@ TIDE_CHECK_RESULT enum tide_err tide_block_merge_next(struct tide_block_merge *m
 TIDE_CHECK_RESULT enum tide_err tide_block_merge_read(struct tide_block_merge *merge,
                                                       struct tide_series_samples *out,
                                                       struct tide_diag *diag);
+/* Adds the samples of the last read to the current series of a builder. Chunks that have not
+ * changed are copied without being encoded again. Errors: those of tide_block_builder_add(). */
+TIDE_CHECK_RESULT enum tide_err tide_block_merge_add(const struct tide_block_merge *merge,
+                                                     const struct tide_series_samples *samples,
+                                                     struct tide_block_builder *builder,
+                                                     struct tide_diag *diag);
 
 #endif
