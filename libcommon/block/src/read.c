@@ -28,6 +28,9 @@ TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
 #define KEPT_PAGES_PART 4
 /* Smaller amounts are not charged, because the arena has that much room anyway. */
 #define CHARGE_BYTES_MIN (32u << 10)
+/* A cursor reads this many chunks whatever their size. Shorter reads would decode the same chunks
+ * again and again, and a merge would write them in fragments. */
+#define FEW_CHUNKS 4u
 /* Number of stored columns for which the part within the time range is remembered. */
 #define BOUNDS 128u
 
@@ -522,7 +525,7 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
             tide__set_numbers(rd->set, first + i, count - i < NUMBERS ? count - i : NUMBERS,
                               numbers);
         err = spans_of(rd, numbers[i % NUMBERS], &samples);
-        if (err == TIDE_OK && rd->set->series_bytes_max > 0 &&
+        if (err == TIDE_OK && rd->set->series_bytes_max > 0 && rd->spans.count > FEW_CHUNKS &&
             bytes_of(rd, samples) > rd->set->series_bytes_max)
             err = TIDE_ERR_TOO_LARGE;
         if (err != TIDE_OK || samples == 0)

@@ -30,8 +30,8 @@ TIDE_CHECK_RESULT enum tide_err tide_block_cursor_next(struct tide_block_cursor 
                                                        struct tide_diag *diag);
 /* Reads the samples of the current series from min_ms to max_ms, both inclusive. They are valid
  * until the next read. Errors: those above, and those of the limits; TIDE_ERR_TOO_LARGE, without a
- * message, if they may take more memory than bytes_max, which is above 0. A shorter time range can
- * be read then. */
+ * message, if they are in more than a few chunks and may take more memory than bytes_max, which is
+ * above 0. A shorter time range can be read then. */
 TIDE_CHECK_RESULT enum tide_err
 tide_block_cursor_read(struct tide_block_cursor *cursor, int64_t min_ms, int64_t max_ms,
                        uint64_t bytes_max, struct tide_series_samples *out, struct tide_diag *diag);
