@@ -109,6 +109,7 @@ static void series_begin(struct tide_block_merge *m)
     const struct tide_select *select = &m->options.select;
     int64_t min_ms = INT64_MAX, max_ms = INT64_MIN;
 
+    TIDE_ASSERT(m->current != NULL);
     for (const struct input *input = m->current; input != NULL; input = input->same) {
         min_ms = input->series.min_ms < min_ms ? input->series.min_ms : min_ms;
         max_ms = input->series.max_ms > max_ms ? input->series.max_ms : max_ms;
@@ -301,7 +302,7 @@ void tide_block_merge_free(struct tide_block_merge *m)
 {
     if (m == NULL)
         return;
-    for (size_t i = 0; i < m->input_count; i++)
+    for (size_t i = 0; m->inputs != NULL && i < m->input_count; i++)
         tide_block_cursor_free(m->inputs[i].cursor);
     tide_mem_free(m->inputs);
     tide_mem_free(m->queue);
