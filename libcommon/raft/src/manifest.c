@@ -35,7 +35,8 @@ static enum tide_err decode(struct tide_slice bytes, struct tide__manifest *out,
         tide_get_u32(&reader) !=
             tide_crc32c(0, (struct tide_slice){bytes.ptr, MANIFEST_BYTES - sizeof(uint32_t)}))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "raft log: %s is damaged: remove it if the log itself is complete",
+                             "raft log: %s is damaged or of another version: remove it if the log "
+                             "itself is complete",
                              out->path);
     return TIDE_OK;
 }
