@@ -36,7 +36,7 @@ _tidemark() {
             *) words="--series --grow --series-max --interval --step --services --churn --lifetime --like --queries --connections --per-request --seed --write-p99 --query-p99 --lag --memory --tenant --http-config-file --write-path --query-url --process --data-dir --label --save --report --history --overload" ;;
             esac ;;
         capacity)
-            words="--series --interval --retention --churn --queries --samples-read --from --watch --tenant --http-config-file --replicas --zones --cores --memory --disk --prices --profile --json" ;;
+            words="--series --interval --retention --churn --lifetime --queries --samples-read --long-range --long-series --long-queries --store --downsample --retention-5m --retention-1h --from --watch --tenant --http-config-file --replicas --zones --cores --memory --disk --prices --profile --cost --json" ;;
         esac
         words+=" --help"
     fi

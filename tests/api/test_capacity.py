@@ -105,6 +105,63 @@ class Capacity(unittest.TestCase):
         self.assertAlmostEqual(two["eachNode"]["diskBytes"] / year["eachNode"]["diskBytes"], 2, delta=0.1)
         self.assertEqual(two["eachNode"]["memoryBytes"], year["eachNode"]["memoryBytes"])
 
+    def test_churn_costs_an_index_entry_for_each_new_series(self):
+        args = ("--series", "10k", "--interval", "5m", "--retention", "28d", "--long-range", "28d", "--long-series", "100",
+                "--cost", "block_bytes=1", "--cost", "index_bytes=20", "--cost", "create_bytes=5")
+        calm, churn = ask(*args, "--churn", "0"), ask(*args, "--lifetime", "2h")
+        self.assertAlmostEqual(calm["blocks"]["samplesBytesPerDay"], 10000 * (288 + 20 / 14))
+        self.assertAlmostEqual(churn["blocks"]["samplesBytesPerDay"], 10000 * (288 + 20 / 14 + 25 * 12))
+        self.assertEqual([round(plan["longQuery"]["series"]) for plan in (calm, churn)], [100, 100 * (1 + 28 * 12)])
+        self.assertEqual(churn["longQuery"]["samples"], 100 * 28 * 288)
+        for key in ("cores", "memoryBytes", "diskBytes"):
+            self.assertGreater(churn["eachNode"][key], calm["eachNode"][key], key)
+        self.assertEqual(ask(*args, "--churn", "50%")["eachNode"], churn["eachNode"])
+
+    def test_a_long_query_costs_what_it_selects(self):
+        args = ("--long-range", "1y", "--long-series", "100", "--series")
+        small, large = ask(*args, "100k"), ask(*args, "2M")
+        self.assertAlmostEqual(small["longQuery"]["coldCpuSeconds"], large["longQuery"]["coldCpuSeconds"])
+        self.assertLess(small["longQuery"]["warmCpuSeconds"], small["longQuery"]["coldCpuSeconds"])
+        self.assertGreater(ask("--series", "2M", "--long-queries", "36000")["nodes"], ask("--series", "2M")["nodes"])
+        self.assertIn("query.timeout", run("--series", "2M", "--long-series", "2M", "--long-range", "1y", "--long-queries", "0",
+                                           "--churn", "0").stdout)
+        self.assertNotIn("Warning", run(*args, "2M").stdout)
+        for wrong, text in [(("--long-range", "2y"), "longer than the retention"), (("--long-series", "3M"), "more than all"),
+                            (("--cost", "long_query_bytes=1e11"), "a long query alone"), (("--cost", "bytes=1"), "names no cost"), (("--cost", "block_bytes"), "NAME=NUMBER")]:
+            done = run("--series", "2M", *wrong)
+            self.assertEqual((done.returncode, done.stdout), (1, ""))
+            self.assertIn(text, done.stderr)
+
+    def test_s3_has_one_copy_of_the_blocks_and_its_own_prices(self):
+        prices = self.file({"currency": "EUR", "machines": [{"name": "a", "cores": 4, "memory_gib": 16, "month": 50}],
+                            "s3_gib_month": 0.02, "s3_1000_writes": 0.005, "s3_1000_reads": 0.0004})
+        disk, s3 = (ask("--series", "1M", "--store", store, "--prices", prices) for store in ("disk", "s3"))
+        blocks = s3["blocks"]
+        self.assertAlmostEqual(disk["eachNode"]["blocksBytes"] * disk["nodes"] / blocks["s3Bytes"], 3)
+        self.assertLess(s3["eachNode"]["diskBytes"], disk["eachNode"]["diskBytes"] / 20)
+        self.assertAlmostEqual(s3["moneyPerMonth"]["s3"], 0.02 * blocks["s3Bytes"] / GIB + 5e-6 * blocks["s3WritesPerMonth"] +
+                               4e-7 * blocks["s3ReadsPerMonth"])
+        self.assertGreater(blocks["s3ReadsPerMonth"], 60 * 730 * s3["longQuery"]["s3Requests"])
+        self.assertGreater(s3["longQuery"]["s3WaitSeconds"], 0)
+        self.assertEqual((disk["moneyPerMonth"]["s3"], disk["longQuery"]["s3Requests"]), (0, 0))
+
+    def test_downsampling_keeps_and_reads_years_for_less(self):
+        args = ("--series", "1M", "--long-range", "5y")
+        samples, rows = ask(*args, "--retention", "5y"), ask(*args, "--retention", "90d", "--downsample", "--retention-1h", "5y")
+        self.assertLess(rows["nodes"] * rows["eachNode"]["diskBytes"], samples["nodes"] * samples["eachNode"]["diskBytes"] / 4)
+        self.assertGreater(rows["blocks"]["rowsBytes"], 0)
+        self.assertLess(rows["longQuery"]["samples"], samples["longQuery"]["samples"] / 50)
+        self.assertEqual([ask("--series", "1M", "--downsample", "--long-range", length)["longQuery"]["rowSeconds"]
+                          for length in ("7d", "30d", "1y")], [0, 300, 3600])
+
+    def test_a_profile_with_a_history_gives_the_size_of_blocks(self):
+        history = {"range_s": 30 * 86400, "series": 10000, "interval_s": 300, "churn_per_hour": 0.5, "blocks_bytes": 3e8,
+                   "processes": [{"role": "all", "cpu_s": 60}]}
+        blocks = ask("--series", "20k", "--interval", "5m", "--lifetime", "2h", "--replicas", "1",
+                     "--profile", self.file(dict(PROFILE, steps=[], history=history)))["blocks"]
+        self.assertAlmostEqual(blocks["samplesBytesPerDay"], 2e7, delta=1)
+        self.assertAlmostEqual(blocks["importCpuSecondsPerDay"], 4)
+
     def test_a_retention_may_be_in_months_but_not_in_minutes(self):
         self.assertEqual(ask("--series", "1M", "--retention", "13mo")["load"]["retentionSeconds"]["value"], 13 * 31 * 86400)
         done = run("--series", "1M", "--retention", "13m")
@@ -115,7 +172,8 @@ class Capacity(unittest.TestCase):
         plan = ask("--series", "1M", "--queries", "0")
         self.assertEqual({key: field["from"] for key, field in plan["load"].items()},
                          {"series": "given", "intervalSeconds": "assumed", "retentionSeconds": "assumed", "churnPerHour": "assumed",
-                          "queriesPerSecond": "given", "samplesReadByQuery": "assumed", "samplesPerSecond": "calculated"})
+                          "queriesPerSecond": "given", "samplesReadByQuery": "assumed", "longRangeSeconds": "assumed", "longSeries": "assumed",
+                          "longQueriesPerHour": "assumed", "samplesPerSecond": "calculated"})
         self.assertEqual([plan[key]["from"] for key in ("eachNode", "eachOtherNode", "costs")], ["calculated", "calculated", "measured"])
         self.assertTrue(plan["costs"]["reference"])
         self.assertIn("not on your machine", run("--series", "1M").stdout)
@@ -165,12 +223,16 @@ class Capacity(unittest.TestCase):
     def test_wrong_options_are_explained(self):
         for args, text in [([], "--series"), (["--series", "0"], "--series"), (["--series", "1M", "--replicas", "2"], "1, 3 or 5"),
                            (["--series", "1M", "--zones", "2"], "--zones"), (["--series", "1M", "--zones", "3", "--replicas", "1"], "--zones"),
-                           (["--series", "1M", "more"], "more"), (["--series", "1M", "--cores", "0"], "--cores")]:
+                           (["--series", "1M", "more"], "more"), (["--series", "1M", "--cores", "0"], "--cores"),
+                           (["--series", "1M", "--churn", "2"], "such as 2%"), (["--series", "1M", "--store", "tape"], "disk or s3"),
+                           (["--series", "1M", "--churn", "1%", "--lifetime", "1h"], "either"),
+                           (["--series", "1M", "--retention-1h", "5y"], "--downsample"),
+                           (["--series", "1M", "--downsample", "--retention-1h", "13m"], "13mo")]:
             with self.subTest(args=args):
                 done = run(*args)
                 self.assertEqual(done.returncode, 2)
                 self.assertIn(text, done.stderr)
-        done = run("--series", "2000M", "--interval", "1s", "--memory", "1GiB")
+        done = run("--series", "2000M", "--interval", "1s", "--memory", "1GiB", "--long-series", "1")
         self.assertEqual((done.returncode, done.stdout), (1, ""))
         self.assertIn("too few", done.stderr)
         done = run("--from", "http://someone:secret@127.0.0.1:1")
@@ -243,7 +305,7 @@ class Capacity(unittest.TestCase):
         url = self.serve(in_turn(pages))
         plan = ask("--from", url, "--watch", "1ms")
         self.assertEqual(plan["load"]["series"]["value"], 1500)
-        self.assertEqual(plan["costs"]["cluster"]["block_bytes"], 1.5)
+        self.assertAlmostEqual(plan["blocks"]["samplesBytesPerDay"] / plan["load"]["samplesPerSecond"]["value"] / 86400, 1.5)
         self.assertEqual(plan["running"]["full"], [{"what": "the memory of b:9095", "atMs": 1790000000000},
                                                    {"what": "the disk of a:9095", "atMs": 1800000000000}])
         pages["/metrics"][:] = [page % 200, page % 300]

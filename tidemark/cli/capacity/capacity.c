@@ -22,14 +22,22 @@ static const char usage[] =
     "  --series N            series that get samples, such as 100k or 2M\n"
     "  --interval DURATION   each has a sample that often (default: 15s)\n"
     "  --retention DURATION  how long samples are kept (default: 1y)\n"
-    "  --churn SHARE         of the series are replaced by new ones each hour (default: 0.02)\n"
+    "  --churn SHARE         of the series are replaced by new ones each hour (default: 2%)\n"
+    "  --lifetime DURATION   or: a series is replaced after that long\n"
     "  --queries N           queries a second, also those of rules (default: 10)\n"
     "  --samples-read N      by each query (default: those of 1,000 series in an hour)\n"
+    "  --long-range DURATION the range of the longest graphs (default: 30d)\n"
+    "  --long-series N       series that such a graph selects at one time (default: 1% of all)\n"
+    "  --long-queries N      such graphs an hour (default: 60)\n"
     "  --from URL            a running Prometheus, Mimir or Tidemark whose load is taken; may be\n"
     "                        repeated, and then their loads are added. Name each distributor and\n"
     "                        querier of a Tidemark cluster. What is given above counts more\n"
     "  --watch DURATION      how long its metrics are watched (default: 30s)\n"
     "  --tenant NAME, --http-config-file FILE  with --from, as for import\n"
+    "The blocks:\n"
+    "  --store disk|s3       on the disks of the replicas, or once in S3 (default: disk)\n"
+    "  --downsample          they also get rows of 5 minutes and of an hour\n"
+    "  --retention-5m DURATION, --retention-1h DURATION  of these rows (default: as samples)\n"
     "The cluster:\n"
     "  --replicas N          1, 3 or 5 copies of each sample (default: 3)\n"
     "  --zones N             a whole zone may fail, and not only one node\n"
@@ -39,60 +47,48 @@ static const char usage[] =
     "The costs:\n"
     "  --profile FILE        of a Tidemark on such a machine, from tidemark bench --save\n"
     "                        (default: a reference machine, which is named)\n"
+    "  --cost NAME=NUMBER    replaces one cost, such as block_bytes=0.6; may be repeated\n"
     "  --json                for programs\n";
 
 struct arguments {
-    uint32_t series, replicas, zones;
-    int64_t interval_ms, retention_ms, watch_ms;
-    double churn, queries, samples_read, cores; /* NAN: not given. */
+    uint32_t series, long_series, replicas, zones;
+    int64_t interval_ms, retention_ms, lifetime_ms, long_range_ms, watch_ms;
+    int64_t row_retention_ms[CAPACITY_RESOLUTIONS];
+    double churn, queries, samples_read, long_queries, cores; /* NAN: not given. */
     uint64_t memory_bytes, disk_bytes;
-    struct option_texts from;
+    struct option_texts from, costs;
     struct http_client_options client;
-    const char *prices, *profile;
-    bool json;
+    const char *store, *prices, *profile;
+    bool downsample, json;
 };
 
-static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
+/* text: NULL if the option was not given. */
+static enum tide_err read_retention(const char *name, const char *text, int64_t *ms,
                                     struct tide_diag *diag)
 {
-    const char *retention = NULL;
-    const struct option_row rows[] = {
-        {"--series", OPTION_COUNT, &a->series},
-        {"--interval", OPTION_DURATION, &a->interval_ms},
-        {"--retention", OPTION_TEXT, &retention},
-        {"--churn", OPTION_NUMBER, &a->churn},
-        {"--queries", OPTION_NUMBER, &a->queries},
-        {"--samples-read", OPTION_NUMBER, &a->samples_read},
-        {"--from", OPTION_TEXTS, &a->from},
-        {"--watch", OPTION_DURATION, &a->watch_ms},
-        {"--tenant", OPTION_TEXT, &a->client.tenant},
-        {"--http-config-file", OPTION_TEXT, &a->client.login},
-        {"--replicas", OPTION_COUNT, &a->replicas},
-        {"--zones", OPTION_COUNT, &a->zones},
-        {"--cores", OPTION_NUMBER, &a->cores},
-        {"--memory", OPTION_BYTES, &a->memory_bytes},
-        {"--disk", OPTION_BYTES, &a->disk_bytes},
-        {"--prices", OPTION_TEXT, &a->prices},
-        {"--profile", OPTION_TEXT, &a->profile},
-        {"--json", OPTION_FLAG, &a->json},
-    };
-    const enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
-
-    if (err != TIDE_OK)
-        return err;
-    if (retention != NULL && tide_duration_is_minutes(tide_slice_str(retention)))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, TIDE_RETENTION_IN_MINUTES, "--retention",
-                             retention, retention, retention);
-    if (retention != NULL &&
-        (!tide_duration_parse_months(tide_slice_str(retention), &a->retention_ms) ||
-         a->retention_ms == 0))
+    if (text == NULL)
+        return TIDE_OK;
+    if (tide_duration_is_minutes(tide_slice_str(text)))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, TIDE_RETENTION_IN_MINUTES, name, text, text,
+                             text);
+    if (!tide_duration_parse_months(tide_slice_str(text), ms) || *ms == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "--retention: \"%s\" is not a duration, such as 90d or 13mo",
-                             retention);
+                             "%s: \"%s\" is not a duration, such as 90d or 13mo", name, text);
+    return TIDE_OK;
+}
+
+static enum tide_err check_arguments(const struct arguments *a, struct tide_diag *diag)
+{
     if (a->series == 0 && a->from.count == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "say how large the load is: --series, or --from a running server");
+    if (!isnan(a->churn) && a->lifetime_ms > 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --churn or --lifetime");
+    if (strcmp(a->store, "disk") != 0 && strcmp(a->store, "s3") != 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--store: must be disk or s3");
+    if (!a->downsample && (a->row_retention_ms[0] > 0 || a->row_retention_ms[1] > 0))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--retention-5m and --retention-1h need --downsample");
     if (a->replicas > 5 || a->replicas % 2 == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--replicas: must be 1, 3 or 5");
     if (a->zones > 0 && a->zones < 3)
@@ -110,6 +106,50 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
     return TIDE_OK;
 }
 
+static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
+                                    struct tide_diag *diag)
+{
+    const char *retention = NULL, *retention_5m = NULL, *retention_1h = NULL;
+    const struct option_row rows[] = {
+        {"--series", OPTION_COUNT, &a->series},
+        {"--interval", OPTION_DURATION, &a->interval_ms},
+        {"--retention", OPTION_TEXT, &retention},
+        {"--churn", OPTION_SHARE, &a->churn},
+        {"--lifetime", OPTION_DURATION, &a->lifetime_ms},
+        {"--long-range", OPTION_DURATION, &a->long_range_ms},
+        {"--long-series", OPTION_COUNT, &a->long_series},
+        {"--long-queries", OPTION_NUMBER, &a->long_queries},
+        {"--store", OPTION_TEXT, &a->store},
+        {"--downsample", OPTION_FLAG, &a->downsample},
+        {"--retention-5m", OPTION_TEXT, &retention_5m},
+        {"--retention-1h", OPTION_TEXT, &retention_1h},
+        {"--queries", OPTION_NUMBER, &a->queries},
+        {"--samples-read", OPTION_NUMBER, &a->samples_read},
+        {"--from", OPTION_TEXTS, &a->from},
+        {"--watch", OPTION_DURATION, &a->watch_ms},
+        {"--tenant", OPTION_TEXT, &a->client.tenant},
+        {"--http-config-file", OPTION_TEXT, &a->client.login},
+        {"--replicas", OPTION_COUNT, &a->replicas},
+        {"--zones", OPTION_COUNT, &a->zones},
+        {"--cores", OPTION_NUMBER, &a->cores},
+        {"--memory", OPTION_BYTES, &a->memory_bytes},
+        {"--disk", OPTION_BYTES, &a->disk_bytes},
+        {"--prices", OPTION_TEXT, &a->prices},
+        {"--profile", OPTION_TEXT, &a->profile},
+        {"--cost", OPTION_TEXTS, &a->costs},
+        {"--json", OPTION_FLAG, &a->json},
+    };
+    enum tide_err err = options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
+
+    if (err == TIDE_OK)
+        err = read_retention("--retention", retention, &a->retention_ms, diag);
+    if (err == TIDE_OK)
+        err = read_retention("--retention-5m", retention_5m, &a->row_retention_ms[0], diag);
+    if (err == TIDE_OK)
+        err = read_retention("--retention-1h", retention_1h, &a->row_retention_ms[1], diag);
+    return err == TIDE_OK ? check_arguments(a, diag) : err;
+}
+
 /* ---- The load ---- */
 
 /* Returns what was given, or the fallback if that is NAN. */
@@ -124,6 +164,32 @@ static double seconds_of(int64_t ms)
     return ms == 0 ? NAN : (double)ms / 1000;
 }
 
+/* Fills in what depends on the series and their retention, which may have been measured. */
+static enum tide_err find_history(const struct arguments *a, struct asked *asked,
+                                  struct tide_diag *diag)
+{
+    struct capacity_load *load = &asked->load;
+    double kept_s = load->retention_s;
+
+    load->s3 = strcmp(a->store, "s3") == 0;
+    load->downsample = a->downsample;
+    for (int i = 0; a->downsample && i < CAPACITY_RESOLUTIONS; i++) {
+        load->row_retention_s[i] =
+            choose(seconds_of(a->row_retention_ms[i]), load->retention_s, &asked->row_retention[i]);
+        kept_s = fmax(kept_s, load->row_retention_s[i]);
+    }
+    load->long_range_s =
+        choose(seconds_of(a->long_range_ms), fmin(30 * 86400.0, kept_s), &asked->long_range);
+    load->long_series = choose(a->long_series == 0 ? NAN : (double)a->long_series,
+                               ceil(load->series / 100), &asked->long_series);
+    load->long_queries_per_hour = choose(a->long_queries, 60, &asked->long_queries);
+    if (load->long_range_s > kept_s)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--long-range: is longer than the retention");
+    if (load->long_series > load->series)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--long-series: are more than all series");
+    return TIDE_OK;
+}
+
 static enum tide_err find_load(const struct arguments *a, struct asked *asked,
                                struct running *running, struct tide_diag *diag)
 {
@@ -133,7 +199,8 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     load->series = choose(a->series == 0 ? NAN : (double)a->series, 0, &asked->series);
     load->interval_s = choose(seconds_of(a->interval_ms), 15, &asked->interval);
     load->retention_s = choose(seconds_of(a->retention_ms), 365 * 86400.0, &asked->retention);
-    load->churn_per_hour = choose(a->churn, 0.02, &asked->churn);
+    load->churn_per_hour = choose(a->lifetime_ms > 0 ? 3600 / seconds_of(a->lifetime_ms) : a->churn,
+                                  0.02, &asked->churn);
     load->queries_per_s = choose(a->queries, 10, &asked->queries);
     load->samples_read = choose(a->samples_read, NAN, &asked->samples_read);
     load->replicas = a->replicas;
@@ -142,7 +209,7 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
         err = running_read(&a->from, &a->client, a->watch_ms, asked, running, diag);
     if (isnan(load->samples_read))
         load->samples_read = 1000 * 3600 / load->interval_s;
-    return err;
+    return err == TIDE_OK ? find_history(a, asked, diag) : err;
 }
 
 /* ---- Costs and prices ---- */
@@ -186,7 +253,10 @@ static enum tide_err find_costs(const struct arguments *a, const struct capacity
             err = wrong_file(a->profile, costs_fit(profile, model, source, diag), diag);
         json_decref(profile);
     }
-    costs_fit_blocks(running->blocks, load->series, model);
+    costs_fit_blocks(running->blocks, load, model);
+    for (size_t i = 0; err == TIDE_OK && i < a->costs.count; i++)
+        err = costs_set(a->costs.items[i], model, diag);
+    source->changed = a->costs.count > 0;
     return err;
 }
 
@@ -265,7 +335,9 @@ int capacity_cli(int argc, char **argv)
                           .churn = NAN,
                           .queries = NAN,
                           .samples_read = NAN,
+                          .long_queries = NAN,
                           .cores = NAN,
+                          .store = "disk",
                           .client = {.command = "capacity", .timeout_ms = 30000}};
     struct running running = {.kind = NULL};
     struct tide_diag diag = {{0}};

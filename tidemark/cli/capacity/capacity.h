@@ -14,6 +14,7 @@ enum origin { ORIGIN_ASSUMED, ORIGIN_GIVEN, ORIGIN_MEASURED, ORIGIN_CALCULATED }
 struct asked {
     struct capacity_load load;
     enum origin series, interval, retention, churn, queries, samples_read;
+    enum origin row_retention[CAPACITY_RESOLUTIONS], long_range, long_series, long_queries;
 };
 
 /* ---- costs.c ---- */
@@ -21,18 +22,23 @@ struct asked {
 struct costs_source {
     char machine[160]; /* The machine on which the costs were measured. */
     char date[16];     /* "2026-12-24" */
+    bool changed;      /* Some were set with costs_set(). */
     bool reference;    /* The built-in ones, and not those of a profile. */
 };
 /* The built-in costs. */
 void costs_reference(struct capacity_model *model, struct costs_source *source);
+/* Sets one cost from a text such as "block_bytes=0.6". Errors, with diag: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err costs_set(const char *text, struct capacity_model *model,
+                                          struct tide_diag *diag);
 /* Adapts costs to a profile of `tidemark bench`: all those of CPU time by one factor, and the
- * memory for a series. What a short run does not show stays, such as the size of blocks. Errors,
- * with diag: TIDE_ERR_INVALID, the profile is malformed, or not one of a Tidemark. */
+ * memory for a series or, if the run wrote a history, the size of blocks. Errors, with diag:
+ * TIDE_ERR_INVALID, the profile is malformed, or not one of a Tidemark. */
 TIDE_CHECK_RESULT enum tide_err costs_fit(const json_t *profile, struct capacity_model *model,
                                           struct costs_source *source, struct tide_diag *diag);
-/* Takes the size of a sample on disk from the "bytes" and "samples" of the blocks of so many
- * series, if they have enough samples. blocks may be NULL. */
-void costs_fit_blocks(const json_t *blocks, double series, struct capacity_model *model);
+/* Scales the sizes in blocks, so that the load gives as many "bytes" for its "samples" as a
+ * server's blocks have, if they have enough samples. blocks may be NULL. */
+void costs_fit_blocks(const json_t *blocks, const struct capacity_load *load,
+                      struct capacity_model *model);
 
 /* ---- prices.c ---- */
 
@@ -42,12 +48,13 @@ struct prices {
     struct capacity_machine machines[MACHINES_MAX];
     size_t machine_count;
     double disk_gib, network_gib; /* For a GiB on disk a month, and for one that a node sends. */
+    double s3_gib, s3_writes, s3_reads; /* For a GiB a month, and for 1,000 requests. */
 };
 /* Errors, with diag: TIDE_ERR_INVALID, the file is malformed. */
 TIDE_CHECK_RESULT enum tide_err prices_read(const json_t *file, struct prices *out,
                                             struct tide_diag *diag);
 struct money {
-    double machines, disks, network, sum;
+    double machines, disks, network, s3, sum;
 };
 /* Returns what a plan costs a month. */
 struct money prices_of(const struct prices *prices, const struct capacity_machine *machine,

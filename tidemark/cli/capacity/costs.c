@@ -1,6 +1,9 @@
 #include "capacity.h"
 
+#include "tide/base/number.h"
+
 #include <math.h>
+#include <stddef.h>
 #include <stdio.h>
 
 /* Profiles of several processes are those of a cluster, with its default replication. */
@@ -8,40 +11,52 @@
 /* The queries of `tidemark bench` read so many of all series, on average. They find few samples of
  * each, so these hardly count. */
 #define BENCH_SERIES_READ 0.1
+/* Keeps all products finite. */
+#define COST_MAX 1e15
+#define DAY_S 86400.0
 
-/* Measured with bench/predictions.py. CPU times are the least of several runs, because the machine
- * had other work, too. The fleet is that of `tidemark bench`, in requests of 2,000 samples. */
+static const struct {
+    const char *name;
+    size_t offset;
+    double alone, cluster;
+} table[] = {
+#define ROW(name, alone, cluster) {#name, offsetof(struct capacity_costs, name), alone, cluster},
+    CAPACITY_COSTS(ROW)
+#undef ROW
+};
+#define TABLE_COUNT (sizeof(table) / sizeof(table[0]))
+
+static double *cost_at(struct capacity_costs *costs, size_t i)
+{
+    return (double *)(void *)((char *)costs + table[i].offset);
+}
+
 void costs_reference(struct capacity_model *model, struct costs_source *source)
 {
-    model->alone = (struct capacity_costs){.idle_cpu = 0.002,
-                                           .copy_cpu = 0.52e-6,
-                                           .block_cpu = 0.43e-6,
-                                           .query_cpu = 0.2e-3,
-                                           .select_cpu = 0.9e-6,
-                                           .read_cpu = 40e-9,
-                                           .idle_bytes = 30e6,
-                                           .series_bytes = 256,
-                                           .sample_bytes = 1.52,
-                                           .block_bytes = 0.83,
-                                           .log_bytes = 0.5e9,
-                                           .sent_bytes = 29};
-    model->cluster = (struct capacity_costs){.idle_cpu = 0.011,
-                                             .write_cpu = 0.85e-6,
-                                             .copy_cpu = 0.33e-6,
-                                             .block_cpu = 0.54e-6,
-                                             .query_cpu = 2e-3,
-                                             .select_cpu = 1.7e-6,
-                                             .read_cpu = 75e-9,
-                                             .idle_bytes = 60e6,
-                                             .series_bytes = 180,
-                                             .sample_bytes = 1.52,
-                                             .block_bytes = 0.83,
-                                             .log_bytes = 2e9,
-                                             .sent_bytes = 29,
-                                             .copied_bytes = 5.15};
-    *source = (struct costs_source){.machine = "a virtual machine with 2 cores of an AMD EPYC",
-                                    .date = "2026-12-24",
-                                    .reference = true};
+    for (size_t i = 0; i < TABLE_COUNT; i++) {
+        *cost_at(&model->alone, i) = table[i].alone;
+        *cost_at(&model->cluster, i) = table[i].cluster;
+    }
+    *source = (struct costs_source){
+        .machine = CAPACITY_COSTS_MACHINE, .date = CAPACITY_COSTS_DATE, .reference = true};
+}
+
+enum tide_err costs_set(const char *text, struct capacity_model *model, struct tide_diag *diag)
+{
+    const struct tide_slice name = {(const uint8_t *)text, strcspn(text, "=")};
+    double value;
+
+    if (text[name.len] != '=' || !tide_number_parse(tide_slice_str(text + name.len + 1), &value) ||
+        !(value >= 0 && value <= COST_MAX))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--cost: \"%.60s\" is not NAME=NUMBER, such as block_bytes=0.6", text);
+    for (size_t i = 0; i < TABLE_COUNT; i++)
+        if (tide_slice_eq(name, tide_slice_str(table[i].name))) {
+            *cost_at(&model->alone, i) = *cost_at(&model->cluster, i) = value;
+            return TIDE_OK;
+        }
+    return tide_diag_err(diag, TIDE_ERR_INVALID,
+                         "--cost: \"%.60s\" names no cost; docs/capacity.md lists them", text);
 }
 
 /* The resources that the steps of a profile used, and those that they would have used at the
@@ -50,9 +65,10 @@ struct comparison {
     double cpu, cpu_expected;
     double series, series_expected; /* Memory for series, at the last step. */
     double samples, write_bytes;
+    double blocks, blocks_expected; /* Bytes of a history. */
 };
 
-/* With fewer samples of each series in blocks, labels would count for too much. */
+/* With fewer samples of each series, the blocks of a server are not merged yet. */
 #define SAMPLES_OF_SERIES 1000
 
 /* Returns 0 for what is missing, and for what cannot be. */
@@ -97,25 +113,57 @@ static void compare_step(const json_t *step, const struct capacity_model *model,
     }
 }
 
-void costs_fit_blocks(const json_t *blocks, double series, struct capacity_model *model)
+/* A history that was not compacted says too little: most of the work is still to be done. */
+static void compare_history(const json_t *history, const struct capacity_model *model,
+                            struct comparison *sum)
 {
-    const double samples = number_of(blocks, "samples"), bytes = number_of(blocks, "bytes");
+    const json_t *processes = json_object_get(history, "processes"), *process;
+    const struct capacity_load load = {.series = number_of(history, "series"),
+                                       .interval_s = number_of(history, "interval_s"),
+                                       .churn_per_hour = number_of(history, "churn_per_hour")};
+    const double days = number_of(history, "range_s") / DAY_S;
+    struct capacity_blocks blocks;
+    size_t i;
 
-    if (samples >= series * SAMPLES_OF_SERIES && bytes > 0)
-        model->alone.block_bytes = model->cluster.block_bytes = bytes / samples;
+    if (number_of(history, "blocks_bytes") == 0 || load.interval_s == 0)
+        return;
+    blocks =
+        capacity_blocks(&load, json_array_size(processes) > 1 ? &model->cluster : &model->alone);
+    json_array_foreach(processes, i, process) sum->cpu += number_of(process, "cpu_s");
+    sum->cpu_expected += days * blocks.import_cpu_per_day;
+    sum->blocks = number_of(history, "blocks_bytes");
+    sum->blocks_expected = days * blocks.samples_bytes_per_day;
+}
+
+static void scale_blocks(struct capacity_costs *costs, double factor)
+{
+    if (!(factor > 0) || !isfinite(factor))
+        return;
+    costs->block_bytes *= factor;
+    costs->index_bytes *= factor;
+    costs->create_bytes *= factor;
+    costs->row_bytes *= factor;
+}
+
+void costs_fit_blocks(const json_t *blocks, const struct capacity_load *load,
+                      struct capacity_model *model)
+{
+    const double samples = number_of(blocks, "samples");
+    const double days = samples / load->series * load->interval_s / DAY_S;
+    struct capacity_costs *both[] = {&model->alone, &model->cluster};
+
+    for (size_t i = 0; i < 2 && samples >= load->series * SAMPLES_OF_SERIES; i++)
+        scale_blocks(both[i], number_of(blocks, "bytes") /
+                                  (days * capacity_blocks(load, both[i]).samples_bytes_per_day));
 }
 
 static void apply(const struct comparison *sum, struct capacity_costs *costs)
 {
-    const double cpu = sum->cpu / sum->cpu_expected;
-
-    costs->idle_cpu *= cpu;
-    costs->write_cpu *= cpu;
-    costs->copy_cpu *= cpu;
-    costs->block_cpu *= cpu;
-    costs->query_cpu *= cpu;
-    costs->select_cpu *= cpu;
-    costs->read_cpu *= cpu;
+    for (size_t i = 0; i < TABLE_COUNT; i++)
+        if (tide_slice_ends(tide_slice_str(table[i].name), TIDE_SLICE("_cpu")))
+            *cost_at(costs, i) *= sum->cpu / sum->cpu_expected;
+    if (sum->blocks_expected > 0)
+        scale_blocks(costs, sum->blocks / sum->blocks_expected);
     if (sum->series > 0 && sum->series_expected > 0)
         costs->series_bytes *= sum->series / sum->series_expected;
     if (sum->samples > 0 && sum->write_bytes > 0)
@@ -151,10 +199,11 @@ enum tide_err costs_fit(const json_t *profile, struct capacity_model *model,
         if (!json_is_true(json_object_get(step, "disturbed")))
             compare_step(step, model, &sum);
     }
+    compare_history(json_object_get(profile, "history"), model, &sum);
     if (!(sum.cpu > 0) || !(sum.cpu_expected > 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "no step has samples and CPU time and was not disturbed by other "
-                             "programs");
+                             "programs, and there is no compacted history");
     apply(&sum, &model->alone);
     apply(&sum, &model->cluster);
     *source = (struct costs_source){.reference = false};

@@ -3,8 +3,10 @@
 #ifndef TIDEMARK_CAPACITY_MODEL_H
 #define TIDEMARK_CAPACITY_MODEL_H
 
+#include "costs.h"
 #include "tide/base/err.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The size of disks follows from the load unless a machine has one. */
@@ -15,6 +17,11 @@ struct capacity_machine {
     double price;      /* A month. */
 };
 
+#define CAPACITY_MONTH_S (365.0 * 86400 / 12)
+#define CAPACITY_S3_LATENCY_S 0.02
+/* Downsampling makes rows of 5 minutes and rows of an hour. */
+#define CAPACITY_RESOLUTIONS 2
+
 struct capacity_load {
     double series;     /* Number of series that get samples now. */
     double interval_s; /* Between two samples of a series. */
@@ -24,51 +31,60 @@ struct capacity_load {
     double churn_per_hour; /* The part of the series that is replaced by new ones each hour. */
     double queries_per_s;
     double samples_read; /* By each query. */
+    bool s3;             /* Blocks are stored there, and not on the disks of the replicas. */
+    bool downsample;
+    double row_retention_s[CAPACITY_RESOLUTIONS];
+    /* The long query: a graph such as sum by (service) (rate(…)) over data that is stored. */
+    double long_range_s;
+    double long_series; /* That it selects at one time; at most `series`. */
+    double long_queries_per_hour;
 };
 
-/* Costs of the parts of a load. CPU is in seconds of one core, and that of samples and queries is
- * the sum of all processes. */
-#define CAPACITY_COSTS(X)                                                                          \
-    X(idle_cpu)     /* Each second, in each process. */                                            \
-    X(write_cpu)    /* For a sample that arrives, … */                                           \
-    X(copy_cpu)     /* … and for each replica that stores it. */                                 \
-    X(block_cpu)    /* For a sample, until it is in the last of its blocks. */                     \
-    X(query_cpu)    /* For a query that reads nothing. */                                          \
-    X(select_cpu)   /* For a series that a query reads, … */                                     \
-    X(read_cpu)     /* … and for each of its samples. */                                         \
-    X(idle_bytes)   /* Memory of a process without samples. */                                     \
-    X(series_bytes) /* Memory for a series with samples in memory. */                              \
-    X(sample_bytes) /* Memory for a sample. */                                                     \
-    X(block_bytes)  /* Disk for a sample in a block, with its share of the labels. */              \
-    X(log_bytes)    /* Disk for logs that no checkpoint has replaced yet, in each process. */      \
-    X(sent_bytes)   /* Network: a sample from its sender. */                                       \
-    X(copied_bytes) /* Network: a sample to another node. */
-struct capacity_costs {
-#define CAPACITY_FIELD(name) double name;
-    CAPACITY_COSTS(CAPACITY_FIELD)
-#undef CAPACITY_FIELD
+/* One copy of all blocks. */
+struct capacity_blocks {
+    double samples_bytes, rows_bytes;                 /* When the retention is reached. */
+    double samples_bytes_per_day, rows_bytes_per_day; /* After compaction. */
+    double import_cpu_per_day; /* To write a day of old samples in bulk, and to compact them. */
 };
-struct capacity_model {
-    struct capacity_costs alone;   /* For a single process, … */
-    struct capacity_costs cluster; /* … and for a cluster whose nodes have every role. */
+
+/* What the long query costs. It is cold if none of its pages is in the block cache. */
+struct capacity_query {
+    double series, samples; /* In its whole range. */
+    double row_s;           /* Length of the rows that it reads; 0: it reads only samples. */
+    double cold_cpu_s, warm_cpu_s;
+    double memory_bytes;             /* Its own. */
+    double read_bytes, cached_bytes; /* Cold: from blocks, and what that adds to the cache. */
+    double s3_requests, s3_wait_s;   /* Cold; 0 without S3. */
+};
+
+struct capacity_s3 {
+    double bytes;
+    double writes, reads; /* Requests a month: PUT and LIST, and GET. */
 };
 
 /* The resources that a node needs. */
 struct capacity_use {
-    double cores, memory_bytes;
-    double disk_bytes, blocks_bytes;   /* The disk, and the part of it for blocks. */
-    double received_bytes, sent_bytes; /* Network, each second. */
+    double cores, memory_bytes, disk_bytes;
+    /* Parts of the memory: the head's series, its sealed chunks in the kernel's page cache, and the
+     * block cache with one long query. */
+    double series_bytes, chunks_bytes, queries_bytes;
+    double blocks_bytes, compaction_bytes; /* Parts of the disk. */
+    double received_bytes, sent_bytes;     /* Network, each second. */
 };
 
 struct capacity_plan {
     uint32_t nodes;
-    uint32_t failing; /* Nodes that may fail at the same time; 0 if there are no replicas. */
-    double samples_per_s;
-    double samples_kept;          /* Until retention deletes them; one copy. */
-    double disk_bytes;            /* Size of each node's disk. */
+    uint32_t failing;  /* Nodes that may fail at the same time; 0 if there are no replicas. */
+    double disk_bytes; /* Size of each node's disk. */
     struct capacity_use normal;   /* The need of each node, … */
     struct capacity_use degraded; /* … and what the others need after such a failure. */
+    struct capacity_blocks blocks;
+    struct capacity_query query;
+    struct capacity_s3 s3; /* Zero without S3. */
 };
+
+struct capacity_blocks capacity_blocks(const struct capacity_load *load,
+                                       const struct capacity_costs *costs);
 
 /* How full a node may be after a failure. Tidemark moves samples into blocks early when memory is
  * fuller, and moves replicas away from disks that are fuller. */

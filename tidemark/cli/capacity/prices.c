@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #define GIB 1073741824.0
-#define MONTH_S (365.0 * 86400 / 12)
 
 static bool is_price(double price)
 {
@@ -42,9 +41,11 @@ enum tide_err prices_read(const json_t *file, struct prices *out, struct tide_di
     size_t i;
 
     *out = (struct prices){.machine_count = 0};
-    if (json_unpack_ex((json_t *)(uintptr_t)file, &error, JSON_STRICT, "{s:s, s:o, s?F, s?F}",
-                       "currency", &currency, "machines", &machines, "disk_gib_month",
-                       &out->disk_gib, "network_gib", &out->network_gib) != 0)
+    if (json_unpack_ex((json_t *)(uintptr_t)file, &error, JSON_STRICT,
+                       "{s:s, s:o, s?F, s?F, s?F, s?F, s?F}", "currency", &currency, "machines",
+                       &machines, "disk_gib_month", &out->disk_gib, "network_gib",
+                       &out->network_gib, "s3_gib_month", &out->s3_gib, "s3_1000_writes",
+                       &out->s3_writes, "s3_1000_reads", &out->s3_reads) != 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%s", error.text);
     if (json_array_size(machines) == 0 || json_array_size(machines) > MACHINES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "\"machines\" must have 1 to %d items",
@@ -52,6 +53,8 @@ enum tide_err prices_read(const json_t *file, struct prices *out, struct tide_di
     if (!is_price(out->disk_gib) || !is_price(out->network_gib))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "disk_gib_month and network_gib must not be negative");
+    if (!is_price(out->s3_gib) || !is_price(out->s3_writes) || !is_price(out->s3_reads))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the prices of S3 must not be negative");
     (void)snprintf(out->currency, sizeof(out->currency), "%s", currency);
     json_array_foreach(machines, i, item)
     {
@@ -71,7 +74,10 @@ struct money prices_of(const struct prices *prices, const struct capacity_machin
 
     if (machine->disk_bytes == 0) /* Else the machine's price includes it. */
         money.disks = plan->nodes * plan->disk_bytes / GIB * prices->disk_gib;
-    money.network = plan->nodes * plan->normal.sent_bytes * MONTH_S / GIB * prices->network_gib;
-    money.sum = money.machines + money.disks + money.network;
+    money.network =
+        plan->nodes * plan->normal.sent_bytes * CAPACITY_MONTH_S / GIB * prices->network_gib;
+    money.s3 = plan->s3.bytes / GIB * prices->s3_gib + plan->s3.writes / 1000 * prices->s3_writes +
+               plan->s3.reads / 1000 * prices->s3_reads;
+    money.sum = money.machines + money.disks + money.network + money.s3;
     return money;
 }

@@ -7,7 +7,9 @@
 #include <stdio.h>
 #include <time.h>
 
-#define GIB 1073741824.0
+/* The defaults of query.timeout and query.memory_bytes_max. */
+#define QUERY_TIMEOUT_S 120
+#define QUERY_BYTES_MAX 1073741824.0
 
 /* ---- The load ---- */
 
@@ -17,13 +19,13 @@ struct row {
     enum { ROW_COUNT, ROW_SECONDS, ROW_SHARE } kind;
     enum origin origin;
 };
-#define ROWS_MAX 8
+#define ROWS_MAX 12
 
 static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
 {
     const struct asked *asked = answer->asked;
     const struct capacity_load *load = &asked->load;
-    const struct row all[] = {
+    const struct row all[ROWS_MAX] = {
         {"series", "series", load->series, ROW_COUNT, asked->series},
         {"interval of samples", "intervalSeconds", load->interval_s, ROW_SECONDS, asked->interval},
         {"retention", "retentionSeconds", load->retention_s, ROW_SECONDS, asked->retention},
@@ -31,11 +33,20 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
         {"queries a second", "queriesPerSecond", load->queries_per_s, ROW_COUNT, asked->queries},
         {"samples read by each", "samplesReadByQuery", load->samples_read, ROW_COUNT,
          asked->samples_read},
+        {"range of a long query", "longRangeSeconds", load->long_range_s, ROW_SECONDS,
+         asked->long_range},
+        {"series it selects", "longSeries", load->long_series, ROW_COUNT, asked->long_series},
+        {"long queries an hour", "longQueriesPerHour", load->long_queries_per_hour, ROW_COUNT,
+         asked->long_queries},
         {"samples a second", "samplesPerSecond", load->series / load->interval_s, ROW_COUNT,
-         ORIGIN_CALCULATED}};
+         ORIGIN_CALCULATED},
+        {"retention of 5m rows", "retention5mSeconds", load->row_retention_s[0], ROW_SECONDS,
+         asked->row_retention[0]},
+        {"retention of 1h rows", "retention1hSeconds", load->row_retention_s[1], ROW_SECONDS,
+         asked->row_retention[1]}};
 
     memcpy(rows, all, sizeof(all));
-    return sizeof(all) / sizeof(all[0]);
+    return load->downsample ? ROWS_MAX : ROWS_MAX - CAPACITY_RESOLUTIONS;
 }
 
 static const char *origin_text(enum origin origin)
@@ -91,6 +102,15 @@ static const char *duration_text(double seconds, char text[65])
         text[tide_duration_format((int64_t)seconds * 1000, text)] = '\0';
     else
         (void)snprintf(text, 65, "%.3gs", seconds); /* An average. */
+    return text;
+}
+
+static const char *time_text(double seconds, char text[48])
+{
+    if (seconds < 0.9995)
+        (void)snprintf(text, 48, seconds < 0.00995 ? "%.1f ms" : "%.0f ms", seconds * 1000);
+    else
+        (void)snprintf(text, 48, seconds < 9.95 ? "%.1f s" : "%.0f s", seconds);
     return text;
 }
 
@@ -158,12 +178,69 @@ static void print_nodes(const struct answer *answer)
 static void print_money(const struct answer *answer)
 {
     const struct money money = prices_of(answer->prices, answer->machine, answer->plan);
-    char sum[48], machines[48], disks[48], network[48];
+    char sum[48], machines[48], disks[48], network[48], s3[48];
 
-    printf("money     %s %s a month: machines %s, disks %s, network %s\n",
-           count_text(money.sum, sum), answer->prices->currency,
-           count_text(money.machines, machines), count_text(money.disks, disks),
-           count_text(money.network, network));
+    printf("money     %s %s a month: machines %s, disks %s, network %s", count_text(money.sum, sum),
+           answer->prices->currency, count_text(money.machines, machines),
+           count_text(money.disks, disks), count_text(money.network, network));
+    if (answer->asked->load.s3)
+        printf(", S3 %s", count_text(money.s3, s3));
+    printf("\n");
+}
+
+static void print_parts(const struct answer *answer)
+{
+    const struct capacity_plan *plan = answer->plan;
+    const struct capacity_blocks *blocks = &plan->blocks;
+    char a[48], b[48], c[48];
+
+    printf("\nMemory of a node: series %s, recent chunks %s (page cache), block cache and a long "
+           "query %s.\n",
+           bytes_text(plan->normal.series_bytes, a), bytes_text(plan->normal.chunks_bytes, b),
+           bytes_text(plan->normal.queries_bytes, c));
+    printf("Blocks, one copy: samples %s (%s a day)", bytes_text(blocks->samples_bytes, a),
+           bytes_text(blocks->samples_bytes_per_day, b));
+    if (answer->asked->load.downsample)
+        printf(", downsampled %s (%s a day)", bytes_text(blocks->rows_bytes, a),
+               bytes_text(blocks->rows_bytes_per_day, b));
+    printf(". Compaction needs %s on each node.\n", bytes_text(plan->normal.compaction_bytes, a));
+    printf(
+        "That is with %.2f bytes a sample, which depends on your values (--cost block_bytes=…).\n",
+        (plan->nodes == 1 ? answer->model->alone : answer->model->cluster).block_bytes);
+    if (answer->asked->load.s3)
+        printf("S3: %s, with %s writes and at most %s reads a month.\n",
+               bytes_text(plan->s3.bytes, a), count_text(plan->s3.writes, b),
+               count_text(plan->s3.reads, c));
+    printf("Importing a day of old samples takes %s of CPU time.\n",
+           time_text(blocks->import_cpu_per_day, a));
+}
+
+static void print_query(const struct answer *answer)
+{
+    const struct capacity_query *q = &answer->plan->query;
+    char a[65], b[48], c[48];
+
+    printf("\nA long query over %s reads %s samples of %s series",
+           duration_text(answer->asked->load.long_range_s, a), count_text(q->samples, b),
+           count_text(q->series, c));
+    if (q->row_s > 0)
+        printf(", from rows of %s (max_source_resolution=auto)", duration_text(q->row_s, a));
+    printf(":\n\nCPU time  %s cold, %s warm\n", time_text(q->cold_cpu_s, a),
+           time_text(q->warm_cpu_s, b));
+    printf("memory    %s, and %s in the block cache\n", bytes_text(q->memory_bytes, a),
+           bytes_text(q->cached_bytes, b));
+    printf("read      %s cold", bytes_text(q->read_bytes, a));
+    if (answer->asked->load.s3)
+        printf(", in %s requests to S3, which add %s at a latency of %s",
+               count_text(q->s3_requests, a), time_text(q->s3_wait_s, b),
+               time_text(CAPACITY_S3_LATENCY_S, c));
+    printf("\n");
+    if (q->cold_cpu_s / answer->machine->cores + q->s3_wait_s > QUERY_TIMEOUT_S)
+        printf("Warning: even with all cores of a node it takes longer than the default of "
+               "query.timeout.\nRaise that limit, downsample, or use a recording rule.\n");
+    if (q->memory_bytes > QUERY_BYTES_MAX)
+        printf("Warning: it may need more than the default of query.memory_bytes_max.\n"
+               "Raise that limit, or select fewer series.\n");
 }
 
 static void print_running(const struct running *running)
@@ -190,6 +267,8 @@ void print_table(const struct answer *answer)
     print_nodes(answer);
     if (answer->prices != NULL)
         print_money(answer);
+    print_parts(answer);
+    print_query(answer);
     printf("\nThe load:\n\n");
     for (size_t i = 0; i < count; i++)
         printf("%-24s %12s   %s\n", rows[i].text, row_text(&rows[i], text),
@@ -198,6 +277,8 @@ void print_table(const struct answer *answer)
         print_running(answer->running);
     printf("\nThe costs of samples and queries were measured on %s (%s)%s.\n", source->machine,
            source->date, source->reference ? ", not on your machine" : "");
+    if (source->changed)
+        printf("Some of them were replaced with --cost.\n");
     printf(
         "Headroom: a node%s uses at most %.0f %% of its cores, %.0f %% of its memory and %.0f %% "
         "of its disk.\n",
@@ -222,7 +303,11 @@ static void json_use(struct tide_json *json, const char *key, const struct capac
     field_number(json, "cores", use->cores);
     field_number(json, "memoryBytes", use->memory_bytes);
     field_number(json, "diskBytes", use->disk_bytes);
+    field_number(json, "seriesBytes", use->series_bytes);
+    field_number(json, "chunksBytes", use->chunks_bytes);
+    field_number(json, "queriesBytes", use->queries_bytes);
     field_number(json, "blocksBytes", use->blocks_bytes);
+    field_number(json, "compactionBytes", use->compaction_bytes);
     field_number(json, "receivedBytesPerSecond", use->received_bytes);
     field_number(json, "sentBytesPerSecond", use->sent_bytes);
     tide_json_object_end(json);
@@ -249,6 +334,40 @@ static void json_nodes(struct tide_json *json, const struct answer *answer)
     tide_json_object_end(json);
 }
 
+static void json_blocks(struct tide_json *json, const struct answer *answer)
+{
+    const struct capacity_plan *plan = answer->plan;
+
+    tide_json_field_object(json, "blocks");
+    tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
+    field_number(json, "samplesBytes", plan->blocks.samples_bytes);
+    field_number(json, "samplesBytesPerDay", plan->blocks.samples_bytes_per_day);
+    field_number(json, "rowsBytes", plan->blocks.rows_bytes);
+    field_number(json, "rowsBytesPerDay", plan->blocks.rows_bytes_per_day);
+    field_number(json, "importCpuSecondsPerDay", plan->blocks.import_cpu_per_day);
+    field_number(json, "s3Bytes", plan->s3.bytes);
+    field_number(json, "s3WritesPerMonth", plan->s3.writes);
+    field_number(json, "s3ReadsPerMonth", plan->s3.reads);
+    tide_json_object_end(json);
+}
+
+static void json_query(struct tide_json *json, const struct capacity_query *query)
+{
+    tide_json_field_object(json, "longQuery");
+    tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
+    field_number(json, "series", query->series);
+    field_number(json, "samples", query->samples);
+    field_number(json, "rowSeconds", query->row_s);
+    field_number(json, "coldCpuSeconds", query->cold_cpu_s);
+    field_number(json, "warmCpuSeconds", query->warm_cpu_s);
+    field_number(json, "memoryBytes", query->memory_bytes);
+    field_number(json, "cachedBytes", query->cached_bytes);
+    field_number(json, "readBytes", query->read_bytes);
+    field_number(json, "s3Requests", query->s3_requests);
+    field_number(json, "s3WaitSeconds", query->s3_wait_s);
+    tide_json_object_end(json);
+}
+
 static void json_load(struct tide_json *json, const struct answer *answer)
 {
     struct row rows[ROWS_MAX];
@@ -267,7 +386,7 @@ static void json_load(struct tide_json *json, const struct answer *answer)
 static void json_costs(struct tide_json *json, const char *key, const struct capacity_costs *costs)
 {
     tide_json_field_object(json, key);
-#define COST(name) field_number(json, #name, costs->name);
+#define COST(name, alone, cluster) field_number(json, #name, costs->name);
     CAPACITY_COSTS(COST)
 #undef COST
     tide_json_object_end(json);
@@ -280,6 +399,7 @@ static void json_model(struct tide_json *json, const struct answer *answer)
     tide_json_field_str(json, "machine", answer->source->machine);
     tide_json_field_str(json, "date", answer->source->date);
     tide_json_field_bool(json, "reference", answer->source->reference);
+    tide_json_field_bool(json, "changed", answer->source->changed);
     json_costs(json, "alone", &answer->model->alone);
     json_costs(json, "cluster", &answer->model->cluster);
     tide_json_object_end(json);
@@ -296,6 +416,7 @@ static void json_money(struct tide_json *json, const struct answer *answer)
     field_number(json, "machines", money.machines);
     field_number(json, "disks", money.disks);
     field_number(json, "network", money.network);
+    field_number(json, "s3", money.s3);
     tide_json_object_end(json);
 }
 
@@ -323,6 +444,8 @@ void print_json(const struct answer *answer)
 
     tide_json_object_begin(&json);
     json_nodes(&json, answer);
+    json_blocks(&json, answer);
+    json_query(&json, &answer->plan->query);
     json_load(&json, answer);
     json_model(&json, answer);
     if (answer->prices != NULL)
