@@ -79,6 +79,8 @@ class Bucket:
                 request, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
                 method, target, _ = request.split()
                 headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+                if "expect" in headers:
+                    writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
                 body = await reader.readexactly(int(headers.get("content-length", 0)))
                 await asyncio.sleep(self.latency_s)
                 status, fields, body = self.answer(method, target, headers, body)
