@@ -285,7 +285,7 @@ static enum tide_err fill_quantiles(const struct tide__call *call, size_t matrix
                 return err;
         }
         /* A call with one value for all steps is evaluated once for each interval. */
-        if (info->sample_count == 0 || !call->eval->is_fixed[call->expr->id])
+        if (info == &own || info->sample_count == 0 || !call->eval->is_fixed[call->expr->id])
             gather(info, &forced, call->step_ms[s]);
     }
     report(call, matrix_arg, name, &own);
