@@ -5,6 +5,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/block/values.h"
 #include "tide/tier/block_merge.h"
 #include "tide/tier/rows.h"
@@ -23,6 +24,9 @@
 /* Up to this many fortnights always get their own blocks. With more, neighbours with little data
  * share a block; otherwise one sample in each fortnight since 1970 would give 1,500 blocks. */
 #define RANGES_OWN_MAX 64u
+/* Ranges get longer than a fortnight rather than more than this. Timestamps may be millions of
+ * years apart. */
+#define RANGES_MAX 4096u
 #define PATH_BYTES (TIDE__TEMP_PATH_BYTES + 32u)
 
 /* Consecutive fortnights by their numbers. */
@@ -46,8 +50,9 @@ struct compaction {
     struct tide_block_merge_source *sources; /* The block of each entry. */
     struct tide_tombstone *tombstones;       /* The tombstones of the tenant. */
     size_t tombstone_count;
-    struct range *ranges; /* The time range of each new block. */
+    struct range *ranges; /* The time range of each new block, sorted. */
     size_t range_count, range_capacity;
+    int64_t range_fortnights; /* The length of each range, until neighbours are joined. */
 };
 
 /* ---- Sources ---- */
@@ -210,28 +215,41 @@ static bool has_deletion(const struct compaction *c)
 
 /* ---- The new blocks ---- */
 
-static int by_number(const void *a, const void *b)
+/* Adds bytes to the range that begins with a fortnight. */
+static enum tide_err range_add(struct compaction *c, int64_t first, uint64_t bytes)
 {
-    const int64_t x = ((const struct range *)a)->first, y = ((const struct range *)b)->first;
-
-    return x < y ? -1 : x > y;
-}
-
-static enum tide_err range_add(struct compaction *c, int64_t fortnight, uint64_t bytes)
-{
+    size_t at = 0, high = c->range_count;
     enum tide_err err;
 
-    for (size_t i = c->range_count; i-- > 0;) {
-        if (c->ranges[i].first == fortnight) {
-            c->ranges[i].bytes += bytes;
-            return TIDE_OK;
-        }
+    TIDE_SEARCH(at, high, mid, c->ranges[mid].first < first);
+    if (at < c->range_count && c->ranges[at].first == first) {
+        c->ranges[at].bytes += bytes;
+        return TIDE_OK;
     }
     err = tide_mem_grow((void **)&c->ranges, &c->range_capacity, c->range_count + 1,
                         sizeof(*c->ranges));
-    if (err == TIDE_OK)
-        c->ranges[c->range_count++] = (struct range){fortnight, fortnight, bytes};
-    return err;
+    if (err != TIDE_OK)
+        return err;
+    memmove(&c->ranges[at + 1], &c->ranges[at], (c->range_count++ - at) * sizeof(*c->ranges));
+    c->ranges[at] = (struct range){first, first + c->range_fortnights - 1, bytes};
+    return TIDE_OK;
+}
+
+/* Doubles the length of all ranges. */
+static void ranges_widen(struct compaction *c)
+{
+    const int64_t length = c->range_fortnights *= 2;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < c->range_count; i++) {
+        const int64_t first = tide__range_of(c->ranges[i].first, length) * length;
+
+        if (kept > 0 && c->ranges[kept - 1].first == first)
+            c->ranges[kept - 1].bytes += c->ranges[i].bytes;
+        else
+            c->ranges[kept++] = (struct range){first, first + length - 1, c->ranges[i].bytes};
+    }
+    c->range_count = kept;
 }
 
 /* If there are very many ranges, joins neighbours that have little data. */
@@ -257,13 +275,20 @@ static void ranges_join(struct compaction *c)
 
 static enum tide_err page_note(void *context, const struct tide_block_page *page)
 {
-    const int64_t first = tide__range_of(page->min_ms, TIDE__FORTNIGHT_MS),
-                  last = tide__range_of(page->max_ms, TIDE__FORTNIGHT_MS);
+    struct compaction *c = context;
+    int64_t first, last;
     enum tide_err err = TIDE_OK;
 
-    /* A page may cover several fortnights. */
+    for (;; ranges_widen(c)) {
+        first = tide__range_of(page->min_ms, c->range_fortnights * TIDE__FORTNIGHT_MS);
+        last = tide__range_of(page->max_ms, c->range_fortnights * TIDE__FORTNIGHT_MS);
+        if (c->range_count + (uint64_t)(last - first) < RANGES_MAX)
+            break;
+    }
+    /* A page may cover several ranges. */
     for (int64_t range = first; err == TIDE_OK && range <= last; range++)
-        err = range_add(context, range, page->stored_bytes / (uint64_t)(last - first + 1));
+        err = range_add(c, range * c->range_fortnights,
+                        page->stored_bytes / (uint64_t)(last - first + 1));
     return err;
 }
 
@@ -273,13 +298,12 @@ static enum tide_err ranges_take(struct compaction *c, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
+    c->range_fortnights = 1;
     for (size_t i = 0; err == TIDE_OK && i < c->job->count; i++)
         err = tide_block_pages(c->sources[i].block, page_note, c, diag);
-    if (err != TIDE_OK || c->range_count == 0)
-        return err;
-    qsort(c->ranges, c->range_count, sizeof(*c->ranges), by_number);
-    ranges_join(c);
-    return TIDE_OK;
+    if (err == TIDE_OK)
+        ranges_join(c);
+    return err;
 }
 
 /* Gets the path of the file for part i. */

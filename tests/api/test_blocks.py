@@ -6,7 +6,7 @@ import subprocess
 import time
 import unittest
 
-from tidemark import PROGRAM, Tidemark, histogram, v1_series
+from tidemark import PROGRAM, Tidemark, field_bytes, field_double, field_varint, histogram, v1_labels, v1_series
 from waiting import wait_until
 
 HOUR = 3600 * 1000
@@ -67,6 +67,31 @@ class Blocks(unittest.TestCase):
         self.assertEqual([self.tide.query(query, self.now / 1000) for query in queries], before)
         self.post("compact?wait=true")
         self.assertEqual([self.tide.query(query, self.now / 1000) for query in queries], before)
+
+    def flush_and_count(self, name):
+        self.post("compact?wait=true")
+        self.assertEqual(self.tide.metrics()["tide_head_samples"], 0)
+        reply = self.tide.get("/api/v1/status/blocks").json()["data"]
+        self.assertEqual(self.tide.get("/api/v1/label/__name__/values").json()["data"], [name])
+        return reply["samples"]
+
+    def test_histograms_with_many_buckets_move_to_blocks(self):
+        """Together they are larger than a page may be. A failed flush would keep the samples of all tenants in memory."""
+        rng = random.Random(1)
+        shapes = [histogram(0, 0, float(n), schema=8, positive=[(0, [rng.random() for _ in range(9000)])], integers=False, reset=3) for n in (0, 1)]
+        first = self.old // (2 * HOUR) * 2 * HOUR
+        records = [shapes[i % 2] + field_varint(15, first + i * 1000) for i in range(70)]
+        self.assertEqual(self.tide.write(v1_series({"__name__": "h"}, [], (), records)).status, 204)
+        self.assertEqual(self.flush_and_count("h"), 70)
+        self.assertEqual(self.value("histogram_sum(sum_over_time(h[60h]))"), 35)
+
+    def test_samples_of_very_many_fortnights_move_to_blocks(self):
+        """With a page for each, the page table would be too large, and the compactor would have a range for each."""
+        count, step, value = 500000, 28 * 24 * HOUR, field_double(1, 1.0)
+        samples = b"".join(field_bytes(2, value + field_varint(2, i * step)) for i in range(1 - count, 1))
+        self.assertEqual(self.tide.write(field_bytes(1, v1_labels([("__name__", "x")]) + samples)).status, 204)
+        self.assertEqual(self.flush_and_count("x"), count)
+        self.assertEqual(self.tide.query("count_over_time(x[280d])", -1000 * step // 1000)[0]["value"][1], "10")
 
     def test_deleted_samples_are_gone_at_the_answer(self):
         half = (self.old + 1000 * 15000) / 1000

@@ -4,6 +4,9 @@
 #include "tide/base/mem.h"
 #include "tide/chunk/histogram_chunk.h"
 
+/* A chunk of histograms ends with the one that reaches this size, so that it fits into a page. */
+#define HISTOGRAM_CHUNK_BYTES ((size_t)256 << 10)
+
 /* ---- Chunks ---- */
 
 /* Writes start timestamps as runs: the number of samples, then the difference to the previous
@@ -29,20 +32,22 @@ static bool starts_write(const int64_t *starts_ms, size_t count, struct tide_buf
 }
 
 static enum tide_err histograms_write(const struct tide_series_samples *s, size_t first,
-                                      size_t count, struct tide_buf *out)
+                                      uint16_t *count, struct tide_buf *out)
 {
     struct tide_histogram_chunk chunk = {0};
+    size_t i = first;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = first; err == TIDE_OK && i < first + count; i++)
+    for (; err == TIDE_OK && i < first + *count && chunk.stream.len < HISTOGRAM_CHUNK_BYTES; i++)
         err = tide_histogram_chunk_append(&chunk, s->times_ms[i], s->histograms[i]);
+    *count = (uint16_t)(i - first);
     if (err == TIDE_OK)
         tide_buf_bytes(out, tide_buf_view(&chunk.stream));
     tide_histogram_chunk_deinit(&chunk);
     return err;
 }
 
-enum tide_err tide__chunk_encode(const struct tide_series_samples *s, size_t first, size_t count,
+enum tide_err tide__chunk_encode(const struct tide_series_samples *s, size_t first, uint16_t *count,
                                  struct tide_slice encoded, struct tide_buf *out, uint8_t *kind)
 {
     enum tide_err err = TIDE_OK;
@@ -57,10 +62,10 @@ enum tide_err tide__chunk_encode(const struct tide_series_samples *s, size_t fir
         uint64_t bits[TIDE_VALUES_MAX];
 
         *kind = TIDE__CHUNK_FLOATS;
-        memcpy(bits, s->values + first, count * sizeof(*bits));
-        tide_values_encode(bits, count, out);
+        memcpy(bits, s->values + first, *count * sizeof(*bits));
+        tide_values_encode(bits, *count, out);
     }
-    if (s->starts_ms != NULL && starts_write(s->starts_ms + first, count, out))
+    if (s->starts_ms != NULL && starts_write(s->starts_ms + first, *count, out))
         *kind |= TIDE__CHUNK_STARTS;
     return err == TIDE_OK ? tide_buf_ok(out) : err;
 }

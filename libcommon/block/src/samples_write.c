@@ -19,6 +19,9 @@
 /* A group ends with the series that reaches one of these limits. */
 #define GROUP_BYTES_MAX ((size_t)2 << 20)
 #define GROUP_CHUNKS_MAX 32768u
+/* After so many pages of a group, more than there were fortnights since 1970, a page may have
+ * slices that are far apart. The entries of a group must fit into one node of the page table. */
+#define GROUP_PAGES_APART_MAX 2048u
 
 struct tide__samples_writer {
     struct tide__writer *writer;
@@ -131,7 +134,8 @@ static enum tide_err page_write(struct tide__samples_writer *w,
 
 /* Returns the end of the page that begins with a chunk, if chunks are sorted by slice. *left is the
  * size of the chunks that have no page yet. */
-static size_t page_end(const struct tide__samples_writer *w, size_t first, size_t *left)
+static size_t page_end(const struct tide__samples_writer *w, size_t first, bool keeps_apart,
+                       size_t *left)
 {
     size_t end = first, bytes = 0;
 
@@ -139,7 +143,7 @@ static size_t page_end(const struct tide__samples_writer *w, size_t first, size_
         bytes += w->chunks[end++].len + CHUNK_OVERHEAD_BYTES;
         if (end < w->chunk_count && w->chunks[end].slice != w->chunks[end - 1].slice &&
             ((bytes >= PAGE_BYTES * 3 / 4 && *left - bytes >= PAGE_BYTES / 2) ||
-             are_far_apart(w, w->chunks[first].slice, w->chunks[end].slice)))
+             (keeps_apart && are_far_apart(w, w->chunks[first].slice, w->chunks[end].slice))))
             break;
     } while (end < w->chunk_count && bytes < PAGE_BYTES_MAX);
     *left -= bytes;
@@ -167,8 +171,8 @@ static enum tide_err pages_write(struct tide__samples_writer *w, struct tide_dia
     if (is_one_page(w))
         return page_write(w, w->chunks, w->chunk_count, diag);
     qsort(w->chunks, w->chunk_count, sizeof(*w->chunks), by_slice);
-    for (size_t first = 0, end; err == TIDE_OK && first < w->chunk_count; first = end) {
-        end = page_end(w, first, &left);
+    for (size_t first = 0, pages = 0, end; err == TIDE_OK && first < w->chunk_count; first = end) {
+        end = page_end(w, first, pages++ < GROUP_PAGES_APART_MAX, &left);
         if (w->chunks[first].slice != w->chunks[end - 1].slice)
             qsort(w->chunks + first, end - first, sizeof(*w->chunks), by_series);
         err = page_write(w, w->chunks + first, end - first, diag);
@@ -275,9 +279,10 @@ static enum tide_err chunk_add(struct tide__samples_writer *w, const struct tide
     chunk_cut(s, *first, w->info->slice_ms, chunk);
     chunk->series = w->series - 1;
     chunk->at = w->content.len;
-    err = tide__chunk_encode(s, *first, chunk->count,
+    err = tide__chunk_encode(s, *first, &chunk->count,
                              encoding_find(sources, source_count, chunk, s->values + *first),
                              &w->content, &chunk->kind);
+    chunk->max_ms = s->times_ms[*first + chunk->count - 1];
     chunk->len = (uint32_t)(w->content.len - chunk->at);
     if (err == TIDE_OK && chunk->step_ms == 0 && !is_histogram(s, *first))
         err = tide__columns_intern(&w->columns, chunk->slice, s->times_ms + *first, chunk->count,

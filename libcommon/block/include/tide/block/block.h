@@ -171,7 +171,8 @@ tide_block_list(struct tide_block *block, const struct tide_select *select, stru
  * reading. */
 TIDE_CHECK_RESULT enum tide_err tide_block_verify(struct tide_block *block, struct tide_diag *diag);
 
-/* Describes a page of samples. It does not join time slices that are a fortnight apart. */
+/* Describes a page of samples. It joins time slices that are a fortnight apart only if its series
+ * have samples in thousands of fortnights. */
 struct tide_block_page {
     int64_t min_ms, max_ms;
     uint64_t offset;
