@@ -331,6 +331,11 @@ static enum tide_err timestamp_of(struct tide__eval *eval, const struct tide_exp
 
     if (err != TIDE_OK)
         return err;
+    err = tide__matrix_merge_named(&m);
+    if (err != TIDE_OK) {
+        tide__matrix_free(m);
+        return err;
+    }
     err = tide__matrix_own(m, out);
     if (err != TIDE_OK)
         return err;

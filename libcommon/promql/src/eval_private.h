@@ -190,6 +190,10 @@ TIDE_CHECK_RESULT enum tide_err tide__matrix_merge_same(struct tide__matrix *m,
 /* Returns a matrix that may be changed: m itself, or a copy if m is cached. Takes ownership of
  * m. */
 TIDE_CHECK_RESULT enum tide_err tide__matrix_own(struct tide__matrix *m, struct tide__matrix **out);
+/* Must be called before an operation marks the metric names of all rows for removal, because rows
+ * that differ only in this mark then become one. May replace *m, which has the steps of eval->grid.
+ * The caller frees *m, also after a failure. Errors: those of tide__matrix_merge_same(). */
+TIDE_CHECK_RESULT enum tide_err tide__matrix_merge_named(struct tide__matrix **m);
 /* Copies the histograms of a segment into `arena`, and stores them in the row. */
 TIDE_CHECK_RESULT enum tide_err tide__row_keep(struct tide__row *row,
                                                const struct tide__segment *segment,

@@ -590,6 +590,24 @@ static enum tide_err open_node(struct tide__eval *eval, const struct tide_expr *
     }
 }
 
+/* Merges the rows of a stream that become one when their names are removed. */
+static enum tide_err merge_named(struct tide__stream **stream)
+{
+    struct tide__stream *s = *stream;
+    const struct tide__grid *outer = s->eval->grid;
+    enum tide_err err;
+
+    s->eval->grid = s->rows_grid != NULL ? s->rows_grid : outer;
+    err = tide__matrix_merge_named(&s->rows);
+    s->eval->grid = outer;
+    s->series_count = s->rows->row_count;
+    if (err != TIDE_OK) {
+        tide__stream_close(s);
+        *stream = NULL;
+    }
+    return err;
+}
+
 enum tide_err tide__stream_open(struct tide__eval *eval, const struct tide_expr *expr,
                                 struct tide__stream **out)
 {
@@ -599,6 +617,8 @@ enum tide_err tide__stream_open(struct tide__eval *eval, const struct tide_expr 
     expr = tide_expr_unparen(expr);
     before = tide__node_enter(eval, expr);
     err = open_node(eval, expr, out);
+    if (err == TIDE_OK && *out != NULL && (*out)->drop_name && (*out)->rows != NULL)
+        err = merge_named(out);
     tide__node_leave(eval, before);
     return err;
 }

@@ -309,6 +309,41 @@ enum tide_err tide__matrix_merge_same(struct tide__matrix *m, const char *confli
     return err;
 }
 
+/* Makes a sparse matrix that borrows the points of another one. Merging rows does not change them.
+ */
+static enum tide_err sparse_borrow(const struct tide__matrix *m, struct tide__matrix **out)
+{
+    struct tide__matrix *copy = NULL;
+    enum tide_err err = tide__matrix_new(m->eval, 0, &copy);
+
+    if (err == TIDE_OK)
+        err = tide__matrix_append(copy, m->rows, m->row_count);
+    if (err != TIDE_OK) {
+        tide__matrix_free(copy);
+        return err;
+    }
+    copy->is_sparse = true;
+    *out = copy;
+    return TIDE_OK;
+}
+
+enum tide_err tide__matrix_merge_named(struct tide__matrix **m)
+{
+    size_t marked = 0;
+    enum tide_err err;
+
+    for (size_t i = 0; i < (*m)->row_count; i++)
+        marked += (*m)->rows[i].drop_name;
+    if (marked == 0 || marked == (*m)->row_count)
+        return TIDE_OK;
+    err = (*m)->cached && (*m)->is_sparse ? sparse_borrow(*m, m) : tide__matrix_own(*m, m);
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; i < (*m)->row_count; i++)
+        (*m)->rows[i].drop_name = true;
+    return tide__matrix_merge_same(*m, TIDE__SAME_LABELS);
+}
+
 /* ---- Label sets ---- */
 
 bool tide__is_metric_name(struct tide_slice name)

@@ -240,6 +240,37 @@ static void test_split__joins_what_depends_on_several_intervals(void **state)
     world_deinit(&w);
 }
 
+/* `or` gives a series twice, with and without a name to remove. It is one again when both lose it.
+ */
+static void test_split__has_one_series_after_its_name_is_removed(void **state)
+{
+    static const char *const queries[] = {
+        "(rate(a_total[1m]) > 0.4 or a_total) * 2",
+        "timestamp(rate(a_total[1m]) > 0.4 or a_total)",
+        "max_over_time((rate(a_total[1m]) > 0.4 or a_total)[10m:15s])",
+        "max_over_time((-(rate(a_total[1m]) > 0.4 or a_total))[10m:15s])",
+        /* The second use of the subquery still has both. */
+        ("max_over_time((rate(a_total[1m]) > 0.4 or a_total)[10m:15s]) * scalar("
+         "count(last_over_time((rate(a_total[1m]) > 0.4 or a_total)[10m:15s])))"),
+    };
+    struct generator g = {.state = 2};
+    struct world w;
+
+    (void)state;
+    world_init(&w, short_lives(&g), 1000);
+    for (size_t i = 0; i < sizeof(queries) / sizeof(*queries); i++) {
+        const struct tide_engine_params params = range_of(queries[i], 2400000, 20000);
+        struct support_answer answer = support_ask(w.whole, &params, &w.src->source, NULL);
+
+        assert_int_equal(answer.err, TIDE_OK);
+        assert_int_equal(answer.result->series_count, 12);
+        support_answer_free(&answer);
+        compare(&w, &params);
+    }
+    assert_true(w.split_count > 0);
+    world_deinit(&w);
+}
+
 static uint64_t peak_of(struct tide_engine *engine, const struct tide_source *source,
                         const struct tide_engine_params *params)
 {
@@ -393,6 +424,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_split__changes_no_bit_note_or_count),
         cmocka_unit_test(test_split__joins_what_depends_on_several_intervals),
+        cmocka_unit_test(test_split__has_one_series_after_its_name_is_removed),
         cmocka_unit_test(test_memory__stays_flat_if_the_range_grows_tenfold),
         cmocka_unit_test(test_limits__shorten_intervals_or_end_the_query),
         cmocka_unit_test(test_cache__keeps_the_result_of_a_split_query),
