@@ -183,16 +183,23 @@ def loaded(name, fleet, directory, options):
         store.close()
 
 
+def read_amplification(client):
+    """Returns the bytes that a process has read from blocks, divided by those of the chunks that it has used, as text."""
+    metrics = dict(line.rsplit(" ", 1) for line in client.raw("/metrics", {}).decode().splitlines() if line.startswith("tide_block_"))
+    needed = float(metrics.get("tide_block_needed_bytes_total", 0))
+    return "%.1f" % (float(metrics["tide_block_read_bytes_total"]) / needed) if needed else ""
+
+
 def measure_query(store, query):
-    """Returns the answer, the cost of the first query after a restart, and that of the fastest repetition."""
+    """Returns the answer, the cost and read amplification of the first query after a restart, and the cost of the fastest repetition."""
     store.stop()
     store.start()
     client = compare.Client(store.query_port)
     body, cold = store.measure(lambda: client.raw(query.path, query.parameters))
-    warm = []
+    amplification, warm = read_amplification(client), []
     while len(warm) < 3 or sum(cost.wall_s for cost in warm) < WARM_S:
         warm.append(store.measure(lambda: client.raw(query.path, query.parameters))[1])
-    return years.answer_of(json.loads(body)["data"]), cold, min(warm)
+    return years.answer_of(json.loads(body)["data"]), cold, amplification, min(warm)
 
 
 def append_json(path, load, fleet, stores, figures):
@@ -209,14 +216,15 @@ def measure_load(load, fleet, directory, options):
     figures, failures = collections.defaultdict(dict), 0
     with contextlib.ExitStack() as stack:
         stores = {name: stack.enter_context(loaded(name, fleet, os.path.join(directory, name), options)) for name in options.server}
-        print("\n| query | server | cold: ms | CPU ms | MB read | MiB | warm: ms | CPU ms | MB read | MiB |\n" + "|---" * 10 + "|")
+        print("\n| query | server | cold: ms | CPU ms | MB read | MiB | read / needed | warm: ms | CPU ms | MB read | MiB |\n"
+              + "|---" * 11 + "|")
         for query in fleet.queries():
             if options.query and not any(part in query.name for part in options.query):
                 continue
             expected = query.expected()
             for name, store in stores.items():
                 try:
-                    answer, cold, warm = measure_query(store, query)
+                    answer, cold, amplification, warm = measure_query(store, query)
                     # VictoriaMetrics defines rates differently, so only its series are compared.
                     wrong = (years.difference(answer, expected) if name != PEER else
                              None if answer.keys() == expected.keys() else "other series than calculated")
@@ -225,7 +233,8 @@ def measure_load(load, fleet, directory, options):
                 if wrong is None:
                     figures[query.name][name] = (cold, warm)
                 failures += wrong is not None and name != PEER
-                print(f"| {query.name} | {name} | " + (f"FAILED: {wrong} |" if wrong else f"{text_of(cold)} | {text_of(warm)} |"), flush=True)
+                cells = f"FAILED: {wrong}" if wrong else f"{text_of(cold)} | {amplification} | {text_of(warm)}"
+                print(f"| {query.name} | {name} | {cells} |", flush=True)
     if options.json:
         append_json(options.json, load, fleet, stores, figures)
     return figures, failures
