@@ -313,8 +313,8 @@ struct config {
     char *blocks_folder;      /* The default one, in data_dir; or NULL. */
     int64_t blocks_after_ms;
     uint64_t blocks_cache_bytes_max;
-    uint32_t blocks_compaction_concurrency;
     uint64_t blocks_merge_bytes_per_s; /* 0: no bound. */
+    uint32_t blocks_compaction_concurrency;
     bool http_status_flags;
     bool query_use_start_timestamps;
     bool blocks_downsample;

@@ -8,6 +8,7 @@
  * and they are not compared at all. */
 #include "merge_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -355,6 +356,7 @@ static enum tide_err cursors_emit(struct match *m, const struct cursor *list, si
 {
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(list != NULL);
     for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         here = word_room(m, count - done);
         for (const struct cursor *c = list; c != NULL; c = c->same)
