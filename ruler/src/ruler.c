@@ -558,7 +558,9 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
         tide_worker_wake(ruler->worker);
     next->readers = tide__readers_ref(ruler->readers);
     tide__turns_begin(&ruler->turns, next->bucket);
-    if (!is_spare)
+    if (is_spare)
+        tide_worker_wake(ruler->spares); /* It may have been the only one that was awake. */
+    else
         begin_regular_locked(ruler, start_ns);
     pthread_mutex_unlock(&ruler->lock);
 
