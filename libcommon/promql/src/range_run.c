@@ -19,7 +19,8 @@ const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t
     }
     room->call = *call;
     room->call.args = room->args;
-    room->call.step_ms += first;
+    if (call->step_ms != NULL)
+        room->call.step_ms += first;
     room->call.step_count = count;
     room->call.word_count = tide__word_count(count);
     return &room->call;
