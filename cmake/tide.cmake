@@ -45,15 +45,17 @@ endif()
 # The code of tests is not optimised, because compiling it would take longer than running it. GCC then does not know the ranges of
 # numbers, and takes every snprintf() for truncated.
 add_library(tide_test_options INTERFACE)
+target_include_directories(tide_test_options INTERFACE ${CMAKE_SOURCE_DIR}/tests/support)
 target_compile_options(tide_test_options INTERFACE -O0 $<$<C_COMPILER_ID:GNU>:-Wno-format-truncation>)
 
 # tide_library(NAME [DEPS tide libraries] [PACKAGES pkg-config modules] [LIBS plain libraries])
-# Takes src/*.c (and *.cc), exports include/, builds test/test_*.c as cmocka tests and fuzz/fuzz_*.c as fuzz targets.
+# Takes all *.c and *.cc below src/, exports include/, builds test/test_*.c as cmocka tests and fuzz/fuzz_*.c as fuzz targets.
 # DEPS are public, since headers include each other; what is third-party stays private.
 function(tide_library name)
     cmake_parse_arguments(arg "" "" "DEPS;PACKAGES;LIBS" ${ARGN})
-    file(GLOB sources CONFIGURE_DEPENDS src/*.c src/*.cc)
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*.c src/*.cc)
     add_library(tide_${name} STATIC ${sources})
+    target_include_directories(tide_${name} PRIVATE src)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/include)
         target_include_directories(tide_${name} PUBLIC include)
     endif()

@@ -3,7 +3,7 @@ pkg_check_modules(pkg_jansson REQUIRED IMPORTED_TARGET jansson)
 pkg_check_modules(pkg_curl REQUIRED IMPORTED_TARGET libcurl)
 find_library(TIDE_JEMALLOC jemalloc REQUIRED)
 
-file(GLOB sources CONFIGURE_DEPENDS src/*.c cli/*.c cli/*/*.c config/*.c)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*.c cli/*.c config/*.c)
 add_executable(tidemark ${sources} ${CMAKE_CURRENT_BINARY_DIR}/build_info.c)
 target_include_directories(tidemark PRIVATE src cli cli/bench config)
 # Runs at each build, because a commit changes no file that the build knows of.

@@ -6,7 +6,7 @@ set_property(SOURCE src/format.c src/metrics.c APPEND PROPERTY COMPILE_DEFINITIO
 # and then needs none of tide_base. So one build serves the program and the unit tests.
 get_target_property(sources tide_base SOURCES)
 add_library(tide_base_faults OBJECT ${sources})
-target_include_directories(tide_base_faults PUBLIC include)
+target_include_directories(tide_base_faults PUBLIC include PRIVATE src)
 target_compile_definitions(tide_base_faults PRIVATE TIDE_TEST_FAULTS)
 target_link_libraries(tide_base_faults PRIVATE PkgConfig::pkg_re2 PkgConfig::pkg_libxxhash Threads::Threads m)
 # With two commands for a file, clang-tidy 14 reports false errors about va_list.

@@ -1,6 +1,6 @@
 /* Property: no body makes more than the bound, whatever it claims; errors are INVALID or TOO_LARGE.
  * A Snappy body becomes what libsnappy makes of it. The first byte chooses the encoding. */
-#include "tide/model/write_request.h"
+#include "tide/model/compression.h"
 
 #include "tide/base/assert.h"
 

@@ -1,7 +1,5 @@
 #include "tide/model/labels.h"
 
-#include "labels_private.h"
-
 struct tide_slice tide_labels_get(struct tide_labels labels, struct tide_slice name)
 {
     for (size_t i = 0; i < labels.count; i++)
@@ -196,7 +194,7 @@ static size_t utf8_sequence(struct tide_slice text)
     return len;
 }
 
-void tide__print_quoted(struct tide_buf *out, struct tide_slice text)
+void tide_print_quoted(struct tide_buf *out, struct tide_slice text)
 {
     static const char named[] = "abtnvfr"; /* Escapes of the bytes 7 to 13. */
     size_t i = 0;
@@ -247,7 +245,7 @@ void tide_labels_print(struct tide_labels labels, struct tide_buf *out)
         tide_buf_slice(out, metric);
     if (metric.len > 0 && !plain) { /* Prints {"my metric", a="b"}. */
         tide_buf_byte(out, '{');
-        tide__print_quoted(out, metric);
+        tide_print_quoted(out, metric);
         open = true;
     }
     for (size_t i = 0; i < labels.count; i++) {
@@ -260,9 +258,9 @@ void tide_labels_print(struct tide_labels labels, struct tide_buf *out)
         if (is_plain_name(pair.name, false))
             tide_buf_slice(out, pair.name);
         else
-            tide__print_quoted(out, pair.name);
+            tide_print_quoted(out, pair.name);
         tide_buf_byte(out, '=');
-        tide__print_quoted(out, pair.value);
+        tide_print_quoted(out, pair.value);
     }
     if (open)
         tide_buf_byte(out, '}');

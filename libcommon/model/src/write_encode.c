@@ -2,8 +2,6 @@
 
 #include "tide/model/wire.h"
 
-#include <snappy-c.h>
-
 /* ---- Fields ---- */
 
 static size_t uvarint_bytes(uint64_t v)
@@ -237,19 +235,4 @@ void tide_write_encode_histograms(struct tide_buf *body, struct tide_labels labe
     body->failed = body->failed || series.failed || record.failed;
     tide_buf_deinit(&series);
     tide_buf_deinit(&record);
-}
-
-/* ---- Snappy ---- */
-
-enum tide_err tide_write_compress(struct tide_slice body, struct tide_buf *out)
-{
-    size_t len = snappy_max_compressed_length(body.len);
-    uint8_t *to = tide_buf_reserve(out, len);
-
-    if (to == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    if (snappy_compress((const char *)body.ptr, body.len, (char *)to, &len) != SNAPPY_OK)
-        return TIDE_ERR_INTERNAL;
-    out->len += len;
-    return TIDE_OK;
 }

@@ -1,5 +1,4 @@
 /* Reads the labels of a remote_write series on request, checks them and sorts them. */
-#include "labels_private.h"
 #include "write_scanner_private.h"
 
 #include "tide/base/assert.h"
@@ -228,7 +227,7 @@ enum tide_err tide__bad_label(const struct label_subject *subject, struct tide_d
     tide_buf_str(&text, ": ");
     if (name != NULL) {
         tide_buf_str(&text, "label ");
-        tide__print_quoted(&text, tide_slice_cut_utf8(*name, QUOTE_NAME_BYTES_MAX));
+        tide_print_quoted(&text, tide_slice_cut_utf8(*name, QUOTE_NAME_BYTES_MAX));
         tide_buf_byte(&text, ' ');
     }
     tide_buf_str(&text, what);

@@ -1,8 +1,8 @@
-/* Seeded numbers and a few shapes for the tests of the model. */
+/* Seeded random numbers for unit tests. */
 #ifndef TIDE_MODEL_SUPPORT_RANDOM_H
 #define TIDE_MODEL_SUPPORT_RANDOM_H
 
-#include "tide/model/labels.h"
+#include "tide/base/mem.h"
 
 /* splitmix64. */
 static inline uint64_t random_next(uint64_t *state)
@@ -17,11 +17,6 @@ static inline uint64_t random_next(uint64_t *state)
 static inline size_t random_below(uint64_t *state, size_t bound)
 {
     return bound == 0 ? 0 : (size_t)(random_next(state) % bound);
-}
-
-static inline struct tide_label label_of(const char *name, const char *value)
-{
-    return (struct tide_label){tide_slice_str(name), tide_slice_str(value)};
 }
 
 /* The bytes of s as a test string. */

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "tide/model/write_encode.h"
+#include "tide/model/compression.h"
 
 #include "support_random.h"
 

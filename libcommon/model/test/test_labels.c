@@ -8,6 +8,7 @@
 
 #include "tide/model/labels.h"
 
+#include "support_labels.h"
 #include "support_random.h"
 
 #include "tide/base/mem.h"

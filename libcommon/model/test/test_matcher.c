@@ -7,6 +7,7 @@
 
 #include "tide/model/matcher.h"
 
+#include "support_labels.h"
 #include "support_random.h"
 
 #include "tide/base/mem.h"

@@ -8,6 +8,7 @@
 #include "tide/model/push.h"
 
 #include "support_histogram.h"
+#include "support_labels.h"
 
 #include "tide/base/file.h"
 #include "tide/base/format.h"

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "support_histogram.h"
+#include "support_labels.h"
 #include "support_write.h"
 
 #include "tide/base/mem.h"

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "support_labels.h"
 #include "support_random.h"
 #include "support_write.h"
 

@@ -11,7 +11,8 @@
 #ifndef TIDE_INDEX_INDEX_H
 #define TIDE_INDEX_INDEX_H
 
-#include "tide/model/source.h"
+#include "tide/model/matcher.h"
+#include "tide/model/query_limits.h"
 
 struct tide_index;
 

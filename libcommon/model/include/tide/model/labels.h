@@ -68,4 +68,11 @@ TIDE_CHECK_RESULT enum tide_err tide_labels_unpack(struct tide_reader *r, struct
 TIDE_CHECK_RESULT enum tide_err
 tide_labels_copy(struct tide_arena *arena, struct tide_labels labels, struct tide_labels *out);
 
+/* Receives a text, which is borrowed during the call. Returns false to stop. */
+typedef bool (*tide_string_sink)(void *context, struct tide_slice text);
+
+/* Appends text in double quotes, escaped like Go's strconv.Quote() and PromQL strings. Control
+ * characters and invalid UTF-8 become escapes, so the result is always valid UTF-8. */
+void tide_print_quoted(struct tide_buf *out, struct tide_slice text);
+
 #endif

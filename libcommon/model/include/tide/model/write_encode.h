@@ -26,7 +26,4 @@ struct tide_write_histograms {
 void tide_write_encode_histograms(struct tide_buf *body, struct tide_labels labels,
                                   const struct tide_write_histograms *histograms);
 
-/* Appends body, compressed in Snappy's block format. */
-TIDE_CHECK_RESULT enum tide_err tide_write_compress(struct tide_slice body, struct tide_buf *out);
-
 #endif

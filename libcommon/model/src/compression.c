@@ -1,11 +1,12 @@
 /* Compressed bodies come from untrusted senders. A claimed size is checked before memory is spent
  * on it, and the output buffer grows only as fast as output really appears. */
-#include "tide/model/write_request.h"
+#include "tide/model/compression.h"
 
 #include "snappy_private.h"
 
 #include "tide/base/mem.h"
 
+#include <snappy-c.h>
 #include <zlib.h>
 #include <zstd.h>
 
@@ -283,4 +284,17 @@ enum tide_err tide_write_decompress(enum tide_write_encoding encoding, struct ti
         return too_large(bytes_max, diag);
     tide_buf_slice(out, body);
     return tide_buf_ok(out);
+}
+
+enum tide_err tide_write_compress(struct tide_slice body, struct tide_buf *out)
+{
+    size_t len = snappy_max_compressed_length(body.len);
+    uint8_t *to = tide_buf_reserve(out, len);
+
+    if (to == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (snappy_compress((const char *)body.ptr, body.len, (char *)to, &len) != SNAPPY_OK)
+        return TIDE_ERR_INTERNAL;
+    out->len += len;
+    return TIDE_OK;
 }

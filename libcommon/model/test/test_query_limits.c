@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "tide/model/source.h"
+#include "tide/model/query_limits.h"
 
 #include "tide/base/clock.h"
 
