@@ -6,8 +6,8 @@
  * Usage: steps_bench [threads [name]]. The default is 1 thread and all queries. */
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
-#include "tide/fleet/fleet.h"
 #include "tide/head/head.h"
+#include "tide/loadgen/fleet.h"
 #include "tide/promql/engine.h"
 
 #include <stdio.h>

@@ -9,9 +9,9 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
-#include "tide/fleet/fleet.h"
+#include "tide/loadgen/fleet.h"
 #include "tide/promql/engine.h"
-#include "tide/tier/merge.h"
+#include "tide/source/merge.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-tide_library(compactor DEPS base model block tier object)
+tide_library(compactor DEPS base model block source object)
 
 # Tests fail calls of the store: test/support_world.c.
 foreach(test IN ITEMS test_plan test_compactor test_memory)

@@ -1,1 +1,1 @@
-tide_library(ingester DEPS base model block object head tier raft cluster)
+tide_library(ingester DEPS base model block object head source raft cluster)

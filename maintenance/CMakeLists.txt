@@ -4,4 +4,4 @@ tide_library(maintenance DEPS base proto model http rpc raft cluster ingester qu
 foreach(test IN ITEMS test_shards test_admin)
     target_link_libraries(maintenance_${test} PRIVATE tide_ingester_support)
 endforeach()
-target_link_libraries(maintenance_test_shards PRIVATE tide_remote_support)
+target_link_libraries(maintenance_test_shards PRIVATE tide_shardrpc_support)

@@ -1,1 +1,1 @@
-tide_library(querier DEPS base proto model http promql trace)
+tide_library(querier DEPS base proto model formats http promql tracing)

@@ -7,8 +7,8 @@ foreach(part IN ITEMS sim)
 endforeach()
 
 # A fuzz target over several libraries.
-tide_fuzz(${CMAKE_CURRENT_SOURCE_DIR}/fuzz/fuzz_stored.c tier)
-target_link_libraries(tier_fuzz_stored PRIVATE tide_promql_support tide_head)
+tide_fuzz(${CMAKE_CURRENT_SOURCE_DIR}/fuzz/fuzz_stored.c source)
+target_link_libraries(source_fuzz_stored PRIVATE tide_promql_support tide_head)
 
 add_library(slow_disk MODULE support/slow_disk.c)
 target_link_libraries(slow_disk PRIVATE ${CMAKE_DL_LIBS})

@@ -7,8 +7,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/block/values.h"
-#include "tide/tier/block_merge.h"
-#include "tide/tier/rows.h"
+#include "tide/source/block_merge.h"
+#include "tide/source/rows.h"
 
 #include <stdio.h>
 #include <stdlib.h>

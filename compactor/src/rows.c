@@ -1,7 +1,7 @@
 /* Selects the blocks to downsample. */
 #include "rows_private.h"
 
-#include "tide/tier/rows.h"
+#include "tide/source/rows.h"
 
 /* A fortnight is downsampled when a quarter of its length has passed since its end. Merges use the
  * same rule. */

@@ -4,8 +4,8 @@
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
-#include "tide/tier/merge.h"
-#include "tide/tier/rows.h"
+#include "tide/source/merge.h"
+#include "tide/source/rows.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,7 +4,7 @@
 #include "stage_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/model/write_encode.h"
+#include "tide/formats/write_encode.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,9 +2,9 @@
 #include "lines_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/lines/exposition.h"
-#include "tide/lines/families.h"
-#include "tide/lines/labels.h"
+#include "tide/formats/exposition.h"
+#include "tide/formats/families.h"
+#include "tide/formats/text_labels.h"
 
 /* Most characters of an exemplar's labels, and most bytes of the texts of metadata, as in
  * remote_write. */

@@ -1,8 +1,8 @@
 /* Requests in InfluxDB's line protocol, as Telegraf, Proxmox and Home Assistant send them. */
 #include "lines_private.h"
 
-#include "tide/http/json.h"
-#include "tide/lines/influx.h"
+#include "tide/codec/json.h"
+#include "tide/formats/influx.h"
 
 struct field {
     struct tide_slice series;

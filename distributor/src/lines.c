@@ -5,7 +5,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
-#include "tide/lines/labels.h"
+#include "tide/formats/text_labels.h"
 
 #include <stdio.h>
 

@@ -2,7 +2,7 @@
 #ifndef TIDE_DISTRIBUTOR_NEGOTIATE_PRIVATE_H
 #define TIDE_DISTRIBUTOR_NEGOTIATE_PRIVATE_H
 
-#include "tide/model/write_request.h"
+#include "tide/formats/write_request.h"
 
 /* Gets the version that Content-Type names, or 1.0 if it is empty or names no message. Errors:
  * TIDE_ERR_MEDIA_TYPE. */

@@ -5,7 +5,7 @@
 #include "write_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 
 #include <strings.h>
 

@@ -6,11 +6,11 @@
 
 #include "faults_private.h"
 #include "ref_cache_private.h"
-#include "tide/model/limits.h"
+#include "tide/formats/write_request.h"
 #include "tide/model/push.h"
-#include "tide/model/write_request.h"
 #include "tide/relabel/sieve.h"
-#include "tide/trace/trace.h"
+#include "tide/tenant/limits.h"
+#include "tide/tracing/trace.h"
 
 struct tide__lines_head;
 struct tide__stager;

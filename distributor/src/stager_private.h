@@ -4,7 +4,7 @@
 #define TIDE_DISTRIBUTOR_STAGER_PRIVATE_H
 
 #include "stage_private.h"
-#include "tide/otlp/otlp.h"
+#include "tide/distributor/otlp.h"
 
 /* The staged part of a request for one shard. */
 struct tide__shard_stage {

@@ -11,7 +11,7 @@ struct tide__write_caller {
     void *context;
     /* Sends the answer. Takes over the content of body. */
     void (*respond)(void *context, int status, const char *content_type, struct tide_buf *body);
-    /* Takes the token of the write before a successful answer (tide/model/fresh.h). NULL: the
+    /* Takes the token of the write before a successful answer (tide/signal/fresh.h). NULL: the
      * sender has no use for it. */
     void (*token)(void *context, const char *token);
     struct tide_slice address; /* For the log. */

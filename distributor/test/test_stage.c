@@ -8,7 +8,7 @@
 #include "stage_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/model/write_encode.h"
+#include "tide/formats/write_encode.h"
 
 #include <stdio.h>
 

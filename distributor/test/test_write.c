@@ -9,7 +9,7 @@
 #include "write_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/model/write_encode.h"
+#include "tide/formats/write_encode.h"
 
 #include <pthread.h>
 

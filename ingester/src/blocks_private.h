@@ -4,7 +4,7 @@
 
 #include "rules_private.h"
 
-#include "tide/model/catalog.h"
+#include "tide/signal/catalog.h"
 
 /* Most blocks of one shard, of all tenants together: enough for ten years of daily blocks and
  * blocks of late samples. More are refused; then the blocks that they would replace stay. */

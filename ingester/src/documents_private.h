@@ -3,7 +3,7 @@
 #ifndef TIDE_INGESTER_DOCUMENTS_PRIVATE_H
 #define TIDE_INGESTER_DOCUMENTS_PRIVATE_H
 
-#include "tide/model/documents.h"
+#include "tide/signal/documents.h"
 
 #include "store.pb-c.h"
 

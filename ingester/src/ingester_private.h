@@ -100,7 +100,7 @@ struct shard_state {
     uint32_t exemplars_max;             /* Limit for one tenant. */
     struct tide_chunk_file *chunk_file; /* That of the ingester. */
 
-    /* The moment (tide/model/changes.h) when the shard got this state, or when a tenant was last
+    /* The moment (tide/signal/changes.h) when the shard got this state, or when a tenant was last
      * removed, or blocks of one changed that has no head. Relaxed: the locks of what has changed
      * order it. */
     _Atomic uint64_t moment;

@@ -3,7 +3,7 @@
  * else could stop a replica or the archive. */
 #include "ingester_private.h"
 
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 static enum tide_err broken(struct tide_diag *diag, const char *what)
 {

@@ -20,7 +20,7 @@
 #ifndef TIDE_INGESTER_QUOTAS_PRIVATE_H
 #define TIDE_INGESTER_QUOTAS_PRIVATE_H
 
-#include "tide/model/labels.h"
+#include "tide/labels/labels.h"
 
 #include "tide/ingester/quotas.h"
 

@@ -7,8 +7,8 @@
 
 #include "tide/base/slice.h"
 #include "tide/ingester/ingester.h"
-#include "tide/model/limits.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/limits.h"
 
 #include "store.pb-c.h"
 

@@ -3,7 +3,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 #include "ingester_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/tier/merge.h"
+#include "tide/source/merge.h"
 
 /* Rows have times up to this long after their samples, and are hidden as a whole. */
 #define ROW_MS_MAX tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1]

@@ -9,7 +9,7 @@
 
 #include "support_archive.h"
 
-#include "tide/tier/tier.h"
+#include "tide/source/tier.h"
 
 #define DAY_MS (24 * HOUR_MS)
 #define SERIES 20

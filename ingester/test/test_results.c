@@ -9,7 +9,7 @@
 
 #include "support_archive.h"
 
-#include "tide/tier/tier.h"
+#include "tide/source/tier.h"
 
 #include <sched.h>
 #include <stdatomic.h>

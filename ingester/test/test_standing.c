@@ -10,7 +10,7 @@
 #include "support_archive.h"
 
 #include "tide/model/present.h"
-#include "tide/tier/tier.h"
+#include "tide/source/tier.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,1 +1,1 @@
-tide_library(relabel DEPS base model)
+tide_library(relabel DEPS base labels)

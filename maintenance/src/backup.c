@@ -9,8 +9,8 @@
 #include "tide/base/number.h"
 #include "tide/block/cursor.h"
 #include "tide/block/name.h"
-#include "tide/model/tenant.h"
 #include "tide/querier/querier.h"
+#include "tide/tenant/tenant.h"
 
 #include "backup.pb-c.h"
 

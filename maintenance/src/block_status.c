@@ -5,7 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 
 #include <stdlib.h>
 

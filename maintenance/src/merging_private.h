@@ -2,8 +2,8 @@
 #define TIDE_MAINTENANCE_MERGING_PRIVATE_H
 
 #include "tide/cluster/view.h"
+#include "tide/codec/json.h"
 #include "tide/compactor/compactor.h"
-#include "tide/http/json.h"
 
 #include "shard.pb-c.h"
 

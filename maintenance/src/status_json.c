@@ -1,6 +1,6 @@
 #include "status_private.h"
 
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 
 static void json_node(const struct tide_cluster_status *status, const struct tide_cluster_node *n,
                       struct tide_json *json)

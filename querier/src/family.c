@@ -2,7 +2,7 @@
  * histograms. Source: prometheus/client_model, io/prometheus/client/metrics.proto. */
 #include "family_private.h"
 
-#include "tide/model/wire.h"
+#include "tide/codec/protobuf.h"
 
 enum { TYPE_UNTYPED = 3, TYPE_HISTOGRAM = 4, TYPE_GAUGE_HISTOGRAM = 5 };
 

@@ -7,8 +7,8 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/worker.h"
-#include "tide/model/tenant.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/tenant.h"
 
 #include <pthread.h>
 #include <stdio.h>

@@ -7,11 +7,11 @@
 #ifndef TIDE_QUERIER_PRIVATE_H
 #define TIDE_QUERIER_PRIVATE_H
 
-#include "tide/http/json.h"
-#include "tide/model/tenant.h"
+#include "tide/codec/json.h"
 #include "tide/promql/parse.h"
 #include "tide/querier/querier.h"
-#include "tide/trace/trace.h"
+#include "tide/tenant/tenant.h"
+#include "tide/tracing/trace.h"
 
 #include <pthread.h>
 

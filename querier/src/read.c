@@ -3,9 +3,9 @@
 #include "series_list_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/model/remote_read.h"
-#include "tide/model/write_encode.h"
-#include "tide/model/write_request.h"
+#include "tide/formats/remote_read.h"
+#include "tide/formats/write_encode.h"
+#include "tide/formats/write_request.h"
 
 /* Largest request: it has only matchers. */
 #define REQUEST_BYTES_MAX (4u << 20)

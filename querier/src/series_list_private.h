@@ -6,7 +6,7 @@
 
 #include "querier_private.h"
 
-#include "tide/model/symbols.h"
+#include "tide/labels/symbols.h"
 
 /* Set call; the rest starts as zeros. */
 struct series_list {

@@ -3,8 +3,8 @@
 #include "metric_usage_private.h"
 #include "querier_private.h"
 
-#include "tide/model/tenant.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdlib.h>
 #include <time.h>

@@ -6,7 +6,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 #include "tide/proto/proto.h"
 
 #define NS_MS INT64_C(1000000)

@@ -2,7 +2,7 @@
 #ifndef TIDE_RULER_LABELS_PRIVATE_H
 #define TIDE_RULER_LABELS_PRIVATE_H
 
-#include "tide/model/labels.h"
+#include "tide/labels/labels.h"
 
 /* Sorted pairs with room for more. */
 struct tide__label_edit {

@@ -7,7 +7,7 @@
 #include "settings_private.h"
 
 #include "tide/base/hash.h"
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 
 #include <curl/curl.h>
 

@@ -7,9 +7,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
-#include "tide/lines/exposition.h"
-#include "tide/lines/labels.h"
-#include "tide/model/tenant.h"
+#include "tide/formats/exposition.h"
+#include "tide/formats/text_labels.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdio.h>
 

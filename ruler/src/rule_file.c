@@ -4,8 +4,8 @@
 #include "tide/base/hash.h"
 #include "tide/base/regex.h"
 #include "tide/base/sort.h"
-#include "tide/model/tenant.h"
 #include "tide/promql/parse.h"
+#include "tide/tenant/tenant.h"
 
 #include <math.h>
 #include <stdio.h>

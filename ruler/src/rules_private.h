@@ -2,7 +2,7 @@
 #ifndef TIDE_RULER_RULES_PRIVATE_H
 #define TIDE_RULER_RULES_PRIVATE_H
 
-#include "tide/model/labels.h"
+#include "tide/labels/labels.h"
 #include "tide/template/template.h"
 
 /* Most rules in one file. An alias in YAML can repeat a long list with a few bytes. */

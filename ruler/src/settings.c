@@ -5,8 +5,8 @@
 
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
-#include "tide/model/tenant.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/tenant.h"
 
 #include <glob.h>
 #include <stdlib.h>

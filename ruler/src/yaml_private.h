@@ -3,7 +3,7 @@
 #define TIDE_RULER_YAML_PRIVATE_H
 
 #include "rules_private.h"
-#include "tide/yaml/yaml.h"
+#include "tide/codec/yaml.h"
 
 #include <yaml.h>
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "tide/model/tenant.h"
 #include "tide/ruler/own_metrics.h"
+#include "tide/tenant/tenant.h"
 
 #include <pthread.h>
 

@@ -153,9 +153,9 @@ class Docs(unittest.TestCase):
     def test_every_metric_of_the_sources_is_exposed_from_the_start(self):
         names = set(re.findall(r"^# TYPE (\S+) ", self.exposition, re.M)) | {"tide_allocator_bytes"}
         written = set()
-        for part in ("libcommon", "distributor", "ingester", "querier", "maintenance", "tidemark"):
-            for source in (ROOT / part).glob("**/src/*.c"):
-                if source.relative_to(ROOT).parts[1] in ("block", "object"):
+        for part in ("libcommon", "signals", "distributor", "ingester", "querier", "maintenance", "tidemark"):
+            for source in (ROOT / part).glob("**/src/**/*.c"):
+                if {"block", "object"} & set(source.relative_to(ROOT).parts[1:3]):
                     continue  # Not parts of the program yet.
                 written.update(re.findall(r'"(tide_[a-z]+_[a-z_]+(?:_total|_seconds|_bytes|_info))"',
                                           source.read_text(encoding="utf-8")))

@@ -283,7 +283,7 @@ class Read(unittest.TestCase):
             self.assertEqual((record[15], record[2], record[3]), (ms, bits_of(float(count)), bits_of(total)))
 
     def test_native_histograms_are_streamed_in_chunks_of_their_own(self):
-        """libcommon/model/test/test_tsdb_chunk.c and conformance/test_differential.py test the contents of the chunks."""
+        """signals/metrics/formats/test/test_tsdb_chunk.c and conformance/test_differential.py test the contents of the chunks."""
         self.assertEqual(self.tide.write(v1_series({"__name__": "h"}, [(3000, 1.5)], histograms=[
             histogram(1000, 3, 4.5, positive=((0, (1, 2)),)), histogram(2000, 4, 5.5, positive=((0, (2, 2)),)),
             histogram(4000, 4, 5.5, positive=((0, (2.5, 1.5)),), integers=False), histogram(5000, 1, 5.5, positive=((0, (1, 0)),))]),

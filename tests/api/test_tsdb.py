@@ -19,7 +19,7 @@ from tidemark import STALE_BITS, Tidemark, histogram, v1_series
 
 HOUR = 3600
 START = 1700006400  # A multiple of two hours.
-GOLDEN = str(pathlib.Path(__file__).resolve().parents[2] / "libcommon/tsdb/test/golden/block")
+GOLDEN = str(pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/formats/test/golden/block")
 
 
 def move(command, url, *args):

@@ -9,7 +9,7 @@
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
 #include "tide/head/head.h"
-#include "tide/tier/merge.h"
+#include "tide/source/merge.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 #include "tide/base/number.h"
 #include "tide/block/name.h"
 #include "tide/maintenance/backup.h"
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 #include "ruler.pb-c.h"
 

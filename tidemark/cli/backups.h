@@ -3,8 +3,8 @@
 #ifndef TIDEMARK_BACKUPS_H
 #define TIDEMARK_BACKUPS_H
 
-#include "tide/model/catalog.h"
 #include "tide/object/object.h"
+#include "tide/signal/catalog.h"
 
 #include "backup.pb-c.h"
 

@@ -6,8 +6,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/block/block.h"
-#include "tide/http/json.h"
-#include "tide/tier/block_merge.h"
+#include "tide/codec/json.h"
+#include "tide/source/block_merge.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,10 +4,10 @@
 #include "options.h"
 #include "tide/base/clock.h"
 #include "tide/base/number.h"
-#include "tide/model/remote_read.h"
-#include "tide/model/write_encode.h"
+#include "tide/formats/remote_read.h"
+#include "tide/formats/tsdb_block.h"
+#include "tide/formats/write_encode.h"
 #include "tide/promql/parse.h"
-#include "tide/tsdb/block.h"
 
 #include <inttypes.h>
 #include <stdio.h>

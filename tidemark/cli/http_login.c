@@ -1,7 +1,7 @@
 #include "http_login.h"
 
 #include "tide/base/file.h"
-#include "tide/yaml/yaml.h"
+#include "tide/codec/yaml.h"
 
 #include <stddef.h>
 #include <stdlib.h>

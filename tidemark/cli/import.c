@@ -5,8 +5,8 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
-#include "tide/model/write_encode.h"
-#include "tide/tsdb/block.h"
+#include "tide/formats/tsdb_block.h"
+#include "tide/formats/write_encode.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 #include "cli.h"
 
 #include "http_client.h"
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 #include <jansson.h>
 #include <stdio.h>

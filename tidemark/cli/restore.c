@@ -5,7 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 #include "ruler.pb-c.h"
 

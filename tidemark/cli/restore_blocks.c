@@ -7,8 +7,8 @@
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
 #include "tide/maintenance/backup.h"
-#include "tide/tier/block_merge.h"
-#include "tide/tier/rows.h"
+#include "tide/source/block_merge.h"
+#include "tide/source/rows.h"
 
 #include <inttypes.h>
 #include <pthread.h>

@@ -3,11 +3,11 @@
 #ifndef TIDEMARK_CONFIG_H
 #define TIDEMARK_CONFIG_H
 
+#include "tide/distributor/otlp.h"
 #include "tide/ingester/ingester.h"
-#include "tide/model/limits.h"
 #include "tide/object/object.h"
-#include "tide/otlp/otlp.h"
 #include "tide/relabel/sieve.h"
+#include "tide/tenant/limits.h"
 
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 #include "config_private.h"
 
 #include "tide/base/file.h"
-#include "tide/yaml/yaml.h"
+#include "tide/codec/yaml.h"
 
 #include <cyaml/cyaml.h>
 #include <stdarg.h>

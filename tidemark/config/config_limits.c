@@ -1,7 +1,7 @@
 #include "config_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 #include <stddef.h>
 #include <stdio.h>

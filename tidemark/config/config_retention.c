@@ -2,7 +2,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/distributor/distributor.h"
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdio.h>
 #include <stdlib.h>

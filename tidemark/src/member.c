@@ -4,9 +4,9 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/object/pair.h"
-#include "tide/remote/blocks.h"
-#include "tide/remote/push.h"
-#include "tide/remote/read.h"
+#include "tide/shardrpc/blocks.h"
+#include "tide/shardrpc/push.h"
+#include "tide/shardrpc/read.h"
 
 #include <pthread.h>
 #include <signal.h>

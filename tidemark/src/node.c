@@ -10,11 +10,11 @@
 #include "tide/maintenance/client.h"
 #include "tide/maintenance/service.h"
 #include "tide/maintenance/status.h"
-#include "tide/remote/blocks.h"
-#include "tide/remote/fetch.h"
-#include "tide/remote/peers.h"
-#include "tide/remote/push.h"
-#include "tide/remote/read.h"
+#include "tide/shardrpc/blocks.h"
+#include "tide/shardrpc/fetch.h"
+#include "tide/shardrpc/peers.h"
+#include "tide/shardrpc/push.h"
+#include "tide/shardrpc/read.h"
 
 #include <stdio.h>
 #include <time.h>

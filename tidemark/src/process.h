@@ -12,11 +12,11 @@
 #include "tide/maintenance/admin.h"
 #include "tide/maintenance/backup.h"
 #include "tide/maintenance/documents.h"
-#include "tide/model/usage.h"
 #include "tide/querier/querier.h"
 #include "tide/ruler/own_metrics.h"
 #include "tide/ruler/ruler.h"
-#include "tide/tier/tier.h"
+#include "tide/source/tier.h"
+#include "tide/tenant/usage.h"
 
 #include <pthread.h>
 

@@ -3,7 +3,7 @@
 #include "reload.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 #include "tide/maintenance/admin.h"
 #include "tide/maintenance/client.h"
 #include "tide/maintenance/status.h"

@@ -9,7 +9,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/worker.h"
-#include "tide/trace/trace.h"
+#include "tide/tracing/trace.h"
 
 #include <pthread.h>
 #include <signal.h>

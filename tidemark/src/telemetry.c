@@ -1,7 +1,7 @@
 #include "process.h"
 
 #include "memory.h"
-#include "tide/trace/trace.h"
+#include "tide/tracing/trace.h"
 
 #include <stdio.h>
 #include <unistd.h>

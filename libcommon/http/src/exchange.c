@@ -5,7 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
-#include "tide/model/tenant.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 #include "server_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 
 static struct tide_slice from(struct tide_slice s, size_t at)
 {

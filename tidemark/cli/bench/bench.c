@@ -8,7 +8,7 @@
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/base/memory_limit.h"
-#include "tide/fleet/recording.h"
+#include "tide/loadgen/recording.h"
 
 #include <math.h>
 #include <signal.h>

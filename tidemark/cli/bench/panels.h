@@ -4,7 +4,7 @@
 
 #include "latency.h"
 #include "store.h"
-#include "tide/fleet/fleet.h"
+#include "tide/loadgen/fleet.h"
 
 struct panels_stats {
     uint64_t queries; /* With their latencies, also of those that failed. */

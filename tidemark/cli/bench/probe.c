@@ -3,7 +3,7 @@
 #include "api.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
-#include "tide/model/write_encode.h"
+#include "tide/formats/write_encode.h"
 
 #include <stdio.h>
 

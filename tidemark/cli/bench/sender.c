@@ -3,7 +3,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
-#include "tide/fleet/body.h"
+#include "tide/loadgen/body.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 
 #include "http_client.h"
 #include "latency.h"
-#include "tide/fleet/fleet.h"
+#include "tide/loadgen/fleet.h"
 
 struct sender_options {
     struct tide_fleet fleet;

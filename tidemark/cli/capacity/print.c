@@ -1,7 +1,7 @@
 #include "capacity.h"
 
 #include "tide/base/number.h"
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
 
 #include <math.h>
 #include <stdio.h>

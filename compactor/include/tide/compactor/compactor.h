@@ -6,8 +6,8 @@
 #define TIDE_COMPACTOR_COMPACTOR_H
 
 #include "tide/block/block.h"
-#include "tide/model/catalog.h"
 #include "tide/object/object.h"
+#include "tide/signal/catalog.h"
 
 #define TIDE_COMPACTOR_THREADS_MAX 16u
 

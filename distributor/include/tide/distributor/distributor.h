@@ -4,14 +4,14 @@
 #ifndef TIDE_DISTRIBUTOR_DISTRIBUTOR_H
 #define TIDE_DISTRIBUTOR_DISTRIBUTOR_H
 
-#include "tide/http/json.h"
+#include "tide/codec/json.h"
+#include "tide/distributor/otlp.h"
+#include "tide/formats/write_request.h"
 #include "tide/http/server.h"
 #include "tide/model/push.h"
-#include "tide/model/tenant.h"
-#include "tide/model/usage.h"
-#include "tide/model/write_request.h"
-#include "tide/otlp/otlp.h"
 #include "tide/relabel/sieve.h"
+#include "tide/tenant/tenant.h"
+#include "tide/tenant/usage.h"
 
 struct tide_distributor;
 

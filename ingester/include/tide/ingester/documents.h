@@ -1,4 +1,4 @@
-/* The documents that services keep in the shards of this node (tide/model/documents.h). */
+/* The documents that services keep in the shards of this node (tide/signal/documents.h). */
 #ifndef TIDE_INGESTER_DOCUMENTS_H
 #define TIDE_INGESTER_DOCUMENTS_H
 

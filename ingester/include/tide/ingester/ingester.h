@@ -3,11 +3,11 @@
 #ifndef TIDE_INGESTER_INGESTER_H
 #define TIDE_INGESTER_INGESTER_H
 
-#include "tide/model/limits.h"
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/object/object.h"
 #include "tide/raft/vote.h"
+#include "tide/tenant/limits.h"
 
 struct tide_ingester;
 struct tide_cluster_map;

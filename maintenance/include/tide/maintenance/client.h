@@ -7,7 +7,7 @@
 #include "tide/cluster/view.h"
 #include "tide/ingester/ingester.h"
 #include "tide/ingester/quotas.h"
-#include "tide/model/catalog.h"
+#include "tide/signal/catalog.h"
 
 #include "shard.pb-c.h"
 

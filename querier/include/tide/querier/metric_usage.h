@@ -4,8 +4,8 @@
 #ifndef TIDE_QUERIER_METRIC_USAGE_H
 #define TIDE_QUERIER_METRIC_USAGE_H
 
-#include "tide/model/documents.h"
 #include "tide/promql/ast.h"
+#include "tide/signal/documents.h"
 
 struct tide_metric_usage;
 

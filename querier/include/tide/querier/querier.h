@@ -4,12 +4,12 @@
 #define TIDE_QUERIER_QUERIER_H
 
 #include "tide/http/server.h"
-#include "tide/model/fresh.h"
-#include "tide/model/limits.h"
 #include "tide/model/source.h"
-#include "tide/model/usage.h"
 #include "tide/promql/engine.h"
 #include "tide/querier/metric_usage.h"
+#include "tide/signal/fresh.h"
+#include "tide/tenant/limits.h"
+#include "tide/tenant/usage.h"
 
 struct tide_querier;
 
@@ -91,7 +91,7 @@ struct tide_querier_bounds {
     uint64_t samples_max;      /* 0: none. */
     uint64_t series_max;       /* 0: none. */
     int64_t slow_ms;           /* Queries that take longer are logged. 0: none. */
-    /* Only tenants have these two, by their own limits (tide/model/limits.h). 0: none. */
+    /* Only tenants have these two, by their own limits (tide/tenant/limits.h). 0: none. */
     int64_t range_max_ms;
     uint32_t threads_max;
 };

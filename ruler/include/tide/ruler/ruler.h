@@ -4,11 +4,11 @@
 #ifndef TIDE_RULER_RULER_H
 #define TIDE_RULER_RULER_H
 
-#include "tide/model/documents.h"
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
 #include "tide/querier/querier.h"
+#include "tide/signal/documents.h"
 
 /* The section `ruler` of a configuration file: docs/tidemark.yaml. */
 struct tide_ruler_settings;

@@ -11,8 +11,8 @@
 #ifndef TIDE_INDEX_INDEX_H
 #define TIDE_INDEX_INDEX_H
 
-#include "tide/model/matcher.h"
-#include "tide/model/query_limits.h"
+#include "tide/labels/matcher.h"
+#include "tide/signal/query_limits.h"
 
 struct tide_index;
 

@@ -4,7 +4,7 @@
 #ifndef TIDE_RELABEL_RELABEL_H
 #define TIDE_RELABEL_RELABEL_H
 
-#include "tide/model/labels.h"
+#include "tide/labels/labels.h"
 
 /* Most labels that a series may have between two rules, and most bytes of a value. Two rules that
  * double what they find would else fill the memory after some repetitions. */

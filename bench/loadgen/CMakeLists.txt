@@ -1,0 +1,1 @@
+tide_library(loadgen DEPS base model formats)

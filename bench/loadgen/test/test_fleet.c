@@ -1,0 +1,179 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tide/loadgen/fleet.h"
+#include "tide/loadgen/recording.h"
+
+#include <math.h>
+
+static struct tide_fleet fleet_of(uint32_t series)
+{
+    struct tide_fleet fleet = {.seed = 3,
+                               .series_count = series,
+                               .service_count = 120,
+                               .start_ms = 1800000000000,
+                               .interval_ms = 15000};
+
+    assert_true(tide_fleet_choose(&fleet, ""));
+    return fleet;
+}
+
+/* Checks that labels are sorted and none is empty or repeated. */
+static void check_labels(struct tide_labels labels)
+{
+    for (size_t i = 0; i < labels.count; i++) {
+        assert_true(labels.pairs[i].value.len > 0);
+        assert_true(i == 0 || tide_slice_cmp(labels.pairs[i - 1].name, labels.pairs[i].name) < 0);
+    }
+}
+
+static void test_fleet__has_sorted_labels_and_no_series_twice(void **state)
+{
+    struct tide_fleet fleet = fleet_of(30000);
+    static struct tide_hash128 seen[1 << 16];
+    uint32_t count = 0;
+
+    (void)state;
+    for (uint32_t t = 0; t < tide_fleet_target_count(&fleet); t++) {
+        struct tide_fleet_target target;
+
+        tide_fleet_target_init(&fleet, t, 0, &target);
+        for (uint32_t k = 0; k < tide_fleet_series_of(&fleet, t); k++, count++) {
+            struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
+            struct tide_labels labels = {pairs, tide_fleet_labels(&target, k, pairs)};
+            struct tide_hash128 id = tide_labels_identity(TIDE_SLICE(""), labels, 0);
+            size_t slot = id.lo & 0xffff;
+
+            check_labels(labels);
+            for (; seen[slot].lo != 0; slot = (slot + 1) & 0xffff)
+                assert_false(tide_hash128_eq(seen[slot], id));
+            seen[slot] = id;
+        }
+    }
+    assert_int_equal(count, 30000);
+}
+
+static void test_fleet__counters_and_buckets_rise(void **state)
+{
+    struct tide_fleet fleet = fleet_of(920);
+    struct tide_fleet_target target;
+
+    (void)state;
+    tide_fleet_target_init(&fleet, 4, 0, &target);
+    for (uint32_t k = 0; k < fleet.shape_count; k++) {
+        struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
+
+        (void)tide_fleet_labels(&target, k, pairs);
+        if (!tide_slice_ends(pairs[0].value, TIDE_SLICE("_total")) &&
+            !tide_slice_ends(pairs[0].value, TIDE_SLICE("_bucket")))
+            continue;
+        for (uint32_t scrape = 1; scrape < 50; scrape++)
+            assert_true(tide_fleet_value(&target, k, scrape) >=
+                        tide_fleet_value(&target, k, scrape - 1));
+    }
+}
+
+static void test_fleet__replaces_the_share_of_instances_that_churn_says(void **state)
+{
+    struct tide_fleet fleet = fleet_of(92000);
+    const uint32_t hour = 240;
+    uint32_t replaced = 0;
+
+    (void)state;
+    assert_int_equal(tide_fleet_generation(&fleet, 5, 100000), 0);
+    fleet.churn_per_hour = 0.25;
+    for (uint32_t t = 0; t < tide_fleet_target_count(&fleet); t++) {
+        assert_int_equal(tide_fleet_generation(&fleet, t, 0), 0);
+        replaced += tide_fleet_generation(&fleet, t, hour);
+    }
+    assert_in_range(replaced, 200, 300);
+}
+
+static struct tide_recording *record(const char *text)
+{
+    struct tide_recording *recording = tide_recording_new();
+    struct tide_diag diag = {{0}};
+
+    assert_non_null(recording);
+    assert_int_equal(tide_recording_add(recording, tide_slice_str(text), &diag), TIDE_OK);
+    return recording;
+}
+
+static void test_recording__is_replayed_without_end(void **state)
+{
+    struct tide_recording *recording = record("# TYPE a_total counter\n"
+                                              "a_total{pod=\"x\",cluster=\"c\"} 10\nb 1\n"
+                                              "a_total{pod=\"x\",cluster=\"c\"} 12\nb 5\n");
+    static const double counter[] = {10, 12, 14, 16, 18};
+    static const double gauge[] = {1, 5, 3, 5, 1};
+
+    (void)state;
+    assert_int_equal(tide_recording_add(
+                         recording, TIDE_SLICE("a_total{pod=\"x\",cluster=\"c\"} 14\nb 3\n"), NULL),
+                     TIDE_OK);
+    assert_int_equal(tide_recording_series_count(recording), 2);
+    for (uint64_t step = 0; step < 5; step++) {
+        assert_true(tide_recording_value(recording, 0, step) == counter[step]);
+        assert_true(tide_recording_value(recording, 1, step) == gauge[step]);
+    }
+    assert_true(tide_recording_value(recording, 0, 3000000) == 10 + 2.0 * 3000000);
+    tide_recording_free(recording);
+}
+
+static void test_recording__keeps_its_labels_and_gets_those_of_the_fleet(void **state)
+{
+    struct tide_recording *recording = record("x{pod=\"x\",zone=\"z\",replica=\"r\"} 1\n");
+    struct tide_fleet fleet = fleet_of(3);
+    struct tide_fleet_target target;
+    struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
+    struct tide_labels labels = {.pairs = pairs};
+
+    (void)state;
+    tide_fleet_record(&fleet, recording);
+    assert_int_equal(tide_fleet_target_count(&fleet), 3);
+    tide_fleet_target_init(&fleet, 2, 0, &target);
+    labels.count = tide_fleet_labels(&target, 0, pairs);
+    check_labels(labels);
+    assert_true(tide_slice_eq(tide_labels_get(labels, TIDE_SLICE("pod")), TIDE_SLICE("x")));
+    assert_true(tide_slice_eq(tide_labels_get(labels, TIDE_SLICE("replica")), TIDE_SLICE("2")));
+    assert_true(
+        tide_slice_eq(tide_labels_get(labels, TIDE_SLICE("cluster")), TIDE_SLICE("bench-3")));
+    assert_true(tide_slice_eq(tide_labels_get(labels, TIDE_SLICE("zone")), TIDE_SLICE("z")));
+    tide_recording_free(recording);
+}
+
+static void test_recording__says_which_line_is_wrong(void **state)
+{
+    struct tide_recording *recording = tide_recording_new();
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    assert_int_equal(tide_recording_add(recording, TIDE_SLICE("a 1\nb{ 2\n"), &diag),
+                     TIDE_ERR_INVALID);
+    assert_non_null(strstr(diag.text, "line 2"));
+    diag.text[0] = '\0';
+    tide_recording_free(recording);
+    recording = tide_recording_new();
+    assert_int_equal(tide_recording_add(recording, TIDE_SLICE("# only a comment\n"), &diag),
+                     TIDE_ERR_INVALID);
+    assert_non_null(strstr(diag.text, "no samples"));
+    tide_recording_free(recording);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_fleet__has_sorted_labels_and_no_series_twice),
+        cmocka_unit_test(test_fleet__counters_and_buckets_rise),
+        cmocka_unit_test(test_fleet__replaces_the_share_of_instances_that_churn_says),
+        cmocka_unit_test(test_recording__is_replayed_without_end),
+        cmocka_unit_test(test_recording__keeps_its_labels_and_gets_those_of_the_fleet),
+        cmocka_unit_test(test_recording__says_which_line_is_wrong),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

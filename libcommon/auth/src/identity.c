@@ -1,0 +1,127 @@
+#include "access_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/tenant/tenant.h"
+
+static struct tide_slice copy(uint8_t **to, struct tide_slice text)
+{
+    const struct tide_slice out = {*to, text.len};
+
+    if (text.len > 0)
+        memcpy(*to, text.ptr, text.len);
+    *to += text.len;
+    return out;
+}
+
+struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
+                                         const struct tide_yaml_texts *tenants)
+{
+    const size_t list_bytes = tenants->count * sizeof(struct tide_slice);
+    size_t bytes = name.len;
+    struct tide_identity *identity;
+    uint8_t *to;
+
+    for (size_t i = 0; i < tenants->count; i++)
+        bytes += tenants->list[i].len;
+    identity = tide_mem_new(sizeof(*identity) + list_bytes + bytes);
+    if (identity == NULL)
+        return NULL;
+    atomic_init(&identity->refs, 1);
+    identity->rights = rights;
+    identity->tenants = (struct tide_slice *)(identity + 1);
+    to = (uint8_t *)(identity + 1) + list_bytes;
+    identity->name = copy(&to, name);
+    for (size_t i = 0; i < tenants->count; i++)
+        if (tide_slice_eq(tenants->list[i], TIDE_SLICE("*")))
+            identity->all_tenants = true;
+        else
+            identity->tenants[identity->tenant_count++] = copy(&to, tenants->list[i]);
+    return identity;
+}
+
+struct tide_identity *tide__identity_ref(struct tide_identity *identity)
+{
+    atomic_fetch_add_explicit(&identity->refs, 1, memory_order_relaxed);
+    return identity;
+}
+
+void tide_identity_unref(struct tide_identity *identity)
+{
+    unsigned before;
+
+    if (identity == NULL)
+        return;
+    /* acq_rel: the thread that frees it sees what all others did with it. */
+    before = atomic_fetch_sub_explicit(&identity->refs, 1, memory_order_acq_rel);
+    TIDE_ASSERT(before > 0);
+    if (before == 1)
+        tide_mem_free(identity);
+}
+
+struct tide_slice tide_identity_name(const struct tide_identity *identity)
+{
+    return identity->name;
+}
+
+bool tide_identity_may(const struct tide_identity *identity, enum tide_right right)
+{
+    return (identity->rights & right) != 0;
+}
+
+bool tide_identity_has_all_tenants(const struct tide_identity *identity)
+{
+    return identity->all_tenants;
+}
+
+static bool owns(const struct tide_identity *identity, struct tide_slice tenant)
+{
+    for (size_t i = 0; i < identity->tenant_count; i++)
+        if (tide_slice_eq(identity->tenants[i], tenant))
+            return true;
+    return identity->all_tenants;
+}
+
+enum tide_err tide_access_tenant(const struct tide_identity *identity, struct tide_slice named,
+                                 bool must_name, struct tide_slice *out, struct tide_diag *diag)
+{
+    struct tide_slice rest = named, tenant;
+
+    if (named.len == 0 && identity != NULL && !identity->all_tenants) {
+        if (identity->tenant_count > 1)
+            return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                                 "name one of your tenants in the header X-Scope-OrgID, or in the "
+                                 "settings of the web application");
+        *out = identity->tenants[0];
+        return TIDE_OK;
+    }
+    if (named.len == 0 && must_name)
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "name a tenant in the header X-Scope-OrgID, or in the settings of the "
+                             "web application (http.tenant_required)");
+    *out = named.len > 0 ? named : TIDE_SLICE("anonymous");
+    while (identity != NULL && named.len > 0 && tide_tenant_next(&rest, &tenant))
+        if (!owns(identity, tenant))
+            return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                                 "user \"%.*s\" has no rights for tenant \"%.*s\"",
+                                 TIDE_SLICE_ARGS(identity->name), TIDE_SLICE_ARGS(tenant));
+    return TIDE_OK;
+}
+
+bool tide__right_add(struct tide_slice name, uint32_t *rights)
+{
+    static const struct {
+        const char *name;
+        enum tide_right right;
+    } known[] = {{"read", TIDE_RIGHT_READ},
+                 {"write", TIDE_RIGHT_WRITE},
+                 {"rules", TIDE_RIGHT_RULES},
+                 {"admin", TIDE_RIGHT_ADMIN}};
+
+    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)
+        if (tide_slice_eq(name, tide_slice_str(known[i].name))) {
+            *rights |= known[i].right;
+            return true;
+        }
+    return false;
+}

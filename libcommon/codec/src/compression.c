@@ -1,0 +1,300 @@
+/* Compressed bodies come from untrusted senders. A claimed size is checked before memory is spent
+ * on it, and the output buffer grows only as fast as output really appears. */
+#include "tide/codec/compression.h"
+
+#include "snappy_private.h"
+
+#include "tide/base/mem.h"
+
+#include <snappy-c.h>
+#include <zlib.h>
+#include <zstd.h>
+
+/* First buffer for output of unknown size. It doubles whenever it is full. */
+#define GROW_BYTES_MIN (64u << 10)
+/* Larger zstd windows are refused, because the sender chooses the size and the receiver pays the
+ * memory. RFC 8878, 3.1.1.1.2, asks every decoder to support 8 MiB. */
+#define ZSTD_WINDOW_LOG_MAX 23
+
+static enum tide_err too_large(size_t bytes_max, struct tide_diag *diag)
+{
+    return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
+                         "the body is larger than %zu bytes when decompressed", bytes_max);
+}
+
+/* A Snappy body begins with its length as a varint of 32 bits. */
+#define SNAPPY_LENGTH_BYTES_MAX 5
+
+/* Returns whether a Snappy body of this length can hold as much as it claims. No element produces
+ * more than 64 bytes from 3 (copy with a 2-byte offset). The other copies produce 11 from 2 or 64
+ * from 5, and literals less than they take. Source: Snappy format_description.txt, section 2. */
+static bool snappy_plausible(size_t claimed, size_t compressed)
+{
+    return claimed / 64 <= compressed / 3 + 1;
+}
+
+static enum tide_err decompress_snappy(struct tide_slice body, size_t bytes_max,
+                                       struct tide_buf *out, struct tide_diag *diag)
+{
+    struct tide_reader reader = tide_reader(body);
+    const uint64_t len = tide_get_uvarint(&reader);
+    uint8_t *to;
+
+    if (reader.failed || len > UINT32_MAX || body.len - reader.rest.len > SNAPPY_LENGTH_BYTES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the body is not in Snappy block format");
+    if (len > bytes_max)
+        return too_large(bytes_max, diag);
+    if (!snappy_plausible(len, body.len))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the Snappy body of %zu bytes claims to hold %zu", body.len, len);
+    to = tide_buf_reserve(out, len);
+    if (to == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (!tide__snappy_decode(reader.rest, to, len))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the Snappy body is broken");
+    out->len += len;
+    return TIDE_OK;
+}
+
+/* Makes room for more output: as much as there is already, up to the limit plus one byte. That byte
+ * shows whether the output ends at the limit or continues. */
+static enum tide_err more_room(struct tide_buf *out, size_t start, size_t bytes_max,
+                               struct tide_diag *diag, uint8_t **to, size_t *room)
+{
+    size_t made = out->len - start;
+    size_t want = made > GROW_BYTES_MIN ? made : GROW_BYTES_MIN;
+
+    if (made > bytes_max)
+        return too_large(bytes_max, diag);
+    if (want - 1 > bytes_max - made)
+        want = bytes_max - made + 1;
+    if (want > 1u << 30) /* zlib counts in unsigned int. */
+        want = 1u << 30;
+    *to = tide_buf_reserve(out, want);
+    *room = want;
+    return *to == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+static enum tide_err zstd_stream(ZSTD_DCtx *context, struct tide_slice body, size_t bytes_max,
+                                 struct tide_buf *out, struct tide_diag *diag)
+{
+    ZSTD_inBuffer in = {body.ptr, body.len, 0};
+    size_t start = out->len;
+    size_t left = 1; /* Expected bytes of the current frame; 0 between frames. */
+
+    for (;;) {
+        ZSTD_outBuffer to = {0};
+        uint8_t *ptr = NULL;
+        size_t room = 0;
+        enum tide_err err = more_room(out, start, bytes_max, diag, &ptr, &room);
+
+        if (err != TIDE_OK)
+            return err;
+        to.dst = ptr;
+        to.size = room;
+        left = ZSTD_decompressStream(context, &to, &in);
+        if (ZSTD_isError(left))
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is broken: %s",
+                                 ZSTD_getErrorName(left));
+        out->len += to.pos;
+        if (in.pos == in.size && left == 0)
+            break;
+        if (in.pos == in.size && to.pos < to.size)
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is cut off");
+    }
+    return out->len - start > bytes_max ? too_large(bytes_max, diag) : TIDE_OK;
+}
+
+static enum tide_err decompress_zstd(struct tide_slice body, size_t bytes_max, struct tide_buf *out,
+                                     struct tide_diag *diag)
+{
+    unsigned long long claimed =
+        body.len == 0 ? ZSTD_CONTENTSIZE_ERROR : ZSTD_getFrameContentSize(body.ptr, body.len);
+    ZSTD_DCtx *context;
+    enum tide_err err;
+
+    if (claimed == ZSTD_CONTENTSIZE_ERROR)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the body is not a zstd frame");
+    if (claimed != ZSTD_CONTENTSIZE_UNKNOWN && claimed > bytes_max)
+        return too_large(bytes_max, diag);
+    context = ZSTD_createDCtx();
+    if (context == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (ZSTD_isError(ZSTD_DCtx_setParameter(context, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX)))
+        err = TIDE_ERR_INTERNAL;
+    else
+        err = zstd_stream(context, body, bytes_max, out, diag);
+    ZSTD_freeDCtx(context);
+    return err;
+}
+
+static void *gzip_alloc(void *unused, unsigned items, unsigned size)
+{
+    (void)unused;
+    return tide_mem_array(items, size);
+}
+
+static void gzip_free(void *unused, void *memory)
+{
+    (void)unused;
+    tide_mem_free(memory);
+}
+
+static enum tide_err gzip_stream(z_stream *z, size_t bytes_max, struct tide_buf *out,
+                                 struct tide_diag *diag)
+{
+    size_t start = out->len;
+
+    for (;;) {
+        uint8_t *to = NULL;
+        size_t room = 0;
+        int status;
+        enum tide_err err = more_room(out, start, bytes_max, diag, &to, &room);
+
+        if (err != TIDE_OK)
+            return err;
+        z->next_out = to;
+        z->avail_out = (uInt)room;
+        status = inflate(z, Z_NO_FLUSH);
+        out->len += room - z->avail_out;
+        if (status == Z_MEM_ERROR)
+            return TIDE_ERR_NO_MEMORY;
+        if (status == Z_STREAM_END) {
+            if (z->avail_in == 0)
+                break;
+            /* Several gzip members may follow each other: RFC 1952, 2.2. */
+            if (inflateReset(z) != Z_OK)
+                return TIDE_ERR_INTERNAL;
+        } else if (status != Z_OK) {
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the gzip body is %s",
+                                 status == Z_BUF_ERROR ? "cut off" : "broken");
+        }
+    }
+    return out->len - start > bytes_max ? too_large(bytes_max, diag) : TIDE_OK;
+}
+
+/* Returns the size that the end of a gzip body claims, modulo 2^32 (ISIZE: RFC 1952, 2.3.1). With
+ * several members it is that of the last. */
+static uint32_t gzip_claim(struct tide_slice body)
+{
+    const uint8_t *end = body.ptr + body.len;
+
+    return body.len < 18 ? 0
+                         : (uint32_t)end[-4] | (uint32_t)end[-3] << 8 | (uint32_t)end[-2] << 16 |
+                               (uint32_t)end[-1] << 24;
+}
+
+static enum tide_err decompress_gzip(struct tide_slice body, size_t bytes_max, struct tide_buf *out,
+                                     struct tide_diag *diag)
+{
+    z_stream z = {.zalloc = gzip_alloc, .zfree = gzip_free};
+    enum tide_err err;
+
+    if (body.len > UINT32_MAX)
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the gzip body is over 4 GiB");
+    z.next_in = (z_const Bytef *)body.ptr;
+    z.avail_in = (uInt)body.len;
+    if (inflateInit2(&z, 15 + 16) != Z_OK) /* Largest window; only gzip headers are accepted. */
+        return TIDE_ERR_NO_MEMORY;
+    err = gzip_stream(&z, bytes_max, out, diag);
+    inflateEnd(&z);
+    return err;
+}
+
+/* ---- Checks before decompression ---- */
+
+/* Gets the first decompressed byte, and returns how many there are: 1, or 0 if the body is broken.
+ * tide_write_decompress() reports such bodies. */
+static size_t first_of_gzip(struct tide_slice body, uint8_t *first)
+{
+    z_stream z = {.zalloc = gzip_alloc, .zfree = gzip_free};
+    size_t made;
+
+    z.next_in = (z_const Bytef *)body.ptr;
+    z.avail_in = body.len < UINT32_MAX ? (uInt)body.len : UINT32_MAX;
+    z.next_out = first;
+    z.avail_out = 1;
+    if (inflateInit2(&z, 15 + 16) != Z_OK)
+        return 0;
+    (void)inflate(&z, Z_SYNC_FLUSH);
+    made = 1 - z.avail_out;
+    inflateEnd(&z);
+    return made;
+}
+
+static size_t first_of_zstd(struct tide_slice body, uint8_t *first)
+{
+    ZSTD_DCtx *context = ZSTD_createDCtx();
+    ZSTD_inBuffer in = {body.ptr, body.len, 0};
+    ZSTD_outBuffer to = {first, 1, 0};
+
+    if (context == NULL)
+        return 0;
+    if (!ZSTD_isError(ZSTD_DCtx_setParameter(context, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX)))
+        (void)!ZSTD_isError(ZSTD_decompressStream(context, &to, &in));
+    ZSTD_freeDCtx(context);
+    return to.pos;
+}
+
+static bool zstd_claims_more(struct tide_slice body, size_t bytes_max)
+{
+    const unsigned long long claimed = ZSTD_getFrameContentSize(body.ptr, body.len);
+
+    return claimed != ZSTD_CONTENTSIZE_ERROR && claimed != ZSTD_CONTENTSIZE_UNKNOWN &&
+           claimed > bytes_max;
+}
+
+enum tide_err tide_write_check_start(enum tide_write_encoding encoding, struct tide_slice body,
+                                     size_t bytes_max, struct tide_diag *diag)
+{
+    uint8_t first = 0;
+    size_t made;
+
+    if (body.len == 0 || (encoding != TIDE_ENCODING_GZIP && encoding != TIDE_ENCODING_ZSTD))
+        return TIDE_OK;
+    if (encoding == TIDE_ENCODING_ZSTD && zstd_claims_more(body, bytes_max))
+        return too_large(bytes_max, diag);
+    /* Most bodies that are cut off, or no gzip at all, also end with such a claim. Only
+     * decompressing tells them from a body that is too large. */
+    if (encoding == TIDE_ENCODING_GZIP && gzip_claim(body) > bytes_max)
+        return TIDE_OK;
+    made =
+        encoding == TIDE_ENCODING_GZIP ? first_of_gzip(body, &first) : first_of_zstd(body, &first);
+    /* A protobuf tag: the field number, from 1 on, then three bits of wire type, at most 5. */
+    if (made == 0 || (first >> 3 != 0 && (first & 7) <= 5))
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_INVALID,
+                         "the body begins with byte 0x%02x, which no write request does", first);
+}
+
+enum tide_err tide_write_decompress(enum tide_write_encoding encoding, struct tide_slice body,
+                                    size_t bytes_max, struct tide_buf *out, struct tide_diag *diag)
+{
+    switch (encoding) {
+    case TIDE_ENCODING_SNAPPY:
+        return decompress_snappy(body, bytes_max, out, diag);
+    case TIDE_ENCODING_ZSTD:
+        return decompress_zstd(body, bytes_max, out, diag);
+    case TIDE_ENCODING_GZIP:
+        return decompress_gzip(body, bytes_max, out, diag);
+    case TIDE_ENCODING_IDENTITY:
+        break;
+    }
+    if (body.len > bytes_max)
+        return too_large(bytes_max, diag);
+    tide_buf_slice(out, body);
+    return tide_buf_ok(out);
+}
+
+enum tide_err tide_write_compress(struct tide_slice body, struct tide_buf *out)
+{
+    size_t len = snappy_max_compressed_length(body.len);
+    uint8_t *to = tide_buf_reserve(out, len);
+
+    if (to == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (snappy_compress((const char *)body.ptr, body.len, (char *)to, &len) != SNAPPY_OK)
+        return TIDE_ERR_INTERNAL;
+    out->len += len;
+    return TIDE_OK;
+}

@@ -1,0 +1,360 @@
+#include "yaml_compose_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/number.h"
+
+#include <ctype.h>
+#include <math.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Most times that a text may have "%TAG". Libyaml compares each such directive with all others
+ * before it reports the first. */
+#define TAGS_MAX 1000
+
+/* ---- Documents ---- */
+
+enum tide_err tide_yaml_next(struct tide_yaml *yaml, const yaml_node_t **root)
+{
+    struct tide_yaml_parser *p = yaml->parser;
+    enum tide_err err;
+
+    yaml_document_delete(&p->document);
+    memset(&p->document, 0, sizeof(p->document));
+    err = tide__yaml_compose(yaml);
+    *root = err == TIDE_OK ? yaml_document_get_root_node(&p->document) : NULL;
+    return err;
+}
+
+/* Returns how often a text in UTF-8 or UTF-16 has "%TAG". */
+static size_t count_tags(struct tide_slice text)
+{
+    const uint32_t tag = (uint32_t)'%' << 24 | (uint32_t)'T' << 16 | (uint32_t)'A' << 8 | 'G';
+    uint32_t last = 0;
+    size_t count = 0;
+
+    for (size_t i = 0; i < text.len; i++)
+        if (text.ptr[i] != 0) {
+            last = (last & 0xffffff) << 8 | text.ptr[i];
+            count += last == tag;
+        }
+    return count;
+}
+
+enum tide_err tide_yaml_open(struct tide_yaml *yaml, struct tide_slice text,
+                             const yaml_node_t **root)
+{
+    struct tide_yaml_parser *p = tide_mem_new(sizeof(*p));
+
+    *root = NULL;
+    if (p == NULL || yaml_parser_initialize(&p->parser) == 0) {
+        tide_mem_free(p);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    yaml->parser = p;
+    yaml->bytes_left = TIDE_YAML_ROOM_BYTES + TIDE_YAML_GROWTH_MAX * text.len;
+    p->expanded_bytes_left =
+        yaml->expanded_bytes_max > 0 ? yaml->expanded_bytes_max : yaml->bytes_left;
+    if (count_tags(text) > TAGS_MAX)
+        return tide_diag_err(yaml->diag, TIDE_ERR_INVALID, "%%TAG directives are not accepted");
+    /* libyaml wants an address, also for no bytes. */
+    yaml_parser_set_input_string(&p->parser, text.ptr != NULL ? text.ptr : (const uint8_t *)"",
+                                 text.len);
+    return tide_yaml_next(yaml, root);
+}
+
+void tide_yaml_close(struct tide_yaml *yaml)
+{
+    if (yaml->parser == NULL)
+        return;
+    yaml_document_delete(&yaml->parser->document);
+    yaml_parser_delete(&yaml->parser->parser);
+    tide_mem_free(yaml->parser);
+    yaml->parser = NULL;
+}
+
+enum tide_err tide_yaml_fail(struct tide_yaml *yaml, const yaml_node_t *node, const char *format,
+                             ...)
+{
+    char text[256];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    return tide_diag_err(yaml->diag, TIDE_ERR_INVALID, "%zu:%zu: %s%s", node->start_mark.line + 1,
+                         node->start_mark.column + 1, yaml->where, text);
+}
+
+/* ---- Nodes ---- */
+
+static bool is_one_of(struct tide_slice text, const char *const *words)
+{
+    for (; *words != NULL; words++)
+        if (tide_slice_eq(text, tide_slice_str(*words)))
+            return true;
+    return false;
+}
+
+/* Returns the text of a scalar; that of null is empty. */
+static struct tide_slice scalar_of(const yaml_node_t *node)
+{
+    static const char *const nulls[] = {"~", "null", "Null", "NULL", NULL};
+    struct tide_slice text = {node->data.scalar.value, node->data.scalar.length};
+
+    if (node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE && is_one_of(text, nulls))
+        return (struct tide_slice){0};
+    return text;
+}
+
+bool tide_yaml_is_null(const yaml_node_t *node)
+{
+    return node == NULL ||
+           (node->type == YAML_SCALAR_NODE && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+            scalar_of(node).len == 0);
+}
+
+static const yaml_node_t *node_at(struct tide_yaml *yaml, int index)
+{
+    return yaml_document_get_node(&yaml->parser->document, index);
+}
+
+enum tide_err tide_yaml_items(struct tide_yaml *yaml, const yaml_node_t *node, size_t *count)
+{
+    *count = 0;
+    if (tide_yaml_is_null(node))
+        return TIDE_OK;
+    if (node->type != YAML_SEQUENCE_NODE)
+        return tide_yaml_fail(yaml, node, "expected a list");
+    *count = (size_t)(node->data.sequence.items.top - node->data.sequence.items.start);
+    return TIDE_OK;
+}
+
+enum tide_err tide_yaml_pairs(struct tide_yaml *yaml, const yaml_node_t *node, size_t *count)
+{
+    *count = 0;
+    if (tide_yaml_is_null(node))
+        return TIDE_OK;
+    if (node->type != YAML_MAPPING_NODE)
+        return tide_yaml_fail(yaml, node, "expected a mapping");
+    *count = (size_t)(node->data.mapping.pairs.top - node->data.mapping.pairs.start);
+    return TIDE_OK;
+}
+
+const yaml_node_t *tide_yaml_item(struct tide_yaml *yaml, const yaml_node_t *sequence, size_t i)
+{
+    return node_at(yaml, sequence->data.sequence.items.start[i]);
+}
+
+const yaml_node_t *tide_yaml_pair(struct tide_yaml *yaml, const yaml_node_t *mapping, size_t i,
+                                  const yaml_node_t **name)
+{
+    const yaml_node_pair_t *pair = &mapping->data.mapping.pairs.start[i];
+
+    *name = node_at(yaml, pair->key);
+    return node_at(yaml, pair->value);
+}
+
+const yaml_node_t *tide_yaml_member(struct tide_yaml *yaml, const yaml_node_t *node,
+                                    const char *name)
+{
+    const yaml_node_t *key;
+
+    if (node == NULL || node->type != YAML_MAPPING_NODE)
+        return NULL;
+    for (size_t i = 0; &node->data.mapping.pairs.start[i] < node->data.mapping.pairs.top; i++) {
+        const yaml_node_t *value = tide_yaml_pair(yaml, node, i, &key);
+
+        if (key->type == YAML_SCALAR_NODE && tide_slice_eq(scalar_of(key), tide_slice_str(name)))
+            return value;
+    }
+    return NULL;
+}
+
+static const struct tide_yaml_key *find_key(const yaml_node_t *name,
+                                            const struct tide_yaml_key *keys, size_t count)
+{
+    for (size_t i = 0; i < count && name->type == YAML_SCALAR_NODE; i++)
+        if (tide_slice_eq(scalar_of(name), tide_slice_str(keys[i].name)))
+            return &keys[i];
+    return NULL;
+}
+
+enum tide_err tide_yaml_keys(struct tide_yaml *yaml, const yaml_node_t *node,
+                             const struct tide_yaml_key *keys, size_t count, void *out)
+{
+    uint64_t seen = 0;
+    size_t pairs;
+    enum tide_err err = tide_yaml_pairs(yaml, node, &pairs);
+
+    for (size_t i = 0; i < pairs && err == TIDE_OK; i++) {
+        const yaml_node_t *name;
+        const yaml_node_t *value = tide_yaml_pair(yaml, node, i, &name);
+        const struct tide_yaml_key *key = find_key(name, keys, count);
+
+        if (key == NULL && name->type != YAML_SCALAR_NODE)
+            return tide_yaml_fail(yaml, name, "expected the name of a key");
+        if (key == NULL)
+            return tide_yaml_fail(yaml, name, "unknown key \"%.*s\"",
+                                  TIDE_SLICE_ARGS(scalar_of(name)));
+        if ((seen >> (key - keys) & 1) != 0)
+            return tide_yaml_fail(yaml, name, "key \"%s\" occurs twice", key->name);
+        seen |= UINT64_C(1) << (key - keys);
+        err = key->read(yaml, value, (uint8_t *)out + key->offset);
+    }
+    return err;
+}
+
+/* ---- Values ---- */
+
+enum tide_err tide_yaml_node(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    (void)yaml;
+    *(const yaml_node_t **)out = node;
+    return TIDE_OK;
+}
+
+enum tide_err tide__yaml_fail_repeated(struct tide_yaml *yaml)
+{
+    return tide_diag_err(yaml->diag, TIDE_ERR_INVALID,
+                         "%stexts are repeated too often: they need more than %u times the size "
+                         "of the file",
+                         yaml->where, TIDE_YAML_GROWTH_MAX);
+}
+
+enum tide_err tide_yaml_charge(struct tide_yaml *yaml, size_t bytes)
+{
+    if (bytes > yaml->bytes_left)
+        return tide__yaml_fail_repeated(yaml);
+    yaml->bytes_left -= bytes;
+    return TIDE_OK;
+}
+
+enum tide_err tide_yaml_text(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide_slice *text = out;
+    enum tide_err err;
+
+    if (node->type != YAML_SCALAR_NODE)
+        return tide_yaml_fail(yaml, node, "expected a text");
+    if (!tide_slice_is_utf8(scalar_of(node)))
+        return tide_yaml_fail(yaml, node, "the text is not valid UTF-8");
+    err = tide_yaml_charge(yaml, sizeof(*text) + scalar_of(node).len);
+    if (err != TIDE_OK)
+        return err;
+    *text = tide_arena_copy(yaml->arena, scalar_of(node));
+    return text->ptr == NULL && scalar_of(node).len > 0 ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+enum tide_err tide_yaml_bool(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    /* The spellings of YAML 1.1, which Prometheus reads. */
+    static const char *const yes[] = {"true", "True", "TRUE", "yes", "Yes", "YES",
+                                      "on",   "On",   "ON",   "y",   "Y",   NULL};
+    static const char *const no[] = {"false", "False", "FALSE", "no", "No", "NO",
+                                     "off",   "Off",   "OFF",   "n",  "N",  NULL};
+    struct tide_slice text = {0};
+    enum tide_err err = tide_yaml_text(yaml, node, &text);
+
+    if (err != TIDE_OK)
+        return err;
+    *(bool *)out = is_one_of(text, yes);
+    if (!*(bool *)out && !is_one_of(text, no))
+        return tide_yaml_fail(yaml, node, "expected true or false");
+    return TIDE_OK;
+}
+
+bool tide_yaml_parse_number(struct tide_slice text, double *out)
+{
+    char plain[TIDE_NUMBER_TEXT_MAX];
+    size_t len = 0;
+    char *end;
+
+    if (text.len >= sizeof(plain))
+        return false;
+    for (size_t i = 0; i < text.len; i++) {
+        const bool begins_word = text.ptr[i] == '.' && i + 4 == text.len &&
+                                 isalpha(text.ptr[i + 1]) && isalpha(text.ptr[i + 3]);
+
+        if (!begins_word && (text.ptr[i] != '_' || i == 0))
+            plain[len++] = (char)text.ptr[i];
+    }
+    plain[len] = '\0';
+    /* Integers may be hexadecimal or octal. The others read the same as floats. */
+    *out = (double)strtoll(plain, &end, 0);
+    if (len > 0 && *end == '\0' && *out != 0 && fabs(*out) < 0x1p63)
+        return true;
+    return tide_number_parse(tide_slice_str(plain), out);
+}
+
+enum tide_err tide_yaml_number(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide_slice text = {0};
+    double value = 0;
+    enum tide_err err = tide_yaml_text(yaml, node, &text);
+
+    if (err == TIDE_OK && text.len > 0 &&
+        (!tide_yaml_parse_number(text, &value) || value != trunc(value) || value < 0 ||
+         value > UINT32_MAX))
+        return tide_yaml_fail(yaml, node, "expected a number from 0 to %u", UINT32_MAX);
+    *(uint32_t *)out = (uint32_t)value;
+    return err;
+}
+
+enum tide_err tide_yaml_list(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide_yaml_texts *texts = out;
+    enum tide_err err = tide_yaml_items(yaml, node, &texts->count);
+
+    if (err != TIDE_OK)
+        return err;
+    texts->list = tide_arena_new_array(yaml->arena, texts->count + 1, sizeof(*texts->list));
+    if (texts->list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < texts->count && err == TIDE_OK; i++)
+        err = tide_yaml_text(yaml, tide_yaml_item(yaml, node, i), &texts->list[i]);
+    return err;
+}
+
+/* ---- Paths ---- */
+
+/* Puts the directory of the file before a relative path. Characters of the directory that are in
+ * `special` get a backslash. */
+static enum tide_err resolve(struct tide_yaml *yaml, const char *special, struct tide_slice *path)
+{
+    const char *file = yaml->path == NULL ? "" : yaml->path;
+    const char *slash;
+    struct tide_buf whole = {0};
+    enum tide_err err;
+
+    if (path->len == 0 || path->ptr[0] == '/')
+        return TIDE_OK;
+    if (strncmp(file, "./", 2) == 0)
+        file += 1 + strspn(file + 1, "/");
+    slash = strrchr(file, '/');
+    for (const char *c = file; slash != NULL && c <= slash; c++)
+        tide_buf_printf(&whole, "%s%c", strchr(special, *c) != NULL ? "\\" : "", *c);
+    tide_buf_slice(&whole, *path);
+    *path = tide_arena_copy(yaml->arena, tide_buf_view(&whole));
+    err = path->ptr == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&whole);
+    tide_buf_deinit(&whole);
+    return err;
+}
+
+enum tide_err tide_yaml_path(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    const enum tide_err err = tide_yaml_text(yaml, node, out);
+
+    return err == TIDE_OK ? resolve(yaml, "", out) : err;
+}
+
+enum tide_err tide_yaml_patterns(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    const struct tide_yaml_texts *texts = out;
+    enum tide_err err = tide_yaml_list(yaml, node, out);
+
+    for (size_t i = 0; i < texts->count && err == TIDE_OK; i++)
+        err = resolve(yaml, "*?[\\", &texts->list[i]);
+    return err;
+}

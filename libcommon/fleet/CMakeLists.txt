@@ -1,1 +1,0 @@
-tide_library(fleet DEPS base model lines)

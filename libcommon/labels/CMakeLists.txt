@@ -1,0 +1,1 @@
+tide_library(labels DEPS base)

@@ -1,1 +1,0 @@
-tide_library(lines DEPS base model)

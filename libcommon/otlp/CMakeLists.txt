@@ -1,1 +1,0 @@
-tide_library(otlp DEPS base model http PACKAGES jansson)

@@ -1,0 +1,18 @@
+#ifndef TIDE_SHARDRPC_FETCH_PRIVATE_H
+#define TIDE_SHARDRPC_FETCH_PRIVATE_H
+
+#include "tide/shardrpc/fetch.h"
+
+/* The time that a client takes. */
+struct tide__fetch_patience {
+    int64_t stall_ms;   /* A connection that brings nothing for this long is replaced. */
+    int64_t give_up_ms; /* The fetch fails when no connection has brought anything for this long. */
+    uint64_t bytes_per_s; /* Not faster than this. 0: no limit. */
+};
+
+TIDE_CHECK_RESULT enum tide_err tide__fetch(struct tide_cluster_view *view, uint32_t node,
+                                            uint32_t shard, const char *name, const char *path,
+                                            const struct tide__fetch_patience *patience,
+                                            const _Atomic bool *stop, struct tide_diag *diag);
+
+#endif

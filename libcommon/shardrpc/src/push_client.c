@@ -1,0 +1,755 @@
+/* Sends pushes to the leaders of their shards. A push is in one of three places:
+ *
+ *   parked   at its shard, if no leader is known or the last one did not accept the push. The timer
+ *            tries it again after a pause.
+ *   linked   at the link to its leader, waiting to be sent or for its answer
+ *   local    in the sink of this process, if this process leads the shard
+ *
+ * It leaves when it is answered, when its deadline has passed, or when the sink is freed. Its bytes
+ * are kept until then. Each try has its own id, so a late answer to an earlier try is ignored. */
+#include "tide/shardrpc/push.h"
+
+#include "hello_private.h"
+#include "push_wire_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/worker.h"
+#include "tide/rpc/link.h"
+
+#define TIMEOUT_MS_DEFAULT 10000
+#define IN_FLIGHT_BYTES_MAX_DEFAULT ((uint64_t)256 << 20)
+/* A frame takes no more pushes once it has this many bytes. */
+#define FRAME_BYTES ((size_t)1 << 20)
+#define TICK_MS 20
+/* If a push has no answer after this time, the sink looks whether its shard has another leader. */
+#define SUSPECT_MS 250
+/* Pause of a push whose old samples have to wait until its shard has written blocks, which takes
+ * seconds. */
+#define BUSY_MS 500
+
+TIDE_COUNTER(sent_pushes, "tide_remote_pushes_sent_total", "",
+             "Pushes sent to shards of other processes, each time they are sent.");
+TIDE_COUNTER(sent_bytes, "tide_remote_pushes_sent_bytes_total", "",
+             "Bytes of pushes sent to shards of other processes.");
+TIDE_COUNTER(retries, "tide_remote_pushes_retried_total", "",
+             "Pushes that had to be sent again: there was no leader, the connection broke or the "
+             "node refused them.");
+TIDE_COUNTER(failures, "tide_remote_pushes_failed_total", "",
+             "Pushes that failed because no leader accepted them in time.");
+TIDE_GAUGE(in_flight, "tide_remote_pushes_bytes", "", "Bytes of pushes that are not yet answered.");
+
+enum place { PARKED, WAITING, SENT, LOCAL };
+
+struct link;
+
+struct push {
+    struct tide_remote_sink *sink;
+    struct push *all_before, *all_next; /* All pushes of the sink, oldest first, which is also the
+                                           order of their deadlines. */
+    struct push *before, *next;         /* Neighbours in the list of its place. */
+    enum place place;
+    struct link *link; /* WAITING, SENT. */
+    uint64_t id;       /* SENT: number of this attempt. */
+    uint32_t shard;
+    enum tide_err why; /* Result of the last attempt. */
+    int64_t linked_ms; /* WAITING, SENT: when it came to the link. */
+    int64_t deadline_ms;
+    int64_t full_since_ms; /* Since when its leader's disk is full; 0: it is not. */
+    int64_t rest_ms;       /* PARKED: it is not tried before this time. */
+    struct tide_buf bytes;
+    tide_push_done done;
+    void *done_context;
+};
+
+struct push_list {
+    struct push *first, *last;
+};
+
+struct shard_state {
+    struct push_list parked;
+    int64_t next_try_ms;
+    uint32_t failures; /* In a row. */
+};
+
+/* The link to one node. Lives as long as the sink. */
+struct link {
+    struct tide_rpc_link rpc;
+    struct tide_remote_sink *sink;
+    struct link *next;
+    uint32_t node;
+    struct push_list waiting;
+    struct push_list sent;
+    uint64_t next_id;         /* Number of the next push that is sent. */
+    struct push **slots;      /* Sent pushes by id modulo slot_count; NULL: answered or given up. */
+    size_t slot_count;        /* A power of two. */
+    uint64_t oldest_id;       /* No lower id is in slots. */
+    int64_t looked_ms;        /* When take_back() last ran. */
+    struct tide_arena *arena; /* Memory for answers; only take_answers() uses it. */
+};
+
+struct tide_remote_sink {
+    struct tide_push_sink sink;
+    struct tide_remote_sink_options options;
+
+    pthread_mutex_t lock; /* Guards the fields up to the blank line, pushes and links. */
+    struct push *all_first, *all_last;
+    struct link *links;
+    struct shard_state *shards;
+    uint64_t bytes;
+    uint64_t local_out;
+    struct push_list over; /* Pushes that failed; the timer calls their done(). */
+    bool asleep;           /* The timer does nothing until it is woken. */
+    bool stopping;
+    int64_t until_ms; /* No push waits longer: tide_remote_sink_end(). INT64_MAX: not called yet. */
+
+    pthread_cond_t ended; /* The last local push was answered. */
+    struct tide_worker *timer;
+};
+
+/* ---- Lists ---- */
+
+static void list_add(struct push_list *list, struct push *push)
+{
+    push->before = list->last;
+    push->next = NULL;
+    if (list->last != NULL)
+        list->last->next = push;
+    else
+        list->first = push;
+    list->last = push;
+}
+
+static void list_remove(struct push_list *list, struct push *push)
+{
+    if (push->before != NULL)
+        push->before->next = push->next;
+    else
+        list->first = push->next;
+    if (push->next != NULL)
+        push->next->before = push->before;
+    else
+        list->last = push->before;
+}
+
+static void all_add(struct tide_remote_sink *sink, struct push *push)
+{
+    push->all_before = sink->all_last;
+    if (sink->all_last != NULL)
+        sink->all_last->all_next = push;
+    else
+        sink->all_first = push;
+    sink->all_last = push;
+    sink->bytes += push->bytes.len;
+    tide_metric_set(&in_flight, (int64_t)sink->bytes);
+}
+
+static void all_remove(struct push *push)
+{
+    struct tide_remote_sink *sink = push->sink;
+
+    if (push->all_before != NULL)
+        push->all_before->all_next = push->all_next;
+    else
+        sink->all_first = push->all_next;
+    if (push->all_next != NULL)
+        push->all_next->all_before = push->all_before;
+    else
+        sink->all_last = push->all_before;
+    sink->bytes -= push->bytes.len;
+    tide_metric_set(&in_flight, (int64_t)sink->bytes);
+}
+
+/* ---- Places; with the lock ---- */
+
+static struct push **slot_of(const struct link *link, uint64_t id)
+{
+    return &link->slots[id & (link->slot_count - 1)];
+}
+
+/* Makes room for next_id among the slots. Returns false if there is no memory. */
+static bool slots_grow(struct link *link)
+{
+    size_t count = link->slot_count == 0 ? 64 : link->slot_count * 2;
+    struct push **slots;
+
+    if (link->next_id - link->oldest_id < link->slot_count)
+        return true;
+    slots = tide_mem_array(count, sizeof(struct push *));
+    if (slots == NULL)
+        return false;
+    for (uint64_t id = link->oldest_id; id < link->next_id; id++)
+        slots[id & (count - 1)] = *slot_of(link, id);
+    tide_mem_free(link->slots);
+    link->slots = slots;
+    link->slot_count = count;
+    return true;
+}
+
+static void leave(struct push *push)
+{
+    struct link *link = push->link;
+
+    switch (push->place) {
+    case PARKED:
+        list_remove(&push->sink->shards[push->shard].parked, push);
+        break;
+    case WAITING:
+        list_remove(&link->waiting, push);
+        break;
+    case SENT:
+        list_remove(&link->sent, push);
+        *slot_of(link, push->id) = NULL;
+        while (link->oldest_id < link->next_id && *slot_of(link, link->oldest_id) == NULL)
+            link->oldest_id++;
+        break;
+    case LOCAL:
+        break;
+    }
+    push->link = NULL;
+}
+
+/* Parks a push that is in no place: it is tried again after the shard's pause. */
+static void park(struct push *push, enum tide_err why, int64_t now_ms)
+{
+    struct shard_state *shard = &push->sink->shards[push->shard];
+
+    push->place = PARKED;
+    push->why = why;
+    if (shard->parked.first == NULL) {
+        shard->failures++;
+        shard->next_try_ms = now_ms + tide__push_pause_ms(shard->failures);
+    }
+    list_add(&shard->parked, push);
+}
+
+static void wake_timer(struct tide_remote_sink *sink)
+{
+    if (sink->asleep)
+        tide_worker_wake(sink->timer);
+    sink->asleep = false;
+}
+
+/* Fails a push that has left its place and the list of all pushes. The timer calls its done(). */
+static void give_up(struct push *push, enum tide_err err)
+{
+    push->why = err;
+    list_add(&push->sink->over, push);
+    wake_timer(push->sink);
+}
+
+static void push_free(struct push *push)
+{
+    tide_buf_deinit(&push->bytes);
+    tide_mem_free(push);
+}
+
+/* Calls done() of failed pushes. The lock is not held. */
+static void tell_failed(struct push_list *over)
+{
+    while (over->first != NULL) {
+        struct push *push = over->first;
+        const struct tide_push_result result = {.err = push->why};
+
+        list_remove(over, push);
+        tide_metric_add(&failures, 1);
+        push->done(push->done_context, &result);
+        push_free(push);
+    }
+}
+
+/* Takes the result of an attempt; the push has left its place. Returns true if that is its final
+ * result, and false if it was parked to be tried again. */
+static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
+{
+    struct tide_remote_sink *sink = push->sink;
+
+    if (err == TIDE_OK)
+        sink->shards[push->shard].failures = 0;
+    if (err == TIDE_ERR_DISK_FULL && push->full_since_ms == 0)
+        push->full_since_ms = now_ms;
+    if (!sink->stopping && now_ms < push->deadline_ms &&
+        tide__push_goes_again(err, push->full_since_ms == 0 ? 0 : now_ms - push->full_since_ms)) {
+        tide_metric_add(&retries, 1);
+        push->rest_ms = err == TIDE_ERR_BUSY ? now_ms + BUSY_MS : 0;
+        park(push, err, now_ms);
+        return false;
+    }
+    all_remove(push);
+    return true;
+}
+
+/* ---- Links ---- */
+
+/* Writes pushes that wait into the next frame. */
+static void next_frame(void *context, struct tide_buf *out)
+{
+    struct link *link = context;
+
+    while (link->waiting.first != NULL && out->len < FRAME_BYTES && slots_grow(link)) {
+        struct push *push = link->waiting.first;
+
+        list_remove(&link->waiting, push);
+        if (out->len == 0)
+            tide__push_frame_begin(out, link->next_id);
+        tide__push_frame_add(out, push->shard, tide_buf_view(&push->bytes));
+        push->place = SENT;
+        push->id = link->next_id++;
+        *slot_of(link, push->id) = push;
+        list_add(&link->sent, push);
+        tide_metric_add(&sent_pushes, 1);
+        tide_metric_add(&sent_bytes, (int64_t)push->bytes.len);
+    }
+    tide__push_frame_pack(out);
+}
+
+static enum tide_err take_answers(void *context, struct tide_buf *message)
+{
+    struct link *link = context;
+    struct tide_remote_sink *sink = link->sink;
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct tide__push_answers answers;
+    enum tide_err err = tide__push_answers_open(tide_buf_view(message), &answers);
+
+    tide_arena_reset(link->arena);
+    while (err == TIDE_OK) {
+        struct tide_push_result result;
+        struct push *push = NULL;
+        uint64_t id;
+
+        err = tide__push_answers_next(&answers, link->arena, &id, &result);
+        if (err != TIDE_OK)
+            break;
+        pthread_mutex_lock(&sink->lock);
+        if (id >= link->oldest_id && id < link->next_id)
+            push = *slot_of(link, id);
+        if (push != NULL) {
+            leave(push);
+            if (!answered(push, result.err, now_ms))
+                push = NULL;
+        }
+        pthread_mutex_unlock(&sink->lock);
+        if (push != NULL) {
+            push->done(push->done_context, &result);
+            push_free(push);
+        }
+    }
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
+/* Parks all pushes of the link, since their answers can no longer come. */
+static void on_closed(void *context, enum tide_err err, const char *detail)
+{
+    struct link *link = context;
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct push *push;
+
+    (void)err;
+    (void)detail;
+    while ((push = link->sent.first != NULL ? link->sent.first : link->waiting.first) != NULL) {
+        leave(push);
+        if (answered(push, TIDE_ERR_UNAVAILABLE, now_ms))
+            give_up(push, TIDE_ERR_UNAVAILABLE);
+    }
+}
+
+static struct tide_rpc_channel *say_hello(void *context, struct tide_buf *hello)
+{
+    const struct link *link = context;
+    const struct tide_remote_sink_options *options = &link->sink->options;
+
+    if (!tide__hello_write(options->view, options->local_node, link->node, hello))
+        return NULL;
+    return tide_cluster_view_channel(options->view, link->node);
+}
+
+static const struct tide_rpc_link_owner link_owner = {.method = "/tide.Push/Stream",
+                                                      .direct = true,
+                                                      .open = say_hello,
+                                                      .next = next_frame,
+                                                      .message = take_answers,
+                                                      .closed = on_closed};
+
+static void link_free(struct link *link)
+{
+    tide_mem_free(link->slots);
+    tide_arena_free(link->arena);
+    tide_mem_free(link);
+}
+
+static struct link *link_new(struct tide_remote_sink *sink, uint32_t node)
+{
+    struct link *link = tide_mem_new(sizeof(*link));
+
+    if (link == NULL)
+        return NULL;
+    link->arena = tide_arena_new(0);
+    if (link->arena == NULL) {
+        link_free(link);
+        return NULL;
+    }
+    link->sink = sink;
+    link->node = node;
+    tide_rpc_link_init(&link->rpc, &link_owner, link, &sink->lock, node);
+    link->next = sink->links;
+    sink->links = link;
+    return link;
+}
+
+/* Returns the link to node if its stream is open or can be opened, otherwise NULL. The lock is
+ * held. */
+static struct link *link_to(struct tide_remote_sink *sink, uint32_t node)
+{
+    struct link *link = sink->links;
+
+    while (link != NULL && link->node != node)
+        link = link->next;
+    if (link == NULL)
+        link = link_new(sink, node);
+    return link != NULL && tide_rpc_link_open(&link->rpc) ? link : NULL;
+}
+
+/* ---- Routing ---- */
+
+static void local_done(void *context, const struct tide_push_result *result)
+{
+    struct push *push = context;
+    struct tide_remote_sink *sink = push->sink;
+    bool over;
+
+    pthread_mutex_lock(&sink->lock);
+    over = answered(push, result->err, tide_clock_mono_ms());
+    pthread_mutex_unlock(&sink->lock);
+    if (over) {
+        push->done(push->done_context, result);
+        push_free(push);
+    }
+    pthread_mutex_lock(&sink->lock);
+    if (--sink->local_out == 0)
+        pthread_cond_broadcast(&sink->ended);
+    pthread_mutex_unlock(&sink->lock);
+}
+
+/* Finds the next place of a push: the link to the leader of its shard, or the sink of this process
+ * if that leads the shard. If neither is there, parks the push. Pushes for the sink of this process
+ * are added to local, for tell_local() after the lock is released. The lock is held. */
+static void route(struct push *push, int64_t now_ms, struct push_list *local)
+{
+    struct tide_remote_sink *sink = push->sink;
+    const uint32_t node = tide_cluster_view_leader(sink->options.view, push->shard, NULL);
+
+    if (node != 0 && node == sink->options.local_node && sink->options.local != NULL) {
+        push->place = LOCAL;
+        sink->local_out++;
+        list_add(local, push);
+        return;
+    }
+    push->link = node == 0 ? NULL : link_to(sink, node);
+    if (push->link == NULL) {
+        park(push, TIDE_ERR_UNAVAILABLE, now_ms);
+        return;
+    }
+    push->place = WAITING;
+    push->linked_ms = now_ms;
+    list_add(&push->link->waiting, push);
+}
+
+/* Sends what waits at links. The lock is held. */
+static void flush_all(struct tide_remote_sink *sink)
+{
+    for (struct link *link = sink->links; link != NULL; link = link->next)
+        if (link->waiting.first != NULL)
+            tide_rpc_link_flush(&link->rpc);
+}
+
+/* Hands pushes to the sink of this process. It gets copies, because a push goes elsewhere if this
+ * process does not lead its shard any more. The lock is not held. */
+static void tell_local(struct tide_remote_sink *sink, struct push_list *local)
+{
+    const struct tide_push_sink *here = sink->options.local;
+
+    while (local->first != NULL) {
+        struct push *push = local->first;
+        struct tide_buf bytes = {0};
+
+        list_remove(local, push);
+        tide_buf_slice(&bytes, tide_buf_view(&push->bytes));
+        if (tide_buf_ok(&bytes) == TIDE_OK)
+            here->push(here->context, push->shard, &bytes, local_done, push);
+        else
+            local_done(push, &(struct tide_push_result){.err = TIDE_ERR_NO_MEMORY});
+        tide_buf_deinit(&bytes);
+    }
+}
+
+/* Lets the sink of this process begin with the pushes that it got. The lock is not held. */
+static void flush_local(const struct tide_remote_sink *sink)
+{
+    const struct tide_push_sink *here = sink->options.local;
+
+    if (here != NULL && here->flush != NULL)
+        here->flush(here->context);
+}
+
+/* ---- The timer ---- */
+
+/* Fails pushes whose deadline has passed. */
+static void expire(struct tide_remote_sink *sink, int64_t now_ms)
+{
+    struct push *next;
+
+    for (struct push *push = sink->all_first; push != NULL && push->deadline_ms <= now_ms;
+         push = next) {
+        next = push->all_next;
+        if (push->place == LOCAL)
+            continue;
+        leave(push);
+        all_remove(push);
+        give_up(push, push->why == TIDE_ERR_DISK_FULL ? push->why : TIDE_ERR_UNAVAILABLE);
+    }
+}
+
+/* Tries the parked pushes of each shard whose pause is over. */
+static void try_again(struct tide_remote_sink *sink, int64_t now_ms, struct push_list *local)
+{
+    for (uint32_t i = 0; i < sink->sink.shard_count; i++) {
+        struct shard_state *shard = &sink->shards[i];
+        struct push_list parked = shard->parked, resting = {0};
+
+        if (parked.first == NULL || shard->next_try_ms > now_ms)
+            continue;
+        if (tide_cluster_view_leader(sink->options.view, i, NULL) == 0) {
+            shard->next_try_ms = now_ms + TICK_MS;
+            continue;
+        }
+        shard->parked = (struct push_list){0};
+        while (parked.first != NULL) {
+            struct push *push = parked.first;
+
+            list_remove(&parked, push);
+            if (push->rest_ms > now_ms)
+                list_add(&resting, push);
+            else
+                route(push, now_ms, local);
+        }
+        while (resting.first != NULL) {
+            struct push *push = resting.first;
+
+            list_remove(&resting, push);
+            list_add(&shard->parked, push);
+        }
+    }
+}
+
+/* Parks the pushes of a list that have been at the link for a while, if their shard has another
+ * leader by now. */
+static void take_back(struct link *link, const struct push_list *list, int64_t now_ms)
+{
+    struct push *next;
+
+    for (struct push *push = list->first; push != NULL && now_ms - push->linked_ms >= SUSPECT_MS;
+         push = next) {
+        const uint32_t leader =
+            tide_cluster_view_leader(link->sink->options.view, push->shard, NULL);
+
+        next = push->next;
+        if (leader == 0 || leader == link->node)
+            continue;
+        leave(push);
+        tide_metric_add(&retries, 1);
+        park(push, TIDE_ERR_UNAVAILABLE, now_ms);
+        link->sink->shards[push->shard].next_try_ms = now_ms;
+    }
+}
+
+/* If a node hangs its streams stay open, but its shards get other leaders. Parks pushes that such a
+ * node has had for a while, so that they go to the new leaders. */
+static void look_for_suspects(struct tide_remote_sink *sink, int64_t now_ms)
+{
+    for (struct link *link = sink->links; link != NULL; link = link->next) {
+        if (now_ms - link->looked_ms < SUSPECT_MS / 2)
+            continue;
+        link->looked_ms = now_ms;
+        take_back(link, &link->sent, now_ms);
+        take_back(link, &link->waiting, now_ms);
+    }
+}
+
+static int64_t timer_turn(void *context)
+{
+    struct tide_remote_sink *sink = context;
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct push_list over, local = {0};
+    bool idle;
+
+    pthread_mutex_lock(&sink->lock);
+    expire(sink, now_ms);
+    look_for_suspects(sink, now_ms);
+    try_again(sink, now_ms, &local);
+    flush_all(sink);
+    over = sink->over;
+    sink->over = (struct push_list){0};
+    idle = sink->asleep = sink->all_first == NULL;
+    pthread_mutex_unlock(&sink->lock);
+    tell_failed(&over);
+    tell_local(sink, &local);
+    flush_local(sink);
+    return idle ? TIDE_WORKER_IDLE : TICK_MS;
+}
+
+/* ---- What callers see ---- */
+
+static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
+                      void *done_context)
+{
+    struct tide_remote_sink *sink = context;
+    struct push *push = tide_mem_new(sizeof(*push));
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct push_list local = {0};
+    enum tide_err err = TIDE_OK;
+
+    if (push == NULL) {
+        tide_buf_deinit(bytes);
+        done(done_context, &(struct tide_push_result){.err = TIDE_ERR_NO_MEMORY});
+        return;
+    }
+    *push = (struct push){.sink = sink,
+                          .place = PARKED,
+                          .shard = shard,
+                          .deadline_ms = now_ms + sink->options.timeout_ms,
+                          .bytes = *bytes,
+                          .done = done,
+                          .done_context = done_context};
+    *bytes = (struct tide_buf){0};
+    pthread_mutex_lock(&sink->lock);
+    if (push->deadline_ms > sink->until_ms)
+        push->deadline_ms = sink->until_ms;
+    if (shard >= sink->sink.shard_count)
+        err = TIDE_ERR_INVALID;
+    else if (sink->stopping || sink->bytes >= sink->options.in_flight_bytes_max ||
+             push->bytes.len > sink->options.in_flight_bytes_max - sink->bytes)
+        err = TIDE_ERR_UNAVAILABLE;
+    if (err == TIDE_OK) {
+        all_add(sink, push);
+        wake_timer(sink);
+        if (sink->shards[shard].parked.first != NULL) /* Wait with the others. */
+            park(push, TIDE_ERR_UNAVAILABLE, now_ms);
+        else
+            route(push, now_ms, &local);
+    }
+    pthread_mutex_unlock(&sink->lock);
+    if (err != TIDE_OK) {
+        done(done_context, &(struct tide_push_result){.err = err});
+        push_free(push);
+    }
+    tell_local(sink, &local);
+}
+
+static void sink_flush(void *context)
+{
+    struct tide_remote_sink *sink = context;
+
+    pthread_mutex_lock(&sink->lock);
+    flush_all(sink);
+    pthread_mutex_unlock(&sink->lock);
+    flush_local(sink);
+}
+
+enum tide_err tide_remote_sink_new(const struct tide_remote_sink_options *options,
+                                   struct tide_remote_sink **out)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(options->view);
+    struct tide_remote_sink *sink;
+
+    if (map == NULL)
+        return TIDE_ERR_UNAVAILABLE;
+    sink = tide_mem_new(sizeof(*sink));
+    if (sink != NULL) {
+        sink->sink = (struct tide_push_sink){.context = sink,
+                                             .shard_count = map->shard_count,
+                                             .push = sink_push,
+                                             .flush = sink_flush};
+        sink->shards = tide_mem_array(map->shard_count, sizeof(*sink->shards));
+    }
+    tide_cluster_view_release(options->view, map);
+    if (sink == NULL || sink->shards == NULL) {
+        tide_mem_free(sink);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    sink->options = *options;
+    sink->until_ms = INT64_MAX;
+    if (sink->options.timeout_ms == 0)
+        sink->options.timeout_ms = TIMEOUT_MS_DEFAULT;
+    if (sink->options.in_flight_bytes_max == 0)
+        sink->options.in_flight_bytes_max = IN_FLIGHT_BYTES_MAX_DEFAULT;
+    pthread_mutex_init(&sink->lock, NULL);
+    pthread_cond_init(&sink->ended, NULL);
+    if (tide_worker_new(timer_turn, sink, 1, &sink->timer) != TIDE_OK) {
+        pthread_cond_destroy(&sink->ended);
+        pthread_mutex_destroy(&sink->lock);
+        tide_mem_free(sink->shards);
+        tide_mem_free(sink);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    tide_metrics_register("tide_remote_push");
+    *out = sink;
+    return TIDE_OK;
+}
+
+void tide_remote_sink_end(struct tide_remote_sink *sink, int64_t wait_ms)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + wait_ms;
+
+    pthread_mutex_lock(&sink->lock);
+    sink->until_ms = until_ms;
+    for (struct push *push = sink->all_first; push != NULL; push = push->all_next)
+        if (push->deadline_ms > until_ms)
+            push->deadline_ms = until_ms;
+    pthread_mutex_unlock(&sink->lock);
+}
+
+void tide_remote_sink_free(struct tide_remote_sink *sink)
+{
+    struct push *next;
+
+    if (sink == NULL)
+        return;
+    pthread_mutex_lock(&sink->lock);
+    sink->stopping = true;
+    pthread_mutex_unlock(&sink->lock);
+    tide_worker_free(sink->timer);
+    sink->timer = NULL;
+
+    pthread_mutex_lock(&sink->lock);
+    for (struct push *push = sink->all_first; push != NULL; push = next) {
+        next = push->all_next;
+        if (push->place == LOCAL)
+            continue;
+        leave(push);
+        all_remove(push);
+        give_up(push, TIDE_ERR_UNAVAILABLE);
+    }
+    for (struct link *link = sink->links; link != NULL; link = link->next)
+        tide_rpc_link_deinit(&link->rpc);
+    while (sink->local_out > 0)
+        pthread_cond_wait(&sink->ended, &sink->lock);
+    pthread_mutex_unlock(&sink->lock);
+    tell_failed(&sink->over);
+    while (sink->links != NULL) {
+        struct link *link = sink->links;
+
+        sink->links = link->next;
+        link_free(link);
+    }
+    pthread_cond_destroy(&sink->ended);
+    pthread_mutex_destroy(&sink->lock);
+    tide_mem_free(sink->shards);
+    tide_mem_free(sink);
+}
+
+const struct tide_push_sink *tide_remote_sink(const struct tide_remote_sink *sink)
+{
+    return &sink->sink;
+}

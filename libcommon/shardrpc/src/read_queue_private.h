@@ -1,0 +1,41 @@
+/* Tasks that wait for the threads of a read server. Tenants take turns, and none gets all threads.
+ * So the heavy queries of one do not keep those of the others waiting. */
+#ifndef TIDE_SHARDRPC_READ_QUEUE_PRIVATE_H
+#define TIDE_SHARDRPC_READ_QUEUE_PRIVATE_H
+
+#include "tide/base/slice.h"
+
+/* Tenants are assigned to lanes by a hash. If two share a lane, they share its turns. */
+#define TIDE__READ_LANES 64u
+#define TIDE__READ_TASKS_MAX 1024u
+
+struct tide__read_task {
+    struct tide__read_task *next; /* In its lane. */
+    uint32_t lane;
+    void *call;
+    struct tide_buf message;
+    bool opens; /* The message begins the call. */
+};
+
+/* Empty if all is 0. The caller locks it. */
+struct tide__read_queue {
+    struct {
+        struct tide__read_task *first, *last;
+        uint32_t count;
+        uint32_t running; /* Tasks that were taken and are not done. */
+    } lanes[TIDE__READ_LANES];
+    uint32_t turn; /* The lane that is looked at first. */
+    uint32_t count;
+};
+
+/* Returns the lane for the tenant of a request (read.proto), or 0 if the message is malformed. */
+uint32_t tide__read_lane_of(struct tide_slice request);
+/* Adds a task, whose lane is set. Returns false if there is no room. A lane may have at most as
+ * many tasks as there are free places, so that there is always room for other tenants. */
+bool tide__read_queue_add(struct tide__read_queue *queue, struct tide__read_task *task);
+/* Removes the next task of a lane that has fewer than running_max running ones. Returns NULL if
+ * there is none. Call tide__read_queue_done() after the task. */
+struct tide__read_task *tide__read_queue_take(struct tide__read_queue *queue, uint32_t running_max);
+void tide__read_queue_done(struct tide__read_queue *queue, uint32_t lane);
+
+#endif

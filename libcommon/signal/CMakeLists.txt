@@ -1,0 +1,1 @@
+tide_library(signal DEPS base proto labels tenant)

@@ -1,0 +1,141 @@
+/* The catalog of a shard: its blocks and tombstones. Each shard keeps it in its log together with
+ * its heads. At any index of the log, a sample is either in a head or in a block, never in both and
+ * never missing. */
+#ifndef TIDE_SIGNAL_CATALOG_H
+#define TIDE_SIGNAL_CATALOG_H
+
+#include "tide/labels/matcher.h"
+#include "tide/proto/proto.h"
+
+#include "store.pb-c.h"
+
+/* Longest name of an object in bytes. */
+#define TIDE_BLOCK_NAME_BYTES_MAX 400u
+
+/* A block of one tenant in one shard. Blocks may overlap in time. If late samples were sent twice,
+ * two blocks may have the same one, and it counts once. If they have different values for one
+ * timestamp, tide_sample_wins() decides, regardless of the order in which they are read. */
+struct tide_block_entry {
+    uint32_t shard;
+    /* 0 for a block made from a head, otherwise one more than the highest level it was merged from.
+     * From 2^16 on, the block is downsampled; see rows.h. A downsampled block has the index, tenant
+     * and times of the block it was made from. It is removed when that block is replaced, but not
+     * when that block exceeds the retention. */
+    uint32_t level;
+    /* Determines the order of blocks and tombstones. The block of a merge has the index at which
+     * the merge read the list, so that later deletions apply to it. */
+    uint64_t index;
+    struct tide_slice tenant; /* Borrowed, like `name`. */
+    struct tide_slice name;   /* Name of its object. */
+    int64_t min_ms, max_ms;   /* Time range of its samples. */
+    uint64_t bytes;
+    uint64_t series;
+    uint64_t samples;
+    uint64_t tail_hash; /* See struct tide_block_info. 0: not known. */
+};
+
+/* From this index on, a tombstone is no deletion but a retention: its series are kept for a shorter
+ * time than others. It applies to all blocks, also to later ones, and its max_ms advances with the
+ * time. The index differs between settings, and stays the same as long as a setting does. */
+#define TIDE_TOMBSTONE_STANDING (UINT64_C(1) << 63)
+
+/* Deleted samples: those from min_ms to max_ms, both inclusive, in the series that satisfy all
+ * matchers. Applies to blocks with a lower index. */
+struct tide_tombstone {
+    uint32_t shard;
+    uint64_t index; /* See struct tide_block_entry. */
+    struct tide_slice tenant;
+    int64_t min_ms, max_ms;
+    /* Above 0 only if a rule's results were replaced by new ones (struct tide_push_span). Then only
+     * samples at min_ms, min_ms + step_ms and so on are deleted. */
+    int64_t step_ms;
+    const struct tide_matcher *matchers; /* Borrowed. */
+    size_t matcher_count;
+};
+static inline bool tide_tombstone_stands(const struct tide_tombstone *tombstone)
+{
+    return tombstone->index >= TIDE_TOMBSTONE_STANDING;
+}
+/* Returns whether a sample between min_ms and max_ms is deleted. */
+static inline bool tide_tombstone_hits(const struct tide_tombstone *tombstone, int64_t ts_ms)
+{
+    return tombstone->step_ms == 0 ||
+           ((uint64_t)ts_ms - (uint64_t)tombstone->min_ms) % (uint64_t)tombstone->step_ms == 0;
+}
+
+/* Conversions to and from the messages of proto/store.proto. Errors of reading: TIDE_ERR_CORRUPT if
+ * a message is invalid; TIDE_ERR_NO_MEMORY. */
+
+/* Fills *out, which borrows from the entry. */
+void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__BlockEntry *out);
+/* Returns the messages of `count` entries in the form of a repeated field, allocated in `arena`.
+ * Returns NULL if there is no memory. */
+Store__BlockEntry **tide_block_entries_to_messages(const struct tide_block_entry *entries,
+                                                   size_t count, struct tide_arena *arena);
+/* Reads a message. *out borrows from it. */
+TIDE_CHECK_RESULT enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
+                                                              struct tide_block_entry *out);
+/* Returns the messages of `count` matchers, which borrow from them, allocated in `arena`. Returns
+ * NULL if there is no memory. */
+Store__Matcher **tide_matchers_to_messages(const struct tide_matcher *matchers, size_t count,
+                                           struct tide_arena *arena);
+/* Compiles `count` matchers into `arena`. Call tide_matchers_release() before you free the arena.
+ * Errors: also TIDE_ERR_INVALID with a message in diag if a pattern is invalid. */
+TIDE_CHECK_RESULT enum tide_err tide_matchers_from_messages(Store__Matcher *const *messages,
+                                                            size_t count, struct tide_arena *arena,
+                                                            const struct tide_matcher **out,
+                                                            struct tide_diag *diag);
+/* Returns a message that borrows from the tombstone, allocated in `arena`. Returns NULL if there is
+ * no memory. */
+Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombstone,
+                                            struct tide_arena *arena);
+/* Copies a message to `arena`. Call tide_tombstone_release() before you free the arena. */
+TIDE_CHECK_RESULT enum tide_err tide_tombstone_from_message(const Store__Tombstone *message,
+                                                            struct tide_arena *arena,
+                                                            struct tide_tombstone *out);
+/* Copies a tombstone with its shard and index. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_tombstone_copy(struct tide_arena *arena,
+                                                    const struct tide_tombstone *from,
+                                                    struct tide_tombstone *out);
+void tide_tombstone_release(const struct tide_tombstone *tombstone);
+
+/* Receives blocks and tombstones, which are borrowed during the call. */
+struct tide_catalog_sink {
+    void *context;
+    void (*block)(void *context, const struct tide_block_entry *block);
+    void (*tombstone)(void *context, const struct tide_tombstone *tombstone);
+};
+
+/* Returns a sink that appends everything to `out` as a message store.Catalog. */
+struct tide_catalog_sink tide_catalog_gather(struct tide_buf *out);
+/* Passes the blocks and then the tombstones of a message store.Catalog to a sink. Errors:
+ * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_catalog_tell(struct tide_slice catalog,
+                                                  const struct tide_catalog_sink *sink);
+
+/* The catalogs of all shards, for compactors. Threads: safe to call from several threads. */
+struct tide_catalog {
+    void *context;
+    /* Returns the number of shards, or 0 if it is not known yet. Shards are numbered from 0. */
+    uint32_t (*shard_count)(void *context);
+    /* Lists all blocks and tombstones of a shard, and returns the index for blocks that are made of
+     * them. It is higher than all in the list, and lower than that of any later tombstone.
+     * Errors: TIDE_ERR_NOT_LEADER if another compactor serves the shard; TIDE_ERR_UNAVAILABLE. */
+    enum tide_err (*list)(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
+                          uint64_t *index, struct tide_diag *diag);
+    /* Replaces blocks by others, or removes them, at one index of the log. The owner of the shard
+     * removes unused objects. change->seen is the index that `list` returned, and the new blocks
+     * get it. They must not have samples that were deleted before; later deletions apply to them. A
+     * block may replace itself. Repeating a change has no effect and returns the same result.
+     * Errors: TIDE_ERR_BUSY if a block no longer exists, if another merge of the tenant has used
+     * this index, or if the object of a new block is missing; TIDE_ERR_LIMIT if there are too many
+     * blocks. In both cases nothing changed. TIDE_ERR_UNAVAILABLE: the change may or may not have
+     * been made. */
+    enum tide_err (*replace)(void *context, uint32_t shard, const Store__Replace *change,
+                             struct tide_diag *diag);
+    /* Returns whether the blocks of a shard, or who serves it, may have changed since the last call
+     * with the same *seen, which begins as 0. Takes no lock. NULL: this is not known. */
+    bool (*changed)(void *context, uint32_t shard, uint32_t *seen);
+};
+
+#endif

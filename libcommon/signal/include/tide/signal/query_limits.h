@@ -1,0 +1,83 @@
+/* The deadline, memory budget and other limits of a query, for all signals. */
+#ifndef TIDE_SIGNAL_QUERY_LIMITS_H
+#define TIDE_SIGNAL_QUERY_LIMITS_H
+
+#include "tide/base/trace_context.h"
+#include "tide/base/waiter.h"
+#include "tide/signal/fresh.h"
+
+#include <stdatomic.h>
+
+/* The memory that several queries may use together, such as all queries of a process. Threads: any.
+ */
+struct tide_query_budget {
+    _Atomic uint64_t
+        memory_bytes_max; /* 0: no limit. It may change; memory in use stays charged. */
+    _Atomic uint64_t memory_bytes;
+    /* The next larger budget, which is charged as well. May be NULL. */
+    struct tide_query_budget *above;
+};
+
+/* The limits of one query and what it has used, shared by all threads that work for it. Threads:
+ * any. */
+struct tide_query_limits {
+    int64_t deadline_mono_ms; /* A time of tide_clock_mono_ms(). 0 means no deadline. */
+    _Atomic bool canceled;    /* Set to end the query. */
+    /* The limits of the query that this one is a part of, or NULL. If that is canceled, this one
+     * ends as well. */
+    const struct tide_query_limits *whole;
+    uint64_t memory_bytes_max;     /* 0: none. */
+    _Atomic uint64_t memory_bytes; /* Charged now. */
+    _Atomic uint64_t memory_peak_bytes;
+    struct tide_query_budget *budget; /* Charged too; NULL: none. */
+    /* The last rejected charge, and the memory that all queries of the budget used at that time.
+     * They explain the failure. 0 if no charge was rejected. */
+    _Atomic uint64_t refused_bytes;
+    _Atomic uint64_t refused_budget_bytes;
+    uint64_t samples_max; /* Samples that the query may read; 0: no limit. */
+    _Atomic uint64_t samples;
+    uint64_t series_max; /* Series that the query may select; 0: no limit. */
+    _Atomic uint64_t series;
+    /* Called for each unavailable shard, and the query continues without it. It may be called
+     * several times for one shard, and from several threads. If it is NULL, the query fails with
+     * TIDE_ERR_UNAVAILABLE or TIDE_ERR_NOT_LEADER, and diag names the shard. */
+    void (*missing)(void *context, uint32_t shard, enum tide_err why, const char *detail);
+    void *missing_context;
+    /* Called while the query waits for a store of blocks that has stalled: repeatedly, and from any
+     * of its threads. Returns whether the query goes on waiting; if not, reading the block fails
+     * with TIDE_ERR_UNAVAILABLE. NULL: `whole` decides, or else it waits until its deadline. */
+    bool (*stalled)(void *context);
+    void *stalled_context;
+    /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
+    const struct tide_freshness *fresh;
+    /* Set if the caller proves by votes that the shards are led here (tide/raft/vote.h). Sources
+     * then read them without a proof of their own. */
+    bool proven;
+    /* Any replica may answer, after it has proven that it has all acknowledged samples. */
+    bool anywhere;
+    /* Set if the query fails because a shard will not be available soon. The query is then not
+     * evaluated again. */
+    _Atomic bool shard_lost;
+    /* When a block was first missing, as a time of tide_clock_mono_ms(), or 0. It is kept when the
+     * query is evaluated again. If blocks stay missing, the query fails with TIDE_ERR_IO. */
+    _Atomic int64_t block_missed_ms;
+    struct tide_trace trace; /* The span of the query. */
+};
+
+/* Checks whether the query must end. Call it once for each batch. Errors: TIDE_ERR_CANCELED,
+ * TIDE_ERR_TIMEOUT. */
+TIDE_CHECK_RESULT enum tide_err tide_query_check(const struct tide_query_limits *limits);
+/* Returns the waiter for a thread that reads blocks for the query. It borrows limits, which may be
+ * NULL. */
+struct tide_waiter tide_query_waiter(const struct tide_query_limits *limits);
+/* Charges bytes to the query and its budget. Negative values release memory. limits may be NULL.
+ * Errors: TIDE_ERR_LIMIT if a limit would be exceeded; nothing is charged then. */
+TIDE_CHECK_RESULT enum tide_err tide_query_charge(struct tide_query_limits *limits, int64_t bytes);
+/* Counts samples that were read. If they are read again, count 0 - samples first. Errors:
+ * TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err tide_query_count_samples(struct tide_query_limits *limits,
+                                                         uint64_t samples);
+TIDE_CHECK_RESULT enum tide_err tide_query_count_series(struct tide_query_limits *limits,
+                                                        uint64_t series);
+
+#endif

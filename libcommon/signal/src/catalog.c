@@ -1,0 +1,234 @@
+#include "tide/signal/catalog.h"
+
+/* ---- Blocks ---- */
+
+void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__BlockEntry *out)
+{
+    store__block_entry__init(out);
+    out->level = entry->level;
+    out->tenant = tide_proto_bytes(entry->tenant);
+    out->name = tide_proto_bytes(entry->name);
+    out->min_ms = entry->min_ms;
+    out->max_ms = entry->max_ms;
+    out->bytes = entry->bytes;
+    out->series = entry->series;
+    out->samples = entry->samples;
+    out->tail_hash = entry->tail_hash;
+    out->shard = entry->shard;
+    out->index = entry->index;
+}
+
+Store__BlockEntry **tide_block_entries_to_messages(const struct tide_block_entry *entries,
+                                                   size_t count, struct tide_arena *arena)
+{
+    Store__BlockEntry **list = tide_arena_new_array(arena, count, sizeof(Store__BlockEntry *));
+    Store__BlockEntry *messages = tide_arena_new_array(arena, count, sizeof(*messages));
+
+    if (list == NULL || messages == NULL)
+        return NULL;
+    for (size_t i = 0; i < count; i++) {
+        tide_block_entry_to_message(&entries[i], &messages[i]);
+        list[i] = &messages[i];
+    }
+    return list;
+}
+
+enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
+                                            struct tide_block_entry *out)
+{
+    const struct tide_slice name = tide_proto_slice(message->name);
+
+    if (name.len == 0 || name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
+        memchr(name.ptr, 0, name.len) != NULL || message->min_ms > message->max_ms)
+        return TIDE_ERR_CORRUPT;
+    *out = (struct tide_block_entry){.shard = message->shard,
+                                     .level = message->level,
+                                     .index = message->index,
+                                     .tenant = tide_proto_slice(message->tenant),
+                                     .name = name,
+                                     .min_ms = message->min_ms,
+                                     .max_ms = message->max_ms,
+                                     .bytes = message->bytes,
+                                     .series = message->series,
+                                     .samples = message->samples,
+                                     .tail_hash = message->tail_hash};
+    return TIDE_OK;
+}
+
+/* ---- Matchers ---- */
+
+_Static_assert((int)STORE__MATCHER__OP__EQ == TIDE_MATCH_EQ, "the message has the same numbers");
+_Static_assert((int)STORE__MATCHER__OP__NRE == TIDE_MATCH_NRE, "the message has the same numbers");
+
+Store__Matcher **tide_matchers_to_messages(const struct tide_matcher *matchers, size_t count,
+                                           struct tide_arena *arena)
+{
+    Store__Matcher **list = tide_arena_new_array(arena, count, sizeof(Store__Matcher *));
+    Store__Matcher *messages = tide_arena_new_array(arena, count, sizeof(*messages));
+
+    if (list == NULL || messages == NULL)
+        return NULL;
+    for (size_t i = 0; i < count; i++) {
+        store__matcher__init(&messages[i]);
+        messages[i].op = (Store__Matcher__Op)matchers[i].op;
+        messages[i].name = tide_proto_bytes(matchers[i].name);
+        messages[i].value = tide_proto_bytes(matchers[i].value);
+        list[i] = &messages[i];
+    }
+    return list;
+}
+
+enum tide_err tide_matchers_from_messages(Store__Matcher *const *messages, size_t count,
+                                          struct tide_arena *arena, const struct tide_matcher **out,
+                                          struct tide_diag *diag)
+{
+    struct tide_matcher *matchers = tide_arena_new_array(arena, count, sizeof(*matchers));
+    enum tide_err err = matchers == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const Store__Matcher *m = messages[i];
+
+        err = (unsigned)m->op > TIDE_MATCH_NRE
+                  ? TIDE_ERR_CORRUPT
+                  : tide_matcher_init(&matchers[i], (enum tide_match_op)m->op,
+                                      tide_proto_slice(m->name), tide_proto_slice(m->value), arena,
+                                      diag);
+        if (err != TIDE_OK)
+            tide_matchers_release(matchers, i);
+    }
+    if (err == TIDE_OK)
+        *out = matchers;
+    return err;
+}
+
+/* ---- Tombstones ---- */
+
+Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombstone,
+                                            struct tide_arena *arena)
+{
+    Store__Tombstone *out = tide_arena_alloc(arena, sizeof(*out));
+    Store__Matcher **matchers =
+        tide_matchers_to_messages(tombstone->matchers, tombstone->matcher_count, arena);
+
+    if (out == NULL || matchers == NULL)
+        return NULL;
+    store__tombstone__init(out);
+    out->tenant = tide_proto_bytes(tombstone->tenant);
+    out->min_ms = tombstone->min_ms;
+    out->max_ms = tombstone->max_ms;
+    out->step_ms = tombstone->step_ms;
+    out->n_matchers = tombstone->matcher_count;
+    out->matchers = matchers;
+    out->shard = tombstone->shard;
+    out->index = tombstone->index;
+    return out;
+}
+
+enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struct tide_arena *arena,
+                                          struct tide_tombstone *out)
+{
+    struct tide_tombstone t = {
+        .shard = message->shard,
+        .index = message->index,
+        .tenant = tide_arena_copy(arena, tide_proto_slice(message->tenant)),
+        .min_ms = message->min_ms,
+        .max_ms = message->max_ms,
+        .step_ms = message->step_ms,
+        .matcher_count = message->n_matchers,
+    };
+    enum tide_err err = t.tenant.len != message->tenant.len
+                            ? TIDE_ERR_NO_MEMORY
+                            : tide_matchers_from_messages(message->matchers, message->n_matchers,
+                                                          arena, &t.matchers, NULL);
+
+    if (err == TIDE_OK && t.step_ms < 0) {
+        tide_tombstone_release(&t);
+        err = TIDE_ERR_CORRUPT;
+    }
+    if (err == TIDE_OK)
+        *out = t;
+    return err == TIDE_ERR_INVALID ? TIDE_ERR_CORRUPT : err;
+}
+
+enum tide_err tide_tombstone_copy(struct tide_arena *arena, const struct tide_tombstone *from,
+                                  struct tide_tombstone *out)
+{
+    const Store__Tombstone *message = tide_tombstone_to_message(from, arena);
+
+    return message == NULL ? TIDE_ERR_NO_MEMORY : tide_tombstone_from_message(message, arena, out);
+}
+
+void tide_tombstone_release(const struct tide_tombstone *tombstone)
+{
+    tide_matchers_release(tombstone->matchers, tombstone->matcher_count);
+}
+
+/* ---- Lists of both ---- */
+
+static void gather_block(void *context, const struct tide_block_entry *block)
+{
+    Store__Catalog catalog = STORE__CATALOG__INIT;
+    Store__BlockEntry message, *list = &message;
+
+    tide_block_entry_to_message(block, &message);
+    catalog.n_blocks = 1;
+    catalog.blocks = &list;
+    tide_proto_write(&catalog, context);
+}
+
+static void gather_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    Store__Catalog catalog = STORE__CATALOG__INIT;
+    struct tide_arena *arena = tide_arena_new(0);
+    Store__Tombstone *message = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
+    struct tide_buf *out = context;
+
+    out->failed = out->failed || message == NULL;
+    catalog.n_tombstones = 1;
+    catalog.tombstones = &message;
+    if (message != NULL)
+        tide_proto_write(&catalog, out);
+    tide_arena_free(arena);
+}
+
+struct tide_catalog_sink tide_catalog_gather(struct tide_buf *out)
+{
+    return (struct tide_catalog_sink){out, gather_block, gather_tombstone};
+}
+
+static enum tide_err tell(const Store__Catalog *catalog, struct tide_arena *arena,
+                          const struct tide_catalog_sink *sink)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < catalog->n_blocks; i++) {
+        struct tide_block_entry block;
+
+        err = tide_block_entry_from_message(catalog->blocks[i], &block);
+        if (err == TIDE_OK)
+            sink->block(sink->context, &block);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < catalog->n_tombstones; i++) {
+        struct tide_tombstone tombstone;
+
+        err = tide_tombstone_from_message(catalog->tombstones[i], arena, &tombstone);
+        if (err != TIDE_OK)
+            break;
+        sink->tombstone(sink->context, &tombstone);
+        tide_tombstone_release(&tombstone);
+    }
+    return err;
+}
+
+enum tide_err tide_catalog_tell(struct tide_slice bytes, const struct tide_catalog_sink *sink)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    const Store__Catalog *catalog =
+        arena == NULL ? NULL : tide_proto_read(&store__catalog__descriptor, bytes, arena, &err);
+
+    if (catalog != NULL)
+        err = tell(catalog, arena, sink);
+    tide_arena_free(arena);
+    return err;
+}

@@ -1,0 +1,1 @@
+tide_library(tenant DEPS base)

@@ -1,0 +1,67 @@
+/* The limits of each tenant. A process has one table of them, which follows its configuration, or
+ * the settings of its cluster. Who needs a limit asks the table again for each request, so a change
+ * needs no other step. */
+#ifndef TIDE_TENANT_LIMITS_H
+#define TIDE_TENANT_LIMITS_H
+
+#include "tide/base/slice.h"
+
+/* The limits of one tenant. */
+struct tide_tenant_limits {
+    /* Limits on the series in memory, in all shards together. 0: no limit. */
+    uint32_t series_max;            /* All series of the tenant. */
+    uint32_t series_per_metric_max; /* The series of each metric. */
+    uint32_t samples_per_s_max;     /* Over all distributors. 0: no limit. */
+    uint32_t samples_burst_max;     /* So many at once. 0: those of ten seconds. */
+    /* 0: the limit of the process (tide_write_limits). */
+    uint32_t labels_per_series_max, label_name_bytes_max, label_value_bytes_max;
+    /* Limits on queries. 0: the limit of the process applies; the highest value of the type: there
+     * is no limit. */
+    uint32_t query_concurrent_max, query_threads;
+    uint64_t query_memory_bytes_max, query_samples_max, query_series_max;
+    int64_t query_range_max_ms; /* Longest time whose samples a query reads. 0: no limit. */
+};
+
+/* Queries that are refused. */
+struct tide_blocked_query {
+    struct tide_slice pattern; /* The whole query, or a regular expression that is found in it. */
+    bool is_regex;
+    struct tide_regex *regex; /* In the table in force. Callers leave it NULL. */
+};
+struct tide_blocked_queries {
+    const struct tide_blocked_query *list;
+    size_t count;
+};
+struct tide_limits_of {
+    struct tide_slice tenant;
+    struct tide_tenant_limits limits;
+    struct tide_blocked_queries blocked;
+};
+struct tide_limits_table {
+    struct tide_tenant_limits others;     /* For tenants that are not in the list. */
+    struct tide_blocked_queries blocked;  /* The same. */
+    const struct tide_limits_of *tenants; /* By rising name, each once. */
+    size_t count;
+};
+/* Returns the limits of tenant, which live as long as the table. */
+const struct tide_tenant_limits *tide_limits_find(const struct tide_limits_table *table,
+                                                  struct tide_slice tenant);
+
+/* The table in force. Threads: any. */
+struct tide_limits;
+/* Makes a table without any limits. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_limits_new(struct tide_limits **out);
+void tide_limits_free(struct tide_limits *limits); /* NULL is allowed. */
+/* Replaces the table by a copy of this one. Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_INVALID, a pattern
+ * is no regular expression. In both cases nothing changes. */
+TIDE_CHECK_RESULT enum tide_err tide_limits_set(struct tide_limits *limits,
+                                                const struct tide_limits_table *table);
+/* Returns the limits of tenant. limits may be NULL: there are none. */
+struct tide_tenant_limits tide_limits_get(struct tide_limits *limits, struct tide_slice tenant);
+/* Returns whether any queries of the tenant are refused. limits may be NULL. */
+bool tide_limits_block_some(struct tide_limits *limits, struct tide_slice tenant);
+/* Returns whether this query of the tenant is refused, and writes the pattern to diag. */
+bool tide_limits_block(struct tide_limits *limits, struct tide_slice tenant,
+                       struct tide_slice query, struct tide_diag *diag);
+
+#endif

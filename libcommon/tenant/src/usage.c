@@ -1,0 +1,237 @@
+#include "tide/tenant/usage.h"
+
+#include "tide/base/hash.h"
+#include "tide/base/mem.h"
+
+#include <math.h>
+#include <pthread.h>
+#include <stdio.h>
+
+#define BUCKETS 1024u
+/* Other tenants are not counted, and not kept to their rate, until one has been silent for long. */
+#define TENANTS_MAX 100000u
+#define SILENT_MS 600000
+/* Over about this time rates are averages. */
+#define AVERAGE_MS 30000.0
+/* If no burst is configured, it is the samples of this time. */
+#define BURST_S 10
+
+struct entry {
+    struct entry *next;
+    struct tide_slice tenant; /* Its bytes follow this structure. */
+    int64_t seen_ms;          /* The rates and `left` are those of this time. */
+    double samples_per_s, bytes_per_s;
+    double left;  /* So many samples the tenant may still send now. Below 0 if it has sent more. */
+    double share; /* The part of the limit that this process may use. */
+    bool is_told; /* It has one of the places for tide_usage_tell(). */
+    uint32_t refusal_count;
+    struct tide_refusals *refusals; /* NULL: none yet. */
+};
+
+struct tide_usage {
+    pthread_mutex_t lock; /* Guards what follows; taken alone. */
+    struct entry *buckets[BUCKETS];
+    uint32_t count;
+    uint32_t told_count;
+    int64_t swept_ms;
+};
+
+enum tide_err tide_usage_new(struct tide_usage **out)
+{
+    struct tide_usage *usage = tide_mem_new(sizeof(*usage));
+
+    if (usage == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_init(&usage->lock, NULL);
+    *out = usage;
+    return TIDE_OK;
+}
+
+static void entry_free(struct entry *entry)
+{
+    tide_mem_free(entry->refusals);
+    tide_mem_free(entry);
+}
+
+/* Forgets the tenants that were silent since before_ms. */
+static void sweep(struct tide_usage *usage, int64_t before_ms)
+{
+    for (size_t i = 0; i < BUCKETS; i++)
+        for (struct entry **link = &usage->buckets[i]; *link != NULL;) {
+            struct entry *entry = *link;
+
+            if (entry->seen_ms >= before_ms) {
+                link = &entry->next;
+                continue;
+            }
+            *link = entry->next;
+            usage->count--;
+            usage->told_count -= entry->is_told;
+            entry_free(entry);
+        }
+}
+
+void tide_usage_free(struct tide_usage *usage)
+{
+    if (usage == NULL)
+        return;
+    sweep(usage, INT64_MAX);
+    pthread_mutex_destroy(&usage->lock);
+    tide_mem_free(usage);
+}
+
+static struct entry **find(struct tide_usage *usage, struct tide_slice tenant)
+{
+    struct entry **link = &usage->buckets[tide_hash64(tenant, 0) % BUCKETS];
+
+    while (*link != NULL && !tide_slice_eq((*link)->tenant, tenant))
+        link = &(*link)->next;
+    return link;
+}
+
+/* Gives a tenant a place for tide_usage_tell(), if one is free. */
+static struct entry *take_place(struct tide_usage *usage, struct entry *entry)
+{
+    if (!entry->is_told && usage->told_count < TIDE_USAGE_TOLD_MAX) {
+        entry->is_told = true;
+        usage->told_count++;
+    }
+    return entry;
+}
+
+/* Returns the entry of a tenant, or NULL if there is no memory or no place. */
+static struct entry *find_or_add(struct tide_usage *usage, struct tide_slice tenant, int64_t now_ms)
+{
+    struct entry **link = find(usage, tenant), *entry = *link;
+
+    if (entry != NULL)
+        return take_place(usage, entry);
+    if (now_ms - usage->swept_ms >= SILENT_MS) {
+        sweep(usage, now_ms - SILENT_MS);
+        usage->swept_ms = now_ms;
+        link = find(usage, tenant);
+    }
+    entry = usage->count < TENANTS_MAX ? tide_mem_new(sizeof(*entry) + tenant.len) : NULL;
+    if (entry == NULL)
+        return NULL;
+    if (tenant.len > 0)
+        memcpy(entry + 1, tenant.ptr, tenant.len);
+    entry->tenant = (struct tide_slice){(const uint8_t *)(entry + 1), tenant.len};
+    entry->seen_ms = now_ms;
+    entry->left = INFINITY; /* A whole burst. */
+    entry->share = 1;
+    *link = entry;
+    usage->count++;
+    return take_place(usage, entry);
+}
+
+/* Returns the part of the averages that is left now. */
+static double faded(const struct entry *entry, int64_t now_ms)
+{
+    return now_ms <= entry->seen_ms ? 1 : exp(-(double)(now_ms - entry->seen_ms) / AVERAGE_MS);
+}
+
+bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant,
+                      const struct tide_tenant_limits *limits, size_t bytes, int64_t now_ms)
+{
+    const double rate = limits->samples_per_s_max;
+    const double burst =
+        limits->samples_burst_max != 0 ? limits->samples_burst_max : rate * BURST_S;
+    struct entry *entry;
+    bool admits = true;
+
+    pthread_mutex_lock(&usage->lock);
+    entry = find_or_add(usage, tenant, now_ms);
+    if (entry != NULL) {
+        const double passed_s = (double)(now_ms - entry->seen_ms) / 1000;
+        double fade;
+
+        if (rate > 0 && passed_s > 0)
+            entry->left += passed_s * rate * entry->share;
+        if (entry->left > burst * entry->share || rate == 0)
+            entry->left = rate == 0 ? INFINITY : burst * entry->share;
+        admits = entry->left >= 1;
+        fade = faded(entry, now_ms);
+        entry->samples_per_s *= fade;
+        entry->bytes_per_s = entry->bytes_per_s * fade + (double)bytes * 1000 / AVERAGE_MS;
+        if (now_ms > entry->seen_ms)
+            entry->seen_ms = now_ms;
+    }
+    pthread_mutex_unlock(&usage->lock);
+    return admits;
+}
+
+void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, uint64_t samples)
+{
+    struct entry *entry;
+
+    pthread_mutex_lock(&usage->lock);
+    entry = *find(usage, tenant);
+    if (entry != NULL) {
+        entry->left -= (double)samples;
+        entry->samples_per_s += (double)samples * 1000 / AVERAGE_MS;
+    }
+    pthread_mutex_unlock(&usage->lock);
+}
+
+/* Returns where refusals by this limit are noted, or NULL if there is no memory. */
+static struct tide_refusals *refusals_of(struct entry *entry, const char *limit)
+{
+    if (entry->refusals == NULL)
+        entry->refusals = tide_mem_array(TIDE_USAGE_LIMITS_MAX, sizeof(*entry->refusals));
+    for (uint32_t i = 0; entry->refusals != NULL && i < entry->refusal_count; i++)
+        if (strcmp(entry->refusals[i].limit, limit) == 0)
+            return &entry->refusals[i];
+    if (entry->refusals == NULL || entry->refusal_count == TIDE_USAGE_LIMITS_MAX)
+        return NULL;
+    entry->refusals[entry->refusal_count].limit = limit;
+    return &entry->refusals[entry->refusal_count++];
+}
+
+void tide_usage_refuse(struct tide_usage *usage, struct tide_slice tenant, const char *limit,
+                       uint64_t count, const char *text, int64_t now_ms)
+{
+    struct entry *entry;
+    struct tide_refusals *refusals;
+
+    pthread_mutex_lock(&usage->lock);
+    entry = find_or_add(usage, tenant, now_ms);
+    /* The texts of all tenants would take half a gigabyte. */
+    refusals = entry == NULL || !entry->is_told ? NULL : refusals_of(entry, limit);
+    if (refusals != NULL) {
+        refusals->count += count;
+        refusals->last_ms = now_ms;
+        snprintf(refusals->text, sizeof(refusals->text), "%s", text);
+    }
+    pthread_mutex_unlock(&usage->lock);
+}
+
+void tide_usage_tell(struct tide_usage *usage, struct tide_slice tenant, int64_t now_ms,
+                     tide_usage_sink sink, void *context)
+{
+    pthread_mutex_lock(&usage->lock);
+    for (size_t i = 0; i < BUCKETS; i++)
+        for (const struct entry *entry = usage->buckets[i]; entry != NULL; entry = entry->next) {
+            const double fade = faded(entry, now_ms);
+            const struct tide_usage_of of = {.tenant = entry->tenant,
+                                             .samples_per_s = entry->samples_per_s * fade,
+                                             .bytes_per_s = entry->bytes_per_s * fade,
+                                             .refusals = entry->refusals,
+                                             .refusal_count = entry->refusal_count};
+
+            if (tenant.len == 0 ? entry->is_told : tide_slice_eq(tenant, entry->tenant))
+                sink(context, &of);
+        }
+    pthread_mutex_unlock(&usage->lock);
+}
+
+void tide_usage_share_set(struct tide_usage *usage, struct tide_slice tenant, double share)
+{
+    struct entry *entry;
+
+    pthread_mutex_lock(&usage->lock);
+    entry = *find(usage, tenant);
+    if (entry != NULL)
+        entry->share = share;
+    pthread_mutex_unlock(&usage->lock);
+}

@@ -1,5 +1,0 @@
-tide_library(tier DEPS base model block object promql)
-
-# Not a test: what it costs that samples stand in several parts. Build it by name.
-add_executable(merge_bench EXCLUDE_FROM_ALL bench/merge_bench.c)
-target_link_libraries(merge_bench PRIVATE tide_tier)

@@ -1,1 +1,0 @@
-tide_library(trace DEPS base model http PACKAGES libcurl)

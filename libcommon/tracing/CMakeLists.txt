@@ -1,0 +1,1 @@
+tide_library(tracing DEPS base codec labels PACKAGES libcurl)

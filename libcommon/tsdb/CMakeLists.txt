@@ -1,1 +1,0 @@
-tide_library(tsdb DEPS base model PACKAGES jansson)

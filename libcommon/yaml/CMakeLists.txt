@@ -1,1 +1,0 @@
-tide_library(yaml DEPS base PACKAGES yaml-0.1)

@@ -1,0 +1,15 @@
+/* Checks the labels of a series that came as text. */
+#ifndef TIDE_FORMATS_TEXT_LABELS_H
+#define TIDE_FORMATS_TEXT_LABELS_H
+
+#include "tide/formats/write_request.h"
+
+/* Sorts labels, leaves out those with an empty value, and checks them against the limits. Returns
+ * what is wrong with them as static text, or NULL. */
+const char *tide_lines_tidy(struct tide_label *pairs, size_t *count,
+                            const struct tide_write_limits *limits);
+/* Does the same for the labels of a series, which need a metric name. */
+const char *tide_lines_settle(struct tide_label *pairs, size_t *count,
+                              const struct tide_write_limits *limits);
+
+#endif

@@ -1,0 +1,115 @@
+/* Reads and writes blocks of Prometheus' tsdb. A block is a folder with the series and samples of a
+ * time range. Source: Prometheus' tsdb/docs/format/. */
+#ifndef TIDE_FORMATS_TSDB_BLOCK_H
+#define TIDE_FORMATS_TSDB_BLOCK_H
+
+#include "tide/model/source.h"
+
+#define TIDE_TSDB_ULID_LEN 26
+
+/* The properties in a block's meta.json. Missing counts are 0. */
+struct tide_tsdb_meta {
+    char ulid[TIDE_TSDB_ULID_LEN + 1];
+    int64_t start_ms; /* Samples are at or after start_ms, */
+    int64_t end_ms;   /* and before end_ms. */
+    uint64_t series;
+    uint64_t samples;
+};
+
+/* ---- Finding blocks ---- */
+
+struct tide_tsdb_folder {
+    char *path;
+    struct tide_tsdb_meta meta;
+    /* Additional properties from Thanos, Mimir and Cortex. `labels` are those of the Prometheus
+     * that made the block, and belong to each of its series; names that begin with "__" are
+     * internal and left out. resolution_ms is 0 for blocks with samples; otherwise the block is
+     * downsampled to this resolution and cannot be read here. is_deleted means that the block is
+     * marked for deletion. */
+    struct tide_labels labels;
+    int64_t resolution_ms;
+    bool is_deleted;
+    struct tide_arena *arena; /* Memory of the labels; NULL if there are none. */
+};
+/* Sorted by start_ms. */
+struct tide_tsdb_folders {
+    struct tide_tsdb_folder *items;
+    size_t count;
+};
+
+/* Finds the blocks in Prometheus' data folder, or the block at path itself. Finding none is not an
+ * error. Folders without meta.json are ignored, because Prometheus writes that file last.
+ * Errors: TIDE_ERR_NOT_FOUND, the folder does not exist; TIDE_ERR_CORRUPT; TIDE_ERR_UNSUPPORTED;
+ * TIDE_ERR_IO; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_find(const char *path, struct tide_tsdb_folders *out,
+                                               struct tide_diag *diag);
+/* Zeroed folders are allowed. */
+void tide_tsdb_folders_deinit(struct tide_tsdb_folders *folders);
+
+/* ---- Reading ---- */
+
+/* Reads a block once, from the first series to the last. Files are memory-mapped. The reader needs
+ * memory for the positions of the symbols (4 bytes each), for tombstones, and for one chunk at a
+ * time.
+ * Threads: one at a time.
+ * Errors of these functions: TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED, TIDE_ERR_NOT_FOUND,
+ * TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. diag names the file and the byte. After an error the reader can
+ * only be closed. */
+struct tide_tsdb_reader;
+
+/* Opens the block in the folder dir. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_open(const char *dir, struct tide_tsdb_reader **out,
+                                               struct tide_diag *diag);
+void tide_tsdb_close(struct tide_tsdb_reader *reader); /* NULL is allowed. */
+/* Goes to the next series and gets its labels, which are valid until the next call. Returns
+ * TIDE_END after the last series. Prometheus writes series sorted by labels. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_next_series(struct tide_tsdb_reader *reader,
+                                                      struct tide_labels *out,
+                                                      struct tide_diag *diag);
+/* Gets the next samples of the series, without deleted ones: at least one, all floats or all
+ * histograms, in rising time. They are valid until the next call. Returns TIDE_END after the last
+ * samples. Reset hints of histograms are those of tide_tsdb_chunk_decode(). In blocks written by
+ * Prometheus, the samples of successive calls rise as well. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_next_samples(struct tide_tsdb_reader *reader,
+                                                       struct tide_series_samples *out,
+                                                       struct tide_diag *diag);
+/* Returns the number of deleted samples skipped so far. */
+uint64_t tide_tsdb_deleted_samples(const struct tide_tsdb_reader *reader);
+
+/* ---- Writing ---- */
+
+/* Writes a new block into a data folder. Chunks are written to disk at once; labels stay in memory,
+ * and about 20 bytes per chunk. Until the block is committed, its folder has a name that Prometheus
+ * deletes when it starts. Threads: one at a time.
+ * Errors of these functions, besides those listed: TIDE_ERR_DISK_FULL, TIDE_ERR_IO,
+ * TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. After an error the writer can only be aborted. */
+struct tide_tsdb_writer;
+
+/* Begins a block in the data folder dir, which is created if necessary. Samples must be at or after
+ * start_ms and before end_ms. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_writer_begin(const char *dir, int64_t start_ms,
+                                                       int64_t end_ms,
+                                                       struct tide_tsdb_writer **out,
+                                                       struct tide_diag *diag);
+/* Goes to the series with these labels. The current series may be named again, but not an earlier
+ * one: then committing fails. Series may come in any order, but are read faster if they are sorted
+ * by labels. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_writer_series(struct tide_tsdb_writer *writer,
+                                                        struct tide_labels labels,
+                                                        struct tide_diag *diag);
+/* Adds a chunk to the series, as encoded by tide_tsdb_chunk_encode() or Prometheus. The chunk is
+ * decoded to check it. Errors: those of tide_tsdb_chunk_decode(); TIDE_ERR_INVALID, a sample is
+ * outside the time range of the block or not after the previous chunk. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_writer_chunk(struct tide_tsdb_writer *writer,
+                                                       unsigned encoding, struct tide_slice data,
+                                                       struct tide_diag *diag);
+/* Completes the block, makes it durable and gives it its name. Frees the writer in any case.
+ * Returns TIDE_END, and leaves no block, if there are no samples. Errors: TIDE_ERR_EXISTS, a series
+ * was added twice. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_writer_commit(struct tide_tsdb_writer *writer,
+                                                        struct tide_tsdb_meta *out,
+                                                        struct tide_diag *diag);
+/* Deletes the unfinished block and frees the writer. NULL is allowed. */
+void tide_tsdb_writer_abort(struct tide_tsdb_writer *writer);
+
+#endif

@@ -1,0 +1,238 @@
+#include "tide/formats/write_encode.h"
+
+#include "tide/codec/protobuf.h"
+
+/* ---- Fields ---- */
+
+static size_t uvarint_bytes(uint64_t v)
+{
+    size_t bytes = 1;
+
+    for (; v >= 0x80; v >>= 7)
+        bytes++;
+    return bytes;
+}
+
+static void put_bytes(struct tide_buf *out, uint32_t field, struct tide_slice bytes)
+{
+    tide_buf_uvarint(out, TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES));
+    tide_buf_bytes(out, bytes);
+}
+
+static void put_uvarint(struct tide_buf *out, uint32_t field, uint64_t v)
+{
+    if (v == 0) /* proto3 omits zeros. */
+        return;
+    tide_buf_uvarint(out, TIDE_WIRE_TAG(field, TIDE_WIRE_VARINT));
+    tide_buf_uvarint(out, v);
+}
+
+static void put_double(struct tide_buf *out, uint32_t field, uint64_t bits)
+{
+    if (bits == 0)
+        return;
+    tide_buf_uvarint(out, TIDE_WIRE_TAG(field, TIDE_WIRE_64));
+    tide_buf_u64(out, bits);
+}
+
+static size_t bytes_size(struct tide_slice bytes)
+{
+    return 1 + uvarint_bytes(bytes.len) + bytes.len;
+}
+
+static size_t uvarint_size(uint64_t v)
+{
+    return v == 0 ? 0 : 1 + uvarint_bytes(v);
+}
+
+static size_t double_size(uint64_t bits)
+{
+    return bits == 0 ? 0 : 9;
+}
+
+static size_t record_size(size_t content)
+{
+    return 1 + uvarint_bytes(content) + content;
+}
+
+static void put_record(struct tide_buf *out, uint32_t field, size_t content)
+{
+    tide_buf_uvarint(out, TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES));
+    tide_buf_uvarint(out, content);
+}
+
+static size_t sample_content(const struct tide_sample *s)
+{
+    return double_size(s->bits) + uvarint_size((uint64_t)s->ts_ms);
+}
+
+static void put_samples(struct tide_buf *out, const struct tide_sample *samples, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        put_record(out, 2, sample_content(&samples[i]));
+        put_double(out, 1, samples[i].bits);
+        put_uvarint(out, 2, (uint64_t)samples[i].ts_ms);
+    }
+}
+
+static size_t samples_size(const struct tide_sample *samples, size_t count)
+{
+    size_t size = 0;
+
+    for (size_t i = 0; i < count; i++)
+        size += record_size(sample_content(&samples[i]));
+    return size;
+}
+
+static uint64_t zigzag(int64_t v)
+{
+    return ((uint64_t)v << 1) ^ (uint64_t)(v >> 63);
+}
+
+static void put_spans(struct tide_buf *out, uint32_t field, const struct tide_span *spans,
+                      uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t offset = zigzag(spans[i].offset);
+
+        put_record(out, field, uvarint_size(offset) + uvarint_size(spans[i].length));
+        put_uvarint(out, 1, offset);
+        put_uvarint(out, 2, spans[i].length);
+    }
+}
+
+/* Appends buckets as a packed field: doubles, or differences of integers. */
+static void put_buckets(struct tide_buf *out, uint32_t delta_field, uint32_t count_field,
+                        const double *counts, uint32_t count, bool integers)
+{
+    struct tide_buf packed = {0};
+    int64_t before = 0;
+
+    if (count == 0)
+        return;
+    for (uint32_t i = 0; i < count; i++) {
+        if (integers)
+            tide_buf_varint(&packed, (int64_t)counts[i] - before);
+        else
+            tide_buf_u64(&packed, tide_value_bits(counts[i]));
+        before = integers ? (int64_t)counts[i] : 0;
+    }
+    put_bytes(out, integers ? delta_field : count_field, tide_buf_view(&packed));
+    out->failed = out->failed || packed.failed;
+    tide_buf_deinit(&packed);
+}
+
+/* Appends the fields of a Histogram record. A count of 0 is not omitted, because the field tells
+ * integers from floats. */
+static void put_histogram(struct tide_buf *out, int64_t ts_ms, const struct tide_histogram *h,
+                          bool integers)
+{
+    struct tide_buf custom = {0};
+
+    if (integers) {
+        tide_buf_uvarint(out, TIDE_WIRE_TAG(1, TIDE_WIRE_VARINT));
+        tide_buf_uvarint(out, (uint64_t)h->count);
+    } else {
+        tide_buf_uvarint(out, TIDE_WIRE_TAG(2, TIDE_WIRE_64));
+        tide_buf_u64(out, tide_value_bits(h->count));
+    }
+    put_double(out, 3, tide_value_bits(h->sum));
+    put_uvarint(out, 4, zigzag(h->schema));
+    put_double(out, 5, tide_value_bits(h->zero_threshold));
+    if (integers)
+        put_uvarint(out, 6, (uint64_t)h->zero_count);
+    else
+        put_double(out, 7, tide_value_bits(h->zero_count));
+    put_spans(out, 8, h->negative_spans, h->negative_span_count);
+    put_buckets(out, 9, 10, h->negative, h->negative_count, integers);
+    put_spans(out, 11, h->positive_spans, h->positive_span_count);
+    put_buckets(out, 12, 13, h->positive, h->positive_count, integers);
+    put_uvarint(out, 14, h->reset);
+    put_uvarint(out, 15, (uint64_t)ts_ms);
+    for (uint32_t i = 0; i < h->custom_count; i++)
+        tide_buf_u64(&custom, tide_value_bits(h->custom_values[i]));
+    if (custom.len > 0)
+        put_bytes(out, 16, tide_buf_view(&custom));
+    out->failed = out->failed || custom.failed;
+    tide_buf_deinit(&custom);
+}
+
+/* ---- Series ---- */
+
+static size_t label_content(const struct tide_label *label)
+{
+    return bytes_size(label->name) + bytes_size(label->value);
+}
+
+static size_t labels_size(struct tide_labels labels)
+{
+    size_t size = 0;
+
+    for (size_t i = 0; i < labels.count; i++)
+        size += record_size(label_content(&labels.pairs[i]));
+    return size;
+}
+
+void tide_write_encode_labels(struct tide_buf *out, struct tide_labels labels)
+{
+    for (size_t i = 0; i < labels.count; i++) {
+        put_record(out, 1, label_content(&labels.pairs[i]));
+        put_bytes(out, 1, labels.pairs[i].name);
+        put_bytes(out, 2, labels.pairs[i].value);
+    }
+}
+
+static size_t exemplar_content(const struct tide_exemplar *e)
+{
+    return labels_size(e->labels) + double_size(e->bits) + uvarint_size((uint64_t)e->ts_ms);
+}
+
+void tide_write_encode_run(struct tide_buf *body, struct tide_slice label_records,
+                           const struct tide_sample *samples, size_t sample_count,
+                           const struct tide_exemplar *exemplars, size_t exemplar_count)
+{
+    size_t content = label_records.len + samples_size(samples, sample_count);
+
+    for (size_t i = 0; i < exemplar_count; i++)
+        content += record_size(exemplar_content(&exemplars[i]));
+    put_record(body, 1, content);
+    tide_buf_slice(body, label_records);
+    put_samples(body, samples, sample_count);
+    for (size_t i = 0; i < exemplar_count; i++) {
+        put_record(body, 3, exemplar_content(&exemplars[i]));
+        tide_write_encode_labels(body, exemplars[i].labels);
+        put_double(body, 2, exemplars[i].bits);
+        put_uvarint(body, 3, (uint64_t)exemplars[i].ts_ms);
+    }
+}
+
+void tide_write_encode_series(struct tide_buf *body, struct tide_labels labels,
+                              const struct tide_sample *samples, size_t sample_count,
+                              const struct tide_exemplar *exemplars, size_t exemplar_count)
+{
+    struct tide_buf records = {0};
+
+    tide_write_encode_labels(&records, labels);
+    tide_write_encode_run(body, tide_buf_view(&records), samples, sample_count, exemplars,
+                          exemplar_count);
+    body->failed = body->failed || records.failed;
+    tide_buf_deinit(&records);
+}
+
+void tide_write_encode_histograms(struct tide_buf *body, struct tide_labels labels,
+                                  const struct tide_write_histograms *histograms)
+{
+    struct tide_buf series = {0}, record = {0};
+
+    tide_write_encode_labels(&series, labels);
+    for (size_t i = 0; i < histograms->count; i++) {
+        record.len = 0;
+        put_histogram(&record, histograms->times_ms[i], &histograms->items[i],
+                      histograms->integers);
+        put_bytes(&series, 4, tide_buf_view(&record));
+    }
+    put_bytes(body, 1, tide_buf_view(&series));
+    body->failed = body->failed || series.failed || record.failed;
+    tide_buf_deinit(&series);
+    tide_buf_deinit(&record);
+}

@@ -1,0 +1,326 @@
+#include "tide/formats/exposition.h"
+
+#include "scan_private.h"
+#include "tide/base/number.h"
+
+#include <math.h>
+
+/* Integers below are seconds. As milliseconds they would mean a time before 26 January 1970. */
+#define SECONDS_BELOW (INT64_C(1) << 31)
+
+static void skip_blanks(struct tide_slice *rest)
+{
+    while (rest->len > 0 && tide__is_blank(rest->ptr[0]))
+        *rest = tide__from(*rest, 1);
+}
+
+/* Cuts off the text up to the next blank, and the blanks after it. */
+static struct tide_slice cut_word(struct tide_slice *rest)
+{
+    size_t len = 0;
+    struct tide_slice word;
+
+    while (len < rest->len && !tide__is_blank(rest->ptr[len]))
+        len++;
+    word = tide__cut(rest, len);
+    skip_blanks(rest);
+    return word;
+}
+
+/* ---- Samples ---- */
+
+/* Returns the index behind the brace that closes the labels of text, or 0 if there is none. */
+static size_t labels_end(struct tide_slice text, size_t open)
+{
+    bool quoted = false;
+
+    for (size_t i = open + 1; i < text.len; i++) {
+        if (quoted && text.ptr[i] == '\\')
+            i++;
+        else if (text.ptr[i] == '"')
+            quoted = !quoted;
+        else if (!quoted && text.ptr[i] == '}')
+            return i + 1;
+    }
+    return 0;
+}
+
+/* Cuts name and labels off *rest. Returns an empty slice if a brace is not closed. */
+static struct tide_slice cut_series(struct tide_slice *rest)
+{
+    size_t name = 0, open, end;
+    struct tide_slice series;
+
+    while (name < rest->len && !tide__is_blank(rest->ptr[name]) && rest->ptr[name] != '{')
+        name++;
+    for (open = name; open < rest->len && tide__is_blank(rest->ptr[open]);)
+        open++;
+    end = open < rest->len && rest->ptr[open] == '{' ? labels_end(*rest, open) : name;
+    series = tide__cut(rest, end);
+    skip_blanks(rest);
+    return series;
+}
+
+static bool read_time(struct tide_slice text, int64_t *out_ms)
+{
+    double seconds;
+
+    if (tide_number_parse_i64(text, out_ms)) {
+        if (*out_ms > -SECONDS_BELOW && *out_ms < SECONDS_BELOW)
+            *out_ms *= 1000;
+        return *out_ms >= -TIDE_TIME_MS_MAX && *out_ms <= TIDE_TIME_MS_MAX;
+    }
+    if (!tide_number_parse(text, &seconds) || !isfinite(seconds))
+        return false;
+    *out_ms = tide_seconds_to_ms(seconds);
+    return true;
+}
+
+/* Reads a value, and a timestamp if there is one. Returns what is wrong, or NULL. */
+static const char *read_point(struct tide_slice *rest, uint64_t *bits, int64_t *ts_ms,
+                              bool *has_time)
+{
+    const struct tide_slice value = cut_word(rest);
+
+    if (value.len == 0)
+        return "the value is missing";
+    if (!tide__read_number(value, bits))
+        return "the value is not a number of type float64";
+    *has_time = rest->len > 0 && rest->ptr[0] != '#';
+    if (*has_time && !read_time(cut_word(rest), ts_ms))
+        return "the timestamp is not a number, or out of range";
+    return NULL;
+}
+
+/* Returns what is wrong with a line, or NULL. */
+static const char *read_sample(struct tide_slice line, struct tide_exposition_item *out)
+{
+    const char *why;
+
+    out->series = cut_series(&line);
+    if (out->series.len == 0)
+        return "the labels have no closing brace";
+    why = read_point(&line, &out->bits, &out->ts_ms, &out->has_time);
+    if (why != NULL || line.len == 0)
+        return why;
+    if (line.ptr[0] != '#')
+        return "there is more text after the timestamp";
+    line = tide__from(line, 1);
+    skip_blanks(&line);
+    out->exemplar = line.len > 0 && line.ptr[0] == '{' ? cut_series(&line) : (struct tide_slice){0};
+    if (out->exemplar.len == 0)
+        return "the exemplar has no labels in braces";
+    why = read_point(&line, &out->exemplar_bits, &out->exemplar_ts_ms, &out->exemplar_has_time);
+    return why != NULL || line.len == 0 ? why : "there is more text after the exemplar";
+}
+
+/* ---- Metadata ---- */
+
+static enum tide_metric_kind read_kind(struct tide_slice text)
+{
+    for (int kind = 0; kind < TIDE_KIND_COUNT; kind++)
+        if (tide_slice_eq(text, tide_slice_str(tide_metric_kind_text((enum tide_metric_kind)kind))))
+            return (enum tide_metric_kind)kind;
+    return TIDE_KIND_UNKNOWN; /* Also "untyped". */
+}
+
+/* Replaces \\, \" and \n. */
+static struct tide_slice unescape_help(struct tide_slice text, struct tide_buf *out)
+{
+    if (text.len == 0 || memchr(text.ptr, '\\', text.len) == NULL)
+        return text;
+    tide_buf_reset(out);
+    for (size_t i = 0; i < text.len; i++) {
+        const uint8_t next = i + 1 < text.len ? text.ptr[i + 1] : 0;
+
+        if (text.ptr[i] == '\\' && (next == '\\' || next == '"' || next == 'n')) {
+            tide_buf_byte(out, next == 'n' ? '\n' : next);
+            i++;
+        } else {
+            tide_buf_byte(out, text.ptr[i]);
+        }
+    }
+    return tide_buf_view(out);
+}
+
+/* Reads the name of a metric family, which may be quoted. */
+static struct tide_slice cut_family(struct tide_slice *rest)
+{
+    struct tide_slice name = cut_word(rest);
+
+    if (name.len >= 2 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
+        name = (struct tide_slice){name.ptr + 1, name.len - 2};
+    return name;
+}
+
+/* Adds what a comment says to the metadata of its family. Returns false if the metadata gathered so
+ * far belongs to another one, and must be taken first. */
+static bool add_comment(struct tide_exposition *in, struct tide_slice line)
+{
+    struct tide_metadata *metadata = &in->metadata;
+    struct tide_slice word, family;
+
+    line = tide__from(line, 1);
+    skip_blanks(&line);
+    word = cut_word(&line);
+    if (!tide_slice_eq(word, TIDE_SLICE("HELP")) && !tide_slice_eq(word, TIDE_SLICE("TYPE")) &&
+        !tide_slice_eq(word, TIDE_SLICE("UNIT")))
+        return true;
+    family = cut_family(&line);
+    if (family.len == 0)
+        return true;
+    if (metadata->metric.len > 0 && !tide_slice_eq(metadata->metric, family))
+        return false;
+    metadata->metric = family;
+    if (word.ptr[0] == 'H')
+        metadata->help = unescape_help(line, &in->help);
+    else if (word.ptr[0] == 'T')
+        metadata->kind = read_kind(tide_slice_trim(line));
+    else
+        metadata->unit = tide_slice_trim(line);
+    return true;
+}
+
+static enum tide_err give_metadata(struct tide_exposition *in, struct tide_exposition_item *out)
+{
+    out->is_metadata = true;
+    out->metadata = in->metadata;
+    in->metadata = (struct tide_metadata){.kind = TIDE_KIND_UNKNOWN};
+    return TIDE_OK;
+}
+
+enum tide_err tide_exposition_next(struct tide_exposition *in, struct tide_exposition_item *out,
+                                   const char **why)
+{
+    *out = (struct tide_exposition_item){.is_metadata = false};
+    if (in->line == 0)
+        tide__skip_bom(&in->rest);
+    while (in->rest.len > 0) {
+        struct tide_slice rest = in->rest;
+        struct tide_slice line = tide_slice_trim(tide__cut_line(&rest));
+        const bool is_sample = line.len > 0 && line.ptr[0] != '#';
+
+        if (is_sample ? in->metadata.metric.len > 0 : line.len > 0 && !add_comment(in, line))
+            return give_metadata(in, out);
+        in->rest = rest;
+        in->line++;
+        if (is_sample) {
+            *why = read_sample(line, out);
+            return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
+        }
+    }
+    return in->metadata.metric.len > 0 ? give_metadata(in, out) : TIDE_END;
+}
+
+/* ---- Labels ---- */
+
+static bool is_name(struct tide_slice text, bool colons)
+{
+    if (text.len == 0 || (text.ptr[0] >= '0' && text.ptr[0] <= '9'))
+        return false;
+    for (size_t i = 0; i < text.len; i++) {
+        const uint8_t c = text.ptr[i], lower = c | 0x20;
+
+        if (!(lower >= 'a' && lower <= 'z') && !(c >= '0' && c <= '9') && c != '_' &&
+            !(colons && c == ':'))
+            return false;
+    }
+    return true;
+}
+
+/* Reads a quoted text, without its escapes, and the blanks after it. Returns false if it is not
+ * closed or there is no memory, which sets *err. */
+static bool cut_quoted(struct tide_slice *rest, struct tide_arena *arena, struct tide_slice *out,
+                       enum tide_err *err)
+{
+    size_t end = 1, len = 0;
+    uint8_t *to;
+
+    while (end < rest->len && rest->ptr[end] != '"')
+        end += rest->ptr[end] == '\\' ? 2 : 1;
+    if (end >= rest->len)
+        return false;
+    *out = (struct tide_slice){rest->ptr + 1, end - 1};
+    *rest = tide__from(*rest, end + 1);
+    skip_blanks(rest);
+    if (out->len == 0 || memchr(out->ptr, '\\', out->len) == NULL)
+        return true;
+    to = tide_arena_alloc(arena, out->len);
+    if (to == NULL) {
+        *err = TIDE_ERR_NO_MEMORY;
+        return false;
+    }
+    for (size_t i = 0; i < out->len; i++) {
+        const uint8_t next = i + 1 < out->len ? out->ptr[i + 1] : 0;
+        const bool escaped = out->ptr[i] == '\\' && (next == '\\' || next == '"' || next == 'n');
+
+        to[len++] = !escaped ? out->ptr[i] : next == 'n' ? '\n' : next;
+        i += escaped;
+    }
+    *out = (struct tide_slice){to, len};
+    return true;
+}
+
+/* Reads one label, or a quoted metric name. Returns what is wrong, or NULL. */
+static const char *cut_label(struct tide_slice *rest, struct tide_arena *arena,
+                             struct tide_label *out, enum tide_err *err)
+{
+    size_t len = 0;
+
+    if (rest->ptr[0] == '"') {
+        if (!cut_quoted(rest, arena, &out->name, err))
+            return "a quotation mark is missing";
+        if (rest->len > 0 && rest->ptr[0] != '=') {
+            out->value = out->name;
+            out->name = TIDE_SLICE(TIDE_LABEL_METRIC);
+            return NULL;
+        }
+    } else {
+        while (len < rest->len && strchr("=,} \t", rest->ptr[len]) == NULL)
+            len++;
+        out->name = tide__cut(rest, len);
+        skip_blanks(rest);
+        if (!is_name(out->name, false))
+            return "the name of a label is invalid";
+    }
+    if (rest->len == 0 || rest->ptr[0] != '=')
+        return "a label has no =";
+    *rest = tide__from(*rest, 1);
+    skip_blanks(rest);
+    if (rest->len == 0 || rest->ptr[0] != '"' || !cut_quoted(rest, arena, &out->value, err))
+        return "the value of a label is not quoted";
+    return NULL;
+}
+
+enum tide_err tide_exposition_labels(struct tide_slice text, struct tide_arena *arena,
+                                     struct tide_label *pairs, size_t pairs_max, size_t *count,
+                                     const char **why)
+{
+    struct tide_slice rest = text, name;
+    enum tide_err err = TIDE_OK;
+    size_t len = 0;
+
+    *count = 0;
+    while (len < rest.len && rest.ptr[len] != '{' && !tide__is_blank(rest.ptr[len]))
+        len++;
+    name = tide__cut(&rest, len);
+    *why = name.len == 0 || is_name(name, true) ? NULL : "the metric name is invalid";
+    if (name.len > 0 && pairs_max > 0)
+        pairs[(*count)++] = (struct tide_label){TIDE_SLICE(TIDE_LABEL_METRIC), name};
+    skip_blanks(&rest);
+    if (rest.len > 0)
+        rest = tide__from(rest, 1); /* The brace. */
+    skip_blanks(&rest);
+    while (*why == NULL && rest.len > 0 && rest.ptr[0] != '}') {
+        *why = *count == pairs_max ? TIDE__TOO_MANY
+                                   : cut_label(&rest, arena, &pairs[(*count)++], &err);
+        if (*why == NULL && (rest.len == 0 || (rest.ptr[0] != ',' && rest.ptr[0] != '}')))
+            *why = "there is no comma between two labels";
+        if (*why == NULL && rest.ptr[0] == ',')
+            rest = tide__from(rest, 1);
+        skip_blanks(&rest);
+    }
+    if (err != TIDE_OK)
+        return err;
+    return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
+}

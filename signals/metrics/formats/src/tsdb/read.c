@@ -1,0 +1,257 @@
+/* Reads a block, series by series and chunk by chunk. Source: Prometheus'
+ * tsdb/docs/format/chunks.md. */
+#include "tsdb_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/formats/tsdb_chunk.h"
+
+#include <stdio.h>
+
+/* Memory limit for the samples of one chunk: thirty times as much as Prometheus' largest chunks
+ * need. */
+#define CHUNK_SAMPLES_BYTES_MAX ((size_t)256 << 20)
+
+/* ---- Opening ---- */
+
+static enum tide_err open_index(struct tide_tsdb_reader *reader, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    reader->index_path = tide__tsdb_path(reader->dir, "index");
+    if (reader->index_path == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_file_map(reader->index_path, &reader->index_map, diag);
+    if (err != TIDE_OK)
+        return err;
+    return tide__tsdb_index_open(
+        (struct tsdb_file){.path = reader->index_path, .bytes = reader->index_map.bytes},
+        &reader->index, diag);
+}
+
+/* Reads the tombstones. Without the file, nothing was deleted. */
+static enum tide_err open_tombstones(struct tide_tsdb_reader *reader, struct tide_diag *diag)
+{
+    struct tide_file_map map = {{NULL, 0}};
+    struct tide_diag missing = {""};
+    char *path = tide__tsdb_path(reader->dir, "tombstones");
+    enum tide_err err;
+
+    if (path == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_file_map(path, &map, &missing);
+    if (err == TIDE_OK)
+        err = tide__tsdb_tombstones_read((struct tsdb_file){.path = path, .bytes = map.bytes},
+                                         &reader->tombstones, diag);
+    else if (err == TIDE_ERR_NOT_FOUND)
+        err = TIDE_OK;
+    else
+        tide_diag_set(diag, "%s", missing.text);
+    tide_file_unmap(&map);
+    tide_mem_free(path);
+    return err;
+}
+
+enum tide_err tide_tsdb_open(const char *dir, struct tide_tsdb_reader **out, struct tide_diag *diag)
+{
+    struct tide_tsdb_reader *reader = tide_mem_new(sizeof(*reader));
+    enum tide_err err;
+
+    if (reader == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    reader->segment_number = UINT64_MAX;
+    reader->labels = tide_arena_new(0);
+    for (int i = 0; i < 2; i++)
+        reader->chunks[i] = tide_arena_new(CHUNK_SAMPLES_BYTES_MAX);
+    reader->dir = tide__tsdb_path(dir, NULL);
+    err = reader->labels == NULL || reader->chunks[0] == NULL || reader->chunks[1] == NULL ||
+                  reader->dir == NULL
+              ? TIDE_ERR_NO_MEMORY
+              : TIDE_OK;
+    if (err == TIDE_OK)
+        err = open_index(reader, diag);
+    if (err == TIDE_OK)
+        err = open_tombstones(reader, diag);
+    if (err == TIDE_OK)
+        *out = reader;
+    else
+        tide_tsdb_close(reader);
+    return err;
+}
+
+void tide_tsdb_close(struct tide_tsdb_reader *reader)
+{
+    if (reader == NULL)
+        return;
+    tide__tsdb_index_close(&reader->index);
+    tide_file_unmap(&reader->index_map);
+    tide_file_unmap(&reader->segment_map);
+    tide_mem_free(reader->tombstones.items);
+    tide_arena_free(reader->labels);
+    for (int i = 0; i < 2; i++)
+        tide_arena_free(reader->chunks[i]);
+    tide_mem_free(reader->index_path);
+    tide_mem_free(reader->segment_path);
+    tide_mem_free(reader->dir);
+    tide_mem_free(reader);
+}
+
+/* ---- Series ---- */
+
+enum tide_err tide_tsdb_next_series(struct tide_tsdb_reader *reader, struct tide_labels *out,
+                                    struct tide_diag *diag)
+{
+    const struct tsdb_tombstones *stones = &reader->tombstones;
+    enum tide_err err;
+
+    if (reader->series_next == reader->index.refs.len / 4)
+        return TIDE_END;
+    tide_arena_reset(reader->labels);
+    err = tide__tsdb_index_series(&reader->index, reader->series_next, reader->labels,
+                                  &reader->series, diag);
+    if (err != TIDE_OK)
+        return err;
+    reader->series_next++;
+    reader->samples = (struct tide_series_samples){.count = 0};
+    reader->sample_next = 0;
+    while (reader->series_tombstone < stones->count &&
+           stones->items[reader->series_tombstone].ref < reader->series.ref)
+        reader->series_tombstone++;
+    *out = reader->series.labels;
+    return TIDE_OK;
+}
+
+/* ---- Chunks ---- */
+
+/* Opens the chunk file with this number, unless it is open. */
+static enum tide_err turn_to_segment(struct tide_tsdb_reader *reader, uint64_t number,
+                                     struct tide_diag *diag)
+{
+    char name[40];
+    enum tide_err err;
+
+    if (number == reader->segment_number)
+        return TIDE_OK;
+    if (reader->dir == NULL)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "a chunk file is missing");
+    tide_file_unmap(&reader->segment_map);
+    tide_mem_free(reader->segment_path);
+    reader->segment_number = UINT64_MAX;
+    snprintf(name, sizeof(name), "chunks/%06" PRIu64, number + 1);
+    reader->segment_path = tide__tsdb_path(reader->dir, name);
+    if (reader->segment_path == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_file_map(reader->segment_path, &reader->segment_map, diag);
+    if (err != TIDE_OK)
+        return err;
+    reader->segment =
+        (struct tsdb_file){.path = reader->segment_path, .bytes = reader->segment_map.bytes};
+    if (reader->segment.bytes.len < TSDB_SEGMENT_HEADER_BYTES ||
+        tide__be32(reader->segment.bytes.ptr) != TSDB_SEGMENT_MAGIC)
+        return tide__tsdb_fail(&reader->segment, 0, "the file", "is not a chunk file", diag);
+    if (reader->segment.bytes.ptr[4] != TSDB_SEGMENT_VERSION)
+        return tide_diag_err(
+            diag, TIDE_ERR_UNSUPPORTED, "%s: version %u of chunk files is not supported, only %u",
+            reader->segment.path, reader->segment.bytes.ptr[4], TSDB_SEGMENT_VERSION);
+    reader->segment_number = number;
+    return TIDE_OK;
+}
+
+/* Reads the encoding and the data of the chunk at this position. */
+static enum tide_err read_chunk(const struct tsdb_file *file, uint64_t at, struct tide_slice *out,
+                                struct tide_diag *diag)
+{
+    struct tide_reader r;
+    uint64_t len;
+
+    if (at >= file->bytes.len)
+        return tide__tsdb_fail(file, at, "a chunk", "begins past the end of the file", diag);
+    r = tide_reader((struct tide_slice){file->bytes.ptr + at, (size_t)(file->bytes.len - at)});
+    len = tide_get_uvarint_max(&r, UINT32_MAX);
+    if (r.failed)
+        return tide__tsdb_fail(file, at, "a chunk", "has no length", diag);
+    return tide__tsdb_summed(file, file->bytes.len - r.rest.len, len + 1, "a chunk", out, diag);
+}
+
+static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_diag *diag)
+{
+    const struct tide_series_samples last = reader->samples;
+    const struct tide_histogram *before =
+        last.count == 0 || last.histograms == NULL ? NULL : last.histograms[last.count - 1];
+    struct tide_slice chunk = {NULL, 0};
+    struct tide_diag why = {""};
+    enum tide_err err = tide__tsdb_next_chunk(&reader->index, &reader->series, diag);
+    const uint32_t at = (uint32_t)reader->series.chunk;
+
+    if (err == TIDE_OK)
+        err = turn_to_segment(reader, reader->series.chunk >> 32, diag);
+    if (err == TIDE_OK)
+        err = read_chunk(&reader->segment, at, &chunk, diag);
+    if (err != TIDE_OK)
+        return err;
+    reader->turn ^= 1;
+    tide_arena_reset(reader->chunks[reader->turn]);
+    err = tide_tsdb_chunk_decode(chunk.ptr[0], (struct tide_slice){chunk.ptr + 1, chunk.len - 1},
+                                 before, reader->chunks[reader->turn], &reader->samples, &why);
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "%s, byte %" PRIu32 ": cannot decode a chunk: %s",
+                             reader->segment.path, at,
+                             why.text[0] != '\0' ? why.text : tide_err_text(err));
+    reader->tombstone = reader->series_tombstone;
+    return TIDE_OK;
+}
+
+/* Returns whether a sample is deleted. It is called in rising time, so tombstones that have ended
+ * can be skipped. */
+static bool is_deleted(struct tide_tsdb_reader *reader, int64_t time_ms)
+{
+    const struct tsdb_tombstones *stones = &reader->tombstones;
+    const struct tsdb_tombstone *stone;
+
+    while (reader->tombstone < stones->count) {
+        stone = &stones->items[reader->tombstone];
+        if (stone->ref != reader->series.ref || stone->end_ms >= time_ms)
+            return stone->ref == reader->series.ref && stone->start_ms <= time_ms;
+        reader->tombstone++;
+    }
+    return false;
+}
+
+/* Returns the index of the first sample from i on that is not deleted, or, if `deleted` is false,
+ * of the first that is. */
+static size_t pass(struct tide_tsdb_reader *reader, size_t i, bool deleted)
+{
+    const size_t from = i;
+
+    while (i < reader->samples.count && is_deleted(reader, reader->samples.times_ms[i]) == deleted)
+        i++;
+    if (deleted)
+        reader->deleted_samples += i - from;
+    return i;
+}
+
+uint64_t tide_tsdb_deleted_samples(const struct tide_tsdb_reader *reader)
+{
+    return reader->deleted_samples;
+}
+
+enum tide_err tide_tsdb_next_samples(struct tide_tsdb_reader *reader,
+                                     struct tide_series_samples *out, struct tide_diag *diag)
+{
+    const struct tide_series_samples *all = &reader->samples;
+    size_t first = pass(reader, reader->sample_next, true);
+
+    while (first == all->count) {
+        const enum tide_err err = next_chunk(reader, diag);
+
+        if (err != TIDE_OK)
+            return err;
+        first = pass(reader, 0, true);
+    }
+    reader->sample_next = pass(reader, first, false);
+    *out = (struct tide_series_samples){
+        .times_ms = all->times_ms + first,
+        .values = all->values + first,
+        .histograms = all->histograms == NULL ? NULL : all->histograms + first,
+        .count = reader->sample_next - first};
+    return TIDE_OK;
+}

@@ -1,0 +1,301 @@
+/* The head: all series of one tenant in one shard, in memory. It is deterministic: it reads neither
+ * clock nor environment, so all replicas that apply the same log hold the same state.
+ * signals/metrics/head/README.md explains its structure. */
+#ifndef TIDE_HEAD_HEAD_H
+#define TIDE_HEAD_HEAD_H
+
+#include "tide/base/file.h"
+#include "tide/model/arrivals.h"
+#include "tide/model/listing.h"
+#include "tide/model/push.h"
+#include "tide/model/source.h"
+#include "tide/signal/changes.h"
+
+struct tide_chunk_file;
+struct tide_head;
+
+struct tide_head_options {
+    int64_t partition_ms;   /* Length of a time partition. Chunks never cross a multiple of it. 1 to
+                               INT32_MAX; default 2 h. */
+    uint32_t chunk_samples; /* Approximate length of a chunk; it varies by series. 2 to 1,024;
+                               default 60. */
+    uint32_t series_max;    /* Further series are refused with TIDE_ERR_LIMIT. */
+    /* Sealed chunks move from the heap into this file (chunk_file.h), which must outlive the head.
+     * That changes no answer and no checkpoint. Default: NULL, they stay. */
+    struct tide_chunk_file *chunk_file;
+};
+extern const struct tide_head_options tide_head_options_default;
+
+/* Timestamps farther than this from 1970 (146 million years) are refused. */
+#define TIDE_HEAD_TIME_MS_MAX ((int64_t)1 << 62)
+
+/* Threads: one writer (the thread that applies the shard's log) and any number of readers. The head
+ * has its own lock (docs/LOCKS.md), which is held for about a millisecond at most, except by
+ * tide_head_freeze(). An empty head takes about 1 KiB, because a node has one for each pair of
+ * shard and tenant. */
+/* Creates an empty head. Errors: TIDE_ERR_INVALID, an option is out of range;
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_new(const struct tide_head_options *options,
+                                              struct tide_head **out);
+void tide_head_free(struct tide_head *head);
+
+/* ---- Writer ---- */
+
+/* Gets the reference of a series, and creates the series if necessary. References are numbered from
+ * 0 and never reused. Errors: TIDE_ERR_LIMIT, there are series_max series; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_series(struct tide_head *head,
+                                                 struct tide_hash128 identity,
+                                                 struct tide_labels labels, uint32_t *ref);
+
+/* Gets the reference of an existing series. Errors: TIDE_ERR_NOT_FOUND. */
+TIDE_CHECK_RESULT enum tide_err tide_head_find(struct tide_head *head, struct tide_hash128 identity,
+                                               struct tide_labels labels, uint32_t *ref);
+
+/* Changes options.series_max. Existing series stay even if there are more. */
+void tide_head_series_max_set(struct tide_head *head, uint32_t series_max);
+
+struct tide_head_rejects {
+    struct tide_push_reject *items; /* Owned by the caller, who frees it with tide_mem_free(). */
+    size_t count;
+    size_t capacity;
+};
+
+/* Range of accepted timestamps, both inclusive. */
+struct tide_head_span {
+    int64_t oldest_ms, newest_ms;
+};
+
+/* Returns TIDE_OK, TIDE_ERR_TOO_OLD or TIDE_ERR_TOO_NEW. */
+static inline enum tide_err tide_head_span_check(const struct tide_head_span *span, int64_t ts_ms)
+{
+    if (ts_ms < span->oldest_ms)
+        return TIDE_ERR_TOO_OLD;
+    return ts_ms > span->newest_ms ? TIDE_ERR_TOO_NEW : TIDE_OK;
+}
+
+/* Appends count samples, given as columns, in any order of time. Repeating a stored sample has no
+ * effect. Samples are added to *rejects with one of these reasons: DUPLICATE_TIMESTAMP, the series
+ * has another value at that time; TOO_OLD or TOO_NEW, the timestamp is outside span (NULL: no
+ * limits); NOT_FOUND, the reference is unknown; LIMIT, the head has no room for more chunks (up to
+ * 28 GiB).
+ * starts_ms  Start timestamps, 0 for none; NULL if no sample has one. A repeated sample keeps the
+ *            start timestamp it has.
+ * Readers may see the first part of a call before it returns, because the lock is released between
+ * slices.
+ * Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_CORRUPT, only after a damaged checkpoint was restored. After
+ * an error the head is unusable, and the process must end. */
+TIDE_CHECK_RESULT enum tide_err tide_head_append(struct tide_head *head, const uint32_t *refs,
+                                                 const int64_t *times_ms, const uint64_t *bits,
+                                                 const int64_t *starts_ms, size_t count,
+                                                 const struct tide_head_span *span,
+                                                 struct tide_head_rejects *rejects);
+
+/* Appends native histograms, each encoded by tide_histogram_encode(). first_index is added to the
+ * index of rejected ones. A series has either a float or a histogram at a timestamp; the second one
+ * is rejected with DUPLICATE_TIMESTAMP. Otherwise the same as tide_head_append(). Errors: also
+ * TIDE_ERR_CORRUPT if a histogram cannot be decoded. */
+TIDE_CHECK_RESULT enum tide_err
+tide_head_append_histograms(struct tide_head *head, const uint32_t *refs, const int64_t *times_ms,
+                            const struct tide_slice *histograms, const int64_t *starts_ms,
+                            size_t count, size_t first_index, const struct tide_head_span *span,
+                            struct tide_head_rejects *rejects);
+
+/* Drops all partitions that end at or before before_ms, and the series that have no samples left. A
+ * partition that contains before_ms stays whole. Errors: TIDE_ERR_NO_MEMORY, after which the head
+ * is unusable. */
+TIDE_CHECK_RESULT enum tide_err tide_head_truncate(struct tide_head *head, int64_t before_ms);
+
+/* Does the same, but the series for which keeps() returns true stay without samples. They keep
+ * their references and count as series, but selections leave them out. keeps() is called under the
+ * lock of the head. */
+TIDE_CHECK_RESULT enum tide_err
+tide_head_truncate_keeping(struct tide_head *head, int64_t before_ms,
+                           bool (*keeps)(void *context, uint32_t ref), void *context);
+
+/* Returns whether the head has a series with this reference. Only for the writer. */
+bool tide_head_contains(struct tide_head *head, uint32_t ref);
+/* Gets the time of the newest sample of a series. Returns false if it has none, or does not exist.
+ * Only for the writer. */
+bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms);
+
+/* Number and time range of a series' samples. */
+struct tide_head_extent {
+    uint64_t samples; /* Includes histograms. If 0, the times have no meaning. */
+    int64_t first_ms, last_ms;
+};
+/* Gets the extent of a series by walking along its chunks. An unknown reference has no samples.
+ * Threads: any. */
+void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_extent *out);
+/* Reads all samples of one series into batch. Also works between tide_head_move_begin() and
+ * tide_head_move_end(). Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_read(struct tide_head *head, uint32_t ref,
+                                               struct tide_batch *batch);
+/* The newest sample of a series. */
+struct tide_head_newest {
+    bool is_there;  /* If not, the series has no samples, and nothing else is set. */
+    int64_t ts_ms;  /* The time of the newest sample. */
+    bool has_value; /* It is no stale marker. */
+    uint64_t bits;
+    const struct tide_histogram *histogram; /* NULL: the value is a float. */
+    int64_t start_ms;                       /* Since when it has been counted; 0: unknown. */
+};
+/* Gets the newest sample of a series, in constant time. It depends on the samples alone, not on how
+ * they are stored. The histogram is in arena. Only for the writer. Errors: TIDE_ERR_NO_MEMORY;
+ * TIDE_ERR_CORRUPT as for tide_head_append(). */
+TIDE_CHECK_RESULT enum tide_err tide_head_newest(struct tide_head *head, uint32_t ref,
+                                                 struct tide_arena *arena,
+                                                 struct tide_head_newest *out);
+/* Deletes series with all their samples. Pass some hundreds at a time, because readers wait
+ * meanwhile. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs,
+                                                 size_t count);
+/* Deletes all samples of an existing series, but keeps its reference. Call it between
+ * tide_head_move_begin() and tide_head_move_end(), and then append the samples that are to stay.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_clear(struct tide_head *head, uint32_t ref);
+/* Replaces all samples of an existing series. Readers see either the old ones or the new ones.
+ * min_ms, max_ms  Times between which they differ.
+ * Errors: TIDE_ERR_NO_MEMORY, after which the head is unusable. */
+TIDE_CHECK_RESULT enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
+                                                  const struct tide_series_samples *with,
+                                                  int64_t min_ms, int64_t max_ms);
+/* Frees the memory of removed chunks and labels by copying the remaining ones. Does so only if more
+ * than half is removed, so that copying never costs more than removing did. Call it after removals
+ * and truncations. Errors: TIDE_ERR_NO_MEMORY, and nothing is lost. */
+TIDE_CHECK_RESULT enum tide_err tide_head_repack(struct tide_head *head);
+/* Lets the index of a small head hibernate if it is not in use: its labels and postings take a
+ * sixth of the memory then. The next reader makes an index again, which takes up to 50 us. Call it
+ * after each push. */
+void tide_head_hibernate(struct tide_head *head);
+
+/* Enclose changes that readers must see as one: samples before before_ms move into blocks, and some
+ * may come back. In between, selections that reach before before_ms, and requests for labels, fail
+ * with TIDE_ERR_UNAVAILABLE. So do reads before before_ms from sets that were selected earlier,
+ * even after the end: they would miss the moved samples. */
+void tide_head_move_begin(struct tide_head *head, int64_t before_ms);
+void tide_head_move_end(struct tide_head *head);
+/* Notes that other samples of the tenant have changed: those in blocks. Threads: any. */
+void tide_head_changed(struct tide_head *head, int64_t min_ms, int64_t max_ms);
+/* Returns whether there may be samples before before_ms, and about how many. Fast. Threads: any. */
+bool tide_head_has_before(struct tide_head *head, int64_t before_ms, uint64_t *samples);
+/* Returns the number of samples in full chunks of the partitions that start from from_ms on and
+ * before before_ms, without late samples. Sets *last_ms to the start of the last such partition,
+ * and leaves it as it is if there is none. Fast. Threads: any. */
+uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t before_ms,
+                              int64_t *last_ms);
+
+/* ---- How samples arrive ---- */
+
+/* Notes how long after their time samples arrive. For the writer. */
+void tide_head_arrived(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
+                       size_t count);
+/* Notes the times of samples that a sender has sent just now, which excludes a replay of the log.
+ * The next ruler that is new to this head learns how old they were, since it may have read their
+ * time before a restart, or at another replica. For the writer. */
+void tide_head_received(struct tide_head *head, const int64_t *times_ms, size_t count);
+enum tide_head_origin {
+    TIDE_HEAD_SENDERS,
+    TIDE_HEAD_RESULTS,     /* Results of rules, which never count as late. */
+    TIDE_HEAD_LATE_RESULTS /* Results that other rules may have missed. */
+};
+/* Tells where the samples that follow come from. For the writer. */
+void tide_head_origin(struct tide_head *head, enum tide_head_origin origin);
+/* Answers TIDE_ASK_ARRIVALS. What it lists is in arena. Threads: any. Errors: TIDE_ERR_NO_MEMORY,
+ * TIDE_ERR_IO. */
+TIDE_CHECK_RESULT enum tide_err tide_head_arrivals(struct tide_head *head, int64_t until_ms,
+                                                   struct tide_slice places,
+                                                   struct tide_arena *arena,
+                                                   struct tide_arrivals *out);
+
+/* ---- Readers ---- */
+
+/* Selects the series that satisfy all matchers, sorted by identity, so that the order depends only
+ * on the content. Series whose newest sample is before mint_ms are left out. Implements
+ * tide_source.select for one head, which must outlive the set. This function and the next return
+ * TIDE_ERR_UNAVAILABLE while samples move: see tide_head_move_begin(). */
+TIDE_CHECK_RESULT enum tide_err tide_head_select(struct tide_head *head,
+                                                 const struct tide_select *select,
+                                                 struct tide_query_limits *limits,
+                                                 struct tide_series_set **out);
+/* Does the same, but also selects series that have no samples. */
+TIDE_CHECK_RESULT enum tide_err tide_head_select_with_empty(struct tide_head *head,
+                                                            const struct tide_select *select,
+                                                            struct tide_query_limits *limits,
+                                                            struct tide_series_set **out);
+/* Gives the values of a label, or all label names if name is empty, of the selected series to a
+ * listing. One that several heads use makes them faster: no series is searched for what the listing
+ * has. No lock is held while its sink is called. */
+TIDE_CHECK_RESULT enum tide_err
+tide_head_list(struct tide_head *head, const struct tide_select *select, struct tide_slice name,
+               struct tide_query_limits *limits, struct tide_listing *listing);
+/* Gives sink the times within [min_ms, max_ms] whose samples have changed after the moment `since`
+ * (tide/signal/changes.h), here or in blocks. A new or restored head has changed everywhere. */
+void tide_head_changes(struct tide_head *head, uint64_t since, int64_t min_ms, int64_t max_ms,
+                       const struct tide_changes_sink *sink);
+/* Returns the reference of series i of a set from tide_head_select(). */
+uint32_t tide_head_set_ref(const struct tide_series_set *set, size_t i);
+/* Copies the labels of a series into arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref,
+                                                 struct tide_arena *arena, struct tide_labels *out);
+
+/* Returns the next reference that will be assigned. */
+uint32_t tide_head_ref_count(struct tide_head *head);
+
+struct tide_head_stats {
+    uint64_t series;
+    uint64_t samples;       /* Includes late samples and histograms. */
+    uint64_t chunks;        /* Sealed. */
+    int64_t min_ms, max_ms; /* INT64_MAX and INT64_MIN if empty. After tide_head_truncate(), min_ms
+                               may be as early as the start of the oldest partition left. */
+    /* Heap memory in bytes, by purpose. */
+    uint64_t bytes_records, bytes_open, bytes_sealed, bytes_columns, bytes_late, bytes_histograms,
+        bytes_labels, bytes_postings, bytes_starts;
+    uint64_t bytes_mapped; /* Chunks in the chunk file. */
+};
+void tide_head_stats(struct tide_head *head, struct tide_head_stats *out);
+/* Returns approximately how much heap memory the head uses. Fast, unlike tide_head_stats(), which
+ * walks through all postings. */
+uint64_t tide_head_bytes(struct tide_head *head);
+/* Returns the size of its chunks in the chunk file. Fast. */
+uint64_t tide_head_mapped_bytes(struct tide_head *head);
+/* Returns one number of tide_head_stats(). Fast. */
+uint32_t tide_head_series_count(struct tide_head *head);
+uint64_t
+tide_head_sample_count(struct tide_head *head); /* One number of tide_head_stats(). Fast, too. */
+/* Returns how many series have this label pair. Fast. */
+uint32_t tide_head_pair_count(struct tide_head *head, struct tide_slice name,
+                              struct tide_slice value);
+/* Answers TIDE_ASK_PAIRS for one label name, or for all if name is empty. No lock is held while
+ * sink is called. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide_head_count_pairs(struct tide_head *head, struct tide_slice name, struct tide_answer_sink sink);
+
+/* ---- Checkpoints ---- */
+
+/* Checks the checksums of all mapped chunks, and ends the process if one has changed on the disk
+ * (chunk_file.h). Call it after samples were read for a copy that replaces the Raft log, such as a
+ * block. tide_head_frozen_write() does so itself. Threads: any. */
+void tide_head_verify(struct tide_head *head);
+
+/* A frozen view of the head, from which a checkpoint is written while the writer continues. It
+ * copies what can change (open chunks, records, late samples), and reads the rest in place (sealed
+ * chunks, labels). The writer creates it between two appends, which takes milliseconds for 100,000
+ * series. Only one view may exist at a time. */
+struct tide_head_frozen;
+TIDE_CHECK_RESULT enum tide_err tide_head_freeze(struct tide_head *head,
+                                                 struct tide_head_frozen **out);
+/* Writes the checkpoint. Call it once, from any thread. Equal states give equal bytes. Layout:
+ * docs/format/checkpoint.md. */
+TIDE_CHECK_RESULT enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
+                                                       struct tide_file_writer *writer,
+                                                       struct tide_diag *diag);
+/* Threads: any. Call it before tide_head_free(). */
+void tide_head_frozen_free(struct tide_head_frozen *frozen);
+/* Restores a head from what tide_head_frozen_write() wrote, and moves the reader past it.
+ * Partitions keep the length they had, whatever options says. Indexes are rebuilt. All content is
+ * checked and copied. Errors: TIDE_ERR_CORRUPT, with the fault in diag; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_restore(const struct tide_head_options *options,
+                                                  struct tide_reader *reader,
+                                                  struct tide_head **out, struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,291 @@
+/* Data structures and functions that the files of the head share. */
+#ifndef TIDE_HEAD_HEAD_PRIVATE_H
+#define TIDE_HEAD_HEAD_PRIVATE_H
+
+#include "tide/head/head.h"
+
+#include "arrivals_private.h"
+#include "column_private.h"
+#include "hibernation_private.h"
+#include "histograms_private.h"
+#include "late_private.h"
+#include "mapping_private.h"
+#include "starts_private.h"
+#include "store_private.h"
+
+#include "tide/index/index.h"
+#include "tide/signal/changes.h"
+
+#include <pthread.h>
+
+/* A chunk that had to be closed with fewer samples than this, because the series no longer matched
+ * its column, counts as a misfit. */
+#define TIDE__MISFIT_SAMPLES 8u
+/* A chunk with at least this many samples resets the number of misfits. */
+#define TIDE__FIT_SAMPLES 32u
+/* After this many misfits a series tries another column, or gets timed chunks. */
+#define TIDE__MISFITS_MOVE 3u
+#define TIDE__MISFITS_TIMED 6u
+
+enum tide__record_flags {
+    TIDE__LIVE = 1,       /* The series is in the index. */
+    TIDE__TIMED = 2,      /* The open chunk is timed, so `column` is the id of a clock. */
+    TIDE__LATE = 4,       /* The series has an entry in the table of late samples. */
+    TIDE__HISTOGRAMS = 8, /* The series has an entry in the table of histograms. */
+    TIDE__STARTS = 16,    /* The series has an entry in the table of start timestamps. */
+};
+
+/* The frequently used state of a series. open.owner holds the flags. A live series without an open
+ * chunk has no float samples: a chunk is sealed only when the first sample of the next one has
+ * arrived. */
+struct tide__record {
+    struct tide_chunk_open open;
+    uint32_t column; /* Column of the open chunk, or its clock. */
+    uint32_t sealed; /* Id of the newest sealed chunk, or 0. */
+    uint16_t row;    /* Row of the open chunk's first sample. */
+    uint16_t count;  /* Number of samples in the open chunk. */
+    uint16_t cut;    /* Number of samples at which it is sealed. */
+    uint8_t misfits;
+    uint8_t spare; /* Always 0. */
+};
+_Static_assert(sizeof(struct tide__record) == 64, "a sample touches one cache line");
+
+/* The clock of an open timed chunk: state for encoding its timestamps. */
+struct tide__clock {
+    int64_t start_ms; /* Start of the chunk's partition. */
+    /* Offset of the first sample. In a free clock: id of the next free one, plus 1. */
+    uint32_t first;
+    struct tide_chunk_clock clock;
+};
+
+/* Buffers for decoding any one chunk: 90 KiB. The writer has them on its stack, because one for
+ * each head would be most of the memory of small tenants. */
+struct tide__scratch {
+    uint8_t bytes[TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX) + TIDE_CHUNK_PAD];
+    uint8_t packed[TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX)];
+    int64_t times[TIDE_CHUNK_SAMPLES_MAX];
+    double values[TIDE_CHUNK_SAMPLES_MAX];
+};
+
+struct tide_head {
+    struct tide_head_options options;
+    /* Level 4 in docs/LOCKS.md. Prefers writers. Guards all fields below. Only the writer changes
+     * them, so it reads them without the lock. The exceptions are `frozen`, the graveyard,
+     * `mapping`, and the pointers to chunks that mapping.c replaces. */
+    pthread_rwlock_t lock;
+    /* NULL while the index hibernates. Use tide__head_index() or tide__index_hold(). */
+    _Atomic(struct tide_index *) index;
+    struct tide__hibernation hibernation;
+    struct tide_pages records; /* struct tide__record, indexed by reference. */
+    uint32_t *live;            /* Number of live series in each page of records. */
+    size_t live_capacity;
+    struct tide_segments segments;
+    struct tide_pages clocks; /* struct tide__clock. */
+    uint32_t clock_free;      /* Id of the first free clock, plus 1, or 0. */
+    struct tide__store store;
+    struct tide__columns columns;
+    uint32_t epoch; /* Changes whenever columns are removed or floor_ms changes. */
+    /* Readers ignore samples before this time. It is set during a truncation, which works in
+     * slices, so that no reader sees half of it. Otherwise INT64_MIN. */
+    int64_t floor_ms;
+    uint64_t moves; /* Incremented when samples begin to move into blocks, and when they have moved:
+                       odd in between. */
+    uint64_t moved_all; /* Value of moves at the end of the last move that could contain samples of
+                           any time. */
+    int64_t moved_ms;   /* All later moves contained only samples before this time. */
+    struct tide__late_table late;
+    uint64_t open_samples;
+    bool has_empty;              /* The index may have series without samples. */
+    int64_t min_ms, max_ms;      /* INT64_MAX and INT64_MIN if there are no samples. */
+    struct tide_changes changes; /* Also of the tenant's blocks: see tide_head_changed(). */
+
+    /* While this is set, memory that the view may read goes to the graveyard. */
+    struct tide_head_frozen *frozen;
+    void **graveyard;
+    size_t grave_count;
+    size_t grave_capacity;
+
+    struct tide__histogram_table histograms; /* Guarded by the lock as well. */
+    struct tide__starts_table starts;
+    struct tide__arrivals arrivals;
+    struct tide__mapping mapping;
+};
+
+/* Does what tide_head_new() does, except for tide__mapping_start(). */
+TIDE_CHECK_RESULT enum tide_err tide__head_new(const struct tide_head_options *options,
+                                               struct tide_head **out);
+void tide__head_lock_read(struct tide_head *head);
+void tide__head_lock_write(struct tide_head *head);
+void tide__head_unlock(struct tide_head *head);
+/* Returns the index for a short use by the writer, and wakes it if necessary
+ * (hibernation_private.h). It may hibernate again at once. */
+static inline struct tide_index *tide__head_index_briefly(struct tide_head *head)
+{
+    struct tide_index *index = atomic_load_explicit(&head->index, memory_order_acquire);
+
+    return index != NULL ? index : tide__index_wake(head);
+}
+/* Returns the index for the writer, who may soon need it again. Readers use tide__index_hold(). */
+static inline struct tide_index *tide__head_index(struct tide_head *head)
+{
+    if (!atomic_load_explicit(&head->hibernation.used, memory_order_relaxed))
+        atomic_store_explicit(&head->hibernation.used, true, memory_order_relaxed);
+    return tide__head_index_briefly(head);
+}
+/* Returns whether samples are moving into blocks. The caller holds the lock. */
+static inline bool tide__head_moves(const struct tide_head *head)
+{
+    return head->moves % 2 != 0;
+}
+/* Returns whether samples from mint_ms on have moved since `moves` was read. The caller holds the
+ * lock. */
+static inline bool tide__head_moved(const struct tide_head *head, uint64_t moves, int64_t mint_ms)
+{
+    return (moves != head->moves || tide__head_moves(head)) &&
+           (moves < head->moved_all || mint_ms < head->moved_ms);
+}
+
+/* Returns the time up to which new samples are late: rules have read it. For the writer. */
+static inline int64_t tide__late_until(const struct tide_head *head)
+{
+    return head->arrivals.origin == TIDE_HEAD_RESULTS ? INT64_MIN : head->arrivals.watched_ms;
+}
+
+/* Notes that a sample was stored, with the time range and the changes. The caller holds the lock.
+ */
+void tide__head_note(struct tide_head *head, int64_t ts_ms);
+
+/* Returns the record of a series, or NULL if the reference was never assigned or its page has been
+ * freed. */
+static inline struct tide__record *tide__record(const struct tide_pages *records, uint32_t ref)
+{
+    if (ref >= records->count || records->pages[ref / TIDE_PAGE_ITEMS] == NULL)
+        return NULL;
+    return tide_pages_at(records, ref, sizeof(struct tide__record));
+}
+
+static inline struct tide__clock *tide__clock(const struct tide_pages *clocks, uint32_t id)
+{
+    return tide_pages_at(clocks, id, sizeof(struct tide__clock));
+}
+
+/* Returns the start of the partition that contains ts_ms. */
+static inline int64_t tide__partition_start(const struct tide_head *head, int64_t ts_ms)
+{
+    int64_t rest = ts_ms % head->options.partition_ms;
+
+    return ts_ms - (rest < 0 ? rest + head->options.partition_ms : rest);
+}
+
+/* Return the first and the last timestamp of the open chunk, which must have samples. */
+int64_t tide__open_first_ms(const struct tide_head *head, const struct tide__record *r);
+int64_t tide__open_last_ms(const struct tide_head *head, const struct tide__record *r);
+/* Returns the start of the open chunk's partition. */
+int64_t tide__open_start_ms(const struct tide_head *head, const struct tide__record *r);
+/* Gets the first and the last timestamp of a sealed chunk. */
+void tide__sealed_range(const struct tide_head *head, uint32_t id, struct tide__sealed *chunk,
+                        int64_t *first_ms, int64_t *last_ms);
+/* Returns the stream of a sealed chunk. */
+static inline struct tide_slice tide__sealed_stream(struct tide__sealed *chunk)
+{
+    size_t skip = chunk->timed ? sizeof(uint32_t) : 0;
+
+    return (struct tide_slice){tide__sealed_data(chunk) + skip, chunk->bytes - skip};
+}
+
+/* Decodes the values first … first+n-1 of a chunk that is not timed. scratch has room for a whole
+ * chunk.
+ * Errors: TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT static inline enum tide_err tide__decode_values(struct tide_slice stream,
+                                                                  bool packed, size_t first,
+                                                                  size_t n, double *scratch,
+                                                                  double *values)
+{
+    enum tide_err err;
+
+    if (packed)
+        return tide_chunk_unpack(stream, first, n, values);
+    if (first == 0)
+        return tide_chunk_decode(stream, n, values);
+    err = tide_chunk_decode(stream, first + n, scratch);
+    if (err == TIDE_OK)
+        memcpy(values, scratch + first, n * sizeof(*values));
+    return err;
+}
+
+/* Add and remove the record of a series. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__head_record_add(struct tide_head *head, uint32_t ref);
+void tide__head_record_remove(struct tide_head *head, uint32_t ref);
+/* Gets an uninitialised clock. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__clock_take(struct tide_head *head, uint32_t *id);
+void tide__clock_give(struct tide_head *head, uint32_t id);
+/* Drops the open chunk with its samples. */
+void tide__open_drop(struct tide_head *head, struct tide__record *r);
+/* Free memory that a frozen view may still read. If there is a view, tide__head_bury() keeps the
+ * memory until the view is freed. Call tide__head_dig() first to reserve space for count pieces, so
+ * that nothing fails halfway. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__head_dig(struct tide_head *head, size_t count);
+/* NULL is allowed. */
+void tide__head_bury(struct tide_head *head, void *memory);
+/* Does the same for a late chunk or a histogram chunk. If it is mapped, subtracts its bytes from
+ * *mapped. */
+void tide__head_bury_chunk(struct tide_head *head, void *chunk, size_t bytes, uint64_t *mapped);
+/* Frees a store that nobody reads. Takes the lock. */
+void tide__head_free_store(struct tide_head *head, struct tide__store *store);
+
+/* The result of adding a sample: stored, already there, another value is there, or no room. */
+enum tide__outcome { TIDE__STORED, TIDE__THERE, TIDE__CONFLICT, TIDE__FULL };
+
+/* Append one sample under the lock, without checking its series and its time. The histogram must
+ * not be in the writer's arena. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__sample_append(struct tide_head *head, uint32_t ref,
+                                                    struct tide__record *r, int64_t ts_ms,
+                                                    uint64_t bits, enum tide__outcome *outcome);
+TIDE_CHECK_RESULT enum tide_err tide__histogram_append(struct tide_head *head, uint32_t ref,
+                                                       struct tide__record *r, int64_t ts_ms,
+                                                       const struct tide_histogram *h,
+                                                       enum tide__outcome *outcome);
+/* Appends a sample that is older than the newest one of its series. Errors: TIDE_ERR_NO_MEMORY;
+ * TIDE_ERR_CORRUPT, a chunk from a damaged checkpoint cannot be decoded. */
+TIDE_CHECK_RESULT enum tide_err tide__late_append(struct tide_head *head, uint32_t ref,
+                                                  struct tide__record *r, int64_t ts_ms,
+                                                  uint64_t bits, enum tide__outcome *outcome);
+/* Stores a sample among the late ones. The series must have none with this timestamp, and a newer
+ * sample must follow. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__late_put(struct tide_head *head, uint32_t ref,
+                                               struct tide__record *r, int64_t ts_ms,
+                                               uint64_t bits);
+/* Sets *there to whether the series has a float sample at ts_ms. Errors: like
+ * tide__late_append(). */
+TIDE_CHECK_RESULT enum tide_err tide__sample_there(struct tide_head *head, uint32_t ref,
+                                                   const struct tide__record *r, int64_t ts_ms,
+                                                   bool *there);
+/* Seals the open histogram chunk of a series. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__head_seal_histograms(struct tide_head *head, uint32_t ref,
+                                                           struct tide__histograms *series);
+/* Sets *there to whether the series has a histogram at ts_ms. Errors: like tide__late_append(). */
+TIDE_CHECK_RESULT enum tide_err tide__histogram_there(struct tide_head *head, uint32_t ref,
+                                                      int64_t ts_ms, bool *there);
+/* Gets the newest timestamp of floats and histograms. Returns false if the series has no
+ * samples. */
+bool tide__newest_ms(const struct tide_head *head, uint32_t ref, const struct tide__record *r,
+                     int64_t *ts_ms);
+/* Stores the start timestamp (0: none) of a sample that was just appended. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__start_keep(struct tide_head *head, uint32_t ref,
+                                                 struct tide__record *r, int64_t ts_ms,
+                                                 int64_t start_ms);
+TIDE_CHECK_RESULT enum tide_err tide__head_reject(struct tide_head_rejects *rejects, size_t index,
+                                                  enum tide_err why);
+/* Limits span, which may be NULL, to timestamps within TIDE_HEAD_TIME_MS_MAX. */
+struct tide_head_span tide__head_span(const struct tide_head_span *span);
+/* Drops the histograms of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__histograms_truncate(struct tide_head *head, int64_t cut_ms);
+/* Drops the late samples of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__late_truncate(struct tide_head *head, int64_t cut_ms);
+/* Drop all histograms, or all late samples, of a series that has some. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__histograms_clear(struct tide_head *head, uint32_t ref);
+TIDE_CHECK_RESULT enum tide_err tide__late_clear(struct tide_head *head, uint32_t ref);
+
+#endif

@@ -1,0 +1,68 @@
+/* Samples, exemplars and metric metadata. */
+#ifndef TIDE_MODEL_SAMPLE_H
+#define TIDE_MODEL_SAMPLE_H
+
+#include "tide/labels/labels.h"
+
+/* The NaN that marks a series as stale. Values are stored and copied as bits, because a signalling
+ * NaN may not survive a float register. Source: Prometheus model/value/value.go. */
+#define TIDE_STALE_BITS 0x7ff0000000000002ULL
+/* The NaN that results from arithmetic. */
+#define TIDE_NAN_BITS 0x7ff8000000000001ULL
+
+static inline uint64_t tide_value_bits(double v)
+{
+    uint64_t bits;
+    memcpy(&bits, &v, sizeof(bits));
+    return bits;
+}
+static inline double tide_value(uint64_t bits)
+{
+    double v;
+    memcpy(&v, &bits, sizeof(v));
+    return v;
+}
+static inline bool tide_value_is_stale(double v)
+{
+    return tide_value_bits(v) == TIDE_STALE_BITS;
+}
+
+struct tide_sample {
+    int64_t ts_ms;
+    uint64_t bits; /* float64 bits. */
+};
+
+/* Returns whether a counter was reset between two samples, judged only by their start timestamps (0
+ * if unknown). Source: Prometheus 3.14, promql/functions.go (extrapolatedRate with start
+ * timestamps). */
+bool tide_start_resets(int64_t start_before_ms, int64_t before_ms, int64_t start_ms, int64_t at_ms);
+
+struct tide_exemplar {
+    struct tide_labels labels; /* Sorted by name. May be empty. */
+    int64_t ts_ms;
+    uint64_t bits;
+};
+
+enum tide_metric_kind {
+    TIDE_KIND_UNKNOWN,
+    TIDE_KIND_COUNTER,
+    TIDE_KIND_GAUGE,
+    TIDE_KIND_HISTOGRAM,
+    TIDE_KIND_GAUGE_HISTOGRAM,
+    TIDE_KIND_SUMMARY,
+    TIDE_KIND_INFO,
+    TIDE_KIND_STATESET,
+    TIDE_KIND_COUNT
+};
+/* Returns the name of a kind in the Prometheus metadata API, such as "counter" or
+ * "gaugehistogram". */
+const char *tide_metric_kind_text(enum tide_metric_kind kind);
+
+struct tide_metadata {
+    struct tide_slice metric; /* Name of the metric family. */
+    enum tide_metric_kind kind;
+    struct tide_slice help;
+    struct tide_slice unit;
+};
+
+#endif

@@ -1,0 +1,308 @@
+/* The interface through which queries read series from the heads of this process, from blocks, or
+ * from other nodes. */
+#ifndef TIDE_MODEL_SOURCE_H
+#define TIDE_MODEL_SOURCE_H
+
+#include "tide/model/arrivals.h"
+#include "tide/model/histogram.h"
+#include "tide/model/rows.h"
+#include "tide/model/sample.h"
+#include "tide/signal/catalog.h"
+#include "tide/signal/changes.h"
+#include "tide/signal/query_limits.h"
+
+/* Says which samples a reader uses, for long ranges of which it needs only a few: those next to the
+ * ends of its windows. */
+struct tide_ends {
+    const int64_t *end_ms; /* The last sample up to each of these times is needed. */
+    /* If not NULL: the window (start, end] belongs to a counter. The first sample of each window is
+     * needed as well, and all that is necessary to find resets and staleness markers. */
+    const int64_t *start_ms;
+    size_t count; /* Length of both arrays. Neither of them decreases. */
+    /* All values are needed, but only the timestamps next to both ends of each window. start_ms is
+     * set, and the series need not be a counter. */
+    bool all_values;
+};
+
+/* The samples of one series in columns. Timestamps increase strictly, and stale markers are
+ * included. Series that were scraped together share the same array times_ms, so that work on
+ * timestamps is done once. The columns are valid until the next read with the same batch. */
+struct tide_series_samples {
+    const int64_t *times_ms;
+    const double *values; /* 0 if the sample is a histogram. */
+    /* NULL if all samples are floats. Otherwise one entry for each sample, which is NULL for a
+     * float. */
+    const struct tide_histogram *const *histograms;
+    size_t count;
+    /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. If
+     * tide_select.rows asks for sums, some of them are numbers of samples (rows.h). */
+    const int64_t *starts_ms;
+    bool no_nan; /* If true, no value is NaN, and there are no stale markers. False has no meaning.
+                  */
+    /* NULL if these are all samples of the range. Otherwise some are left out (tide_batch.ends),
+     * all are floats without start timestamps, and places has the index that each sample has among
+     * all. It is shared like times_ms. */
+    const uint32_t *places;
+    size_t all_count; /* Number of all samples; only set with places. */
+    /* Only timestamps are left out: times_ms and places have `count` items, values has all_count.
+     */
+    bool all_values;
+};
+/* Returns how many samples the series has in the range that was read. */
+static inline size_t tide_samples_all(const struct tide_series_samples *samples)
+{
+    return samples->places == NULL ? samples->count : samples->all_count;
+}
+/* Returns the length of the array `values`. */
+static inline size_t tide_samples_values(const struct tide_series_samples *samples)
+{
+    return samples->all_values ? samples->all_count : samples->count;
+}
+/* Returns the memory that samples need: 16 bytes for each, and its histogram with the counts of its
+ * buckets. */
+uint64_t tide_samples_bytes(const struct tide_series_samples *samples);
+struct tide_batch {
+    struct tide_series_samples *series; /* count items, one for each series of the read. */
+    size_t count;
+    struct tide_arena *arena; /* Holds the columns. Each read resets it. */
+    struct tide_diag *diag;   /* Receives the reason if a read fails. May be NULL. */
+
+    /* The fields below make several consecutive reads cheaper. For a single read, leave them 0. */
+    size_t ahead; /* Set by the caller: the number of following series that it will read next. */
+    bool keeps;   /* Set by the caller: it will call tide_batch_end() after the last read. */
+    /* Set by the caller, and then the same for all reads until tide_batch_end(): the set may leave
+     * out samples that are not needed. NULL: all are needed. A set that changes the samples of
+     * another one must not pass this on. */
+    const struct tide_ends *ends;
+    /* The caller clears this before each read. The series set sets it if the timestamp arrays of
+     * this read, and of all earlier reads that set it, stay valid. Equal addresses then mean equal
+     * arrays. */
+    bool times_kept;
+    /* Memory of the caller, or NULL. The set may store the values of the first series here, which
+     * saves the caller a copy. It may also store the timestamps here if they do not stay valid. */
+    double *room;
+    int64_t *times_room;
+    size_t room_count; /* Length of both. */
+    void *kept;        /* Data of the series set between reads. free_kept identifies the set. */
+    void (*free_kept)(void *kept);
+};
+/* Frees what the set has kept after consecutive reads. The limits that were given to `select` must
+ * still exist. */
+static inline void tide_batch_end(struct tide_batch *batch)
+{
+    if (batch->kept != NULL)
+        batch->free_kept(batch->kept);
+    batch->kept = NULL;
+}
+
+/* Copies all series of another batch to this one, from index `at` on. Series that share timestamps
+ * still share them. Errors: TIDE_ERR_NO_MEMORY, also if the limit of the arena is reached. */
+TIDE_CHECK_RESULT enum tide_err tide_batch_copy(struct tide_batch *batch, size_t at,
+                                                const struct tide_batch *from);
+
+/* An upper bound for what a read returns. */
+struct tide_read_size {
+    uint64_t samples;
+    uint64_t bytes;   /* Memory of the samples (tide_samples_bytes()). */
+    unsigned readers; /* Parts of the source that keep memory of their own between reads. */
+};
+
+/* The selected series, numbered from 0 to count - 1. Their order depends only on the data, unless
+ * the caller did not ask for that. Threads: several threads may use a set, each with its own batch.
+ */
+struct tide_series_set;
+struct tide_series_set_ops {
+    /* Gets the label set of series i. It lives as long as the set or the arena. */
+    enum tide_err (*labels)(struct tide_series_set *set, size_t i, struct tide_arena *arena,
+                            struct tide_labels *out);
+    /* A set has one or both of the next two, and callers use tide_series_label_values(). `label`
+     * is for sets in memory, where getting a label cannot fail. */
+    struct tide_slice (*label)(struct tide_series_set *set, size_t i, struct tide_slice name);
+    enum tide_err (*label_values)(struct tide_series_set *set, size_t first, size_t count,
+                                  struct tide_slice name, struct tide_slice *out);
+    /* Reads the samples with mint_ms <= time <= maxt_ms of `count` series, beginning with `first`,
+     * into the batch. Counts the samples and checks the limits that were given to `select`. */
+    enum tide_err (*read)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
+                          int64_t maxt_ms, struct tide_batch *batch);
+    void (*free)(struct tide_series_set *set);
+    /* Returns the top 32 bits of the identity of series i. Sets are sorted by it, and then by
+     * labels. If NULL, callers compute it from the labels. */
+    uint32_t (*order_key)(const struct tide_series_set *set, size_t i);
+    /* Puts the series in this order, if they were selected in another one (tide_select.any_order).
+     * Their numbers change. NULL: they are always in order. */
+    enum tide_err (*sort)(struct tide_series_set *set);
+    /* Gives the series an order of the caller's choice: series i becomes the one that had the
+     * number order[i]. Call it after `sort` and before the first read. Errors:
+     * TIDE_ERR_UNSUPPORTED: the set cannot take this order, such as one that mixes shards, and must
+     * be sorted again. May be NULL. */
+    enum tide_err (*reorder)(struct tide_series_set *set, const uint32_t *order);
+    /* Gets the order keys and tide_labels_fingerprint() of `count` series, beginning with `first`.
+     * Either array may be NULL. If the function is NULL, callers compute both from the labels. */
+    enum tide_err (*hashes)(struct tide_series_set *set, size_t first, size_t count, uint64_t seed,
+                            uint32_t *keys, uint64_t *fingerprints);
+    /* Adds to *size what `read` would return at most for the same series and times. It decodes no
+     * values. If NULL, the set cannot tell. */
+    enum tide_err (*count)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
+                           int64_t maxt_ms, struct tide_read_size *size, struct tide_diag *diag);
+    /* Loads a bounded amount of what `read` would need first for the same series and times, and
+     * returns when it is there. Called for many sets at once, it makes their waits for a store
+     * overlap. Errors are left to `read`. May be NULL. */
+    void (*prefetch)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
+                     int64_t maxt_ms);
+};
+struct tide_series_set {
+    const struct tide_series_set_ops *ops;
+    size_t count;
+};
+
+/* Gets the value of one label for `count` series, beginning with `first`: an empty slice for those
+ * without it. The values live as long as the set. With many series in a call, this is fast enough
+ * for grouping. Errors: those of `read`, because labels may have to be read from a block. */
+TIDE_CHECK_RESULT static inline enum tide_err tide_series_label_values(struct tide_series_set *set,
+                                                                       size_t first, size_t count,
+                                                                       struct tide_slice name,
+                                                                       struct tide_slice *out)
+{
+    if (set->ops->label_values != NULL)
+        return set->ops->label_values(set, first, count, name, out);
+    for (size_t i = 0; i < count; i++)
+        out[i] = set->ops->label(set, first + i, name);
+    return TIDE_OK;
+}
+
+/* A range of order keys (the top 32 bits of identities), both ends inclusive. */
+struct tide_hash_range {
+    uint32_t first, last;
+};
+
+struct tide_select {
+    struct tide_slice tenant;
+    const struct tide_matcher *matchers;
+    size_t matcher_count;
+    int64_t mint_ms; /* Series without a sample in [mint, maxt] may be left out. */
+    int64_t maxt_ms;
+    /* Series without a sample in this range must be left out, so that lists do not depend on where
+     * samples are stored. Use such a set for labels only, because reading samples may fail with
+     * TIDE_ERR_UNSUPPORTED. */
+    bool present;
+    size_t limit; /* Most series to select. 0 means all. */
+    /* The caller takes the series in any order, such as that in which they are in memory. Reading
+     * them is then faster. */
+    bool any_order;
+    /* Restricts the selection to these shards. NULL means all. Unknown shards are ignored. */
+    const uint32_t *shards;
+    size_t shard_count;
+    /* Restricts a selection in a block, which may hold more than one shard. NULL means all. */
+    const struct tide_hash_range *hashes;
+    /* Receives the blocks that have samples between mint_ms and maxt_ms, because the source itself
+     * reads only heads. Heads and blocks are those of one moment. If samples move to a block later,
+     * reads of the set fail with TIDE_ERR_UNAVAILABLE, and the caller must select again. NULL if
+     * the caller needs no blocks. Questions support this as well. */
+    const struct tide_catalog_sink *catalog;
+    struct tide_rows_use rows; /* The rows of downsampled blocks that the caller accepts. */
+};
+
+/* ---- Other questions ---- */
+
+enum tide_ask {
+    TIDE_ASK_SERIES, /* A selection. Used where selections and questions are handled together. */
+    /* Gets the label names of the matching series, or their values of the label `name`. The order
+     * is undefined, and texts may occur several times. */
+    TIDE_ASK_LABELS,
+    /* Gets the exemplars of the matching series between mint_ms and maxt_ms. */
+    TIDE_ASK_EXEMPLARS,
+
+    /* The following questions use only the tenant and the shards of the selection. */
+
+    /* Gets the metadata of the metric `name`, or of all metrics. Several shards may return the same
+     * metric. */
+    TIDE_ASK_METADATA,
+    /* Gets statistics of the tenant in several parts, which tide_source_stats_add() adds up. */
+    TIDE_ASK_STATS,
+    /* Gets the number of series for each label pair, or for the pairs with the label `name`. The
+     * same pair may occur several times, and the caller must add up its counts. */
+    TIDE_ASK_PAIRS,
+    /* Evaluates subexpressions of a PromQL query ("parts") over the series of the shards. `name`
+     * has the query and its parts. Each answer is a text with states of one part; their order has
+     * no meaning. Only promql reads either of them (docs/format/parts.md). A source that does not
+     * evaluate parts fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if that is so
+     * only for this question. */
+    TIDE_ASK_PARTS,
+    /* Gets how samples arrive, and which of them have come late since earlier answers, whose places
+     * `name` has (struct tide_arrivals_place, one after the other). From now on, samples up to
+     * maxt_ms are late. Each shard that has the tenant answers. */
+    TIDE_ASK_ARRIVALS
+};
+
+struct tide_question {
+    enum tide_ask ask;
+    struct tide_select select;
+    struct tide_slice name; /* The name of a label or a metric, the query of PARTS, or empty. */
+    bool columns; /* The caller reads states of PARTS in columns. Older queriers do not. */
+};
+
+/* Statistics of one tenant. */
+struct tide_source_stats {
+    uint64_t series;
+    uint64_t samples;
+    uint64_t chunks;
+    int64_t min_ms, max_ms; /* INT64_MAX and INT64_MIN if there are no samples. */
+};
+#define TIDE_SOURCE_STATS_NONE                                                                     \
+    ((struct tide_source_stats){.min_ms = INT64_MAX, .max_ms = INT64_MIN})
+void tide_source_stats_add(struct tide_source_stats *sum, const struct tide_source_stats *more);
+
+struct tide_series_exemplar {
+    struct tide_labels series;
+    struct tide_exemplar exemplar;
+};
+
+struct tide_pair_count {
+    struct tide_label pair;
+    uint64_t series;
+};
+
+/* An answer. The kind of question determines the member. */
+union tide_answer {
+    struct tide_slice text;
+    struct tide_series_exemplar exemplar;
+    struct tide_metadata metadata;
+    struct tide_source_stats stats;
+    struct tide_pair_count pair;
+    struct tide_arrivals arrivals;
+};
+
+/* Receives the answers to a question. */
+struct tide_answer_sink {
+    void *context;
+    /* Receives an answer, which is borrowed during the call. Returns false to stop. Further answers
+     * may still arrive, because several shards answer. */
+    bool (*take)(void *context, const union tide_answer *answer);
+};
+/* A tide_string_sink that passes each text to a struct tide_answer_sink. */
+bool tide_answer_text(void *sink, struct tide_slice text);
+
+/* ---- The source ---- */
+
+struct tide_source {
+    void *context;
+    /* Selects series, whose samples can then be read. The caller frees *out with its ops. Errors:
+     * TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_CANCELED, TIDE_ERR_NO_MEMORY,
+     * TIDE_ERR_UNAVAILABLE. */
+    enum tide_err (*select)(void *context, const struct tide_select *select,
+                            struct tide_query_limits *limits, struct tide_series_set **out,
+                            struct tide_diag *diag);
+    /* Answers a question. If it fails, some answers may already have been given. Errors: those of
+     * `select`; TIDE_ERR_UNSUPPORTED if the source does not support the question. */
+    enum tide_err (*ask)(void *context, const struct tide_question *question,
+                         struct tide_query_limits *limits, struct tide_answer_sink sink,
+                         struct tide_diag *diag);
+    /* Gives sink the times between mint_ms and maxt_ms whose samples may have changed after the
+     * moment `since` (changes.h). Of the selection it uses only the tenant, the shards and the
+     * times. NULL: the source does not know. Errors: those of `select`. */
+    enum tide_err (*changes)(void *context, const struct tide_select *select, uint64_t since,
+                             const struct tide_query_limits *limits,
+                             const struct tide_changes_sink *sink, struct tide_diag *diag);
+};
+
+#endif

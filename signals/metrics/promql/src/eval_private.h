@@ -1,0 +1,394 @@
+/* The state of one query, and the functions that the parts of the evaluator call from each
+ * other. */
+#ifndef TIDE_PROMQL_EVAL_PRIVATE_H
+#define TIDE_PROMQL_EVAL_PRIVATE_H
+
+#include "functions_private.h"
+#include "pool_private.h"
+#include "value_private.h"
+
+#include "tide/model/source.h"
+#include "tide/promql/engine.h"
+#include "tide/promql/parse.h"
+
+#include <pthread.h>
+
+/* Most threads that may work on one query, regardless of the pool's size. */
+#define TIDE__SLOTS_MAX 64
+
+/* The steps at which an expression is evaluated: those of the query or of a subquery, or a single
+ * one. */
+struct tide__grid {
+    int64_t start_ms;
+    int64_t step_ms;
+    size_t step_count;
+    size_t word_count;
+    const int64_t *times_ms;
+};
+
+/* Series that were selected from the source. They are kept until the query ends, because label sets
+ * borrow from them. */
+struct tide__set_entry {
+    struct tide_hash128 key; /* Hash of the selector. */
+    int64_t mint_ms;
+    int64_t maxt_ms;
+    struct tide_rows_use rows;
+    int64_t too_long_ms; /* See struct tide_rows_use. */
+    struct tide_series_set *set;
+    struct tide__set_entry *next;
+};
+
+/* The value of a subexpression that occurs more than once in the query. */
+struct tide__shared {
+    struct tide_hash128 key;
+    struct tide__matrix *matrix;
+    struct tide__shared *next;
+};
+
+/* A warning, or an info if `info` is true. See notes.c. */
+struct tide__note {
+    bool info;
+    size_t len;
+    uint8_t text[];
+};
+static inline struct tide_slice tide__note_text(const struct tide__note *note)
+{
+    return (struct tide_slice){note->text, note->len};
+}
+struct tide__notes {
+    pthread_mutex_t lock; /* Protects the other members. No other lock is taken while it is held. */
+    struct tide__note **list; /* Warnings, then infos, in alphabetical order. */
+    size_t count;
+    size_t capacity;
+};
+
+/* How a query with a plan asks for its parts. See parts_ask.c. */
+struct tide__parts_use {
+    bool defers_subqueries; /* Each subquery asks for its own parts, so that it can be split. */
+    bool lacks_subqueries;  /* Some subquery has to. */
+    bool is_unsupported;    /* A process did not know parts. */
+    /* The last request has failed, but changed the plan or the members above. The evaluation must
+     * be repeated. */
+    bool has_changed;
+    unsigned requests; /* The number of the last request. */
+};
+
+struct tide__eval {
+    struct tide__pool *pool;
+    unsigned slot_count;
+    const struct tide_source *source;
+    struct tide_query_limits *limits; /* Never NULL. */
+    struct tide_slice tenant;
+    struct tide_promql query;
+    struct tide_promql_times times;
+    bool instant;
+    bool no_cache; /* tide_engine_params explains it. */
+    /* Downsampled rows may have been read in place of samples. Which ones depends on the steps that
+     * are evaluated together, so the result must not be used again. */
+    bool reads_rows;
+    atomic_bool lacks_samples; /* Some could not be read, so no result is kept. Relaxed. */
+    bool columns; /* States are written in columns. False if they are for an older querier. */
+    bool use_start_timestamps; /* tide_engine_options explains it. */
+    int64_t lookback_ms;
+    int64_t subquery_step_ms;
+    int64_t row_max_ms;
+    struct tide__results *results; /* NULL: the query must not use results of others. */
+    unsigned reuse_depth;          /* Nodes that use results of others and are being evaluated. */
+    uint64_t moment; /* It ended before the query read anything (tide/signal/changes.h). */
+    uint64_t scope;  /* A hash of the shards that the source reads, if those are not all. */
+
+    const struct tide__grid *grid; /* The steps of the node that is being evaluated. */
+    struct tide_arena *arena;
+    uint64_t arena_charged;
+    /* Memory for label sets, one arena for each worker thread. It is freed with the query. */
+    struct tide_arena *slot_arenas[TIDE__SLOTS_MAX];
+    uint64_t slot_charged[TIDE__SLOTS_MAX];
+    struct tide_arena *lasting; /* See tide__eval_alloc_lasting(). NULL until it is needed. */
+    uint64_t lasting_charged;
+
+    struct tide__interval *interval; /* The innermost one. NULL: the steps cannot be split. */
+    uint64_t matrix_bytes_max;       /* tide_engine_options explains it. Not 0. */
+    unsigned split_depth;    /* Expressions that are being evaluated in several intervals. */
+    unsigned memory_retries; /* Intervals that were shortened because memory ran out. */
+    struct tide__forced_infos *forced_infos; /* See fn_histogram_calls.c. */
+
+    struct tide__set_entry *sets;
+    struct tide__shared *shared;
+    bool explains;                /* Samples are only counted (explain_private.h). */
+    struct tide__plan_node *plan; /* The nodes that other processes evaluate. NULL: none. */
+    struct tide__parts_use parts_use;
+    bool counts_usage; /* Whether nodes are counted (usage_private.h). */
+    struct tide__usage *usages;
+    struct tide__usage **usage_buckets; /* The same by key. NULL: there are none. */
+    struct tide_node_stats *nodes;      /* By node id. NULL: they are not counted (node_stats.c). */
+    struct tide_node_stats *node;       /* The node that is being evaluated, since node_since_ns. */
+    int64_t node_since_ns;
+    struct tide_part_stats *parts; /* The parts that other processes have evaluated. */
+    size_t part_count;
+    uint32_t *part_numbers;      /* By node id: its index in `parts` plus 1, or 0. */
+    struct tide_hash128 *hashes; /* By node id: a hash of the subtree. */
+    bool *is_shared;             /* By node id: whether the value is kept or worth keeping. */
+    bool *is_fixed; /* By node id: whether the value is the same at all steps, because all selectors
+                       in it have an `@`. */
+    /* By node id: whether only counts and sums of a selector's histograms are used, without a
+     * subquery in between. The evaluator then detects counter resets itself. For other selectors it
+     * uses what the sender reported. */
+    bool *finds_resets;
+    struct tide__notes notes;
+
+    /* Protects the text of `diag`. No other lock is taken while it is held. */
+    pthread_mutex_t fail_lock;
+    struct tide_diag diag;
+    struct tide_query_limits own_limits;
+};
+
+/* ---- engine.c, answer.c ---- */
+
+/* Creates an arena that cannot exceed the memory limit of the query. Use it where memory is charged
+ * only after allocation. If an allocation in it fails, return tide__arena_no_memory(), which tells
+ * a reached limit from a lack of memory. */
+struct tide_arena *tide__arena_new(const struct tide__eval *eval);
+enum tide_err tide__arena_no_memory(struct tide__eval *eval, const struct tide_arena *arena);
+/* Returns a worker's arena that lives as long as the query, or NULL if there is no memory. */
+struct tide_arena *tide__slot_arena(struct tide__eval *eval, unsigned slot);
+/* Charges bytes to the query's limits. Call it before you allocate. Errors: TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err tide__charge(struct tide__eval *eval, uint64_t bytes);
+/* Returns charged bytes to the query's limits. */
+void tide__release(struct tide__eval *eval, uint64_t bytes);
+/* Charges the growth of an arena since the last call. *charged holds the total so far. Errors:
+ * TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err
+tide__charge_arena(struct tide__eval *eval, const struct tide_arena *arena, uint64_t *charged);
+
+/* Frees the kept values and the selections that are newer than these. */
+void tide__eval_drop(struct tide__eval *eval, const struct tide__shared *shared,
+                     const struct tide__set_entry *sets);
+
+/* Begins a query: parses and checks it, and sets the grid to its steps. End it with
+ * tide__engine_end(). Errors: as tide_engine_query(). */
+TIDE_CHECK_RESULT enum tide_err tide__engine_begin(struct tide_engine *engine,
+                                                   const struct tide_engine_params *params,
+                                                   const struct tide_source *source,
+                                                   struct tide_query_limits *limits,
+                                                   struct tide__eval **out, struct tide_diag *diag);
+/* Lets a query use results of earlier ones, and keep its own. Without this call, it may do so only
+ * if it must not leave out shards. */
+void tide__engine_reuse(const struct tide_engine *engine, struct tide__eval *eval);
+/* Evaluates the query for its result. Errors: as tide_engine_query(). */
+TIDE_CHECK_RESULT enum tide_err tide__engine_run(struct tide__eval *eval);
+/* Frees the query. After an error, gives its message to diag first. */
+void tide__engine_end(struct tide__eval *eval, enum tide_err err, struct tide_diag *diag);
+
+/* ---- value.c ---- */
+
+/* Merges rows that have equal labels and agree on dropping the metric name. Removes rows without
+ * points and keeps the order. Errors: TIDE_ERR_EXECUTION with the message `conflict` if two such
+ * rows have points at the same step; as tide__eval_no_memory(). */
+#define TIDE__SAME_LABELS "vector cannot contain metrics with the same labelset"
+TIDE_CHECK_RESULT enum tide_err tide__matrix_merge_same(struct tide__matrix *m,
+                                                        const char *conflict);
+/* Returns a matrix that may be changed: m itself, or a copy if m is cached. Takes ownership of
+ * m. */
+TIDE_CHECK_RESULT enum tide_err tide__matrix_own(struct tide__matrix *m, struct tide__matrix **out);
+/* Must be called before an operation marks the metric names of all rows for removal, because rows
+ * that differ only in this mark then become one. May replace *m, which has the steps of eval->grid.
+ * The caller frees *m, also after a failure. Errors: those of tide__matrix_merge_same(). */
+TIDE_CHECK_RESULT enum tide_err tide__matrix_merge_named(struct tide__matrix **m);
+/* Copies the histograms of a segment into `arena`, and stores them in the row. */
+TIDE_CHECK_RESULT enum tide_err tide__row_keep(struct tide__row *row,
+                                               const struct tide__segment *segment,
+                                               size_t step_count, struct tide_arena *arena);
+/* Removes the points that are histograms. Returns true if there were any. Changes the row's
+ * presence bits in place. */
+bool tide__row_drop_histograms(struct tide__row *row, size_t step_count);
+/* Removes rows without points. */
+void tide__matrix_compact(struct tide__matrix *m);
+/* Compares two rows by their labels, as qsort() wants it. A row whose metric name is to be removed
+ * comes after one with the same labels whose name is not. */
+int tide__rows_compare(const void *a, const void *b);
+/* Sorts rows that way. Operators use it where the order of their operand's rows, which depends on
+ * the source, would show in the result. */
+void tide__rows_sort(struct tide__row *rows, size_t count);
+/* Makes a sorted copy of the names without duplicates, in the query's arena. */
+TIDE_CHECK_RESULT enum tide_err tide__names_sorted(struct tide__eval *eval,
+                                                   const struct tide_slice *names, size_t count,
+                                                   struct tide_slice **out, size_t *out_count);
+bool tide__names_have(const struct tide_slice *sorted, size_t count, struct tide_slice name);
+/* Appends labels in the form of Prometheus' errors: {__name__="x", a="b"}. */
+void tide__labels_print(struct tide_labels labels, struct tide_buf *out);
+/* Which labels tide__labels_filter() removes in addition: none, the metric name, or all labels that
+ * describe the metric (also __type__ and __unit__). The latter no longer apply once the values
+ * change their meaning. */
+enum tide__drop { TIDE__DROP_NOTHING, TIDE__DROP_NAME, TIDE__DROP_METADATA };
+/* Copies to `pairs` the labels whose name is in `names` (if keep) or not in `names` (otherwise),
+ * except those that `drop` removes. `pairs` needs room for labels.count. Returns the number of
+ * labels. */
+size_t tide__labels_filter(struct tide_labels labels, const struct tide_slice *names, size_t count,
+                           bool keep, enum tide__drop drop, struct tide_label *pairs);
+/* Sets a label in `pairs`, which are sorted and have room for one more. An empty value removes the
+ * label. Returns the new number of labels. */
+size_t tide__labels_set(struct tide_label *pairs, size_t count, struct tide_slice name,
+                        struct tide_slice value);
+bool tide__is_metric_name(struct tide_slice name);
+
+/* A hash table from label sets, each with a one-bit tag, to consecutive numbers. */
+struct tide__label_map {
+    struct tide__eval *eval;
+    uint32_t *slots; /* Index + 1 into the entries. 0 if the slot is free. */
+    size_t slot_count;
+    struct tide_labels *labels;
+    uint64_t *hashes; /* Hashes of the labels. The lowest bit is the tag. */
+    size_t count;
+    size_t charged_bytes;
+};
+/* Creates a map with room for count_max entries. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err tide__label_map_init(struct tide__label_map *map,
+                                                     struct tide__eval *eval, size_t count_max);
+void tide__label_map_deinit(struct tide__label_map *map);
+/* Makes room for count_max label sets, at least as many as there are. Errors: as
+ * tide__label_map_init(). */
+TIDE_CHECK_RESULT enum tide_err tide__label_map_grow(struct tide__label_map *map, size_t count_max);
+/* Returns the number of a label set with its tag. A new one gets the number map->count had before
+ * the call. The labels are borrowed. `hash` is that of the labels: tide__labels_hash(). */
+uint32_t tide__label_map_put_hashed(struct tide__label_map *map, struct tide_labels labels,
+                                    uint64_t hash, bool tag);
+static inline uint32_t tide__label_map_put_tagged(struct tide__label_map *map,
+                                                  struct tide_labels labels, bool tag)
+{
+    return tide__label_map_put_hashed(map, labels, tide__labels_hash(labels), tag);
+}
+static inline uint32_t tide__label_map_put(struct tide__label_map *map, struct tide_labels labels)
+{
+    return tide__label_map_put_tagged(map, labels, false);
+}
+
+/* ---- notes.c ---- */
+
+/* Kept notes of both kinds together. A result shows at most 10 of each kind, like Prometheus, and
+ * the number of the others. */
+#define TIDE__NOTES_MAX 1000
+/* Longest text of a note. */
+#define TIDE__NOTE_BYTES_MAX 1024
+/* Adds a complete text, as another evaluation of the query has made it. */
+void tide__note_keep(struct tide__eval *eval, bool info, struct tide_slice text);
+void tide__note_at(struct tide__eval *eval, bool info, struct tide_promql_range pos,
+                   const char *format, ...) TIDE_PRINTF(4, 5);
+void tide__notes_init(struct tide__notes *notes);
+void tide__notes_deinit(struct tide__notes *notes);
+/* The functions below need no lock, because they are called while no other thread adds notes. */
+void tide__notes_clear(struct tide__notes *notes);
+/* Exchanges two lists. */
+void tide__notes_swap(struct tide__notes *a, struct tide__notes *b);
+/* Adds those of another list. */
+void tide__notes_join(struct tide__notes *notes, const struct tide__notes *more);
+/* Returns whether both lists have the same notes. */
+bool tide__notes_equal(const struct tide__notes *a, const struct tide__notes *b);
+
+/* ---- eval_node.c ---- */
+
+/* Evaluates an instant vector expression. The caller frees the matrix. */
+TIDE_CHECK_RESULT enum tide_err
+tide__eval_vector(struct tide__eval *eval, const struct tide_expr *expr, struct tide__matrix **out);
+/* Returns a hash of the node and the steps of a grid. */
+struct tide_hash128 tide__node_key(const struct tide__eval *eval, const struct tide_expr *expr,
+                                   const struct tide__grid *grid);
+/* Keeps a matrix under a key until the query ends. Takes ownership of m. Errors: as
+ * tide__eval_no_memory(). */
+TIDE_CHECK_RESULT enum tide_err tide__shared_add(struct tide__eval *eval, struct tide_hash128 key,
+                                                 struct tide__matrix *m);
+/* Returns the matrix with a key, or NULL. */
+struct tide__matrix *tide__shared_find(const struct tide__eval *eval, struct tide_hash128 key);
+/* Keeps the value of an expression on the current grid until the query ends, so that it is not
+ * computed. Takes ownership of m. Errors: as tide__eval_no_memory(). */
+TIDE_CHECK_RESULT enum tide_err
+tide__eval_keep(struct tide__eval *eval, const struct tide_expr *expr, struct tide__matrix *m);
+/* Returns the kept value of an expression without parentheses on the current grid, or NULL. */
+struct tide__matrix *tide__eval_kept(const struct tide__eval *eval, const struct tide_expr *expr);
+/* Evaluates a scalar expression. Returns one value for each step of the grid. */
+TIDE_CHECK_RESULT enum tide_err tide__eval_scalar(struct tide__eval *eval,
+                                                  const struct tide_expr *expr, const double **out);
+/* Does the same, and returns the values as a matrix of one row without labels. */
+TIDE_CHECK_RESULT enum tide_err tide__eval_scalar_row(struct tide__eval *eval,
+                                                      const struct tide_expr *expr,
+                                                      struct tide__matrix **out);
+/* Evaluates the arguments of a call. Range vectors, and instant vectors if skip_vectors is set, are
+ * left as TIDE__ARG_NONE. */
+TIDE_CHECK_RESULT enum tide_err tide__call_init(struct tide__eval *eval,
+                                                const struct tide_expr *expr, bool skip_vectors,
+                                                struct tide__call *out);
+/* Frees the matrices among the arguments. */
+void tide__call_deinit(struct tide__call *call);
+/* Makes a grid of step_count steps in the query's arena. */
+TIDE_CHECK_RESULT enum tide_err tide__grid_new(struct tide__eval *eval, int64_t start_ms,
+                                               int64_t step_ms, size_t step_count,
+                                               const struct tide__grid **out);
+
+/* ---- parts_ask.c ---- */
+
+/* Sets eval->plan. Errors: as tide__eval_no_memory(). */
+TIDE_CHECK_RESULT enum tide_err tide__parts_plan(struct tide__eval *eval);
+/* Has the parts of an expression evaluated by the source for the steps of eval->grid, and keeps
+ * their values. If the query is only explained, the source tells what the whole query reads.
+ * Errors: as tide_engine_query(); see also tide__parts_use.has_changed. TIDE_ERR_TOO_LARGE if the
+ * parts of this query must be read as series, and TIDE_ERR_UNSUPPORTED if those of all queries
+ * must. */
+TIDE_CHECK_RESULT enum tide_err tide__parts_ask(struct tide__eval *eval,
+                                                const struct tide_expr *expr);
+
+/* ---- expr_info.c ---- */
+
+/* Computes a hash of everything the selector specifies. */
+TIDE_CHECK_RESULT enum tide_err tide__selector_hash(const struct tide_selector *selector,
+                                                    struct tide_hash128 *out);
+/* Sets hashes, is_shared, is_fixed and finds_resets. */
+TIDE_CHECK_RESULT enum tide_err tide__expr_info(struct tide__eval *eval);
+
+/* ---- Operators ---- */
+
+/* Computes an operator on two numbers. A comparison returns the left number and sets *keep to its
+ * outcome. */
+double tide__binary_number(enum tide_binary_op op, double lhs, double rhs, bool *keep);
+/* Computes `vector op scalar` on one row in place, or `scalar op vector` if `swapped`. */
+void tide__binary_row(enum tide_binary_op op, bool return_bool, bool swapped, const double *scalar,
+                      size_t step_count, double *values, uint64_t *present);
+/* Computes `vector op vector`. Both sides are borrowed. */
+TIDE_CHECK_RESULT enum tide_err tide__binary_match(struct tide__eval *eval,
+                                                   const struct tide_expr *expr,
+                                                   const struct tide__matrix *lhs,
+                                                   const struct tide__matrix *rhs,
+                                                   struct tide__matrix **out);
+TIDE_CHECK_RESULT enum tide_err tide__binary_set(struct tide__eval *eval,
+                                                 const struct tide_expr *expr,
+                                                 const struct tide__matrix *lhs,
+                                                 const struct tide__matrix *rhs,
+                                                 struct tide__matrix **out);
+/* Sets the match group of each row. Rows are in one group if they have equal values for the labels
+ * that `matching` uses. */
+TIDE_CHECK_RESULT enum tide_err tide__match_groups(struct tide__eval *eval,
+                                                   const struct tide_matching *matching,
+                                                   const struct tide__matrix *m,
+                                                   struct tide__label_map *map, uint32_t *groups);
+
+TIDE_CHECK_RESULT enum tide_err
+tide__aggregate(struct tide__eval *eval, const struct tide_expr *expr, struct tide__matrix **out);
+/* Evaluates topk, bottomk, limitk, limit_ratio, quantile and count_values, which need the whole
+ * matrix. Takes ownership of m. */
+TIDE_CHECK_RESULT enum tide_err tide__aggregate_whole(struct tide__eval *eval,
+                                                      const struct tide_expr *expr,
+                                                      struct tide__matrix *m,
+                                                      struct tide__matrix **out);
+/* Returns true if the expression determines the order of its rows, as sort() and topk() do. */
+bool tide__is_ordered(const struct tide_expr *expr);
+/* Evaluates sort, sort_desc, sort_by_label and sort_by_label_desc. */
+TIDE_CHECK_RESULT enum tide_err tide__sort(struct tide__eval *eval, const struct tide_expr *expr,
+                                           struct tide__matrix **out);
+TIDE_CHECK_RESULT enum tide_err tide__info(struct tide__eval *eval, const struct tide_expr *expr,
+                                           struct tide__matrix **out);
+/* Finds the time shift of the info series for info(expr): the `@` and `offset` of the first
+ * selector in expr, plus those of the subqueries around it up to the first with an `@`. Returns
+ * false and leaves *out unchanged if expr has no selector. */
+bool tide__info_shift(const struct tide_expr *expr, struct tide_shift *out);
+TIDE_CHECK_RESULT enum tide_err tide__absent(struct tide__eval *eval, const struct tide_expr *expr,
+                                             struct tide__matrix **out);
+
+#endif

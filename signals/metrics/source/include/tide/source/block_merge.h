@@ -1,0 +1,60 @@
+/* A k-way merge of blocks for those who write new blocks: compaction, downsampling and restore. It
+ * gives one series after the other, in the order of tide_series_cmp(). Its memory follows the
+ * number of blocks, not that of their series or samples. Threads: one at a time. */
+#ifndef TIDE_SOURCE_BLOCK_MERGE_H
+#define TIDE_SOURCE_BLOCK_MERGE_H
+
+#include "tide/block/block.h"
+
+struct tide_block_merge;
+
+struct tide_block_merge_source {
+    struct tide_block *block;
+    /* Tombstones of this shard with a higher index hide its samples. */
+    uint32_t shard;
+    uint64_t index;
+};
+
+/* All that the members point to is borrowed until the merge is freed. */
+struct tide_block_merge_options {
+    const struct tide_block_merge_source *sources; /* Blocks of one tenant. */
+    size_t source_count;
+    struct tide_select select; /* Only its matchers, its times and its hashes count. */
+    const struct tide_tombstone *tombstones; /* Those of the tenant. */
+    size_t tombstone_count;
+    /* Above 0: reads give all lanes of the rows of this length instead of the samples (rows.h). */
+    int64_t row_ms;
+    /* A series whose samples take more memory than this is read in several parts. 0: no limit. */
+    uint64_t read_bytes_max;
+    /* Parts end with a multiple of this time where they can, as chunks do. 0: anywhere. */
+    int64_t slice_ms;
+    struct tide_query_limits *limits; /* To cancel the merge. May be NULL. */
+};
+
+/* Errors of all functions, with a message in diag: TIDE_ERR_NO_MEMORY; TIDE_ERR_CORRUPT; those of
+ * reading a block and of tide_query_check(). After an error the merge can only be freed. */
+
+TIDE_CHECK_RESULT enum tide_err tide_block_merge_new(const struct tide_block_merge_options *options,
+                                                     struct tide_block_merge **out,
+                                                     struct tide_diag *diag);
+void tide_block_merge_free(struct tide_block_merge *merge); /* NULL is allowed. */
+
+/* Moves to the next series, and gets its labels and the top 32 bits of its identity. The labels are
+ * valid until the next call. Returns TIDE_END after the last series. */
+TIDE_CHECK_RESULT enum tide_err tide_block_merge_next(struct tide_block_merge *merge,
+                                                      struct tide_labels *labels, uint32_t *key,
+                                                      struct tide_diag *diag);
+/* Gets the next samples of the series: at least one, and later than those before. They are merged
+ * as by tide_merge_sets(), and are valid until the next call. Returns TIDE_END if none are left,
+ * which may be at once if tombstones hide all. */
+TIDE_CHECK_RESULT enum tide_err tide_block_merge_read(struct tide_block_merge *merge,
+                                                      struct tide_series_samples *out,
+                                                      struct tide_diag *diag);
+/* Adds the samples of the last read to the current series of a builder. Chunks that have not
+ * changed are copied without being encoded again. Errors: those of tide_block_builder_add(). */
+TIDE_CHECK_RESULT enum tide_err tide_block_merge_add(const struct tide_block_merge *merge,
+                                                     const struct tide_series_samples *samples,
+                                                     struct tide_block_builder *builder,
+                                                     struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,195 @@
+/* Counts the series of heads and blocks, each once, in all and by label pair. */
+#include "tier_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/labels/symbols.h"
+
+#define CHECK_EVERY 1024u
+/* Separates the name from the value in a key. No UTF-8 text has this byte. */
+#define BETWEEN 0xffu
+
+static bool add_stats(void *context, const union tide_answer *answer)
+{
+    tide_source_stats_add(context, &answer->stats);
+    return true;
+}
+
+/* Asks the heads for the figures of the tenant, and for its blocks. The caller deinitialises list,
+ * also after a failure. */
+static enum tide_err ask_recent(const struct tide_tier *tier, const struct tide_select *select,
+                                struct tide_query_limits *limits, struct tide_source_stats *stats,
+                                struct tide__block_list *list, struct tide_diag *diag)
+{
+    struct tide_question question = {.ask = TIDE_ASK_STATS,
+                                     .select = {.tenant = select->tenant,
+                                                .mint_ms = INT64_MIN,
+                                                .maxt_ms = INT64_MAX,
+                                                .shards = select->shards,
+                                                .shard_count = select->shard_count}};
+    enum tide_err err = tide__block_list_init(list, &question.select);
+
+    question.select.catalog = &list->sink;
+    *stats = TIDE_SOURCE_STATS_NONE;
+    if (err == TIDE_OK)
+        err = tier->recent->ask(tier->recent->context, &question, limits,
+                                (struct tide_answer_sink){stats, add_stats}, diag);
+    return err == TIDE_OK ? tide__block_list_finish(list) : err;
+}
+
+/* Selects all series that have a sample. */
+static enum tide_err select_all(struct tide_tier *tier, const struct tide_select *select,
+                                struct tide_query_limits *limits, struct tide_series_set **out,
+                                struct tide_diag *diag)
+{
+    const struct tide_select all = {.tenant = select->tenant,
+                                    .mint_ms = INT64_MIN,
+                                    .maxt_ms = INT64_MAX,
+                                    .present = true,
+                                    .any_order = true,
+                                    .shards = select->shards,
+                                    .shard_count = select->shard_count};
+
+    return tide__tier_select(tier, &all, limits, out, diag);
+}
+
+enum tide_err tide__tier_stats(struct tide_tier *tier, const struct tide_question *question,
+                               struct tide_query_limits *limits, struct tide_answer_sink sink,
+                               struct tide_diag *diag)
+{
+    struct tide_series_set *set = NULL;
+    union tide_answer answer;
+    struct tide__block_list list;
+    enum tide_err err = ask_recent(tier, &question->select, limits, &answer.stats, &list, diag);
+
+    if (err == TIDE_OK && list.block_count > 0)
+        err = select_all(tier, &question->select, limits, &set, diag);
+    for (size_t i = 0; i < list.block_count; i++) {
+        const struct tide_block_entry *entry = &list.blocks[i];
+        const bool rows = tide_level_row_ms(entry->level) > 0;
+
+        tide_source_stats_add(&answer.stats,
+                              &(struct tide_source_stats){.samples = rows ? 0 : entry->samples,
+                                                          .min_ms = entry->min_ms,
+                                                          .max_ms = entry->max_ms});
+    }
+    if (set != NULL) {
+        answer.stats.series = set->count;
+        set->ops->free(set);
+    }
+    if (err == TIDE_OK)
+        sink.take(sink.context, &answer);
+    tide__block_list_deinit(&list);
+    return err;
+}
+
+/* ---- Series by label pair ---- */
+
+struct counting {
+    struct tide_slice name; /* The label whose pairs are counted; empty: all. */
+    struct tide_query_limits *limits;
+    uint64_t charged;
+    struct tide_symbols keys; /* Name, BETWEEN, value. */
+    struct tide_buf counts;   /* uint64_t, one for each key. */
+    struct tide_buf key;
+};
+
+static enum tide_err count_pair(struct counting *c, const struct tide_label *pair)
+{
+    const uint64_t none = 0;
+    uint32_t number;
+    enum tide_err err;
+
+    c->key.len = 0;
+    tide_buf_slice(&c->key, pair->name);
+    tide_buf_byte(&c->key, BETWEEN);
+    tide_buf_slice(&c->key, pair->value);
+    err = tide_buf_ok(&c->key);
+    if (err == TIDE_OK)
+        err = tide_symbols_add(&c->keys, tide_buf_view(&c->key), &number);
+    if (err == TIDE_OK && number == c->counts.len / sizeof(none)) {
+        tide_buf_add(&c->counts, &none, sizeof(none));
+        err = tide_buf_ok(&c->counts);
+    }
+    if (err == TIDE_OK)
+        ((uint64_t *)(void *)c->counts.ptr)[number]++;
+    return err;
+}
+
+/* Charges about as much as has been allocated, and checks the deadline. */
+static enum tide_err recharge(struct counting *c)
+{
+    const uint64_t bytes = c->keys.text.len + c->counts.len +
+                           c->keys.capacity * sizeof(*c->keys.items) +
+                           c->keys.slot_count * sizeof(*c->keys.slots);
+    enum tide_err err = tide_query_charge(c->limits, (int64_t)(bytes - c->charged));
+
+    if (err == TIDE_OK)
+        c->charged = bytes;
+    return err == TIDE_OK ? tide_query_check(c->limits) : err;
+}
+
+static enum tide_err count_series(struct counting *c, struct tide_series_set *set)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        struct tide_labels labels;
+
+        if (i % CHECK_EVERY == 0)
+            err = recharge(c);
+        tide_arena_reset(arena);
+        if (err == TIDE_OK)
+            err = set->ops->labels(set, i, arena, &labels);
+        for (size_t k = 0; err == TIDE_OK && k < labels.count; k++)
+            if (c->name.len == 0 || tide_slice_eq(labels.pairs[k].name, c->name))
+                err = count_pair(c, &labels.pairs[k]);
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+static void tell_counts(const struct counting *c, struct tide_answer_sink sink)
+{
+    const uint64_t *counts = (const uint64_t *)(const void *)c->counts.ptr;
+    bool more = true;
+
+    for (size_t i = 0; more && i < c->keys.count; i++) {
+        const struct tide_slice key = tide_symbols_text(&c->keys, i);
+        const size_t at = (size_t)((const uint8_t *)memchr(key.ptr, BETWEEN, key.len) - key.ptr);
+        const struct tide_label pair = {{key.ptr, at}, {key.ptr + at + 1, key.len - at - 1}};
+
+        more = sink.take(sink.context, &(union tide_answer){.pair = {pair, counts[i]}});
+    }
+}
+
+enum tide_err tide__tier_pairs(struct tide_tier *tier, const struct tide_question *question,
+                               struct tide_query_limits *limits, struct tide_answer_sink sink,
+                               struct tide_diag *diag)
+{
+    struct counting counting = {.name = question->name, .limits = limits};
+    struct tide_series_set *set = NULL;
+    struct tide_source_stats stats;
+    struct tide__block_list list;
+    enum tide_err err = ask_recent(tier, &question->select, limits, &stats, &list, diag);
+    const bool blocks = list.block_count > 0;
+
+    tide__block_list_deinit(&list);
+    if (err != TIDE_OK)
+        return err;
+    if (!blocks) /* Heads keep these counts. */
+        return tier->recent->ask(tier->recent->context, question, limits, sink, diag);
+    err = select_all(tier, &question->select, limits, &set, diag);
+    if (err == TIDE_OK)
+        err = count_series(&counting, set);
+    if (err == TIDE_OK)
+        tell_counts(&counting, sink);
+    if (tide_query_charge(limits, -(int64_t)counting.charged) != TIDE_OK)
+        err = TIDE_ERR_LIMIT; /* Giving back cannot fail. */
+    if (set != NULL)
+        set->ops->free(set);
+    tide_symbols_deinit(&counting.keys);
+    tide_buf_deinit(&counting.counts);
+    tide_buf_deinit(&counting.key);
+    return err;
+}
