@@ -1,7 +1,7 @@
 tide_library(compactor DEPS base model block source object)
 
 # Tests fail calls of the store: test/support_world.c.
-foreach(test IN ITEMS test_plan test_compactor test_memory)
+foreach(test IN ITEMS test_policy test_compactor test_memory)
     target_link_options(compactor_${test} PRIVATE -Wl,--wrap=tide_objects_put,--wrap=tide_objects_get,--wrap=tide_objects_remove)
 endforeach()
 target_link_options(compactor_test_memory PRIVATE -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=posix_memalign,--wrap=free)

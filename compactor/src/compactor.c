@@ -1,5 +1,5 @@
 /* The compactor's threads. Each takes a free shard, checks its blocks, runs one turn of its jobs
- * (schedule.c) and releases the shard. The shard that has been due longest is next. There is one
+ * (scheduler.c) and releases the shard. The shard that has been due longest is next. There is one
  * thread more than turns may run, because a merge may take an hour. The extra thread keeps checking
  * shards, which also tells their owners that the shards are being served. */
 #include "compactor_private.h"

@@ -1,7 +1,7 @@
 #ifndef TIDE_COMPACTOR_COMPACTOR_PRIVATE_H
 #define TIDE_COMPACTOR_COMPACTOR_PRIVATE_H
 
-#include "work_private.h"
+#include "job_private.h"
 
 #include "tide/base/worker.h"
 
@@ -77,7 +77,7 @@ struct tide__shard *tide__shard_next_locked(struct tide_compactor *compactor, in
 void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum tide_err err,
                               const struct tide_diag *diag);
 
-/* ---- schedule.c ---- */
+/* ---- scheduler.c ---- */
 
 /* Prefix of temporary files. No other files in the directory have it. */
 #define TIDE__TEMP_PREFIX "merge-"

@@ -1,5 +1,5 @@
 /* Limits the rate at which merges read blocks, and counts what they read. */
-#include "work_private.h"
+#include "job_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

@@ -4,8 +4,8 @@
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
+#include "tide/source/downsampled.h"
 #include "tide/source/merge.h"
-#include "tide/source/rows.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -200,7 +200,7 @@ static bool is_made_of(const struct fake_entry *rows, const struct fake_entry *s
 /* The store of the shard's owner, who removes unused objects. Here this happens at once. */
 static struct tide_objects *owners;
 
-/* Does the same as ingester/src/blocks.c and replace.c. */
+/* Does the same as ingester/src/shard/catalog.c and replace.c. */
 static void entry_remove(struct fake_catalog *f, struct tide_slice name)
 {
     struct fake_entry gone = *entry_find(f, name);

@@ -1,7 +1,7 @@
 /* Question: what does it cost to turn a sample into a part of a push, by remote_write and by OTLP?
  * Input: the same 2,000 series of 20 targets with one sample each. Their references are known, as
  * in all requests but the first. Baseline: remote_write 1.0 with Snappy. */
-#include "stage_private.h"
+#include "series/stage_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/formats/write_encode.h"

@@ -3,9 +3,9 @@
 #ifndef TIDE_DISTRIBUTOR_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
-#include "fair_private.h"
-#include "senders_private.h"
-#include "stage_private.h"
+#include "inflight_private.h"
+#include "sender_stats_private.h"
+#include "series/stage_private.h"
 #include "tide/base/worker.h"
 #include "tide/distributor/distributor.h"
 

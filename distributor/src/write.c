@@ -6,7 +6,7 @@
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/signal/fresh.h"
+#include "tide/signal/consistency.h"
 
 #include <stdio.h>
 

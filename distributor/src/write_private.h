@@ -3,7 +3,7 @@
 #ifndef TIDE_DISTRIBUTOR_WRITE_PRIVATE_H
 #define TIDE_DISTRIBUTOR_WRITE_PRIVATE_H
 
-#include "stage_private.h"
+#include "series/stage_private.h"
 #include "tide/distributor/distributor.h"
 
 /* The sender of a request. Slices are borrowed until the answer. */
@@ -11,8 +11,8 @@ struct tide__write_caller {
     void *context;
     /* Sends the answer. Takes over the content of body. */
     void (*respond)(void *context, int status, const char *content_type, struct tide_buf *body);
-    /* Takes the token of the write before a successful answer (tide/signal/fresh.h). NULL: the
-     * sender has no use for it. */
+    /* Takes the token of the write before a successful answer (tide/signal/consistency.h). NULL:
+     * the sender has no use for it. */
     void (*token)(void *context, const char *token);
     struct tide_slice address; /* For the log. */
     struct tide_slice agent;

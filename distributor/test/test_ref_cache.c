@@ -1,4 +1,4 @@
-#include "ref_cache_private.h"
+#include "series/ref_cache_private.h"
 
 #include "tide/base/mem.h"
 

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "stage_private.h"
+#include "series/stage_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/formats/write_encode.h"

@@ -1,7 +1,7 @@
 /* Property: what tide__push_check() lets in can be applied, once and again, and then read and
  * checkpointed; nothing else gets in. Series get the identity of their labels first, which no
  * mutation finds. */
-#include "ingester_private.h"
+#include "shard/shard_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/log.h"

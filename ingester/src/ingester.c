@@ -1,4 +1,4 @@
-#include "ingester_private.h"
+#include "shard/shard_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"

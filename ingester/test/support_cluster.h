@@ -3,7 +3,7 @@
 #ifndef SUPPORT_CLUSTER_H
 #define SUPPORT_CLUSTER_H
 
-#include "ingester_private.h"
+#include "shard/shard_private.h"
 
 #define CLUSTER_NODES 4u
 #define CLUSTER_SHARDS 4u

@@ -3,7 +3,7 @@
 #ifndef SUPPORT_INGESTER_H
 #define SUPPORT_INGESTER_H
 
-#include "ingester_private.h"
+#include "shard/shard_private.h"
 
 /* As many shards as a test needs to have series on several of them. */
 #define STORE_SHARDS 3u

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "support_archive.h"
+#include "support_flush.h"
 
 /* The test looks at the times of these hours before now, in minutes. */
 #define HOURS 12

@@ -12,7 +12,7 @@
 #include "support_ingester.h"
 
 #include "tide/base/clock.h"
-#include "tide/signal/fresh.h"
+#include "tide/signal/consistency.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #include "support_ingester.h"
 
 #include "tide/block/block.h"
-#include "tide/object/mark.h"
+#include "tide/object/owner.h"
 
 #include <stdio.h>
 #include <stdlib.h>

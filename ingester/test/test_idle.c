@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "support_archive.h"
+#include "support_flush.h"
 
 #include "tide/base/clock.h"
 

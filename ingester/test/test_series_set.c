@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "ingester_private.h"
+#include "shard/shard_private.h"
 
 #include "tide/base/mem.h"
 

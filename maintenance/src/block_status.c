@@ -1,6 +1,6 @@
 #include "tide/maintenance/admin.h"
 
-#include "merging_private.h"
+#include "compaction_status_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

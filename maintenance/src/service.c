@@ -1,13 +1,13 @@
 #include "tide/maintenance/service.h"
 
-#include "merging_private.h"
-#include "usages_private.h"
+#include "compaction_status_private.h"
+#include "usage_totals_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/worker.h"
-#include "tide/ingester/documents.h"
+#include "tide/ingester/kv.h"
 #include "tide/ingester/quotas.h"
 
 #include <pthread.h>

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "support_ingester.h"
-#include "support_remote.h"
+#include "support_view.h"
 
 #include "tide/base/clock.h"
 #include "tide/maintenance/client.h"

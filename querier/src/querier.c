@@ -3,7 +3,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
-#include "tide/model/tenants.h"
+#include "tide/model/tenant_federation.h"
 
 /* Largest form with a query. A query may have 1 MiB, which percent-encoding makes up to 3 MiB. */
 #define FORM_BYTES_MAX (4u << 20)

@@ -1,9 +1,10 @@
-/* The parts of the querier: parameters (params.c), answers (answer.c), and the calls: queries
- * (query.c, stats.c), objectives (slos.c), series and labels (series.c), metadata, exemplars and
- * text (lookup.c), trees (parse_query.c), remote read (read.c), federation (federate.c), status
- * (status.c), calls about scraping and rules (store.c), the list of running and waiting queries
- * (active.c, tell.c), the share of each tenant (share.c), several tenants together (tenants.c),
- * shards that do not answer (again.c), and calls for operators (admin.c). */
+/* The parts of the querier: parameters (params.c), answers (response.c), and the calls: queries
+ * (query.c, query_stats.c), objectives (slos.c), series and labels (series.c), metadata, exemplars
+ * and text (metadata.c), trees (parse_query.c), remote read (remote_read.c), federation
+ * (federate.c), status (status.c), calls about scraping and rules (features.c), the list of running
+ * and waiting queries (active_queries.c, query_lists.c), the share of each tenant (tenant_share.c),
+ * several tenants together (tenants.c), shards that do not answer (retry.c), and calls for
+ * operators (admin.c). */
 #ifndef TIDE_QUERIER_PRIVATE_H
 #define TIDE_QUERIER_PRIVATE_H
 
@@ -34,7 +35,7 @@ struct tide_querier {
     uint64_t share_count;
 
     pthread_mutex_t costs_lock; /* Guards the next field. */
-    struct tide_top *costs;     /* See costs.c. */
+    struct tide_top *costs;     /* See top_queries.c. */
 };
 
 /* A shard that could not answer. */
@@ -70,7 +71,7 @@ struct call {
     size_t missing_capacity;
     bool missing_untold; /* There was no memory to note another one. */
 
-    /* The entry of a query in the list of running queries: see active.c. */
+    /* The entry of a query in the list of running queries: see active_queries.c. */
     uint64_t id; /* 0: not in the list. */
     struct call *prev, *next;
     int64_t begun_mono_ns, begun_wall_ms;
@@ -110,7 +111,7 @@ enum tide_err tide__call_over_memory(struct call *call);
 /* If the call was refused memory, adds to call->diag how much it and all other calls hold. */
 void tide__call_add_bill(struct call *call);
 
-/* ---- bounds.c ---- */
+/* ---- limits.c ---- */
 
 /* Returns the bounds that are now in force for a tenant. For several, as in "a|b", the lowest of
  * theirs apply. Threads: any. */
@@ -128,13 +129,13 @@ TIDE_CHECK_RESULT enum tide_err tide__range_permit(struct call *call, int64_t ra
 TIDE_CHECK_RESULT enum tide_err tide__query_permit(struct call *call,
                                                    const struct tide_engine_params *params);
 
-/* ---- fresh.c ---- */
+/* ---- consistency.c ---- */
 
 /* Reads the parameters consistency and token, or their headers, into call->fresh, and points the
  * limits to it. Errors: TIDE_ERR_INVALID, explained in call->diag; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__call_fresh(struct call *call);
 
-/* ---- again.c ---- */
+/* ---- retry.c ---- */
 
 /* Reads the parameter partial_response. If it is set, the source reports missing shards and does
  * not fail. Errors: TIDE_ERR_INVALID, explained in call->diag. */
@@ -148,7 +149,7 @@ bool tide__missing_any(const struct call *call);
 /* Writes an array with a warning for each missing shard. */
 void tide__missing_write(struct call *call, struct tide_json *json);
 
-/* ---- costs.c ---- */
+/* ---- top_queries.c ---- */
 
 /* Errors: TIDE_ERR_NO_MEMORY, and tide__costs_deinit() must still be called. */
 TIDE_CHECK_RESULT enum tide_err tide__costs_init(struct tide_querier *querier);
@@ -159,14 +160,14 @@ void tide__costs_add(const struct call *call);
 void tide__costs_write(struct tide_querier *querier, struct tide_slice tenant,
                        struct tide_json *json);
 
-/* ---- tell.c ---- */
+/* ---- query_lists.c ---- */
 
 /* Returns whether another item fits into a list. */
 bool tide__list_has_room(const struct tide_json *json);
 /* In a cluster, writes the address of this process into the open object. */
 void tide__process_write(const struct tide_querier *querier, struct tide_json *json);
 
-/* ---- active.c ---- */
+/* ---- active_queries.c ---- */
 
 void tide__active_init(struct tide_querier *querier);
 void tide__active_deinit(struct tide_querier *querier);
@@ -178,7 +179,7 @@ void tide__active_write(struct tide_querier *querier, struct tide_http_server *s
 bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
                          const struct tide_querier_question *question);
 
-/* ---- share.c ---- */
+/* ---- tenant_share.c ---- */
 
 /* Enter and leave surround each call of a tenant. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__share_enter(struct tide_querier *querier,
@@ -215,7 +216,7 @@ TIDE_CHECK_RESULT enum tide_err tide__param_bool(struct call *call, const char *
 TIDE_CHECK_RESULT enum tide_err tide__param_range(struct call *call, bool ordered,
                                                   int64_t *start_ms, int64_t *end_ms);
 
-/* ---- answer.c ---- */
+/* ---- response.c ---- */
 
 /* A successful answer, {"status":"success","data": … }. It is streamed once it is large. */
 struct answer {
@@ -240,7 +241,7 @@ void tide__answer_count(bool complete);
 /* Writes {"a":"b",…}. */
 void tide__json_labels(struct tide_json *json, struct tide_labels labels);
 
-/* ---- stats.c ---- */
+/* ---- query_stats.c ---- */
 
 /* Returns whether the parameter `stats` asks for statistics. */
 bool tide__stats_wanted(const struct call *call);

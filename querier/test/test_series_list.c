@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "series_list_private.h"
+#include "prometheus/series_list_private.h"
 
 #include <stdlib.h>
 

@@ -9,7 +9,7 @@
 #include "querier_private.h"
 #include "support_querier.h"
 
-#include "tide/model/tenants.h"
+#include "tide/model/tenant_federation.h"
 
 /* Returns whether the engine asked the source for parts of the query. */
 static bool asks_for_parts(struct tide_engine *engine, struct memory_source *memory,

@@ -1,7 +1,7 @@
 /* Any file of objectives becomes rules that a rule file may have, or has an error with a message.
  */
-#include "rules_private.h"
-#include "slo_private.h"
+#include "files/rules_private.h"
+#include "slo/slo_private.h"
 
 #include "tide/base/assert.h"
 

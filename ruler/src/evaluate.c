@@ -1,5 +1,5 @@
-#include "answers_private.h"
 #include "labels_private.h"
+#include "template_queries_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -10,7 +10,7 @@
 /* A group is evaluated so often at most, while samples that it reads keep coming. */
 #define TRIES_MAX 3
 /* Older results need no announcement, since shards count them as late anyway
- * (ingester/src/shard.c). So a moment that is made up replaces nothing that was restored or
+ * (ingester/src/shard/shard.c). So a moment that is made up replaces nothing that was restored or
  * imported meanwhile. */
 #define ANNOUNCED_MS 20000
 /* More results than this are not kept until the end of the group. */

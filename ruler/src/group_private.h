@@ -3,10 +3,10 @@
 #define TIDE_RULER_GROUP_PRIVATE_H
 
 #include "alerts_private.h"
+#include "backfill/time_ranges_private.h"
+#include "dependencies_private.h"
 #include "outputs_private.h"
 #include "quota_private.h"
-#include "reads_private.h"
-#include "spans_private.h"
 
 #include "tide/promql/engine.h"
 
@@ -141,7 +141,7 @@ void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_r
  * cluster is away. */
 bool tide__rule_error_passes(enum tide_err err);
 
-/* ---- repair.c ---- */
+/* ---- recompute.c ---- */
 
 /* Notes which results are wrong because samples came late, and which alerts lacked them. Errors:
  * TIDE_ERR_NO_MEMORY. */
@@ -161,7 +161,7 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_repair(struct tide__group_state
                                                         const struct tide__environment *env,
                                                         int64_t until_ms, struct tide_diag *diag);
 
-/* ---- recall.c ---- */
+/* ---- restore_series.c ---- */
 
 /* Finds the series that the rules wrote at the last moment, when another ruler or an earlier
  * process evaluated the group. Errors: those of the source. */
@@ -201,7 +201,7 @@ void tide__written_close(struct tide__written *written);
 bool tide__alert_series(const struct tide__rule *rule, const struct tide__alert *alert,
                         bool for_state, struct tide_arena *arena, struct tide_labels *out);
 
-/* ---- document.c ---- */
+/* ---- group_state.c ---- */
 
 /* Returns whether a rule of a changed group goes on with the state of this one: kind, name and
  * labels are the same. */

@@ -1,12 +1,12 @@
-/* The ruler: its groups and their moments (ruler.c), how they change (apply.c), and how they are
- * shown (show.c). */
+/* The ruler: its groups and their moments (ruler.c), how they change (reload.c), and how they are
+ * shown (rules.c). */
 #ifndef TIDE_RULER_PRIVATE_H
 #define TIDE_RULER_PRIVATE_H
 
-#include "discover_private.h"
+#include "backfill/arrival_tracker_private.h"
+#include "fair_queue_private.h"
 #include "group_private.h"
-#include "turns_private.h"
-#include "watch_private.h"
+#include "notifier/discovery_private.h"
 
 #include "tide/base/worker.h"
 
@@ -51,7 +51,7 @@ struct tide__run {
     int64_t due_ns;    /* Wall clock: when a thread should look at it next. */
     int64_t next_ns;   /* Wall clock: when it is evaluated next. Until then, it can only compute old
                           results again. */
-    size_t block;      /* Index of the first run in its block (choose.c). */
+    size_t block;      /* Index of the first run in its block (scheduler.c). */
     int64_t quiet_ns;  /* In the first run of a block: wall clock; none of them is due before. */
     uint64_t failures; /* In a row. */
     int64_t tried_ns;  /* Monotonic clock: the first attempt at the current moment. */
@@ -148,7 +148,7 @@ TIDE_CHECK_RESULT enum tide_err tide__run_save(struct tide_ruler *ruler, struct 
 void tide__ruler_read_begin(struct tide_ruler *ruler);
 void tide__ruler_read_end(struct tide_ruler *ruler);
 
-/* ---- choose.c: what threads do next. The caller holds the lock. ---- */
+/* ---- scheduler.c: what threads do next. The caller holds the lock. ---- */
 
 /* After a start, moments that were missed wait for this long, since senders bring what they have
  * kept meanwhile. */
@@ -169,7 +169,7 @@ void tide__run_done(struct tide_ruler *ruler, struct tide__run *run);
 /* Call this when runs have been added, or changed while they were not busy. */
 void tide__runs_changed(struct tide_ruler *ruler);
 
-/* ---- apply.c ---- */
+/* ---- reload.c ---- */
 
 /* Frees the runs that are not NULL, and the list. NULL is allowed. */
 void tide__runs_free(struct tide__run **runs, size_t count);
@@ -181,7 +181,7 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
                                                   struct tide_ruler_settings *settings,
                                                   struct tide_diag *diag);
 
-/* ---- late.c: a group and the arrival of its data ---- */
+/* ---- late_samples.c: a group and the arrival of its data ---- */
 
 /* Call this when the state of a group has been loaded. Finds its watch, and notes from when
  * on the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
@@ -226,13 +226,13 @@ TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
                                                    const struct tide__environment *env, size_t i,
                                                    int64_t data_ms, bool *holds);
 
-/* ---- backfill.c: fills the past of recording rules on request ---- */
+/* ---- api.c: fills the past of recording rules on request ---- */
 
 /* Handlers of HTTP calls, whose context is the ruler: docs/api.md, "Backfilling rules". */
 void tide__backfill_list(void *context, struct tide_http_exchange *x);
 void tide__backfill_step(void *context, struct tide_http_exchange *x);
 
-/* ---- managed_http.c ---- */
+/* ---- config.c ---- */
 
 /* Answers with an error in plain text. */
 void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
@@ -260,7 +260,7 @@ void tide__quarantine_end(struct tide_ruler *ruler, struct tide__run *run);
 TIDE_CHECK_RESULT enum tide_err tide__quarantine_forget(const struct tide_ruler *ruler,
                                                         const struct tide__group *group);
 
-/* ---- follow.c: rulers of a cluster share the groups ---- */
+/* ---- sharding.c: rulers of a cluster share the groups ---- */
 
 struct tide__follower;
 
@@ -280,7 +280,7 @@ void tide__ruler_count(struct tide_ruler *ruler, size_t others, int64_t now_ms);
 /* Call this with the lock if another ruler owns a run that is not busy any more. */
 void tide__run_lose(struct tide__run *run);
 
-/* ---- managed.c: groups that clients manage over HTTP ---- */
+/* ---- rule_store.c: groups that clients manage over HTTP ---- */
 
 struct tide__managed;
 
@@ -312,7 +312,7 @@ TIDE_CHECK_RESULT enum tide_err tide__managed_list(struct tide_ruler *ruler,
                                                    struct tide__managed_groups *out,
                                                    struct tide_diag *diag);
 
-/* ---- show.c ---- */
+/* ---- rules.c ---- */
 
 struct tide_querier_rules tide__ruler_calls(struct tide_ruler *ruler);
 /* Appends an alert as Alertmanagers want it. Returns false if alert_relabel_configs drop it.

@@ -1,7 +1,7 @@
 #include "settings_private.h"
 
-#include "slo_private.h"
-#include "watch_private.h"
+#include "backfill/arrival_tracker_private.h"
+#include "slo/slo_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/mem.h"

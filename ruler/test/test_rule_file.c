@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "rules_private.h"
+#include "files/rules_private.h"
 
 #include "tide/base/mem.h"
 

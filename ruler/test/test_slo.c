@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "rules_private.h"
-#include "slo_private.h"
+#include "files/rules_private.h"
+#include "slo/slo_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/regex.h"

@@ -24,7 +24,7 @@ class Reuse(Reusing, unittest.TestCase):
             self.begin(tide, tide, rounds=100)
             self.compare_answers()
             metrics = tide.metrics()
-        # The cache was in use. How much it saves is tested in signals/metrics/promql/test/test_reuse.c, without so many changes.
+        # The cache was in use. How much it saves is tested in signals/metrics/promql/test/test_incremental_eval.c, without so many changes.
         self.assertGreater(metrics["tide_promql_cache_steps_reused_total"], 10000)
         self.assertGreater(metrics["tide_promql_cache_bytes"], 0)
 

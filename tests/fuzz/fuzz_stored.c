@@ -1,8 +1,8 @@
 /* Whatever is asked about whatever samples: the answer is the same, bit by bit, from a plain array
  * of them, from a head, and from a block with the older ones and a head with the newer ones. The
  * first byte chooses the samples, the others the query. */
-#include "support_answer.h"
 #include "support_hostile.h"
+#include "support_result.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"

@@ -1,6 +1,6 @@
 # The simulator drives the production group of libcommon/raft, whose private headers it sees.
 set(sim_sources sim.c sim_check.c sim_disk.c sim_faults.c sim_net.c sim_node.c
-    sim_rests.c)
+    sim_quiescence.c)
 add_library(tide_sim STATIC ${sim_sources})
 target_include_directories(tide_sim PUBLIC . ${CMAKE_CURRENT_SOURCE_DIR}/../../libcommon/raft/src)
 target_link_libraries(tide_sim PUBLIC tide_raft)
@@ -44,7 +44,7 @@ sim_ablation(16384 1 100 --members 1)
 sim_ablation(32768 1 100 --rests 1 --members 0)
 
 # Rules 1, 2, 512, 2048, 65536, 131072 and 524288 as scripts: random runs show them rarely or never.
-add_executable(sim_test_rules test_rules.c)
-target_link_libraries(sim_test_rules PRIVATE tide_sim cmocka)
-add_test(NAME sim/rules COMMAND sim_test_rules)
+add_executable(sim_test_patches test_patches.c)
+target_link_libraries(sim_test_patches PRIVATE tide_sim cmocka)
+add_test(NAME sim/rules COMMAND sim_test_patches)
 set_tests_properties(sim/rules PROPERTIES TIMEOUT 120 LABELS sim)

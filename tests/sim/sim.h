@@ -11,7 +11,7 @@
 #ifndef TIDE_SIM_H
 #define TIDE_SIM_H
 
-#include "pulse_private.h"
+#include "group/coalesced_heartbeat_private.h"
 
 #define SIM_NODES_MAX 6
 #define SIM_GROUPS_MAX 8
@@ -213,7 +213,7 @@ void sim_submit(struct sim *sim, struct sim_replica *replica);
 void sim_read(struct sim *sim, struct sim_replica *replica);
 void sim_vote(struct sim *sim, uint32_t group);
 
-/* sim_rests.c */
+/* sim_quiescence.c */
 uint64_t sim_heard(void *context, uint64_t replica);
 /* Notes which groups of a node rest. Must be called before it ticks. */
 void sim_rests(struct sim *sim, uint32_t node);

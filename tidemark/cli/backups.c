@@ -5,7 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
 #include "tide/block/block.h"
-#include "tide/object/kind.h"
+#include "tide/object/backend.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -67,7 +67,7 @@ enum tide_err backup_place_open(const struct backup_place_options *options,
     if (place->arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = tide_objects_open(&store, &place->objects, diag);
-    if (err == TIDE_OK) /* See tide/object/mark.h. */
+    if (err == TIDE_OK) /* See tide/object/owner.h. */
         err = tide_objects_list(place->objects, "store/identity-", see_owner, &is_owned, diag);
     if (err == TIDE_OK && is_owned)
         err = tide_diag_err(diag, TIDE_ERR_INVALID,

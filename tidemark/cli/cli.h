@@ -3,7 +3,7 @@
 #ifndef TIDEMARK_CLI_H
 #define TIDEMARK_CLI_H
 
-#include "tide/relabel/sieve.h"
+#include "tide/relabel/tenant_relabel.h"
 #include "tide/ruler/ruler.h"
 
 /* tidemark cluster: looks at a cluster and gives it orders. Returns 3 if the cluster is not as it

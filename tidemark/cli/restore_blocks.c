@@ -8,7 +8,7 @@
 #include "tide/block/block.h"
 #include "tide/maintenance/backup.h"
 #include "tide/source/block_merge.h"
-#include "tide/source/rows.h"
+#include "tide/source/downsampled.h"
 
 #include <inttypes.h>
 #include <pthread.h>

@@ -6,7 +6,7 @@
 #include "tide/distributor/otlp.h"
 #include "tide/ingester/ingester.h"
 #include "tide/object/object.h"
-#include "tide/relabel/sieve.h"
+#include "tide/relabel/tenant_relabel.h"
 #include "tide/tenant/limits.h"
 
 #include <stdint.h>

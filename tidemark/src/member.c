@@ -1,10 +1,10 @@
 #include "member.h"
 
-#include "node.h"
+#include "ingester_node.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/object/pair.h"
-#include "tide/shardrpc/blocks.h"
+#include "tide/object/migration.h"
+#include "tide/shardrpc/peerstore.h"
 #include "tide/shardrpc/push.h"
 #include "tide/shardrpc/read.h"
 

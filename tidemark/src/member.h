@@ -3,7 +3,7 @@
 #ifndef TIDEMARK_MEMBER_H
 #define TIDEMARK_MEMBER_H
 
-#include "common.h"
+#include "cluster_settings.h"
 
 #include "tide/cluster/view.h"
 #include "tide/model/push.h"

@@ -33,7 +33,7 @@
 /* One part in ADDRESS_SPARE of the address space is kept for allocations that must not fail. */
 #define ADDRESS_SPARE 8
 /* Memory that may be needed soon counts as at most this percentage of the limit. That is enough to
- * refuse new series, but not all writes. See ingester/src/admit.c. */
+ * refuse new series, but not all writes. See ingester/src/service/admission.c. */
 #define SOON_PERCENT_MAX 96
 /* Logs are not applied while less than one part in SYSTEM_SPARE of the memory that the system
  * allows is left, because the system would kill the process. */

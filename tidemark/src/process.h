@@ -3,7 +3,7 @@
 #ifndef TIDEMARK_PROCESS_H
 #define TIDEMARK_PROCESS_H
 
-#include "common.h"
+#include "cluster_settings.h"
 #include "config.h"
 #include "member.h"
 
@@ -13,9 +13,9 @@
 #include "tide/maintenance/backup.h"
 #include "tide/maintenance/documents.h"
 #include "tide/querier/querier.h"
-#include "tide/ruler/own_metrics.h"
 #include "tide/ruler/ruler.h"
-#include "tide/source/tier.h"
+#include "tide/ruler/self_scrape.h"
+#include "tide/source/storage.h"
 #include "tide/tenant/usage.h"
 
 #include <pthread.h>
@@ -108,7 +108,7 @@ TIDE_CHECK_RESULT enum tide_err process_limits_show(const struct process *proces
                                                     struct tide_slice tenant,
                                                     struct tide_json *json, struct tide_diag *diag);
 
-/* ---- lists.c ---- */
+/* ---- status_fanout.c ---- */
 
 /* Returns the functions with which the querier asks the other processes; NULL: there is no cluster.
  */

@@ -1,9 +1,9 @@
 #include "run.h"
 
 #include "memory.h"
-#include "notify.h"
 #include "process.h"
 #include "reload.h"
+#include "systemd.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"

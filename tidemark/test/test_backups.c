@@ -1,7 +1,7 @@
 /* The place where `tidemark backup` keeps backups. */
 #include "backups.h"
 
-#include "tide/object/kind.h"
+#include "tide/object/backend.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

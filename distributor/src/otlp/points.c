@@ -96,7 +96,7 @@ static bool read_buckets(struct tide_wire *w, struct buckets *out)
             out->offset = ok ? (int32_t)unzigzag(v) : 0;
         } else if (ok && (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES) ||
                           tag == TIDE_WIRE_TAG(2, TIDE_WIRE_VARINT))) {
-            ok = tide_wire_skip(&m, tag); /* native.c reads the counts. */
+            ok = tide_wire_skip(&m, tag); /* native_histogram.c reads the counts. */
         } else if (ok) {
             ok = tide_wire_other(&m, tag, 2);
         }

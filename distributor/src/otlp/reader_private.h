@@ -1,5 +1,5 @@
-/* The state of a reader. read.c walks through the body, points.c reads data points, native.c makes
- * native histograms, labels.c makes labels on request. */
+/* The state of a reader. read.c walks through the body, points.c reads data points,
+ * native_histogram.c makes native histograms, labels.c makes labels on request. */
 #ifndef TIDE_DISTRIBUTOR_OTLP_READER_PRIVATE_H
 #define TIDE_DISTRIBUTOR_OTLP_READER_PRIVATE_H
 
@@ -107,7 +107,7 @@ TIDE_CHECK_RESULT enum tide_err tide__otlp_point(struct tide_otlp_reader *r,
 TIDE_CHECK_RESULT enum tide_err tide__otlp_emit(struct tide_otlp_reader *r,
                                                 const struct tide_otlp_sample *sample);
 
-/* ---- native.c ---- */
+/* ---- native_histogram.c ---- */
 
 /* Exponential buckets as they are sent. */
 struct exponential {

@@ -2,7 +2,7 @@
  * claims with a line break between them, it is refused or gives an identity with rights and
  * tenants; with one bit of the signature changed it is refused. The stack, the time and the memory
  * are small. */
-#include "access_private.h"
+#include "auth_private.h"
 #include "fuzz_limits.h"
 
 #include <jansson.h>

@@ -1,4 +1,4 @@
-#include "access_private.h"
+#include "auth_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"

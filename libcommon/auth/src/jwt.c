@@ -1,7 +1,7 @@
 /* Checks signed tokens. Sources: RFC 7519 (JSON Web Token), RFC 7515, RFC 8725 (best practices).
  * The kind of a key decides about the algorithm, and the token only names it: so a token can
  * neither go without a signature nor use a public key as a secret. */
-#include "access_private.h"
+#include "auth_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/tenant/tenant.h"

@@ -1,5 +1,5 @@
 /* Keys that check signed tokens. Sources: RFC 7517 (JSON Web Key), RFC 7518 section 6, RFC 8037. */
-#include "access_private.h"
+#include "auth_private.h"
 
 #include "tide/base/mem.h"
 

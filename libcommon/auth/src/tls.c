@@ -1,6 +1,6 @@
 /* Makes what OpenSSL needs for connections from tls_server_config. Its names are those of Go, for
  * which Prometheus' documentation refers to the package crypto/tls. */
-#include "access_private.h"
+#include "auth_private.h"
 
 #include "tide/base/mem.h"
 

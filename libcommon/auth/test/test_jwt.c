@@ -12,7 +12,7 @@
 
 #include "tide/base/mem.h"
 
-#include "access_private.h"
+#include "auth_private.h"
 
 #define NOW_S 1700000000
 #define CLAIMS "\"sub\":\"ann\",\"tenants\":[\"a\",\"b\"],\"rights\":\"read write openid\""

@@ -1,5 +1,5 @@
 /* Asks the cluster for its status, and gives it orders, through any ingester that answers. */
-#include "control_private.h"
+#include "control/control_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

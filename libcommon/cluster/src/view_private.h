@@ -2,7 +2,7 @@
 #ifndef TIDE_CLUSTER_VIEW_PRIVATE_H
 #define TIDE_CLUSTER_VIEW_PRIVATE_H
 
-#include "tide/cluster/question.h"
+#include "tide/cluster/broadcast.h"
 
 #include <pthread.h>
 
@@ -34,7 +34,7 @@ void tide__cluster_view_exclude(struct tide_cluster_view *view, const struct tid
  * NULL: there is none. It lives as long as the view. */
 struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *view);
 
-/* ---- questions.c ---- */
+/* ---- broadcast.c ---- */
 
 struct tide__answerer {
     pthread_mutex_t lock;       /* Guards the fields, and is held while a question is answered. */

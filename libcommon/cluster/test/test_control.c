@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "control_private.h"
+#include "control/control_private.h"
 #include "support_cluster.h"
 
 #include "tide/base/clock.h"

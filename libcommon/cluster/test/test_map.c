@@ -7,7 +7,7 @@
 
 #include "support_map.h"
 
-#include "control_private.h"
+#include "control/control_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/mem.h"

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "control_private.h"
+#include "control/control_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "control_private.h"
+#include "control/control_private.h"
 
 static struct tide_slice text(const char *s)
 {

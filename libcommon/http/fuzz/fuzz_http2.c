@@ -1,7 +1,7 @@
 /* Property: whatever a client sends on the port for gRPC after the preface, the server answers with
  * whole frames, closes the connection when the client has, and gives back all memory of the
  * connection and its calls. A handler only gets messages within the limit of its route. */
-#include "loop_private.h"
+#include "event_loop_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"

@@ -1,5 +1,5 @@
 #include "encode_private.h"
-#include "loop_private.h"
+#include "event_loop_private.h"
 #include "server_private.h"
 
 #include "tide/base/assert.h"

@@ -5,7 +5,7 @@
 #ifndef TIDE_HTTP_HTTP2_PRIVATE_H
 #define TIDE_HTTP_HTTP2_PRIVATE_H
 
-#include "loop_private.h"
+#include "event_loop_private.h"
 
 #include <nghttp2/nghttp2.h>
 

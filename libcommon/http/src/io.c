@@ -1,5 +1,5 @@
 /* The only code that reads and writes client sockets, with tls.c if a connection uses TLS. */
-#include "loop_private.h"
+#include "event_loop_private.h"
 
 #include <errno.h>
 #include <sys/socket.h>

@@ -1,7 +1,7 @@
 /* What happens to a request between its head and its handler, in HTTP/1.1 and in gRPC: it is
  * checked, its body is stored within its tenant's share of memory, and it is passed to its pool.
  * All of this runs on the event loop. */
-#include "loop_private.h"
+#include "event_loop_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

@@ -1,5 +1,5 @@
 /* Sends answers: the head, then the body as a whole or in chunks. */
-#include "loop_private.h"
+#include "event_loop_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

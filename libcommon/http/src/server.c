@@ -1,4 +1,4 @@
-#include "loop_private.h"
+#include "event_loop_private.h"
 #include "server_private.h"
 
 #include "tide/base/cond.h"

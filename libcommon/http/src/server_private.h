@@ -12,8 +12,8 @@
 #ifndef TIDE_HTTP_SERVER_PRIVATE_H
 #define TIDE_HTTP_SERVER_PRIVATE_H
 
+#include "memory_quota_private.h"
 #include "parse_private.h"
-#include "purse_private.h"
 #include "tide/base/metrics.h"
 #include "tide/http/server.h"
 
@@ -206,7 +206,7 @@ struct tide__http_pool {
     bool gives_way;
 };
 
-/* Requests whose passwords are being checked (login.c). */
+/* Requests whose passwords are being checked (authenticate.c). */
 struct tide__http_logins {
     struct tide_worker *worker;
 
@@ -263,14 +263,14 @@ void tide__http_routes_deinit(struct tide_http_server *server);
  * status 405, `allow` has the permitted methods. */
 void tide__http_route(struct tide_http_exchange *x);
 
-/* ---- guard.c ---- */
+/* ---- authorize.c ---- */
 
 /* Refuses the request if its sender may not make it. Finds out whose data it concerns. */
 void tide__http_guard(struct tide_http_exchange *x);
 /* Refuses the request if a parameter asks for a restriction that would not be applied. */
 void tide__http_guard_params(struct tide_http_exchange *x);
 
-/* ---- login.c: who has sent a request ---- */
+/* ---- authenticate.c: who has sent a request ---- */
 
 /* Starts the threads that check passwords, if there may be users. */
 TIDE_CHECK_RESULT enum tide_err tide__http_logins_start(struct tide_http_server *server);
@@ -334,7 +334,7 @@ struct tide_http_exchange *
 tide__http_queue_find(struct tide__http_queue *queue,
                       bool (*fn)(void *context, struct tide_http_exchange *x), void *context);
 
-/* ---- pool.c ---- */
+/* ---- worker_pool.c ---- */
 
 /* Starts a pool. gives_way: its threads get lower priority. */
 TIDE_CHECK_RESULT enum tide_err tide__http_pool_start(struct tide__http_pool *pool,

@@ -1,5 +1,5 @@
 /* TLS below the reads and writes of io.c. */
-#include "loop_private.h"
+#include "event_loop_private.h"
 
 #include <errno.h>
 #include <openssl/err.h>

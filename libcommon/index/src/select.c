@@ -4,7 +4,7 @@
  * handled correctly without further work. Sets that can be looked up are applied first, smallest
  * first. For the others, either the dictionary of the label or the remaining candidates are
  * scanned, whichever is less work. */
-#include "doubts_private.h"
+#include "deferred_match_private.h"
 #include "set_private.h"
 
 #include <stdlib.h>

@@ -5,8 +5,8 @@
 #ifndef TIDE_INDEX_SYMBOLS_PRIVATE_H
 #define TIDE_INDEX_SYMBOLS_PRIVATE_H
 
+#include "hash_table_private.h"
 #include "postings_private.h"
-#include "table_private.h"
 
 #include "tide/index/index.h"
 

@@ -2,7 +2,7 @@
 #ifndef TIDE_OBJECT_PRIVATE_H
 #define TIDE_OBJECT_PRIVATE_H
 
-#include "tide/object/kind.h"
+#include "tide/object/backend.h"
 
 /* Opens the store that the options describe, without counting the operation. */
 enum tide_err tide__objects_open_now(const struct tide_objects_options *options,

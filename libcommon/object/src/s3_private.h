@@ -74,7 +74,7 @@ void tide__s3_free(struct tide__s3 *s3);
 /* Checks that the bucket can be listed. Errors: those of tide__s3_do(). */
 TIDE_CHECK_RESULT enum tide_err tide__s3_prove_access(struct tide__s3 *s3, struct tide_diag *diag);
 
-/* ---- s3_keys.c ---- */
+/* ---- s3_credentials.c ---- */
 
 /* Creates keys with one use. token may be NULL. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__s3_keys_new(const char *access_key, const char *secret_key,

@@ -3,7 +3,7 @@
  *
  * Input: what follows the magic and the checksum, which are put in front here: otherwise nothing
  * would ever be accepted. */
-#include "wire_private.h"
+#include "node/wire_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/hash.h"

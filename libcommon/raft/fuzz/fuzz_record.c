@@ -4,8 +4,8 @@
  *
  * Input: the kind of key, four bytes of group, eight of index, then the value without its checksum,
  * which is put in front here: otherwise nothing would ever be accepted. */
-#include "record_private.h"
-#include "state_private.h"
+#include "group/state_private.h"
+#include "log/record_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/hash.h"

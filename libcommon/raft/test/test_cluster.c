@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "node_private.h"
+#include "node/node_private.h"
 #include "support_cluster.h"
 
 #include "tide/base/clock.h"

@@ -5,8 +5,8 @@
 
 #include <cmocka.h>
 
-#include "db_private.h"
-#include "record_private.h"
+#include "log/db_private.h"
+#include "log/record_private.h"
 #include "support_raft.h"
 
 #include "tide/base/mem.h"

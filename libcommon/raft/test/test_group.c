@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "group_private.h"
+#include "group/group_private.h"
 
 #include "tide/base/mem.h"
 

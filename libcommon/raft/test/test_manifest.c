@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "segments_private.h"
+#include "log/segments_private.h"
 #include "support_raft.h"
 
 #include "tide/base/file.h"

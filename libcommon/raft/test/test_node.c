@@ -5,8 +5,8 @@
 
 #include <cmocka.h>
 
-#include "db_private.h"
-#include "node_private.h"
+#include "log/db_private.h"
+#include "node/node_private.h"
 #include "support_raft.h"
 
 #include "tide/base/mem.h"

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "wire_private.h"
+#include "node/wire_private.h"
 
 #include "tide/base/mem.h"
 

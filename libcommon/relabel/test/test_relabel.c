@@ -8,7 +8,7 @@
 
 #include "relabel_private.h"
 #include "tide/base/mem.h"
-#include "tide/relabel/sieve.h"
+#include "tide/relabel/tenant_relabel.h"
 
 static char *job[] = {"job"}, *job_instance[] = {"job", "instance"}, *none[] = {"absent"},
             *by[] = {"by"};

@@ -2,8 +2,8 @@
  * however the bytes are divided among reads, and is closed once. Its memory follows the bytes that
  * have arrived, not the lengths that they announce. The stack and the time are small. The first
  * byte of the input chooses the side, and the length of a read. */
-#include "direct_private.h"
 #include "fuzz_limits.h"
+#include "tcp/tcp_private.h"
 
 #include "tide/base/log.h"
 

@@ -1,4 +1,4 @@
-#include "direct_private.h"
+#include "tcp/tcp_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"

@@ -5,7 +5,7 @@
  */
 #define _GNU_SOURCE /* accept4() */
 
-#include "direct_private.h"
+#include "tcp/tcp_private.h"
 
 #include "tide/base/listen.h"
 #include "tide/base/mem.h"

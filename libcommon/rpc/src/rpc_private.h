@@ -118,7 +118,7 @@ enum tide_err tide__rpc_err_of_name(struct tide_slice name);
  * sequence. */
 void tide__rpc_detail(char out[TIDE__RPC_DETAIL_BYTES_MAX + 1], const char *text);
 
-/* ---- Calls of others: server.c, caller.c ---- */
+/* ---- Calls of others: server.c, auth.c ---- */
 
 struct tide__rpc_method;
 
@@ -198,7 +198,7 @@ grpc_channel_credentials *tide__rpc_tls_client(struct tide__rpc_tls *tls, uint64
 grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *tls,
                                                          uint64_t *generation);
 
-/* ---- Direct streams: direct_open.c ---- */
+/* ---- Direct streams: connect.c ---- */
 
 struct tide__direct;
 
@@ -283,8 +283,8 @@ void tide__rpc_outgoing_end(struct tide__rpc_outgoing *outgoing);
 
 /* ---- Streams: streams.c ---- */
 
-/* A stream is a call of gRPC (stream.c) or has a connection of its own (direct.c). Both begin with
- * this. */
+/* A stream is a call of gRPC (grpc_stream.c) or has a connection of its own (stream.c). Both begin
+ * with this. */
 struct tide_rpc_stream {
     const struct tide__rpc_stream_kind *kind;
 };
@@ -301,7 +301,7 @@ struct tide__rpc_stream_kind {
     void (*cancel)(struct tide_rpc_stream *stream);
 };
 
-/* ---- Streams of gRPC: stream.c ---- */
+/* ---- Streams of gRPC: grpc_stream.c ---- */
 
 /* A stream that a client has opened. Accepting it takes over call and calls the open() of the
  * method. over() is called at the end, after closed(). */

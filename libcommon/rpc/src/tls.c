@@ -1,4 +1,4 @@
-#include "direct_private.h"
+#include "tcp/tcp_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/log.h"

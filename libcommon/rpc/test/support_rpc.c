@@ -1,6 +1,6 @@
 #include "support_rpc.h"
 
-#include "direct_private.h"
+#include "tcp/tcp_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"

@@ -1,7 +1,7 @@
 /* Mutual TLS, with certificates that the openssl command makes. Without that command the tests are
  * skipped. */
-#include "direct_private.h"
 #include "support_rpc.h"
+#include "tcp/tcp_private.h"
 
 #include "tide/base/file.h"
 

@@ -3,7 +3,7 @@
 #include "fetch_wire_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/object/kind.h"
+#include "tide/object/backend.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

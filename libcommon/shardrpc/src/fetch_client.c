@@ -10,7 +10,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/object/kind.h"
+#include "tide/object/backend.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -3,7 +3,7 @@
 #include "push.pb-c.h"
 
 #include "tide/base/hash.h"
-#include "tide/object/kind.h"
+#include "tide/object/backend.h"
 #include "tide/proto/proto.h"
 
 /* Format number of the pieces. */

@@ -1,7 +1,7 @@
 #include "push_wire_private.h"
 
-#include "wire_err_private.h"
-#include "wire_pack_private.h"
+#include "compress_private.h"
+#include "error_codes_private.h"
 
 #include "tide/base/assert.h"
 

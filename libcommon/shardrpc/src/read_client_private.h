@@ -1,5 +1,5 @@
 /* The client of "/tide.Read/Stream". It calls single nodes (read_call.c), fans a question out to
- * the nodes that lead the shards (read_fan.c), joins what they select into one set (read_set.c),
+ * the nodes that lead the shards (read_fanout.c), joins what they select into one set (read_set.c),
  * and offers all that as a source (read_source.c). */
 #ifndef TIDE_SHARDRPC_READ_CLIENT_PRIVATE_H
 #define TIDE_SHARDRPC_READ_CLIENT_PRIVATE_H

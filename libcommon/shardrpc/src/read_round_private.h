@@ -1,4 +1,4 @@
-/* A question that is asked in rounds, until all wanted shards are answered (read_fan.c). */
+/* A question that is asked in rounds, until all wanted shards are answered (read_fanout.c). */
 #ifndef TIDE_SHARDRPC_READ_ROUND_PRIVATE_H
 #define TIDE_SHARDRPC_READ_ROUND_PRIVATE_H
 
@@ -53,7 +53,7 @@ bool tide__read_has_choice(const struct tide__read_round *round);
 TIDE_CHECK_RESULT enum tide_err tide__read_ask(struct tide__read_round *round, uint32_t node,
                                                size_t count, struct tide__read_call *first_try);
 
-/* ---- Second tries (read_second.c) ---- */
+/* ---- Second tries (read_hedge.c) ---- */
 
 /* Returns whether a second try is due. Like the next function with `locked`, it needs the session's
  * lock. */

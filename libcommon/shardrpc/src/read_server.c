@@ -2,10 +2,10 @@
  * threads of their own, since a source may block. */
 #include "tide/shardrpc/read.h"
 
+#include "compress_private.h"
+#include "error_codes_private.h"
 #include "read_queue_private.h"
 #include "read_wire_private.h"
-#include "wire_err_private.h"
-#include "wire_pack_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"

@@ -1,7 +1,7 @@
 /* The votes that come with the answers of a round. */
 #include "read_client_private.h"
 
-#include "wire_pack_private.h"
+#include "compress_private.h"
 
 #include "tide/base/mem.h"
 

@@ -6,7 +6,7 @@
 #include "tide/labels/label_table.h"
 #include "tide/model/source.h"
 #include "tide/proto/proto.h"
-#include "tide/raft/vote.h"
+#include "tide/raft/read_vote.h"
 
 #include "read.pb-c.h"
 

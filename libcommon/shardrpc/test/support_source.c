@@ -7,7 +7,7 @@
 
 #include "support_source.h"
 
-#include "support_remote.h"
+#include "support_view.h"
 
 #include "tide/base/mem.h"
 

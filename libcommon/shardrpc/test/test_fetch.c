@@ -7,7 +7,7 @@
 
 #include "fetch_private.h"
 #include "fetch_wire_private.h"
-#include "support_remote.h"
+#include "support_view.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"

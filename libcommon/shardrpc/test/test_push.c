@@ -7,7 +7,7 @@
 
 #include "tide/shardrpc/push.h"
 
-#include "support_remote.h"
+#include "support_view.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

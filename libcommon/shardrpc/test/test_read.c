@@ -8,8 +8,8 @@
 
 #include "tide/shardrpc/read.h"
 
-#include "support_remote.h"
 #include "support_source.h"
+#include "support_view.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

@@ -5,8 +5,8 @@
 
 #include <cmocka.h>
 
+#include "compress_private.h"
 #include "read_wire_private.h"
-#include "wire_pack_private.h"
 
 #include "tide/base/mem.h"
 

@@ -1,7 +1,7 @@
 tide_library(block DEPS base model chunk PACKAGES liblz4)
 
 # Loops over values are written for the vectoriser, which -O2 holds back.
-set_source_files_properties(src/kernels_scalar.c src/integers_decode.c src/values_decode.c src/page.c src/direct.c
+set_source_files_properties(src/encoding/kernels_scalar.c src/encoding/integers_decode.c src/encoding/values_decode.c src/query/sample_page.c src/encoding/random_access.c
     PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 
 # Not a test: bytes a sample and speed on recorded series. Build it by name.

@@ -1,15 +1,15 @@
 tide_library(promql DEPS base model)
 
 # The loops over steps are written for the vectoriser, which -O2 holds back.
-set_source_files_properties(src/binary.c src/binary_match.c src/windows.c
+set_source_files_properties(src/binary/scalar.c src/binary/vector_matching.c src/stream/windows.c
     PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 # Here it must also be allowed to compute what is selected afterwards. This changes no result, only exception flags.
-set_source_files_properties(src/aggregate_cell.c src/exact.c src/fn_rate.c
+set_source_files_properties(src/aggregate/accumulator.c src/aggregate/exact_sum.c src/functions/rate.c
     PROPERTIES COMPILE_OPTIONS "$<$<CONFIG:Release>:-O3;-fno-trapping-math>")
 
 # These fuzz targets make their series and queries as the tests do.
 target_link_libraries(promql_fuzz_eval PRIVATE tide_promql_support)
-target_link_libraries(promql_fuzz_parts PRIVATE tide_promql_support)
+target_link_libraries(promql_fuzz_pushdown PRIVATE tide_promql_support)
 
 # Not a test: prints the time of typical queries over arrays in memory. Build it by name.
 add_executable(promql_bench EXCLUDE_FROM_ALL bench/promql_bench.c)

@@ -2,9 +2,9 @@
 #ifndef TIDEMARK_BENCH_RUN_H
 #define TIDEMARK_BENCH_RUN_H
 
-#include "panels.h"
-#include "probe.h"
+#include "freshness_probe.h"
 #include "processes.h"
+#include "query_load.h"
 #include "sender.h"
 
 #include <stdio.h>

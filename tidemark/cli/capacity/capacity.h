@@ -60,7 +60,7 @@ struct money {
 struct money prices_of(const struct prices *prices, const struct capacity_machine *machine,
                        const struct capacity_plan *plan);
 
-/* ---- running.c ---- */
+/* ---- live_usage.c ---- */
 
 #define FULL_MAX 16
 /* Facts about running servers besides their load. Only those of a Tidemark tell more than `kind`.

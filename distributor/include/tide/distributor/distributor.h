@@ -9,7 +9,7 @@
 #include "tide/formats/write_request.h"
 #include "tide/http/server.h"
 #include "tide/model/push.h"
-#include "tide/relabel/sieve.h"
+#include "tide/relabel/tenant_relabel.h"
 #include "tide/tenant/tenant.h"
 #include "tide/tenant/usage.h"
 

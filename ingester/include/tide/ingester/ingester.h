@@ -6,7 +6,7 @@
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/object/object.h"
-#include "tide/raft/vote.h"
+#include "tide/raft/read_vote.h"
 #include "tide/tenant/limits.h"
 
 struct tide_ingester;
@@ -80,7 +80,7 @@ struct tide_ingester_cluster {
     /* Gets what the wall clock of a node shows now, also for this node. Returns false if it is not
      * known. Threads: any. */
     bool (*clock_of)(void *context, uint32_t node, int64_t *clock_ms);
-    /* Gets the mark of the store of blocks that the cluster uses (tide/object/mark.h). If the
+    /* Gets the mark of the store of blocks that the cluster uses (tide/object/owner.h). If the
      * cluster has used none yet, the mark is 0, or becomes proposed if that is not 0. Blocks. */
     enum tide_err (*store_mark)(void *context, uint64_t proposed, uint64_t *mark,
                                 struct tide_diag *diag);
@@ -133,8 +133,8 @@ struct tide_ingester_options {
     uint32_t (*memory_percent)(void);
     /* Returns how many more bytes may be used. NULL: it is not known. Threads: any. */
     uint64_t (*memory_room)(void);
-    /* Without a cluster: called when the former store of a pair (tide/object/pair.h) is no longer
-     * needed, with its mark. It may block. NULL: nobody wants to know. */
+    /* Without a cluster: called when the former store of a pair (tide/object/migration.h) is no
+     * longer needed, with its mark. It may block. NULL: nobody wants to know. */
     void (*store_copied)(void *context, uint64_t mark);
     void *store_context;
 };

@@ -1,5 +1,5 @@
 /* Calls by which the nodes of a cluster divide limits of series among the shards. The process that
- * divides makes them; src/quotas_private.h explains how. */
+ * divides makes them; src/quota/quota_private.h explains how. */
 #ifndef TIDE_INGESTER_QUOTAS_H
 #define TIDE_INGESTER_QUOTAS_H
 

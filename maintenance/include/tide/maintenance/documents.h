@@ -1,10 +1,10 @@
-/* The documents in the shards (tide/signal/documents.h) for services of any process. */
+/* The documents in the shards (tide/signal/kv.h) for services of any process. */
 #ifndef TIDE_MAINTENANCE_DOCUMENTS_H
 #define TIDE_MAINTENANCE_DOCUMENTS_H
 
 #include "tide/cluster/view.h"
 #include "tide/ingester/ingester.h"
-#include "tide/signal/documents.h"
+#include "tide/signal/kv.h"
 
 /* The place of the documents and of all shards. Must outlive the value of tide_documents_of(). */
 struct tide_documents_home {

@@ -3,7 +3,7 @@
 #define TIDE_MAINTENANCE_SERVICE_H
 
 #include "tide/compactor/compactor.h"
-#include "tide/ingester/gate.h"
+#include "tide/ingester/readiness.h"
 #include "tide/rpc/rpc.h"
 
 #include "shard.pb-c.h"

@@ -5,7 +5,7 @@
 #define TIDE_QUERIER_METRIC_USAGE_H
 
 #include "tide/promql/ast.h"
-#include "tide/signal/documents.h"
+#include "tide/signal/kv.h"
 
 struct tide_metric_usage;
 

@@ -7,7 +7,7 @@
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
 #include "tide/querier/metric_usage.h"
-#include "tide/signal/fresh.h"
+#include "tide/signal/consistency.h"
 #include "tide/tenant/limits.h"
 #include "tide/tenant/usage.h"
 

@@ -8,7 +8,7 @@
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
 #include "tide/querier/querier.h"
-#include "tide/signal/documents.h"
+#include "tide/signal/kv.h"
 
 /* The section `ruler` of a configuration file: docs/tidemark.yaml. */
 struct tide_ruler_settings;

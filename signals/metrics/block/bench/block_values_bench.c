@@ -2,7 +2,7 @@
  * decoding recorded series. For each series the file has a count (uint32_t) and that many doubles,
  * all little-endian. Longer series are split into chunks. record.py in this directory creates such
  * a file. */
-#include "values_private.h"
+#include "encoding/values_private.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,9 +3,9 @@
 #ifndef TIDE_BLOCK_BLOCK_PRIVATE_H
 #define TIDE_BLOCK_BLOCK_PRIVATE_H
 
-#include "file_private.h"
-#include "index_private.h"
-#include "table_private.h"
+#include "file/file_private.h"
+#include "file/page_table_private.h"
+#include "index/index_private.h"
 
 #include <pthread.h>
 
@@ -75,7 +75,7 @@ TIDE_CHECK_RESULT enum tide_err tide__writer_finish(struct tide__writer *writer,
 /* Frees the writer, and removes the file unless it was finished. NULL is allowed. */
 void tide__writer_free(struct tide__writer *writer);
 
-/* ---- The page cache (cache.c) ---- */
+/* ---- The page cache (page_cache.c) ---- */
 
 #define TIDE__CACHE_SHARDS_MAX 16u
 

@@ -52,7 +52,7 @@ struct tide__chunk {
     uint32_t column; /* Floats only: index of the column in its page. */
     uint16_t count;
     uint8_t kind;
-    bool is_direct : 1; /* The bytes have the form of direct.c. */
+    bool is_direct : 1; /* The bytes have the form of random_access.c. */
     bool rises : 1;     /* Only if is_direct: no value is less than the one before it. */
 };
 
@@ -94,7 +94,7 @@ TIDE_CHECK_RESULT enum tide_err tide__chunk_decode(const struct tide__chunk *chu
 TIDE_CHECK_RESULT enum tide_err tide__floats_decode(const struct tide__chunk *chunk, uint64_t *bits,
                                                     size_t *used);
 
-/* ---- Pages that are read often (direct.c) ---- */
+/* ---- Pages that are read often (random_access.c) ---- */
 
 /* A direct chunk of up to this many values is an array of doubles. */
 #define TIDE__DIRECT_PLAIN_MAX 8u
@@ -108,7 +108,7 @@ void tide__direct_decode(const struct tide__chunk *chunk, uint64_t *bits);
 void tide__direct_pick(const struct tide__chunk *chunk, const struct tide_value_picks *picks,
                        double *picked);
 
-/* ---- The pages that a reader works on (pins.c) ---- */
+/* ---- The pages that a reader works on (pinned_pages.c) ---- */
 
 struct tide__pinned {
     struct tide__page *page;

@@ -1,4 +1,4 @@
-#include "values_private.h"
+#include "encoding/values_private.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

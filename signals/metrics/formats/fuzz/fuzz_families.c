@@ -1,6 +1,6 @@
 /* Any bytes become text of bounded length, of which each line can be read. */
 #include "tide/formats/exposition.h"
-#include "tide/formats/families.h"
+#include "tide/formats/metric_family.h"
 
 #include <stdlib.h>
 

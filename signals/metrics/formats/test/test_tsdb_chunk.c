@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "tsdb/tsdb_chunk_private.h"
+#include "tsdb/chunk_private.h"
 
 #include "support_histogram.h"
 

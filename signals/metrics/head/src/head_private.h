@@ -4,14 +4,14 @@
 
 #include "tide/head/head.h"
 
-#include "arrivals_private.h"
-#include "column_private.h"
-#include "hibernation_private.h"
-#include "histograms_private.h"
-#include "late_private.h"
-#include "mapping_private.h"
-#include "starts_private.h"
-#include "store_private.h"
+#include "arrival_stats_private.h"
+#include "histograms/histograms_private.h"
+#include "index_hibernation_private.h"
+#include "mmap/write_queue_private.h"
+#include "out_of_order/ooo_private.h"
+#include "slab_pool_private.h"
+#include "start_timestamps_private.h"
+#include "timestamp_columns_private.h"
 
 #include "tide/index/index.h"
 #include "tide/signal/changes.h"
@@ -71,7 +71,7 @@ struct tide_head {
     struct tide_head_options options;
     /* Level 4 in docs/LOCKS.md. Prefers writers. Guards all fields below. Only the writer changes
      * them, so it reads them without the lock. The exceptions are `frozen`, the graveyard,
-     * `mapping`, and the pointers to chunks that mapping.c replaces. */
+     * `mapping`, and the pointers to chunks that write_queue.c replaces. */
     pthread_rwlock_t lock;
     /* NULL while the index hibernates. Use tide__head_index() or tide__index_hold(). */
     _Atomic(struct tide_index *) index;
@@ -118,7 +118,7 @@ void tide__head_lock_read(struct tide_head *head);
 void tide__head_lock_write(struct tide_head *head);
 void tide__head_unlock(struct tide_head *head);
 /* Returns the index for a short use by the writer, and wakes it if necessary
- * (hibernation_private.h). It may hibernate again at once. */
+ * (index_hibernation_private.h). It may hibernate again at once. */
 static inline struct tide_index *tide__head_index_briefly(struct tide_head *head)
 {
     struct tide_index *index = atomic_load_explicit(&head->index, memory_order_acquire);

@@ -1,4 +1,4 @@
-#include "store_private.h"
+#include "slab_pool_private.h"
 #include "support_model.h"
 
 #include "tide/base/mem.h"

@@ -3,7 +3,7 @@
  * samples). Values and times are in the cache. `prepare` runs once, as for the series of a scrape
  * target.
  * Baseline: 150 to 250 million series-steps per second and core for rate. */
-#include "fn_private.h"
+#include "functions/numeric_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"

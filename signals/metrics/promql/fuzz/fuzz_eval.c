@@ -1,8 +1,8 @@
 /* Whatever is asked about whatever samples: the engine answers or refuses with a reason, keeps to
  * its limits, and answers the same bits with one thread and with three. The first byte chooses the
  * samples, the others the query. FUZZ_SHOW=1 in the environment prints what is asked. */
-#include "support_answer.h"
 #include "support_hostile.h"
+#include "support_result.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"

@@ -1,5 +1,5 @@
 /* Whatever the bytes: tokens come in order, do not overlap, lie within the text, and end. */
-#include "parse_private.h"
+#include "parser/parse_private.h"
 
 #include "tide/base/assert.h"
 

@@ -1,7 +1,7 @@
-#include "answer_private.h"
-#include "explain_private.h"
-#include "node_stats_private.h"
-#include "results_private.h"
+#include "cache/results_cache_private.h"
+#include "result_private.h"
+#include "stats/explain_private.h"
+#include "stats/node_stats_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"

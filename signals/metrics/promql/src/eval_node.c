@@ -1,6 +1,6 @@
-#include "intervals_private.h"
-#include "node_stats_private.h"
-#include "usage_private.h"
+#include "split_by_interval_private.h"
+#include "stats/node_stats_private.h"
+#include "stats/sample_stats_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"

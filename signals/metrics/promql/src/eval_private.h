@@ -3,9 +3,9 @@
 #ifndef TIDE_PROMQL_EVAL_PRIVATE_H
 #define TIDE_PROMQL_EVAL_PRIVATE_H
 
-#include "functions_private.h"
-#include "pool_private.h"
-#include "value_private.h"
+#include "functions/functions_private.h"
+#include "matrix_private.h"
+#include "worker_pool_private.h"
 
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
@@ -45,7 +45,7 @@ struct tide__shared {
     struct tide__shared *next;
 };
 
-/* A warning, or an info if `info` is true. See notes.c. */
+/* A warning, or an info if `info` is true. See annotations.c. */
 struct tide__note {
     bool info;
     size_t len;
@@ -62,7 +62,7 @@ struct tide__notes {
     size_t capacity;
 };
 
-/* How a query with a plan asks for its parts. See parts_ask.c. */
+/* How a query with a plan asks for its parts. See client.c. */
 struct tide__parts_use {
     bool defers_subqueries; /* Each subquery asks for its own parts, so that it can be split. */
     bool lacks_subqueries;  /* Some subquery has to. */
@@ -110,14 +110,14 @@ struct tide__eval {
     uint64_t matrix_bytes_max;       /* tide_engine_options explains it. Not 0. */
     unsigned split_depth;    /* Expressions that are being evaluated in several intervals. */
     unsigned memory_retries; /* Intervals that were shortened because memory ran out. */
-    struct tide__forced_infos *forced_infos; /* See fn_histogram_calls.c. */
+    struct tide__forced_infos *forced_infos; /* See histogram.c. */
 
     struct tide__set_entry *sets;
     struct tide__shared *shared;
     bool explains;                /* Samples are only counted (explain_private.h). */
     struct tide__plan_node *plan; /* The nodes that other processes evaluate. NULL: none. */
     struct tide__parts_use parts_use;
-    bool counts_usage; /* Whether nodes are counted (usage_private.h). */
+    bool counts_usage; /* Whether nodes are counted (sample_stats_private.h). */
     struct tide__usage *usages;
     struct tide__usage **usage_buckets; /* The same by key. NULL: there are none. */
     struct tide_node_stats *nodes;      /* By node id. NULL: they are not counted (node_stats.c). */
@@ -142,7 +142,7 @@ struct tide__eval {
     struct tide_query_limits own_limits;
 };
 
-/* ---- engine.c, answer.c ---- */
+/* ---- engine.c, result.c ---- */
 
 /* Creates an arena that cannot exceed the memory limit of the query. Use it where memory is charged
  * only after allocation. If an allocation in it fails, return tide__arena_no_memory(), which tells
@@ -179,7 +179,7 @@ TIDE_CHECK_RESULT enum tide_err tide__engine_run(struct tide__eval *eval);
 /* Frees the query. After an error, gives its message to diag first. */
 void tide__engine_end(struct tide__eval *eval, enum tide_err err, struct tide_diag *diag);
 
-/* ---- value.c ---- */
+/* ---- matrix.c ---- */
 
 /* Merges rows that have equal labels and agree on dropping the metric name. Removes rows without
  * points and keeps the order. Errors: TIDE_ERR_EXECUTION with the message `conflict` if two such
@@ -262,7 +262,7 @@ static inline uint32_t tide__label_map_put(struct tide__label_map *map, struct t
     return tide__label_map_put_tagged(map, labels, false);
 }
 
-/* ---- notes.c ---- */
+/* ---- annotations.c ---- */
 
 /* Kept notes of both kinds together. A result shows at most 10 of each kind, like Prometheus, and
  * the number of the others. */
@@ -323,7 +323,7 @@ TIDE_CHECK_RESULT enum tide_err tide__grid_new(struct tide__eval *eval, int64_t 
                                                int64_t step_ms, size_t step_count,
                                                const struct tide__grid **out);
 
-/* ---- parts_ask.c ---- */
+/* ---- client.c ---- */
 
 /* Sets eval->plan. Errors: as tide__eval_no_memory(). */
 TIDE_CHECK_RESULT enum tide_err tide__parts_plan(struct tide__eval *eval);

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "eval_private.h"
-#include "fn_private.h"
+#include "functions/numeric_private.h"
 
 #include "tide/base/mem.h"
 

@@ -2,7 +2,7 @@
 #ifndef TIDE_PROMQL_SUPPORT_HISTOGRAM_H
 #define TIDE_PROMQL_SUPPORT_HISTOGRAM_H
 
-#include "hist_private.h"
+#include "histogram/hist_private.h"
 
 /* Returns whether both have the same observations, whatever the spans and the hint. Counts and sums
  * may differ by the relative error. */

@@ -1,7 +1,7 @@
 /* Random queries over random samples: what must hold whatever they are. */
-#include "support_answer.h"
 #include "support_generate.h"
 #include "support_histogram.h"
+#include "support_result.h"
 #include "support_source.h"
 
 #include "tide/promql/engine.h"

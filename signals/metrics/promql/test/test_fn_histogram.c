@@ -1,5 +1,5 @@
 /* Classic histograms: quantiles, fractions, what is warned about. */
-#include "fn_histogram_private.h"
+#include "functions/histogram_private.h"
 #include "support_fn.h"
 
 /* ---- Buckets ---- */

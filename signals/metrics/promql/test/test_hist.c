@@ -1,5 +1,5 @@
 /* The arithmetic of native histograms against a naive one, on random histograms of all shapes. */
-#include "exact_hist_private.h"
+#include "aggregate/exact_sum_histogram_private.h"
 #include "support_histogram.h"
 
 #include "tide/base/mem.h"

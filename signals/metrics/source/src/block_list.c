@@ -1,5 +1,5 @@
 /* Copies the blocks and tombstones of a selection from a catalog. */
-#include "tier_private.h"
+#include "storage_private.h"
 
 #include "tide/base/mem.h"
 

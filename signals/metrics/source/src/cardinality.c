@@ -1,5 +1,5 @@
 /* Counts the series of heads and blocks, each once, in all and by label pair. */
-#include "tier_private.h"
+#include "storage_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"

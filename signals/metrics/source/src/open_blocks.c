@@ -1,6 +1,6 @@
 /* Open blocks, by name. An open block is a small header. It stays open for later queries, because
  * opening takes a request to the store, and its cached pages go with it. */
-#include "tier_private.h"
+#include "storage_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"

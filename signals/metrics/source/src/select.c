@@ -1,7 +1,7 @@
 /* Selects series. When recent selects, it also tells which blocks exist at that instant. These are
  * opened and get the same selection, and the results are merged. */
-#include "merge_private.h"
-#include "tier_private.h"
+#include "merge/merge_private.h"
+#include "storage_private.h"
 
 #include "tide/base/mem.h"
 

@@ -1,5 +1,5 @@
-/* The k-way merge of blocks against the model of support_parts.h. */
-#include "support_parts.h"
+/* The k-way merge of blocks against the model of support_inputs.h. */
+#include "support_inputs.h"
 
 #include "tide/source/block_merge.h"
 

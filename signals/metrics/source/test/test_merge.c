@@ -1,5 +1,5 @@
 /* Merged sets against a model that knows every sample of every part. */
-#include "support_parts.h"
+#include "support_inputs.h"
 
 #include "tide/base/mem.h"
 

@@ -4,7 +4,7 @@
 #ifndef TIDE_HTTP_SERVER_H
 #define TIDE_HTTP_SERVER_H
 
-#include "tide/auth/access.h"
+#include "tide/auth/auth.h"
 #include "tide/base/slice.h"
 
 struct tide_http_server;

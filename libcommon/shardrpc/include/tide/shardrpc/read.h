@@ -13,7 +13,7 @@
 
 #include "tide/cluster/view.h"
 #include "tide/model/source.h"
-#include "tide/raft/vote.h"
+#include "tide/raft/read_vote.h"
 
 /* ---- Client ---- */
 

@@ -4,7 +4,7 @@
 
 #include "tide/base/trace_context.h"
 #include "tide/base/waiter.h"
-#include "tide/signal/fresh.h"
+#include "tide/signal/consistency.h"
 
 #include <stdatomic.h>
 
@@ -50,8 +50,8 @@ struct tide_query_limits {
     void *stalled_context;
     /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
     const struct tide_freshness *fresh;
-    /* Set if the caller proves by votes that the shards are led here (tide/raft/vote.h). Sources
-     * then read them without a proof of their own. */
+    /* Set if the caller proves by votes that the shards are led here (tide/raft/read_vote.h).
+     * Sources then read them without a proof of their own. */
     bool proven;
     /* Any replica may answer, after it has proven that it has all acknowledged samples. */
     bool anywhere;

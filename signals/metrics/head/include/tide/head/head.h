@@ -6,7 +6,7 @@
 
 #include "tide/base/file.h"
 #include "tide/model/arrivals.h"
-#include "tide/model/listing.h"
+#include "tide/model/label_collector.h"
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/signal/changes.h"

@@ -4,8 +4,8 @@
 #define TIDE_MODEL_SOURCE_H
 
 #include "tide/model/arrivals.h"
+#include "tide/model/downsample.h"
 #include "tide/model/histogram.h"
-#include "tide/model/rows.h"
 #include "tide/model/sample.h"
 #include "tide/signal/catalog.h"
 #include "tide/signal/changes.h"
@@ -35,7 +35,7 @@ struct tide_series_samples {
     const struct tide_histogram *const *histograms;
     size_t count;
     /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. If
-     * tide_select.rows asks for sums, some of them are numbers of samples (rows.h). */
+     * tide_select.rows asks for sums, some of them are numbers of samples (downsample.h). */
     const int64_t *starts_ms;
     bool no_nan; /* If true, no value is NaN, and there are no stale markers. False has no meaning.
                   */
@@ -224,8 +224,8 @@ enum tide_ask {
     TIDE_ASK_PAIRS,
     /* Evaluates subexpressions of a PromQL query ("parts") over the series of the shards. `name`
      * has the query and its parts. Each answer is a text with states of one part; their order has
-     * no meaning. Only promql reads either of them (docs/format/parts.md). A source that does not
-     * evaluate parts fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if that is so
+     * no meaning. Only promql reads either of them (docs/format/pushdown.md). A source that does
+     * not evaluate parts fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if that is so
      * only for this question. */
     TIDE_ASK_PARTS,
     /* Gets how samples arrive, and which of them have come late since earlier answers, whose places

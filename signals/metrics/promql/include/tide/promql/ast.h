@@ -4,7 +4,7 @@
 #define TIDE_PROMQL_AST_H
 
 #include "tide/labels/matcher.h"
-#include "tide/promql/fntable.h"
+#include "tide/promql/functions.h"
 
 /* The bytes [start, end) of the query text. */
 struct tide_promql_range {

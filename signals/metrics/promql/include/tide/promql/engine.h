@@ -11,7 +11,7 @@ struct tide_engine_options {
     unsigned threads;    /* Most threads that work on one query, the caller included. 0 means 1. */
     int64_t lookback_ms; /* 0 means 5 minutes. */
     int64_t subquery_step_ms; /* Resolution of `[1h:]`. 0 means 1 minute. */
-    bool has_parts;           /* True if the source may evaluate parts of queries (parts.h). */
+    bool has_parts;           /* True if the source may evaluate parts of queries (pushdown.h). */
     /* rate, increase, irate and resets use the start timestamps of samples. Parts of a query are
      * evaluated with the setting of the engine that asks for them. */
     bool use_start_timestamps;

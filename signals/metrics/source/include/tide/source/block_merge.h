@@ -22,7 +22,8 @@ struct tide_block_merge_options {
     struct tide_select select; /* Only its matchers, its times and its hashes count. */
     const struct tide_tombstone *tombstones; /* Those of the tenant. */
     size_t tombstone_count;
-    /* Above 0: reads give all lanes of the rows of this length instead of the samples (rows.h). */
+    /* Above 0: reads give all lanes of the rows of this length instead of the samples
+     * (downsampled.h). */
     int64_t row_ms;
     /* A series whose samples take more memory than this is read in several parts. 0: no limit. */
     uint64_t read_bytes_max;

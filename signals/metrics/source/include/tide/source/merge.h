@@ -33,8 +33,8 @@ struct tide_merge_part {
     /* The time range of all its samples, both inclusive. The part is not read for other times. Both
      * 0: the range is not known. */
     int64_t min_ms, max_ms;
-    /* Above 0: its samples stand for rows of this length (tide/model/rows.h), which were made of
-     * samples from min_ms to samples_max_ms. If a series has such a row, no part with a lower
+    /* Above 0: its samples stand for rows of this length (tide/model/downsample.h), which were made
+     * of samples from min_ms to samples_max_ms. If a series has such a row, no part with a lower
      * precedence adds anything to the time of that row, so that no sample counts twice. The set
      * must be readable for TIDE_MERGE_ROW_MS_MAX beyond both ends of what is read. */
     int64_t row_ms, samples_max_ms;

@@ -1,0 +1,36 @@
+/* Selects the blocks to downsample. */
+#include "downsample_private.h"
+
+#include "tide/source/downsampled.h"
+
+/* A fortnight is downsampled when a quarter of its length has passed since its end. Merges use the
+ * same rule. */
+#define SETTLED_MS (TIDE__FORTNIGHT_MS / 4)
+
+/* Returns true if a larger block has samples of the same days. Only one of the blocks of a day can
+ * have rows, because rows end with the day. */
+static bool is_beside_larger(const struct tide__plan_block *blocks, size_t count, size_t at)
+{
+    const struct tide__plan_block *b = &blocks[at];
+    const int64_t first = tide__range_of(b->min_ms, TIDE__DAY_MS),
+                  last = tide__range_of(b->max_ms, TIDE__DAY_MS);
+
+    for (size_t i = 0; i < count; i++)
+        if (i != at && tide__range_of(blocks[i].min_ms, TIDE__DAY_MS) <= last &&
+            tide__range_of(blocks[i].max_ms, TIDE__DAY_MS) >= first &&
+            (blocks[i].bytes > b->bytes || (blocks[i].bytes == b->bytes && blocks[i].id > b->id)))
+            return true;
+    return false;
+}
+
+bool tide__rows_wanted(const struct tide__plan_block *blocks, size_t count, size_t at,
+                       const struct tide__plan_options *options)
+{
+    const struct tide__plan_block *b = &blocks[at];
+    const int64_t range = tide__range_of(b->min_ms, TIDE__FORTNIGHT_MS);
+    const int64_t until_ms = options->now_ms - (options->all ? 0 : SETTLED_MS);
+
+    return b->merge == 0 && range == tide__range_of(b->max_ms, TIDE__FORTNIGHT_MS) &&
+           range < tide__range_of(until_ms, TIDE__FORTNIGHT_MS) && b->min_ms > -TIDE_LANE_MS / 4 &&
+           b->max_ms < TIDE_LANE_MS / 4 && !is_beside_larger(blocks, count, at);
+}

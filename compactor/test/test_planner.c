@@ -1,0 +1,120 @@
+/* Which blocks are rewritten because of retention by selector, and when. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "job_private.h"
+
+#define HOUR_MS (INT64_C(3600) * 1000)
+#define BEGIN_MS (1000 * TIDE__FORTNIGHT_MS)
+
+/* A shard with one merged block of a day, and a standing tombstone. */
+struct shard {
+    int64_t hidden_until_ms;
+    uint64_t setting; /* The lower part of the tombstone's index. */
+    bool is_others;   /* The tombstone is for another tenant. */
+    struct tide__survey survey;
+    struct tide__work work;
+};
+
+static enum tide_err list(void *context, uint32_t number, const struct tide_catalog_sink *sink,
+                          uint64_t *index, struct tide_diag *diag)
+{
+    const struct shard *shard = context;
+
+    (void)number;
+    (void)diag;
+    sink->block(sink->context, &(struct tide_block_entry){.level = 2,
+                                                          .index = 7,
+                                                          .tenant = TIDE_SLICE("t"),
+                                                          .name = TIDE_SLICE("t/0/a"),
+                                                          .min_ms = BEGIN_MS,
+                                                          .max_ms = BEGIN_MS + TIDE__DAY_MS - 1,
+                                                          .bytes = 1000,
+                                                          .series = 5,
+                                                          .samples = 50});
+    sink->tombstone(sink->context,
+                    &(struct tide_tombstone){.index = TIDE_TOMBSTONE_STANDING | shard->setting,
+                                             .tenant = shard->is_others ? TIDE_SLICE("others")
+                                                                        : TIDE_SLICE("t"),
+                                             .min_ms = INT64_MIN,
+                                             .max_ms = shard->hidden_until_ms});
+    *index = 9;
+    return TIDE_OK;
+}
+
+/* Returns whether the block is to be rewritten now. */
+static bool is_due(struct shard *shard, int64_t mono_ms, bool all)
+{
+    const struct tide_catalog catalog = {.context = shard, .list = list};
+    const struct tide_compactor_options compactor = {.threads = 1};
+    const struct tide__plan_options options = {.now_ms = BEGIN_MS + 100 * TIDE__FORTNIGHT_MS,
+                                               .mono_ms = mono_ms,
+                                               .all = all,
+                                               .bytes_max = 1 << 30,
+                                               .blocks_max = 10};
+
+    assert_int_equal(tide__survey_take(&shard->survey, &catalog, 0, mono_ms, all, NULL), TIDE_OK);
+    assert_int_equal(
+        tide__survey_plan(&shard->survey, &compactor, &options, all ? 8 : UINT64_MAX, &shard->work),
+        TIDE_OK);
+    if (shard->work.job_count == 0)
+        return false;
+    assert_int_equal(shard->work.jobs[0].count, 1);
+    assert_true(shard->work.jobs[0].erases);
+    return true;
+}
+
+static void test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention(void **state)
+{
+    struct shard shard = {.hidden_until_ms = BEGIN_MS + 5, .setting = 1};
+
+    (void)state;
+    /* Until the whole block is past it, merges are enough. */
+    assert_false(is_due(&shard, HOUR_MS, false));
+    assert_false(is_due(&shard, 2 * HOUR_MS, false));
+    shard.hidden_until_ms = BEGIN_MS + TIDE__DAY_MS;
+    assert_true(is_due(&shard, 3 * HOUR_MS, false));
+    /* Nothing was found in it: it is not searched again as time goes on. */
+    tide__survey_searched(&shard.survey, &shard.work.jobs[0]);
+    assert_false(is_due(&shard, 3 * HOUR_MS, false));
+    shard.hidden_until_ms += TIDE__DAY_MS;
+    assert_false(is_due(&shard, 30 * HOUR_MS, false));
+    /* Another setting hides other series. */
+    shard.setting = 2;
+    shard.is_others = true;
+    assert_false(is_due(&shard, 31 * HOUR_MS, false));
+    shard.is_others = false;
+    assert_true(is_due(&shard, 31 * HOUR_MS, false));
+    tide__survey_deinit(&shard.survey);
+    tide__work_deinit(&shard.work);
+}
+
+static void test_planner__a_request_to_merge_everything_does_not_wait(void **state)
+{
+    struct shard shard = {.hidden_until_ms = BEGIN_MS - 1, .setting = 1};
+
+    (void)state;
+    assert_false(is_due(&shard, HOUR_MS, true));
+    shard.hidden_until_ms = BEGIN_MS + 5;
+    assert_true(is_due(&shard, HOUR_MS, true));
+    tide__survey_searched(&shard.survey, &shard.work.jobs[0]);
+    assert_false(is_due(&shard, HOUR_MS, true));
+    shard.hidden_until_ms = BEGIN_MS + 6;
+    assert_true(is_due(&shard, HOUR_MS, true));
+    tide__survey_deinit(&shard.survey);
+    tide__work_deinit(&shard.work);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention),
+        cmocka_unit_test(test_planner__a_request_to_merge_everything_does_not_wait),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,106 @@
+#include "client_errors_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/hash.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+
+/* Least time between two log lines about one sender. */
+#define LOG_EVERY_MS 60000
+#define AGENT_BYTES_MAX 100
+
+#define FAULT_METRIC(name_, label)                                                                 \
+    {.name = "tide_distributor_faults_total",                                                      \
+     .labels = "fault=\"" label "\"",                                                              \
+     .help = "What was repaired, dropped or refused in remote_write requests.",                    \
+     .type = TIDE_METRIC_COUNTER},
+static struct tide_metric metrics[TIDE__FAULT_COUNT] = {TIDE__FAULT_MAP(FAULT_METRIC)};
+
+#define FAULT_LABEL(name, label) label,
+static const char *const labels[TIDE__FAULT_COUNT] = {TIDE__FAULT_MAP(FAULT_LABEL)};
+
+void tide__fault_metrics_register(void)
+{
+    for (size_t i = 0; i < TIDE__FAULT_COUNT; i++)
+        tide_metric_register(&metrics[i]);
+}
+
+void tide__fault_log_init(struct tide__fault_log *log)
+{
+    *log = (struct tide__fault_log){0};
+    pthread_mutex_init(&log->lock, NULL);
+}
+
+void tide__fault_log_deinit(struct tide__fault_log *log)
+{
+    pthread_mutex_destroy(&log->lock);
+}
+
+enum tide__fault tide__fault_of(enum tide_err err)
+{
+    switch (err) {
+    case TIDE_ERR_DUPLICATE_TIMESTAMP:
+        return TIDE__FAULT_DUPLICATE_TIMESTAMP;
+    case TIDE_ERR_OUT_OF_ORDER:
+        return TIDE__FAULT_OUT_OF_ORDER;
+    case TIDE_ERR_TOO_OLD:
+        return TIDE__FAULT_TOO_OLD;
+    case TIDE_ERR_TOO_NEW:
+        return TIDE__FAULT_TOO_NEW;
+    default:
+        return TIDE__FAULT_LIMIT;
+    }
+}
+
+/* Returns whether a line about this sender is due. If so, sets *silent to the number of its
+ * requests that had faults since the last line. */
+static bool take_turn(struct tide__fault_log *log, struct tide_slice address, uint64_t *silent)
+{
+    const size_t slot = tide_hash64(address, 0) % TIDE__FAULT_SENDERS;
+    const int64_t now_ms = tide_clock_mono_ms();
+    bool turn;
+
+    pthread_mutex_lock(&log->lock);
+    turn = log->senders[slot].next_ms <= now_ms;
+    if (turn) {
+        *silent = log->senders[slot].silent;
+        log->senders[slot].next_ms = now_ms + LOG_EVERY_MS;
+        log->senders[slot].silent = 0;
+    } else {
+        log->senders[slot].silent++;
+    }
+    pthread_mutex_unlock(&log->lock);
+    return turn;
+}
+
+void tide__faults_report(struct tide__fault_log *log, const struct tide__faults *faults,
+                         const struct tide__fault_sender *sender, int status, const char *text)
+{
+    struct tide_buf counts = {0};
+    struct tide_slice agent = sender->agent;
+    uint64_t silent;
+    bool any = false;
+
+    for (size_t i = 0; i < TIDE__FAULT_COUNT; i++) {
+        if (faults->counts[i] == 0)
+            continue;
+        any = true;
+        tide_metric_add(&metrics[i], (int64_t)faults->counts[i]);
+    }
+    if (!any || !take_turn(log, sender->address, &silent))
+        return;
+    for (size_t i = 0; i < TIDE__FAULT_COUNT; i++)
+        if (faults->counts[i] > 0)
+            tide_buf_printf(&counts, "%s%s: %llu", counts.len > 0 ? ", " : "", labels[i],
+                            (unsigned long long)faults->counts[i]);
+    if (agent.len > AGENT_BYTES_MAX)
+        agent.len = AGENT_BYTES_MAX;
+    tide_log(TIDE_LOG_WARN, "distributor",
+             "a remote_write request had errors; further errors of this sender are logged after a "
+             "minute",
+             "sender=%.*s agent=%.*s tenant=%.*s status=%d faults=%.*s first=%s unlogged=%llu",
+             TIDE_SLICE_ARGS(sender->address), TIDE_SLICE_ARGS(agent),
+             TIDE_SLICE_ARGS(sender->tenant), status, TIDE_SLICE_ARGS(tide_buf_view(&counts)),
+             text != NULL ? text : faults->first.text, (unsigned long long)silent);
+    tide_buf_deinit(&counts);
+}

@@ -1,0 +1,518 @@
+/* OpenTelemetry metrics: reads the bodies, and answers as OTLP asks for. Source: opentelemetry.io,
+ * "OTLP Specification 1.x". */
+#include "prometheus/negotiate_private.h"
+#include "series/stager_private.h"
+#include "write_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/codec/json.h"
+
+#include <strings.h>
+
+/* State that a stager keeps for these requests. */
+struct tide__otlp_stage {
+    struct tide__stager *s;
+    struct tide_otlp_reader *reader;
+    struct tide_buf message; /* A JSON body as protobuf. */
+    /* Samples whose cache lines have been asked for. */
+    struct tide_otlp_sample waiting[TIDE__LOOKUPS_MAX];
+    unsigned waiting_count;
+    uint32_t last_refused; /* Index of a data point. */
+    bool skips_info;       /* The target_info of this resource says nothing, or is invalid. */
+};
+
+static const struct tide_otlp_options defaults;
+
+/* ---- Stages ---- */
+
+void tide__otlp_stage_free(struct tide__otlp_stage *otlp)
+{
+    if (otlp == NULL)
+        return;
+    tide_otlp_reader_free(otlp->reader);
+    tide_buf_deinit(&otlp->message);
+    tide_mem_free(otlp);
+}
+
+/* Makes s->otlp, unless an earlier request has done so. */
+static enum tide_err prepare(struct tide__stager *s)
+{
+    const struct tide_otlp_options *options = s->options.otlp != NULL ? s->options.otlp : &defaults;
+
+    if (s->otlp == NULL)
+        s->otlp = tide_mem_new(sizeof(*s->otlp));
+    if (s->otlp == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    s->otlp->s = s;
+    s->otlp->waiting_count = 0;
+    s->otlp->skips_info = false;
+    s->otlp->last_refused = UINT32_MAX;
+    return s->otlp->reader != NULL ? TIDE_OK
+                                   : tide_otlp_reader_new(options, &s->limits, &s->otlp->reader);
+}
+
+static uint64_t seed_of(const struct tide__stager *s)
+{
+    return tide_hash64(TIDE_SLICE("otlp"), tide_hash64(s->body->tenant, s->wire_seed));
+}
+
+/* ---- Samples ---- */
+
+/* Counts data points that are refused before they reach a shard. The answer names the first. */
+static void refuse(struct tide__otlp_stage *otlp, struct tide_slice metric, uint32_t count,
+                   const char *why)
+{
+    struct tide__write_outcome *outcome = otlp->s->outcome;
+
+    outcome->points_refused += count;
+    outcome->samples_refused += count;
+    outcome->series_refused++;
+    outcome->faults.counts[TIDE__FAULT_LABELS_INVALID] += count;
+    tide_diag_set(&outcome->diag, "metric %.*s: %s",
+                  TIDE_SLICE_ARGS(tide_slice_cut_utf8(metric, 100)), why);
+}
+
+static void refused(void *context, const struct tide_otlp_metric *metric, uint32_t count,
+                    const char *why)
+{
+    refuse(context, metric->name, count, why);
+}
+
+/* Counts a data point whose labels cannot be stored. */
+static void refuse_labels(struct tide__otlp_stage *otlp, const struct tide_otlp_sample *sample,
+                          const struct tide_diag *diag)
+{
+    struct tide__write_outcome *outcome = otlp->s->outcome;
+
+    if (sample->point == UINT32_MAX) {
+        outcome->faults.counts[TIDE__FAULT_LABELS_INVALID]++;
+        tide_diag_set(&outcome->faults.first, "target_info: %s", diag->text);
+    } else if (sample->point !=
+               otlp->last_refused) { /* The samples of a point follow each other. */
+        refuse(otlp, sample->series.metric.name, 1, diag->text);
+        otlp->last_refused = sample->point;
+    }
+}
+
+/* Counts a sample if relabelling has dropped its series, as err says. Returns err. */
+static enum tide_err count_dropped(struct tide__write_outcome *outcome,
+                                   const struct tide_otlp_sample *sample, enum tide_err err)
+{
+    if (err == TIDE_END && sample->histogram != NULL)
+        outcome->histograms_dropped++;
+    else if (err == TIDE_END)
+        outcome->samples_dropped++;
+    return err;
+}
+
+/* Adds a series with its labels, because the cache does not know its key. Native histograms are
+ * also looked up by identity, because stage_sample() has to know whether they are new. Errors as
+ * for tide__stager_add_series(). */
+static enum tide_err add_series(struct tide__otlp_stage *otlp,
+                                const struct tide_otlp_sample *sample, uint32_t *shard,
+                                uint32_t *ref, struct tide_diag *diag)
+{
+    struct tide__stager *s = otlp->s;
+    struct tide_hash128 identity, key;
+    struct tide_labels labels;
+    enum tide_err err = tide_otlp_labels(otlp->reader, &sample->series, &labels, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
+    key = tide__stager_key(s, identity);
+    if (sample->histogram != NULL && !s->body->with_labels &&
+        tide__ref_cache_get(s->options.cache, key, shard, ref)) {
+        err = tide__stager_known(*ref);
+        if (err == TIDE_OK)
+            tide__stager_stored(tide__stager_stage(s, *shard), sample->series.key, *ref);
+        return count_dropped(s->outcome, sample, err);
+    }
+    err = tide__stager_add_series(s, sample->series.key, identity, labels, shard, ref, diag);
+    if (err == TIDE_OK && sample->histogram != NULL)
+        tide__stager_stored(tide__stager_stage(s, *shard), key, *ref);
+    return count_dropped(s->outcome, sample, err);
+}
+
+/* Finds the shard and the reference of a series, or adds the series. Returns TIDE_END if its sample
+ * must be left out. */
+static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otlp_sample *sample,
+                            uint32_t *shard, uint32_t *ref)
+{
+    struct tide__stager *s = otlp->s;
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
+        return count_dropped(s->outcome, sample, tide__stager_known(*ref));
+    if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused)
+        return TIDE_END; /* Its other series have the same fault, or the answer names them. */
+    err = add_series(otlp, sample, shard, ref, &diag);
+    otlp->skips_info = sample->point == UINT32_MAX && err != TIDE_OK;
+    if (err == TIDE_ERR_TOO_LARGE)
+        s->outcome->diag = diag;
+    if (err != TIDE_ERR_INVALID)
+        return err;
+    refuse_labels(otlp, sample, &diag);
+    return TIDE_END;
+}
+
+static enum tide_err stage_exemplars(struct tide__stager *s, const struct tide_otlp_sample *sample,
+                                     struct tide__shard_stage *stage, uint32_t ref)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < sample->exemplar_count && err == TIDE_OK; i++) {
+        const size_t before = stage->builder.exemplars.len;
+
+        tide_push_add_exemplar(&stage->builder, ref, &sample->exemplars[i]);
+        s->staged_bytes += stage->builder.exemplars.len - before;
+        err = tide__stager_fits(s, stage);
+    }
+    return err;
+}
+
+static void add_sample(struct tide__stager *s, const struct tide_otlp_sample *sample,
+                       struct tide__shard_stage *stage, uint32_t ref)
+{
+    struct tide_push_builder *builder = &stage->builder;
+    const size_t before = builder->histograms.len;
+    const bool has_start =
+        sample->start_ms != 0 &&
+        tide__stager_has_start(s, sample->point, sample->ts_ms, sample->start_ms);
+
+    if (sample->histogram == NULL) {
+        tide_push_add_sample(builder, ref, sample->ts_ms, sample->bits);
+        if (has_start)
+            tide_push_start(builder, sample->start_ms);
+        tide_buf_add(&stage->items, &sample->point, sizeof(sample->point));
+        return;
+    }
+    tide_push_add_histogram(builder, ref, sample->ts_ms, sample->histogram);
+    if (has_start)
+        tide_push_histogram_start(builder, sample->start_ms);
+    tide_buf_add(&stage->histogram_items, &sample->point, sizeof(sample->point));
+    s->staged_bytes += builder->histograms.len - before;
+}
+
+static enum tide_err stage_sample(struct tide__otlp_stage *otlp,
+                                  const struct tide_otlp_sample *sample)
+{
+    struct tide__stager *s = otlp->s;
+    struct tide__shard_stage *stage;
+    uint32_t shard, ref;
+    enum tide_err err;
+
+    s->first_stage = sample->is_increment ? s->options.shard_count : 0;
+    err = locate(otlp, sample, &shard, &ref);
+    if (err != TIDE_OK)
+        return err == TIDE_END ? TIDE_OK : err;
+    stage = tide__stager_stage(s, shard);
+    add_sample(s, sample, stage, ref);
+    err = tide__stager_fits(s, stage);
+    /* Prometheus 3.5 stores no exemplar that comes with the first native histogram of a series. */
+    if (err != TIDE_OK || (sample->histogram != NULL && (ref & TIDE_PUSH_NEW) != 0))
+        return err;
+    return stage_exemplars(s, sample, stage, ref);
+}
+
+/* Stages the samples whose cache lines have been asked for. */
+static enum tide_err stage_waiting(void *context)
+{
+    struct tide__otlp_stage *otlp = context;
+    enum tide_err err = TIDE_OK;
+
+    for (unsigned i = 0; err == TIDE_OK && i < otlp->waiting_count; i++)
+        err = stage_sample(otlp, &otlp->waiting[i]);
+    otlp->waiting_count = 0;
+    return err;
+}
+
+static enum tide_err end_resource(void *context)
+{
+    struct tide__otlp_stage *otlp = context;
+    const enum tide_err err = stage_waiting(otlp);
+
+    otlp->skips_info = false;
+    return err;
+}
+
+/* Stages a sample, or asks for its cache line and stages it later, as for remote_write. */
+static enum tide_err take_sample(void *context, const struct tide_otlp_sample *sample)
+{
+    struct tide__otlp_stage *otlp = context;
+    enum tide_err err;
+
+    if (sample->histogram != NULL || sample->exemplar_count > 0) {
+        err = stage_waiting(otlp);
+        return err == TIDE_OK ? stage_sample(otlp, sample) : err;
+    }
+    tide__ref_cache_prefetch(otlp->s->options.cache, sample->series.key);
+    otlp->waiting[otlp->waiting_count++] = *sample;
+    return otlp->waiting_count == TIDE__LOOKUPS_MAX ? stage_waiting(otlp) : TIDE_OK;
+}
+
+/* Stages the metadata of a metric, unless the cache says that it is stored. */
+static enum tide_err take_metric(void *context, const struct tide_otlp_metric *metric)
+{
+    const struct tide__otlp_stage *otlp = context;
+    struct tide__stager *s = otlp->s;
+    struct tide_metadata metadata;
+    uint32_t shard, ref;
+
+    if ((!s->body->with_labels &&
+         tide__ref_cache_get(s->options.cache, metric->key, &shard, &ref)) ||
+        !tide_otlp_metadata(otlp->reader, metric, &metadata))
+        return TIDE_OK;
+    return tide__stager_metadata(s, &metadata, &metric->key);
+}
+
+static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
+{
+    struct tide_diag diag = {{0}};
+    enum tide_err err = prepare(s);
+    const struct tide_otlp_sink sink = {.context = s->otlp,
+                                        .sample = take_sample,
+                                        .metric = take_metric,
+                                        .resource_end = end_resource,
+                                        .refused = refused};
+
+    if (err != TIDE_OK)
+        return err;
+    tide__ref_cache_begin(s->options.cache);
+    err = tide_otlp_read(s->otlp->reader, body, seed_of(s), &sink, &diag);
+    tide__ref_cache_end(s->options.cache);
+    /* The answer says why the request was refused, not what was wrong with one metric before. */
+    if (err != TIDE_OK && diag.text[0] != '\0')
+        s->outcome->diag = diag;
+    return err;
+}
+
+/* Makes a protobuf message of a JSON body. */
+static enum tide_err from_json(struct tide__stager *s, struct tide_slice *body,
+                               struct tide_diag *diag)
+{
+    enum tide_err err = prepare(s);
+
+    if (err != TIDE_OK)
+        return err;
+    tide_buf_reset(&s->otlp->message);
+    err = tide_otlp_from_json(*body, &s->otlp->message, diag);
+    *body = tide_buf_view(&s->otlp->message);
+    return err;
+}
+
+static enum tide_err stage_json(struct tide__stager *s, struct tide_slice body)
+{
+    enum tide_err err = from_json(s, &body, &s->outcome->diag);
+
+    return err == TIDE_OK ? stage_body(s, body) : err;
+}
+
+/* ---- Naming a data point ---- */
+
+struct search {
+    struct tide_otlp_reader *reader;
+    uint32_t point;
+    struct tide_buf *out;
+};
+
+static enum tide_err print_sample(void *context, const struct tide_otlp_sample *sample)
+{
+    const struct search *search = context;
+    struct tide_labels labels;
+
+    if (sample->point != search->point)
+        return TIDE_OK;
+    if (tide_otlp_labels(search->reader, &sample->series, &labels, NULL) == TIDE_OK)
+        tide_labels_print(labels, search->out);
+    return TIDE_END;
+}
+
+static void ignore_refused(void *context, const struct tide_otlp_metric *metric, uint32_t count,
+                           const char *why)
+{
+    (void)context;
+    (void)metric;
+    (void)count;
+    (void)why;
+}
+
+static bool print_point(struct tide__stager *s, struct tide_slice body, uint32_t index,
+                        struct tide_buf *out)
+{
+    struct search search = {.point = index, .out = out};
+    const struct tide_otlp_sink sink = {
+        .context = &search, .sample = print_sample, .refused = ignore_refused};
+
+    if (prepare(s) != TIDE_OK)
+        return false;
+    search.reader = s->otlp->reader;
+    return tide_otlp_read(s->otlp->reader, body, seed_of(s), &sink, NULL) == TIDE_END;
+}
+
+static bool print_json(struct tide__stager *s, struct tide_slice body, uint32_t index,
+                       struct tide_buf *out)
+{
+    return from_json(s, &body, NULL) == TIDE_OK && print_point(s, body, index, out);
+}
+
+/* ---- Answers ---- */
+
+/* Returns the code of google.rpc.Code for an HTTP status. */
+static unsigned code_of(int status)
+{
+    return status == 429 ? 8 : status >= 500 ? 14 : 3; /* Exhausted, unavailable, invalid. */
+}
+
+static void add_message(struct tide_buf *out, uint8_t field, struct tide_slice message)
+{
+    tide_buf_byte(out, (uint8_t)(field << 3 | 2));
+    tide_buf_bytes(out, message);
+}
+
+/* Writes an ExportMetricsServiceResponse, or the Status of an error. */
+static void write_protobuf(int status, const char *text, uint64_t refused_points,
+                           struct tide_buf *body)
+{
+    struct tide_buf partial = {0};
+
+    if (status == 200 && text == NULL)
+        return;
+    tide_buf_byte(status == 200 ? &partial : body, 1 << 3);
+    tide_buf_uvarint(status == 200 ? &partial : body,
+                     status == 200 ? refused_points : code_of(status));
+    add_message(status == 200 ? &partial : body, 2, tide_slice_str(text != NULL ? text : ""));
+    if (status == 200)
+        add_message(body, 1, tide_buf_view(&partial));
+    tide_buf_deinit(&partial);
+}
+
+static void write_json(int status, const char *text, uint64_t refused_points, struct tide_buf *body)
+{
+    struct tide_json json = tide_json(body);
+    struct tide_buf count = {0};
+
+    tide_json_object_begin(&json);
+    if (status != 200) {
+        tide_json_field_u64(&json, "code", code_of(status));
+        tide_json_field_str(&json, "message", text != NULL ? text : "");
+    } else if (text != NULL) {
+        tide_buf_printf(&count, "%llu", (unsigned long long)refused_points);
+        tide_json_field_object(&json, "partialSuccess");
+        tide_json_field_string(&json, "rejectedDataPoints", tide_buf_view(&count));
+        tide_json_field_str(&json, "errorMessage", text);
+        tide_json_object_end(&json);
+    }
+    tide_json_object_end(&json);
+    tide_buf_deinit(&count);
+}
+
+static void add_retry_header(void *caller, int status)
+{
+    if (status >= 500 || status == 429)
+        tide_http_add_header(caller, "Retry-After", "1");
+}
+
+static const char *answer_protobuf(void *caller, int status, const char *text,
+                                   const struct tide__write_outcome *outcome, struct tide_buf *body)
+{
+    add_retry_header(caller, status);
+    write_protobuf(status, text, outcome->points_refused, body);
+    return "application/x-protobuf";
+}
+
+static const char *answer_json(void *caller, int status, const char *text,
+                               const struct tide__write_outcome *outcome, struct tide_buf *body)
+{
+    add_retry_header(caller, status);
+    write_json(status, text, outcome->points_refused, body);
+    return "application/json";
+}
+
+/* For gRPC an error is a plain text. */
+static const char *answer_grpc(void *caller, int status, const char *text,
+                               const struct tide__write_outcome *outcome, struct tide_buf *body)
+{
+    (void)caller;
+    if (status == 200)
+        write_protobuf(status, text, outcome->points_refused, body);
+    else if (text != NULL)
+        tide_buf_str(body, text);
+    return "application/grpc";
+}
+
+const struct tide__door tide__otlp = {.stage = stage_body,
+                                      .print = print_point,
+                                      .answer = answer_protobuf,
+                                      .status_ok = 200,
+                                      .may_store_part = true};
+static const struct tide__door grpc_door = {.stage = stage_body,
+                                            .print = print_point,
+                                            .answer = answer_grpc,
+                                            .status_ok = 200,
+                                            .may_store_part = true};
+const struct tide__door tide__otlp_json = {.stage = stage_json,
+                                           .print = print_json,
+                                           .answer = answer_json,
+                                           .status_ok = 200,
+                                           .may_store_part = true};
+
+/* ---- Requests ---- */
+
+static bool is_type(struct tide_slice name, const char *known)
+{
+    return name.len == strlen(known) && strncasecmp((const char *)name.ptr, known, name.len) == 0;
+}
+
+/* Gets the door for a Content-Type. Parameters such as a charset are ignored. */
+static enum tide_err choose_door(struct tide_slice type, struct tide__write_body *body,
+                                 struct tide_diag *diag)
+{
+    const size_t end = tide_slice_find(type, TIDE_SLICE(";"));
+    const struct tide_slice name =
+        tide_slice_trim((struct tide_slice){type.ptr, end == SIZE_MAX ? type.len : end});
+
+    body->is_text = is_type(name, "application/json");
+    body->door = body->is_text ? &tide__otlp_json : &tide__otlp;
+    if (body->is_text || is_type(name, "application/x-protobuf"))
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
+                         "Content-Type \"%.*s\" is not accepted: send application/x-protobuf or "
+                         "application/json",
+                         TIDE_SLICE_ARGS(tide_slice_cut_utf8(type, 100)));
+}
+
+/* Takes a request whose door is chosen, or which is refused with err. */
+static void take(void *context, struct tide_http_exchange *x, struct tide__write_body *body,
+                 struct tide_slice encoding, enum tide_err err, struct tide_diag *diag)
+{
+    const struct tide__write_caller caller = tide__http_caller(x);
+
+    body->bytes = tide_http_body(x);
+    body->encoding = TIDE_ENCODING_IDENTITY;
+    if (err == TIDE_OK)
+        err = tide_tenant_of(x, &body->tenant, diag);
+    if (err == TIDE_OK)
+        err = tide__refuse_extra_label(x, diag);
+    if (err == TIDE_OK && encoding.len > 0)
+        err = tide__negotiate_encoding(encoding, &body->encoding, diag);
+    tide__write(context, &caller, body, err, diag);
+}
+
+void tide_distributor_otlp(void *context, struct tide_http_exchange *x)
+{
+    struct tide__write_body body = {0};
+    struct tide_diag diag = {{0}};
+    const enum tide_err err = choose_door(tide_http_header(x, "Content-Type"), &body, &diag);
+
+    take(context, x, &body, tide_http_header(x, "Content-Encoding"), err, &diag);
+}
+
+void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x)
+{
+    struct tide__write_body body = {.door = &grpc_door};
+    struct tide_diag diag = {{0}};
+
+    take(context, x, &body, tide_http_grpc_encoding(x), TIDE_OK, &diag);
+}

@@ -1,0 +1,467 @@
+/* remote_write: reads the bodies, and answers as Prometheus expects. */
+#include "negotiate_private.h"
+#include "series/stager_private.h"
+#include "write_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/hash_local.h"
+
+#include <stdio.h>
+
+/* ---- Series ---- */
+
+/* Counts what was done to the labels of a series so that it can be stored. */
+static void note_repairs(struct tide__stager *s, const struct tide_write_item *item)
+{
+    const unsigned repairs = tide_write_repairs(s->scanner);
+    const bool sorted = (repairs & TIDE_WRITE_LABELS_SORTED) != 0;
+    struct tide_buf text = {0};
+
+    if (sorted)
+        s->outcome->faults.counts[TIDE__FAULT_LABELS_UNSORTED]++;
+    if ((repairs & TIDE_WRITE_EMPTY_LEFT_OUT) != 0)
+        s->outcome->faults.counts[TIDE__FAULT_LABEL_EMPTY]++;
+    if (s->outcome->faults.first.text[0] != '\0')
+        return;
+    tide_write_series_print(s->scanner, item, &text);
+    tide_diag_set(&s->outcome->faults.first, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)),
+                  sorted ? "its labels are not sorted by name" : "a label has an empty value");
+    tide_buf_deinit(&text);
+}
+
+/* Finds the shard and the reference of a series. A series that the cache does not know gets a new
+ * reference, and its labels are checked and staged. key is the hash of its labels as they stand on
+ * the wire, if they stand in one run. Returns TIDE_END if relabelling drops the series. Errors:
+ * TIDE_ERR_INVALID, its labels are bad. */
+static enum tide_err locate(struct tide__stager *s, const struct tide_write_item *item,
+                            struct tide_hash128 key, uint32_t *shard, uint32_t *ref,
+                            struct tide_diag *diag)
+{
+    const bool on_wire = item->wire_labels.len > 0;
+    /* A series with exemplars alone is always sent with its labels. The shard may have it only in
+     * blocks, and no refused sample would say that the reference is lost. */
+    const bool may_ask =
+        !s->body->with_labels && (item->sample_count > 0 || item->histogram_count > 0);
+    struct tide_hash128 identity;
+    struct tide_labels labels;
+    enum tide_err err;
+
+    if (on_wire && tide__stager_find(s, key, may_ask, shard, ref))
+        return tide__stager_known(*ref);
+    err = tide_write_labels(s->scanner, item, &labels, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (tide_write_repairs(s->scanner) != 0)
+        note_repairs(s, item);
+    identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
+    if (!on_wire) {
+        key = tide__stager_key(s, identity);
+        if (tide__stager_find(s, key, may_ask, shard, ref))
+            return tide__stager_known(*ref);
+    }
+    return tide__stager_add_series(s, key, identity, labels, shard, ref, diag);
+}
+
+/* Returns whether the answer reports bad labels. In version 1.0 it does so only if they cost a
+ * sample. */
+static bool labels_matter(const struct tide__stager *s, const struct tide_write_item *item)
+{
+    return item->sample_count > 0 || item->histogram_count > 0 || s->body->version != TIDE_WRITE_V1;
+}
+
+static struct tide_diag *labels_diag(struct tide__stager *s, const struct tide_write_item *item)
+{
+    return labels_matter(s, item) ? &s->outcome->diag : &s->outcome->faults.first;
+}
+
+static void refuse_series(struct tide__stager *s, const struct tide_write_item *item)
+{
+    s->outcome->faults.counts[TIDE__FAULT_LABELS_INVALID]++;
+    if (!labels_matter(s, item))
+        return;
+    s->outcome->series_refused++;
+    s->outcome->samples_refused += item->sample_count + item->histogram_count;
+}
+
+/* Refuses one histogram of a series whose labels are good. */
+static void refuse_histogram(struct tide__stager *s, const struct tide_write_item *item,
+                             const struct tide_diag *diag)
+{
+    struct tide_buf text = {0};
+
+    s->outcome->faults.counts[TIDE__FAULT_HISTOGRAM_INVALID]++;
+    s->outcome->series_refused++;
+    s->outcome->samples_refused++;
+    if (s->outcome->diag.text[0] != '\0')
+        return; /* The answer names only the first. */
+    tide_write_series_print(s->scanner, item, &text);
+    tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)), diag->text);
+    tide_buf_deinit(&text);
+}
+
+/* Stages the histograms of a series. stage is NULL if none of them can be stored: then they are
+ * only counted as refused. */
+static enum tide_err stage_histograms(struct tide__stager *s, const struct tide_write_item *item,
+                                      struct tide__shard_stage *stage, uint32_t ref)
+{
+    for (size_t i = 0; i < item->histogram_count; i++) {
+        struct tide_diag diag = {{0}};
+        struct tide_histogram histogram;
+        size_t before;
+        int64_t ts_ms, start_ms;
+        /* Only the first fault of a request is put into words. */
+        enum tide_err err = tide_write_histogram(s->scanner, item, i, &ts_ms, &start_ms, &histogram,
+                                                 s->outcome->diag.text[0] == '\0' ? &diag : NULL);
+
+        if (err == TIDE_ERR_INVALID) {
+            refuse_histogram(s, item, &diag);
+            continue;
+        }
+        if (err != TIDE_OK)
+            return err;
+        TIDE_ASSERT(stage != NULL);
+        before = stage->builder.histograms.len;
+        tide_push_add_histogram(&stage->builder, ref, ts_ms, &histogram);
+        if (tide__stager_has_start(s, item->index, ts_ms, start_ms))
+            tide_push_histogram_start(&stage->builder, start_ms);
+        tide_buf_add(&stage->histogram_items, &item->index, sizeof(item->index));
+        s->staged_bytes += stage->builder.histograms.len - before;
+        err = tide__stager_fits(s, stage);
+        if (err != TIDE_OK)
+            return err;
+    }
+    return TIDE_OK;
+}
+
+/* Stages exemplar k of a series. A bad one is counted and left out; it costs no sample. */
+static enum tide_err stage_exemplar(struct tide__stager *s, const struct tide_write_item *item,
+                                    size_t k, struct tide__shard_stage *stage, uint32_t ref)
+{
+    const size_t before = stage->builder.exemplars.len;
+    struct tide_exemplar exemplar;
+    enum tide_err err =
+        tide_write_exemplar(s->scanner, item, k, &exemplar, &s->outcome->faults.first);
+
+    if (err == TIDE_ERR_TOO_LARGE || err == TIDE_ERR_INVALID || err == TIDE_ERR_CORRUPT) {
+        s->outcome->faults.counts[err == TIDE_ERR_TOO_LARGE ? TIDE__FAULT_EXEMPLAR_TOO_LONG
+                                                            : TIDE__FAULT_EXEMPLAR_INVALID]++;
+        /* A malformed record is reported in the answer, as any other malformed record is. */
+        if (err == TIDE_ERR_CORRUPT)
+            (void)!tide_write_exemplar(s->scanner, item, k, &exemplar, &s->outcome->diag);
+        return TIDE_OK;
+    }
+    if (err != TIDE_OK)
+        return err;
+    tide_push_add_exemplar(&stage->builder, ref, &exemplar);
+    s->staged_bytes += stage->builder.exemplars.len - before;
+    return tide__stager_fits(s, stage);
+}
+
+/* Tells the shard which of several senders the next samples come from, if there are several. */
+static void name_sender(struct tide__stager *s, const struct tide_write_item *item,
+                        struct tide__shard_stage *stage)
+{
+    const size_t before = stage->builder.senders.len;
+    struct tide_slice replica = tide_write_label(s->scanner, item, s->rules.replica_label);
+    struct tide_slice cluster = tide_write_label(s->scanner, item, s->rules.cluster_label);
+
+    if (!tide_sieve_is_shared(&s->rules, replica, cluster))
+        replica = cluster = (struct tide_slice){NULL, 0};
+    /* These labels are not stored, or need not be, so nothing else has checked their length. */
+    tide_push_sender(&stage->builder,
+                     tide_slice_cut_utf8(cluster, s->stored_limits.label_value_bytes_max),
+                     tide_slice_cut_utf8(replica, s->stored_limits.label_value_bytes_max));
+    s->staged_bytes += stage->builder.senders.len - before;
+}
+
+/* Stages the samples, exemplars and histograms of a series that has some. */
+static enum tide_err stage_points(struct tide__stager *s, const struct tide_write_item *item,
+                                  struct tide_hash128 key)
+{
+    struct tide__shard_stage *stage;
+    uint32_t shard, ref;
+    enum tide_err err = locate(s, item, key, &shard, &ref, labels_diag(s, item));
+
+    if (err != TIDE_OK)
+        return err;
+    stage = &s->stages[shard];
+    if (s->rules.replica_label.len > 0)
+        name_sender(s, item, stage);
+    for (size_t i = 0; i < item->sample_count; i++) {
+        tide_push_add_sample(&stage->builder, ref, item->samples[i].ts_ms, item->samples[i].bits);
+        if (item->starts_ms != NULL &&
+            tide__stager_has_start(s, item->index, item->samples[i].ts_ms, item->starts_ms[i]))
+            tide_push_start(&stage->builder, item->starts_ms[i]);
+        tide_buf_add(&stage->items, &item->index, sizeof(item->index));
+    }
+    err = tide__stager_fits(s, stage);
+    for (size_t i = 0; err == TIDE_OK && i < item->exemplar_count; i++)
+        err = stage_exemplar(s, item, i, stage, ref);
+    if (err == TIDE_OK && item->histogram_count > 0)
+        err = stage_histograms(s, item, stage, ref);
+    return err;
+}
+
+/* Returns whether the series brings anything that can be stored. */
+static bool has_points(struct tide__stager *s, const struct tide_write_item *item)
+{
+    struct tide_histogram histogram;
+    int64_t ts_ms, start_ms;
+
+    if (item->sample_count > 0 || item->exemplar_count > 0)
+        return true;
+    for (size_t i = 0; i < item->histogram_count; i++)
+        if (tide_write_histogram(s->scanner, item, i, &ts_ms, &start_ms, &histogram, NULL) !=
+            TIDE_ERR_INVALID)
+            return true;
+    return false;
+}
+
+static void count_dropped(struct tide__write_outcome *outcome, const struct tide_write_item *item)
+{
+    outcome->samples_dropped += item->sample_count;
+    outcome->histograms_dropped += item->histogram_count;
+    outcome->exemplars_dropped += item->exemplar_count;
+}
+
+static enum tide_err stage_series(struct tide__stager *s, const struct tide_write_item *item,
+                                  struct tide_hash128 key)
+{
+    struct tide_labels labels;
+    enum tide_err err;
+
+    if (has_points(s, item)) {
+        err = stage_points(s, item, key);
+    } else {
+        /* A series without samples is not created. Its labels are still checked, so that the sender
+         * hears of mistakes. */
+        err = tide_write_labels(s->scanner, item, &labels, labels_diag(s, item));
+        if (err == TIDE_OK)
+            err = stage_histograms(s, item, NULL, 0);
+    }
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    if (err == TIDE_END) {
+        count_dropped(s->outcome, item);
+        return TIDE_OK;
+    }
+    if (err == TIDE_ERR_INVALID) {
+        refuse_series(s, item);
+        return TIDE_OK;
+    }
+    return err;
+}
+
+/* Stages the metadata of an item. In version 2.0 it belongs to the series, which relabelling may
+ * have dropped, or given another metric name. That name is only known if the cache did not know the
+ * series, which is often enough for metadata. */
+static enum tide_err stage_metadata(struct tide__stager *s, const struct tide_write_item *item)
+{
+    struct tide_metadata metadata = item->metadata;
+
+    if (item->kind == TIDE_WRITE_SERIES && s->rules.count > 0) {
+        metadata.metric = s->new_metric;
+        if (metadata.metric.len == 0)
+            return TIDE_OK;
+    }
+    return tide__stager_metadata(s, &metadata, NULL);
+}
+
+static void drop_metadata(struct tide__stager *s, const struct tide_write_item *item)
+{
+    s->outcome->faults.counts[TIDE__FAULT_METADATA_INVALID]++;
+    tide_diag_set(&s->outcome->faults.first, "%s %u: %s",
+                  item->kind == TIDE_WRITE_SERIES ? "series" : "metadata record", item->index,
+                  item->metadata_fault);
+}
+
+/* Refuses a series that refers to a symbol which the body does not have, as Prometheus does: its
+ * sender has mixed up the symbol table, so the labels may be wrong, too. */
+static void refuse_unknown_symbol(struct tide__stager *s, const struct tide_write_item *item)
+{
+    struct tide_buf text = {0};
+
+    s->outcome->faults.counts[TIDE__FAULT_METADATA_INVALID]++;
+    s->outcome->series_refused++;
+    s->outcome->samples_refused += item->sample_count + item->histogram_count;
+    if (s->outcome->diag.text[0] != '\0')
+        return; /* The answer names only the first. */
+    tide_write_series_print(s->scanner, item, &text);
+    tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)),
+                  item->metadata_fault);
+    tide_buf_deinit(&text);
+}
+
+/* ---- The body ---- */
+
+/* Stages one item that has been read. Metadata with a bad text costs no sample. */
+static enum tide_err stage_item(struct tide__stager *s, const struct tide_write_item *item,
+                                uint64_t wire_seed)
+{
+    struct tide_hash128 key = {0, 0};
+    enum tide_err err = TIDE_OK;
+
+    if (item->has_unknown_symbol) {
+        refuse_unknown_symbol(s, item);
+        return TIDE_OK;
+    }
+    s->new_metric.len = 0;
+    if (item->wire_labels.len > 0)
+        key = tide_hash_local(item->wire_labels, wire_seed);
+    if (item->kind == TIDE_WRITE_SERIES)
+        err = stage_series(s, item, key);
+    if (item->metadata_fault != NULL)
+        drop_metadata(s, item);
+    else if (err == TIDE_OK && item->has_metadata)
+        err = stage_metadata(s, item);
+    return err;
+}
+
+/* Stages a series whose labels the cache knows. Returns false if it does not, or if they have to be
+ * read for another reason. */
+static bool stage_known(struct tide__stager *s, const struct tide__lookup *lookup)
+{
+    const struct tide_write_skimmed *series = &lookup->series;
+    struct tide__shard_stage *stage;
+    uint32_t shard, ref;
+
+    if (s->body->with_labels || s->rules.replica_label.len > 0 ||
+        !tide__ref_cache_get(s->options.cache, lookup->key, &shard, &ref))
+        return false;
+    if (ref == TIDE__REF_DROPPED) {
+        s->outcome->samples_dropped++;
+        return true;
+    }
+    stage = &s->stages[shard];
+    tide_push_add_sample(&stage->builder, ref, series->sample.ts_ms, series->sample.bits);
+    tide_push_column_add(&stage->items, &series->index, sizeof(series->index));
+    return true;
+}
+
+/* Stages the series whose cache lines have been asked for. */
+static enum tide_err stage_lookups(struct tide__stager *s, uint64_t wire_seed,
+                                   struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (unsigned i = 0; err == TIDE_OK && i < s->lookup_count; i++) {
+        struct tide_write_item item;
+
+        if (stage_known(s, &s->lookups[i]))
+            continue;
+        err = tide_write_reread(s->scanner, &s->lookups[i].series, &item, diag);
+        if (err == TIDE_OK)
+            err = stage_item(s, &item, wire_seed);
+    }
+    s->lookup_count = 0;
+    return err;
+}
+
+/* Stages the next item, or asks for its cache line and stages it later. Most series have one sample
+ * and are known, so only their ends are read. They are looked up 16 at a time: with 100,000 series
+ * their cache lines come from main memory, and fetching 16 of them takes about as long as fetching
+ * one. Returns TIDE_END after the last item. */
+static enum tide_err stage_next(struct tide__stager *s, uint64_t wire_seed, struct tide_diag *diag)
+{
+    struct tide__lookup *lookup = &s->lookups[s->lookup_count];
+    struct tide_write_item item;
+    enum tide_err err;
+
+    if (tide_write_skim(s->scanner, &lookup->series)) {
+        lookup->key = tide_hash_local(lookup->series.wire_labels, wire_seed);
+        tide__ref_cache_prefetch(s->options.cache, lookup->key);
+        s->lookup_count++;
+        return s->lookup_count == TIDE__LOOKUPS_MAX ? stage_lookups(s, wire_seed, diag) : TIDE_OK;
+    }
+    err = stage_lookups(s, wire_seed, diag);
+    if (err == TIDE_OK)
+        err = tide_write_next(s->scanner, &item, diag);
+    return err == TIDE_OK ? stage_item(s, &item, wire_seed) : err;
+}
+
+/* Stages all series and metadata of the body. */
+static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
+{
+    const uint64_t wire_seed = tide_hash64(s->body->tenant, s->wire_seed);
+    struct tide_diag diag = {{0}};
+    enum tide_err err =
+        tide_write_scanner_start(s->scanner, s->body->version, body, &s->outcome->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    tide__ref_cache_begin(s->options.cache);
+    do
+        err = stage_next(s, wire_seed, &diag);
+    while (err == TIDE_OK);
+    tide__ref_cache_end(s->options.cache);
+    if (err == TIDE_END)
+        return TIDE_OK;
+    /* The answer says why the request was refused, not what was wrong with one series before. */
+    if (diag.text[0] != '\0')
+        s->outcome->diag = diag;
+    return err;
+}
+
+static bool print_series(struct tide__stager *s, struct tide_slice body, uint32_t index,
+                         struct tide_buf *out)
+{
+    struct tide_write_item item;
+
+    if (tide_write_scanner_start(s->scanner, s->body->version, body, NULL) != TIDE_OK)
+        return false;
+    while (tide_write_next(s->scanner, &item, NULL) == TIDE_OK)
+        if (item.kind == TIDE_WRITE_SERIES && item.index == index) {
+            tide_write_series_print(s->scanner, &item, out);
+            return true;
+        }
+    return false;
+}
+
+/* ---- Requests ---- */
+
+static void add_count_header(struct tide_http_exchange *x, const char *name, uint64_t count)
+{
+    char text[24];
+
+    snprintf(text, sizeof(text), "%llu", (unsigned long long)count);
+    tide_http_add_header(x, name, text);
+}
+
+/* Answers with a plain text message, as Prometheus does on this path. */
+static const char *write_answer(void *caller, int status, const char *text,
+                                const struct tide__write_outcome *outcome, struct tide_buf *body)
+{
+    if (status >= 500 || status == 429)
+        tide_http_add_header(caller, "Retry-After", "1");
+    add_count_header(caller, "X-Prometheus-Remote-Write-Samples-Written",
+                     outcome->samples_written + outcome->samples_dropped);
+    add_count_header(caller, "X-Prometheus-Remote-Write-Histograms-Written",
+                     outcome->histograms_written + outcome->histograms_dropped);
+    add_count_header(caller, "X-Prometheus-Remote-Write-Exemplars-Written",
+                     outcome->exemplars_written + outcome->exemplars_dropped);
+    if (text != NULL) {
+        tide_buf_str(body, text);
+        tide_buf_byte(body, '\n');
+    }
+    return "text/plain; charset=utf-8";
+}
+
+const struct tide__door tide__remote_write = {
+    .stage = stage_body, .print = print_series, .answer = write_answer, .status_ok = 204};
+
+void tide_distributor_write(void *context, struct tide_http_exchange *x)
+{
+    const struct tide__write_caller caller = tide__http_caller(x);
+    struct tide__write_body body = {.door = &tide__remote_write, .bytes = tide_http_body(x)};
+    struct tide_diag diag = {{0}};
+    enum tide_err err = tide_tenant_of(x, &body.tenant, &diag);
+
+    if (err == TIDE_OK)
+        err = tide__refuse_extra_label(x, &diag);
+    if (err == TIDE_OK)
+        err = tide__negotiate_type(tide_http_header(x, "Content-Type"), &body.version, &diag);
+    if (err == TIDE_OK)
+        err = tide__negotiate_encoding(tide_http_header(x, "Content-Encoding"), &body.encoding,
+                                       &diag);
+    tide__write(context, &caller, &body, err, &diag);
+}

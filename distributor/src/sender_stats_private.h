@@ -1,0 +1,26 @@
+/* Counts for each sender what it has sent lately. People use this to find the cause of a problem.
+ */
+#ifndef TIDE_DISTRIBUTOR_SENDER_STATS_PRIVATE_H
+#define TIDE_DISTRIBUTOR_SENDER_STATS_PRIVATE_H
+
+#include "client_errors_private.h"
+
+struct tide__senders;
+
+/* The outcome of one request. */
+struct tide__sent {
+    int status;
+    const char *text; /* The text of the answer, or NULL. */
+    uint64_t samples_stored;
+    uint64_t samples_refused;
+    uint64_t bytes; /* Size of the request's body as it was received. */
+};
+
+/* Returns NULL if there is no memory. */
+struct tide__senders *tide__senders_new(void);
+void tide__senders_free(struct tide__senders *senders); /* NULL is allowed. */
+/* Counts an answered request. Threads: any. */
+void tide__senders_add(struct tide__senders *senders, const struct tide__fault_sender *sender,
+                       const struct tide__sent *sent);
+
+#endif

@@ -1,0 +1,142 @@
+/* Staging: reads the body of one write request once, finds the shard of each series, and
+ * encodes one push for each shard that gets something. It knows nothing of HTTP and sends nothing.
+ */
+#ifndef TIDE_DISTRIBUTOR_SERIES_STAGE_PRIVATE_H
+#define TIDE_DISTRIBUTOR_SERIES_STAGE_PRIVATE_H
+
+#include "client_errors_private.h"
+#include "ref_cache_private.h"
+#include "tide/formats/write_request.h"
+#include "tide/model/push.h"
+#include "tide/relabel/tenant_relabel.h"
+#include "tide/tenant/limits.h"
+#include "tide/tracing/trace.h"
+
+struct tide__lines_head;
+struct tide__stager;
+struct tide__write_outcome;
+
+/* A kind of request: how its body is read, and how it is answered. */
+struct tide__door {
+    /* Stages a decompressed body: see tide__stage(). */
+    enum tide_err (*stage)(struct tide__stager *s, struct tide_slice body);
+    /* Appends the name of a series, for messages. Returns false if the body does not have it. */
+    bool (*print)(struct tide__stager *s, struct tide_slice body, uint32_t index,
+                  struct tide_buf *out);
+    /* Adds the headers of an answer and writes its body. Returns its content type.
+     * text  What was refused and why; or NULL. */
+    const char *(*answer)(void *caller, int status, const char *text,
+                          const struct tide__write_outcome *outcome, struct tide_buf *body);
+    int status_ok;       /* The HTTP status if all was stored. */
+    bool may_store_part; /* It is also the status if some samples were refused for good. */
+    /* Another value for the millisecond of a sample replaces it, instead of being refused. */
+    bool last_write_wins;
+};
+extern const struct tide__door tide__remote_write;
+extern const struct tide__door tide__otlp;
+extern const struct tide__door tide__otlp_json;
+
+/* The body of one request. Slices are borrowed. */
+struct tide__write_body {
+    const struct tide__door *door;
+    struct tide_slice tenant;
+    struct tide_slice bytes;         /* Compressed as encoding says. */
+    enum tide_write_version version; /* Only for remote_write. */
+    enum tide_write_encoding encoding;
+    bool is_text;                         /* The body is not a protobuf message. */
+    const struct tide__lines_head *lines; /* Only for lines of text. */
+    bool with_labels; /* Sends the labels of all series, also of those whose reference is known. */
+    bool replaces;    /* Its samples replace stored ones with the same time. */
+};
+
+/* Counts what became of a request's samples. Staging counts what it refuses itself; the sender of
+ * the pushes adds the answers of the shards. */
+struct tide__write_outcome {
+    uint64_t samples_written;
+    uint64_t histograms_written;
+    uint64_t exemplars_written;
+    uint64_t samples_refused;
+    uint64_t points_refused; /* OTLP: data points that were refused at least in part. */
+    uint64_t series_refused; /* Series with bad labels or a histogram that cannot be stored. */
+    /* Relabelling dropped these, or a later sample of the request replaced them. For the sender
+     * they count as written. */
+    uint64_t samples_dropped;
+    uint64_t histograms_dropped;
+    uint64_t exemplars_dropped;
+    struct tide__faults faults;
+    struct tide_diag diag; /* The first bad series, or the reason why the request was refused. */
+};
+
+/* The reference cache learns this once the push is stored, beside the keys of new series. */
+struct tide__stored {
+    struct tide_hash128 key;
+    uint32_t ref; /* The push uses the same one. 0 for metadata, which has none. */
+};
+
+/* A push, and what its sender needs to understand the shard's answer. */
+struct tide__staged_push {
+    struct write_request *request; /* For the sender; staging leaves it NULL. */
+    struct tide_trace_span span;   /* For the sender, too. */
+    uint32_t shard;
+    uint64_t index; /* For the sender: its place in the log of the shard, once it is stored. */
+    struct tide_buf bytes;
+    uint32_t
+        *items; /* The index in the body of the series of each sample, then of each histogram. */
+    uint32_t sample_count;
+    uint32_t histogram_count;
+    uint32_t exemplar_count;
+    struct tide_hash128 *keys; /* The key in the reference cache of each new series. */
+    uint32_t series_count;     /* New series: the length of keys. */
+    struct tide__stored *stored;
+    uint32_t stored_count;
+};
+
+/* All pushes of one request, in rising order of their shards. */
+struct tide__staged {
+    struct tide__staged_push *pushes;
+    uint32_t count;
+};
+
+void tide__staged_free(struct tide__staged *staged); /* Leaves it empty. */
+
+/* The stagers of a distributor: what they share, and the memory that each reuses from request to
+ * request. Threads: any number may stage at once. */
+struct tide__stagers;
+
+struct tide__stage_options {
+    struct tide_ref_cache *cache; /* Borrowed. */
+    uint64_t identity_seed;
+    uint32_t shard_count;
+    struct tide_write_limits limits;
+    struct tide_limits *tenant_limits;    /* Borrowed; NULL: all tenants have those above. */
+    struct tide_sieve *sieve;             /* Relabelling rules, or NULL. Copied as a reference. */
+    const struct tide_otlp_options *otlp; /* Borrowed; NULL: the defaults. */
+};
+
+TIDE_CHECK_RESULT enum tide_err tide__stagers_new(const struct tide__stage_options *options,
+                                                  struct tide__stagers **out);
+void tide__stagers_free(struct tide__stagers *stagers); /* NULL is allowed. */
+/* Requests that begin from now on are bound by these limits. */
+void tide__stagers_limits_set(struct tide__stagers *stagers,
+                              const struct tide_write_limits *limits);
+
+/* Does the same for relabelling rules. What the cache knows of series that they concern is not used
+ * again. sieve may be NULL. */
+void tide__stagers_sieve_set(struct tide__stagers *stagers, struct tide_sieve *sieve);
+
+/* Stages a whole body. Bad series are counted in outcome and left out; the others are staged.
+ *
+ * outcome  Added to.
+ * out      Set on TIDE_OK only. It is empty if no series brings anything that can be stored.
+ * Errors:  TIDE_ERR_INVALID, the body is malformed; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY.
+ *          outcome->diag says why, and nothing of the request may be sent. */
+TIDE_CHECK_RESULT enum tide_err tide__stage(struct tide__stagers *stagers,
+                                            const struct tide__write_body *body,
+                                            struct tide__write_outcome *outcome,
+                                            struct tide__staged *out);
+/* Appends the name of a series to out, for messages: "series 3 x{a="1"}". Reads the body again up
+ * to that series. index is its place in the body. */
+void tide__stage_print(struct tide__stagers *stagers, const struct tide__write_body *body,
+                       uint32_t index, struct tide_buf *out);
+
+#endif

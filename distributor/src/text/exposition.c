@@ -1,0 +1,303 @@
+/* Requests with metrics as programs expose them, also those that are made for a Pushgateway. */
+#include "lines_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/formats/exposition.h"
+#include "tide/formats/metric_family.h"
+#include "tide/formats/text_labels.h"
+
+/* Most characters of an exemplar's labels, and most bytes of the texts of metadata, as in
+ * remote_write. */
+#define EXEMPLAR_CHARACTERS_MAX 128u
+#define METADATA_BYTES_MAX 1024u
+
+/* ---- The body ---- */
+
+static enum tide_err read_labels(struct tide__lines *lines, const void *series, size_t *count,
+                                 const char **why)
+{
+    return tide_exposition_labels(*(const struct tide_slice *)series, lines->arena, lines->pairs,
+                                  lines->pairs_max, count, why);
+}
+
+static size_t characters(struct tide_labels labels)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < labels.count; i++) {
+        for (size_t k = 0; k < labels.pairs[i].name.len; k++)
+            count += (labels.pairs[i].name.ptr[k] & 0xc0) != 0x80;
+        for (size_t k = 0; k < labels.pairs[i].value.len; k++)
+            count += (labels.pairs[i].value.ptr[k] & 0xc0) != 0x80;
+    }
+    return count;
+}
+
+/* Reads the exemplar of a sample. A bad one is counted and left out, and *has is false. */
+static enum tide_err read_exemplar(struct tide__lines *lines,
+                                   const struct tide_exposition_item *item, int64_t ts_ms,
+                                   struct tide_arena *arena, struct tide_exemplar *out, bool *has)
+{
+    uint64_t *faults = lines->s->outcome->faults.counts;
+    struct tide_label *pairs;
+    const char *why = NULL;
+    size_t count;
+    enum tide_err err;
+
+    tide_arena_reset(arena);
+    pairs = tide_arena_new_array(arena, EXEMPLAR_CHARACTERS_MAX, sizeof(*pairs));
+    if (pairs == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err =
+        tide_exposition_labels(item->exemplar, arena, pairs, EXEMPLAR_CHARACTERS_MAX, &count, &why);
+    if (err == TIDE_OK)
+        why = tide_lines_tidy(pairs, &count, &lines->s->limits);
+    if (err != TIDE_OK && err != TIDE_ERR_INVALID)
+        return err;
+    *has = false;
+    if (why != NULL) {
+        faults[TIDE__FAULT_EXEMPLAR_INVALID]++;
+        return TIDE_OK;
+    }
+    *out = (struct tide_exemplar){.labels = {pairs, count},
+                                  .ts_ms = item->exemplar_has_time ? item->exemplar_ts_ms : ts_ms,
+                                  .bits = item->exemplar_bits};
+    *has = characters(out->labels) <= EXEMPLAR_CHARACTERS_MAX;
+    faults[TIDE__FAULT_EXEMPLAR_TOO_LONG] += !*has;
+    return TIDE_OK;
+}
+
+static enum tide_err add_sample(struct tide__lines *lines, const struct tide_exposition_item *item,
+                                uint32_t line, struct tide_arena *arena)
+{
+    struct tide__line_sample sample = {.series = &item->series,
+                                       .key = tide_hash128(item->series, lines->seed),
+                                       .line = line,
+                                       .ts_ms = item->has_time ? item->ts_ms : lines->head->now_ms,
+                                       .bits = item->bits};
+    struct tide_exemplar exemplar;
+    bool has_exemplar = false;
+    enum tide_err err = TIDE_OK;
+
+    if (item->exemplar.len > 0)
+        err = read_exemplar(lines, item, sample.ts_ms, arena, &exemplar, &has_exemplar);
+    if (has_exemplar)
+        sample.exemplar = &exemplar;
+    return err == TIDE_OK ? tide__lines_add(lines, &sample) : err;
+}
+
+static enum tide_err add_metadata(struct tide__lines *lines, struct tide_metadata metadata)
+{
+    if (metadata.metric.len > METADATA_BYTES_MAX || !tide_slice_is_utf8(metadata.metric) ||
+        !tide_slice_is_utf8(metadata.help) || !tide_slice_is_utf8(metadata.unit)) {
+        lines->s->outcome->faults.counts[TIDE__FAULT_METADATA_INVALID]++;
+        return TIDE_OK;
+    }
+    metadata.help = tide_slice_cut_utf8(metadata.help, METADATA_BYTES_MAX);
+    metadata.unit = tide_slice_cut_utf8(metadata.unit, METADATA_BYTES_MAX);
+    return tide__stager_metadata(lines->s, &metadata, NULL);
+}
+
+static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_exposition in = {.rest = body};
+    struct tide_exposition_item item;
+    const char *why = NULL;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    while (err == TIDE_OK) {
+        err = tide_exposition_next(&in, &item, &why);
+        if (err == TIDE_ERR_INVALID) {
+            tide__lines_refuse(lines, in.line, 1, why);
+            err = TIDE_OK;
+        } else if (err == TIDE_OK) {
+            err = item.is_metadata ? add_metadata(lines, item.metadata)
+                                   : add_sample(lines, &item, in.line, arena);
+        }
+    }
+    tide_buf_deinit(&in.help);
+    tide_arena_free(arena);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
+/* Replaces protobuf messages in s->decoded by the same metrics as text. diag may be NULL. */
+static enum tide_err settle_text(struct tide__stager *s, struct tide_diag *diag)
+{
+    struct tide_buf text = {0};
+    const char *why = NULL;
+    enum tide_err err;
+
+    if (!s->body->lines->is_families)
+        return TIDE_OK;
+    err = tide_families_print(tide_buf_view(&s->decoded), s->limits.decoded_bytes_max, &text, &why);
+    if (err == TIDE_OK) {
+        const struct tide_buf messages = s->decoded;
+
+        s->decoded = text;
+        text = messages;
+    } else if (why != NULL) {
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "invalid protobuf message: %s", why);
+    }
+    tide_buf_deinit(&text);
+    return err;
+}
+
+static enum tide_err stage(struct tide__stager *s, struct tide_slice body)
+{
+    struct tide__lines lines = {.s = s, .labels = read_labels};
+    enum tide_err err = settle_text(s, &s->outcome->diag);
+
+    (void)body; /* It is in s->decoded. */
+    return err == TIDE_OK ? tide__lines_stage(&lines, tide_buf_view(&s->decoded), read_body) : err;
+}
+
+/* Names a line of the text. */
+static bool print(struct tide__stager *s, struct tide_slice body, uint32_t index,
+                  struct tide_buf *out)
+{
+    (void)body;
+    return settle_text(s, NULL) == TIDE_OK &&
+           tide__lines_print(s, tide_buf_view(&s->decoded), index, out);
+}
+
+static const char *write_answer(void *caller, int status, const char *text,
+                                const struct tide__write_outcome *outcome, struct tide_buf *body)
+{
+    const struct tide__lines_head *head = caller;
+
+    (void)outcome;
+    if (status >= 500 || status == 429)
+        tide_http_add_header(head->x, "Retry-After", "1");
+    if (text != NULL) {
+        tide_buf_str(body, text);
+        tide_buf_byte(body, '\n');
+    }
+    return "text/plain; charset=utf-8";
+}
+
+static const struct tide__door import_door = {
+    .stage = stage, .print = print, .answer = write_answer, .status_ok = 204};
+/* Clients of a Pushgateway take no other status for success. */
+static const struct tide__door push_door = {
+    .stage = stage, .print = print, .answer = write_answer, .status_ok = 200};
+
+/* Stages nothing for a DELETE: pushed samples are not repeated, so no series has to be ended. */
+static enum tide_err stage_nothing(struct tide__stager *s, struct tide_slice body)
+{
+    (void)s;
+    (void)body;
+    return TIDE_OK;
+}
+
+static const struct tide__door delete_door = {
+    .stage = stage_nothing, .print = print, .answer = write_answer, .status_ok = 202};
+
+/* ---- Heads ---- */
+
+/* Finds out whether the body has text, or protobuf messages as clients of a Pushgateway may send
+ * them. */
+static enum tide_err check_type(struct tide__lines_head *head, struct tide_diag *diag)
+{
+    const struct tide_slice type = tide_http_header(head->x, "Content-Type");
+
+    head->is_families = tide_slice_find(type, TIDE_SLICE("protobuf")) != SIZE_MAX;
+    return !head->is_families || tide_slice_find(type, TIDE_SLICE("delimited")) != SIZE_MAX
+               ? TIDE_OK
+               : tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
+                               "Content-Type %.*s is not accepted: send encoding=delimited, or the "
+                               "text format",
+                               TIDE_SLICE_ARGS(type));
+}
+
+static int sextet(uint8_t c)
+{
+    if (c >= 'A' && c <= 'Z')
+        return c - 'A';
+    if (c >= 'a' && c <= 'z')
+        return c - 'a' + 26;
+    if (c >= '0' && c <= '9')
+        return c - '0' + 52;
+    return c == '-' || c == '+' ? 62 : c == '_' || c == '/' ? 63 : -1;
+}
+
+/* Decodes base64url, with or without padding. Returns false if text is none, or there is no
+ * memory. */
+static bool decode_base64(struct tide_slice text, struct tide_arena *arena, struct tide_slice *out)
+{
+    uint8_t *to = tide_arena_alloc(arena, text.len);
+    uint32_t bits = 0;
+    size_t len = 0;
+
+    while (text.len > 0 && text.ptr[text.len - 1] == '=')
+        text.len--;
+    if (to == NULL || text.len % 4 == 1)
+        return false;
+    for (size_t i = 0; i < text.len; i++) {
+        const int value = sextet(text.ptr[i]);
+
+        if (value < 0)
+            return false;
+        bits = bits << 6 | (uint32_t)value;
+        if (i % 4 != 0)
+            to[len++] = (uint8_t)(bits >> (6 - 2 * (i % 4)));
+    }
+    *out = (struct tide_slice){to, len};
+    return true;
+}
+
+static struct tide_slice cut_segment(struct tide_slice *rest)
+{
+    const uint8_t *slash = rest->len == 0 ? NULL : memchr(rest->ptr, '/', rest->len);
+    const struct tide_slice segment = {rest->ptr,
+                                       slash == NULL ? rest->len : (size_t)(slash - rest->ptr)};
+    const size_t used = segment.len + (slash != NULL);
+
+    *rest = (struct tide_slice){rest->ptr + used, rest->len - used};
+    return segment;
+}
+
+/* Reads labels from the path, as a Pushgateway does: job/NAME/LABEL/VALUE…, where a value after
+ * LABEL@base64 is encoded. */
+static enum tide_err read_group(struct tide__lines_head *head, struct tide_diag *diag)
+{
+    const struct tide_slice coded = TIDE_SLICE("@base64");
+    struct tide_slice rest = tide_http_path_arg(head->x);
+    enum tide_err err = check_type(head, diag);
+
+    if (tide_slice_starts(rest, TIDE_SLICE("metrics/")))
+        (void)cut_segment(&rest);
+    if (err == TIDE_OK && !tide_slice_starts(rest, TIDE_SLICE("job/")) &&
+        !tide_slice_starts(rest, TIDE_SLICE("job@base64/")))
+        err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the path does not go on with job/NAME");
+    while (err == TIDE_OK && rest.len > 0) {
+        struct tide_slice name, value;
+
+        if (memchr(rest.ptr, '/', rest.len) == NULL)
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the path has no value for label %.*s",
+                                 TIDE_SLICE_ARGS(rest));
+        name = cut_segment(&rest);
+        value = cut_segment(&rest);
+        if (tide_slice_ends(name, coded)) {
+            name.len -= coded.len;
+            if (!decode_base64(value, head->arena, &value))
+                return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                     "the value of label %.*s in the path is not base64",
+                                     TIDE_SLICE_ARGS(name));
+        }
+        err = tide__lines_label(head, name, value, diag);
+    }
+    return err;
+}
+
+void tide_distributor_import(void *context, struct tide_http_exchange *x)
+{
+    tide__lines_take(context, x, &import_door, check_type);
+}
+
+void tide_distributor_push(void *context, struct tide_http_exchange *x)
+{
+    const bool is_delete = tide_slice_eq(tide_http_method(x), TIDE_SLICE("DELETE"));
+
+    tide__lines_take(context, x, is_delete ? &delete_door : &push_door, read_group);
+}

@@ -1,0 +1,126 @@
+/* Implements tide_catalog: lets compactors see and replace the blocks of the shards that this node
+ * leads. */
+#include "blocks_private.h"
+
+#include "tide/object/migration.h"
+
+#include <stdio.h>
+
+static uint32_t catalog_shard_count(void *context)
+{
+    const struct tide_ingester *ingester = context;
+
+    return atomic_load(&ingester->shard_count);
+}
+
+static enum tide_err catalog_list(void *context, uint32_t shard_id,
+                                  const struct tide_catalog_sink *sink, uint64_t *index,
+                                  struct tide_diag *diag)
+{
+    const struct tide_select select = {.shards = &shard_id, .shard_count = 1};
+    struct tide_ingester *ingester = context;
+    struct standing *standing;
+    struct cover cover;
+    enum tide_err err = tide__cover(ingester, &select, NULL, &cover, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    standing = tide__standing_use(ingester);
+    for (size_t i = 0; i < cover.count; i++) {
+        pthread_rwlock_rdlock(&cover.states[i]->tenants_lock);
+        tide__blocks_tell(&cover.states[i]->blocks, (struct tide_slice){NULL, 0}, INT64_MIN,
+                          INT64_MAX, sink);
+        tide__standing_tell(standing, cover.states[i], (struct tide_slice){NULL, 0}, INT64_MIN,
+                            sink);
+        *index = cover.states[i]->blocks.last + 1;
+        pthread_rwlock_unlock(&cover.states[i]->tenants_lock);
+    }
+    tide__standing_unref(standing);
+    tide__cover_release(&cover);
+    return TIDE_OK;
+}
+
+/* Called if a new block is not in the store. Returns TIDE_OK if the shard no longer has all old
+ * blocks. Then the change may have been made before, and a later merge has replaced the new block:
+ * the log decides. Returns TIDE_ERR_BUSY if the change surely was not made. */
+static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_id,
+                                const Store__Replace *change, struct tide_diag *diag)
+{
+    const struct tide_select select = {.shards = &shard_id, .shard_count = 1};
+    struct cover cover;
+    enum tide_err err = tide__cover(ingester, &select, NULL, &cover, diag);
+    bool all = true;
+
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_rdlock(&cover.states[0]->tenants_lock);
+    for (size_t i = 0; i < change->n_names; i++)
+        all = all && tide__blocks_has(&cover.states[0]->blocks, tide_proto_slice(change->names[i]));
+    pthread_rwlock_unlock(&cover.states[0]->tenants_lock);
+    tide__cover_release(&cover);
+    return all ? TIDE_ERR_BUSY : TIDE_OK;
+}
+
+/* Checks that the new blocks are valid and in the newest store. A compactor that was suspended for
+ * long may come back after the sweep has removed its objects, or after the store was changed. */
+static enum tide_err check_new(struct tide_ingester *ingester, uint32_t shard_id,
+                               const Store__Replace *change, struct tide_diag *diag)
+{
+    struct tide_objects *objects = ingester->options.objects;
+    enum tide_err err = objects == NULL ? TIDE_ERR_UNSUPPORTED : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < change->n_with; i++) {
+        char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
+        struct tide_block_entry entry;
+        struct tide_blob blob;
+
+        err = tide_block_entry_from_message(change->with[i], &entry);
+        if (err != TIDE_OK)
+            return tide_diag_err(diag, err, "new block %zu has an impossible name or times", i);
+        snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(entry.name));
+        err = tide_objects_get(tide_objects_newest(objects), name, &blob, diag);
+        if (err == TIDE_OK)
+            tide_blob_close(&blob);
+    }
+    return err == TIDE_ERR_NOT_FOUND ? check_made(ingester, shard_id, change, diag) : err;
+}
+
+static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Store__Replace *change,
+                                     struct tide_diag *diag)
+{
+    struct shard *shard = tide__shard_use(context, shard_id);
+    struct candidates replaced = {.count = 0};
+    struct tide_buf item = {0};
+    enum tide_err err;
+
+    if (shard == NULL)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is not on this node", shard_id);
+    pthread_rwlock_rdlock(&shard->ingester->publish_lock);
+    err = check_new(context, shard_id, change, diag);
+    if (err != TIDE_OK) {
+        pthread_rwlock_unlock(&shard->ingester->publish_lock);
+        tide__shard_release(shard);
+        return err == TIDE_ERR_BUSY ? err : TIDE_ERR_UNAVAILABLE;
+    }
+    tide__replaced_find(shard, change, &replaced);
+    tide__item_write(TIDE__ITEM_REPLACE, change, &item);
+    err = tide__shard_propose_wait(shard, &item, NULL);
+    pthread_rwlock_unlock(&shard->ingester->publish_lock);
+    tide__shard_release(shard);
+    tide__replaced_add(context, &replaced);
+    if (err == TIDE_OK) /* Now, so that the next merge has their space. */
+        tide__replaced_sweep(context);
+    if (err == TIDE_ERR_NOT_LEADER)
+        err = TIDE_ERR_UNAVAILABLE;
+    return err == TIDE_OK ? TIDE_OK
+                          : tide_diag_err(diag, err, "shard %u: %s", shard_id, tide_err_text(err));
+}
+
+struct tide_catalog tide__catalog(struct tide_ingester *ingester)
+{
+    return (struct tide_catalog){.context = ingester,
+                                 .shard_count = catalog_shard_count,
+                                 .list = catalog_list,
+                                 .replace = catalog_replace,
+                                 .changed = tide__shard_has_changed};
+}

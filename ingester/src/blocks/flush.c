@@ -1,0 +1,368 @@
+/* Moves old samples from the heads into blocks, for the shards that this node leads, and removes
+ * unused objects from the store. One worker does it, one shard after another; requests flush
+ * several at once. It costs a few percent of the CPU time that taking the samples in has cost. */
+#include "metrics/flush_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/thread.h"
+
+#include <dirent.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_MS 1000
+/* Pause after a failure, doubled each time. Until then the heads keep all samples. */
+#define RETRY_MS_MIN 2000
+#define RETRY_MS_MAX 20000
+#define SWEEP_MS 600000
+/* How often the store of blocks is looked at while nothing is due, and while it cannot be used. */
+#define LOOK_MS 60000
+#define LOOK_AGAIN_MS 5000
+/* Most shards that are flushed at a time on request. Each takes a core, and memory for its series.
+ */
+#define REQUESTS_MAX 4u
+
+TIDE_COUNTER(failures, "tide_ingester_archive_failures_total", "",
+             "Failed attempts to move old samples into blocks. The samples stay in memory until "
+             "the next attempt.");
+TIDE_GAUGE(foreign, "tide_ingester_store_foreign", "",
+           "1 if the store of blocks belongs to another Tidemark. Then it is not used.");
+TIDE_GAUGE(unusable, "tide_ingester_store_unusable", "",
+           "1 if the store of blocks cannot be reached, lacks its mark or belongs to another "
+           "Tidemark. Then samples stay in memory.");
+TIDE_HISTOGRAM_SECONDS(archive_seconds, "tide_ingester_archive_seconds", "",
+                       "How long it took to move the old samples of a shard into blocks.");
+
+struct archive {
+    struct tide_ingester *ingester;
+    struct tide_objects *objects;
+    char dir[4096]; /* The folder for blocks that are being written. */
+
+    /* Level 0. The worker holds it for writing. A request holds it for reading, and then the lock
+     * at its shard's number modulo REQUESTS_MAX. */
+    pthread_rwlock_t lock;
+    pthread_mutex_t requests[REQUESTS_MAX];
+    pthread_mutex_t store_lock; /* Held while the store is checked, which may mark it. */
+    _Atomic bool stop;          /* Relaxed: it orders nothing. */
+    struct tide_worker *worker;
+
+    /* Guarded by the lock. */
+    uint32_t next; /* The shard that is looked at next. */
+    struct looks looks;
+    int64_t pause_ms; /* After the last failure; 0: none. */
+    int64_t retry_ms; /* tide_clock_mono_ms() before which nothing is due. */
+
+    /* The same for sweeping, and for looking at the store. Requests change them, too. */
+    _Atomic int64_t sweep_ms, look_ms;
+};
+
+/* Logs when archiving pauses and when it continues. */
+static void tell_store(struct archive *archive, enum tide_err err, const struct tide_diag *cause)
+{
+    const uint32_t before = atomic_exchange_explicit(&archive->ingester->store_err, (uint32_t)err,
+                                                     memory_order_relaxed);
+
+    tide_metric_set(&foreign, err == TIDE_ERR_EXISTS);
+    tide_metric_set(&unusable, err != TIDE_OK);
+    if (err != TIDE_OK && before != (uint32_t)err)
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "archiving is paused, samples stay in memory: the store of blocks cannot be used",
+                 "error=%s", cause->text[0] != '\0' ? cause->text : tide_err_text(err));
+    if (err == TIDE_OK && before != TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "ingester",
+                 "archiving continues: the store of blocks is available again", "paused_by=%s",
+                 tide_err_name((enum tide_err)before));
+}
+
+/* Checks the store of blocks. Called before blocks are made, before they are published, before each
+ * sweep, and once a minute, since a folder may be mounted or unmounted at any time. */
+static enum tide_err prove_store(struct archive *archive, struct tide_diag *diag)
+{
+    struct tide_diag cause = {{0}};
+    enum tide_err err;
+
+    pthread_mutex_lock(&archive->store_lock);
+    err = tide__owner_check(archive->ingester, &cause);
+    archive->look_ms = tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS);
+    if (err != TIDE_ERR_CANCELED)
+        tell_store(archive, err, &cause);
+    pthread_mutex_unlock(&archive->store_lock);
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
+}
+
+/* ---- One shard ---- */
+
+static enum tide_err propose_seal(struct shard *shard, int64_t cut_ms, uint64_t *index)
+{
+    Store__Seal seal = STORE__SEAL__INIT;
+    struct tide_buf item = {0};
+
+    seal.cut_ms = cut_ms;
+    tide__item_write(TIDE__ITEM_SEAL, &seal, &item);
+    return tide__shard_propose_wait(shard, &item, index);
+}
+
+static enum tide_err propose_publish(const struct tide__making *m, uint64_t seal, bool evicts,
+                                     int64_t started_ms, struct tide_diag *diag)
+{
+    Store__Publish publish = STORE__PUBLISH__INIT;
+    struct tide_buf item = {0};
+
+    if (tide_clock_mono_ms() - started_ms > TIDE_BLOCK_PUBLISH_MS)
+        return tide_diag_err(diag, TIDE_ERR_TIMEOUT,
+                             "putting the blocks into the store took too long");
+    publish.seal = seal;
+    publish.evicts = evicts;
+    publish.keeps_idle = true;
+    tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
+    tide_buf_slice(&item, tide_buf_view(&m->blocks));
+    item.failed = item.failed || m->blocks.failed;
+    return tide__shard_propose_wait(m->shard, &item, NULL);
+}
+
+/* Ends a seal without blocks, so that late samples are no longer kept apart. */
+static void end_seal(struct shard *shard)
+{
+    if (propose_seal(shard, INT64_MIN, NULL) != TIDE_OK)
+        tide_log(TIDE_LOG_DEBUG, "ingester", "cannot end a seal now", "shard=%u", shard->id);
+}
+
+/* Moves all samples before cut_ms from the heads of a shard into blocks. After a failure, the sweep
+ * removes blocks that were put into the store but not published. */
+static enum tide_err archive_shard(struct archive *archive, struct shard *shard, int64_t cut_ms,
+                                   bool evicts, struct tide_diag *diag)
+{
+    struct tide__making m = {
+        .shard = shard, .cut_ms = cut_ms, .dir = archive->dir, .stop = &archive->stop};
+    const int64_t start_ns = tide_clock_mono_ns();
+    uint64_t seal;
+    enum tide_err err = prove_store(archive, diag);
+
+    if (err == TIDE_OK)
+        err = propose_seal(shard, cut_ms, &seal);
+    if (err != TIDE_OK)
+        return err;
+    m.state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&shard->ingester->publish_lock);
+    err = tide__make_blocks(&m, diag);
+    if (err == TIDE_OK && m.count > 0)
+        err = prove_store(archive, diag);
+    if (err == TIDE_OK)
+        err = propose_publish(&m, seal, evicts, start_ns / 1000000, diag);
+    pthread_rwlock_unlock(&shard->ingester->publish_lock);
+    if (err == TIDE_OK)
+        shard->archived_ms = tide_clock_mono_ms();
+    else
+        end_seal(shard);
+    tide__state_unref(m.state);
+    tide_buf_deinit(&m.blocks);
+    tide_metric_observe(&archive_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "ingester", "moved old samples to blocks",
+                 "shard=%u blocks=%u seconds=%.3f", shard->id, m.count,
+                 (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+    return err;
+}
+
+/* ---- The shards that are due ---- */
+
+/* Archives the shards that are due. Stops at the first failure, since its cause is mostly the
+ * store; the next call begins with another shard. */
+static enum tide_err archive_due(struct archive *archive)
+{
+    struct tide_ingester *ingester = archive->ingester;
+    const uint32_t count = ingester->shard_count, first = archive->next;
+    enum tide_err err = TIDE_OK;
+
+    tide__looks_begin(&archive->looks);
+    for (uint32_t i = 0; i < count && err == TIDE_OK; i++) {
+        const uint32_t id = (first + i) % count;
+        struct shard *shard = tide__looks_use(&archive->looks, ingester, id);
+        struct tide_diag cause = {{0}};
+        int64_t cut_ms = INT64_MIN;
+        bool soon, evicts = false;
+
+        if (shard == NULL)
+            continue;
+        archive->next = id + 1;
+        soon = tide__shard_proposes(shard);
+        if (soon && !atomic_load_explicit(&archive->stop, memory_order_relaxed) &&
+            tide_raft_node_health(ingester->node) == TIDE_OK) {
+            if (tide__seal_is_left(shard))
+                end_seal(shard);
+            cut_ms = tide__due_before(shard, &soon, &evicts);
+        }
+        /* Look at this shard again in the next turn, even if it rests. */
+        if (soon && !tide__shard_is_empty(shard))
+            archive->looks.seen[id] = 0;
+        if (cut_ms != INT64_MIN)
+            err = archive_shard(archive, shard, cut_ms, evicts, &cause);
+        tide__shard_release(shard);
+        if (err == TIDE_ERR_CANCELED || err == TIDE_ERR_NOT_LEADER)
+            err = TIDE_OK; /* Another replica will do it. */
+        if (err == TIDE_OK)
+            continue;
+        tide_metric_add(&failures, 1);
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "cannot move old samples to blocks, they stay in memory", "shard=%u error=%s", id,
+                 cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+    }
+    return err;
+}
+
+/* ---- The thread ---- */
+
+static void sweep(struct archive *archive)
+{
+    struct tide_diag diag = {{0}};
+    const enum tide_err err = prove_store(archive, &diag);
+
+    if (err == TIDE_OK)
+        tide__sweep(archive->ingester, &archive->stop);
+    else if (err != TIDE_ERR_EXISTS && err != TIDE_ERR_CANCELED)
+        tide_log(TIDE_LOG_WARN, "ingester", "cannot remove unused objects from the store",
+                 "error=%s", diag.text);
+}
+
+static void look_locked(struct archive *archive)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    if (!tide_objects_exist(archive->objects))
+        return;
+    if (now_ms >= archive->retry_ms) {
+        if (archive_due(archive) == TIDE_OK) {
+            archive->pause_ms = 0;
+        } else {
+            archive->pause_ms = archive->pause_ms == 0                 ? RETRY_MS_MIN
+                                : archive->pause_ms * 2 < RETRY_MS_MAX ? archive->pause_ms * 2
+                                                                       : RETRY_MS_MAX;
+            archive->retry_ms = tide_clock_mono_ms() + archive->pause_ms;
+        }
+    }
+    tide__replaced_sweep(archive->ingester);
+    if (now_ms >= archive->sweep_ms) {
+        archive->sweep_ms = now_ms + SWEEP_MS;
+        sweep(archive);
+    }
+    if (now_ms >= archive->look_ms)
+        (void)!prove_store(archive, NULL); /* It has logged what is wrong. */
+}
+
+static int64_t turn(void *context)
+{
+    struct archive *archive = context;
+
+    /* Writes come first. But with a lower priority than queries, memory could fill up faster than
+     * samples leave it. */
+    tide_thread_gives_way();
+    pthread_rwlock_wrlock(&archive->lock);
+    look_locked(archive);
+    pthread_rwlock_unlock(&archive->lock);
+    return POLL_MS;
+}
+
+/* Removes blocks that a killed process has not finished. */
+static void remove_unfinished(const char *path)
+{
+    DIR *dir = opendir(path);
+    const struct dirent *entry;
+
+    while (dir != NULL && (entry = readdir(dir)) != NULL)
+        if (strncmp(entry->d_name, "shard-", 6) == 0)
+            (void)unlinkat(dirfd(dir), entry->d_name, 0);
+    if (dir != NULL)
+        closedir(dir);
+}
+
+enum tide_err tide__archive_start(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    struct archive *archive;
+    enum tide_err err;
+
+    if (ingester->options.objects == NULL)
+        return TIDE_OK;
+    archive = tide_mem_new(sizeof(*archive));
+    if (archive == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    ingester->archive = archive;
+    archive->ingester = ingester;
+    archive->objects = ingester->options.objects;
+    /* The store may be starting too, so the first check comes a little later. */
+    archive->sweep_ms = archive->look_ms = tide_clock_mono_ms() + POLL_MS;
+    pthread_rwlock_init(&archive->lock, NULL);
+    for (size_t i = 0; i < REQUESTS_MAX; i++)
+        pthread_mutex_init(&archive->requests[i], NULL);
+    pthread_mutex_init(&archive->store_lock, NULL);
+    snprintf(archive->dir, sizeof(archive->dir), "%s/archive", ingester->data_dir);
+    err = tide__replaced_new(&ingester->replaced);
+    if (err == TIDE_OK)
+        err = tide_file_mkdirs(archive->dir, diag);
+    if (err == TIDE_OK)
+        remove_unfinished(archive->dir);
+    if (err == TIDE_OK)
+        err = tide_worker_new(turn, archive, 1, &archive->worker);
+    return err;
+}
+
+void tide__archive_stop(struct tide_ingester *ingester)
+{
+    struct archive *archive = ingester->archive;
+
+    if (archive == NULL)
+        return;
+    atomic_store_explicit(&archive->stop, true, memory_order_relaxed);
+    tide_worker_free(archive->worker);
+    tide__replaced_free(ingester->replaced);
+    ingester->replaced = NULL;
+    pthread_rwlock_destroy(&archive->lock);
+    for (size_t i = 0; i < REQUESTS_MAX; i++)
+        pthread_mutex_destroy(&archive->requests[i]);
+    pthread_mutex_destroy(&archive->store_lock);
+    tide_mem_free(archive);
+    ingester->archive = NULL;
+}
+
+/* ---- What is asked for ---- */
+
+static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct shard **out,
+                             struct tide_diag *diag)
+{
+    struct shard *shard;
+
+    if (ingester->archive == NULL || !tide_objects_exist(ingester->options.objects)) {
+        tide_diag_set(diag, "there is no store of blocks (blocks.store)");
+        return TIDE_ERR_UNSUPPORTED;
+    }
+    shard = tide__shard_use(ingester, id);
+    if (shard != NULL && tide__shard_proposes(shard)) {
+        *out = shard;
+        return TIDE_OK;
+    }
+    if (shard != NULL)
+        tide__shard_release(shard);
+    tide_diag_set(diag, "shard %u: not led by this node", id);
+    return TIDE_ERR_NOT_LEADER;
+}
+
+enum tide_err tide_ingester_archive(struct tide_ingester *ingester, uint32_t id,
+                                    struct tide_diag *diag)
+{
+    struct shard *shard;
+    enum tide_err err = use_led(ingester, id, &shard, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_rdlock(&ingester->archive->lock);
+    pthread_mutex_lock(&ingester->archive->requests[id % REQUESTS_MAX]);
+    err = archive_shard(ingester->archive, shard, INT64_MAX, false, diag);
+    ingester->archive->sweep_ms = 0; /* The next turn also removes unused objects. */
+    pthread_mutex_unlock(&ingester->archive->requests[id % REQUESTS_MAX]);
+    pthread_rwlock_unlock(&ingester->archive->lock);
+    tide__shard_release(shard);
+    return err;
+}

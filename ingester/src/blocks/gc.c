@@ -1,0 +1,183 @@
+/* Removes objects that no shard names: sources of merges, and blocks that were never published.
+ * Also finds blocks that a shard names and the store lacks. */
+#include "blocks_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Limit for the blocks that are looked up one by one if a listing lacks them: they may be newer
+ * than the listing. */
+#define DOUBTS_MAX 100u
+TIDE_COUNTER(swept, "tide_ingester_objects_removed_total", "",
+             "Objects that were removed because no shard needs them any more.");
+
+TIDE_GAUGE(missing, "tide_ingester_blocks_missing", "",
+           "Blocks that the store lacks, of the shards that this node leads. Queries that need one "
+           "fail. Checked every ten minutes; more than 100 in a shard count as 100.");
+
+static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct candidates *c = context;
+    uint32_t shard;
+
+    (void)size;
+    if (strlen(name) > TIDE_BLOCK_NAME_BYTES_MAX || !tide_block_name_shard(name, &shard))
+        return true;
+    c->whole =
+        tide_mem_grow((void **)&c->list, &c->capacity, c->count + 1, sizeof(*c->list)) == TIDE_OK;
+    if (!c->whole)
+        return false; /* There is no memory for more; the next sweep finds the others. */
+    c->list[c->count].shard = shard;
+    c->list[c->count].modified_ms = modified_ms;
+    memcpy(c->list[c->count++].name, name, strlen(name) + 1);
+    return true;
+}
+
+/* ---- What the store lacks ---- */
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct candidate *)a)->name, ((const struct candidate *)b)->name);
+}
+
+struct doubts {
+    const struct candidates *listed;
+    char (*names)[TIDE_BLOCK_NAME_BYTES_MAX + 1];
+    size_t count;
+};
+
+/* Implements tide_catalog_sink.block. */
+static void doubt(void *context, const struct tide_block_entry *block)
+{
+    struct doubts *doubts = context;
+    struct candidate wanted;
+
+    if (block->name.len == 0 || block->name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
+        doubts->count == DOUBTS_MAX)
+        return;
+    snprintf(wanted.name, sizeof(wanted.name), "%.*s", TIDE_SLICE_ARGS(block->name));
+    if (doubts->listed->count == 0 || bsearch(&wanted, doubts->listed->list, doubts->listed->count,
+                                              sizeof(wanted), by_name) == NULL)
+        memcpy(doubts->names[doubts->count++], wanted.name, sizeof(wanted.name));
+}
+
+static void ignore_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    (void)context;
+    (void)tombstone;
+}
+
+static bool is_named(struct shard_state *state, const char *name)
+{
+    bool named;
+
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    named = tide__blocks_has(&state->blocks, tide_slice_str(name));
+    pthread_rwlock_unlock(&state->tenants_lock);
+    return named;
+}
+
+/* Returns how many blocks of the shard the store lacks, and logs the first. */
+static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
+                              struct shard_state *state, const struct candidates *listed)
+{
+    struct doubts doubts = {.listed = listed,
+                            .names = tide_mem_array(DOUBTS_MAX, sizeof(*doubts.names))};
+    const struct tide_catalog_sink sink = {&doubts, doubt, ignore_tombstone};
+    const char *first = NULL;
+    uint64_t count = 0;
+
+    if (doubts.names == NULL)
+        return 0;
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    tide__blocks_tell(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+    pthread_rwlock_unlock(&state->tenants_lock);
+    for (size_t i = 0; i < doubts.count; i++) {
+        struct tide_blob blob;
+        const enum tide_err err =
+            tide_objects_get(ingester->options.objects, doubts.names[i], &blob, NULL);
+
+        if (err == TIDE_OK)
+            tide_blob_close(&blob);
+        if (err != TIDE_ERR_NOT_FOUND || !is_named(state, doubts.names[i]))
+            continue; /* A merge may have replaced it just now. */
+        first = first == NULL ? doubts.names[i] : first;
+        count++;
+    }
+    if (count > 0)
+        tide_log(TIDE_LOG_ERROR, "ingester", "the store lacks blocks: queries that need them fail",
+                 "shard=%u blocks=%llu first=%s", shard, (unsigned long long)count, first);
+    tide_mem_free(doubts.names);
+    return count;
+}
+
+/* ---- What nobody names ---- */
+
+/* After the store was listed, this node proves that it leads the shard. So it knows all blocks that
+ * were published by then. Ages also count by the time of the log, so that a clock that is wrong for
+ * a moment makes no object old. */
+uint64_t tide__sweep_shard(struct tide_ingester *ingester, uint32_t shard,
+                           const struct candidates *c)
+{
+    const struct tide_select select = {.shards = &shard, .shard_count = 1};
+    struct cover cover;
+    uint64_t lacks = 0;
+
+    if (tide__cover(ingester, &select, NULL, &cover, NULL) != TIDE_OK)
+        return 0;
+    if (c->whole && cover.count == 1)
+        lacks = count_missing(ingester, shard, cover.states[0], c);
+    for (size_t i = 0; i < c->count && cover.count == 1; i++) {
+        const int64_t now_ms = atomic_load_explicit(&cover.states[0]->now_ms, memory_order_relaxed);
+        const char *name = c->list[i].name;
+        struct tide_diag diag = {{0}};
+
+        if (c->list[i].shard != shard || now_ms == INT64_MIN ||
+            c->list[i].modified_ms >= c->before_ms ||
+            c->list[i].modified_ms >= now_ms - TIDE__ORPHAN_MS)
+            continue;
+        if (is_named(cover.states[0], name))
+            continue;
+        if (tide_objects_remove(ingester->options.objects, name, &diag) == TIDE_OK)
+            tide_metric_add(&swept, !c->again);
+        else
+            tide_log(TIDE_LOG_WARN, "ingester", "cannot remove an object", "error=%s", diag.text);
+    }
+    tide__cover_release(&cover);
+    return lacks;
+}
+
+/* ---- The whole store ---- */
+
+void tide__sweep(struct tide_ingester *ingester, const _Atomic bool *stop)
+{
+    struct candidates c = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS, .whole = true};
+    struct tide_diag diag = {{0}};
+    uint64_t lacks = 0;
+
+    if (tide_objects_list(ingester->options.objects, "", see_object, &c, &diag) != TIDE_OK) {
+        c.whole = false;
+        tide_log(TIDE_LOG_WARN, "ingester", "cannot list the object store", "error=%s", diag.text);
+    }
+    if (c.count > 1)
+        qsort(c.list, c.count, sizeof(*c.list), by_name);
+    for (uint32_t i = 0; i < ingester->shard_count; i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+        const bool ours = shard != NULL && tide__shard_proposes(shard);
+
+        if (shard != NULL)
+            tide__shard_release(shard);
+        if (ours && !atomic_load_explicit(stop, memory_order_relaxed))
+            lacks += tide__sweep_shard(ingester, i, &c);
+    }
+    if (c.whole) {
+        tide_metric_set(&missing, (int64_t)lacks);
+        atomic_store_explicit(&ingester->blocks_missing, lacks, memory_order_relaxed);
+    }
+    tide_mem_free(c.list);
+}

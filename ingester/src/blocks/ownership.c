@@ -1,0 +1,90 @@
+/* Checks that the store of blocks is ours and the one that was used before (tide/object/owner.h).
+ * The mark that proves it is remembered in the data directory, or in the map of a cluster. Without
+ * it nothing is put into the store or removed there, and samples stay in memory. */
+#include "shard/shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/random.h"
+#include "tide/object/migration.h"
+#include "tide/object/owner.h"
+
+#include <stdio.h>
+#include <time.h>
+
+/* When the store of a cluster is changed, this node may hear of it only after others have removed
+ * the mark of the former store. So a store without the mark is looked at again for this long. */
+#define FOLLOW_MS 2000
+#define FOLLOW_POLL_MS 50
+
+/* Gets the remembered mark, 0 for none. Then proposed is remembered, unless it is 0. */
+static enum tide_err remember(const struct tide_ingester *ingester, uint64_t proposed,
+                              uint64_t *mark, struct tide_diag *diag)
+{
+    const struct replicas *replicas = ingester->replicas;
+    enum tide_err err;
+
+    if (replicas != NULL)
+        return replicas->cluster.store_mark(replicas->cluster.context, proposed, mark, diag);
+    err = tide_ingester_store_mark(ingester, mark, diag);
+    if (err != TIDE_OK || *mark != 0 || proposed == 0)
+        return err;
+    *mark = proposed;
+    return tide__store_mark_write(ingester, proposed, diag);
+}
+
+/* Marks a store that was not used before. It may have a mark already, if this process or another
+ * one of the cluster ended before the mark was remembered. */
+static enum tide_err begin(const struct tide_ingester *ingester, struct tide_store_owner *owner,
+                           uint64_t found, struct tide_diag *diag)
+{
+    char path[4200];
+    enum tide_err err = TIDE_OK;
+
+    owner->mark = found;
+    if (found == 0) {
+        err = tide_random_bytes(&owner->mark, sizeof(owner->mark), diag);
+        owner->mark += owner->mark == 0;
+        snprintf(path, sizeof(path), "%s/archive/identity", ingester->data_dir);
+        if (err == TIDE_OK)
+            err =
+                tide_store_mark(tide_objects_newest(ingester->options.objects), owner, path, diag);
+    }
+    return err == TIDE_OK ? remember(ingester, owner->mark, &owner->mark, diag) : err;
+}
+
+static enum tide_err check_once(const struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    struct tide_objects *newest = tide_objects_newest(ingester->options.objects);
+    struct tide_store_owner owner = {.identity = ingester->identity_seed};
+    struct tide_diag unused = {{0}};
+    uint64_t found = 0;
+    enum tide_err err = remember(ingester, 0, &owner.mark, diag);
+
+    if (err == TIDE_OK && owner.mark == 0) {
+        err = tide_store_prove(newest, &owner, &found, &unused);
+        if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
+            return tide_diag_err(diag, err, "%s", unused.text);
+        err = begin(ingester, &owner, found, diag);
+    }
+    return err == TIDE_OK ? tide_store_prove(newest, &owner, &found, diag) : err;
+}
+
+enum tide_err tide__owner_check(const struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + FOLLOW_MS;
+
+    while (true) {
+        const struct timespec pause = {0, FOLLOW_POLL_MS * 1000000L};
+        struct tide_diag cause = {{0}};
+        const enum tide_err err = check_once(ingester, &cause);
+
+        if (err == TIDE_OK)
+            return TIDE_OK;
+        if (err != TIDE_ERR_NOT_FOUND)
+            return tide_diag_err(diag, err, "%s", cause.text);
+        /* The caller did not ask for an object, so this is not "not found". */
+        if (ingester->replicas == NULL || tide_clock_mono_ms() >= until_ms)
+            return tide_diag_err(diag, TIDE_ERR_IO, "%s", cause.text);
+        nanosleep(&pause, NULL);
+    }
+}

@@ -1,0 +1,125 @@
+/* Counts the samples that were taken from each sender, for /metrics. */
+#include "ha_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/search.h"
+
+/* Senders beyond this number are counted in the total alone. */
+#define SENDERS_MAX 1000u
+
+TIDE_COUNTER(samples_left_out, "tide_ingester_sender_samples_left_out_total", "",
+             "Samples of replicas that were left out, because another replica wrote the series.");
+
+struct tide__sender_count {
+    uint64_t key;
+    uint64_t taken;
+    char *labels;
+};
+
+void tide__sender_counts_init(struct tide__sender_counts *counts)
+{
+    pthread_mutex_init(&counts->lock, NULL);
+}
+
+void tide__sender_counts_deinit(struct tide__sender_counts *counts)
+{
+    for (size_t i = 0; i < counts->count; i++)
+        tide_mem_free(counts->items[i].labels);
+    tide_mem_free(counts->items);
+    pthread_mutex_destroy(&counts->lock);
+}
+
+/* Returns the labels of a sender as /metrics has them. The caller frees them. NULL: there is no
+ * memory. */
+static char *labels_of(struct tide_slice tenant, const struct tide_push_sender *s)
+{
+    const struct tide_label pairs[] = {{TIDE_SLICE("cluster"), s->cluster},
+                                       {TIDE_SLICE("replica"), s->replica},
+                                       {TIDE_SLICE("tenant"), tenant}};
+    struct tide_buf text = {0};
+    char *labels = NULL;
+
+    tide_labels_print((struct tide_labels){pairs, 3}, &text);
+    if (tide_buf_ok(&text) == TIDE_OK && text.len >= 2)
+        labels = tide_mem_new(text.len - 1);
+    if (labels != NULL) /* Without the braces. */
+        memcpy(labels, text.ptr + 1, text.len - 2);
+    tide_buf_deinit(&text);
+    return labels;
+}
+
+/* Returns the index of the first count whose key is not below the given one. */
+static size_t place_of(const struct tide__sender_counts *counts, uint64_t key)
+{
+    size_t low = 0, high = counts->count;
+
+    TIDE_SEARCH(low, high, mid, counts->items[mid].key < key);
+    return low;
+}
+
+/* Returns the count of a sender, or NULL if there are too many senders. */
+static struct tide__sender_count *find_locked(struct tide__sender_counts *counts,
+                                              struct tide_slice tenant,
+                                              const struct tide_push_sender *s)
+{
+    const uint64_t key = tide_hash64(s->replica, tide_hash64(s->cluster, tide_hash64(tenant, 0)));
+    const size_t place = place_of(counts, key);
+    struct tide__sender_count *item;
+    char *labels;
+
+    if (place < counts->count && counts->items[place].key == key)
+        return &counts->items[place];
+    if (counts->count == SENDERS_MAX ||
+        tide_mem_grow((void **)&counts->items, &counts->capacity, counts->count + 1,
+                      sizeof(*counts->items)) != TIDE_OK)
+        return NULL;
+    labels = labels_of(tenant, s);
+    if (labels == NULL)
+        return NULL;
+    item = &counts->items[place];
+    memmove(item + 1, item, (counts->count++ - place) * sizeof(*item));
+    *item = (struct tide__sender_count){.key = key, .labels = labels};
+    return item;
+}
+
+void tide__sender_counts_add(struct tide__sender_counts *counts, const struct tide_push *push,
+                             const struct tide__taken *taken)
+{
+    const uint32_t samples = taken->push.sample_count;
+    const uint32_t all = samples + taken->push.histogram_count;
+    uint32_t at = 0, histogram_at = samples;
+
+    tide_metric_add(&samples_left_out,
+                    (int64_t)push->sample_count + push->histogram_count - (int64_t)all);
+    pthread_mutex_lock(&counts->lock);
+    for (uint32_t i = 0; i < push->sender_count; i++) {
+        const struct tide_push_sender *s = &push->senders[i];
+        const bool last = i + 1 == push->sender_count;
+        const uint32_t end = last ? push->sample_count : s[1].first_sample;
+        const uint32_t histogram_end =
+            push->sample_count + (last ? push->histogram_count : s[1].first_histogram);
+        struct tide__sender_count *count =
+            s->replica.len == 0 ? NULL : find_locked(counts, push->tenant, s);
+        uint64_t sum = 0;
+
+        for (; at < samples && taken->places[at] < end; at++)
+            sum += taken->places[at] >= s->first_sample;
+        for (; histogram_at < all && taken->places[histogram_at] < histogram_end; histogram_at++)
+            sum += taken->places[histogram_at] >= push->sample_count + s->first_histogram;
+        if (count != NULL)
+            count->taken += sum;
+    }
+    pthread_mutex_unlock(&counts->lock);
+}
+
+void tide__sender_counts_print(struct tide__sender_counts *counts, struct tide_buf *out)
+{
+    tide_metrics_family(out, "tide_ingester_sender_samples_total", "counter",
+                        "Samples taken from each replica of Prometheus.");
+    pthread_mutex_lock(&counts->lock);
+    for (size_t i = 0; i < counts->count; i++)
+        tide_metrics_sample(out, "tide_ingester_sender_samples_total", counts->items[i].labels,
+                            (double)counts->items[i].taken);
+    pthread_mutex_unlock(&counts->lock);
+}

@@ -1,0 +1,410 @@
+/* Decides which samples of a series with several senders are stored: see ha_private.h. */
+#include "ha_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/base/search.h"
+
+/* The distance after which another sender takes over while the interval is not known. */
+#define REACH_UNKNOWN_MS 60000
+/* A sender lives if it has sent a value within this many intervals. */
+#define LIVES_INTERVALS 3
+
+/* ---- One series ---- */
+
+/* Returns a scrape interval less a sixteenth, because scrapes are not quite punctual. */
+static int64_t reach_for(uint32_t interval_ms)
+{
+    return interval_ms == 0 ? REACH_UNKNOWN_MS : (int64_t)interval_ms - interval_ms / 16;
+}
+
+/* Returns how far from a sample that of another sender must be. */
+static int64_t reach_of(const struct tide__merged *m)
+{
+    const uint32_t a = m->steps_ms[0], b = m->steps_ms[1], c = m->steps_ms[2];
+    const uint32_t low = a < b ? a : b, high = a < b ? b : a;
+
+    return reach_for(c < low ? low : c > high ? high : c);
+}
+
+/* Returns whether another sample may fit between two. It goes by the shortest recent distance,
+ * because two gaps in a row make the median too long. */
+static bool is_gap(const struct tide__merged *m, int64_t from_ms, int64_t to_ms)
+{
+    uint32_t shortest_ms = m->steps_ms[0];
+
+    for (size_t i = 1; i < TIDE__MERGED_STEPS; i++)
+        shortest_ms = m->steps_ms[i] < shortest_ms ? m->steps_ms[i] : shortest_ms;
+    return to_ms - from_ms >= 2 * reach_for(shortest_ms);
+}
+
+static void learn(struct tide__merged *m, int64_t step_ms)
+{
+    const uint32_t step = step_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)step_ms;
+
+    for (size_t i = 0; i + 1 < TIDE__MERGED_STEPS; i++)
+        m->steps_ms[i] = m->steps_ms[i + 1] == 0 ? step : m->steps_ms[i + 1];
+    m->steps_ms[TIDE__MERGED_STEPS - 1] = step;
+}
+
+/* Remembers the newest sample of one sender among those that are not taken. */
+static void note_other(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale)
+{
+    if (sender == m->other && ts_ms > m->other_ms) {
+        if (m->other_ms != INT64_MIN && m->steps_ms[0] == 0)
+            learn(m, ts_ms - m->other_ms);
+        m->other_ms = stale ? INT64_MIN : ts_ms;
+    } else if (sender != m->other && !stale &&
+               (m->other_ms == INT64_MIN || ts_ms - m->other_ms >= LIVES_INTERVALS * reach_of(m))) {
+        m->other = sender;
+        m->other_ms = ts_ms;
+    }
+}
+
+/* Returns whether a value that is newer than all others follows them. */
+static bool value_follows(const struct tide__merged *m, uint32_t sender, int64_t ts_ms)
+{
+    return sender == m->sender || m->marked || ts_ms - m->newest.to_ms >= reach_of(m);
+}
+
+/* Returns whether a stale marker ends the series: it does so if the series has ended for every
+ * sender that lives. */
+static bool marker_ends(struct tide__merged *m, uint32_t sender, int64_t ts_ms)
+{
+    if (m->marked || sender != m->sender)
+        return !m->marked && m->ended;
+    m->ended = true;
+    return m->other_ms == INT64_MIN || ts_ms - m->other_ms > LIVES_INTERVALS * reach_of(m);
+}
+
+/* ---- The time ranges of a series ---- */
+
+/* All ranges of a series while they change, with room for one too many. */
+struct ranges {
+    struct tide__merged_range list[TIDE__MERGED_GAPS_MAX + 2];
+    size_t count;
+};
+
+static struct tide__merged_range joined(struct tide__merged_range a, struct tide__merged_range b)
+{
+    return (struct tide__merged_range){a.from_ms, b.to_ms, a.first, b.last,
+                                       a.mixed || b.mixed || a.last != b.first};
+}
+
+static void ranges_get(const struct tide__merged *m, struct ranges *out)
+{
+    out->count = m->older_count;
+    if (out->count > 0)
+        memcpy(out->list, m->older, out->count * sizeof(*out->list));
+    if (m->newest.last != 0)
+        out->list[out->count++] = m->newest;
+}
+
+/* Joins range i and the next one. */
+static void ranges_join(struct ranges *r, size_t i)
+{
+    r->list[i] = joined(r->list[i], r->list[i + 1]);
+    r->count--;
+    memmove(&r->list[i + 1], &r->list[i + 2], (r->count - i - 1) * sizeof(*r->list));
+}
+
+/* Returns the range after which the gap is missed least: the shortest one. Gaps come last whose
+ * loss would keep a sender from adding to its own range. */
+static size_t least_gap(const struct ranges *r)
+{
+    uint64_t least = UINT64_MAX;
+    size_t at = 0;
+
+    for (size_t i = 0; i + 1 < r->count; i++) {
+        const struct tide__merged_range a = r->list[i], b = r->list[i + 1];
+        const bool mixes = joined(a, b).mixed && !(a.mixed && b.mixed);
+        const uint64_t weight = (uint64_t)mixes << 63 | (uint64_t)(b.from_ms - a.to_ms);
+
+        if (weight < least) {
+            least = weight;
+            at = i;
+        }
+    }
+    return at;
+}
+
+/* Replaces the ranges of a series. There must be at least one. */
+static enum tide_err ranges_set(struct tide__merged *m, struct ranges *r)
+{
+    size_t older_count;
+
+    TIDE_ASSERT(r->count > 0);
+    if (r->count > TIDE__MERGED_GAPS_MAX + 1)
+        ranges_join(r, least_gap(r));
+    older_count = r->count - 1;
+    if (older_count != m->older_count) {
+        void *older = older_count == 0 ? NULL : tide_mem_alloc(older_count * sizeof(*m->older));
+
+        if (older == NULL && older_count > 0)
+            return TIDE_ERR_NO_MEMORY;
+        tide_mem_free(m->older);
+        m->older = older;
+        m->older_count = (uint32_t)older_count;
+    }
+    if (older_count > 0)
+        memcpy(m->older, r->list, older_count * sizeof(*m->older));
+    m->newest = r->list[older_count];
+    return TIDE_OK;
+}
+
+/* Adds a sample that is in no range, and comes before range `at`. */
+static enum tide_err ranges_add(struct tide__merged *m, size_t at, struct tide__merged_range sample)
+{
+    struct ranges r;
+
+    ranges_get(m, &r);
+    memmove(&r.list[at + 1], &r.list[at], (r.count++ - at) * sizeof(*r.list));
+    r.list[at] = sample;
+    if (at + 1 < r.count && !is_gap(m, sample.to_ms, r.list[at + 1].from_ms))
+        ranges_join(&r, at);
+    if (at > 0 && !is_gap(m, r.list[at - 1].to_ms, sample.from_ms))
+        ranges_join(&r, at - 1);
+    return ranges_set(m, &r);
+}
+
+/* Returns the index of the first range that ends at or after ts_ms, or else of the newest one. */
+static size_t range_at(const struct tide__merged *m, int64_t ts_ms)
+{
+    size_t low = 0, high = m->older_count;
+
+    if (ts_ms >= m->newest.from_ms) /* Usual for the sender whose samples are not taken. */
+        return high;
+    TIDE_SEARCH(low, high, mid, m->older[mid].to_ms < ts_ms);
+    return low;
+}
+
+/* ---- Samples ---- */
+
+/* Decides about a sample that is not newer than all others. At the distance of an interval, nobody
+ * can tell that two senders read a counter at different moments. */
+static enum tide_err take_out_of_order(struct tide__merged *m, uint32_t sender, int64_t ts_ms,
+                                       bool *taken)
+{
+    const size_t at = range_at(m, ts_ms);
+    const struct tide__merged_range *next = at < m->older_count ? &m->older[at] : &m->newest;
+    const struct tide__merged_range *previous = at > 0 ? &m->older[at - 1] : NULL;
+
+    if (ts_ms >= next->from_ms) {
+        *taken = !next->mixed && next->first == sender;
+        return TIDE_OK;
+    }
+    *taken =
+        (next->first == sender || next->from_ms - ts_ms >= reach_of(m)) &&
+        (previous == NULL || previous->last == sender || ts_ms - previous->to_ms >= reach_of(m));
+    if (!*taken)
+        return TIDE_OK;
+    return ranges_add(m, at, (struct tide__merged_range){ts_ms, ts_ms, sender, sender, false});
+}
+
+void tide__merged_begin(struct tide__merged *m, uint32_t sender)
+{
+    /* Anybody may write the first sample, at any time. */
+    *m = (struct tide__merged){.sender = sender,
+                               .newest.to_ms = -TIDE__MERGED_TIME_MS_MAX - 1,
+                               .other_ms = INT64_MIN,
+                               .ended = true,
+                               .marked = true};
+}
+
+void tide__merged_deinit(struct tide__merged *m)
+{
+    tide_mem_free(m->older);
+}
+
+enum tide_err tide__merged_take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale,
+                                bool *taken)
+{
+    const struct tide__merged_range sample = {ts_ms, ts_ms, sender, sender, false};
+    const int64_t last_ms = m->newest.to_ms;
+
+    if (sender != m->sender)
+        note_other(m, sender, ts_ms, stale);
+    else if (ts_ms > last_ms && !m->marked)
+        learn(m, ts_ms - last_ms);
+    if (ts_ms <= last_ms)
+        return take_out_of_order(m, sender, ts_ms, taken);
+    *taken = stale ? marker_ends(m, sender, ts_ms) : value_follows(m, sender, ts_ms);
+    if (!*taken)
+        return TIDE_OK;
+    if (sender != m->sender) {
+        m->other = m->sender;
+        m->other_ms = m->ended ? INT64_MIN : last_ms;
+        m->sender = sender;
+    }
+    m->ended = stale;
+    m->marked = stale;
+    if (m->newest.last != 0 && is_gap(m, last_ms, ts_ms))
+        return ranges_add(m, m->older_count + 1, sample);
+    m->newest = m->newest.last == 0 ? sample : joined(m->newest, sample);
+    return TIDE_OK;
+}
+
+/* ---- The series of a tenant ---- */
+
+enum tide_err tide__merged_delete(struct series_table *table, uint32_t ref, int64_t min_ms,
+                                  int64_t max_ms)
+{
+    struct tide__merged *m = tide__series_table_find(table, ref);
+    struct ranges before, left;
+
+    if (m == NULL || min_ms > max_ms)
+        return TIDE_OK;
+    ranges_get(m, &before);
+    left.count = 0;
+    for (size_t i = 0; i < before.count; i++) {
+        const struct tide__merged_range range = before.list[i];
+
+        if (range.from_ms < min_ms) {
+            left.list[left.count] = range;
+            left.list[left.count++].to_ms = range.to_ms < min_ms ? range.to_ms : min_ms - 1;
+        }
+        if (range.to_ms > max_ms) {
+            left.list[left.count] = range;
+            left.list[left.count++].from_ms = range.from_ms > max_ms ? range.from_ms : max_ms + 1;
+        }
+    }
+    if (left.count > 0)
+        return ranges_set(m, &left);
+    tide__series_table_remove(table, ref);
+    return TIDE_OK;
+}
+
+/* ---- Checkpoints ---- */
+
+enum { FLAG_ENDED = 1, FLAG_MARKED = 2, FLAGS_ALL = 3 };
+
+static void write_series(const void *item, struct tide_buf *out)
+{
+    const struct tide__merged *m = item;
+    struct ranges r;
+
+    tide_buf_u32(out, m->sender);
+    tide_buf_u32(out, m->other);
+    tide_buf_byte(out, (uint8_t)((m->ended ? FLAG_ENDED : 0u) | (m->marked ? FLAG_MARKED : 0u)));
+    tide_buf_varint(out, m->other_ms);
+    for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
+        tide_buf_uvarint(out, m->steps_ms[i]);
+    ranges_get(m, &r);
+    tide_buf_uvarint(out, r.count);
+    for (size_t i = 0; i < r.count; i++) {
+        tide_buf_varint(out, r.list[i].from_ms);
+        tide_buf_varint(out, r.list[i].to_ms);
+        tide_buf_u32(out, r.list[i].first);
+        tide_buf_u32(out, r.list[i].last);
+        tide_buf_byte(out, r.list[i].mixed);
+    }
+}
+
+static bool is_time(int64_t ts_ms)
+{
+    return ts_ms >= -TIDE__MERGED_TIME_MS_MAX && ts_ms <= TIDE__MERGED_TIME_MS_MAX;
+}
+
+static enum tide_err read_ranges(struct tide_reader *reader, struct tide__merged *m)
+{
+    struct ranges r;
+
+    r.count = (size_t)tide_get_uvarint_max(reader, TIDE__MERGED_GAPS_MAX + 1);
+    if (r.count == 0)
+        return m->ended && m->marked ? TIDE_OK : TIDE_ERR_CORRUPT;
+    for (size_t i = 0; i < r.count; i++) {
+        struct tide__merged_range *range = &r.list[i];
+
+        range->from_ms = tide_get_varint(reader);
+        range->to_ms = tide_get_varint(reader);
+        range->first = tide_get_u32(reader);
+        range->last = tide_get_u32(reader);
+        range->mixed = tide_get_kind(reader, 1) == 1;
+        if (!is_time(range->from_ms) || !is_time(range->to_ms) || range->from_ms > range->to_ms ||
+            range->last == 0 || (i > 0 && r.list[i - 1].to_ms >= range->from_ms))
+            return TIDE_ERR_CORRUPT;
+    }
+    return ranges_set(m, &r);
+}
+
+static void read_senders(struct tide_reader *r, struct tide__merged *m)
+{
+    uint8_t flags;
+
+    tide__merged_begin(m, tide_get_u32(r));
+    m->other = tide_get_u32(r);
+    flags = tide_get_kind(r, FLAGS_ALL);
+    m->ended = (flags & FLAG_ENDED) != 0;
+    m->marked = (flags & FLAG_MARKED) != 0;
+}
+
+static void read_steps(struct tide_reader *r, struct tide__merged *m)
+{
+    for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
+        m->steps_ms[i] = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
+}
+
+static enum tide_err read_series(struct tide_reader *r, void *item)
+{
+    struct tide__merged *m = item;
+
+    read_senders(r, m);
+    m->other_ms = tide_get_varint(r);
+    read_steps(r, m);
+    return m->other_ms == INT64_MIN || is_time(m->other_ms) ? read_ranges(r, m) : TIDE_ERR_CORRUPT;
+}
+
+static void deinit_series(void *item)
+{
+    tide__merged_deinit(item);
+}
+
+const struct series_table_type tide__merged_type = {sizeof(struct tide__merged), deinit_series,
+                                                    write_series, read_series};
+
+/* ---- Checkpoints of programs that knew only the last gap ---- */
+
+/* They do not say where the samples before that gap begin. This much counts as covered: a sender
+ * that lags has no older samples, because Prometheus truncates its write-ahead log. */
+#define LEGACY_COVERED_MS (INT64_C(3) * 3600 * 1000)
+
+static enum tide_err read_legacy_series(struct tide_reader *r, void *item)
+{
+    struct tide__merged *m = item;
+    struct tide__merged_range before, after;
+    struct ranges ranges;
+
+    read_senders(r, m);
+    before = after = (struct tide__merged_range){0, 0, m->sender, m->sender, m->other != 0};
+    after.to_ms = tide_get_varint(r);
+    m->other_ms = tide_get_varint(r);
+    before.to_ms = tide_get_varint(r);
+    after.from_ms = tide_get_varint(r);
+    read_steps(r, m);
+    if (!is_time(before.to_ms) || !is_time(after.to_ms) || before.to_ms > after.from_ms ||
+        after.from_ms > after.to_ms || (m->other_ms != INT64_MIN && !is_time(m->other_ms)))
+        return TIDE_ERR_CORRUPT;
+    before.from_ms = is_time(before.to_ms - LEGACY_COVERED_MS) ? before.to_ms - LEGACY_COVERED_MS
+                                                               : -TIDE__MERGED_TIME_MS_MAX;
+    ranges.count = 0;
+    /* The gap before the first sample begins at the earliest time. */
+    if (before.to_ms == after.from_ms)
+        after.from_ms = before.from_ms;
+    else if (before.to_ms > -TIDE__MERGED_TIME_MS_MAX)
+        ranges.list[ranges.count++] = before;
+    ranges.list[ranges.count++] = after;
+    return ranges_set(m, &ranges);
+}
+
+enum tide_err tide__merged_restore_legacy(struct series_table *table, struct tide_slice bytes,
+                                          uint32_t ref_count)
+{
+    static const struct series_table_type legacy = {sizeof(struct tide__merged), deinit_series,
+                                                    write_series, read_legacy_series};
+    enum tide_err err;
+
+    table->type = &legacy;
+    err = tide__series_table_restore(table, bytes, ref_count);
+    table->type = &tide__merged_type;
+    return err;
+}

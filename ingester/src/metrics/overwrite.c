@@ -1,0 +1,310 @@
+/* Pushes whose samples replace others. Only samples in the head can be changed. Blocks cannot, but
+ * if a push has all results of a rule for a range of time, a tombstone hides the results in blocks.
+ */
+#include "shard/shard_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <stdlib.h>
+
+TIDE_COUNTER(replaced_samples, "tide_ingester_samples_replaced_total", "",
+             "Samples that got another value, because a recording rule was evaluated again, or by "
+             "InfluxDB's line protocol.");
+
+/* Tombstones of replaced results get half of the room for tombstones: the rest is for deletions. */
+#define SPANS_PART 2u
+
+/* A sample whose place has another value. */
+struct change {
+    uint32_t ref;
+    uint32_t index; /* In the push, like struct tide_push_reject. */
+    int64_t ts_ms;
+};
+
+static int compare_changes(const void *a, const void *b)
+{
+    const struct change *x = a, *y = b;
+
+    if (x->ref != y->ref)
+        return x->ref < y->ref ? -1 : 1;
+    if (x->ts_ms != y->ts_ms)
+        return x->ts_ms < y->ts_ms ? -1 : 1;
+    return (x->index > y->index) - (x->index < y->index);
+}
+
+/* Returns the time from which on all samples of the tenant are in the head alone. */
+static int64_t head_begins(const struct shard_state *state, struct tide_slice tenant)
+{
+    int64_t begin_ms = state->seal.index != 0 ? state->seal.cut_ms : INT64_MIN;
+
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *entry = tide__blocks_at(&state->blocks, i);
+
+        if (entry->max_ms >= begin_ms && tide_slice_eq(entry->tenant, tenant))
+            begin_ms = entry->max_ms + 1;
+    }
+    return begin_ms;
+}
+
+/* The samples of one series, in arrays that may be changed. */
+struct samples {
+    struct tide_arena *arena;
+    int64_t *times_ms;
+    double *values;
+    const struct tide_histogram **histograms;
+    int64_t *starts_ms; /* NULL: there are none. */
+    size_t count;
+};
+
+static enum tide_err copy_samples(const struct tide_series_samples *from, struct samples *out)
+{
+    const size_t count = from->count;
+
+    out->count = count;
+    out->times_ms = tide_arena_new_array(out->arena, count + 1, sizeof(*out->times_ms));
+    out->values = tide_arena_new_array(out->arena, count + 1, sizeof(*out->values));
+    out->histograms =
+        tide_arena_new_array(out->arena, count + 1, sizeof(const struct tide_histogram *));
+    out->starts_ms = from->starts_ms == NULL
+                         ? NULL
+                         : tide_arena_new_array(out->arena, count + 1, sizeof(*out->starts_ms));
+    if (out->times_ms == NULL || out->values == NULL || out->histograms == NULL ||
+        (from->starts_ms != NULL && out->starts_ms == NULL))
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++) {
+        out->times_ms[i] = from->times_ms[i];
+        out->values[i] = from->values[i];
+        out->histograms[i] = from->histograms == NULL ? NULL : from->histograms[i];
+        if (out->starts_ms != NULL)
+            out->starts_ms[i] = from->starts_ms[i];
+    }
+    return TIDE_OK;
+}
+
+/* Sets the value of one sample to that of the push. */
+static enum tide_err change_sample(struct samples *s, const struct tide_push *push,
+                                   const struct change *change)
+{
+    struct tide_histogram *h;
+    struct tide_reader reader;
+    size_t at = 0;
+
+    while (at < s->count && s->times_ms[at] < change->ts_ms)
+        at++;
+    if (at == s->count || s->times_ms[at] != change->ts_ms)
+        return TIDE_OK;
+    if (s->starts_ms != NULL)
+        s->starts_ms[at] = 0;
+    if (change->index < push->sample_count) {
+        s->values[at] = tide_value(push->bits[change->index]);
+        s->histograms[at] = NULL;
+        return TIDE_OK;
+    }
+    h = tide_arena_new_array(s->arena, 1, sizeof(*h));
+    if (h == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    reader = tide_reader(push->histograms[change->index - push->sample_count]);
+    s->values[at] = 0;
+    s->histograms[at] = h;
+    return tide_histogram_decode(&reader, s->arena, h);
+}
+
+/* Writes one series again, with `count` changes that are sorted by time. */
+static enum tide_err change_series(struct tide_head *head, const struct tide_push *push,
+                                   const struct change *changes, size_t count)
+{
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct samples samples = {.arena = tide_arena_new(0)};
+    enum tide_err err = batch.arena == NULL || samples.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide_head_read(head, changes[0].ref, &batch);
+    if (err == TIDE_OK)
+        err = copy_samples(&batch.series[0], &samples);
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
+        err = change_sample(&samples, push, &changes[i]);
+    if (err == TIDE_OK) {
+        const struct tide_series_samples with = {.times_ms = samples.times_ms,
+                                                 .values = samples.values,
+                                                 .histograms = samples.histograms,
+                                                 .count = samples.count,
+                                                 .starts_ms = samples.starts_ms};
+
+        err = tide_head_replace(head, changes[0].ref, &with, changes[0].ts_ms,
+                                changes[count - 1].ts_ms);
+    }
+    tide_arena_free(batch.arena);
+    tide_arena_free(samples.arena);
+    return err;
+}
+
+static int64_t time_of(const struct tide_push *push, uint32_t index)
+{
+    return index < push->sample_count ? push->times_ms[index]
+                                      : push->histogram_times_ms[index - push->sample_count];
+}
+
+/* Moves the rejects of samples from begin_ms on to `out`, because these samples can be replaced. */
+static size_t take_changes(struct shard *shard, const struct tide_push *push, const uint32_t *refs,
+                           const uint32_t *histogram_refs, int64_t begin_ms, struct change *out)
+{
+    size_t kept = 0, count = 0;
+
+    for (size_t i = 0; i < shard->rejects.count; i++) {
+        const struct tide_push_reject reject = shard->rejects.items[i];
+        const bool is_float = reject.index < push->sample_count;
+        const int64_t ts_ms = time_of(push, reject.index);
+        const uint32_t ref =
+            is_float ? refs[reject.index] : histogram_refs[reject.index - push->sample_count];
+
+        if (reject.why == TIDE_ERR_DUPLICATE_TIMESTAMP && ts_ms >= begin_ms)
+            out[count++] = (struct change){ref, reject.index, ts_ms};
+        else
+            shard->rejects.items[kept++] = reject;
+    }
+    shard->rejects.count = kept;
+    return count;
+}
+
+/* Replaces samples in the head, from begin_ms on. */
+static enum tide_err replace_in_head(struct shard *shard, const struct tenant *tenant,
+                                     const struct tide_push *push, const uint32_t *refs,
+                                     const uint32_t *histogram_refs, int64_t begin_ms)
+{
+    struct change *changes;
+    size_t count;
+    enum tide_err err = TIDE_OK;
+
+    if (shard->rejects.count == 0)
+        return TIDE_OK;
+    changes = tide_mem_array(shard->rejects.count, sizeof(*changes));
+    if (changes == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    count = take_changes(shard, push, refs, histogram_refs, begin_ms, changes);
+    qsort(changes, count, sizeof(*changes), compare_changes);
+    for (size_t i = 0, end; i < count && err == TIDE_OK; i = end) {
+        for (end = i + 1; end < count && changes[end].ref == changes[i].ref;)
+            end++;
+        err = change_series(tenant->head, push, changes + i, end - i);
+    }
+    tide_mem_free(changes);
+    tide_metric_add(&replaced_samples, (int64_t)count);
+    return err == TIDE_OK && count > 0 ? tide_head_repack(tenant->head) : err;
+}
+
+/* ---- Samples in blocks ---- */
+
+/* Also rejects the samples before begin_ms, although they are stored, so that the sender knows that
+ * blocks may have other values. */
+static enum tide_err refuse_old(struct shard *shard, const struct tide_push *push, int64_t begin_ms)
+{
+    const uint32_t count = push->sample_count + push->histogram_count;
+    struct tide_head_rejects all = {0};
+    size_t next = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t i = 0; i < count && err == TIDE_OK; i++) {
+        struct tide_push_reject reject = {i, TIDE_ERR_EXISTS};
+
+        if (next < shard->rejects.count && shard->rejects.items[next].index == i)
+            reject = shard->rejects.items[next++];
+        else if (time_of(push, i) >= begin_ms)
+            continue;
+        err = tide_mem_grow((void **)&all.items, &all.capacity, all.count + 1, sizeof(*all.items));
+        if (err == TIDE_OK)
+            all.items[all.count++] = reject;
+    }
+    tide_mem_free(shard->rejects.items);
+    shard->rejects = all;
+    return err;
+}
+
+/* Adds a tombstone that hides the results of the span in blocks. */
+static enum tide_err hide_span(struct shard *shard, const struct tide_push *push)
+{
+    const struct tide_push_span *span = push->span;
+    const struct tide_tombstone all = {.index = UINT64_MAX,
+                                       .tenant = push->tenant,
+                                       .min_ms = span->min_ms,
+                                       .max_ms = span->max_ms};
+    struct shard_state *state = shard->state;
+    Store__Matcher **list =
+        tide_arena_new_array(shard->arena, span->labels.count + 1, sizeof(Store__Matcher *));
+    Store__Matcher *matchers =
+        tide_arena_new_array(shard->arena, span->labels.count + 1, sizeof(*matchers));
+    Store__Tombstone message = STORE__TOMBSTONE__INIT;
+    enum tide_err err;
+
+    if (!tide__tombstone_needed(&state->blocks, &all))
+        return TIDE_OK;
+    if (list == NULL || matchers == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < span->labels.count; i++) {
+        store__matcher__init(&matchers[i]);
+        matchers[i].name = tide_proto_bytes(span->labels.pairs[i].name);
+        matchers[i].value = tide_proto_bytes(span->labels.pairs[i].value);
+        list[i] = &matchers[i];
+    }
+    message.tenant = tide_proto_bytes(push->tenant);
+    message.min_ms = span->min_ms;
+    message.max_ms = span->max_ms;
+    message.step_ms = span->step_ms;
+    message.matchers = list;
+    message.n_matchers = span->labels.count;
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    err = tide__tombstones_add(&state->blocks, &message, shard->id,
+                               tide__blocks_next(&state->blocks));
+    pthread_rwlock_unlock(&state->tenants_lock);
+    return err;
+}
+
+enum tide_err tide__span_check(const struct shard_state *state, const struct tide_push *push)
+{
+    if (push->span == NULL)
+        return TIDE_OK;
+    /* New samples of this time are set aside until the blocks are published, and the old ones may
+     * be in these blocks. */
+    if (state->seal.index != 0 && push->span->min_ms < state->seal.cut_ms)
+        return TIDE_ERR_LIMIT;
+    return tide__tombstones_accept(&state->blocks, push->tenant, SPANS_PART) ? TIDE_OK
+                                                                             : TIDE_ERR_LIMIT;
+}
+
+/* ---- Late samples ---- */
+
+_Atomic int64_t *tide__watched_ms(struct tide_ingester *ingester, struct tide_slice tenant)
+{
+    const size_t count = sizeof(ingester->watched_ms) / sizeof(ingester->watched_ms[0]);
+
+    return &ingester->watched_ms[tide_hash64(tenant, 0) % count];
+}
+
+void tide__watch_new_head(struct shard *shard, struct tenant *tenant)
+{
+    const int64_t watched_ms = atomic_load(tide__watched_ms(shard->ingester, tenant->name));
+    struct tide_arrivals none;
+
+    /* If this fails, the ruler still learns the times of the samples, but not their metrics. */
+    if (watched_ms != 0)
+        (void)!tide_head_arrivals(tenant->head, watched_ms, (struct tide_slice){0}, shard->arena,
+                                  &none);
+}
+
+/* ---- All of them ---- */
+
+enum tide_err tide__replace_samples(struct shard *shard, struct tenant *tenant,
+                                    const struct tide_push *push, const uint32_t *refs,
+                                    const uint32_t *histogram_refs)
+{
+    const int64_t begin_ms =
+        push->span != NULL ? INT64_MIN : head_begins(shard->state, tenant->name);
+    enum tide_err err = replace_in_head(shard, tenant, push, refs, histogram_refs, begin_ms);
+
+    if (err != TIDE_OK)
+        return err;
+    if (push->span == NULL)
+        return refuse_old(shard, push, begin_ms);
+    /* Readers see old or new results, but never none: see tide__blocks_look_begin(). */
+    return shard->rejects.count == 0 ? hide_span(shard, push) : TIDE_OK;
+}

@@ -1,0 +1,92 @@
+/* Checks pushes from other processes before the leader proposes them. Every replica must be able to
+ * apply what is committed, now and at each start. So the leader decodes the push, and limits what
+ * else could stop a replica or the archive. */
+#include "shard/shard_private.h"
+
+#include "tide/tenant/tenant.h"
+
+static enum tide_err broken(struct tide_diag *diag, const char *what)
+{
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the push %s", what);
+}
+
+static enum tide_err check_senders(const struct tide_push *push, struct tide_diag *diag)
+{
+    for (uint32_t i = 0; i < push->sender_count; i++) {
+        const struct tide_label names = {push->senders[i].cluster, push->senders[i].replica};
+
+        if (!tide_push_takes_labels((struct tide_labels){&names, 1}))
+            return broken(diag, "names a sender in a way that no distributor accepts");
+    }
+    return TIDE_OK;
+}
+
+/* Samples outside of the span would be replaced in memory, but not in blocks. */
+static enum tide_err check_span(const struct tide_push *push, struct tide_diag *diag)
+{
+    const struct tide_push_span *span = push->span;
+
+    if (span == NULL)
+        return TIDE_OK;
+    if (!tide_push_takes_labels(span->labels))
+        return broken(diag, "has a span with labels that no rule has");
+    for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++) {
+        const int64_t ts_ms = i < push->sample_count
+                                  ? push->times_ms[i]
+                                  : push->histogram_times_ms[i - push->sample_count];
+
+        if (ts_ms < span->min_ms || ts_ms > span->max_ms ||
+            ((uint64_t)ts_ms - (uint64_t)span->min_ms) % (uint64_t)span->step_ms != 0)
+            return broken(diag, "has samples outside of its span");
+    }
+    return TIDE_OK;
+}
+
+/* A series with a wrong identity would not be found, or replace another one. */
+static enum tide_err check_series(const struct tide_ingester *ingester, uint32_t shard,
+                                  const struct tide_push *push, struct tide_diag *diag)
+{
+    for (uint32_t i = 0; i < push->series_count; i++) {
+        const struct tide_push_series *series = &push->series[i];
+
+        if (!tide_push_takes_labels(series->labels))
+            return broken(diag, "has labels that no distributor accepts");
+        if (!tide_hash128_eq(series->identity, tide_labels_identity(push->tenant, series->labels,
+                                                                    ingester->identity_seed)))
+            return broken(diag, "has a series whose identity is not that of its labels");
+        if (tide_shard_of(series->identity, ingester->shard_count) != shard)
+            return broken(diag, "has a series of another shard");
+    }
+    return TIDE_OK;
+}
+
+enum tide_err tide__push_check(const struct tide_ingester *ingester, uint32_t shard,
+                               struct tide_slice bytes, struct tide_diag *diag)
+{
+    struct tide_arena *arena;
+    struct tide_push push;
+    enum tide_err err;
+
+    if (bytes.len > 0 && bytes.ptr[0] >= TIDE__ITEM_RULES)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "only the leader itself writes items of kind 0x%02x", bytes.ptr[0]);
+    arena = tide_arena_new(TIDE__APPLY_BYTES_MAX);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_push_decode(bytes, arena, &push);
+    if (err == TIDE_ERR_NEWER)
+        err = tide_diag_err(diag, err, "the push has version %u, this program reads up to %u",
+                            bytes.ptr[0], tide_push_version_known());
+    else if (err == TIDE_ERR_CORRUPT)
+        err = broken(diag, "cannot be decoded");
+    if (err == TIDE_OK && tide_tenant_check("push", push.tenant, diag) != TIDE_OK)
+        err = TIDE_ERR_CORRUPT;
+    if (err == TIDE_OK)
+        err = check_series(ingester, shard, &push, diag);
+    if (err == TIDE_OK)
+        err = check_senders(&push, diag);
+    if (err == TIDE_OK)
+        err = check_span(&push, diag);
+    tide_arena_free(arena);
+    return err;
+}

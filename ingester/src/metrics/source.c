@@ -1,0 +1,278 @@
+#include "shard/shard_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/model/label_collector.h"
+#include "tide/model/presence.h"
+
+static enum tide_err failed(struct tide_diag *diag, enum tide_err err, const char *what)
+{
+    return tide_diag_err(diag, err, "%s: %s", what,
+                         err == TIDE_ERR_LIMIT ? "more series or memory than a query may use "
+                                                 "(query.series_max, query.memory_bytes_max)"
+                                               : tide_err_text(err));
+}
+
+/* Calls tide__blocks_look_begin() for each shard, before the heads are read. *looks is the caller's
+ * to free, also after an error. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err tell_begin(struct cover *cover, const struct tide_select *select,
+                                struct blocks_look **looks)
+{
+    *looks = NULL;
+    if (select->catalog == NULL)
+        return TIDE_OK;
+    *looks = tide_mem_array(cover->count, sizeof(**looks));
+    if (*looks == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < cover->count; i++) {
+        struct shard_state *state = cover->states[i];
+
+        pthread_rwlock_rdlock(&state->tenants_lock);
+        tide__blocks_look_begin(&state->blocks, select->tenant, select->mint_ms, select->maxt_ms,
+                                select->catalog, &(*looks)[i]);
+        pthread_rwlock_unlock(&state->tenants_lock);
+        if (select->tenant.len > 0) { /* The tenant may have got its first head in the meantime. */
+            tide__tenant_unref(cover->tenants[i]);
+            cover->tenants[i] = tide__state_tenant_use(state, select->tenant);
+        }
+    }
+    return TIDE_OK;
+}
+
+/* Blocks come after the heads. So samples that move into blocks in the meantime are found twice,
+ * but never missed. Errors: those of tide__blocks_look_end(). */
+static enum tide_err tell_blocks(const struct hiding *hiding, const struct cover *cover,
+                                 const struct tide_select *select, const struct blocks_look *looks)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; select->catalog != NULL && i < cover->count && err == TIDE_OK; i++) {
+        struct shard_state *state = cover->states[i];
+
+        pthread_rwlock_rdlock(&state->tenants_lock);
+        err = tide__blocks_look_end(&state->blocks, select->tenant, select->mint_ms,
+                                    select->maxt_ms, select->catalog, &looks[i]);
+        tide__standing_tell(hiding->standing, state, select->tenant, select->mint_ms,
+                            select->catalog);
+        pthread_rwlock_unlock(&state->tenants_lock);
+    }
+    return err;
+}
+
+/* Implements tide_source.select: the shards in order of their number, so in order of identity,
+ * since a shard is the top bits of that. */
+static enum tide_err source_select(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag)
+{
+    struct tide_series_set **parts, *joined;
+    struct blocks_look *looks = NULL;
+    struct tide_select own;
+    struct hiding hiding;
+    struct cover cover;
+    size_t part_count = 0;
+    enum tide_err err = tide__cover(context, select, limits, &cover, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (select->catalog != NULL) { /* The blocks stay until the set is freed. */
+        cover.readers = &((struct tide_ingester *)context)->readers;
+        cover.epoch = tide__readers_begin(cover.readers);
+    }
+    err = tide__hiding_begin(context, select, &cover, &hiding);
+    own = tide__hiding_select(&hiding, select);
+    parts = tide_mem_array(cover.count, sizeof(struct tide_series_set *));
+    if (parts == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        err = tell_begin(&cover, select, &looks);
+    for (size_t i = 0; err == TIDE_OK && i < cover.count; i++) {
+        struct tenant *tenant = cover.tenants[i];
+
+        if (tenant == NULL)
+            continue;
+        err = tide_head_select(tenant->head, &own, limits, &parts[part_count]);
+        if (err == TIDE_OK)
+            part_count++;
+    }
+    if (err == TIDE_OK)
+        err = tell_blocks(&hiding, &cover, select, looks);
+    tide_mem_free(looks);
+    if (err == TIDE_OK) {
+        err = tide__series_set_join(parts, part_count, &cover, &joined);
+        if (err == TIDE_OK)
+            err = tide__hiding_apply(&hiding, select, limits, joined, out);
+        tide__hiding_end(&hiding);
+        return err;
+    }
+    tide__hiding_end(&hiding);
+    for (size_t i = 0; i < part_count; i++)
+        parts[i]->ops->free(parts[i]);
+    tide_mem_free(parts);
+    tide__cover_release(&cover);
+    return failed(diag, err, "selecting series");
+}
+
+/* Lists names or values of labels of one tenant in one shard. */
+static enum tide_err give_strings(struct tide_head *head, const struct tide_question *question,
+                                  const struct hiding *hiding, struct tide_query_limits *limits,
+                                  struct tide_listing *listing)
+{
+    const struct tide_select own = tide__hiding_select(hiding, &question->select);
+    struct tide_select present = question->select;
+    struct tide_series_set *set, *visible;
+    enum tide_err err;
+
+    if (listing->stopped)
+        return TIDE_OK;
+    if (!hiding->in_heads)
+        return tide_head_list(head, &question->select, question->name, limits, listing);
+    present.present = true;
+    err = tide_head_select(head, &own, limits, &set);
+    if (err == TIDE_OK)
+        err = tide__hiding_apply(hiding, &present, limits, set, &visible);
+    if (err != TIDE_OK)
+        return err;
+    err = tide_series_strings(visible, question->name, limits, tide_listing_give, listing);
+    visible->ops->free(visible);
+    return err == TIDE_OK ? listing->err : err;
+}
+
+/* Gives the exemplars of one tenant in one shard. */
+static enum tide_err give_exemplars(struct tide_exemplars *store, const struct tide_select *select,
+                                    const struct hiding *hiding, struct tide_query_limits *limits,
+                                    struct tide_answer_sink sink)
+{
+    struct tide_arena *arena = tide_arena_new(limits->memory_bytes_max);
+    struct tide_series_exemplars *found;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    size_t count = 0;
+    bool more = true;
+
+    if (arena != NULL)
+        err =
+            tide_exemplars_collect(store, select->matchers, select->matcher_count, select->mint_ms,
+                                   select->maxt_ms, limits, arena, &found, &count);
+    for (size_t i = 0; err == TIDE_OK && more && i < count; i++) {
+        err = tide_query_check(limits);
+        for (size_t k = 0; err == TIDE_OK && more && k < found[i].count; k++) {
+            const union tide_answer answer = {.exemplar = {found[i].series, found[i].exemplars[k]}};
+
+            if (!tide__hiding_hides(hiding, found[i].series, found[i].exemplars[k].ts_ms))
+                more = sink.take(sink.context, &answer);
+        }
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+static void give_stats(struct tide_head *head, struct tide_answer_sink sink)
+{
+    struct tide_head_stats stats;
+
+    tide_head_stats(head, &stats);
+    sink.take(sink.context, &(union tide_answer){.stats = {.series = stats.series,
+                                                           .samples = stats.samples,
+                                                           .chunks = stats.chunks,
+                                                           .min_ms = stats.min_ms,
+                                                           .max_ms = stats.max_ms}});
+}
+
+static enum tide_err give_arrivals(struct tide_head *head, const struct tide_question *question,
+                                   struct tide_answer_sink sink)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    union tide_answer answer;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
+                                      : tide_head_arrivals(head, question->select.maxt_ms,
+                                                           question->name, arena, &answer.arrivals);
+
+    if (err == TIDE_OK)
+        sink.take(sink.context, &answer);
+    tide_arena_free(arena);
+    return err;
+}
+
+/* Answers for one tenant in one shard. Names and values of labels go to the listing that all shards
+ * share, everything else to the sink. */
+static enum tide_err tenant_ask(struct tenant *tenant, const struct tide_question *question,
+                                const struct hiding *hiding, struct tide_query_limits *limits,
+                                struct tide_listing *listing, struct tide_answer_sink sink)
+{
+    switch (question->ask) {
+    case TIDE_ASK_LABELS:
+        return give_strings(tenant->head, question, hiding, limits, listing);
+    case TIDE_ASK_EXEMPLARS:
+        return give_exemplars(atomic_load(&tenant->exemplars), &question->select, hiding, limits,
+                              sink);
+    case TIDE_ASK_METADATA:
+        return tide_metadata_store_each(atomic_load(&tenant->metadata), question->name, sink);
+    case TIDE_ASK_STATS:
+        give_stats(tenant->head, sink);
+        return TIDE_OK;
+    case TIDE_ASK_PAIRS:
+        return tide_head_count_pairs(tenant->head, question->name, sink);
+    case TIDE_ASK_ARRIVALS:
+        return give_arrivals(tenant->head, question, sink);
+    default:
+        return TIDE_ERR_UNSUPPORTED;
+    }
+}
+
+/* Implements tide_source.ask. */
+static enum tide_err source_ask(void *context, const struct tide_question *question,
+                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+                                struct tide_diag *diag)
+{
+    struct tide_listing listing = {
+        .sink = tide_answer_text, .sink_context = &sink, .limits = limits};
+    struct blocks_look *looks = NULL;
+    struct hiding hiding;
+    struct cover cover;
+    enum tide_err err = tide__cover(context, &question->select, limits, &cover, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (question->ask == TIDE_ASK_ARRIVALS) /* For shards that do not have the tenant yet. */
+        atomic_store(tide__watched_ms(context, question->select.tenant), question->select.maxt_ms);
+    err = tide__hiding_begin(context, &question->select, &cover, &hiding);
+    if (err == TIDE_OK)
+        err = tell_begin(&cover, &question->select, &looks);
+    for (size_t i = 0; err == TIDE_OK && i < cover.count; i++)
+        if (cover.tenants[i] != NULL)
+            err = tenant_ask(cover.tenants[i], question, &hiding, limits, &listing, sink);
+    if (err == TIDE_OK)
+        err = tell_blocks(&hiding, &cover, &question->select, looks);
+    tide_mem_free(looks);
+    tide_listing_deinit(&listing);
+    tide__hiding_end(&hiding);
+    tide__cover_release(&cover);
+    return err == TIDE_OK ? TIDE_OK : failed(diag, err, "asking the heads");
+}
+
+/* Implements tide_source.changes. */
+static enum tide_err source_changes(void *context, const struct tide_select *select, uint64_t since,
+                                    const struct tide_query_limits *limits,
+                                    const struct tide_changes_sink *sink, struct tide_diag *diag)
+{
+    struct cover cover;
+    enum tide_err err = tide__cover(context, select, limits, &cover, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; i < cover.count; i++) {
+        /* A tenant that is not there has changed if it was there before. */
+        if (atomic_load_explicit(&cover.states[i]->moment, memory_order_relaxed) > since)
+            sink->take(sink->context, select->mint_ms, select->maxt_ms);
+        else if (cover.tenants[i] != NULL)
+            tide_head_changes(cover.tenants[i]->head, since, select->mint_ms, select->maxt_ms,
+                              sink);
+    }
+    tide__cover_release(&cover);
+    return TIDE_OK;
+}
+
+struct tide_source tide__source(struct tide_ingester *ingester)
+{
+    return (struct tide_source){
+        .context = ingester, .select = source_select, .ask = source_ask, .changes = source_changes};
+}

@@ -1,0 +1,280 @@
+/* Which shards of this node have refused series because their quota is used up. A thread asks the
+ * leader of shard 0 for more places. */
+#include "shard/shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+#include <pthread.h>
+
+#define BUCKETS 1024u
+#define NEEDS_MAX 100000u
+/* A need is asked for again after this time. */
+#define ASK_MS 1000
+/* If no shard has a place left, series are refused for good for this long, */
+#define FULL_MS 15000
+/* and it is asked again after this long, as series may have ended. */
+#define FULL_ASK_MS 5000
+/* A need is forgotten if nothing was refused for so long. */
+#define FORGET_MS 60000
+/* Most needs in one message. */
+#define ASK_MAX 1000u
+#define RETRY_MS 100
+
+struct need {
+    struct need *next;
+    struct quota_key key; /* Its texts follow this structure. */
+    uint32_t shard;
+    uint32_t series;    /* Most that a single push has lacked since the last answer. */
+    uint32_t in_push;   /* How many the last push has lacked. */
+    uint64_t push;      /* Index of that push. */
+    int64_t refused_ms; /* When that was. */
+    int64_t asked_ms;   /* When it was asked for; 0: not since the last answer. */
+    int64_t full_ms;    /* When the answer was that there is none left; 0: it was another one. */
+};
+
+struct quota_needs {
+    pthread_mutex_t lock; /* Guards what follows; taken alone. */
+    struct need *buckets[BUCKETS];
+    uint32_t count;
+};
+
+enum tide_err tide__quota_needs_new(struct quota_needs **out)
+{
+    struct quota_needs *needs = tide_mem_new(sizeof(*needs));
+
+    if (needs == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_init(&needs->lock, NULL);
+    *out = needs;
+    return TIDE_OK;
+}
+
+void tide__quota_needs_free(struct quota_needs *needs)
+{
+    if (needs == NULL)
+        return;
+    for (size_t i = 0; i < BUCKETS; i++)
+        while (needs->buckets[i] != NULL) {
+            struct need *need = needs->buckets[i];
+
+            needs->buckets[i] = need->next;
+            tide_mem_free(need);
+        }
+    pthread_mutex_destroy(&needs->lock);
+    tide_mem_free(needs);
+}
+
+/* Returns the link to the need of a shard; it leads to NULL if there is none. */
+static struct need **find(struct quota_needs *needs, uint32_t shard, const struct quota_key *key)
+{
+    const uint64_t hash = tide_hash64(key->value, tide_hash64(key->tenant, shard));
+    struct need **link = &needs->buckets[hash % BUCKETS];
+
+    while (*link != NULL &&
+           ((*link)->shard != shard || tide__quota_key_cmp(&(*link)->key, key) != 0))
+        link = &(*link)->next;
+    return link;
+}
+
+bool tide__quota_need(struct shard *shard, const struct quota_key *key)
+{
+    struct quota_needs *needs = shard->ingester->quota_needs;
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct need **link, *need;
+    bool is_scarce = true, asks = false;
+
+    pthread_mutex_lock(&needs->lock);
+    link = find(needs, shard->id, key);
+    if (*link == NULL && needs->count < NEEDS_MAX) {
+        *link = tide_mem_new(sizeof(*need) + tide__quota_key_bytes(key));
+        if (*link != NULL) {
+            (*link)->key = tide__quota_key_copy(key, (uint8_t *)(*link + 1));
+            (*link)->shard = shard->id;
+            needs->count++;
+        }
+    }
+    need = *link;
+    if (need != NULL) {
+        if (need->push != shard->answering)
+            need->in_push = 0;
+        need->push = shard->answering;
+        need->refused_ms = now_ms;
+        asks = need->in_push++ == 0 && need->asked_ms == 0;
+        if (need->series < need->in_push)
+            need->series = need->in_push;
+        is_scarce = need->full_ms == 0 || now_ms - need->full_ms >= FULL_MS;
+    }
+    pthread_mutex_unlock(&needs->lock);
+    if (asks)
+        tide_worker_wake(shard->ingester->quota_worker);
+    return is_scarce;
+}
+
+void tide__quota_told(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota)
+{
+    const struct quota_key key = tide__quota_key(quota);
+    struct quota_needs *needs = ingester->quota_needs;
+    struct need *need;
+
+    pthread_mutex_lock(&needs->lock);
+    need = *find(needs, shard, &key);
+    if (need != NULL) {
+        need->series = 0;
+        need->asked_ms = 0;
+        need->full_ms = quota->is_full ? tide_clock_mono_ms() : 0;
+    }
+    pthread_mutex_unlock(&needs->lock);
+}
+
+void tide__quota_needs_renew(struct tide_ingester *ingester, uint32_t shard)
+{
+    struct quota_needs *needs = ingester->quota_needs;
+
+    pthread_mutex_lock(&needs->lock);
+    for (size_t i = 0; i < BUCKETS; i++)
+        for (struct need *need = needs->buckets[i]; need != NULL; need = need->next)
+            if (need->shard == shard)
+                need->full_ms = need->asked_ms = 0;
+    pthread_mutex_unlock(&needs->lock);
+}
+
+/* ---- Asking ---- */
+
+static bool is_due(const struct need *need, int64_t now_ms)
+{
+    return need->series > 0 && (need->asked_ms == 0 || now_ms - need->asked_ms >= ASK_MS) &&
+           (need->full_ms == 0 || now_ms - need->full_ms >= FULL_ASK_MS);
+}
+
+/* The message for the node that divides. */
+struct request {
+    struct tide_arena *arena;
+    struct tide_quotas quotas;
+    Store__Quotas **of_shards; /* NULL: nothing is needed there. */
+    uint32_t shard_count;
+    uint32_t count; /* Needs in it. */
+};
+
+static enum tide_err request_init(struct request *request, uint32_t shard_count)
+{
+    *request = (struct request){.arena = tide_arena_new(0), .shard_count = shard_count};
+    if (request->arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    request->of_shards = tide_arena_new_array(request->arena, shard_count, sizeof(Store__Quotas *));
+    request->quotas.list =
+        tide_arena_new_array(request->arena, shard_count, sizeof(Store__Quotas *));
+    return request->of_shards == NULL || request->quotas.list == NULL ? TIDE_ERR_NO_MEMORY
+                                                                      : TIDE_OK;
+}
+
+static Store__Quotas *of_shard(struct request *request, uint32_t shard)
+{
+    Store__Quotas *quotas = request->of_shards[shard];
+
+    if (quotas != NULL)
+        return quotas;
+    quotas = tide_arena_alloc(request->arena, sizeof(*quotas));
+    if (quotas == NULL)
+        return NULL;
+    store__quotas__init(quotas);
+    quotas->shard = shard;
+    quotas->quotas = tide_arena_new_array(request->arena, ASK_MAX, sizeof(Store__Quota *));
+    if (quotas->quotas == NULL)
+        return NULL;
+    request->of_shards[shard] = quotas;
+    request->quotas.list[request->quotas.count++] = quotas;
+    return quotas;
+}
+
+static enum tide_err add(struct request *request, const struct need *need)
+{
+    uint8_t *texts = tide_arena_alloc(request->arena, tide__quota_key_bytes(&need->key) + 1);
+    Store__Quota *quota = tide_arena_alloc(request->arena, sizeof(*quota));
+    Store__Quotas *quotas = of_shard(request, need->shard);
+    struct quota_key key;
+
+    if (texts == NULL || quota == NULL || quotas == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    key = tide__quota_key_copy(&need->key, texts);
+    tide__quota_message(&key, quota);
+    quota->series = need->series;
+    quotas->quotas[quotas->n_quotas++] = quota;
+    request->count++;
+    return TIDE_OK;
+}
+
+/* Forgets old needs, and puts those into the request that are due. */
+static enum tide_err gather(struct quota_needs *needs, struct request *request)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    enum tide_err err = TIDE_OK;
+
+    pthread_mutex_lock(&needs->lock);
+    for (size_t i = 0; i < BUCKETS; i++)
+        for (struct need **link = &needs->buckets[i]; *link != NULL;) {
+            struct need *need = *link;
+
+            if (now_ms - need->refused_ms >= FORGET_MS) {
+                *link = need->next;
+                needs->count--;
+                tide_mem_free(need);
+                continue;
+            }
+            if (err == TIDE_OK && request->count < ASK_MAX && is_due(need, now_ms)) {
+                err = add(request, need);
+                need->asked_ms = err == TIDE_OK ? now_ms : 0;
+            }
+            link = &need->next;
+        }
+    pthread_mutex_unlock(&needs->lock);
+    return err;
+}
+
+/* Has the needs of a request asked for again soon. */
+static void forget_asked(struct quota_needs *needs, const struct tide_quotas *asked)
+{
+    pthread_mutex_lock(&needs->lock);
+    for (size_t s = 0; s < asked->count; s++)
+        for (size_t i = 0; i < asked->list[s]->n_quotas; i++) {
+            const struct quota_key key = tide__quota_key(asked->list[s]->quotas[i]);
+            struct need *need = *find(needs, asked->list[s]->shard, &key);
+
+            if (need != NULL)
+                need->asked_ms = 0;
+        }
+    pthread_mutex_unlock(&needs->lock);
+}
+
+static enum tide_err ask(struct tide_ingester *ingester, const struct request *request)
+{
+    const uint32_t divider = tide__quotas_leader(ingester, 0);
+    struct tide_quotas nothing;
+
+    return divider == 0 ? TIDE_ERR_UNAVAILABLE
+                        : tide__quotas_ask(ingester, divider, true, &request->quotas,
+                                           request->arena, &nothing);
+}
+
+int64_t tide__quota_needs_ask(struct tide_ingester *ingester)
+{
+    struct quota_needs *needs = ingester->quota_needs;
+    struct request request = {.arena = NULL};
+    enum tide_err err = TIDE_OK;
+    uint32_t count;
+
+    pthread_mutex_lock(&needs->lock);
+    count = needs->count;
+    pthread_mutex_unlock(&needs->lock);
+    if (count == 0)
+        return TIDE_WORKER_IDLE;
+    err = request_init(&request, ingester->shard_count);
+    if (err == TIDE_OK)
+        err = gather(needs, &request);
+    if (err == TIDE_OK && request.count > 0)
+        err = ask(ingester, &request);
+    if (err != TIDE_OK && request.quotas.list != NULL)
+        forget_asked(needs, &request.quotas);
+    tide_arena_free(request.arena);
+    return err == TIDE_OK ? ASK_MS : RETRY_MS;
+}

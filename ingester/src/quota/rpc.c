@@ -1,0 +1,200 @@
+/* Calls between the node that divides limits of series and the leaders of the shards. */
+#include "shard/shard_private.h"
+
+#include "tide/base/cond.h"
+#include "tide/base/mem.h"
+
+#include <pthread.h>
+
+/* How long the logs of the shards may take. */
+#define WAIT_MS 5000
+
+/* ---- At the leaders of the shards ---- */
+
+/* Items that are on their way into the logs. Their proposer may give up waiting. */
+struct proposals {
+    pthread_mutex_t lock;
+    pthread_cond_t wake;
+    uint32_t refs; /* One for the proposer, and one for each item that has no outcome yet. */
+};
+
+static void proposals_unref(struct proposals *proposals)
+{
+    uint32_t left;
+
+    pthread_mutex_lock(&proposals->lock);
+    left = --proposals->refs;
+    pthread_cond_signal(&proposals->wake);
+    pthread_mutex_unlock(&proposals->lock);
+    if (left > 0)
+        return;
+    pthread_cond_destroy(&proposals->wake);
+    pthread_mutex_destroy(&proposals->lock);
+    tide_mem_free(proposals);
+}
+
+static void done(void *context, const struct tide_push_result *result)
+{
+    (void)result; /* The shard tells which round it knows. */
+    proposals_unref(context);
+}
+
+static void propose(struct shard *shard, const Store__Quotas *quotas, struct proposals *proposals)
+{
+    struct tide_buf item = {0};
+
+    tide__item_write(TIDE__ITEM_QUOTAS, quotas, &item);
+    if (tide_buf_ok(&item) == TIDE_OK && tide__item_check(tide_buf_view(&item)) == TIDE_OK) {
+        pthread_mutex_lock(&proposals->lock);
+        proposals->refs++;
+        pthread_mutex_unlock(&proposals->lock);
+        tide__shard_propose(shard, &item, done, proposals, NULL);
+    }
+    tide_buf_deinit(&item);
+}
+
+/* Waits until all items have an outcome, but not for ever: a shard may have lost its majority. */
+static void await(struct proposals *proposals)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + WAIT_MS;
+
+    pthread_mutex_lock(&proposals->lock);
+    while (proposals->refs > 1 &&
+           tide_cond_wait_until(&proposals->wake, &proposals->lock, until_ms))
+        ;
+    pthread_mutex_unlock(&proposals->lock);
+    proposals_unref(proposals);
+}
+
+struct question {
+    struct shard *shard;
+    const Store__Quotas *request;
+    struct tide_arena *arena;
+    Store__Quotas *answer; /* NULL: no memory. */
+};
+
+/* Runs on the loop thread of the shard's group, between two applies. */
+static void answer(void *context, uint64_t applied)
+{
+    struct question *question = context;
+
+    (void)applied;
+    question->answer = tide__quotas_look(question->shard, question->request, question->arena);
+}
+
+/* Returns whether the item would change anything. */
+static bool has_effect(const Store__Quotas *quotas)
+{
+    bool has = quotas->step == STORE__QUOTAS__STEP__TAKE;
+
+    for (size_t i = 0; quotas->step == STORE__QUOTAS__STEP__GIVE && i < quotas->n_quotas; i++)
+        has = has || quotas->quotas[i]->series > 0;
+    return has;
+}
+
+/* Tells what the shard has after its part of the request. */
+static enum tide_err conclude(struct shard *shard, const Store__Quotas *request,
+                              struct tide_arena *arena, struct tide_quotas *out)
+{
+    struct question question = {shard, request, arena, NULL};
+    enum tide_err err = tide_raft_group_call(shard->group, answer, &question);
+
+    if (err == TIDE_OK && question.answer == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err != TIDE_OK)
+        return err;
+    out->list[out->count++] = question.answer;
+    for (size_t i = 0; request->step == STORE__QUOTAS__STEP__GIVE && i < request->n_quotas; i++)
+        tide__quota_told(shard->ingester, shard->id, request->quotas[i]);
+    return TIDE_OK;
+}
+
+enum tide_err tide_ingester_quotas(struct tide_ingester *ingester,
+                                   const struct tide_quotas *request, struct tide_arena *arena,
+                                   struct tide_quotas *answers, struct tide_diag *diag)
+{
+    struct shard **led = tide_arena_new_array(arena, request->count + 1, sizeof(struct shard *));
+    struct proposals *proposals = tide_mem_new(sizeof(*proposals));
+    enum tide_err err = TIDE_OK;
+
+    *answers = (struct tide_quotas){
+        tide_arena_new_array(arena, request->count + 1, sizeof(Store__Quotas *)), 0};
+    if (led == NULL || proposals == NULL || answers->list == NULL) {
+        tide_mem_free(proposals);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    pthread_mutex_init(&proposals->lock, NULL);
+    tide_cond_init(&proposals->wake);
+    proposals->refs = 1;
+    for (size_t i = 0; i < request->count; i++) {
+        led[i] = tide__shard_use(ingester, request->list[i]->shard);
+        if (led[i] != NULL && tide__shard_proposes(led[i]) && has_effect(request->list[i]))
+            propose(led[i], request->list[i], proposals);
+    }
+    await(proposals);
+    for (size_t i = 0; i < request->count; i++) {
+        if (led[i] == NULL)
+            continue;
+        if (err == TIDE_OK && tide__shard_proposes(led[i]))
+            err = conclude(led[i], request->list[i], arena, answers);
+        tide__shard_release(led[i]);
+    }
+    return err == TIDE_OK ? TIDE_OK
+                          : tide_diag_err(diag, err, "quotas of series: %s", tide_err_text(err));
+}
+
+/* ---- At the node that divides ---- */
+
+uint32_t tide__quotas_leader(const struct tide_ingester *ingester, uint32_t shard)
+{
+    const struct replicas *replicas = ingester->replicas;
+
+    return replicas == NULL ? 1 : replicas->cluster.leader(replicas->cluster.context, shard);
+}
+
+enum tide_err tide__quotas_ask(struct tide_ingester *ingester, uint32_t node, bool more,
+                               const struct tide_quotas *request, struct tide_arena *arena,
+                               struct tide_quotas *answer)
+{
+    const struct replicas *replicas = ingester->replicas;
+    struct tide_diag diag = {{0}};
+
+    if (replicas != NULL)
+        return replicas->cluster.quotas(replicas->cluster.context, node, more, request, arena,
+                                        answer, &diag);
+    return more ? tide_ingester_quotas_more(ingester, request)
+                : tide_ingester_quotas(ingester, request, arena, answer, &diag);
+}
+
+/* ---- The thread ---- */
+
+/* Asks for what the shards of this node need, and divides if this node leads shard 0. */
+static int64_t turn(void *context)
+{
+    struct tide_ingester *ingester = context;
+    const int64_t needs_ms = tide__quota_needs_ask(ingester);
+    const int64_t rounds_ms = tide__quota_rounds_turn(ingester);
+
+    return needs_ms < rounds_ms ? needs_ms : rounds_ms;
+}
+
+enum tide_err tide__quotas_start(struct tide_ingester *ingester)
+{
+    enum tide_err err = tide__quota_needs_new(&ingester->quota_needs);
+
+    if (err == TIDE_OK)
+        err = tide__quota_rounds_new(&ingester->quota_rounds);
+    return err == TIDE_OK ? tide_worker_new(turn, ingester, 1, &ingester->quota_worker) : err;
+}
+
+void tide__quotas_stop(struct tide_ingester *ingester)
+{
+    tide_worker_stop(ingester->quota_worker);
+}
+
+void tide__quotas_free(struct tide_ingester *ingester)
+{
+    tide_worker_free(ingester->quota_worker);
+    tide__quota_rounds_free(ingester->quota_rounds);
+    tide__quota_needs_free(ingester->quota_needs);
+}

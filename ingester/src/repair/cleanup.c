@@ -1,0 +1,126 @@
+/* Frees the disk of this node after the blocks of the cluster were copied into another store. */
+#include "repair_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/object/migration.h"
+
+#include <stdlib.h>
+
+TIDE_COUNTER(cleared, "tide_ingester_blocks_cleared_total", "",
+             "Blocks that were removed from the disk of this node, since another store has them.");
+
+struct leftovers {
+    struct files files;
+    int64_t before_ms; /* Younger files stay. */
+    bool is_store;     /* The folder has a mark. */
+    bool *is_there;    /* For each file: the store in use has it, too. */
+};
+
+static bool see_file(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct leftovers *left = context;
+    uint32_t shard;
+
+    left->is_store = left->is_store || strncmp(name, "store/", 6) == 0;
+    return modified_ms >= left->before_ms || !tide_block_name_shard(name, &shard) ||
+           tide__files_add(&left->files, tide_slice_str(name), size, shard) == TIDE_OK;
+}
+
+/* Returns whether the log of the shard no longer names the block. */
+static bool is_unlisted(struct keeper *keeper, const struct file *file)
+{
+    struct shard *shard = tide__shard_use(keeper->ingester, file->shard);
+    struct shard_state *state;
+    bool unlisted = false;
+
+    if (shard == NULL)
+        return false;
+    if (!shard->doomed && tide__keeper_is_current(shard)) {
+        state = tide__shard_state(shard);
+        pthread_rwlock_rdlock(&state->tenants_lock);
+        unlisted = !tide__blocks_has(&state->blocks, tide_slice_str(file->name));
+        pthread_rwlock_unlock(&state->tenants_lock);
+        tide__state_unref(state);
+    }
+    tide__shard_release(shard);
+    return unlisted;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct file *)a)->name, ((const struct file *)b)->name);
+}
+
+/* Receives the objects of the store in use. */
+static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct leftovers *left = context;
+    const struct file wanted = {.name = name};
+    const struct file *file =
+        bsearch(&wanted, left->files.list, left->files.count, sizeof(left->files.list[0]), by_name);
+
+    (void)modified_ms;
+    if (file != NULL && file->bytes == size)
+        left->is_there[file - left->files.list] = true;
+    return true;
+}
+
+/* Returns whether there is a newer cluster map, after which the files may be needed again. */
+static bool is_outdated(const struct keeper *keeper)
+{
+    struct tide_cluster_map *newer = tide__map_newer(keeper->ingester, keeper->map);
+    const bool outdated = newer != NULL;
+
+    tide_cluster_map_free(newer);
+    return outdated;
+}
+
+/* Removes the files that are no longer needed, and returns how many. */
+static size_t remove_files(struct keeper *keeper, const struct leftovers *left)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < left->files.count && !is_outdated(keeper); i++) {
+        const struct file *file = &left->files.list[i];
+        struct tide_diag diag = {{0}};
+
+        if (tide_worker_stopping(keeper->worker))
+            break;
+        if (!left->is_there[i] && !is_unlisted(keeper, file))
+            continue;
+        if (tide_objects_remove(keeper->folder, file->name, &diag) != TIDE_OK) {
+            tide_log(TIDE_LOG_WARN, "ingester", "cannot remove a block that another store has",
+                     "block=%s error=%s", file->name, diag.text);
+            break;
+        }
+        tide_metric_add(&cleared, 1);
+        count++;
+    }
+    return count;
+}
+
+void tide__keeper_clear(struct keeper *keeper)
+{
+    struct tide_objects *store = tide_objects_newest(keeper->ingester->options.objects);
+    /* The cluster may just have begun to use the folder again: then its new files must stay. */
+    struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS};
+    size_t count = 0;
+
+    /* A folder with a mark is the store that is in use, or belongs to somebody else. */
+    if (tide_objects_list(keeper->folder, "", see_file, &left, NULL) == TIDE_OK && !left.is_store &&
+        left.files.count > 0)
+        left.is_there = tide_mem_array(left.files.count, sizeof(bool));
+    if (left.is_there != NULL) {
+        qsort(left.files.list, left.files.count, sizeof(left.files.list[0]), by_name);
+        if (tide_objects_list(store, "", see_object, &left, NULL) == TIDE_OK)
+            count = remove_files(keeper, &left);
+    }
+    tide_mem_free(left.is_there);
+    tide__files_clear(&left.files);
+    if (count > 0)
+        tide_log(TIDE_LOG_INFO, "ingester", "removed blocks from this node: another store has them",
+                 "blocks=%zu", count);
+}

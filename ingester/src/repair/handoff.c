@@ -1,0 +1,165 @@
+/* Keeps the blocks of shards that have moved away until all new replicas have them, and tells other
+ * nodes which blocks this one has. */
+#include "repair_private.h"
+
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <stdlib.h>
+
+TIDE_COUNTER(
+    removed, "tide_ingester_blocks_moved_removed_total", "",
+    "Blocks of shards that have moved away which were removed here, since all replicas have "
+    "them.");
+
+/* ---- Answers for other nodes ---- */
+
+static bool is_clearing(struct keeper *keeper)
+{
+    bool clearing;
+
+    pthread_mutex_lock(&keeper->lock);
+    clearing = keeper->clearing;
+    pthread_mutex_unlock(&keeper->lock);
+    return clearing;
+}
+
+enum tide_err tide_ingester_blocks_held(struct tide_ingester *ingester, uint32_t id,
+                                        const struct tide_block_file *files, size_t count,
+                                        enum tide_block_claim *claims, struct tide_diag *diag)
+{
+    struct keeper *keeper = ingester->keeper;
+    struct shard *shard = keeper == NULL ? NULL : tide__shard_use(ingester, id);
+    struct shard_state *state;
+
+    if (shard == NULL || shard->doomed || !tide__keeper_is_current(shard) || is_clearing(keeper)) {
+        if (shard != NULL)
+            tide__shard_release(shard);
+        return tide_diag_err(
+            diag, TIDE_ERR_UNAVAILABLE,
+            "shard %u: this node has no replica that is up to date, or keeps no blocks", id);
+    }
+    state = tide__shard_state(shard);
+    pthread_mutex_lock(&keeper->lock);
+    for (size_t i = 0; i < count; i++) {
+        bool listed;
+
+        pthread_rwlock_rdlock(&state->tenants_lock);
+        listed = tide__blocks_has(&state->blocks, tide_slice_str(files[i].name));
+        pthread_rwlock_unlock(&state->tenants_lock);
+        claims[i] = tide__keeper_has(keeper->folder, files[i].name, files[i].bytes)
+                        ? TIDE_BLOCK_HELD
+                    : listed ? TIDE_BLOCK_LACKING
+                             : TIDE_BLOCK_UNLISTED;
+    }
+    pthread_mutex_unlock(&keeper->lock);
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return TIDE_OK;
+}
+
+/* ---- Asking them ---- */
+
+static int by_shard(const void *a, const void *b)
+{
+    const uint32_t first = ((const struct file *)a)->shard,
+                   second = ((const struct file *)b)->shard;
+
+    return (first > second) - (first < second);
+}
+
+/* The answers of all replicas about some blocks, taken together. */
+struct verdict {
+    struct tide_block_file files[TIDE_BLOCKS_HELD_MAX];
+    enum tide_block_claim claims[TIDE_BLOCKS_HELD_MAX];
+    bool removable[TIDE_BLOCKS_HELD_MAX]; /* Every replica has it. */
+    bool needed[TIDE_BLOCKS_HELD_MAX];    /* Some replica lacks it, or may lack it. */
+};
+
+/* Asks all replicas of the shard about count blocks. */
+static void ask(const struct keeper *keeper, uint32_t id, struct verdict *v, size_t count)
+{
+    const struct tide_ingester_cluster *cluster = &keeper->ingester->replicas->cluster;
+    const struct tide_cluster_shard *shard = &keeper->map->shards[id];
+    uint32_t asked = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        v->removable[i] = true;
+        v->needed[i] = false;
+    }
+    for (uint32_t r = 0; r < shard->replica_count; r++) {
+        enum tide_err err;
+
+        if (shard->replicas[r].state == TIDE_REPLICA_LEAVING)
+            continue;
+        asked++;
+        err = cluster->blocks_held(cluster->context, TIDE_RAFT_NODE_OF(shard->replicas[r].id), id,
+                                   v->files, count, v->claims, NULL);
+        for (size_t i = 0; i < count; i++) {
+            v->removable[i] = v->removable[i] && err == TIDE_OK && v->claims[i] == TIDE_BLOCK_HELD;
+            v->needed[i] = v->needed[i] || err != TIDE_OK || v->claims[i] == TIDE_BLOCK_LACKING;
+        }
+    }
+    for (size_t i = 0; i < count && asked == 0; i++) {
+        v->removable[i] = false;
+        v->needed[i] = true;
+    }
+}
+
+/* Removes a block unless a replica has come to this node meanwhile. */
+static void remove_moved(struct keeper *keeper, uint32_t shard, const char *name)
+{
+    struct tide_diag diag = {{0}};
+    enum tide_err err = TIDE_OK;
+
+    pthread_mutex_lock(&keeper->lock);
+    if (!tide__keeper_holds(keeper, shard))
+        err = tide_objects_remove(keeper->folder, name, &diag);
+    pthread_mutex_unlock(&keeper->lock);
+    if (err == TIDE_OK)
+        tide_metric_add(&removed, 1);
+    else
+        tide_log(TIDE_LOG_WARN, "ingester", "cannot remove a block that has moved to other nodes",
+                 "block=%s error=%s", name, diag.text);
+}
+
+bool tide__keeper_moved(struct keeper *keeper, struct files *files)
+{
+    struct verdict *v = NULL;
+    uint64_t kept = 0, kept_bytes = 0;
+    bool holds_some = false;
+
+    if (files->count > 1)
+        qsort(files->list, files->count, sizeof(*files->list), by_shard);
+    for (size_t i = 0, n; i < files->count; i += n) {
+        const struct file *first = &files->list[i];
+
+        for (n = 1;
+             n < TIDE_BLOCKS_HELD_MAX && i + n < files->count && first[n].shard == first->shard;
+             n++)
+            ;
+        if (first->shard >= keeper->map->shard_count || tide__keeper_holds(keeper, first->shard))
+            continue;
+        if (v == NULL)
+            v = tide_mem_alloc(sizeof(*v));
+        if (v == NULL)
+            return true;
+        for (size_t j = 0; j < n; j++)
+            v->files[j] = (struct tide_block_file){first[j].name, first[j].bytes};
+        ask(keeper, first->shard, v, n);
+        for (size_t j = 0; j < n; j++) {
+            if (v->removable[j])
+                remove_moved(keeper, first->shard, first[j].name);
+            kept += v->needed[j];
+            kept_bytes += v->needed[j] ? first[j].bytes : 0;
+        }
+    }
+    tide_mem_free(v);
+    for (uint32_t s = 0; s < keeper->map->shard_count && !holds_some; s++)
+        holds_some = tide__keeper_holds(keeper, s);
+    atomic_store_explicit(&keeper->moved_count, kept, memory_order_relaxed);
+    atomic_store_explicit(&keeper->moved_bytes, kept_bytes, memory_order_relaxed);
+    atomic_store_explicit(&keeper->needed, holds_some || kept > 0, memory_order_relaxed);
+    return kept > 0;
+}

@@ -1,0 +1,132 @@
+/* The keeper: it looks after the blocks on the disk of this node. One worker compares the list of
+ * blocks of each shard with the folder (repair.c), copies what is missing from other nodes
+ * (copy.c), reads what is there to find damage (scrub.c), and keeps blocks of shards
+ * that have moved away until their new replicas have them (handoff.c). */
+#ifndef TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
+#define TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
+
+#include "shard/shard_private.h"
+
+/* A block that this node should have and lacks, or has damaged. */
+struct want {
+    struct tide_slice name; /* In names of its shard, with a NUL behind it. */
+    uint64_t bytes;
+    int64_t newest_ms; /* Time of its newest sample. */
+    int64_t retry_ms;  /* Not copied before this time, by tide_clock_mono_ms(). */
+    uint32_t failures; /* In a row. */
+    bool damaged;      /* The folder has it, and it is damaged. */
+    bool lost;         /* No node has a good copy. */
+};
+
+/* The wants of one shard. */
+struct wants {
+    int64_t compare_ms; /* When to compare the shard with the folder, by tide_clock_mono_ms(); 0:
+                           nothing has changed. */
+    struct want *list;  /* By rising name. */
+    size_t count;
+    struct tide_arena *names;
+};
+
+/* Blocks on the disk, in any order. */
+struct files {
+    struct tide_arena *names;
+    struct file {
+        const char *name;
+        uint64_t bytes;
+        uint32_t shard;
+    } * list;
+    size_t count, capacity;
+};
+
+/* Most names that readers may have reported and that were not checked yet. */
+#define DOUBTS_MAX 64u
+
+struct keeper {
+    struct tide_ingester *ingester;
+    struct tide_objects *folder; /* The blocks of this node. Borrowed. */
+    struct tide_worker *worker;
+    char copy_path[4200]; /* Where a block is written before it is checked. */
+
+    pthread_mutex_t lock; /* Guards what follows. Also held while a block of a shard that has moved
+                             away is removed, and while another node is told which blocks are here:
+                             each of two nodes might else remove its copy because of the other. */
+    char doubts[DOUBTS_MAX][TIDE_BLOCK_NAME_BYTES_MAX + 1];
+    uint32_t doubt_count;
+    bool clearing; /* The blocks of the cluster are elsewhere, so files here may be removed. */
+
+    _Atomic bool stop;            /* Relaxed, like the following. */
+    _Atomic bool here;            /* The store of blocks is "cluster". */
+    _Atomic bool needed;          /* Other nodes may need blocks of this one. */
+    _Atomic uint64_t moved_count; /* Blocks that are kept for other nodes. */
+    _Atomic uint64_t moved_bytes;
+
+    /* For the worker alone. */
+    struct tide_cluster_map *map;              /* The map that was looked at last; NULL: none. */
+    int64_t silent_ms[TIDE_CLUSTER_NODES_MAX]; /* By the place of a node in the map: it is not asked
+                                                  before this time. */
+    struct wants *wants;                       /* One for each shard of the map. */
+    struct looks looks;
+    struct files due;       /* Blocks that are to be read next. */
+    int64_t due_ms;         /* Wall clock time up to which due was filled. */
+    int64_t look_ms;        /* When to list the folder. */
+    int64_t compare_all_ms; /* When to compare all shards, even if their lists have not changed. */
+    int64_t free_ms;        /* No copying or reading before this time. */
+    int64_t complain_ms;    /* No other failure of copying is logged before this time. */
+};
+
+/* ---- repair.c ---- */
+
+/* Notes that the folder has a damaged block of a shard, so that it is copied again at once. */
+void tide__keeper_damaged(struct keeper *keeper, uint32_t shard, const char *name);
+/* Tells the reports about a try to copy a block, which is the want at this place in the list of its
+ * shard. If it was copied, the want is removed. */
+void tide__keeper_tried(struct keeper *keeper, uint32_t shard, size_t at, bool copied);
+/* Returns whether the folder has a file of this name and size. */
+bool tide__keeper_has(struct tide_objects *folder, const char *name, uint64_t bytes);
+/* Returns whether the replica knows which blocks its shard has. */
+bool tide__keeper_is_current(const struct shard *shard);
+
+/* Appends a file. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__files_add(struct files *files, struct tide_slice name,
+                                                uint64_t bytes, uint32_t shard);
+void tide__files_clear(struct files *files);
+/* Returns whether a replica of the shard belongs on this node, or is still open here. */
+bool tide__keeper_holds(const struct keeper *keeper, uint32_t shard);
+/* Returns whether a replica of the shard is on this node and will not leave it. */
+bool tide__keeper_stays(const struct keeper *keeper, uint32_t shard);
+/* Lets the worker rest for as long as this many bytes take at the rate of the node. */
+void tide__keeper_pace(struct keeper *keeper, int64_t began_ms, uint64_t bytes);
+
+/* ---- copy.c ---- */
+
+/* Copies the next block that this node lacks: damaged ones first, then by their newest sample.
+ * Returns whether there was one. */
+bool tide__keeper_copy(struct keeper *keeper);
+
+/* ---- scrub.c ---- */
+
+/* Reads and checks the file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is
+ * damaged or is another block; those of reading. */
+TIDE_CHECK_RESULT enum tide_err tide__keeper_verify(struct keeper *keeper, uint32_t shard,
+                                                    const char *name, const struct tide_blob *file,
+                                                    struct tide_diag *diag);
+/* Notes the blocks whose turn to be read has come since the last call. files has all blocks. */
+void tide__keeper_check_plan(struct keeper *keeper, const struct files *files);
+/* Reads the next block that a reader has found damaged, or whose turn has come. Returns whether
+ * there was one. */
+bool tide__keeper_check_doubt(struct keeper *keeper);
+bool tide__keeper_check_due(struct keeper *keeper);
+
+/* ---- handoff.c ---- */
+
+/* Removes those of the files whose shards have no replica here and whose replicas all have them.
+ * Returns whether other nodes still need some. */
+bool tide__keeper_moved(struct keeper *keeper, struct files *files);
+
+/* ---- cleanup.c ---- */
+
+/* Removes blocks that the store in use has, too, and those that no log names, if they are an hour
+ * old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */
+void tide__keeper_clear(struct keeper *keeper);
+
+#endif

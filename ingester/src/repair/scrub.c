@@ -1,0 +1,157 @@
+/* Reads the blocks on the disk of this node again and again, so that damage is found while other
+ * nodes still have good copies. */
+#include "repair_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/hash.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+
+/* Each block is read once in this time, or more rarely if that would exceed the rate. */
+#define CYCLE_MS (INT64_C(7) * 24 * 3600 * 1000)
+
+TIDE_COUNTER(checked_bytes, "tide_ingester_blocks_checked_bytes_total", "",
+             "Bytes of blocks that were read to find damage.");
+TIDE_COUNTER(damaged, "tide_ingester_blocks_damaged_total", "",
+             "Damaged blocks that were found on the disk of this node.");
+
+/* Gets the entry of a block, whose tenant is copied to `tenant`. Returns false if no shard on this
+ * node lists it. */
+static bool entry_find(struct keeper *keeper, uint32_t shard_id, const char *name,
+                       uint8_t tenant[TIDE_BLOCK_TENANT_BYTES_MAX], struct tide_block_entry *out)
+{
+    struct shard *shard = tide__shard_use(keeper->ingester, shard_id);
+    const struct tide_block_entry *entry;
+    struct shard_state *state;
+    bool found;
+
+    if (shard == NULL)
+        return false;
+    state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    entry = tide__blocks_find(&state->blocks, tide_slice_str(name));
+    found = entry != NULL && entry->tenant.len <= TIDE_BLOCK_TENANT_BYTES_MAX;
+    if (found) {
+        memcpy(tenant, entry->tenant.ptr, entry->tenant.len);
+        *out = *entry;
+        out->tenant.ptr = tenant;
+        out->name = tide_slice_str(name);
+    }
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return found;
+}
+
+enum tide_err tide__keeper_verify(struct keeper *keeper, uint32_t shard, const char *name,
+                                  const struct tide_blob *file, struct tide_diag *diag)
+{
+    uint8_t tenant[TIDE_BLOCK_TENANT_BYTES_MAX];
+    struct tide_block_entry entry;
+    struct tide_block *block;
+    enum tide_err err = tide_block_open_entry(
+        file, entry_find(keeper, shard, name, tenant, &entry) ? &entry : NULL, NULL, &block, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide_block_verify(block, diag);
+    tide_block_unref(block);
+    return err;
+}
+
+/* Reads a block of this node, and has it copied again if it is damaged. */
+static void check(struct keeper *keeper, uint32_t shard, const char *name)
+{
+    const int64_t began_ms = tide_clock_mono_ms();
+    struct tide_diag diag = {{0}};
+    struct tide_blob file;
+    uint64_t bytes;
+    enum tide_err err = tide_objects_get(keeper->folder, name, &file, &diag);
+
+    if (err != TIDE_OK)
+        return; /* It was removed, or the next comparison finds that it is missing. */
+    bytes = file.size;
+    err = tide__keeper_verify(keeper, shard, name, &file, &diag);
+    tide_metric_add(&checked_bytes, (int64_t)bytes);
+    tide__keeper_pace(keeper, began_ms, bytes);
+    if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)
+        return;
+    tide_metric_add(&damaged, 1);
+    tide_log(TIDE_LOG_ERROR, "ingester",
+             "a block on this node is damaged, copying it again from another node",
+             "shard=%u block=%s error=%s", shard, name, diag.text);
+    if (shard < keeper->map->shard_count)
+        tide__keeper_damaged(keeper, shard, name);
+}
+
+/* ---- Blocks whose turn has come ---- */
+
+void tide__keeper_check_plan(struct keeper *keeper, const struct files *files)
+{
+    const int64_t now_ms = tide_clock_wall_ms();
+
+    /* Each block has its time in the cycle, which follows from its name. So nothing need be written
+     * down, and a restart makes no block wait longer than two cycles. A clock that jumps only makes
+     * blocks be read sooner or later. */
+    if (keeper->due_ms == 0 || keeper->due_ms > now_ms)
+        keeper->due_ms = now_ms;
+    if (keeper->due.count > 0)
+        return; /* The disk is too slow for the cycle, so that it takes longer. */
+    tide__files_clear(&keeper->due);
+    for (size_t i = 0; i < files->count; i++) {
+        const int64_t at_ms =
+            (int64_t)(tide_hash64(tide_slice_str(files->list[i].name), 0) % (uint64_t)CYCLE_MS);
+        const int64_t passed_ms = (now_ms - at_ms) % CYCLE_MS;
+
+        if (passed_ms < now_ms - keeper->due_ms &&
+            tide__files_add(&keeper->due, tide_slice_str(files->list[i].name), files->list[i].bytes,
+                            files->list[i].shard) != TIDE_OK)
+            return;
+    }
+    keeper->due_ms = now_ms;
+}
+
+bool tide__keeper_check_due(struct keeper *keeper)
+{
+    const struct file *file;
+
+    if (keeper->due.count == 0)
+        return false;
+    file = &keeper->due.list[--keeper->due.count];
+    check(keeper, file->shard, file->name);
+    return true;
+}
+
+/* ---- Blocks that readers have found damaged ---- */
+
+void tide_ingester_block_doubt(struct tide_ingester *ingester, const char *name)
+{
+    struct keeper *keeper = ingester->keeper;
+    bool known = strlen(name) > TIDE_BLOCK_NAME_BYTES_MAX;
+
+    if (keeper == NULL)
+        return;
+    pthread_mutex_lock(&keeper->lock);
+    for (uint32_t i = 0; i < keeper->doubt_count; i++)
+        known = known || strcmp(keeper->doubts[i], name) == 0;
+    if (!known && keeper->doubt_count < DOUBTS_MAX)
+        memcpy(keeper->doubts[keeper->doubt_count++], name, strlen(name) + 1);
+    pthread_mutex_unlock(&keeper->lock);
+    tide_worker_wake(keeper->worker);
+}
+
+bool tide__keeper_check_doubt(struct keeper *keeper)
+{
+    char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
+    bool some;
+    uint32_t shard;
+
+    pthread_mutex_lock(&keeper->lock);
+    some = keeper->doubt_count > 0;
+    if (some)
+        memcpy(name, keeper->doubts[--keeper->doubt_count], sizeof(name));
+    pthread_mutex_unlock(&keeper->lock);
+    if (some && tide_block_name_shard(name, &shard))
+        check(keeper, shard, name);
+    return some;
+}

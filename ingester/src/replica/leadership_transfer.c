@@ -1,0 +1,77 @@
+/* Giving up leadership before this node stops, so that writers wait for a message instead of an
+ * election. */
+#include "shard/shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+
+#include <time.h>
+
+/* Time between two checks of who leads. */
+#define LOOK_MS 10
+/* A transfer that has not happened after this many checks is requested again, perhaps to another
+ * replica. */
+#define AGAIN_LOOKS 30
+
+/* Returns the reachable voter that lacks the fewest entries, or 0. */
+static uint64_t heir(const struct tide_raft_members *members, uint64_t own)
+{
+    const struct tide_raft_member *best = NULL;
+
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct tide_raft_member *m = &members->list[i];
+
+        if (m->replica == own || m->role != TIDE_RAFT_VOTER || !m->recent)
+            continue;
+        if (best == NULL || m->match_index > best->match_index)
+            best = m;
+    }
+    return best != NULL ? best->replica : 0;
+}
+
+/* Returns whether this node still leads the shard and another replica could lead it. ask: also
+ * requests the transfer. */
+static bool shard_hand_over(struct shard *shard, bool ask)
+{
+    struct tide_raft_group_stats stats;
+    struct tide_raft_members members;
+    uint64_t to;
+
+    tide_raft_group_stats(shard->group, &stats);
+    if (!stats.leads || tide_raft_members(shard->group, &members) != TIDE_OK)
+        return false;
+    to = heir(&members, shard->replica);
+    if (to != 0 && ask && tide_raft_change(shard->group, TIDE_RAFT_TRANSFER, to, 1) != TIDE_OK)
+        tide_log(TIDE_LOG_DEBUG, "ingester", "cannot transfer leadership yet, trying again",
+                 "shard=%u", shard->id);
+    return to != 0;
+}
+
+void tide_ingester_hand_over(struct tide_ingester *ingester, int64_t timeout_ms)
+{
+    const struct timespec pause = {0, LOOK_MS * 1000000L};
+    const int64_t start_ms = tide_clock_mono_ms();
+    uint32_t before = 0, left = 0;
+
+    if (ingester->replicas == NULL)
+        return;
+    for (uint32_t look = 0;; look++) {
+        left = 0;
+        for (uint32_t i = 0; i < atomic_load(&ingester->shard_count); i++) {
+            struct shard *shard = tide__shard_use(ingester, i);
+
+            if (shard == NULL)
+                continue;
+            left += shard_hand_over(shard, look % AGAIN_LOOKS == 0);
+            tide__shard_release(shard);
+        }
+        if (look == 0)
+            before = left;
+        if (left == 0 || tide_clock_mono_ms() - start_ms >= timeout_ms)
+            break;
+        nanosleep(&pause, NULL);
+    }
+    tide_log(left == 0 ? TIDE_LOG_INFO : TIDE_LOG_WARN, "ingester", "transferred leadership",
+             "shards=%u left=%u milliseconds=%lld", before, left,
+             (long long)(tide_clock_mono_ms() - start_ms));
+}

@@ -1,0 +1,432 @@
+/* Opens the replicas that the map has on this node, and destroys the others.
+ *
+ * Each shard has a place, which says which replicas the map wants on this node and which one the
+ * log has. Every step can be repeated after a crash: the log knows a replica before it takes part
+ * in anything, its files are deleted before the log forgets it, and only then another replica may
+ * take its place. */
+#include "shard/shard_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+/* Pause after a failure. Each failure is logged. */
+#define RETRY_MS 2000
+
+enum work { WORK_NONE, WORK_CHECK, WORK_OPEN, WORK_DESTROY };
+
+/* ---- What is to be done ---- */
+
+/* Returns the replica that should be on this node. The present one stays as long as the map has it.
+ */
+static uint64_t wanted(const struct place *place)
+{
+    for (uint32_t i = 0; i < place->wanted_count; i++)
+        if (place->wanted[i] == place->held)
+            return place->held;
+    return place->wanted_count > 0 ? place->wanted[0] : 0;
+}
+
+/* Returns the state in which the map has the replica here, JOINING if it does not. */
+static enum tide_replica_state wanted_state(const struct place *place, uint64_t replica)
+{
+    for (uint32_t i = 0; i < place->wanted_count; i++)
+        if (place->wanted[i] == replica)
+            return place->states[i];
+    return TIDE_REPLICA_JOINING;
+}
+
+/* Returns what has to be done at a place. stale: the map is outdated, so no replica is added or
+ * destroyed. */
+static enum work work_of(const struct place *place, bool stale, uint64_t *replica)
+{
+    *replica = wanted(place);
+    if (!place->checked) {
+        /* This is the usual case at a start. If the log has another replica, opening this one fails
+         * and says so. */
+        return place->wanted_count == 1 && !stale && place->states[0] == TIDE_REPLICA_INITIAL
+                   ? WORK_OPEN
+                   : WORK_CHECK;
+    }
+    if (place->held != 0 && (place->held != *replica || place->dying != NULL)) {
+        *replica = place->held;
+        return stale ? WORK_NONE : WORK_DESTROY;
+    }
+    if (*replica == 0 || place->open || (stale && place->held != *replica))
+        return WORK_NONE;
+    if (place->held == 0 && wanted_state(place, *replica) >= TIDE_REPLICA_LEAVING)
+        return WORK_NONE; /* A replica that will leave need not be added first. The same holds for
+                             states that only a newer program knows. */
+    if (*replica == place->lost)
+        return WORK_NONE;
+    return WORK_OPEN;
+}
+
+void tide__place_note_unknown(struct place *place)
+{
+    if (place->checked && place->held != 0 && (uint32_t)place->held >= place->next_replica)
+        place->unknown = place->held;
+}
+
+uint64_t tide__place_lost(const struct place *place)
+{
+    return wanted(place) == place->lost ? place->lost : 0;
+}
+
+/* ---- Doing it ---- */
+
+/* Opens a replica, or finds out that the log has another one. */
+static enum tide_err replica_check(struct tide_ingester *ingester, uint32_t id, struct place *place)
+{
+    uint64_t held = 0;
+    enum tide_err err = tide_raft_node_group(ingester->node, id + 1, &held);
+
+    if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
+        return err;
+    place->held = err == TIDE_OK ? held : 0;
+    place->checked = true;
+    return TIDE_OK;
+}
+
+static enum tide_err group_open(struct shard *shard, const struct place *place,
+                                struct tide_diag *diag)
+{
+    struct tide_raft_group_options options = {
+        .id = shard->id + 1, .replica = shard->replica, .app = tide__shard_app(shard)};
+
+    for (uint32_t i = 0; i < place->initial_count; i++) {
+        if (place->initial[i] != shard->replica)
+            continue;
+        options.voters = place->initial;
+        options.voter_count = place->initial_count;
+    }
+    return tide_raft_group_open(shard->ingester->node, &options, &shard->group, diag);
+}
+
+static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
+                                  struct place *place, struct tide_diag *diag)
+{
+    struct tide_raft_group_stats stats;
+    struct shard *shard;
+    char dir[4096];
+    enum tide_err err;
+
+    /* An empty voter could vote for a leader that lacks entries which this replica has
+     * acknowledged. The reports tell the cluster to replace it. */
+    if (place->held == 0 && wanted_state(place, replica) == TIDE_REPLICA_VOTER) {
+        place->lost = replica;
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "replacing a replica: this directory is an older copy, or has lost its log",
+                 "shard=%u replica=%u", id, (uint32_t)replica);
+        return TIDE_OK;
+    }
+    err = tide__shard_new(ingester, id, &shard);
+    if (err != TIDE_OK)
+        return err;
+    shard->replica = replica;
+    tide__shard_path(shard, "", dir, sizeof(dir));
+    err = tide_file_mkdirs(dir, diag);
+    if (err == TIDE_OK)
+        err = group_open(shard, place, diag);
+    if (err != TIDE_OK) {
+        tide__shard_free(shard);
+        if (err != TIDE_ERR_EXISTS)
+            return err;
+        return replica_check(ingester, id, place); /* To destroy the old one first. */
+    }
+    place->held = replica;
+    place->checked = true;
+    tide_raft_group_stats(shard->group, &stats);
+    if (tide__checkpoint_check(shard, stats.last_index, diag) != TIDE_OK) {
+        /* It must not vote, because it has lost entries that it has acknowledged. */
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "replacing a replica: its log does not match its checkpoint", "shard=%u error=%s",
+                 id, diag->text);
+        tide_raft_group_forsake(shard->group);
+    } else {
+        tide__checkpoint_sweep(shard, true);
+    }
+    place->open = true;
+    tide__shard_put(shard);
+    tide_log(TIDE_LOG_INFO, "ingester", "opened a replica", "shard=%u replica=%u index=%llu", id,
+             (uint32_t)replica, (unsigned long long)stats.applied_index);
+    return TIDE_OK;
+}
+
+/* Opens a shard only to destroy its replica. */
+static enum tide_err doomed_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
+                                 struct shard **out, struct tide_diag *diag)
+{
+    const struct place nowhere = {.held = 0};
+    struct shard *shard;
+    enum tide_err err = tide__shard_new(ingester, id, &shard);
+
+    if (err != TIDE_OK)
+        return err;
+    shard->replica = replica;
+    shard->doomed = true;
+    err = group_open(shard, &nowhere, diag);
+    if (err != TIDE_OK) {
+        tide__shard_free(shard);
+        return err;
+    }
+    *out = shard;
+    return TIDE_OK;
+}
+
+/* Takes the replica out of use, so that only destroying it is left. */
+static enum tide_err dying_take(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
+                                struct place *place, struct tide_diag *diag)
+{
+    if (place->dying != NULL)
+        return TIDE_OK;
+    if (!place->open)
+        return doomed_open(ingester, id, replica, &place->dying, diag);
+    place->dying = ingester->shards[id];
+    place->open = false;
+    tide__shard_take_away(place->dying);
+    return TIDE_OK;
+}
+
+/* Removes all checkpoint files of the replica. Otherwise the next replica on this node would use
+ * them, and find that they do not fit its log. */
+static void files_clear(struct shard *shard)
+{
+    pthread_mutex_lock(&shard->files_lock);
+    shard->checkpoint_index = 0;
+    shard->unsure = false;
+    pthread_mutex_unlock(&shard->files_lock);
+    tide__checkpoint_sweep(shard, true);
+}
+
+/* Moves the files of a lost replica to DATA/aside, since they may have samples that no other
+ * replica has. */
+static enum tide_err files_set_aside(struct shard *shard, struct tide_diag *diag)
+{
+    char from[4096], to[4200], log[4300];
+    enum tide_err err;
+
+    snprintf(to, sizeof(to), "%s/aside", shard->ingester->data_dir);
+    err = tide_file_mkdirs(to, diag);
+    if (err != TIDE_OK)
+        return err;
+    tide__shard_path(shard, "", from, sizeof(from));
+    snprintf(to, sizeof(to), "%s/aside/shard-%u-replica-%u", shard->ingester->data_dir, shard->id,
+             (uint32_t)shard->replica);
+    if (rename(from, to) != 0 && errno != ENOENT)
+        return tide_file_failure(diag, "rename", from, errno);
+    err = tide_file_mkdirs(to, diag);
+    snprintf(log, sizeof(log), "%s/log", to);
+    if (err == TIDE_OK)
+        err = tide_raft_group_save(shard->group, log, diag);
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "ingester", "moved the files of a lost replica",
+                 "shard=%u replica=%u path=%s", shard->id, (uint32_t)shard->replica, to);
+    return err;
+}
+
+static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
+                                     struct place *place, struct tide_diag *diag)
+{
+    const struct tide_ingester_cluster *cluster = &ingester->replicas->cluster;
+    enum tide_err err = dying_take(ingester, id, replica, place, diag);
+    struct shard *shard = place->dying;
+    struct tide_raft_group_stats stats;
+
+    if (err != TIDE_OK)
+        return err;
+    if (replica == place->unknown)
+        tide_raft_group_forsake(shard->group);
+    tide_raft_group_stats(shard->group, &stats);
+    if (stats.lost)
+        err = files_set_aside(shard, diag);
+    if (err != TIDE_OK)
+        return err;
+    files_clear(shard);
+    err = tide_raft_group_destroy(shard->group, diag);
+    if (err != TIDE_OK)
+        return err;     /* Its group may still call the shard, so keep it and try again later. */
+    files_clear(shard); /* It may have restored a checkpoint meanwhile. */
+    if (atomic_load_explicit(&shard->leads, memory_order_relaxed))
+        cluster->led(cluster->context, id, atomic_load_explicit(&shard->term, memory_order_relaxed),
+                     false);
+    tide__shard_free(shard);
+    place->dying = NULL;
+    place->held = 0;
+    tide_log(TIDE_LOG_INFO, "ingester", "removed a replica", "shard=%u replica=%u", id,
+             (uint32_t)replica);
+    return TIDE_OK;
+}
+
+static void work(struct tide_ingester *ingester, uint32_t id, enum work what, uint64_t replica,
+                 struct place *place)
+{
+    struct tide_diag diag = {{0}};
+    enum tide_err err = TIDE_OK;
+
+    switch (what) {
+    case WORK_CHECK:
+        err = replica_check(ingester, id, place);
+        break;
+    case WORK_OPEN:
+        err = replica_open(ingester, id, replica, place, &diag);
+        break;
+    case WORK_DESTROY:
+        err = replica_destroy(ingester, id, replica, place, &diag);
+        break;
+    case WORK_NONE:
+    default:
+        break;
+    }
+    place->retry_ms = 0;
+    if (err == TIDE_OK)
+        return;
+    place->retry_ms = tide_clock_mono_ms() + RETRY_MS;
+    tide_log(TIDE_LOG_ERROR, "ingester",
+             what == WORK_DESTROY ? "cannot remove a replica" : "cannot open a replica",
+             "shard=%u replica=%u error=%s", id, (uint32_t)replica,
+             diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+}
+
+/* ---- The workers ---- */
+
+/* Finds the next place with work, and returns whether there is one. *wait_ms: when to look again.
+ */
+static bool work_find(struct replicas *replicas, uint32_t shard_count, uint32_t *id,
+                      enum work *what, uint64_t *replica, int64_t *wait_ms)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    *wait_ms = RETRY_MS;
+    for (uint32_t i = 0; replicas->places != NULL && i < shard_count; i++) {
+        struct place *place = &replicas->places[i];
+
+        if (place->busy)
+            continue;
+        *what = work_of(place, replicas->stale, replica);
+        if (*what == WORK_NONE)
+            continue;
+        if (place->retry_ms <= now_ms) {
+            *id = i;
+            return true;
+        }
+        if (place->retry_ms - now_ms < *wait_ms)
+            *wait_ms = place->retry_ms - now_ms;
+    }
+    return false;
+}
+
+static int64_t open_or_destroy(void *context)
+{
+    struct tide_ingester *ingester = context;
+    struct replicas *replicas = ingester->replicas;
+    struct place *place, copy;
+    uint32_t id;
+    uint64_t replica;
+    enum work what;
+    int64_t wait_ms = RETRY_MS;
+
+    pthread_mutex_lock(&replicas->lock);
+    if (tide_worker_stopping(replicas->openers) ||
+        !work_find(replicas, atomic_load(&ingester->shard_count), &id, &what, &replica, &wait_ms)) {
+        pthread_mutex_unlock(&replicas->lock);
+        return wait_ms;
+    }
+    place = &replicas->places[id];
+    place->busy = true;
+    copy = *place;
+    pthread_mutex_unlock(&replicas->lock);
+    work(ingester, id, what, replica, &copy);
+    if (copy.open)
+        tide_worker_wake(replicas->fetchers); /* The replica may have asked for a checkpoint before
+                                                 it could be used. */
+    pthread_mutex_lock(&replicas->lock);
+    place->checked = copy.checked;
+    place->held = copy.held;
+    place->open = copy.open;
+    place->dying = copy.dying;
+    place->lost = copy.lost;
+    place->retry_ms = copy.retry_ms;
+    place->busy = false;
+    tide__place_note_unknown(place);
+    pthread_mutex_unlock(&replicas->lock);
+    return 0;
+}
+
+/* ---- Life ---- */
+
+enum tide_err tide__replicas_new(struct tide_ingester *ingester,
+                                 const struct tide_ingester_cluster *cluster,
+                                 struct tide_diag *diag)
+{
+    struct replicas *replicas = tide_mem_new(sizeof(*replicas));
+
+    if (replicas == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    replicas->cluster = *cluster;
+    pthread_mutex_init(&replicas->lock, NULL);
+    pthread_mutex_init(&replicas->fetch_lock, NULL);
+    ingester->replicas = replicas;
+    return tide__store_seen_read(ingester, &replicas->seen_version, diag);
+}
+
+enum tide_err tide__replicas_start(struct tide_ingester *ingester)
+{
+    struct replicas *replicas = ingester->replicas;
+    const uint32_t workers = ingester->options.loop_threads + 1;
+    enum tide_err err;
+
+    /* The fetchers must exist first, because the other workers wake them. */
+    err = tide_worker_new(tide__fetch_turn, ingester, TIDE__FETCHERS, &replicas->fetchers);
+    if (err == TIDE_OK)
+        err = tide_worker_new(open_or_destroy, ingester,
+                              workers < TIDE__WORKERS_MAX ? workers : TIDE__WORKERS_MAX,
+                              &replicas->openers);
+    if (err == TIDE_OK)
+        err = tide_worker_new(tide__leading_turn, ingester, 1, &replicas->leading);
+    return err;
+}
+
+void tide__replicas_stop(struct tide_ingester *ingester)
+{
+    struct replicas *replicas = ingester->replicas;
+
+    if (replicas == NULL)
+        return;
+    tide_worker_stop(replicas->leading);
+    tide_worker_stop(replicas->openers);
+    pthread_mutex_lock(&replicas->fetch_lock);
+    replicas->fetch_stopping = true;
+    pthread_mutex_unlock(&replicas->fetch_lock);
+    for (uint32_t i = 0; i < atomic_load(&ingester->shard_count); i++)
+        if (ingester->shards[i] != NULL)
+            tide__shard_fetch_cancel(ingester->shards[i]);
+    tide_worker_stop(replicas->fetchers);
+}
+
+void tide__replicas_free(struct tide_ingester *ingester)
+{
+    struct replicas *replicas = ingester->replicas;
+
+    if (replicas == NULL)
+        return;
+    tide_worker_free(replicas->leading);
+    tide_worker_free(replicas->openers);
+    tide_worker_free(replicas->fetchers);
+    for (uint32_t i = 0; replicas->places != NULL && i < atomic_load(&ingester->shard_count); i++)
+        tide__shard_free(replicas->places[i].dying);
+    tide_cluster_map_free(replicas->newest);
+    tide_cluster_map_free(replicas->map);
+    tide_mem_free(replicas->places);
+    tide_mem_free(replicas->handings);
+    pthread_mutex_destroy(&replicas->lock);
+    pthread_mutex_destroy(&replicas->fetch_lock);
+    tide_mem_free(replicas);
+    ingester->replicas = NULL;
+}

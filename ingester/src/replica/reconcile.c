@@ -1,0 +1,326 @@
+/* The thread that follows the cluster map. It notes which replicas the map wants on this node, and
+ * changes the members of the groups that this node leads until they are those of the map, one
+ * change at a time. */
+#include "shard/shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/cond.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+
+/* Time between two turns: while changes are due, and otherwise. */
+#define STEP_MS 100
+#define IDLE_MS 1000
+/* Pause before the leadership of a shard is transferred again, if a transfer failed or leadership
+ * came back. It doubles with each try, for TRANSFER_BACKOFFS_MAX tries. */
+#define TRANSFER_BACKOFF_MS 2000
+#define TRANSFER_BACKOFFS_MAX 5u
+/* During a transfer a shard has no leader for a moment, so only this many run at a time. */
+#define TRANSFERS_MAX 2u
+#define TRANSFER_TIME_MS 1000
+/* A new leader keeps the leadership for at least this long, even if another node is preferred. That
+ * node may be about to stop. */
+#define LED_MS_MIN 2000
+
+/* ---- A new map ---- */
+
+/* Notes which replicas of the shard the map has on this node. Those that leave come last. */
+static void place_set(struct place *place, const struct tide_cluster_shard *shard, uint32_t node,
+                      uint32_t next_replica)
+{
+    place->wanted_count = 0;
+    for (int leaving = 0; leaving < 2; leaving++) {
+        for (uint32_t i = 0; i < shard->replica_count && place->wanted_count < 2; i++) {
+            const struct tide_cluster_replica *replica = &shard->replicas[i];
+
+            if (TIDE_RAFT_NODE_OF(replica->id) == node &&
+                (replica->state == TIDE_REPLICA_LEAVING) == (leaving == 1)) {
+                place->states[place->wanted_count] = replica->state;
+                place->wanted[place->wanted_count++] = replica->id;
+            }
+        }
+    }
+    place->initial_count = shard->initial_count;
+    memcpy(place->initial, shard->initial, sizeof(place->initial));
+    place->retry_ms = 0;
+    place->next_replica = next_replica;
+    tide__place_note_unknown(place);
+}
+
+/* Makes the places for the first map, which says how many shards there are. Sets *out to NULL if
+ * the places exist already. */
+static enum tide_err places_make(struct tide_ingester *ingester, const struct tide_cluster_map *map,
+                                 struct place **out)
+{
+    struct replicas *replicas = ingester->replicas;
+
+    *out = NULL;
+    if (replicas->places != NULL)
+        return TIDE_OK;
+    if (replicas->handings == NULL)
+        replicas->handings = tide_mem_array(map->shard_count, sizeof(*replicas->handings));
+    if (replicas->handings != NULL)
+        *out = tide_mem_array(map->shard_count, sizeof(**out));
+    return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+/* Follows this map from now on. The map is stale if this node has followed a newer one before,
+ * perhaps before a restart. Then no replica is added or destroyed, since the newer map may have
+ * other replicas.
+ *
+ * The places change together under the lock, because the workers destroy every replica that its
+ * place does not want. */
+static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide_cluster_map *map,
+                               struct tide_diag *diag)
+{
+    struct replicas *replicas = ingester->replicas;
+    bool stale = map->version < replicas->seen_version;
+    struct place *first;
+    enum tide_err err = places_make(ingester, map, &first);
+
+    if (err != TIDE_OK)
+        return err;
+    if (map->version > replicas->seen_version) {
+        err = tide__store_seen_write(ingester, map->version, diag);
+        if (err == TIDE_OK)
+            replicas->seen_version = map->version;
+        stale = err != TIDE_OK; /* Replicas that are here already are opened all the same. */
+    }
+    pthread_mutex_lock(&replicas->lock);
+    if (first != NULL) {
+        replicas->places = first;
+        ingester->sink.shard_count = map->shard_count;
+        atomic_store(&ingester->shard_count, map->shard_count);
+    }
+    for (uint32_t i = 0; i < map->shard_count; i++)
+        place_set(&replicas->places[i], &map->shards[i], replicas->cluster.node,
+                  stale ? UINT32_MAX : map->next_replica);
+    replicas->stale = stale;
+    replicas->map_version = map->version;
+    pthread_mutex_unlock(&replicas->lock);
+    tide_worker_wake(replicas->openers);
+    return err;
+}
+
+static bool map_fits(const struct tide_ingester *ingester, const struct tide_cluster_map *map)
+{
+    const uint32_t shard_count = atomic_load(&ingester->shard_count);
+
+    return map->shard_count > 0 && map->shard_count <= TIDE_CLUSTER_SHARDS_MAX &&
+           map->identity_seed == ingester->identity_seed &&
+           (shard_count == 0 || map->shard_count == shard_count);
+}
+
+void tide_ingester_map_set(struct tide_ingester *ingester, const struct tide_cluster_map *map)
+{
+    struct replicas *replicas = ingester->replicas;
+    struct tide_cluster_map *copy;
+
+    if (!map_fits(ingester, map)) {
+        tide_log(TIDE_LOG_ERROR, "ingester", "ignored the cluster map of another cluster",
+                 "version=%llu shards=%u", (unsigned long long)map->version, map->shard_count);
+        return;
+    }
+    /* If there is no memory for a copy, the map is skipped; this node follows the next one. */
+    if (tide_cluster_map_copy(map, &copy) != TIDE_OK)
+        return;
+    pthread_mutex_lock(&replicas->lock);
+    if (copy->version > replicas->map_version &&
+        (replicas->newest == NULL || copy->version > replicas->newest->version)) {
+        struct tide_cluster_map *before = replicas->newest;
+
+        replicas->newest = copy;
+        copy = before;
+    }
+    pthread_mutex_unlock(&replicas->lock);
+    tide_worker_wake(replicas->leading);
+    tide_cluster_map_free(copy);
+}
+
+struct tide_cluster_map *tide__map_newer(struct tide_ingester *ingester,
+                                         const struct tide_cluster_map *than)
+{
+    struct replicas *replicas = ingester->replicas;
+    struct tide_cluster_map *copy = NULL;
+
+    pthread_mutex_lock(&replicas->lock);
+    if (replicas->map != NULL && !replicas->stale &&
+        replicas->map->version == replicas->map_version &&
+        (than == NULL || than->version < replicas->map_version) &&
+        tide_cluster_map_copy(replicas->map, &copy) != TIDE_OK)
+        copy = NULL;
+    pthread_mutex_unlock(&replicas->lock);
+    return copy;
+}
+
+/* ---- Leading ---- */
+
+void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t leader)
+{
+    struct shard *shard = context;
+    struct tide_ingester *ingester = shard->ingester;
+    struct replicas *replicas = ingester->replicas;
+    const bool led = atomic_load_explicit(&shard->leads, memory_order_relaxed);
+
+    (void)leader;
+    if (shard->doomed)
+        return;
+    if (leads == led &&
+        (!leads || term == atomic_load_explicit(&shard->term, memory_order_relaxed)))
+        return;
+    atomic_store_explicit(&shard->term, term, memory_order_relaxed);
+    atomic_store_explicit(&shard->leads, leads, memory_order_relaxed);
+    /* A new leader has applied all entries of earlier leaders, so it knows the current rules. If
+     * they do not differ, the options may have changed meanwhile, and the note of that must stay.
+     */
+    if (leads && tide__shard_rules_differ(shard))
+        atomic_store_explicit(&shard->rules_failed, true, memory_order_relaxed);
+    replicas->cluster.led(replicas->cluster.context, shard->id, term, leads);
+    if (leads)
+        tide_worker_wake(replicas->leading);
+}
+
+/* Returns whether leadership may be transferred now. If so, notes that a transfer begins. */
+static bool handing_begin(struct handing *handing, uint32_t *under_way)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    if (now_ms < handing->after_ms || *under_way >= TRANSFERS_MAX)
+        return false;
+    handing->start_ms = now_ms;
+    handing->after_ms = now_ms + ((int64_t)TRANSFER_BACKOFF_MS << handing->tries);
+    if (handing->tries < TRANSFER_BACKOFFS_MAX)
+        handing->tries++;
+    (*under_way)++;
+    return true;
+}
+
+static void step_do(struct shard *shard, const struct members_step *step)
+{
+    static const char *const texts[] = {[TIDE_RAFT_ADD] = "adding a member",
+                                        [TIDE_RAFT_PROMOTE] = "promoting a member to voter",
+                                        [TIDE_RAFT_REMOVE] = "removing a member",
+                                        [TIDE_RAFT_TRANSFER] = "transferring leadership"};
+    enum tide_err err =
+        tide_raft_change(shard->group, step->change, step->replica, step->voters_min);
+
+    /* If Raft has refused the change, the next turn decides again. */
+    tide_log(err == TIDE_OK ? TIDE_LOG_INFO : TIDE_LOG_DEBUG, "ingester", texts[step->change],
+             "shard=%u node=%u replica=%u error=%s", shard->id, TIDE_RAFT_NODE_OF(step->replica),
+             (uint32_t)step->replica, tide_err_name(err));
+}
+
+/* Makes the next change that the shard's group needs, if this node leads it. Returns whether more
+ * changes may be due soon. */
+static bool shard_lead(struct replicas *replicas, struct shard *shard, uint32_t *handings)
+{
+    struct handing *handing = &replicas->handings[shard->id];
+    struct tide_raft_group_stats stats;
+    struct tide_raft_members members;
+    struct members_step step;
+
+    tide_raft_group_stats(shard->group, &stats);
+    if (!stats.leads) {
+        /* Leadership has not come back during the pause, so the next transfer begins with the
+         * shortest pause again. */
+        if (tide_clock_mono_ms() >= handing->after_ms)
+            handing->tries = 0;
+        handing->start_ms = 0;
+        handing->led_ms = 0;
+        return false;
+    }
+    if (handing->led_ms == 0)
+        handing->led_ms = tide_clock_mono_ms();
+    if (tide_raft_members(shard->group, &members) != TIDE_OK)
+        return true;
+    tide__clock_learn(shard, &members);
+    step = tide__members_step(replicas->map, shard->id, &members, shard->replica, stats.last_index);
+    if (!step.some)
+        return step.wait;
+    if (step.by_preference && tide_clock_mono_ms() < handing->led_ms + LED_MS_MIN)
+        return true;
+    if (step.change != TIDE_RAFT_TRANSFER || handing_begin(handing, handings))
+        step_do(shard, &step);
+    return true;
+}
+
+static bool lead_all(struct tide_ingester *ingester)
+{
+    struct replicas *replicas = ingester->replicas;
+    const int64_t now_ms = tide_clock_mono_ms();
+    uint32_t handings = 0;
+    bool left = false;
+
+    for (uint32_t i = 0; i < replicas->map->shard_count; i++) {
+        const struct handing *handing = &replicas->handings[i];
+
+        handings += handing->start_ms != 0 && now_ms - handing->start_ms < TRANSFER_TIME_MS;
+    }
+    /* The leaders of resting groups use these clocks, too. */
+    if (tide__clocks_were_set(replicas))
+        replicas->looks.all_ms = 0;
+    tide__looks_begin(&replicas->looks);
+    for (uint32_t i = 0; i < replicas->map->shard_count; i++) {
+        struct shard *shard = tide__looks_use(&replicas->looks, ingester, i);
+        bool more;
+
+        if (shard == NULL)
+            continue;
+        more = shard_lead(replicas, shard, &handings);
+        if (more || replicas->handings[i].tries > 0)
+            replicas->looks.seen[i] = 0;
+        left = more || left;
+        tide__shard_release(shard);
+    }
+    return left;
+}
+
+static void map_act(struct tide_ingester *ingester)
+{
+    struct tide_diag diag = {{0}};
+    const struct tide_cluster_map *map = ingester->replicas->map;
+    enum tide_err err = map_adopt(ingester, map, &diag);
+
+    if (err != TIDE_OK)
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "cannot apply a new cluster map completely, trying again", "version=%llu error=%s",
+                 (unsigned long long)map->version,
+                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+}
+
+/* Follows map if it is newer than the current one, else frees it. map may be NULL. */
+static void map_take(struct tide_ingester *ingester, struct tide_cluster_map *map)
+{
+    struct replicas *replicas = ingester->replicas;
+    const bool newer = map != NULL && map_fits(ingester, map) &&
+                       (replicas->map == NULL || map->version > replicas->map->version);
+
+    if (newer) {
+        struct tide_cluster_map *before = replicas->map;
+
+        pthread_mutex_lock(&replicas->lock);
+        replicas->map = map;
+        pthread_mutex_unlock(&replicas->lock);
+        replicas->looks.all_ms = 0;
+        map = before;
+    }
+    tide_cluster_map_free(map);
+    /* A map whose version could not be saved before is tried again. */
+    if (newer || (replicas->map != NULL && replicas->map->version > replicas->seen_version))
+        map_act(ingester);
+}
+
+int64_t tide__leading_turn(void *context)
+{
+    struct tide_ingester *ingester = context;
+    struct replicas *replicas = ingester->replicas;
+    struct tide_cluster_map *map;
+
+    pthread_mutex_lock(&replicas->lock);
+    map = replicas->newest;
+    replicas->newest = NULL;
+    pthread_mutex_unlock(&replicas->lock);
+    map_take(ingester, map);
+    return replicas->map != NULL && replicas->places != NULL && lead_all(ingester) ? STEP_MS
+                                                                                   : IDLE_MS;
+}

@@ -1,0 +1,206 @@
+#include "shard/shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/metrics.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define HOUR_MS ((int64_t)3600 * 1000)
+#define DAY_MS (24 * HOUR_MS)
+/* How fast blocks grow is measured by the latest of them. Retention drops only whole blocks, which
+ * span up to a fortnight, too. */
+#define FORTNIGHT_MS (14 * DAY_MS)
+/* The growth of everything else is that of the last ten days. For longer than SPANS_AHEAD times
+ * what was seen, nothing is foretold. */
+#define STEP_MAX_MS ((int64_t)256 * TIDE_FORECAST_STEP_MS)
+#define SPAN_MIN_MS HOUR_MS
+#define SPANS_AHEAD 12
+#define FORESEEN_MS (365 * DAY_MS)
+
+TIDE_GAUGE(disk_size, "tide_disk_size_bytes", "", "Size of the disk with the data directory.");
+TIDE_GAUGE(disk_free, "tide_disk_free_bytes", "",
+           "Free space on the disk with the data directory.");
+TIDE_GAUGE(full_time, "tide_disk_full_timestamp_seconds", "",
+           "When the disk will be so full that writes are refused, if its use grows as it did, in "
+           "seconds since 1970; 0: that is not in sight.");
+
+/* ---- How fast blocks grow ---- */
+
+/* Blocks of one tenant in one shard: those with samples, or those with downsampled rows. */
+struct kind {
+    uint64_t bytes;
+    int64_t oldest_ms, newest_ms; /* Times of their samples. */
+};
+
+static struct kind kind_of(const struct blocks *blocks, size_t first, size_t end, bool rows)
+{
+    struct kind kind = {0, INT64_MAX, INT64_MIN};
+
+    for (size_t i = first; i < end; i++) {
+        const struct tide_block_entry *entry = tide__blocks_at(blocks, i);
+
+        if ((tide_level_row_ms(entry->level) > 0) != rows)
+            continue;
+        kind.bytes += entry->bytes;
+        kind.oldest_ms = entry->min_ms < kind.oldest_ms ? entry->min_ms : kind.oldest_ms;
+        kind.newest_ms = entry->max_ms > kind.newest_ms ? entry->max_ms : kind.newest_ms;
+    }
+    return kind;
+}
+
+/* Returns the bytes a millisecond in the last fortnight of the blocks; 0 if they are of less than a
+ * day, since such blocks are not merged yet and take more. */
+static double rate_of(const struct blocks *blocks, size_t first, size_t end, bool rows,
+                      const struct kind *kind)
+{
+    const double span_ms = fmin((double)kind->newest_ms - (double)kind->oldest_ms, FORTNIGHT_MS);
+    const double since_ms = (double)kind->newest_ms - span_ms;
+    double bytes = 0;
+
+    if (kind->bytes == 0 || span_ms < (double)DAY_MS)
+        return 0;
+    for (size_t i = first; i < end; i++) {
+        const struct tide_block_entry *entry = tide__blocks_at(blocks, i);
+        const double length_ms = (double)entry->max_ms - (double)entry->min_ms + 1;
+
+        if ((tide_level_row_ms(entry->level) > 0) == rows && (double)entry->max_ms >= since_ms)
+            bytes +=
+                (double)entry->bytes * fmin(((double)entry->max_ms - since_ms + 1) / length_ms, 1);
+    }
+    return bytes / span_ms;
+}
+
+/* Returns how long the rows of a tenant are kept, or its samples; INFINITY: for ever. */
+static double kept_ms(const struct tide_retention *retention, bool rows)
+{
+    int64_t longest_ms = retention->time_ms;
+
+    for (size_t i = 0; rows && longest_ms > 0 && i < TIDE_ROW_LENGTHS; i++)
+        longest_ms = retention->rows_ms[i] > longest_ms ? retention->rows_ms[i] : longest_ms;
+    return longest_ms == 0 || longest_ms == TIDE_ROWS_FOR_EVER ? INFINITY : (double)longest_ms;
+}
+
+void tide__blocks_growth_add(const struct blocks *blocks, const struct shard_rules *rules,
+                             uint32_t shards, struct blocks_growth *sum)
+{
+    /* Names begin with the tenant, so those of one stand together. */
+    for (size_t first = 0, end; first < blocks->count; first = end) {
+        const struct tide_slice tenant = tide__blocks_at(blocks, first)->tenant;
+        const struct tide_retention retention = tide__rules_retention(rules, tenant);
+
+        end = first + 1;
+        while (end < blocks->count && tide_slice_eq(tide__blocks_at(blocks, end)->tenant, tenant))
+            end++;
+        for (int rows = 0; rows < 2; rows++) {
+            const struct kind kind = kind_of(blocks, first, end, rows == 1);
+            const double rate = rate_of(blocks, first, end, rows == 1, &kind);
+            const uint64_t bytes_max = retention.bytes_max / shards;
+            double most = rate * (kept_ms(&retention, rows == 1) + (double)FORTNIGHT_MS);
+
+            sum->bytes += kind.bytes;
+            if (retention.bytes_max > 0)
+                most = fmin(most, (double)bytes_max);
+            if (rate <= 0 || most <= (double)kind.bytes)
+                continue;
+            sum->bytes_per_ms += rate;
+            if (isinf(most))
+                continue;
+            sum->ending_per_ms += rate;
+            sum->ending_bytes += most - (double)kind.bytes;
+        }
+    }
+}
+
+bool tide__disk_has_blocks(const struct tide_ingester *ingester)
+{
+    char path[4096];
+
+    if (ingester->replicas != NULL)
+        return tide__keeper_has_blocks(ingester);
+    snprintf(path, sizeof(path), "%s/blocks", ingester->data_dir);
+    return access(path, F_OK) == 0;
+}
+
+/* Sums up the blocks in the data directory. */
+static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
+{
+    const struct tide_ingester_options *options = &ingester->options;
+    const uint32_t shards = atomic_load(&ingester->shard_count);
+    struct blocks_growth sum = {0};
+
+    for (uint32_t i = 0; i < shards && tide__disk_has_blocks(ingester); i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+        struct shard_state *state;
+
+        if (shard == NULL)
+            continue;
+        state = tide__shard_state(shard);
+        pthread_rwlock_rdlock(&state->tenants_lock);
+        pthread_mutex_lock(&ingester->rules_lock);
+        tide__blocks_growth_add(&state->blocks,
+                                &(struct shard_rules){.retention = options->retention,
+                                                      .tenants = options->tenants,
+                                                      .tenant_count = options->tenant_count},
+                                shards, &sum);
+        pthread_mutex_unlock(&ingester->rules_lock);
+        pthread_rwlock_unlock(&state->tenants_lock);
+        sum.lacking += atomic_load_explicit(&shard->lacking_bytes, memory_order_relaxed);
+        tide__state_unref(state);
+        tide__shard_release(shard);
+    }
+    return sum;
+}
+
+/* ---- When the disk will be full ---- */
+
+int64_t tide__disk_full_in_ms(const struct tide_forecast *others,
+                              const struct blocks_growth *blocks, uint64_t room_bytes)
+{
+    const int64_t span_ms = tide_forecast_span_ms(others);
+    struct tide_growth growth = {.bytes_per_ms = blocks->bytes_per_ms,
+                                 .ending_per_ms = blocks->ending_per_ms};
+    struct tide_growth all;
+    int64_t in_ms;
+
+    if (room_bytes == 0)
+        return 0;
+    if (blocks->ending_per_ms > 0)
+        growth.ends_in_ms =
+            (int64_t)fmin(blocks->ending_bytes / blocks->ending_per_ms, (double)(INT64_MAX / 2));
+    all = growth;
+    all.bytes_per_ms += tide_forecast_growth(others);
+    in_ms = tide_growth_fills_in_ms(&all, room_bytes);
+    if (span_ms < SPAN_MIN_MS || in_ms > SPANS_AHEAD * span_ms)
+        in_ms = tide_growth_fills_in_ms(&growth, room_bytes);
+    return in_ms > FORESEEN_MS ? INT64_MAX : in_ms;
+}
+
+void tide__disk_watch(struct tide_ingester *ingester)
+{
+    struct disk *disk = &ingester->disk;
+    uint64_t size, free_bytes, used, taken;
+    struct blocks_growth blocks;
+    int64_t in_ms, full_ms;
+
+    if (tide_file_disk_bytes(ingester->data_dir, &size, &free_bytes, NULL) != TIDE_OK)
+        return;
+    atomic_store_explicit(&disk->bytes, size, memory_order_relaxed);
+    atomic_store_explicit(&disk->free_bytes, free_bytes, memory_order_relaxed);
+    tide_metric_set(&disk_size, (int64_t)size);
+    tide_metric_set(&disk_free, (int64_t)free_bytes);
+    if (!tide_forecast_due(&disk->others, tide_clock_mono_ms()))
+        return;
+    blocks = blocks_growth(ingester);
+    used = (size > free_bytes ? size - free_bytes : 0) + blocks.lacking;
+    taken = ingester->options.disk_free_bytes_min + blocks.lacking;
+    disk->others.step_max_ms = STEP_MAX_MS;
+    tide_forecast_look(&disk->others, tide_clock_mono_ms(),
+                       used > blocks.bytes ? used - blocks.bytes : 0);
+    in_ms =
+        tide__disk_full_in_ms(&disk->others, &blocks, free_bytes > taken ? free_bytes - taken : 0);
+    full_ms = in_ms == INT64_MAX ? 0 : tide_clock_wall_ms() + in_ms;
+    atomic_store_explicit(&disk->full_ms, full_ms, memory_order_relaxed);
+    tide_metric_set(&full_time, full_ms / 1000);
+}

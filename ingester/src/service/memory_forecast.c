@@ -1,0 +1,82 @@
+#include "shard/shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/metrics.h"
+
+/* Forecasts of more than a year are not reported. */
+#define FORESEEN_MS ((int64_t)365 * 24 * 3600 * 1000)
+
+TIDE_GAUGE(
+    full_time, "tide_memory_full_timestamp_seconds", "",
+    "When memory will be full if it grows as in the last hour, in seconds since 1970; 0: that "
+    "is not in sight, or samples go into blocks.");
+
+static uint64_t heads_bytes(struct tide_ingester *ingester)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < ingester->shard_count; i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+        struct shard_state *state;
+
+        if (shard == NULL)
+            continue;
+        state = tide__shard_state(shard);
+        pthread_rwlock_rdlock(&state->tenants_lock);
+        for (size_t b = 0; b < TENANT_BUCKETS; b++)
+            for (struct tenant *tenant = state->tenants[b]; tenant != NULL; tenant = tenant->next)
+                bytes += tide_head_bytes(tenant->head);
+        pthread_rwlock_unlock(&state->tenants_lock);
+        tide__state_unref(state);
+        tide__shard_release(shard);
+    }
+    return bytes;
+}
+
+/* Returns the longest retention of all tenants; 0: some keep their samples for ever. */
+static int64_t longest_retention(struct tide_ingester *ingester)
+{
+    const struct tide_ingester_options *options = &ingester->options;
+    int64_t longest_ms;
+
+    pthread_mutex_lock(&ingester->rules_lock);
+    longest_ms = options->retention.time_ms;
+    for (size_t i = 0; i < options->tenant_count && longest_ms > 0; i++) {
+        const int64_t time_ms = options->tenants[i].retention.time_ms;
+
+        longest_ms = time_ms == 0 || time_ms > longest_ms ? time_ms : longest_ms;
+    }
+    pthread_mutex_unlock(&ingester->rules_lock);
+    return longest_ms;
+}
+
+/* Returns how long it takes until room_bytes more are in use, if samples never leave memory but by
+ * retention. */
+static int64_t full_in_ms(struct tide_ingester *ingester, uint64_t room_bytes)
+{
+    struct tide_growth growth = {.ends_in_ms = longest_retention(ingester)};
+
+    if (tide_forecast_due(&ingester->fill, tide_clock_mono_ms()))
+        tide_forecast_look(&ingester->fill, tide_clock_mono_ms(), heads_bytes(ingester));
+    growth.bytes_per_ms = tide_forecast_growth(&ingester->fill);
+    if (growth.ends_in_ms > 0)
+        growth.ending_per_ms = growth.bytes_per_ms;
+    return tide_growth_fills_in_ms(&growth, room_bytes);
+}
+
+void tide__fill_watch(struct tide_ingester *ingester)
+{
+    const struct tide_ingester_options *options = &ingester->options;
+    int64_t in_ms = INT64_MAX, full_ms = 0;
+
+    if (options->memory_room == NULL)
+        return;
+    if (options->objects != NULL && tide_objects_exist(options->objects))
+        ingester->fill = (struct tide_forecast){0};
+    else
+        in_ms = full_in_ms(ingester, options->memory_room());
+    if (in_ms < FORESEEN_MS)
+        full_ms = tide_clock_wall_ms() + in_ms;
+    atomic_store_explicit(&ingester->full_ms, full_ms, memory_order_relaxed);
+    tide_metric_set(&full_time, full_ms / 1000);
+}

@@ -1,0 +1,94 @@
+#include "tide/ingester/readiness.h"
+
+#include "tide/cluster/map.h"
+
+static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
+                 void *done_context)
+{
+    const struct tide_ingester_gate *gate = context;
+    const struct tide_ingester *ingester = tide_ingester_gate_inside(gate);
+    struct tide_push_result refused = {.err = TIDE_OK};
+    const struct tide_push_sink *sink;
+
+    if (ingester == NULL)
+        refused.err = TIDE_ERR_NOT_LEADER;
+    else if (gate->admit != NULL && gate->admit(NULL) != TIDE_OK)
+        refused.err = TIDE_ERR_UNAVAILABLE;
+    if (refused.err != TIDE_OK) {
+        tide_buf_deinit(bytes);
+        done(done_context, &refused);
+        return;
+    }
+    sink = tide_ingester_sink(ingester);
+    sink->push(sink->context, shard, bytes, done, done_context);
+}
+
+static void flush(void *context)
+{
+    const struct tide_ingester *ingester = tide_ingester_gate_inside(context);
+    const struct tide_push_sink *sink = ingester == NULL ? NULL : tide_ingester_sink(ingester);
+
+    if (sink != NULL)
+        sink->flush(sink->context);
+}
+
+static enum tide_err closed(struct tide_diag *diag)
+{
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the ingester has not opened its shards yet");
+}
+
+static const struct tide_source *inside(void *context)
+{
+    const struct tide_ingester *ingester = tide_ingester_gate_inside(context);
+
+    return ingester == NULL ? NULL : tide_ingester_source(ingester);
+}
+
+static enum tide_err source_select(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag)
+{
+    const struct tide_source *s = inside(context);
+
+    return s == NULL ? closed(diag) : s->select(s->context, select, limits, out, diag);
+}
+
+static enum tide_err source_ask(void *context, const struct tide_question *question,
+                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+                                struct tide_diag *diag)
+{
+    const struct tide_source *s = inside(context);
+
+    return s == NULL ? closed(diag) : s->ask(s->context, question, limits, sink, diag);
+}
+
+static enum tide_err source_changes(void *context, const struct tide_select *select, uint64_t since,
+                                    const struct tide_query_limits *limits,
+                                    const struct tide_changes_sink *sink, struct tide_diag *diag)
+{
+    const struct tide_source *s = inside(context);
+
+    return s == NULL ? closed(diag) : s->changes(s->context, select, since, limits, sink, diag);
+}
+
+void tide_ingester_gate_init(struct tide_ingester_gate *gate,
+                             enum tide_err (*admit)(struct tide_diag *diag))
+{
+    atomic_init(&gate->ingester, NULL);
+    gate->admit = admit;
+    gate->sink = (struct tide_push_sink){
+        .context = gate, .shard_count = TIDE_CLUSTER_SHARDS_MAX, .push = push, .flush = flush};
+    gate->source = (struct tide_source){
+        .context = gate, .select = source_select, .ask = source_ask, .changes = source_changes};
+}
+
+void tide_ingester_gate_open(struct tide_ingester_gate *gate, struct tide_ingester *ingester)
+{
+    /* Release: a thread that sees the ingester sees all that opening it wrote. */
+    atomic_store_explicit(&gate->ingester, ingester, memory_order_release);
+}
+
+struct tide_ingester *tide_ingester_gate_inside(const struct tide_ingester_gate *gate)
+{
+    return atomic_load_explicit(&gate->ingester, memory_order_acquire);
+}

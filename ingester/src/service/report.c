@@ -1,0 +1,223 @@
+/* Reports on replicas, and answers requests of other nodes about them. */
+#include "shard/shard_private.h"
+
+#include "tide/base/hash.h"
+#include "tide/base/mem.h"
+#include "tide/base/memory_limit.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* ---- Reports ---- */
+
+/* Adds what the shard has in memory, and on the disk. */
+static void add_sizes(struct shard *shard, Cluster__ShardReport *out)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
+        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
+            out->series += tide_head_series_count(tenant->head);
+    }
+    if (tide__disk_has_blocks(shard->ingester) && state->blocks.bytes > out->blocks_lacking_bytes)
+        out->disk_bytes = state->blocks.bytes - out->blocks_lacking_bytes;
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__state_unref(state);
+    pthread_mutex_lock(&shard->files_lock);
+    out->disk_bytes += out->log_bytes + shard->checkpoint_bytes;
+    pthread_mutex_unlock(&shard->files_lock);
+}
+
+static Cluster__ShardReport *report_shard(struct shard *shard, struct tide_arena *arena)
+{
+    struct tide_raft_group_stats stats;
+    struct tide_raft_members members;
+    Cluster__ShardReport *report;
+
+    tide_raft_group_stats(shard->group, &stats);
+    report = tide_report_shard(
+        shard->id, shard->replica, &stats,
+        stats.leads && tide_raft_members(shard->group, &members) == TIDE_OK ? &members : NULL,
+        arena);
+    if (report == NULL)
+        return NULL;
+    if (stats.leads) {
+        report->former_mark = atomic_load(&shard->copying.counted);
+        report->blocks_left = atomic_load(&shard->copying.blocks_left);
+        report->bytes_left = atomic_load(&shard->copying.bytes_left);
+        report->store_done = atomic_load(&shard->copying.done) == report->former_mark;
+    }
+    report->blocks_lacking = atomic_load_explicit(&shard->lacking_blocks, memory_order_relaxed);
+    report->blocks_lacking_bytes =
+        atomic_load_explicit(&shard->lacking_bytes, memory_order_relaxed);
+    add_sizes(shard, report);
+    return report;
+}
+
+/* Reports a voter that has lost its log, so that the cluster replaces it. Sets *out to NULL if the
+ * shard has none here. */
+static enum tide_err report_lost(struct replicas *replicas, uint32_t shard,
+                                 struct tide_arena *arena, Cluster__ShardReport **out)
+{
+    const struct tide_raft_group_stats stats = {.lost = true};
+    uint64_t replica;
+
+    pthread_mutex_lock(&replicas->lock);
+    replica = tide__place_lost(&replicas->places[shard]);
+    pthread_mutex_unlock(&replicas->lock);
+    *out = replica == 0 ? NULL : tide_report_shard(shard, replica, &stats, NULL, arena);
+    return replica != 0 && *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+/* Returns whether a shard may have changed since the last call, or other replicas are here now. */
+static bool any_changed(struct tide_ingester *ingester)
+{
+    struct replicas *replicas = ingester->replicas;
+    const uint64_t before = replicas->reported;
+    bool any = false;
+
+    tide__looks_begin(&replicas->report_looks);
+    pthread_mutex_lock(&replicas->lock);
+    pthread_rwlock_rdlock(&ingester->shards_lock);
+    replicas->reported = ingester->shards_version;
+    for (uint32_t i = 0; i < atomic_load(&ingester->shard_count); i++) {
+        uint64_t lost;
+
+        if (ingester->shards[i] != NULL) {
+            any = tide__looks_due(&replicas->report_looks, ingester, i) || any;
+            continue;
+        }
+        lost = tide__place_lost(&replicas->places[i]);
+        replicas->reported =
+            tide_hash64((struct tide_slice){(const uint8_t *)&lost, 8}, replicas->reported);
+    }
+    pthread_rwlock_unlock(&ingester->shards_lock);
+    pthread_mutex_unlock(&replicas->lock);
+    return any || replicas->reported != before;
+}
+
+/* Returns what a report says about a failure. */
+static char *failure_text(enum tide_err err)
+{
+    return (char *)(uintptr_t)(err == TIDE_OK ? "" : tide_err_text(err));
+}
+
+enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_arena *arena,
+                                   Cluster__Report *out)
+{
+    struct replicas *replicas = ingester->replicas;
+    const uint32_t shard_count = atomic_load(&ingester->shard_count);
+
+    if (out->number != 0 && any_changed(ingester))
+        out->shards_as = 0;
+    if (out->shards_as == 0)
+        out->shards = tide_arena_new_array(arena, shard_count, sizeof(Cluster__ShardReport *));
+    if (out->shards_as == 0 && out->shards == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    out->node = replicas->cluster.node;
+    out->memory_bytes = tide_memory_use().resident;
+    out->write_failure = failure_text(tide_raft_node_health(ingester->node));
+    out->disk_bytes = atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed);
+    out->disk_reserve_bytes = ingester->options.disk_free_bytes_min;
+    out->disk_free_bytes = atomic_load_explicit(&ingester->disk.free_bytes, memory_order_relaxed);
+    out->disk_full_ms =
+        (uint64_t)atomic_load_explicit(&ingester->disk.full_ms, memory_order_relaxed);
+    pthread_mutex_lock(&replicas->lock);
+    out->map_version = replicas->map_version;
+    pthread_mutex_unlock(&replicas->lock);
+    for (uint32_t i = 0; out->shards_as == 0 && i < shard_count; i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+        Cluster__ShardReport *report;
+        enum tide_err err = TIDE_OK;
+
+        if (shard == NULL) {
+            err = report_lost(replicas, i, arena, &report);
+        } else {
+            report = report_shard(shard, arena);
+            tide__shard_release(shard);
+            err = report == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+        }
+        if (err != TIDE_OK)
+            return err;
+        if (report != NULL)
+            out->shards[out->n_shards++] = report;
+    }
+    out->store_failure = failure_text(
+        (enum tide_err)atomic_load_explicit(&ingester->store_err, memory_order_relaxed));
+    out->copy_failure = failure_text(
+        (enum tide_err)atomic_load_explicit(&ingester->copy_err, memory_order_relaxed));
+    out->blocks_missing = atomic_load_explicit(&ingester->blocks_missing, memory_order_relaxed);
+    out->samples_deleted = atomic_load_explicit(&ingester->samples_deleted, memory_order_relaxed);
+    tide__keeper_report(ingester, out);
+    out->memory_full_ms = (uint64_t)atomic_load_explicit(&ingester->full_ms, memory_order_relaxed);
+    return TIDE_OK;
+}
+
+/* ---- Serving checkpoints ---- */
+
+enum tide_err tide_ingester_checkpoint_file(struct tide_ingester *ingester, uint32_t shard_id,
+                                            const char *name, int *fd, uint64_t *size)
+{
+    struct shard *shard = tide__shard_use(ingester, shard_id);
+    struct stat info;
+    char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
+    int file = -1;
+
+    if (shard == NULL)
+        return TIDE_ERR_NOT_FOUND;
+    pthread_mutex_lock(&shard->files_lock);
+    tide__checkpoint_name(shard->checkpoint_index, last);
+    if (strcmp(last, name) == 0) {
+        tide__shard_path(shard, last, path, sizeof(path));
+        file = open(path, O_RDONLY | O_CLOEXEC);
+    }
+    pthread_mutex_unlock(&shard->files_lock);
+    tide__shard_release(shard);
+    if (file < 0)
+        return TIDE_ERR_NOT_FOUND;
+    if (fstat(file, &info) != 0) {
+        close(file);
+        return TIDE_ERR_IO;
+    }
+    *fd = file;
+    *size = (uint64_t)info.st_size;
+    return TIDE_OK;
+}
+
+/* ---- Digests ---- */
+
+enum tide_err tide_ingester_digest_mark(struct tide_ingester *ingester, uint32_t shard_id,
+                                        uint64_t *index)
+{
+    struct shard *shard = tide__shard_use(ingester, shard_id);
+    struct tide_buf item = {0};
+    enum tide_err err;
+
+    if (shard == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    tide_buf_byte(&item, TIDE__ITEM_DIGEST);
+    err = tide__shard_propose_wait(shard, &item, index);
+    tide__shard_release(shard);
+    return err;
+}
+
+enum tide_err tide_ingester_digest(struct tide_ingester *ingester, uint32_t shard_id,
+                                   uint64_t *index, struct tide_hash128 *digest)
+{
+    struct shard *shard = tide__shard_use(ingester, shard_id);
+    enum tide_err err = TIDE_ERR_NOT_FOUND;
+
+    if (shard == NULL)
+        return err;
+    pthread_mutex_lock(&shard->files_lock);
+    if (shard->digest_index != 0) {
+        *index = shard->digest_index;
+        *digest = shard->digest;
+        err = TIDE_OK;
+    }
+    pthread_mutex_unlock(&shard->files_lock);
+    tide__shard_release(shard);
+    return err;
+}

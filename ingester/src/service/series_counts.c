@@ -1,0 +1,120 @@
+/* Counts the series of tenants, for /metrics. */
+#include "shard/shard_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/tenant/tenant.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Only the largest tenants have a metric, and others if they have a limit. */
+#define LIMITED_MAX 1000u
+#define LARGEST_MAX 100u
+
+struct count {
+    struct tide_slice tenant;
+    uint64_t series;
+    bool is_limited;
+};
+
+struct counts {
+    struct tide_arena *arena; /* Holds the names. */
+    struct count *list;
+    size_t count, capacity;
+};
+
+static enum tide_err add(struct counts *counts, struct tide_ingester *ingester,
+                         const struct tenant *tenant)
+{
+    const struct tide_slice name = tide_arena_copy(counts->arena, tenant->name);
+    enum tide_err err = tide_mem_grow((void **)&counts->list, &counts->capacity, counts->count + 1,
+                                      sizeof(*counts->list));
+
+    if (err != TIDE_OK || name.ptr == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    counts->list[counts->count++] =
+        (struct count){name, tide_head_series_count(tenant->head),
+                       tide__quota_limit_wanted(ingester, &(struct quota_key){.tenant = name})};
+    return TIDE_OK;
+}
+
+static enum tide_err add_shard(struct counts *counts, struct shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    enum tide_err err = TIDE_OK;
+
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    for (size_t i = 0; i < TENANT_BUCKETS; i++)
+        for (const struct tenant *t = state->tenants[i]; t != NULL && err == TIDE_OK; t = t->next)
+            err = add(counts, shard->ingester, t);
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__state_unref(state);
+    return err;
+}
+
+static int by_tenant(const void *a, const void *b)
+{
+    const struct count *x = a, *y = b;
+
+    return tide_slice_cmp(x->tenant, y->tenant);
+}
+
+/* The largest first. */
+static int by_series(const void *a, const void *b)
+{
+    const struct count *x = a, *y = b;
+
+    return x->series != y->series ? (x->series < y->series) - (x->series > y->series)
+                                  : by_tenant(a, b);
+}
+
+/* Adds up the counts of each tenant, which has one in each shard. */
+static void sum_up(struct counts *counts)
+{
+    size_t count = 0;
+
+    if (counts->count == 0)
+        return;
+    qsort(counts->list, counts->count, sizeof(*counts->list), by_tenant);
+    for (size_t i = 1; i < counts->count; i++)
+        if (tide_slice_eq(counts->list[i].tenant, counts->list[count].tenant))
+            counts->list[count].series += counts->list[i].series;
+        else
+            counts->list[++count] = counts->list[i];
+    counts->count = count + 1;
+    qsort(counts->list, counts->count, sizeof(*counts->list), by_series);
+}
+
+void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *out)
+{
+    struct counts counts = {.arena = tide_arena_new(0)};
+    enum tide_err err = counts.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    size_t limited = 0;
+
+    for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+
+        if (shard == NULL)
+            continue;
+        if (tide__shard_proposes(shard))
+            err = add_shard(&counts, shard);
+        tide__shard_release(shard);
+    }
+    sum_up(&counts);
+    tide_metrics_family(out, "tide_ingester_tenant_series", "gauge",
+                        "Series in memory of the largest tenants, and of those with a limit, in "
+                        "the shards that this process leads.");
+    for (size_t i = 0; i < counts.count; i++) {
+        const struct count *one = &counts.list[i];
+        char labels[TIDE_TENANT_BYTES_MAX + 16];
+
+        if (i >= LARGEST_MAX && (!one->is_limited || limited == LIMITED_MAX))
+            continue;
+        limited += one->is_limited;
+        snprintf(labels, sizeof(labels), "tenant=\"%.*s\"", TIDE_SLICE_ARGS(one->tenant));
+        tide_metrics_sample(out, "tide_ingester_tenant_series", labels, (double)one->series);
+    }
+    tide_mem_free(counts.list);
+    tide_arena_free(counts.arena);
+}

@@ -1,0 +1,252 @@
+/* Makes pushes of old samples wait while queries run. Nobody waits for the samples of an import, or
+ * of a sender that was away for hours, but somebody waits for each query. So their senders get
+ * their answers later, and send less.
+ *
+ * The pushes that wait go to their shards in batches. After each batch there is a pause, which is a
+ * multiple of the time that the batch took. So old samples get the same share of a fast machine and
+ * of one that others use, too. */
+#include "shard/shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+/* A pause is this many times as long as the batch before it, but at most PAUSE_NS_MAX. */
+#define PAUSE_TIMES 6
+#define PAUSE_NS_MAX (INT64_C(200) * 1000000)
+/* A batch ends when it has this many bytes: 2,000 to 3,000 samples. With larger ones, some queries
+ * and new samples wait longer. */
+#define BATCH_BYTES ((size_t)16 << 10)
+/* No push waits longer than this. */
+#define WAIT_MS_MAX 1000
+/* Limit for all pushes that wait. Further ones do not wait. */
+#define HELD_BYTES_MAX ((size_t)16 << 20)
+/* Queries often follow one another. So old samples wait for a moment after the last one, too. */
+#define AFTER_QUERY_MS 50
+/* Pushes are searched for old samples until none have come for this time. */
+#define OLD_MS 60000
+#define POLL_MS 5
+
+TIDE_COUNTER(held_total, "tide_ingester_pushes_held_total", "",
+             "Pushes of old samples that had to wait because queries were running.");
+
+/* A push that waits, or that was released and is not answered yet. */
+struct held {
+    struct held *next;
+    struct pace *pace;
+    uint32_t shard;
+    struct tide_buf bytes;
+    tide_push_done done;
+    void *done_context;
+    int64_t since_ms;
+};
+
+struct pace {
+    struct tide_ingester *ingester;
+    struct tide_worker *worker;
+    /* Old samples wait until then, even if no query runs any more. By tide_clock_mono_ms().
+     * Relaxed: a hint. */
+    _Atomic int64_t until_ms;
+
+    pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
+    bool stopped;         /* No push waits any more. */
+    struct held *first, **end;
+    size_t bytes;      /* The waiting pushes have this size. */
+    uint32_t released; /* Pushes of this batch that are not answered yet. */
+    int64_t begun_ns;  /* When the batch began. */
+    int64_t next_ns;   /* No batch begins before this time. */
+};
+
+/* ---- Which pushes wait ---- */
+
+static bool are_before(const int64_t *times_ms, size_t count, int64_t before_ms)
+{
+    for (size_t i = 0; i < count; i++)
+        if (times_ms[i] >= before_ms)
+            return false;
+    return true;
+}
+
+/* Returns whether the push has samples, all of which are old enough for blocks: their two hours
+ * have been over for archive_after_ms. */
+static bool is_old(const struct tide_ingester *ingester, const struct tide_push *push)
+{
+    const int64_t after_ms =
+        ingester->options.archive_after_ms + tide_head_options_default.partition_ms;
+    const int64_t before_ms =
+        push->now_ms < INT64_MIN + after_ms ? INT64_MIN : push->now_ms - after_ms;
+
+    return push->sample_count + push->histogram_count > 0 &&
+           are_before(push->times_ms, push->sample_count, before_ms) &&
+           are_before(push->histogram_times_ms, push->histogram_count, before_ms);
+}
+
+void tide__pace_note(struct tide_ingester *ingester, const struct tide_push *push)
+{
+    if (is_old(ingester, push))
+        atomic_store_explicit(&ingester->old_ms, tide_clock_mono_ms(), memory_order_relaxed);
+}
+
+/* Returns whether queries are running, or were a moment ago. */
+static bool are_queries(struct pace *pace, int64_t now_ms)
+{
+    if (tide__readers_any(&pace->ingester->readers))
+        atomic_store_explicit(&pace->until_ms, now_ms + AFTER_QUERY_MS, memory_order_relaxed);
+    return now_ms < atomic_load_explicit(&pace->until_ms, memory_order_relaxed);
+}
+
+static bool has_old(const struct tide_ingester *ingester, struct tide_slice bytes)
+{
+    struct tide_arena *arena = tide_arena_new(TIDE__APPLY_BYTES_MAX);
+    struct tide_push push;
+    const bool old = arena != NULL && tide_push_decode(bytes, arena, &push) == TIDE_OK &&
+                     is_old(ingester, &push);
+
+    tide_arena_free(arena);
+    return old;
+}
+
+bool tide__pace_hold(struct tide_ingester *ingester, uint32_t shard, struct tide_buf *bytes,
+                     tide_push_done done, void *done_context)
+{
+    struct pace *pace = ingester->pace;
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t old_ms = atomic_load_explicit(&ingester->old_ms, memory_order_relaxed);
+    struct held *held;
+    bool fits;
+
+    if (old_ms == 0 || now_ms - old_ms > OLD_MS || !are_queries(pace, now_ms) ||
+        !has_old(ingester, tide_buf_view(bytes)))
+        return false;
+    held = tide_mem_new(sizeof(*held));
+    if (held == NULL)
+        return false;
+    *held = (struct held){.pace = pace,
+                          .shard = shard,
+                          .bytes = *bytes,
+                          .done = done,
+                          .done_context = done_context,
+                          .since_ms = now_ms};
+    pthread_mutex_lock(&pace->lock);
+    fits = !pace->stopped && pace->bytes + bytes->len <= HELD_BYTES_MAX;
+    if (fits) {
+        pace->bytes += bytes->len;
+        *pace->end = held;
+        pace->end = &held->next;
+    }
+    pthread_mutex_unlock(&pace->lock);
+    if (!fits) {
+        tide_mem_free(held);
+        return false;
+    }
+    *bytes = (struct tide_buf){0};
+    tide_metric_add(&held_total, 1);
+    tide_worker_wake(pace->worker);
+    return true;
+}
+
+/* ---- Batches ---- */
+
+static void answered(void *context, const struct tide_push_result *result)
+{
+    struct held *held = context;
+    struct pace *pace = held->pace;
+
+    held->done(held->done_context, result);
+    tide_mem_free(held);
+    pthread_mutex_lock(&pace->lock);
+    if (--pace->released == 0) {
+        const int64_t now_ns = tide_clock_mono_ns();
+        const int64_t pause_ns = PAUSE_TIMES * (now_ns - pace->begun_ns);
+
+        pace->next_ns = now_ns + (pause_ns < PAUSE_NS_MAX ? pause_ns : PAUSE_NS_MAX);
+    }
+    pthread_mutex_unlock(&pace->lock);
+}
+
+/* Takes the pushes that may go to their shards now. */
+static struct held *take(struct pace *pace, int64_t now_ns)
+{
+    const int64_t now_ms = now_ns / 1000000;
+    const bool all = pace->stopped || !are_queries(pace, now_ms);
+    const bool next = pace->released == 0 && now_ns >= pace->next_ns;
+    struct held *first = pace->first, **end = &first;
+    size_t bytes = 0;
+
+    while (*end != NULL &&
+           (all || (next && bytes < BATCH_BYTES) || now_ms - (*end)->since_ms >= WAIT_MS_MAX)) {
+        if (pace->released++ == 0)
+            pace->begun_ns = now_ns;
+        bytes += (*end)->bytes.len;
+        end = &(*end)->next;
+    }
+    pace->first = *end;
+    if (pace->first == NULL)
+        pace->end = &pace->first;
+    pace->bytes -= bytes;
+    *end = NULL;
+    return first;
+}
+
+static int64_t turn(void *context)
+{
+    struct pace *pace = context;
+    const struct replicas *replicas = pace->ingester->replicas;
+    struct held *batch;
+    bool more;
+
+    pthread_mutex_lock(&pace->lock);
+    batch = take(pace, tide_clock_mono_ns());
+    more = pace->first != NULL;
+    pthread_mutex_unlock(&pace->lock);
+    if (batch != NULL) {
+        while (batch != NULL) {
+            struct held *held = batch;
+
+            batch = held->next;
+            tide__shard_push_now(pace->ingester, held->shard, &held->bytes, answered, held);
+        }
+        tide__shard_flush(pace->ingester);
+        /* Some may have been refused at once. */
+        if (replicas != NULL && replicas->cluster.answered != NULL)
+            replicas->cluster.answered(replicas->cluster.context);
+    }
+    return more ? POLL_MS : TIDE_WORKER_IDLE;
+}
+
+enum tide_err tide__pace_start(struct tide_ingester *ingester)
+{
+    struct pace *pace = tide_mem_new(sizeof(*pace));
+
+    if (pace == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    ingester->pace = pace;
+    pace->ingester = ingester;
+    pace->end = &pace->first;
+    pthread_mutex_init(&pace->lock, NULL);
+    return tide_worker_new(turn, pace, 1, &pace->worker);
+}
+
+void tide__pace_stop(struct tide_ingester *ingester)
+{
+    struct pace *pace = ingester->pace;
+
+    if (pace == NULL)
+        return;
+    pthread_mutex_lock(&pace->lock);
+    pace->stopped = true;
+    pthread_mutex_unlock(&pace->lock);
+    tide_worker_wake(pace->worker); /* So that one more turn follows. */
+    tide_worker_stop(pace->worker);
+}
+
+void tide__pace_free(struct tide_ingester *ingester)
+{
+    struct pace *pace = ingester->pace;
+
+    if (pace == NULL)
+        return;
+    tide_worker_free(pace->worker);
+    pthread_mutex_destroy(&pace->lock);
+    tide_mem_free(pace);
+}

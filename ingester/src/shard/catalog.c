@@ -1,0 +1,724 @@
+#include "catalog_private.h"
+
+#include "tide/base/hash.h"
+#include "tide/base/mem.h"
+#include "tide/base/search.h"
+#include "tide/block/name.h"
+
+#include <stdlib.h>
+
+/* Size of an encoded matcher without its texts. */
+#define MATCHER_BYTES 16u
+
+/* The strings of the entry follow it. */
+struct block {
+    struct tide_block_entry entry;
+    bool expired; /* For tide__blocks_expire(). */
+};
+
+struct tombstone {
+    struct tide_tombstone tombstone;
+    struct tide_arena *arena; /* Holds its tenant and matchers. */
+    size_t bytes;             /* Size of its matchers. */
+};
+
+static bool has_rows(const struct tide_block_entry *entry)
+{
+    return tide_level_row_ms(entry->level) > 0;
+}
+
+/* ---- Changes ---- */
+
+/* Rows have times up to this long after their samples. */
+#define ROW_MS_MAX tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1]
+
+static void note_change(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                        int64_t max_ms)
+{
+    if (blocks->changed != NULL)
+        blocks->changed(blocks->changed_context, tenant, min_ms, max_ms);
+}
+
+/* Notes that a block was added, has another index, or is gone. If it is gone, its rows may now be
+ * read in place of its samples. */
+static void note_block(const struct blocks *blocks, const struct tide_block_entry *entry, bool gone)
+{
+    note_change(blocks, entry->tenant, entry->min_ms,
+                gone || has_rows(entry) ? entry->max_ms + ROW_MS_MAX : entry->max_ms);
+}
+
+/* Notes a deletion. It hides whole rows, also those that it covers only in part. */
+static void note_tombstone(const struct blocks *blocks, const struct tide_tombstone *t)
+{
+    note_change(blocks, t->tenant,
+                t->min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : t->min_ms - ROW_MS_MAX,
+                t->max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : t->max_ms + ROW_MS_MAX);
+}
+
+/* ---- Blocks ---- */
+
+/* Returns the place of the name in the list, or where it would be inserted. */
+static size_t place_of(const struct blocks *blocks, struct tide_slice name)
+{
+    size_t low = 0, high = blocks->count;
+
+    TIDE_SEARCH(low, high, mid, tide_slice_cmp(blocks->list[mid]->entry.name, name) < 0);
+    return low;
+}
+
+static bool is_at(const struct blocks *blocks, size_t i, struct tide_slice name)
+{
+    return i < blocks->count && tide_slice_eq(blocks->list[i]->entry.name, name);
+}
+
+const struct tide_block_entry *tide__blocks_at(const struct blocks *blocks, size_t i)
+{
+    return &blocks->list[i]->entry;
+}
+
+const struct tide_block_entry *tide__blocks_find(const struct blocks *blocks,
+                                                 struct tide_slice name)
+{
+    const size_t at = place_of(blocks, name);
+
+    return is_at(blocks, at, name) ? &blocks->list[at]->entry : NULL;
+}
+
+bool tide__blocks_has(const struct blocks *blocks, struct tide_slice name)
+{
+    return tide__blocks_find(blocks, name) != NULL;
+}
+
+/* Gets the places of the tenant's blocks around a place. Names begin with the tenant, so its blocks
+ * stand together, and a change takes no longer with thousands of other tenants. */
+static void tenant_places(const struct blocks *blocks, struct tide_slice tenant, size_t at,
+                          size_t *first, size_t *end)
+{
+    *first = *end = at;
+    while (*first > 0 && tide_slice_eq(blocks->list[*first - 1]->entry.tenant, tenant))
+        --*first;
+    while (*end < blocks->count && tide_slice_eq(blocks->list[*end]->entry.tenant, tenant))
+        ++*end;
+}
+
+bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenant,
+                            struct tide_slice name, uint64_t index)
+{
+    size_t first, end;
+
+    tenant_places(blocks, tenant, place_of(blocks, name), &first, &end);
+    for (size_t i = first; i < end; i++)
+        if (blocks->list[i]->entry.index == index)
+            return true;
+    return false;
+}
+
+uint64_t tide__blocks_next(struct blocks *blocks)
+{
+    return blocks->last += 2;
+}
+
+enum tide_err tide__blocks_add(struct blocks *blocks, const struct tide_block_entry *entry)
+{
+    const size_t place = place_of(blocks, entry->name);
+    struct block *block;
+    uint8_t *text;
+    enum tide_err err;
+
+    if (is_at(blocks, place, entry->name))
+        return TIDE_ERR_EXISTS;
+    err = tide_mem_grow((void **)&blocks->list, &blocks->capacity, blocks->count + 1,
+                        sizeof(struct block *));
+    if (err != TIDE_OK)
+        return err;
+    block = tide_mem_alloc(sizeof(*block) + entry->tenant.len + entry->name.len);
+    if (block == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    text = (uint8_t *)(block + 1);
+    block->entry = *entry;
+    if (entry->tenant.len > 0)
+        memcpy(text, entry->tenant.ptr, entry->tenant.len);
+    memcpy(text + entry->tenant.len, entry->name.ptr, entry->name.len);
+    block->entry.tenant.ptr = text;
+    block->entry.name.ptr = text + entry->tenant.len;
+    memmove(&blocks->list[place + 1], &blocks->list[place],
+            (blocks->count - place) * sizeof(struct block *));
+    blocks->list[place] = block;
+    blocks->count++;
+    blocks->bytes += entry->bytes;
+    note_block(blocks, entry, false);
+    return TIDE_OK;
+}
+
+/* Frees a block that is no longer in the list. NULL is allowed. */
+static void block_free(struct blocks *blocks, struct block *block)
+{
+    if (block == NULL)
+        return;
+    blocks->bytes -= block->entry.bytes;
+    note_block(blocks, &block->entry, true);
+    tide_mem_free(block);
+}
+
+/* ---- Rows in place of samples ---- */
+
+/* Returns whether the first block has the downsampled rows of the second. */
+static bool is_made_of(const struct tide_block_entry *rows, const struct tide_block_entry *block)
+{
+    return has_rows(rows) && !has_rows(block) && rows->index == block->index &&
+           tide_slice_eq(rows->tenant, block->tenant);
+}
+
+void tide__blocks_tell_replaced(const struct blocks *blocks, struct tide_slice name,
+                                const struct tide_catalog_sink *sink)
+{
+    const size_t at = place_of(blocks, name);
+    size_t first, end;
+
+    if (!is_at(blocks, at, name))
+        return;
+    tenant_places(blocks, blocks->list[at]->entry.tenant, at, &first, &end);
+    for (size_t i = first; i < end; i++)
+        if (i == at || is_made_of(&blocks->list[i]->entry, &blocks->list[at]->entry))
+            sink->block(sink->context, &blocks->list[i]->entry);
+}
+
+void tide__blocks_replace(struct blocks *blocks, struct tide_slice name)
+{
+    const size_t at = place_of(blocks, name);
+    struct block *gone;
+    size_t kept, end;
+
+    if (!is_at(blocks, at, name))
+        return;
+    gone = blocks->list[at];
+    tenant_places(blocks, gone->entry.tenant, at, &kept, &end);
+    for (size_t i = kept; i < end; i++) {
+        if (i == at)
+            continue;
+        if (is_made_of(&blocks->list[i]->entry, &gone->entry))
+            block_free(blocks, blocks->list[i]);
+        else
+            blocks->list[kept++] = blocks->list[i];
+    }
+    memmove(&blocks->list[kept], &blocks->list[end],
+            (blocks->count - end) * sizeof(struct block *));
+    blocks->count -= end - kept;
+    block_free(blocks, gone);
+}
+
+void tide__blocks_renew(struct blocks *blocks, struct tide_slice name, uint64_t index)
+{
+    const size_t at = place_of(blocks, name);
+    size_t first, end;
+
+    if (!is_at(blocks, at, name))
+        return;
+    tenant_places(blocks, blocks->list[at]->entry.tenant, at, &first, &end);
+    for (size_t i = first; i < end; i++)
+        if (is_made_of(&blocks->list[i]->entry, &blocks->list[at]->entry))
+            blocks->list[i]->entry.index = index;
+    blocks->list[at]->entry.index = index;
+    note_block(blocks, &blocks->list[at]->entry, true);
+}
+
+/* ---- What is no longer kept ---- */
+
+/* Returns the size of all blocks with a sample at since_ms or later: those with rows, or those with
+ * samples. */
+static uint64_t bytes_since(struct block *const *list, size_t count, bool rows, int64_t since_ms)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++)
+        if (list[i]->entry.max_ms >= since_ms && has_rows(&list[i]->entry) == rows)
+            bytes += list[i]->entry.bytes;
+    return bytes;
+}
+
+/* Returns the earliest time from which on blocks have at most bytes_max. The newest block without
+ * samples of the future always stays. */
+static int64_t fitting_since(struct block *const *list, size_t count, bool rows, uint64_t bytes_max,
+                             int64_t newest_ms)
+{
+    int64_t low = INT64_MAX, high = INT64_MIN;
+
+    if (bytes_since(list, count, rows, INT64_MIN) <= bytes_max)
+        return INT64_MIN;
+    for (size_t i = 0; i < count; i++) {
+        if (has_rows(&list[i]->entry) != rows)
+            continue;
+        low = list[i]->entry.max_ms < low ? list[i]->entry.max_ms : low;
+        if (list[i]->entry.max_ms > high && list[i]->entry.max_ms <= newest_ms)
+            high = list[i]->entry.max_ms;
+    }
+    if (high == INT64_MIN)
+        return INT64_MIN;
+    while (low < high) {
+        const int64_t mid = low + (int64_t)(((uint64_t)high - (uint64_t)low) / 2);
+
+        if (bytes_since(list, count, rows, mid) <= bytes_max)
+            high = mid;
+        else
+            low = mid + 1;
+    }
+    return low;
+}
+
+/* Blocks of a tenant are kept if they have a sample at this time or later. */
+struct kept_since {
+    int64_t samples_ms;
+    int64_t rows_ms[TIDE_ROW_LENGTHS];
+};
+
+static int64_t later(int64_t a_ms, int64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+static struct kept_since kept_in_time(const struct tide_retention *retention, int64_t now_ms)
+{
+    struct kept_since since = {.samples_ms = tide__time_before(now_ms, retention->time_ms)};
+    int64_t *const longest_ms = &since.rows_ms[TIDE_ROW_LENGTHS - 1];
+
+    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
+        since.rows_ms[i] = retention->rows_ms[i] == 0
+                               ? since.samples_ms
+                               : tide__time_before(now_ms, retention->rows_ms[i]);
+    /* Samples without any rows would be made into rows again. */
+    *longest_ms = *longest_ms < since.samples_ms ? *longest_ms : since.samples_ms;
+    return since;
+}
+
+/* Applies the size limit. Samples are deleted before the rows that were made of them. Rows may use
+ * what samples leave, or half of the limit if that is more: else rows of past years would take all
+ * of it, and new samples would be deleted before rows are made of them. */
+static struct kept_since kept_in_size(struct block *const *list, size_t count, uint64_t bytes_max,
+                                      int64_t newest_ms, struct kept_since since)
+{
+    const uint64_t samples = bytes_since(list, count, false, INT64_MIN);
+    const uint64_t room = samples < bytes_max / 2 ? bytes_max - samples : bytes_max / 2;
+    const int64_t fitting_ms = fitting_since(list, count, true, room, newest_ms);
+    const uint64_t rows = bytes_since(list, count, true, fitting_ms);
+    const int64_t samples_ms =
+        fitting_since(list, count, false, rows < bytes_max ? bytes_max - rows : 0, newest_ms);
+
+    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
+        since.rows_ms[i] = later(since.rows_ms[i], fitting_ms);
+    since.samples_ms = later(later(since.samples_ms, fitting_ms), samples_ms);
+    return since;
+}
+
+static bool is_kept(const struct tide_block_entry *entry, const struct kept_since *since)
+{
+    int64_t since_ms = since->samples_ms;
+
+    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
+        if (tide_level_row_ms(entry->level) == tide_row_lengths_ms[i])
+            since_ms = since->rows_ms[i];
+    return entry->max_ms >= since_ms;
+}
+
+/* What one set of rules keeps of the blocks of one tenant. */
+struct policy {
+    struct block *const *list;
+    size_t count;
+    struct kept_since in_time, since; /* By age alone, and by age and size. */
+    bool waits;                       /* Samples stay until they are downsampled. */
+};
+
+/* Returns the policy for the tenant whose blocks begin at first. Names begin with the tenant, so
+ * the blocks of one stand together. */
+static struct policy policy_at(const struct blocks *blocks, size_t first,
+                               const struct shard_rules *rules, const struct expiry *expiry)
+{
+    const struct tide_slice tenant = blocks->list[first]->entry.tenant;
+    const struct tide_retention retention = tide__rules_retention(rules, tenant);
+    struct policy p = {.list = &blocks->list[first],
+                       .in_time = kept_in_time(&retention, expiry->now_ms),
+                       .waits = tide__rules_downsampling_wait(rules, tenant) > 0};
+
+    while (first + p.count < blocks->count && tide_slice_eq(p.list[p.count]->entry.tenant, tenant))
+        p.count++;
+    p.since = retention.bytes_max == 0 ? p.in_time
+                                       : kept_in_size(p.list, p.count, retention.bytes_max,
+                                                      expiry->newest_ms, p.in_time);
+    return p;
+}
+
+/* Returns whether `late` has samples that compaction will add to the block. Compacted blocks that
+ * span several block ranges stay apart. */
+static bool joins(const struct tide_block_entry *late, const struct tide_block_entry *block)
+{
+    return late != block && !has_rows(late) && late->min_ms <= block->max_ms &&
+           late->max_ms >= block->min_ms &&
+           (late->level == 0 ||
+            (uint64_t)late->max_ms - (uint64_t)late->min_ms < (uint64_t)TIDE_BLOCK_FORTNIGHT_MS);
+}
+
+/* Returns whether rows that are kept stand for all samples of the block's time. Rows cannot take up
+ * late samples once the block is gone. */
+static bool is_downsampled(const struct policy *p, const struct tide_block_entry *block)
+{
+    bool found = false;
+
+    for (size_t i = 0; i < p->count; i++) {
+        const struct tide_block_entry *other = &p->list[i]->entry;
+
+        if (joins(other, block))
+            return false;
+        found = found || (is_made_of(other, block) && is_kept(other, &p->since));
+    }
+    return found;
+}
+
+static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
+{
+    if (is_kept(entry, &p->since))
+        return true;
+    for (size_t i = 0; p->waits && !has_rows(entry) && i < TIDE_ROW_LENGTHS; i++)
+        if (entry->max_ms >= p->since.rows_ms[i])
+            return !is_downsampled(p, entry);
+    return false;
+}
+
+/* Returns whether an expired block has a replacement: it has samples that are downsampled, or rows
+ * that go together with such samples. */
+static bool is_replaced(const struct policy *p, const struct tide_block_entry *entry)
+{
+    for (size_t i = 0; has_rows(entry) && i < p->count; i++)
+        if (is_made_of(entry, &p->list[i]->entry))
+            return !keeps(p, &p->list[i]->entry) && is_downsampled(p, &p->list[i]->entry);
+    return !has_rows(entry) && is_downsampled(p, entry);
+}
+
+/* Returns whether the block stays only for the grace period. */
+static bool has_grace(const struct policy *p, const struct policy *previous,
+                      const struct tide_block_entry *entry)
+{
+    return !keeps(p, entry) && keeps(previous, entry) && !is_replaced(p, entry);
+}
+
+static void gone_add(struct gone_blocks *gone, const struct tide_block_entry *entry)
+{
+    gone->newest_ms = gone->blocks == 0 ? entry->max_ms : later(gone->newest_ms, entry->max_ms);
+    gone->blocks++;
+    gone->samples += entry->samples;
+    gone->bytes += entry->bytes;
+}
+
+/* Marks the blocks of one tenant that are not kept, and reports them. */
+static void mark_expired(const struct policy *p, const struct policy *previous,
+                         const struct expiry *expiry)
+{
+    struct gone_blocks gone[2] = {{0}, {0}};
+
+    for (size_t i = 0; i < p->count; i++) {
+        const struct tide_block_entry *entry = &p->list[i]->entry;
+
+        p->list[i]->expired = !keeps(p, entry) && !has_grace(p, previous, entry);
+        if (p->list[i]->expired)
+            gone_add(&gone[is_kept(entry, &p->in_time)], entry);
+    }
+    for (int by_size = 0; by_size < 2 && expiry->gone != NULL; by_size++)
+        if (gone[by_size].blocks > 0)
+            expiry->gone(expiry->context, p->list[0]->entry.tenant, &gone[by_size], by_size == 1);
+}
+
+void tide__blocks_expire(struct blocks *blocks, const struct shard_rules *rules,
+                         const struct expiry *expiry)
+{
+    size_t kept = 0;
+
+    for (size_t first = 0; first < blocks->count;) {
+        const struct policy p = policy_at(blocks, first, rules, expiry);
+        const struct policy previous =
+            expiry->previous == NULL ? p : policy_at(blocks, first, expiry->previous, expiry);
+
+        mark_expired(&p, &previous, expiry);
+        first += p.count;
+    }
+    for (size_t i = 0; i < blocks->count; i++) {
+        if (blocks->list[i]->expired)
+            block_free(blocks, blocks->list[i]);
+        else
+            blocks->list[kept++] = blocks->list[i];
+    }
+    blocks->count = kept;
+    tide__tombstones_expire(blocks);
+}
+
+void tide__blocks_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
+                               const struct expiry *expiry)
+{
+    for (size_t first = 0; first < blocks->count;) {
+        const struct tide_slice tenant = blocks->list[first]->entry.tenant;
+        const struct policy p = policy_at(blocks, first, rules, expiry),
+                            previous = policy_at(blocks, first, expiry->previous, expiry);
+        const int64_t selected_ms = tide__time_before(
+            expiry->now_ms, tide__rules_new_selector_time(expiry->previous, rules, tenant));
+        struct gone_blocks risk = {0};
+
+        for (size_t i = 0; i < p.count; i++) {
+            const struct tide_block_entry *entry = &p.list[i]->entry;
+
+            if (has_grace(&p, &previous, entry) ||
+                (entry->min_ms < selected_ms && keeps(&p, entry)))
+                gone_add(&risk, entry);
+        }
+        if (risk.blocks > 0)
+            expiry->gone(expiry->context, tenant, &risk, false);
+        first += p.count;
+    }
+}
+
+/* ---- Tombstones ---- */
+
+static void tombstone_free(struct tombstone *tombstone)
+{
+    if (tombstone == NULL)
+        return;
+    tide_tombstone_release(&tombstone->tombstone);
+    tide_arena_free(tombstone->arena);
+    tide_mem_free(tombstone);
+}
+
+/* Returns whether one of the blocks from first up to, but not including, end may have samples that
+ * the tombstone hides. */
+static bool hides_some(const struct tide_tombstone *tombstone, const struct blocks *blocks,
+                       size_t first, size_t end)
+{
+    for (size_t i = first; i < end; i++) {
+        const struct tide_block_entry *entry = &blocks->list[i]->entry;
+
+        if (entry->index < tombstone->index && entry->min_ms <= tombstone->max_ms &&
+            entry->max_ms >= tombstone->min_ms && tide_slice_eq(entry->tenant, tombstone->tenant))
+            return true;
+    }
+    return false;
+}
+
+bool tide__tombstone_needed(const struct blocks *blocks, const struct tide_tombstone *tombstone)
+{
+    return (blocks->coming != 0 && blocks->coming < tombstone->index) ||
+           hides_some(tombstone, blocks, 0, blocks->count);
+}
+
+/* Blocks of one tenant that follow each other in the list. */
+struct run {
+    uint64_t tenant; /* Hash of its name. */
+    size_t first, end;
+};
+
+static int by_tenant(const void *a, const void *b)
+{
+    const struct run *x = a, *y = b;
+
+    return x->tenant < y->tenant ? -1 : x->tenant > y->tenant;
+}
+
+/* Returns the runs of all blocks, sorted by tenant, or NULL if there is no memory. */
+static struct run *runs_new(const struct blocks *blocks, size_t *count)
+{
+    struct run *runs = tide_mem_array(blocks->count, sizeof(*runs));
+
+    *count = 0;
+    for (size_t first = 0, end; runs != NULL && first < blocks->count; first = end) {
+        const struct tide_slice tenant = blocks->list[first]->entry.tenant;
+
+        end = first + 1;
+        while (end < blocks->count && tide_slice_eq(blocks->list[end]->entry.tenant, tenant))
+            end++;
+        runs[(*count)++] = (struct run){tide_hash64(tenant, 0), first, end};
+    }
+    if (*count > 1)
+        qsort(runs, *count, sizeof(*runs), by_tenant);
+    return runs;
+}
+
+/* Returns the same as tide__tombstone_needed(), but looks only at the blocks of the tenant. */
+static bool is_needed(const struct blocks *blocks, const struct run *runs, size_t count,
+                      const struct tide_tombstone *tombstone)
+{
+    const uint64_t tenant = tide_hash64(tombstone->tenant, 0);
+    bool needed = blocks->coming != 0 && blocks->coming < tombstone->index;
+    size_t at = 0, high = count;
+
+    TIDE_SEARCH(at, high, mid, runs[mid].tenant < tenant);
+    for (; !needed && at < count && runs[at].tenant == tenant; at++)
+        needed = hides_some(tombstone, blocks, runs[at].first, runs[at].end);
+    return needed;
+}
+
+/* Every merge comes here, on the thread that applies the shard's log. With thousands of tombstones
+ * and tens of thousands of blocks, comparing each with each would take seconds. */
+void tide__tombstones_expire(struct blocks *blocks)
+{
+    struct run *runs;
+    size_t run_count, kept = 0;
+
+    if (blocks->tombstone_count == 0)
+        return;
+    runs = runs_new(blocks, &run_count);
+    for (size_t i = 0; i < blocks->tombstone_count; i++) {
+        const struct tide_tombstone *t = &blocks->tombstones[i]->tombstone;
+
+        if (runs == NULL ? tide__tombstone_needed(blocks, t)
+                         : is_needed(blocks, runs, run_count, t))
+            blocks->tombstones[kept++] = blocks->tombstones[i];
+        else
+            tombstone_free(blocks->tombstones[i]);
+    }
+    blocks->tombstone_count = kept;
+    tide_mem_free(runs);
+}
+
+bool tide__tombstones_accept(const struct blocks *blocks, struct tide_slice tenant, unsigned part)
+{
+    size_t count = 0, bytes = 0, all_bytes = 0;
+
+    for (size_t i = 0; i < blocks->tombstone_count; i++) {
+        const struct tombstone *stone = blocks->tombstones[i];
+
+        all_bytes += stone->bytes;
+        if (!tide_slice_eq(stone->tombstone.tenant, tenant))
+            continue;
+        count++;
+        bytes += stone->bytes;
+    }
+    return blocks->tombstone_count < TIDE__TOMBSTONES_MAX / part &&
+           count < TIDE__TOMBSTONES_TENANT_MAX / part &&
+           all_bytes < TIDE__TOMBSTONES_BYTES_MAX / part &&
+           bytes < TIDE__TOMBSTONES_TENANT_BYTES_MAX / part;
+}
+
+enum tide_err tide__tombstones_add(struct blocks *blocks, const Store__Tombstone *message,
+                                   uint32_t shard, uint64_t index)
+{
+    struct tombstone *stone = tide_mem_new(sizeof(*stone));
+    enum tide_err err = stone == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide_mem_grow((void **)&blocks->tombstones, &blocks->tombstone_capacity,
+                            blocks->tombstone_count + 1, sizeof(struct tombstone *));
+    if (err == TIDE_OK) {
+        stone->arena = tide_arena_new(0);
+        err = stone->arena == NULL
+                  ? TIDE_ERR_NO_MEMORY
+                  : tide_tombstone_from_message(message, stone->arena, &stone->tombstone);
+        stone->tombstone.shard = shard;
+        stone->tombstone.index = index;
+        for (size_t i = 0; i < stone->tombstone.matcher_count; i++)
+            stone->bytes += stone->tombstone.matchers[i].name.len +
+                            stone->tombstone.matchers[i].value.len + MATCHER_BYTES;
+    }
+    if (err != TIDE_OK) {
+        tombstone_free(stone);
+        return err;
+    }
+    blocks->tombstones[blocks->tombstone_count++] = stone;
+    blocks->spans += stone->tombstone.step_ms > 0;
+    note_tombstone(blocks, &stone->tombstone);
+    return TIDE_OK;
+}
+
+/* ---- All of them ---- */
+
+void tide__blocks_deinit(struct blocks *blocks)
+{
+    for (size_t i = 0; i < blocks->count; i++)
+        tide_mem_free(blocks->list[i]);
+    for (size_t i = 0; i < blocks->tombstone_count; i++)
+        tombstone_free(blocks->tombstones[i]);
+    tide_mem_free(blocks->list);
+    tide_mem_free(blocks->tombstones);
+    *blocks = (struct blocks){0};
+}
+
+static void tell_blocks(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                        int64_t max_ms, const struct tide_catalog_sink *sink)
+{
+    for (size_t i = 0; i < blocks->count; i++) {
+        const struct tide_block_entry *entry = &blocks->list[i]->entry;
+
+        if (entry->min_ms <= max_ms && entry->max_ms >= min_ms &&
+            (tenant.len == 0 || tide_slice_eq(entry->tenant, tenant)))
+            sink->block(sink->context, entry);
+    }
+}
+
+/* Gives the tombstones of replaced results if `spans` is set, and all others if `others` is. */
+static void tell_tombstones(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                            int64_t max_ms, bool spans, bool others,
+                            const struct tide_catalog_sink *sink)
+{
+    for (size_t i = 0; i < blocks->tombstone_count; i++) {
+        const struct tide_tombstone *tombstone = &blocks->tombstones[i]->tombstone;
+
+        if ((tombstone->step_ms > 0 ? spans : others) && tombstone->min_ms <= max_ms &&
+            tombstone->max_ms >= min_ms &&
+            (tenant.len == 0 || tide_slice_eq(tombstone->tenant, tenant)))
+            sink->tombstone(sink->context, tombstone);
+    }
+}
+
+void tide__blocks_tell(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                       int64_t max_ms, const struct tide_catalog_sink *sink)
+{
+    tell_blocks(blocks, tenant, min_ms, max_ms, sink);
+    tell_tombstones(blocks, tenant, min_ms, max_ms, true, true, sink);
+}
+
+void tide__blocks_look_begin(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                             int64_t max_ms, const struct tide_catalog_sink *sink,
+                             struct blocks_look *look)
+{
+    *look = (struct blocks_look){blocks->spans, blocks->merges};
+    tell_tombstones(blocks, tenant, min_ms, max_ms, true, false, sink);
+}
+
+enum tide_err tide__blocks_look_end(const struct blocks *blocks, struct tide_slice tenant,
+                                    int64_t min_ms, int64_t max_ms,
+                                    const struct tide_catalog_sink *sink,
+                                    const struct blocks_look *look)
+{
+    /* The reader may have looked at the heads before new results arrived, and a merge may have
+     * erased the old ones since. */
+    if (look->spans != blocks->spans && look->merges != blocks->merges)
+        return TIDE_ERR_UNAVAILABLE;
+    tell_blocks(blocks, tenant, min_ms, max_ms, sink);
+    tell_tombstones(blocks, tenant, min_ms, max_ms, false, true, sink);
+    return TIDE_OK;
+}
+
+/* Raises the last index to one that is in use. */
+static void used(struct blocks *blocks, uint64_t index)
+{
+    if (blocks->last < index)
+        blocks->last = index + index % 2;
+}
+
+enum tide_err tide__blocks_restore(struct blocks *blocks, const Store__Catalog *catalog,
+                                   uint32_t shard)
+{
+    enum tide_err err = TIDE_OK;
+
+    used(blocks, blocks->coming);
+
+    for (size_t i = 0; err == TIDE_OK && i < catalog->n_blocks; i++) {
+        struct tide_block_entry entry;
+
+        err = tide_block_entry_from_message(catalog->blocks[i], &entry);
+        entry.shard = shard;
+        if (err == TIDE_OK)
+            err = tide__blocks_add(blocks, &entry);
+        if (err == TIDE_OK)
+            used(blocks, entry.index);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < catalog->n_tombstones; i++) {
+        err = tide__tombstones_add(blocks, catalog->tombstones[i], shard,
+                                   catalog->tombstones[i]->index);
+        used(blocks, catalog->tombstones[i]->index);
+    }
+    return err == TIDE_ERR_EXISTS ? TIDE_ERR_CORRUPT : err;
+}

@@ -1,0 +1,329 @@
+/* Writes checkpoint files: the state of one shard at one log index (docs/format/checkpoint.md).
+ *
+ * A file is written under a temporary name, synced and renamed. Then the log stores its size and
+ * CRC-32C as the manifest of the shard, in the same batch that deletes the log before it. So after
+ * a crash there is the old manifest with the whole log, or the new one. The next start removes
+ * files that no manifest names. */
+#include "shard_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+TIDE_COUNTER(checkpoints, "tide_ingester_checkpoints_total", "", "Checkpoints taken.");
+TIDE_COUNTER(checkpoint_failures, "tide_ingester_checkpoint_failures_total", "",
+             "Checkpoints that failed.");
+TIDE_COUNTER(checkpoint_bytes_written, "tide_ingester_checkpoint_written_bytes_total", "",
+             "Bytes of checkpoints.");
+TIDE_HISTOGRAM_SECONDS(freeze_seconds, "tide_ingester_checkpoint_freeze_seconds", "",
+                       "How long one shard's writes waited for its state to be copied.");
+TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_seconds", "",
+                       "How long a checkpoint took.");
+
+/* ---- What is copied ---- */
+
+struct frozen_tenant {
+    struct tenant *tenant; /* Kept while it is frozen. */
+    struct tide_head_frozen *head;
+    struct deferred *deferred; /* Kept while it is frozen; NULL: none. */
+    struct tide_head_frozen *deferred_head;
+    struct tide_buf exemplars;
+    struct tide_buf metadata;
+    struct tide_buf tables[TENANT_TABLES];
+};
+
+struct frozen_shard {
+    struct shard *shard;
+    struct shard_state *state; /* Kept while it is frozen. */
+    struct frozen_tenant *tenants;
+    size_t count;
+    uint64_t index;
+    uint64_t bytes; /* Size of the file. */
+    struct tide_buf header;
+    enum tide_err err;
+};
+
+static void frozen_free(struct frozen_shard *frozen)
+{
+    for (size_t i = 0; i < frozen->count; i++) {
+        tide_head_frozen_free(frozen->tenants[i].head);
+        tide_head_frozen_free(frozen->tenants[i].deferred_head);
+        tide__deferred_unref(frozen->tenants[i].deferred);
+        tide_buf_deinit(&frozen->tenants[i].exemplars);
+        tide_buf_deinit(&frozen->tenants[i].metadata);
+        for (size_t k = 0; k < TENANT_TABLES; k++)
+            tide_buf_deinit(&frozen->tenants[i].tables[k]);
+        tide__tenant_unref(frozen->tenants[i].tenant);
+    }
+    tide_buf_deinit(&frozen->header);
+    tide_mem_free(frozen->tenants);
+    tide__state_unref(frozen->state);
+}
+
+static enum tide_err freeze_tenant(struct tenant *tenant, struct frozen_tenant *out)
+{
+    enum tide_err err;
+
+    out->tenant = tide__tenant_ref(tenant);
+    tide_exemplars_write(atomic_load(&tenant->exemplars), &out->exemplars);
+    tide_metadata_store_write(atomic_load(&tenant->metadata), &out->metadata);
+    err = tide_buf_ok(&out->exemplars);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&out->metadata);
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++) {
+        tide__series_table_write(&tenant->tables[i], &out->tables[i]);
+        err = tide_buf_ok(&out->tables[i]);
+    }
+    if (err == TIDE_OK)
+        err = tide_head_freeze(tenant->head, &out->head);
+    if (err == TIDE_OK && tenant->deferred != NULL) {
+        out->deferred = tide__deferred_ref(tenant->deferred);
+        err = tide_head_freeze(out->deferred->head, &out->deferred_head);
+    }
+    return err;
+}
+
+void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
+                       struct tide_buf *out)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_buf catalog = {0};
+    const struct tide_catalog_sink sink = tide_catalog_gather(&catalog);
+    Store__State message = STORE__STATE__INIT;
+    bool told = arena != NULL && tide__documents_tell(&state->documents, arena, &message.documents,
+                                                      &message.n_documents);
+
+    message.shard = shard;
+    message.index = index;
+    message.rules = arena == NULL ? NULL : tide__rules_to_message(&state->rules, 1, arena);
+    if (state->grace.active && told) {
+        message.previous_rules = tide__rules_to_message(&state->grace.previous, 1, arena);
+        told = message.previous_rules != NULL;
+    }
+    message.now_ms = state->time.now_ms;
+    message.newest_ms = state->time.newest_ms;
+    message.ahead_ms = state->time.ahead_ms;
+    message.held_ms = state->time.held_ms;
+    message.pause_ms = state->time.pause_ms;
+    message.behind_ms = state->time.behind_ms;
+    message.truncated_ms = state->truncated_ms;
+    message.published_ms = atomic_load_explicit(&state->published_ms, memory_order_relaxed);
+    message.seal = state->seal.index;
+    message.seal_cut_ms = state->seal.cut_ms;
+    message.seal_deferred = state->seal.deferred_samples;
+    message.seal_blocks = state->blocks.coming;
+    message.blocks_last = state->blocks.last;
+    message.n_ref_bases = TENANT_BUCKETS;
+    message.ref_bases = (uint32_t *)(uintptr_t)state->ref_bases;
+    if (state->quotas.round != 0 || state->quotas.listed)
+        message.quotas = arena == NULL ? NULL : tide__quotas_tell(&state->quotas, arena);
+    told = told && (message.quotas != NULL || (state->quotas.round == 0 && !state->quotas.listed));
+    tide_proto_write_sized(&message, out);
+    tide__blocks_tell(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+    tide_buf_bytes(out, tide_buf_view(&catalog));
+    out->failed = out->failed || message.rules == NULL || !told || catalog.failed;
+    tide_buf_deinit(&catalog);
+    tide_arena_free(arena);
+}
+
+/* Runs on the group's loop thread, between two applies. */
+static void freeze(void *context, uint64_t applied)
+{
+    struct frozen_shard *frozen = context;
+    struct shard_state *state = tide__state_ref(frozen->shard->state);
+    const int64_t start_ns = tide_clock_mono_ns();
+
+    TIDE_ASSERT(applied + 1 >= state->next_index); /* Else the log would be cut too late. */
+    frozen->state = state;
+    frozen->index = applied;
+    tide_buf_slice(&frozen->header, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC));
+    tide_buf_u32(&frozen->header, TIDE__CHECKPOINT_VERSION);
+    tide__state_write(state, frozen->shard->id, applied, &frozen->header);
+    tide_buf_uvarint(&frozen->header, state->tenant_count);
+    frozen->err = tide_buf_ok(&frozen->header);
+    frozen->tenants = tide_mem_array(state->tenant_count, sizeof(*frozen->tenants));
+    if (frozen->tenants == NULL)
+        frozen->err = TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
+        for (struct tenant *t = state->tenants[i]; t != NULL && frozen->err == TIDE_OK; t = t->next)
+            frozen->err = freeze_tenant(t, &frozen->tenants[frozen->count++]);
+    }
+    tide_metric_observe(&freeze_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+}
+
+/* ---- The file ---- */
+
+static enum tide_err write_section(struct tide_file_writer *writer, const struct tide_buf *section,
+                                   struct tide_diag *diag)
+{
+    struct tide_buf length = {0};
+    enum tide_err err;
+
+    tide_buf_uvarint(&length, section->len);
+    err = tide_buf_ok(&length);
+    if (err == TIDE_OK)
+        err = tide_file_writer_add(writer, tide_buf_view(&length), diag);
+    tide_buf_deinit(&length);
+    if (err == TIDE_OK)
+        err = tide_file_writer_add(writer, tide_buf_view(section), diag);
+    return err;
+}
+
+static enum tide_err write_tenant(struct tide_file_writer *writer,
+                                  const struct frozen_tenant *tenant, struct tide_diag *diag)
+{
+    uint8_t more = tenant->deferred != NULL ? TIDE__TENANT_DEFERRED : 0u;
+    struct tide_buf start = {0};
+    enum tide_err err;
+
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        if (tenant->tables[i].len > 0)
+            more |= (uint8_t)TIDE__TENANT_TABLE(i);
+    tide_buf_bytes(&start, tenant->tenant->name);
+    tide_buf_u32(&start, tenant->tenant->ref_base);
+    err = tide_buf_ok(&start);
+    if (err == TIDE_OK)
+        err = tide_file_writer_add(writer, tide_buf_view(&start), diag);
+    tide_buf_deinit(&start);
+    if (err == TIDE_OK)
+        err = write_section(writer, &tenant->exemplars, diag);
+    if (err == TIDE_OK)
+        err = write_section(writer, &tenant->metadata, diag);
+    if (err == TIDE_OK)
+        err = tide_head_frozen_write(tenant->head, writer, diag);
+    if (err == TIDE_OK)
+        err = tide_file_writer_add(writer, (struct tide_slice){&more, 1}, diag);
+    if (err == TIDE_OK && tenant->deferred != NULL)
+        err = tide_head_frozen_write(tenant->deferred_head, writer, diag);
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
+        if (tenant->tables[i].len > 0)
+            err = write_section(writer, &tenant->tables[i], diag);
+    return err;
+}
+
+static enum tide_err write_file(const struct frozen_shard *frozen, struct tide_file_writer *writer,
+                                struct tide_diag *diag)
+{
+    enum tide_err err = tide_file_writer_add(writer, tide_buf_view(&frozen->header), diag);
+
+    for (size_t i = 0; err == TIDE_OK && i < frozen->count; i++)
+        err = write_tenant(writer, &frozen->tenants[i], diag);
+    return err;
+}
+
+void tide__shard_path(const struct shard *shard, const char *name, char *path, size_t path_bytes)
+{
+    snprintf(path, path_bytes, "%s/shards/%u/%s", shard->ingester->data_dir, shard->id, name);
+}
+
+void tide__checkpoint_name(uint64_t index, char name[TIDE__CHECKPOINT_NAME_BYTES])
+{
+    snprintf(name, TIDE__CHECKPOINT_NAME_BYTES, TIDE__CHECKPOINT_PREFIX "%020llu",
+             (unsigned long long)index);
+}
+
+static void checkpoint_path(const struct shard *shard, uint64_t index, char *path,
+                            size_t path_bytes)
+{
+    char name[TIDE__CHECKPOINT_NAME_BYTES];
+
+    tide__checkpoint_name(index, name);
+    tide__shard_path(shard, name, path, path_bytes);
+}
+
+/* Stores the manifest in the log and removes the file of the previous checkpoint. */
+static enum tide_err adopt(struct shard *shard, uint64_t index, const Store__Manifest *manifest)
+{
+    struct tide_buf bytes = {0};
+    char path[4096];
+    enum tide_err err;
+    bool sweep;
+
+    tide_proto_write(manifest, &bytes);
+    err = tide_buf_ok(&bytes);
+    if (err == TIDE_OK)
+        err = tide_raft_checkpoint(shard->group, index, tide_buf_view(&bytes));
+    tide_buf_deinit(&bytes);
+    if (err != TIDE_OK)
+        return err;
+    pthread_mutex_lock(&shard->files_lock);
+    sweep = shard->leftovers || shard->unsure;
+    shard->unsure = false;
+    if (index > shard->checkpoint_index) {
+        if (shard->checkpoint_index != 0) {
+            checkpoint_path(shard, shard->checkpoint_index, path, sizeof(path));
+            unlink(path);
+        }
+        shard->checkpoint_index = index;
+        shard->checkpoint_bytes = manifest->bytes;
+    } else {
+        sweep = true; /* A newer one of another replica was restored meanwhile. */
+    }
+    pthread_mutex_unlock(&shard->files_lock);
+    if (sweep)
+        tide__checkpoint_sweep(shard, false);
+    return TIDE_OK;
+}
+
+static enum tide_err take(struct shard *shard, struct frozen_shard *frozen, struct tide_diag *diag)
+{
+    struct tide_file_writer *writer;
+    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    char path[4096];
+    bool taken;
+    enum tide_err err = tide_raft_group_call(shard->group, freeze, frozen);
+
+    if (err == TIDE_OK)
+        err = frozen->err;
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "freezing shard %u: %s", shard->id, tide_err_text(err));
+    pthread_mutex_lock(&shard->files_lock);
+    taken = frozen->index == shard->checkpoint_index;
+    pthread_mutex_unlock(&shard->files_lock);
+    if (taken)
+        return TIDE_OK; /* The log has no new entries since the last checkpoint. */
+    checkpoint_path(shard, frozen->index, path, sizeof(path));
+    err = tide_file_writer_begin(path, &writer, diag);
+    if (err != TIDE_OK)
+        return err;
+    err = write_file(frozen, writer, diag);
+    if (err != TIDE_OK) {
+        tide_file_writer_abort(writer);
+        return err;
+    }
+    manifest.bytes = tide_file_writer_bytes(writer);
+    manifest.crc = tide_file_writer_crc(writer);
+    err = tide_file_writer_commit(writer, diag);
+    if (err == TIDE_OK)
+        err = adopt(shard, frozen->index, &manifest);
+    if (err != TIDE_OK) {
+        pthread_mutex_lock(&shard->files_lock);
+        shard->unsure = true;
+        pthread_mutex_unlock(&shard->files_lock);
+        return err;
+    }
+    tide__shard_changed(shard);
+    tide_metric_add(&checkpoint_bytes_written, (int64_t)manifest.bytes);
+    frozen->bytes = manifest.bytes;
+    return TIDE_OK;
+}
+
+enum tide_err tide__checkpoint_take(struct shard *shard, struct tide_diag *diag)
+{
+    struct frozen_shard frozen = {.shard = shard};
+    const int64_t start_ns = tide_clock_mono_ns();
+    enum tide_err err = take(shard, &frozen, diag);
+
+    frozen_free(&frozen);
+    tide_metric_add(err == TIDE_OK ? &checkpoints : &checkpoint_failures, 1);
+    tide_metric_observe(&checkpoint_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_DEBUG, "ingester", "checkpoint taken", "shard=%u index=%llu bytes=%llu",
+                 shard->id, (unsigned long long)frozen.index, (unsigned long long)frozen.bytes);
+    return err;
+}

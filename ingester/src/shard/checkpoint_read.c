@@ -1,0 +1,368 @@
+/* Reads checkpoint files, and removes those that are no longer needed. */
+#include "shard_private.h"
+
+#include "tide/base/log.h"
+#include "tide/base/number.h"
+
+#include <dirent.h>
+#include <stdio.h>
+#include <unistd.h>
+
+static enum tide_err restore_deferred(const struct shard_state *state, struct tenant *tenant,
+                                      struct tide_reader *r, struct tide_diag *diag)
+{
+    struct tide_head_options options = tide__state_head_options(state);
+    struct tide_head *head;
+    enum tide_err err;
+
+    options.series_max = UINT32_MAX;
+    err = tide_head_restore(&options, r, &head, diag);
+    if (err != TIDE_OK)
+        return err;
+    err = tide__deferred_new(state, head, &tenant->deferred);
+    if (err != TIDE_OK)
+        tide_head_free(head);
+    return err;
+}
+
+/* Most tenants have no exemplars or metadata in most shards. Then the sections have only counts of
+ * 0, and the tenant needs no stores. */
+static enum tide_err restore_stores(const struct shard_state *state, struct tenant *tenant,
+                                    struct tide_slice exemplars, struct tide_slice metadata)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (!tide_slice_eq(exemplars, TIDE_SLICE("\0\0"))) {
+        struct tide_exemplars *store;
+
+        err = tide__tenant_exemplars(state, tenant, &store);
+        if (err == TIDE_OK)
+            err = tide_exemplars_restore(store, exemplars);
+    }
+    if (err == TIDE_OK && !tide_slice_eq(metadata, TIDE_SLICE("\0"))) {
+        struct tide_metadata_store *store;
+
+        err = tide__tenant_metadata(tenant, &store);
+        if (err == TIDE_OK)
+            err = tide_metadata_store_restore(store, metadata);
+    }
+    return err;
+}
+
+static enum tide_err restore_tenant(struct shard_state *state, struct tide_reader *r,
+                                    struct tide_diag *diag)
+{
+    const struct tide_head_options head_options = tide__state_head_options(state);
+    const struct tide_slice name = tide_get_bytes(r);
+    const uint32_t ref_base = tide_get_u32(r);
+    const struct tide_slice exemplars = tide_get_bytes(r), metadata = tide_get_bytes(r);
+    struct tide_head *head;
+    struct tenant *tenant;
+    enum tide_err err;
+    uint8_t more;
+
+    if (r->failed || ref_base > TIDE__REF_BASE_MAX)
+        return TIDE_ERR_CORRUPT;
+    if (tide__state_tenant(state, name) != NULL)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "tenant %.*s is there twice",
+                             TIDE_SLICE_ARGS(name));
+    err = tide_head_restore(&head_options, r, &head, diag);
+    if (err != TIDE_OK)
+        return err;
+    err = tide__state_tenant_add(state, name, head, &tenant);
+    if (err != TIDE_OK) {
+        tide_head_free(head);
+        return err;
+    }
+    tenant->ref_base = ref_base;
+    more = tide_get_kind(r, TIDE__TENANT_TABLE(TENANT_TABLES) - 1);
+    err = tide_get_ok(r);
+    if (err == TIDE_OK && (more & TIDE__TENANT_DEFERRED) != 0)
+        err = restore_deferred(state, tenant, r, diag);
+    if (err == TIDE_OK && (more & TIDE__TENANT_LEGACY_MERGED) != 0)
+        err = (more & TIDE__TENANT_TABLE(TABLE_MERGED)) != 0
+                  ? TIDE_ERR_CORRUPT
+                  : tide__merged_restore_legacy(&tenant->tables[TABLE_MERGED], tide_get_bytes(r),
+                                                tide_head_ref_count(head));
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
+        if ((more & TIDE__TENANT_TABLE(i)) != 0)
+            err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r),
+                                             tide_head_ref_count(head));
+    return err == TIDE_OK ? restore_stores(state, tenant, exemplars, metadata) : err;
+}
+
+/* Fills a state from a checkpoint, without its tenants. */
+static enum tide_err restore_state(struct shard_state *state, const Store__State *message,
+                                   const Store__Catalog *catalog)
+{
+    enum tide_err err;
+
+    if (message->rules == NULL || message->n_ref_bases != TENANT_BUCKETS ||
+        (message->seal == 0) != (message->seal_blocks == 0))
+        return TIDE_ERR_CORRUPT;
+    state->next_index = message->index + 1;
+    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
+        if (message->ref_bases[i] > TIDE__REF_BASE_MAX)
+            return TIDE_ERR_CORRUPT;
+        state->ref_bases[i] = message->ref_bases[i];
+    }
+    state->time = (struct shard_time){.now_ms = message->now_ms,
+                                      .newest_ms = message->newest_ms,
+                                      .ahead_ms = message->ahead_ms,
+                                      .held_ms = message->held_ms,
+                                      .pause_ms = message->pause_ms,
+                                      .behind_ms = message->behind_ms};
+    atomic_store_explicit(&state->now_ms, message->now_ms, memory_order_relaxed);
+    state->standing_ms = tide__retention_step(message->now_ms);
+    state->truncated_ms = message->truncated_ms;
+    atomic_store_explicit(&state->published_ms, message->published_ms, memory_order_relaxed);
+    state->seal = (struct seal){.index = message->seal,
+                                .cut_ms = message->seal_cut_ms,
+                                .deferred_samples = message->seal_deferred};
+    state->blocks.coming = message->seal_blocks;
+    state->blocks.last = message->blocks_last;
+    err = tide__documents_restore(&state->documents, message->documents, message->n_documents);
+    if (err == TIDE_OK && message->quotas != NULL)
+        err = tide__quotas_restore(&state->quotas, message->quotas);
+    return err == TIDE_OK ? tide__blocks_restore(&state->blocks, catalog, message->shard) : err;
+}
+
+/* Reads what tide__state_write() wrote. */
+static enum tide_err read_state(struct shard_state *state, uint32_t shard, uint64_t index,
+                                struct tide_reader *r, struct tide_arena *arena,
+                                struct tide_diag *diag)
+{
+    const struct tide_slice bytes = tide_get_bytes(r), listed = tide_get_bytes(r);
+    const Store__State *message = NULL;
+    const Store__Catalog *catalog = NULL;
+    enum tide_err err = tide_get_ok(r);
+
+    if (err == TIDE_OK)
+        message = tide_proto_read(&store__state__descriptor, bytes, arena, &err);
+    if (message != NULL)
+        catalog = tide_proto_read(&store__catalog__descriptor, listed, arena, &err);
+    if (catalog == NULL)
+        return err;
+    if (message->shard != shard || message->index != index)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "checkpoint of shard %u at index %llu, expected shard %u at %llu",
+                             message->shard, (unsigned long long)message->index, shard,
+                             (unsigned long long)index);
+    err = restore_state(state, message, catalog);
+    state->grace.active = message->pause_ms > 0;
+    if (err == TIDE_OK && message->previous_rules != NULL)
+        err = tide__rules_from_message(message->previous_rules, &state->grace.previous);
+    return err == TIDE_OK ? tide__rules_from_message(message->rules, &state->rules) : err;
+}
+
+static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uint64_t index,
+                                  struct tide_slice bytes, struct tide_diag *diag)
+{
+    struct tide_reader r = tide_reader(bytes);
+    struct tide_arena *arena;
+    const struct tide_slice magic = tide_get_slice(&r, sizeof(TIDE__CHECKPOINT_MAGIC) - 1);
+    const uint32_t version = tide_get_u32(&r);
+    size_t tenant_count = 0;
+    enum tide_err err = tide_get_ok(&r);
+
+    if (!tide_slice_eq(magic, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC)))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "not a checkpoint: wrong magic");
+    if (err == TIDE_OK && version != TIDE__CHECKPOINT_VERSION)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "checkpoint version %u, this program reads %u",
+                             version, TIDE__CHECKPOINT_VERSION);
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        err = read_state(state, shard, index, &r, arena, diag);
+    tide_arena_free(arena);
+    if (err == TIDE_OK) {
+        tenant_count = tide_get_count(&r, 1);
+        err = tide_get_ok(&r);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < tenant_count; i++)
+        err = restore_tenant(state, &r, diag);
+    if (err == TIDE_OK)
+        err = tide_get_end(&r);
+    return err == TIDE_OK ? TIDE_OK
+                          : tide_diag_err(diag, err, "damaged at byte %zu: %s",
+                                          (size_t)(r.rest.ptr - bytes.ptr), tide_err_text(err));
+}
+
+enum tide_err tide__checkpoint_read(const struct shard *shard, uint64_t index,
+                                    const Store__Manifest *manifest, const char *path,
+                                    struct shard_state **out, struct tide_diag *diag)
+{
+    struct tide_diag cause = {{0}};
+    struct shard_state *state = NULL;
+    struct tide_file_map map;
+    enum tide_err err = tide_file_map(path, &map, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (map.bytes.len != manifest->bytes || tide_crc32c(0, map.bytes) != manifest->crc)
+        err = tide_diag_err(&cause, TIDE_ERR_CORRUPT,
+                            "size or CRC-32C is not what was written (%zu bytes)", map.bytes.len);
+    if (err == TIDE_OK)
+        err = tide__state_new(shard->ingester, &state);
+    if (err == TIDE_OK)
+        err = restore_file(state, shard->id, index, map.bytes, &cause);
+    tide_file_unmap(&map);
+    if (err == TIDE_OK) {
+        *out = state;
+        return TIDE_OK;
+    }
+    tide__state_unref(state);
+    return tide_diag_err(diag, err, "%s: %s", path,
+                         cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+}
+
+void tide__fetched_path(const struct shard *shard, uint64_t index, char *path, size_t path_bytes)
+{
+    char name[TIDE__CHECKPOINT_NAME_BYTES];
+
+    snprintf(name, sizeof(name), TIDE__FETCHED_PREFIX "%020llu", (unsigned long long)index);
+    tide__shard_path(shard, name, path, path_bytes);
+}
+
+/* Returns the state that was read from a fetched file, if it is the wanted one. */
+static struct shard_state *take_prepared(struct shard *shard, uint64_t index, uint32_t crc)
+{
+    struct shard_state *state = NULL;
+
+    pthread_mutex_lock(&shard->files_lock);
+    if (shard->prepared_index == index && shard->prepared_crc == crc) {
+        state = shard->prepared;
+        shard->prepared = NULL;
+    }
+    pthread_mutex_unlock(&shard->files_lock);
+    return state;
+}
+
+/* Reads the checkpoint that the log names. It is at path, or still has the name of a fetched file
+ * if the process ended after the log had named it. Then it replaces a file at path, which is that
+ * of another replica. */
+static enum tide_err find_state(struct shard *shard, uint64_t index,
+                                const Store__Manifest *manifest, const char *path,
+                                struct shard_state **out, struct tide_diag *diag)
+{
+    char fetched[4096];
+    enum tide_err err;
+
+    tide__fetched_path(shard, index, fetched, sizeof(fetched));
+    *out = take_prepared(shard, index, manifest->crc);
+    if (*out == NULL &&
+        (access(fetched, F_OK) != 0 ||
+         tide__checkpoint_read(shard, index, manifest, fetched, out, NULL) != TIDE_OK))
+        return tide__checkpoint_read(shard, index, manifest, path, out, diag);
+    err = tide_file_rename(fetched, path, diag);
+    if (err != TIDE_OK)
+        tide__state_unref(*out);
+    return err;
+}
+
+enum tide_err tide__manifest_read(struct tide_slice bytes, Store__Manifest *out)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    const Store__Manifest *manifest =
+        arena == NULL ? NULL : tide_proto_read(&store__manifest__descriptor, bytes, arena, &err);
+
+    if (manifest != NULL) {
+        err = manifest->bytes == 0 ? TIDE_ERR_CORRUPT : TIDE_OK;
+        store__manifest__init(out);
+        out->bytes = manifest->bytes;
+        out->crc = manifest->crc;
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tide_slice bytes,
+                                       struct tide_diag *diag)
+{
+    struct shard *shard = context;
+    struct shard_state *state;
+    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    char path[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
+    enum tide_err err;
+
+    if (shard->doomed)
+        return TIDE_OK;
+    err = tide__manifest_read(bytes, &manifest);
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "shard %u: its checkpoint manifest is damaged", shard->id);
+    tide__checkpoint_name(index, name);
+    tide__shard_path(shard, name, path, sizeof(path));
+    err = find_state(shard, index, &manifest, path, &state, diag);
+    if (err != TIDE_OK)
+        return err;
+    tide__shard_state_set(shard, state);
+    pthread_mutex_lock(&shard->files_lock);
+    shard->leftovers = shard->leftovers || shard->unsure || shard->checkpoint_index != 0;
+    shard->unsure = false;
+    shard->checkpoint_index = index;
+    shard->checkpoint_bytes = manifest.bytes;
+    pthread_mutex_unlock(&shard->files_lock);
+    return TIDE_OK;
+}
+
+enum tide_err tide__checkpoint_check(const struct shard *shard, uint64_t last_index,
+                                     struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+    char path[4096];
+    DIR *dir;
+    const struct dirent *entry;
+
+    tide__shard_path(shard, "", path, sizeof(path));
+    dir = opendir(path);
+    if (dir == NULL)
+        return tide_diag_err(diag, TIDE_ERR_IO, "cannot open %s", path);
+    while (err == TIDE_OK && (entry = readdir(dir)) != NULL) {
+        struct tide_slice name = tide_slice_str(entry->d_name);
+        int64_t index;
+
+        if (!tide_slice_starts(name, TIDE_SLICE(TIDE__CHECKPOINT_PREFIX)))
+            continue;
+        name = (struct tide_slice){name.ptr + sizeof(TIDE__CHECKPOINT_PREFIX) - 1,
+                                   name.len - (sizeof(TIDE__CHECKPOINT_PREFIX) - 1)};
+        if (tide_number_parse_i64(name, &index) && index >= 0 && (uint64_t)index > last_index)
+            err =
+                tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                              "shard %u: the log ends at %llu, but %s%s is there: the log was lost "
+                              "or is not the one of this directory",
+                              shard->id, (unsigned long long)last_index, path, entry->d_name);
+    }
+    closedir(dir);
+    return err;
+}
+
+void tide__checkpoint_sweep(struct shard *shard, bool fetched)
+{
+    char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
+    DIR *dir;
+    const struct dirent *entry;
+
+    tide__shard_path(shard, "", path, sizeof(path));
+    dir = opendir(path);
+    if (dir == NULL)
+        return;
+    pthread_mutex_lock(&shard->files_lock);
+    tide__checkpoint_name(shard->checkpoint_index, last);
+    while (!shard->unsure && (entry = readdir(dir)) != NULL) {
+        const struct tide_slice name = tide_slice_str(entry->d_name);
+        const bool ours = tide_slice_starts(name, TIDE_SLICE(TIDE__CHECKPOINT_PREFIX)) &&
+                          strcmp(entry->d_name, last) != 0;
+
+        if (!ours && !(fetched && tide_slice_starts(name, TIDE_SLICE(TIDE__FETCHED_PREFIX))))
+            continue;
+        tide__shard_path(shard, entry->d_name, path, sizeof(path));
+        if (unlink(path) == 0)
+            tide_log(TIDE_LOG_INFO, "ingester", "removed a checkpoint that no log names", "path=%s",
+                     path);
+    }
+    shard->leftovers = shard->leftovers && shard->unsure;
+    pthread_mutex_unlock(&shard->files_lock);
+    closedir(dir);
+}

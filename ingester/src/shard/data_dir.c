@@ -1,0 +1,208 @@
+/* The small text files of a data directory: docs/format/store.md. */
+#include "shard_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/random.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define CHECK_KEY "crc32c "
+
+/* ---- One file ---- */
+
+enum tide_err tide__text_write(const struct tide_ingester *ingester, const char *name,
+                               const char *lines, struct tide_diag *diag)
+{
+    struct tide_buf text = {0};
+    char path[4096];
+    enum tide_err err;
+
+    snprintf(path, sizeof(path), "%s/%s", ingester->data_dir, name);
+    tide_buf_printf(&text, "tidemark-%s 1\n%s", name, lines);
+    tide_buf_printf(&text, CHECK_KEY "%08x\n", tide_crc32c(0, tide_buf_view(&text)));
+    TIDE_ASSERT(text.len < TIDE__TEXT_BYTES);
+    err = tide_buf_ok(&text);
+    if (err == TIDE_OK)
+        err = tide_file_save(path, tide_buf_view(&text), diag);
+    tide_buf_deinit(&text);
+    return err;
+}
+
+static bool check_ok(const char *text)
+{
+    const char *line = strstr(text, CHECK_KEY);
+    unsigned crc;
+
+    /* NOLINTNEXTLINE(cert-err34-c): a number out of range is no valid checksum. */
+    return line != NULL && sscanf(line + sizeof(CHECK_KEY) - 1, "%8x\n", &crc) == 1 &&
+           crc == tide_crc32c(0, (struct tide_slice){(const uint8_t *)text, (size_t)(line - text)});
+}
+
+enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *name,
+                              char lines[TIDE__TEXT_BYTES], struct tide_diag *diag)
+{
+    struct tide_buf text = {0};
+    struct tide_diag cause = {{0}};
+    char path[4096], first[64];
+    size_t first_len;
+    enum tide_err err;
+
+    lines[0] = '\0';
+    snprintf(path, sizeof(path), "%s/%s", ingester->data_dir, name);
+    err = tide_file_read(path, TIDE__TEXT_BYTES - 1, &text, &cause);
+    if (err == TIDE_ERR_NOT_FOUND)
+        return TIDE_OK;
+    tide_buf_byte(&text, 0);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&text);
+    first_len = (size_t)snprintf(first, sizeof(first), "tidemark-%s 1\n", name);
+    if (err == TIDE_OK && (!check_ok((const char *)text.ptr) ||
+                           strncmp((const char *)text.ptr, first, first_len) != 0))
+        err = tide_diag_err(&cause, TIDE_ERR_CORRUPT, "%s: damaged, or of another kind", path);
+    if (err == TIDE_OK)
+        snprintf(lines, TIDE__TEXT_BYTES, "%s", (const char *)text.ptr + first_len);
+    tide_buf_deinit(&text);
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
+}
+
+/* Returns whether the directory has a log. */
+static bool has_log(const struct tide_ingester *ingester)
+{
+    char path[4096];
+
+    snprintf(path, sizeof(path), "%s/log", ingester->data_dir);
+    return access(path, F_OK) == 0;
+}
+
+/* ---- What may never change about the directory ---- */
+
+static enum tide_err store_make(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    const struct tide_ingester_cluster *cluster = ingester->options.cluster;
+    char lines[100];
+    enum tide_err err = TIDE_OK;
+
+    if (cluster != NULL)
+        ingester->identity_seed = cluster->identity_seed;
+    else
+        err = tide_random_bytes(&ingester->identity_seed, sizeof(ingester->identity_seed), diag);
+    if (err != TIDE_OK)
+        return err;
+    snprintf(lines, sizeof(lines), "%s %u\nidentity-seed %016llx\n",
+             cluster == NULL ? "shards" : "node",
+             cluster == NULL ? ingester->options.shard_count : cluster->node,
+             (unsigned long long)ingester->identity_seed);
+    return tide__text_write(ingester, "store", lines, diag);
+}
+
+static enum tide_err store_check(struct tide_ingester *ingester, const char *lines,
+                                 struct tide_diag *diag)
+{
+    const struct tide_ingester_cluster *cluster = ingester->options.cluster;
+    const uint32_t expected = cluster == NULL ? ingester->options.shard_count : cluster->node;
+    const char *dir = ingester->data_dir;
+    unsigned long long seed;
+    unsigned number;
+    char key[8];
+
+    /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
+    if (sscanf(lines, "%7s %10u\nidentity-seed %16llx\n", key, &number, &seed) != 3)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/store: the identity seed is missing", dir);
+    if (strcmp(key, cluster == NULL ? "shards" : "node") != 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             cluster == NULL
+                                 ? "%s/store: the directory belongs to a member of a cluster, and "
+                                   "this process has no cluster"
+                                 : "%s/store: the directory belongs to a process alone, and this "
+                                   "is a member of a cluster",
+                             dir);
+    if (cluster == NULL && number != expected)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "%s/store: the store was made with %u shards and cannot be opened "
+                             "with %u",
+                             dir, number, expected);
+    if (cluster != NULL && (number != expected || seed != cluster->identity_seed))
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "%s/store: the directory belongs to node %u of a cluster, and this is node %u", dir,
+            number, expected);
+    ingester->identity_seed = seed;
+    return TIDE_OK;
+}
+
+enum tide_err tide__store_open(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    char lines[TIDE__TEXT_BYTES];
+    enum tide_err err = tide__text_read(ingester, "store", lines, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (lines[0] != '\0')
+        return store_check(ingester, lines, diag);
+    /* With another seed no series would be found again. The file is made before the log is. */
+    return has_log(ingester)
+               ? tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                               "%s/store is missing: restore it from a backup", ingester->data_dir)
+               : store_make(ingester, diag);
+}
+
+/* ---- The mark of the store of blocks ---- */
+
+enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester, uint64_t *mark,
+                                       struct tide_diag *diag)
+{
+    unsigned long long value = 0;
+    char lines[TIDE__TEXT_BYTES];
+    enum tide_err err = tide__text_read(ingester, "blocks-mark", lines, diag);
+
+    /* NOLINTNEXTLINE(cert-err34-c): as above. */
+    if (err == TIDE_OK && lines[0] != '\0' &&
+        (sscanf(lines, "mark %16llx\n", &value) != 1 || value == 0))
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/blocks-mark: the mark is missing",
+                            ingester->data_dir);
+    *mark = value;
+    return err;
+}
+
+enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint64_t mark,
+                                     struct tide_diag *diag)
+{
+    char lines[32];
+
+    snprintf(lines, sizeof(lines), "mark %016llx\n", (unsigned long long)mark);
+    return tide__text_write(ingester, "blocks-mark", lines, diag);
+}
+
+/* ---- The newest cluster map seen ---- */
+
+enum tide_err tide__store_seen_read(const struct tide_ingester *ingester, uint64_t *version,
+                                    struct tide_diag *diag)
+{
+    char lines[TIDE__TEXT_BYTES];
+    unsigned long long value = 0;
+    enum tide_err err = tide__text_read(ingester, "map-seen", lines, diag);
+
+    /* NOLINTNEXTLINE(cert-err34-c): as above. */
+    if (err == TIDE_OK && lines[0] != '\0' && sscanf(lines, "version %20llu\n", &value) != 1)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/map-seen: the version is missing",
+                            ingester->data_dir);
+    /* Replicas that forgot what they voted for and what they acknowledged must not come back. */
+    if (err == TIDE_OK && lines[0] != '\0' && !has_log(ingester))
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                            "%s/log: this directory held replicas, and its log is gone: let the "
+                            "node join as a new one, with an empty directory",
+                            ingester->data_dir);
+    *version = value;
+    return err;
+}
+
+enum tide_err tide__store_seen_write(const struct tide_ingester *ingester, uint64_t version,
+                                     struct tide_diag *diag)
+{
+    char lines[40];
+
+    snprintf(lines, sizeof(lines), "version %llu\n", (unsigned long long)version);
+    return tide__text_write(ingester, "map-seen", lines, diag);
+}

@@ -1,0 +1,69 @@
+/* Workers look at all shards again and again, once a second or more often. On a node with many
+ * shards most of them rest, and nothing about them changes. So every change gives a shard a new
+ * number, and a worker skips the shards whose number it has seen. */
+#include "shard_private.h"
+
+#include "tide/base/clock.h"
+
+/* Some work is due at a certain time, and not because of a change. So workers look at all shards at
+ * least this often. */
+#define ALL_MS 10000
+
+static uint32_t next_number(struct changes *changes)
+{
+    const uint32_t number = atomic_fetch_add_explicit(&changes->last, 1, memory_order_relaxed) + 1;
+
+    return number != 0 ? number : next_number(changes);
+}
+
+void tide__shard_rests(void *context, bool rests)
+{
+    struct shard *shard = context;
+    struct changes *changes = &shard->ingester->changes;
+
+    /* Release: a worker that sees the number also sees everything that was applied before. */
+    atomic_store_explicit(&changes->numbers[shard->id], rests ? next_number(changes) : 0,
+                          memory_order_release);
+}
+
+void tide__shard_changed(struct shard *shard)
+{
+    struct changes *changes = &shard->ingester->changes;
+    uint32_t before = atomic_load_explicit(&changes->numbers[shard->id], memory_order_relaxed);
+
+    /* Release like above. A group that does not rest keeps its 0. */
+    while (before != 0 && !atomic_compare_exchange_weak_explicit(
+                              &changes->numbers[shard->id], &before, next_number(changes),
+                              memory_order_release, memory_order_relaxed))
+        ;
+}
+
+void tide__looks_begin(struct looks *looks)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    looks->all = now_ms >= looks->all_ms;
+    if (looks->all)
+        looks->all_ms = now_ms + ALL_MS;
+}
+
+bool tide__shard_has_changed(void *context, uint32_t id, uint32_t *seen)
+{
+    struct tide_ingester *ingester = context;
+    const uint32_t number =
+        atomic_load_explicit(&ingester->changes.numbers[id], memory_order_acquire);
+    const bool changed = number == 0 || number != *seen;
+
+    *seen = number;
+    return changed;
+}
+
+bool tide__looks_due(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
+{
+    return tide__shard_has_changed(ingester, id, &looks->seen[id]) || looks->all;
+}
+
+struct shard *tide__looks_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
+{
+    return tide__looks_due(looks, ingester, id) ? tide__shard_use(ingester, id) : NULL;
+}

@@ -1,0 +1,81 @@
+/* The format level of a process without a cluster, kept in DATA/format. A cluster has one level for
+ * all of its processes, kept in its map. */
+#include "shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#define PROGRAM_BYTES 32
+
+static enum tide_err format_write(const struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    const struct tide_format_state *format = &ingester->format;
+    char lines[200];
+
+    snprintf(lines, sizeof(lines), "level %u\nnext %u\nwaited-ms %lld\nprogram %s\n", format->level,
+             format->next, (long long)format->waited_ms, tide_format_program());
+    return tide__text_write(ingester, "format", lines, diag);
+}
+
+static enum tide_err format_parse(struct tide_ingester *ingester, const char *lines,
+                                  struct tide_diag *diag)
+{
+    struct tide_format_state *out = &ingester->format;
+    char program[PROGRAM_BYTES], path[4096];
+    long long waited_ms;
+
+    snprintf(path, sizeof(path), "%s/format", ingester->data_dir);
+    /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
+    if (sscanf(lines, "level %9u\nnext %9u\nwaited-ms %18lld\nprogram %31s\n", &out->level,
+               &out->next, &waited_ms, program) != 4)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the format level is missing", path);
+    out->waited_ms = waited_ms;
+    if (out->level > tide_format_known())
+        return tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_REFUSAL, path, out->level,
+                             tide_format_program(), tide_format_known(), program);
+    return TIDE_OK;
+}
+
+enum tide_err tide__format_open(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    char lines[TIDE__TEXT_BYTES], log_path[4096];
+    enum tide_err err = tide__text_read(ingester, "format", lines, diag);
+
+    snprintf(log_path, sizeof(log_path), "%s/log", ingester->data_dir);
+    ingester->format.level = 1;
+    if (err == TIDE_OK && lines[0] != '\0') {
+        err = format_parse(ingester, lines, diag);
+    } else if (err == TIDE_OK && access(log_path, F_OK) != 0 && tide_format_known() > 1) {
+        /* In a new store there is nothing to go back to. */
+        ingester->format.level = tide_format_known();
+        err = format_write(ingester, diag);
+    }
+    if (err == TIDE_OK)
+        tide_format_set(ingester->format.level);
+    ingester->format_ms = tide_clock_mono_ms();
+    return err;
+}
+
+void tide__format_keep(struct tide_ingester *ingester)
+{
+    const struct tide_format_state before = ingester->format;
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct tide_diag diag = {{0}};
+
+    if (!tide_format_step(&ingester->format, tide_format_known(), now_ms - ingester->format_ms,
+                          ingester->options.format_after_ms))
+        return;
+    if (format_write(ingester, &diag) != TIDE_OK) {
+        ingester->format = before; /* The wait continues until the new level can be saved. */
+        return;
+    }
+    ingester->format_ms = now_ms;
+    if (ingester->format.level == before.level)
+        return;
+    tide_format_set(ingester->format.level);
+    tide_log(TIDE_LOG_INFO, "ingester", "a new format level begins: older programs cannot open it",
+             "level=%u", ingester->format.level);
+}

@@ -1,0 +1,264 @@
+#include "shard_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/ingester/kv.h"
+
+/* Most bytes of values in one answer. */
+#define ANSWER_BYTES ((size_t)4 << 20)
+
+struct document {
+    struct tide_slice key;
+    struct tide_slice value;
+    uint64_t version;
+};
+
+void tide__documents_deinit(struct documents *documents)
+{
+    for (size_t i = 0; i < documents->count; i++)
+        tide_mem_free(documents->list[i]);
+    tide_mem_free(documents->list);
+}
+
+/* Returns the index of the first document whose key is not below this one. */
+static size_t find(const struct documents *documents, struct tide_slice key)
+{
+    size_t low = 0, high = documents->count;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (tide_slice_cmp(documents->list[middle]->key, key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static struct document *document_new(struct tide_slice key, struct tide_slice value,
+                                     uint64_t version)
+{
+    struct document *document = tide_mem_alloc(sizeof(*document) + key.len + value.len);
+    uint8_t *bytes = (uint8_t *)(document + 1);
+
+    if (document == NULL)
+        return NULL;
+    *document = (struct document){{bytes, key.len}, {bytes + key.len, value.len}, version};
+    if (key.len > 0)
+        memcpy(bytes, key.ptr, key.len);
+    if (value.len > 0)
+        memcpy(bytes + key.len, value.ptr, value.len);
+    return document;
+}
+
+static uint64_t bytes_of(const struct document *document)
+{
+    return document->key.len + document->value.len;
+}
+
+static enum tide_err insert(struct documents *documents, size_t at, struct document *document)
+{
+    void *list = documents->list;
+    enum tide_err err =
+        tide_mem_grow(&list, &documents->capacity, documents->count + 1, sizeof(struct document *));
+
+    if (err != TIDE_OK)
+        return err;
+    documents->list = list;
+    memmove(documents->list + at + 1, documents->list + at,
+            (documents->count - at) * sizeof(struct document *));
+    documents->list[at] = document;
+    documents->count++;
+    documents->bytes += bytes_of(document);
+    return TIDE_OK;
+}
+
+static void take_out(struct documents *documents, size_t at)
+{
+    documents->bytes -= bytes_of(documents->list[at]);
+    tide_mem_free(documents->list[at]);
+    documents->count--;
+    memmove(documents->list + at, documents->list + at + 1,
+            (documents->count - at) * sizeof(struct document *));
+}
+
+/* ---- In the log and in checkpoints ---- */
+
+static enum tide_err replace(struct documents *documents, size_t at, bool there, uint64_t index,
+                             const Store__Put *put)
+{
+    struct document *document;
+    enum tide_err err;
+
+    if (put->remove) {
+        take_out(documents, at);
+        return TIDE_OK;
+    }
+    document = document_new(tide_proto_slice(put->key), tide_proto_slice(put->value), index);
+    if (document == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (there) {
+        documents->bytes += bytes_of(document) - bytes_of(documents->list[at]);
+        tide_mem_free(documents->list[at]);
+        documents->list[at] = document;
+        return TIDE_OK;
+    }
+    err = insert(documents, at, document);
+    if (err != TIDE_OK)
+        tide_mem_free(document);
+    return err;
+}
+
+enum tide_err tide__apply_put(struct shard *shard, uint64_t index, const Store__Put *put,
+                              enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+    struct documents *documents = &state->documents;
+    const size_t at = find(documents, tide_proto_slice(put->key));
+    const bool there = at < documents->count &&
+                       tide_slice_eq(documents->list[at]->key, tide_proto_slice(put->key));
+    const uint64_t present = there ? documents->list[at]->value.len : 0;
+    enum tide_err err;
+
+    if ((there ? documents->list[at]->version : 0) != put->seen || (put->remove && !there)) {
+        *outcome = TIDE_ERR_BUSY;
+        return TIDE_OK;
+    }
+    if (!put->remove && ((!there && documents->count >= TIDE__DOCUMENTS_MAX) ||
+                         documents->bytes + put->value.len > TIDE__DOCUMENTS_BYTES_MAX + present)) {
+        *outcome = TIDE_ERR_LIMIT;
+        return TIDE_OK;
+    }
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    err = replace(documents, at, there, index, put);
+    pthread_rwlock_unlock(&state->tenants_lock);
+    return err;
+}
+
+static void to_message(const struct document *document, Store__Document *out)
+{
+    store__document__init(out);
+    out->key = tide_proto_bytes(document->key);
+    out->value = tide_proto_bytes(document->value);
+    out->version = document->version;
+}
+
+bool tide__documents_tell(const struct documents *documents, struct tide_arena *arena,
+                          Store__Document ***out, size_t *count)
+{
+    Store__Document *messages =
+        tide_arena_new_array(arena, documents->count + 1, sizeof(*messages));
+    Store__Document **list =
+        tide_arena_new_array(arena, documents->count + 1, sizeof(Store__Document *));
+
+    if (messages == NULL || list == NULL)
+        return false;
+    for (size_t i = 0; i < documents->count; i++) {
+        to_message(documents->list[i], &messages[i]);
+        list[i] = &messages[i];
+    }
+    *out = list;
+    *count = documents->count;
+    return true;
+}
+
+enum tide_err tide__documents_restore(struct documents *documents, Store__Document *const *messages,
+                                      size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct tide_slice key = tide_proto_slice(messages[i]->key);
+        struct document *document;
+        enum tide_err err;
+
+        if (messages[i]->version == 0 ||
+            (i > 0 && tide_slice_cmp(documents->list[i - 1]->key, key) >= 0))
+            return TIDE_ERR_CORRUPT;
+        document = document_new(key, tide_proto_slice(messages[i]->value), messages[i]->version);
+        if (document == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        err = insert(documents, i, document);
+        if (err != TIDE_OK) {
+            tide_mem_free(document);
+            return err;
+        }
+    }
+    return TIDE_OK;
+}
+
+/* ---- Calls ---- */
+
+enum tide_err tide_ingester_document_put(struct tide_ingester *ingester, uint32_t id,
+                                         const Store__Put *put, uint64_t *version,
+                                         struct tide_diag *diag)
+{
+    struct shard *shard;
+    struct tide_buf item = {0};
+    enum tide_err err = TIDE_ERR_NOT_LEADER;
+
+    if (put->key.len == 0 || put->key.len > TIDE_DOCUMENT_KEY_BYTES_MAX ||
+        put->value.len > TIDE_DOCUMENT_VALUE_BYTES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
+                             "a document has a key of %zu bytes and a value of %zu, at most %u and "
+                             "%u are possible",
+                             put->key.len, put->value.len, TIDE_DOCUMENT_KEY_BYTES_MAX,
+                             TIDE_DOCUMENT_VALUE_BYTES_MAX);
+    shard = tide__shard_use(ingester, id);
+    if (shard != NULL && tide__shard_proposes(shard)) {
+        tide__item_write(TIDE__ITEM_PUT, put, &item);
+        err = tide__shard_propose_wait(shard, &item, version);
+    }
+    if (shard != NULL)
+        tide__shard_release(shard);
+    return err == TIDE_OK ? TIDE_OK
+                          : tide_diag_err(diag, err, "shard %u: a document was not written: %s", id,
+                                          tide_err_text(err));
+}
+
+enum tide_err tide_ingester_documents(struct tide_ingester *ingester, uint32_t id,
+                                      struct tide_slice prefix, struct tide_slice after,
+                                      struct tide_arena *arena, Store__Document ***out,
+                                      size_t *count)
+{
+    struct shard *shard = tide__shard_use(ingester, id);
+    struct shard_state *state;
+    Store__Document *messages;
+    size_t at, end;
+    size_t bytes = 0;
+    enum tide_err err = TIDE_OK;
+
+    if (shard == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    if (!tide__shard_proposes(shard)) {
+        tide__shard_release(shard);
+        return TIDE_ERR_NOT_LEADER;
+    }
+    state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&state->tenants_lock);
+    at = find(&state->documents, after.len > 0 ? after : prefix);
+    if (after.len > 0 && at < state->documents.count &&
+        tide_slice_eq(state->documents.list[at]->key, after))
+        at++;
+    for (end = at; end < state->documents.count && bytes < ANSWER_BYTES; end++) {
+        if (!tide_slice_starts(state->documents.list[end]->key, prefix))
+            break;
+        bytes += bytes_of(state->documents.list[end]);
+    }
+    *count = end - at;
+    messages = tide_arena_new_array(arena, *count + 1, sizeof(*messages));
+    *out = tide_arena_new_array(arena, *count + 1, sizeof(Store__Document *));
+    for (size_t i = 0; i < *count && messages != NULL && *out != NULL; i++) {
+        const struct document *document = state->documents.list[at + i];
+        struct document copy = *document;
+
+        copy.key = tide_arena_copy(arena, copy.key);
+        copy.value = tide_arena_copy(arena, copy.value);
+        if (copy.key.len != document->key.len || copy.value.len != document->value.len)
+            err = TIDE_ERR_NO_MEMORY;
+        to_message(&copy, &messages[i]);
+        (*out)[i] = &messages[i];
+    }
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return messages == NULL || *out == NULL ? TIDE_ERR_NO_MEMORY : err;
+}

@@ -1,0 +1,30 @@
+/* Documents: bytes that services of the cluster keep in a shard under a key. They are part of the
+ * state that the log makes. */
+#ifndef TIDE_INGESTER_SHARD_KV_PRIVATE_H
+#define TIDE_INGESTER_SHARD_KV_PRIVATE_H
+
+#include "tide/signal/kv.h"
+
+#include "store.pb-c.h"
+
+/* Limits of one shard. */
+#define TIDE__DOCUMENTS_MAX 100000u
+#define TIDE__DOCUMENTS_BYTES_MAX ((uint64_t)256 << 20)
+
+struct document; /* Key and value follow it in memory. */
+struct documents {
+    struct document **list; /* By rising key. */
+    size_t count, capacity;
+    uint64_t bytes; /* All keys and values together. */
+};
+
+void tide__documents_deinit(struct documents *documents);
+/* Makes messages of all documents, which borrow them. Returns false if there is no memory. */
+bool tide__documents_tell(const struct documents *documents, struct tide_arena *arena,
+                          Store__Document ***out, size_t *count);
+/* Errors: TIDE_ERR_CORRUPT if the messages are not in order; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__documents_restore(struct documents *documents,
+                                                        Store__Document *const *messages,
+                                                        size_t count);
+
+#endif

@@ -1,0 +1,314 @@
+/* Finds the shards that a query reads, and proves that this node may answer for them. */
+#include "shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+#include <time.h>
+
+/* Limit for one proof, which takes a round of messages, whatever the deadline of the query: after
+ * it the caller looks for another leader. */
+#define PROOF_TIMEOUT_MS 5000
+/* How long a query waits here for the writes of its token, in all shards together. After it another
+ * replica is asked. */
+#define TOKEN_WAIT_MS 200
+
+void tide__cover_release(struct cover *cover)
+{
+    for (size_t i = 0; cover->tenants != NULL && i < cover->count; i++) {
+        tide__tenant_unref(cover->tenants[i]);
+        tide__state_unref(cover->states[i]);
+    }
+    tide_mem_free(cover->tenants);
+    tide_mem_free(cover->states);
+    if (cover->readers != NULL)
+        tide__readers_end(cover->readers, cover->epoch);
+    *cover = (struct cover){.count = 0};
+}
+
+/* The proof of one shard. */
+struct asked {
+    struct asking *asking;
+    uint32_t id;
+    struct shard *shard; /* NULL: not here. */
+    enum tide_err err;
+};
+
+/* The proofs of a query. All are started before the first is waited for. */
+struct asking {
+    struct asked *list;
+    size_t count;
+
+    pthread_mutex_t lock; /* Last level: no other lock is taken under it. Guards waiting. */
+    pthread_cond_t all;
+    size_t waiting;
+};
+
+static void proven(void *context, enum tide_err err, uint64_t applied)
+{
+    struct asked *asked = context;
+    struct asking *asking = asked->asking;
+
+    (void)applied;
+    pthread_mutex_lock(&asking->lock);
+    asked->err = err;
+    asking->waiting--;
+    if (asking->waiting == 0)
+        pthread_cond_signal(&asking->all);
+    pthread_mutex_unlock(&asking->lock);
+}
+
+/* Starts all proofs and waits for them, for timeout_ms at most. */
+static void ask(struct tide_ingester *ingester, struct asking *asking, bool anywhere,
+                int64_t timeout_ms)
+{
+    pthread_mutex_init(&asking->lock, NULL);
+    pthread_cond_init(&asking->all, NULL);
+    asking->waiting = asking->count;
+    for (size_t i = 0; i < asking->count; i++) {
+        struct asked *asked = &asking->list[i];
+
+        asked->shard = tide__shard_use(ingester, asked->id);
+        if (asked->shard != NULL)
+            tide_raft_read(asked->shard->group, anywhere, timeout_ms, proven, asked);
+        else
+            proven(asked, TIDE_ERR_NOT_LEADER, 0);
+    }
+    pthread_mutex_lock(&asking->lock);
+    while (asking->waiting > 0)
+        pthread_cond_wait(&asking->all, &asking->lock);
+    pthread_mutex_unlock(&asking->lock);
+    pthread_cond_destroy(&asking->all);
+    pthread_mutex_destroy(&asking->lock);
+}
+
+/* A shard that cannot be read fails the query, unless it asked for partial answers. */
+static enum tide_err missing(uint32_t shard, enum tide_err why, const char *detail,
+                             const struct tide_query_limits *limits, struct tide_diag *diag)
+{
+    if (limits == NULL || limits->missing == NULL || why == TIDE_ERR_NO_MEMORY)
+        return tide_diag_err(diag, why, "shard %u: %s", shard, detail);
+    limits->missing(limits->missing_context, shard, why, detail);
+    return TIDE_OK;
+}
+
+static enum tide_err not_answered(const struct asked *asked, const struct tide_query_limits *limits,
+                                  struct tide_diag *diag)
+{
+    const char *detail = asked->err == TIDE_ERR_NOT_LEADER
+                             ? "not led by this node"
+                             : "cannot be proven to be led by this node";
+
+    return missing(asked->id, asked->err, detail, limits, diag);
+}
+
+/* Takes the states of the proven shards. They have all samples that were acknowledged before the
+ * proofs began. */
+static enum tide_err take(struct asking *asking, const struct tide_query_limits *limits,
+                          struct cover *out, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < asking->count; i++) {
+        struct asked *asked = &asking->list[i];
+
+        if (err == TIDE_OK && asked->err == TIDE_OK)
+            out->states[out->count++] = tide__shard_state(asked->shard);
+        else if (err == TIDE_OK)
+            err = not_answered(asked, limits, diag);
+        if (asked->shard != NULL)
+            tide__shard_release(asked->shard);
+    }
+    return err;
+}
+
+static enum tide_err time_left(const struct tide_query_limits *limits, int64_t *out)
+{
+    *out = PROOF_TIMEOUT_MS;
+    if (limits == NULL || limits->deadline_mono_ms == 0)
+        return TIDE_OK;
+    if (limits->deadline_mono_ms - tide_clock_mono_ms() < *out)
+        *out = limits->deadline_mono_ms - tide_clock_mono_ms();
+    return *out > 0 ? TIDE_OK : TIDE_ERR_TIMEOUT;
+}
+
+static uint32_t shard_of(const struct tide_select *select, size_t i)
+{
+    return select->shards == NULL ? (uint32_t)i : select->shards[i];
+}
+
+static enum tide_err cover_proven(struct tide_ingester *ingester, const struct tide_select *select,
+                                  size_t count, const struct tide_query_limits *limits,
+                                  struct cover *out, struct tide_diag *diag)
+{
+    struct asking asking = {.list = tide_mem_array(count, sizeof(*asking.list)), .count = count};
+    int64_t timeout_ms;
+    enum tide_err err = time_left(limits, &timeout_ms);
+
+    if (asking.list == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK) {
+        for (size_t i = 0; i < count; i++)
+            asking.list[i] = (struct asked){.asking = &asking, .id = shard_of(select, i)};
+        ask(ingester, &asking, limits != NULL && limits->anywhere, timeout_ms);
+        err = take(&asking, limits, out, diag);
+    }
+    tide_mem_free(asking.list);
+    return err;
+}
+
+/* Does the same without a proof: the caller has one, or there is no cluster, so that nobody else
+ * can lead. All samples acknowledged here have been applied. */
+static enum tide_err cover_here(struct tide_ingester *ingester, const struct tide_select *select,
+                                size_t count, const struct tide_query_limits *limits,
+                                struct cover *out, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        struct shard *shard = tide__shard_use(ingester, shard_of(select, i));
+
+        if (shard == NULL) {
+            err = missing(shard_of(select, i), TIDE_ERR_NOT_LEADER, "not here", limits, diag);
+            continue;
+        }
+        /* In a cluster another replica may go on, else it is read up to there. */
+        if (ingester->replicas != NULL || !tide__shard_has_stopped(shard))
+            out->states[out->count++] = tide__shard_state(shard);
+        else
+            err = missing(shard->id, TIDE_ERR_NEWER, /* Asking again does not help. */
+                          "a newer version of Tidemark has written to it", limits, diag);
+        tide__shard_release(shard);
+    }
+    return err;
+}
+
+/* Waits until this replica has the write of the token, until until_ms at most: the entry may be on
+ * its way, since followers learn some milliseconds later what is committed. Errors:
+ * TIDE_ERR_CANCELED, TIDE_ERR_TIMEOUT. */
+static enum tide_err await_token(struct shard *shard, const struct tide_query_limits *limits,
+                                 int64_t until_ms, struct tide_raft_group_stats *out)
+{
+    const uint64_t index = tide_freshness_index(limits->fresh, shard->id);
+    const struct timespec pause = {.tv_nsec = 2000000};
+    enum tide_err err = TIDE_OK;
+
+    tide_raft_group_stats(shard->group, out);
+    while (err == TIDE_OK && out->applied_index < index && tide_clock_mono_ms() < until_ms) {
+        nanosleep(&pause, NULL);
+        tide_raft_group_stats(shard->group, out);
+        err = tide_query_check(limits);
+    }
+    return err;
+}
+
+/* Returns why this replica of a shard may not answer; NULL: it may. */
+static const char *not_fresh(uint32_t shard, const struct tide_freshness *fresh,
+                             const struct tide_raft_group_stats *stats)
+{
+    if (stats->applied_index < tide_freshness_index(fresh, shard))
+        return "this replica does not have the write of the token yet";
+    if (stats->leads)
+        return NULL;
+    if (stats->complete_ms == 0)
+        return "this replica has not been complete since its node was started";
+    return fresh->consistency == TIDE_BOUNDED &&
+                   tide_clock_mono_ms() - (int64_t)stats->complete_ms > fresh->behind_ms_max
+               ? "this replica is too far behind"
+               : NULL;
+}
+
+/* Takes the states of the replicas that are fresh enough. *led gets the shards that this node has
+ * to be proven to lead: a leader that was paused does not know that there is a newer one. */
+static enum tide_err take_fresh(struct tide_ingester *ingester, const struct tide_select *select,
+                                size_t count, const struct tide_query_limits *limits,
+                                struct cover *out, uint32_t *led, size_t *led_count,
+                                struct tide_diag *diag)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + TOKEN_WAIT_MS;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const uint32_t id = shard_of(select, i);
+        struct shard *shard = tide__shard_use(ingester, id);
+        struct tide_raft_group_stats stats = {0};
+        const char *why = "not here";
+
+        if (shard != NULL) {
+            err = await_token(shard, limits, until_ms, &stats);
+            why = not_fresh(id, limits->fresh, &stats);
+        }
+        if (err == TIDE_OK && why != NULL)
+            err = missing(id, TIDE_ERR_UNAVAILABLE, why, limits, diag);
+        else if (err == TIDE_OK && stats.leads && limits->fresh->consistency == TIDE_BOUNDED)
+            led[(*led_count)++] = id;
+        else if (err == TIDE_OK)
+            out->states[out->count++] = tide__shard_state(shard);
+        if (shard != NULL)
+            tide__shard_release(shard);
+    }
+    return err;
+}
+
+static enum tide_err cover_fresh(struct tide_ingester *ingester, const struct tide_select *select,
+                                 size_t count, const struct tide_query_limits *limits,
+                                 struct cover *out, struct tide_diag *diag)
+{
+    uint32_t *led = tide_mem_array(count, sizeof(*led));
+    const struct tide_select rest = {.shards = led};
+    size_t led_count = 0;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    if (led != NULL)
+        err = take_fresh(ingester, select, count, limits, out, led, &led_count, diag);
+    if (err == TIDE_OK && led_count > 0)
+        err = cover_proven(ingester, &rest, led_count, limits, out, diag);
+    tide_mem_free(led);
+    return err;
+}
+
+enum tide_err tide__cover(struct tide_ingester *ingester, const struct tide_select *select,
+                          const struct tide_query_limits *limits, struct cover *out,
+                          struct tide_diag *diag)
+{
+    const size_t count =
+        select->shards == NULL ? atomic_load(&ingester->shard_count) : select->shard_count;
+    enum tide_err err;
+
+    *out = (struct cover){.count = 0};
+    if (ingester->replicas != NULL && atomic_load(&ingester->shard_count) == 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
+    out->states = tide_mem_array(count, sizeof(struct shard_state *));
+    out->tenants = tide_mem_array(count, sizeof(struct tenant *));
+    if (out->states == NULL || out->tenants == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    else if (ingester->replicas == NULL || (limits != NULL && limits->proven))
+        err = cover_here(ingester, select, count, limits, out, diag);
+    else if (limits != NULL && limits->fresh != NULL && limits->fresh->consistency != TIDE_STRONG)
+        err = cover_fresh(ingester, select, count, limits, out, diag);
+    else
+        err = cover_proven(ingester, select, count, limits, out, diag);
+    if (err != TIDE_OK)
+        tide__cover_release(out);
+    for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++)
+        out->tenants[i] = tide__state_tenant_use(out->states[i], select->tenant);
+    return err;
+}
+
+void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_vote_sink sink)
+{
+    const uint32_t count = atomic_load(&ingester->shard_count);
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_raft_vote vote;
+
+        if (shard == NULL)
+            continue;
+        if (tide_raft_group_vote(shard->group, &vote)) {
+            vote.group = i;
+            sink.take(sink.context, &vote);
+        }
+        tide__shard_release(shard);
+    }
+}

@@ -1,0 +1,411 @@
+#include "shard_private.h"
+
+#include "tide/base/mem.h"
+
+/* Quotas of metrics are only added to the list while it is shorter than this. */
+#define METRICS_MAX 100000u
+
+struct quota {
+    struct quota_key key;
+    uint32_t series;
+};
+
+/* ---- Keys ---- */
+
+int tide__quota_key_cmp(const struct quota_key *a, const struct quota_key *b)
+{
+    int order = tide_slice_cmp(a->tenant, b->tenant);
+
+    if (order == 0)
+        order = tide_slice_cmp(a->name, b->name);
+    return order != 0 ? order : tide_slice_cmp(a->value, b->value);
+}
+
+struct quota_key tide__quota_key(const Store__Quota *message)
+{
+    return (struct quota_key){tide_proto_slice(message->tenant), tide_proto_slice(message->name),
+                              tide_proto_slice(message->value)};
+}
+
+void tide__quota_message(const struct quota_key *key, Store__Quota *out)
+{
+    store__quota__init(out);
+    out->tenant = tide_proto_bytes(key->tenant);
+    out->name = tide_proto_bytes(key->name);
+    out->value = tide_proto_bytes(key->value);
+}
+
+size_t tide__quota_key_bytes(const struct quota_key *key)
+{
+    return key->tenant.len + key->name.len + key->value.len;
+}
+
+static struct tide_slice copy(uint8_t **to, struct tide_slice text)
+{
+    const struct tide_slice copied = {*to, text.len};
+
+    if (text.len > 0)
+        memcpy(*to, text.ptr, text.len);
+    *to += text.len;
+    return copied;
+}
+
+struct quota_key tide__quota_key_copy(const struct quota_key *key, uint8_t *bytes)
+{
+    struct quota_key copied;
+
+    copied.tenant = copy(&bytes, key->tenant);
+    copied.name = copy(&bytes, key->name);
+    copied.value = copy(&bytes, key->value);
+    return copied;
+}
+
+static struct quota_key metric_key(struct tide_slice tenant, struct tide_labels labels)
+{
+    const struct tide_slice name = TIDE_SLICE(TIDE_LABEL_METRIC);
+
+    return (struct quota_key){tenant, name, tide_labels_get(labels, name)};
+}
+
+/* ---- The list ---- */
+
+/* Returns the index of the first quota whose key is not below this one. */
+static size_t find(const struct quotas *quotas, const struct quota_key *key)
+{
+    size_t low = 0, high = quotas->count;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (tide__quota_key_cmp(&quotas->list[middle]->key, key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Returns the quota of this key, or NULL if it is not in the list. */
+static struct quota *quota_of(const struct quotas *quotas, const struct quota_key *key)
+{
+    const size_t at = find(quotas, key);
+
+    return at < quotas->count && tide__quota_key_cmp(&quotas->list[at]->key, key) == 0
+               ? quotas->list[at]
+               : NULL;
+}
+
+static enum tide_err insert(struct quotas *quotas, const struct quota_key *key, uint32_t series)
+{
+    const size_t at = find(quotas, key);
+    struct quota *quota = tide_mem_alloc(sizeof(*quota) + tide__quota_key_bytes(key));
+    void *list = quotas->list;
+    enum tide_err err = quota == NULL ? TIDE_ERR_NO_MEMORY
+                                      : tide_mem_grow(&list, &quotas->capacity, quotas->count + 1,
+                                                      sizeof(struct quota *));
+
+    if (err != TIDE_OK) {
+        tide_mem_free(quota);
+        return err;
+    }
+    quota->key = tide__quota_key_copy(key, (uint8_t *)(quota + 1));
+    quota->series = series;
+    quotas->list = list;
+    memmove(quotas->list + at + 1, quotas->list + at,
+            (quotas->count - at) * sizeof(struct quota *));
+    quotas->list[at] = quota;
+    quotas->count++;
+    return TIDE_OK;
+}
+
+static void take_out(struct quotas *quotas, size_t at)
+{
+    tide_mem_free(quotas->list[at]);
+    quotas->count--;
+    memmove(quotas->list + at, quotas->list + at + 1,
+            (quotas->count - at) * sizeof(struct quota *));
+}
+
+void tide__quotas_deinit(struct quotas *quotas)
+{
+    for (size_t i = 0; i < quotas->count; i++)
+        tide_mem_free(quotas->list[i]);
+    tide_mem_free(quotas->list);
+}
+
+/* ---- In checkpoints ---- */
+
+Store__Quotas *tide__quotas_tell(const struct quotas *quotas, struct tide_arena *arena)
+{
+    Store__Quotas *out = tide_arena_alloc(arena, sizeof(*out));
+    Store__Quota *messages = tide_arena_new_array(arena, quotas->count + 1, sizeof(*messages));
+    Store__Quota **list = tide_arena_new_array(arena, quotas->count + 1, sizeof(Store__Quota *));
+
+    if (out == NULL || messages == NULL || list == NULL)
+        return NULL;
+    for (size_t i = 0; i < quotas->count; i++) {
+        tide__quota_message(&quotas->list[i]->key, &messages[i]);
+        messages[i].series = quotas->list[i]->series;
+        list[i] = &messages[i];
+    }
+    store__quotas__init(out);
+    out->round = quotas->round;
+    out->listed = quotas->listed;
+    out->n_quotas = quotas->count;
+    out->quotas = list;
+    return out;
+}
+
+enum tide_err tide__quotas_restore(struct quotas *quotas, const Store__Quotas *message)
+{
+    enum tide_err err = TIDE_OK;
+
+    quotas->round = message->round;
+    quotas->listed = message->listed;
+    for (size_t i = 0; err == TIDE_OK && i < message->n_quotas; i++) {
+        const struct quota_key key = tide__quota_key(message->quotas[i]);
+
+        if (i > 0 && tide__quota_key_cmp(&quotas->list[i - 1]->key, &key) >= 0)
+            return TIDE_ERR_CORRUPT;
+        err = insert(quotas, &key, message->quotas[i]->series);
+    }
+    return err;
+}
+
+/* ---- What they allow ---- */
+
+/* Returns the limit that is divided; 0: there is none. */
+static uint32_t limit_in(const struct tide_limits_table *table, const struct quota_key *key)
+{
+    const struct tide_tenant_limits *limits = tide_limits_find(table, key->tenant);
+
+    return key->name.len == 0 ? limits->series_max : limits->series_per_metric_max;
+}
+
+static uint32_t limit_of(const struct shard_rules *rules, const struct quota_key *key)
+{
+    return limit_in(&rules->series, key);
+}
+
+/* Returns the quota of a shard that is not in the list: an equal part, or none for tenants that
+ * came after a change of limits. */
+static uint32_t part_of(const struct shard *shard, const struct quota_key *key, uint32_t limit)
+{
+    const uint32_t shards = shard->ingester->shard_count;
+
+    return shard->state->quotas.listed && key->name.len == 0
+               ? 0
+               : limit / shards + (shard->id < limit % shards);
+}
+
+static uint32_t quota_max(const struct shard *shard, const struct quota_key *key, uint32_t limit)
+{
+    const struct quota *quota = quota_of(&shard->state->quotas, key);
+
+    return quota != NULL ? quota->series : part_of(shard, key, limit);
+}
+
+static uint32_t count_series(const struct tenant *tenant, const struct quota_key *key)
+{
+    if (tenant == NULL)
+        return 0;
+    return key->name.len == 0 ? tide_head_series_count(tenant->head)
+                              : tide_head_pair_count(tenant->head, key->name, key->value);
+}
+
+uint32_t tide__quota_series_max(const struct shard *shard, struct tide_slice tenant)
+{
+    const struct shard_rules *rules = &shard->state->rules;
+    const struct quota_key key = {.tenant = tenant};
+    const uint32_t limit = limit_of(rules, &key);
+    uint32_t max;
+
+    if (limit == 0)
+        return rules->series_max;
+    max = quota_max(shard, &key, limit);
+    return max < rules->series_max ? max : rules->series_max;
+}
+
+bool tide__quota_metric_fits(const struct shard *shard, const struct tenant *tenant,
+                             struct tide_labels labels)
+{
+    const uint32_t limit =
+        tide_limits_find(&shard->state->rules.series, tenant->name)->series_per_metric_max;
+    struct quota_key key;
+
+    if (limit == 0)
+        return true;
+    key = metric_key(tenant->name, labels);
+    return count_series(tenant, &key) < quota_max(shard, &key, limit);
+}
+
+enum tide_err tide__quota_refuse(struct shard *shard, struct tide_slice tenant)
+{
+    const struct quota_key key = {.tenant = tenant};
+
+    if (limit_of(&shard->state->rules, &key) == 0 || shard->answering == 0)
+        return TIDE_ERR_LIMIT;
+    return tide__quota_need(shard, &key) ? TIDE_ERR_SERIES_SCARCE : TIDE_ERR_SERIES_LIMIT;
+}
+
+enum tide_err tide__quota_refuse_metric(struct shard *shard, struct tide_slice tenant,
+                                        struct tide_labels labels)
+{
+    const struct quota_key key = metric_key(tenant, labels);
+
+    return shard->answering != 0 && tide__quota_need(shard, &key) ? TIDE_ERR_SERIES_SCARCE
+                                                                  : TIDE_ERR_METRIC_LIMIT;
+}
+
+uint32_t tide__quota_limit_wanted(struct tide_ingester *ingester, const struct quota_key *key)
+{
+    uint32_t limit;
+
+    pthread_mutex_lock(&ingester->rules_lock);
+    limit = limit_in(&ingester->options.limits, key);
+    pthread_mutex_unlock(&ingester->rules_lock);
+    return limit;
+}
+
+/* ---- In the log ---- */
+
+/* Sets the quota of a shard. */
+static enum tide_err set(struct shard *shard, const struct quota_key *key, uint32_t series)
+{
+    struct shard_state *state = shard->state;
+    struct quota *quota = quota_of(&state->quotas, key);
+    const bool is_part = series == part_of(shard, key, limit_of(&state->rules, key));
+    enum tide_err err = TIDE_OK;
+
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    if (quota != NULL && is_part)
+        take_out(&state->quotas, find(&state->quotas, key));
+    else if (quota != NULL)
+        quota->series = series;
+    else if (!is_part && (key->name.len == 0 || state->quotas.count < METRICS_MAX))
+        err = insert(&state->quotas, key, series);
+    pthread_rwlock_unlock(&state->tenants_lock);
+    return err;
+}
+
+enum tide_err tide__apply_quotas(struct shard *shard, const Store__Quotas *quotas)
+{
+    struct shard_state *state = shard->state;
+    const bool gives = quotas->step == STORE__QUOTAS__STEP__GIVE;
+    enum tide_err err = TIDE_OK;
+
+    if (gives ? quotas->round != state->quotas.round : quotas->round <= state->quotas.round)
+        return TIDE_OK;
+    state->quotas.round = quotas->round;
+    for (size_t i = 0; err == TIDE_OK && i < quotas->n_quotas; i++) {
+        const struct quota_key key = tide__quota_key(quotas->quotas[i]);
+        const uint32_t limit = limit_of(&state->rules, &key);
+        const uint32_t series = quotas->quotas[i]->series;
+        const uint32_t max = quota_max(shard, &key, limit);
+        const uint32_t used = count_series(tide__state_tenant(state, key.tenant), &key);
+
+        if (limit == 0 || limit != quotas->quotas[i]->series_max)
+            continue; /* Other rules are in force here than where the limit is divided. */
+        if (gives)
+            err = set(shard, &key, max > UINT32_MAX - series ? UINT32_MAX : max + series);
+        else if (max < used || max - used > series)
+            err = set(shard, &key, max < used ? used : used + series);
+    }
+    return err;
+}
+
+Store__Quotas *tide__quotas_look(const struct shard *shard, const Store__Quotas *request,
+                                 struct tide_arena *arena)
+{
+    const struct shard_state *state = shard->state;
+    Store__Quotas *out = tide_arena_alloc(arena, sizeof(*out));
+    Store__Quota *quotas = tide_arena_new_array(arena, request->n_quotas + 1, sizeof(*quotas));
+    Store__Quota **list =
+        tide_arena_new_array(arena, request->n_quotas + 1, sizeof(Store__Quota *));
+
+    if (out == NULL || quotas == NULL || list == NULL)
+        return NULL;
+    store__quotas__init(out);
+    out->shard = shard->id;
+    out->round = state->quotas.round;
+    out->quotas = list;
+    out->n_quotas = request->n_quotas;
+    for (size_t i = 0; i < request->n_quotas; i++) {
+        const struct quota_key key = tide__quota_key(request->quotas[i]);
+
+        tide__quota_message(&key, &quotas[i]);
+        quotas[i].series_max = limit_of(&state->rules, &key);
+        quotas[i].series = quota_max(shard, &key, quotas[i].series_max);
+        quotas[i].used = count_series(tide__state_tenant(shard->state, key.tenant), &key);
+        list[i] = &quotas[i];
+    }
+    return out;
+}
+
+/* ---- Other rules ---- */
+
+/* Gives the quotas in the list that a change concerns no more than they use. */
+static void settle_listed(struct shard *shard, const struct shard_rules *before)
+{
+    struct shard_state *state = shard->state;
+
+    for (size_t i = 0; i < state->quotas.count;) {
+        struct quota *quota = state->quotas.list[i];
+        const uint32_t limit = limit_of(&state->rules, &quota->key);
+
+        if (limit != limit_of(before, &quota->key))
+            quota->series = count_series(tide__state_tenant(state, quota->key.tenant), &quota->key);
+        if (limit == 0)
+            take_out(&state->quotas, i);
+        else
+            i++;
+    }
+}
+
+/* Does the same for a tenant that is not in the list yet. */
+static enum tide_err settle_tenant(struct shard *shard, const struct tenant *tenant,
+                                   const struct shard_rules *before)
+{
+    struct shard_state *state = shard->state;
+    const struct quota_key key = {.tenant = tenant->name};
+    const uint32_t limit = limit_of(&state->rules, &key);
+
+    if (limit == 0 || quota_of(&state->quotas, &key) != NULL)
+        return TIDE_OK;
+    return insert(&state->quotas, &key,
+                  limit == limit_of(before, &key) ? part_of(shard, &key, limit)
+                                                  : count_series(tenant, &key));
+}
+
+static bool same_limits(const struct tide_limits_table *a, const struct tide_limits_table *b)
+{
+    bool same = a->count == b->count && a->others.series_max == b->others.series_max &&
+                a->others.series_per_metric_max == b->others.series_per_metric_max;
+
+    for (size_t i = 0; same && i < a->count; i++)
+        same = tide_slice_eq(a->tenants[i].tenant, b->tenants[i].tenant) &&
+               a->tenants[i].limits.series_max == b->tenants[i].limits.series_max &&
+               a->tenants[i].limits.series_per_metric_max ==
+                   b->tenants[i].limits.series_per_metric_max;
+    return same;
+}
+
+enum tide_err tide__quotas_rules_changed(struct shard *shard, const struct shard_rules *before)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err = TIDE_OK;
+
+    if (before->tenants_max == TIDE__TENANTS_MAX_NONE ||
+        same_limits(&before->series, &state->rules.series))
+        return TIDE_OK;
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    settle_listed(shard, before);
+    for (size_t i = 0; i < TENANT_BUCKETS; i++)
+        for (const struct tenant *tenant = state->tenants[i]; tenant != NULL && err == TIDE_OK;
+             tenant = tenant->next)
+            err = settle_tenant(shard, tenant, before);
+    state->quotas.listed = true;
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__quota_needs_renew(shard->ingester, shard->id);
+    return err;
+}

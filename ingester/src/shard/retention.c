@@ -1,0 +1,168 @@
+/* Deletes samples that are older than the retention, by the time in the shard's log, and the oldest
+ * blocks of tenants that have more bytes than they may. Logs each deletion. */
+#include "shard_private.h"
+
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+#include "tide/base/number.h"
+
+#include <stdio.h>
+#include <time.h>
+
+#define TIME_TEXT_BYTES 32u
+
+TIDE_COUNTER(deleted, "tide_ingester_retention_deleted_samples_total", "",
+             "Samples deleted because of their age, or because their tenant has too many bytes. "
+             "Each replica counts its own.");
+
+static void count_deleted(const struct shard *shard, uint64_t samples)
+{
+    tide_metric_add(&deleted, (int64_t)samples);
+    if (tide__shard_proposes(shard))
+        atomic_fetch_add_explicit(&shard->ingester->samples_deleted, samples, memory_order_relaxed);
+}
+
+static const char *time_text(int64_t ms, char text[TIME_TEXT_BYTES])
+{
+    const time_t seconds = (time_t)(ms / 1000);
+    struct tm parts;
+
+    if (gmtime_r(&seconds, &parts) == NULL ||
+        strftime(text, TIME_TEXT_BYTES, "%Y-%m-%dT%H:%M:%SZ", &parts) == 0)
+        snprintf(text, TIME_TEXT_BYTES, "%lld ms", (long long)ms);
+    return text;
+}
+
+static int64_t accepted_since(const struct shard_rules *rules, struct tide_slice tenant,
+                              int64_t now_ms)
+{
+    return tide__time_before(now_ms, tide__rules_retention(rules, tenant).time_ms);
+}
+
+int64_t tide__retention_head_cut(const struct shard_rules *rules, struct tide_slice tenant,
+                                 int64_t now_ms)
+{
+    const int64_t wait_ms = tide__rules_downsampling_wait(rules, tenant);
+
+    return wait_ms > 0 ? tide__time_before(now_ms, wait_ms) : accepted_since(rules, tenant, now_ms);
+}
+
+/* Returns what `cut` says for the rules in force, or for the previous ones if that is earlier. */
+static int64_t earliest(const struct shard_state *state, struct tide_slice tenant, int64_t now_ms,
+                        int64_t (*cut)(const struct shard_rules *, struct tide_slice, int64_t))
+{
+    const int64_t cut_ms = cut(&state->rules, tenant, now_ms);
+    const int64_t previous_ms =
+        state->grace.active ? cut(&state->grace.previous, tenant, now_ms) : cut_ms;
+
+    return previous_ms < cut_ms ? previous_ms : cut_ms;
+}
+
+int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slice tenant,
+                               int64_t clock_ms)
+{
+    return earliest(state, tenant, clock_ms < state->time.now_ms ? clock_ms : state->time.now_ms,
+                    accepted_since);
+}
+
+/* ---- Samples in memory ---- */
+
+static enum tide_err drop_samples(const struct shard *shard, struct tenant *tenant)
+{
+    const struct shard_state *state = shard->state;
+    const int64_t oldest_ms =
+        earliest(state, tenant->name, state->time.now_ms, tide__retention_head_cut);
+    const uint64_t samples = tide_head_sample_count(tenant->head);
+    const uint32_t series = tide_head_series_count(tenant->head);
+    const int64_t retention_ms = tide__rules_retention(&state->rules, tenant->name).time_ms;
+    char time[TIME_TEXT_BYTES], retention[65];
+    enum tide_err err;
+
+    if (oldest_ms == INT64_MIN)
+        return TIDE_OK;
+    err = tide__tenant_truncate(tenant, oldest_ms);
+    if (err == TIDE_OK)
+        err = tide_head_repack(tenant->head);
+    if (err == TIDE_OK)
+        err = tide_exemplars_delete(atomic_load(&tenant->exemplars), NULL, 0, INT64_MIN,
+                                    oldest_ms - 1);
+    if (err != TIDE_OK || tide_head_sample_count(tenant->head) == samples)
+        return err;
+    count_deleted(shard, samples - tide_head_sample_count(tenant->head));
+    retention[tide_duration_format(retention_ms, retention)] = '\0';
+    tide_log(TIDE_LOG_INFO, "ingester", "deleted samples older than the retention",
+             "tenant=%.*s shard=%u samples=%llu series=%u before=%s retention=%s",
+             TIDE_SLICE_ARGS(tenant->name), shard->id,
+             (unsigned long long)(samples - tide_head_sample_count(tenant->head)),
+             series - tide_head_series_count(tenant->head), time_text(oldest_ms, time), retention);
+    return TIDE_OK;
+}
+
+/* ---- Blocks ---- */
+
+/* Implements expiry.gone. */
+static void tell_gone(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
+                      bool by_size)
+{
+    struct shard *shard = context;
+    char time[TIME_TEXT_BYTES];
+
+    tide__blocks_note_change(shard);
+    count_deleted(shard, gone->samples);
+    tide_log(TIDE_LOG_INFO, "ingester",
+             by_size ? "deleted the oldest blocks of a tenant that has more than its retention size"
+                     : "deleted blocks older than the retention",
+             "tenant=%.*s shard=%u blocks=%llu samples=%llu bytes=%llu newest=%s",
+             TIDE_SLICE_ARGS(tenant), shard->id, (unsigned long long)gone->blocks,
+             (unsigned long long)gone->samples, (unsigned long long)gone->bytes,
+             time_text(gone->newest_ms, time));
+}
+
+void tide__retention_blocks(struct shard *shard)
+{
+    struct shard_state *state = shard->state;
+    const struct expiry expiry = {.now_ms = state->time.now_ms,
+                                  .newest_ms = state->time.newest_ms,
+                                  .previous = state->grace.active ? &state->grace.previous : NULL,
+                                  .gone = tell_gone,
+                                  .context = shard};
+
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    tide__blocks_expire(&state->blocks, &state->rules, &expiry);
+    pthread_rwlock_unlock(&state->tenants_lock);
+}
+
+/* ---- Both ---- */
+
+int64_t tide__retention_step(int64_t now_ms)
+{
+    return now_ms == INT64_MIN ? now_ms
+                               : now_ms / TIDE__RETENTION_STEP_MS * TIDE__RETENTION_STEP_MS;
+}
+
+enum tide_err tide__retention_apply(struct shard *shard)
+{
+    struct shard_state *state = shard->state;
+    const int64_t now_ms = state->time.now_ms;
+    int64_t step_ms;
+
+    if (now_ms == INT64_MIN)
+        return TIDE_OK;
+    step_ms = tide__retention_step(now_ms);
+    if (step_ms <= state->truncated_ms) {
+        state->truncated_ms = step_ms; /* The clock was set back, and may go ahead again. */
+        return TIDE_OK;
+    }
+    state->truncated_ms = step_ms;
+    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
+        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next) {
+            const enum tide_err err = drop_samples(shard, tenant);
+
+            if (err != TIDE_OK)
+                return err;
+        }
+    }
+    tide__retention_blocks(shard);
+    tide__state_sweep(state);
+    return TIDE_OK;
+}

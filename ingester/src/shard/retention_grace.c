@@ -1,0 +1,248 @@
+/* The grace period of a retention. If new rules would delete data that a shard has, the shard says
+ * how much, and what the previous rules keep stays for another hour. So a wrong setting can be
+ * taken back. The hour is counted in the log (log_time_private.h), and the previous rules are in
+ * checkpoints: all replicas decide alike, and neither a restart nor the wall clock shortens it. */
+#include "shard_private.h"
+
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+
+/* ---- What would be deleted ---- */
+
+struct risk {
+    const struct shard *shard;
+    bool logs;
+    uint64_t samples;
+};
+
+/* Implements expiry.gone; also gets the samples in memory, without blocks. */
+static void risk_add(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
+                     bool by_size)
+{
+    struct risk *risk = context;
+
+    (void)by_size;
+    risk->samples += gone->samples;
+    if (risk->logs)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "the new retention will delete data after a grace period, unless it is taken back",
+                 "tenant=%.*s shard=%u where=%s samples_max=%llu blocks=%llu bytes_max=%llu "
+                 "in_minutes=%lld",
+                 TIDE_SLICE_ARGS(tenant), risk->shard->id, gone->blocks > 0 ? "blocks" : "memory",
+                 (unsigned long long)gone->samples, (unsigned long long)gone->blocks,
+                 (unsigned long long)gone->bytes,
+                 (long long)((risk->shard->state->time.pause_ms + 59999) / 60000));
+}
+
+/* Returns the number of samples of the series that begin before cut_ms. The head's own statistics
+ * would be faster, but they differ between replicas. */
+static uint64_t samples_from_before(struct tide_head *head, int64_t cut_ms)
+{
+    uint64_t samples = 0, estimate;
+
+    if (!tide_head_has_before(head, cut_ms, &estimate))
+        return 0;
+    for (uint32_t ref = 0, end = tide_head_ref_count(head); ref < end; ref++) {
+        struct tide_head_extent extent;
+
+        tide_head_extent(head, ref, &extent);
+        samples += extent.samples > 0 && extent.first_ms < cut_ms ? extent.samples : 0;
+    }
+    return samples;
+}
+
+static void head_find_at_risk(const struct tenant *tenant, const struct shard_rules *rules,
+                              const struct expiry *expiry)
+{
+    const int64_t selected_ms = tide__time_before(
+        expiry->now_ms, tide__rules_new_selector_time(expiry->previous, rules, tenant->name));
+    int64_t cut_ms = tide__retention_head_cut(rules, tenant->name, expiry->now_ms);
+    struct gone_blocks gone = {0};
+
+    if (cut_ms <= tide__retention_head_cut(expiry->previous, tenant->name, expiry->now_ms))
+        cut_ms = INT64_MIN;
+    gone.samples = samples_from_before(tenant->head, selected_ms > cut_ms ? selected_ms : cut_ms);
+    if (gone.samples > 0)
+        expiry->gone(expiry->context, tenant->name, &gone, false);
+}
+
+/* Returns at most how many samples the rules would delete within an hour that the previous ones
+ * keep. */
+static uint64_t find_at_risk(const struct shard *shard, const struct shard_rules *previous,
+                             const struct shard_rules *rules, bool logs)
+{
+    const struct shard_state *state = shard->state;
+    struct risk risk = {.shard = shard, .logs = logs};
+    struct expiry expiry = {.now_ms = state->time.now_ms + TIDE__TIME_HELD_MS,
+                            .newest_ms = state->time.newest_ms,
+                            .previous = previous,
+                            .gone = risk_add,
+                            .context = &risk};
+
+    if (state->time.now_ms == INT64_MIN) /* Without a time, any sample may be too old. */
+        expiry.now_ms = INT64_MAX;
+    for (size_t i = 0; i < TENANT_BUCKETS; i++)
+        for (const struct tenant *t = state->tenants[i]; t != NULL; t = t->next)
+            head_find_at_risk(t, rules, &expiry);
+    tide__blocks_find_at_risk(&state->blocks, rules, &expiry);
+    return risk.samples;
+}
+
+/* Returns whether the rules lower the size limit of a tenant that has data. Even if all its blocks
+ * fit now, the next flush may add more than the limit has room for. */
+static bool lowers_a_size(const struct shard_state *state, const struct shard_rules *previous,
+                          const struct shard_rules *rules)
+{
+    for (size_t i = 0; i < TENANT_BUCKETS; i++)
+        for (const struct tenant *t = state->tenants[i]; t != NULL; t = t->next)
+            if (tide__rules_keep_fewer_bytes(previous, rules, t->name))
+                return true;
+    for (size_t i = 0; i < state->blocks.count; i++) /* Restored tenants have no head. */
+        if (tide__rules_keep_fewer_bytes(previous, rules,
+                                         tide__blocks_at(&state->blocks, i)->tenant))
+            return true;
+    return false;
+}
+
+/* Updates the metrics, and logs what will be deleted unless this process has done so. */
+static void report(struct shard *shard)
+{
+    struct shard_state *state = shard->state;
+    struct grace *grace = &state->grace;
+
+    if (!grace->active || !grace->reported) {
+        const uint64_t samples =
+            grace->active ? find_at_risk(shard, &grace->previous, &state->rules, true) : 0;
+
+        atomic_store_explicit(&grace->samples, samples, memory_order_relaxed);
+        grace->reported = samples > 0;
+    }
+    atomic_store_explicit(&grace->left_ms, state->time.pause_ms, memory_order_relaxed);
+}
+
+/* ---- Changes ---- */
+
+/* Ends the grace period. The caller holds tenants_lock for writing. */
+static void end_locked(struct shard_state *state)
+{
+    if (state->rules.selectors.count > 0) /* They may hide more now. */
+        atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+    tide__rules_deinit(&state->grace.previous);
+    state->grace.active = false;
+    state->time.pause_ms = 0;
+    state->truncated_ms = INT64_MIN;
+}
+
+/* Adds the rules in force to the previous ones. They may have accepted and kept other data than
+ * those before the grace period, and that data gets its hour, too. */
+static enum tide_err previous_extend(struct shard_state *state)
+{
+    struct shard_rules old = state->grace.previous, both;
+    const enum tide_err err = tide__rules_union(&old, &state->rules, &both);
+
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    state->grace.previous = both;
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__rules_deinit(&old);
+    return TIDE_OK;
+}
+
+static enum tide_err rules_replace(struct shard *shard, const struct shard_rules *rules)
+{
+    struct shard_state *state = shard->state;
+    struct grace *grace = &state->grace;
+    struct shard_rules before = state->rules;
+    const struct shard_rules *previous = grace->active ? &grace->previous : &before;
+    /* The first rules of a shard are no change, although pushes may come a moment before them. */
+    const bool deletes =
+        before.tenants_max != TIDE__TENANTS_MAX_NONE && tide__rules_keep_less(previous, rules) &&
+        (lowers_a_size(state, previous, rules) || find_at_risk(shard, previous, rules, false) > 0);
+    const bool begins = deletes && !grace->active, ends = !deletes && grace->active;
+    enum tide_err err;
+
+    /* Each further shortening gets its whole hour. Other changes, such as of limits, do not prolong
+     * it. */
+    if (deletes && tide__rules_keep_less(&before, rules))
+        tide__time_pause(&state->time);
+    grace->reported = false;
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    state->rules = *rules;
+    if (tide__selectors_hash(&before.selectors) != tide__selectors_hash(&rules->selectors))
+        atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+    if (begins) {
+        grace->previous = before;
+        grace->active = true;
+    } else if (ends) {
+        end_locked(state);
+    }
+    pthread_rwlock_unlock(&state->tenants_lock);
+    if (ends)
+        tide_log(TIDE_LOG_INFO, "ingester",
+                 "the retention no longer deletes existing data: the grace period has ended",
+                 "shard=%u", shard->id);
+    report(shard);
+    state->truncated_ms = INT64_MIN; /* Under other rules, older samples may have come since. */
+    err = tide__quotas_rules_changed(shard, &before);
+    if (!begins)
+        tide__rules_deinit(&before);
+    return err;
+}
+
+enum tide_err tide__grace_rules_set(struct shard *shard, struct shard_rules *rules)
+{
+    const enum tide_err err = shard->state->grace.active ? previous_extend(shard->state) : TIDE_OK;
+
+    if (err == TIDE_OK)
+        return rules_replace(shard, rules);
+    tide__rules_deinit(rules);
+    return err;
+}
+
+void tide__grace_advance(struct shard *shard)
+{
+    struct shard_state *state = shard->state;
+
+    if (!state->grace.active)
+        return;
+    if (state->time.pause_ms == 0) {
+        pthread_rwlock_wrlock(&state->tenants_lock);
+        end_locked(state);
+        pthread_rwlock_unlock(&state->tenants_lock);
+        tide_log(TIDE_LOG_INFO, "ingester", "the grace period is over: the new retention applies",
+                 "shard=%u", shard->id);
+    }
+    report(shard);
+}
+
+/* ---- Metrics ---- */
+
+void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out)
+{
+    uint64_t samples = 0;
+    int64_t longest_ms = 0;
+
+    for (uint32_t i = 0; i < ingester->shard_count; i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+        struct shard_state *state;
+        int64_t left_ms;
+
+        if (shard == NULL)
+            continue;
+        state = tide__shard_state(shard);
+        left_ms = atomic_load_explicit(&state->grace.left_ms, memory_order_relaxed);
+        longest_ms = left_ms > longest_ms ? left_ms : longest_ms;
+        samples += atomic_load_explicit(&state->grace.samples, memory_order_relaxed);
+        tide__state_unref(state);
+        tide__shard_release(shard);
+    }
+    tide_metrics_family(out, "tide_ingester_retention_grace_seconds", "gauge",
+                        "Time until a changed retention deletes existing data; 0: none waits.");
+    tide_metrics_sample(out, "tide_ingester_retention_grace_seconds", "",
+                        (double)longest_ms / 1000);
+    tide_metrics_family(
+        out, "tide_ingester_retention_grace_samples", "gauge",
+        "Most samples that a changed retention will delete after its grace period.");
+    tide_metrics_sample(out, "tide_ingester_retention_grace_samples", "", (double)samples);
+}

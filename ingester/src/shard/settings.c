@@ -1,0 +1,412 @@
+#include "settings_private.h"
+
+#include "tide/base/hash.h"
+#include "tide/base/search.h"
+
+void tide__rules_deinit(struct shard_rules *rules)
+{
+    tide_arena_free(rules->arena);
+    *rules = (struct shard_rules){.arena = NULL};
+}
+
+struct tide_retention tide_retention_of(const struct tide_tenant_retention *tenants,
+                                        size_t tenant_count, struct tide_retention others,
+                                        struct tide_slice tenant)
+{
+    size_t low = 0, high = tenant_count;
+
+    while (low < high) {
+        const size_t mid = low + (high - low) / 2;
+        const int order = tide_slice_cmp(tenants[mid].tenant, tenant);
+
+        if (order == 0)
+            return tenants[mid].retention;
+        if (order < 0)
+            low = mid + 1;
+        else
+            high = mid;
+    }
+    return others;
+}
+
+struct tide_retention tide__rules_retention(const struct shard_rules *rules,
+                                            struct tide_slice tenant)
+{
+    return tide_retention_of(rules->tenants, rules->tenant_count, rules->retention, tenant);
+}
+
+int64_t tide__rules_downsampling_wait(const struct shard_rules *rules, struct tide_slice tenant)
+{
+    const struct tide_retention retention = tide__rules_retention(rules, tenant);
+    int64_t longest_ms = 0;
+
+    for (size_t i = 0; rules->downsamples && i < TIDE_ROW_LENGTHS; i++)
+        longest_ms = retention.rows_ms[i] > longest_ms ? retention.rows_ms[i] : longest_ms;
+    return longest_ms == TIDE_ROWS_FOR_EVER ||
+                   (retention.time_ms > 0 && longest_ms > retention.time_ms)
+               ? longest_ms
+               : 0;
+}
+
+/* Returns whether after is a lower limit than before. 0 means no limit. */
+static bool is_less(uint64_t after, uint64_t before)
+{
+    return after != 0 && (before == 0 || after < before);
+}
+
+/* ---- Selectors ---- */
+
+const struct tenant_selectors *tide__selectors_of(const struct selector_table *table,
+                                                  struct tide_slice tenant)
+{
+    static const struct tenant_selectors none;
+    size_t at = 0, high = table->count;
+
+    if (table->count == 0)
+        return &none;
+    TIDE_SEARCH(at, high, mid, tide_slice_cmp(table->list[mid].tenant, tenant) < 0);
+    return &table
+                ->list[at < table->count && tide_slice_eq(table->list[at].tenant, tenant) ? at : 0];
+}
+
+int64_t tide__selector_time(const struct tenant_selectors *selectors, uint64_t hash)
+{
+    int64_t time_ms = 0;
+
+    for (size_t i = 0; i < selectors->count; i++)
+        if (selectors->list[i].hash == hash &&
+            is_less((uint64_t)selectors->list[i].time_ms, (uint64_t)time_ms))
+            time_ms = selectors->list[i].time_ms;
+    return time_ms;
+}
+
+uint64_t tide__selectors_hash(const struct selector_table *table)
+{
+    uint64_t hash = 0;
+
+    for (size_t i = 0; i < table->count; i++) {
+        const struct tenant_selectors *own = &table->list[i];
+
+        hash = tide_hash64(own->tenant, hash);
+        for (size_t k = 0; k < own->count; k++)
+            hash = (hash * 31 + own->list[k].hash) * 31 + (uint64_t)own->list[k].time_ms;
+    }
+    return hash;
+}
+
+int64_t tide__rules_new_selector_time(const struct shard_rules *before,
+                                      const struct shard_rules *after, struct tide_slice tenant)
+{
+    const struct tenant_selectors *old = tide__selectors_of(&before->selectors, tenant),
+                                  *new = tide__selectors_of(&after->selectors, tenant);
+    int64_t shortest_ms = 0;
+
+    for (size_t i = 0; i < new->count; i++) {
+        const uint64_t time_ms = (uint64_t) new->list[i].time_ms;
+
+        if (is_less(time_ms, (uint64_t)tide__selector_time(old, new->list[i].hash)) &&
+            is_less(time_ms, (uint64_t)shortest_ms))
+            shortest_ms = (int64_t)time_ms;
+    }
+    return shortest_ms;
+}
+
+/* ---- Comparing ---- */
+
+bool tide__rules_keep_fewer_bytes(const struct shard_rules *before, const struct shard_rules *after,
+                                  struct tide_slice tenant)
+{
+    return is_less(tide__rules_retention(after, tenant).bytes_max,
+                   tide__rules_retention(before, tenant).bytes_max);
+}
+
+static bool keeps_less(const struct shard_rules *old, const struct shard_rules *new,
+                       struct tide_slice tenant)
+{
+    const struct tide_retention before = tide__rules_retention(old, tenant),
+                                after = tide__rules_retention(new, tenant);
+    bool less = is_less((uint64_t)after.time_ms, (uint64_t)before.time_ms) ||
+                tide__rules_keep_fewer_bytes(old, new, tenant) ||
+                (tide__rules_downsampling_wait(old, tenant) > 0 && !new->downsamples) ||
+                tide__rules_new_selector_time(old, new, tenant) > 0;
+
+    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++) {
+        const int64_t rows_before = before.rows_ms[i] == 0 ? before.time_ms : before.rows_ms[i];
+        const int64_t rows_after = after.rows_ms[i] == 0 ? after.time_ms : after.rows_ms[i];
+
+        less = less || is_less((uint64_t)rows_after, (uint64_t)rows_before);
+    }
+    return less;
+}
+
+bool tide__rules_keep_less(const struct shard_rules *before, const struct shard_rules *after)
+{
+    const struct shard_rules *const both[] = {before, after};
+    bool less = keeps_less(before, after, (struct tide_slice){NULL, 0});
+
+    /* Tenants with selectors of their own are in these lists, too. */
+    for (size_t k = 0; k < 2; k++)
+        for (size_t i = 0; i < both[k]->tenant_count; i++)
+            less = less || keeps_less(before, after, both[k]->tenants[i].tenant);
+    return less;
+}
+
+/* ---- In the log ---- */
+
+/* Returns each shard's part of a tenant's size limit. */
+static uint64_t share_of(uint64_t bytes_max, uint32_t shards)
+{
+    const uint64_t share = bytes_max / shards;
+
+    return share == 0 && bytes_max > 0 ? 1 : share;
+}
+
+/* Borrows the times of rows. */
+static void retention_to_message(const struct tide_retention *retention, uint32_t shards,
+                                 Store__Retention *out)
+{
+    store__retention__init(out);
+    out->time_ms = retention->time_ms;
+    out->n_rows_ms = TIDE_ROW_LENGTHS;
+    out->rows_ms = (int64_t *)(uintptr_t)retention->rows_ms;
+    out->bytes_max = share_of(retention->bytes_max, shards);
+}
+
+struct tenant_message {
+    Store__TenantRetention tenant;
+    Store__Retention retention;
+};
+
+static void series_to_message(struct tide_slice tenant, const struct tide_tenant_limits *limits,
+                              Store__SeriesLimits *out)
+{
+    store__series_limits__init(out);
+    out->tenant = tide_proto_bytes(tenant);
+    out->series_max = limits->series_max;
+    out->series_per_metric_max = limits->series_per_metric_max;
+}
+
+static bool has_series_limit(const struct tide_tenant_limits *limits)
+{
+    return limits->series_max != 0 || limits->series_per_metric_max != 0;
+}
+
+/* Adds the limits of series to a message, if there are any. Returns false if there is no memory. */
+static bool add_series(const struct tide_limits_table *table, struct tide_arena *arena,
+                       Store__Rules *out)
+{
+    Store__SeriesLimits *messages =
+        tide_arena_new_array(arena, table->count + 1, sizeof(*messages));
+    bool some = has_series_limit(&table->others);
+
+    out->tenant_series =
+        tide_arena_new_array(arena, table->count + 1, sizeof(Store__SeriesLimits *));
+    if (messages == NULL || out->tenant_series == NULL)
+        return false;
+    for (size_t i = 0; i < table->count; i++) {
+        some = some || has_series_limit(&table->tenants[i].limits);
+        series_to_message(table->tenants[i].tenant, &table->tenants[i].limits, &messages[i]);
+        out->tenant_series[i] = &messages[i];
+    }
+    series_to_message((struct tide_slice){NULL, 0}, &table->others, &messages[table->count]);
+    out->series = some ? &messages[table->count] : NULL;
+    out->n_tenant_series = some ? table->count : 0;
+    return true;
+}
+
+/* Adds the selectors to a message. Returns false if there is no memory. */
+static bool add_selectors(const struct selector_table *table, struct tide_arena *arena,
+                          Store__Rules *out)
+{
+    out->selectors = tide_arena_new_array(arena, table->count, sizeof(Store__TenantSelectors *));
+    out->n_selectors = table->count;
+    for (size_t i = 0; out->selectors != NULL && i < table->count; i++) {
+        const struct tenant_selectors *own = &table->list[i];
+        Store__TenantSelectors *message = tide_arena_alloc(arena, sizeof(*message));
+
+        if (message == NULL)
+            return false;
+        store__tenant_selectors__init(message);
+        message->tenant = tide_proto_bytes(own->tenant);
+        message->n_hashes = message->n_times_ms = own->count;
+        message->hashes = tide_arena_new_array(arena, own->count, sizeof(*message->hashes));
+        message->times_ms = tide_arena_new_array(arena, own->count, sizeof(*message->times_ms));
+        if (message->hashes == NULL || message->times_ms == NULL)
+            return false;
+        for (size_t k = 0; k < own->count; k++) {
+            message->hashes[k] = own->list[k].hash;
+            message->times_ms[k] = own->list[k].time_ms;
+        }
+        out->selectors[i] = message;
+    }
+    return out->selectors != NULL;
+}
+
+Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t shards,
+                                     struct tide_arena *arena)
+{
+    const size_t count = rules->tenant_count;
+    struct tenant_message *tenants = tide_arena_new_array(arena, count, sizeof(*tenants));
+    Store__TenantRetention **list =
+        tide_arena_new_array(arena, count, sizeof(Store__TenantRetention *));
+    Store__Retention *retention = tide_arena_alloc(arena, sizeof(*retention));
+    Store__Rules *out = tide_arena_alloc(arena, sizeof(*out));
+
+    if (tenants == NULL || list == NULL || retention == NULL || out == NULL)
+        return NULL;
+    for (size_t i = 0; i < count; i++) {
+        store__tenant_retention__init(&tenants[i].tenant);
+        tenants[i].tenant.tenant = tide_proto_bytes(rules->tenants[i].tenant);
+        retention_to_message(&rules->tenants[i].retention, shards, &tenants[i].retention);
+        tenants[i].tenant.retention = &tenants[i].retention;
+        list[i] = &tenants[i].tenant;
+    }
+    retention_to_message(&rules->retention, shards, retention);
+    store__rules__init(out);
+    out->retention = retention;
+    out->tenants_max = rules->tenants_max;
+    out->series_max = rules->series_max;
+    out->ahead_max_ms = rules->ahead_max_ms;
+    out->n_tenants = count;
+    out->tenants = list;
+    out->downsamples = rules->downsamples;
+    return add_series(&rules->series, arena, out) && add_selectors(&rules->selectors, arena, out)
+               ? out
+               : NULL;
+}
+
+void tide__rules_write(const struct shard_rules *rules, uint32_t shards, struct tide_buf *out)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    const Store__Rules *message =
+        arena == NULL ? NULL : tide__rules_to_message(rules, shards, arena);
+
+    if (message != NULL)
+        tide_proto_write(message, out);
+    out->failed = out->failed || message == NULL;
+    tide_arena_free(arena);
+}
+
+static enum tide_err retention_from_message(const Store__Retention *message,
+                                            struct tide_retention *out)
+{
+    if (message == NULL || message->time_ms < 0 || message->n_rows_ms > TIDE_ROW_LENGTHS)
+        return TIDE_ERR_CORRUPT;
+    *out = (struct tide_retention){.time_ms = message->time_ms, .bytes_max = message->bytes_max};
+    for (size_t i = 0; i < message->n_rows_ms; i++) {
+        if (message->rows_ms[i] < 0)
+            return TIDE_ERR_CORRUPT;
+        out->rows_ms[i] = message->rows_ms[i];
+    }
+    return TIDE_OK;
+}
+
+static enum tide_err tenants_from_message(const Store__Rules *message, struct shard_rules *rules)
+{
+    const size_t count = message->n_tenants;
+    struct tide_tenant_retention *tenants;
+    enum tide_err err = TIDE_OK;
+
+    tenants = tide_arena_new_array(rules->arena, count + 1, sizeof(*tenants));
+    if (tenants == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct tide_slice name = tide_proto_slice(message->tenants[i]->tenant);
+
+        if (name.len == 0 || (i > 0 && tide_slice_cmp(tenants[i - 1].tenant, name) >= 0))
+            return TIDE_ERR_CORRUPT;
+        err = retention_from_message(message->tenants[i]->retention, &tenants[i].retention);
+        tenants[i].tenant = tide_arena_copy(rules->arena, name);
+        if (err == TIDE_OK && tenants[i].tenant.ptr == NULL)
+            err = TIDE_ERR_NO_MEMORY;
+    }
+    rules->tenants = tenants;
+    rules->tenant_count = count;
+    return err;
+}
+
+static struct tide_tenant_limits series_from_message(const Store__SeriesLimits *message)
+{
+    return (struct tide_tenant_limits){.series_max = message->series_max,
+                                       .series_per_metric_max = message->series_per_metric_max};
+}
+
+static enum tide_err take_series(const Store__Rules *message, struct shard_rules *rules)
+{
+    const size_t count = message->n_tenant_series;
+    struct tide_limits_of *tenants =
+        tide_arena_new_array(rules->arena, count + 1, sizeof(*tenants));
+
+    if (tenants == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++) {
+        const struct tide_slice name = tide_proto_slice(message->tenant_series[i]->tenant);
+
+        if (name.len == 0 || (i > 0 && tide_slice_cmp(tenants[i - 1].tenant, name) >= 0))
+            return TIDE_ERR_CORRUPT;
+        tenants[i] =
+            (struct tide_limits_of){.tenant = tide_arena_copy(rules->arena, name),
+                                    .limits = series_from_message(message->tenant_series[i])};
+        if (tenants[i].tenant.ptr == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
+    rules->series = (struct tide_limits_table){
+        .others = series_from_message(message->series), .tenants = tenants, .count = count};
+    return TIDE_OK;
+}
+
+static enum tide_err take_selectors(const Store__Rules *message, struct shard_rules *rules)
+{
+    struct tenant_selectors *list =
+        tide_arena_new_array(rules->arena, message->n_selectors, sizeof(*list));
+
+    if (list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < message->n_selectors; i++) {
+        const Store__TenantSelectors *from = message->selectors[i];
+        const struct tide_slice name = tide_proto_slice(from->tenant);
+
+        if (from->n_hashes != from->n_times_ms ||
+            (i == 0 ? name.len > 0 : tide_slice_cmp(list[i - 1].tenant, name) >= 0))
+            return TIDE_ERR_CORRUPT;
+        list[i].tenant = tide_arena_copy(rules->arena, name);
+        list[i].count = from->n_hashes;
+        list[i].list = tide_arena_new_array(rules->arena, from->n_hashes, sizeof(*list[i].list));
+        if (list[i].list == NULL || (list[i].tenant.ptr == NULL && name.len > 0))
+            return TIDE_ERR_NO_MEMORY;
+        for (size_t k = 0; k < from->n_hashes; k++) {
+            if (from->times_ms[k] <= 0)
+                return TIDE_ERR_CORRUPT;
+            list[i].list[k] =
+                (struct selector_rule){.hash = from->hashes[k], .time_ms = from->times_ms[k]};
+        }
+    }
+    rules->selectors = (struct selector_table){list, message->n_selectors};
+    return TIDE_OK;
+}
+
+enum tide_err tide__rules_from_message(const Store__Rules *message, struct shard_rules *out)
+{
+    struct shard_rules rules = {.tenants_max = message->tenants_max,
+                                .series_max = message->series_max,
+                                .ahead_max_ms = message->ahead_max_ms,
+                                .downsamples = message->downsamples};
+    enum tide_err err = retention_from_message(message->retention, &rules.retention);
+
+    if (err == TIDE_OK && rules.ahead_max_ms < 0)
+        err = TIDE_ERR_CORRUPT;
+    if (err == TIDE_OK &&
+        (message->n_tenants > 0 || message->series != NULL || message->n_selectors > 0)) {
+        rules.arena = tide_arena_new(0);
+        err = rules.arena == NULL ? TIDE_ERR_NO_MEMORY : tenants_from_message(message, &rules);
+    }
+    if (err == TIDE_OK && message->series != NULL)
+        err = take_series(message, &rules);
+    if (err == TIDE_OK && message->n_selectors > 0)
+        err = take_selectors(message, &rules);
+    if (err == TIDE_OK)
+        *out = rules;
+    else
+        tide__rules_deinit(&rules);
+    return err;
+}

@@ -1,0 +1,129 @@
+/* Keeps the rules that the options ask for, which may change while the process runs. The rules in
+ * force are in the log of each shard. */
+#include "shard_private.h"
+
+#include "tide/base/slice.h"
+
+/* Copies the retention of tenants, and their limits, into memory. Returns false if there is no
+ * room. */
+static bool copy_tenants(struct tide_arena *memory, const struct tide_ingester_options *options,
+                         struct tide_tenant_retention *tenants, struct tide_limits_of *limits)
+{
+    bool copied = tenants != NULL && limits != NULL;
+
+    for (size_t i = 0; copied && i < options->tenant_count; i++) {
+        tenants[i] = options->tenants[i];
+        tenants[i].selectors = (struct tide_selectors){.list = NULL}; /* They are in standing. */
+        tenants[i].tenant = tide_arena_copy(memory, options->tenants[i].tenant);
+        copied = tenants[i].tenant.ptr != NULL;
+    }
+    for (size_t i = 0; copied && i < options->limits.count; i++) {
+        limits[i] = (struct tide_limits_of){
+            .tenant = tide_arena_copy(memory, options->limits.tenants[i].tenant),
+            .limits = options->limits.tenants[i].limits};
+        copied = limits[i].tenant.ptr != NULL;
+    }
+    return copied;
+}
+
+enum tide_err tide__rules_wanted_set(struct tide_ingester *ingester,
+                                     const struct tide_ingester_options *options)
+{
+    struct tide_arena *memory = tide_arena_new(0), *before;
+    struct tide_tenant_retention *tenants = NULL;
+    struct tide_limits_of *limits = NULL;
+    struct standing *standing = NULL, *standing_before;
+
+    if (memory != NULL) {
+        tenants = tide_arena_new_array(memory, options->tenant_count + 1, sizeof(*tenants));
+        limits = tide_arena_new_array(memory, options->limits.count + 1, sizeof(*limits));
+    }
+    if (!copy_tenants(memory, options, tenants, limits) ||
+        tide__standing_new(options, &standing) != TIDE_OK) {
+        tide_arena_free(memory);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    pthread_mutex_lock(&ingester->rules_lock);
+    before = ingester->rules_memory;
+    ingester->rules_memory = memory;
+    standing_before = ingester->standing;
+    ingester->standing = standing;
+    ingester->options.retention = options->retention;
+    ingester->options.downsamples = options->downsamples;
+    ingester->options.tenant_count = options->tenant_count;
+    ingester->options.tenants = tenants;
+    ingester->options.tenants_max = options->tenants_max;
+    ingester->options.limits = (struct tide_limits_table){
+        .others = options->limits.others, .tenants = limits, .count = options->limits.count};
+    ingester->options.ahead_max_ms = options->ahead_max_ms;
+    pthread_mutex_unlock(&ingester->rules_lock);
+    tide_arena_free(before);
+    tide__standing_unref(standing_before);
+    return TIDE_OK;
+}
+
+/* Returns what older programs can read instead of the limits of series: a part of that for all
+ * tenants. Hashing spreads series evenly but not exactly, so it is an eighth more. */
+static uint32_t series_max_before(const struct tide_ingester_options *options, uint32_t shards)
+{
+    const uint64_t part = options->limits.others.series_max / shards;
+
+    return options->limits.others.series_max == 0 ? tide_head_options_default.series_max
+                                                  : (uint32_t)(part + part / 8 + 1);
+}
+
+void tide__rules_wanted_write(struct tide_ingester *ingester, struct tide_buf *out)
+{
+    const struct tide_ingester_options *options = &ingester->options;
+    struct shard_rules rules = {.series_max = tide_head_options_default.series_max};
+
+    pthread_mutex_lock(&ingester->rules_lock);
+    rules.retention = options->retention;
+    rules.tenants_max = options->tenants_max;
+    rules.ahead_max_ms = options->ahead_max_ms;
+    rules.tenants = options->tenants;
+    rules.tenant_count = options->tenant_count;
+    rules.selectors = tide__standing_table(ingester->standing);
+    rules.downsamples = options->downsamples;
+    if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)
+        rules.series = options->limits;
+    else
+        rules.series_max = series_max_before(options, ingester->shard_count);
+    tide__rules_write(&rules, ingester->shard_count, out);
+    pthread_mutex_unlock(&ingester->rules_lock);
+}
+
+/* Makes all results that were computed from the shard count as old. */
+static void note_all_changed(struct shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
+    pthread_rwlock_wrlock(&state->tenants_lock);
+    atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+    pthread_rwlock_unlock(&state->tenants_lock);
+    tide__state_unref(state);
+}
+
+enum tide_err tide_ingester_rules_set(struct tide_ingester *ingester,
+                                      const struct tide_ingester_options *options)
+{
+    const uint64_t before = tide__standing_hash(ingester);
+    const enum tide_err err = tide__rules_wanted_set(ingester, options);
+    const bool hides_others = tide__standing_hash(ingester) != before;
+
+    /* The background thread writes the rules into the logs of shards that this node leads. A new
+     * leader compares them with those in its log. */
+    for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
+        struct shard *shard = tide__shard_use(ingester, i);
+
+        if (shard == NULL)
+            continue;
+        if (tide__shard_proposes(shard))
+            atomic_store_explicit(&shard->rules_failed, true, memory_order_relaxed);
+        if (hides_others)
+            note_all_changed(shard);
+        tide__shard_changed(shard);
+        tide__shard_release(shard);
+    }
+    return err;
+}

@@ -1,0 +1,105 @@
+/* The rules by which a shard accepts pushes and keeps blocks. They are in the log, which changes
+ * them, and in checkpoints. So a replay makes the same decisions as the first time, whatever the
+ * options are by then. This matters because series are numbered as they are created, and later log
+ * entries use these numbers. */
+#ifndef TIDE_INGESTER_SHARD_SETTINGS_PRIVATE_H
+#define TIDE_INGESTER_SHARD_SETTINGS_PRIVATE_H
+
+#include "tide/base/slice.h"
+#include "tide/ingester/ingester.h"
+#include "tide/proto/proto.h"
+#include "tide/tenant/limits.h"
+
+#include "store.pb-c.h"
+
+/* tenants_max before the log has any rules. */
+#define TIDE__TENANTS_MAX_NONE UINT32_MAX
+
+/* The retention of one selector. */
+struct selector_rule {
+    uint64_t hash; /* Of the matchers. */
+    int64_t time_ms;
+    const struct tide_matcher *matchers; /* NULL in rules from the log, which has only the hash. */
+    size_t matcher_count;
+};
+struct tenant_selectors {
+    struct tide_slice tenant;
+    struct selector_rule *list;
+    size_t count;
+};
+/* By rising name. Unless it is empty, the first entry has no name and is for all other tenants. */
+struct selector_table {
+    struct tenant_selectors *list;
+    size_t count;
+};
+/* Returns the selectors that apply to a tenant. Never NULL. */
+const struct tenant_selectors *tide__selectors_of(const struct selector_table *table,
+                                                  struct tide_slice tenant);
+/* Returns the shortest time of the selectors with this hash; 0: there is none. */
+int64_t tide__selector_time(const struct tenant_selectors *selectors, uint64_t hash);
+/* Returns a hash of all tenants, selectors and times; 0: the table is empty. */
+uint64_t tide__selectors_hash(const struct selector_table *table);
+
+struct shard_rules {
+    struct tide_retention retention; /* For all other tenants. Sizes are for this shard. */
+    uint32_t tenants_max;
+    uint32_t series_max; /* Limit for one tenant in this shard. */
+    /* The limits of series in all shards together: see quota_private.h. Others are not set. */
+    struct tide_limits_table series;
+    int64_t ahead_max_ms; /* Samples further ahead of the clock are refused. 0: none are. */
+    const struct tide_tenant_retention *tenants; /* By rising name, each once. */
+    size_t tenant_count;
+    struct selector_table selectors;
+    bool downsamples;
+    struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
+};
+void tide__rules_deinit(struct shard_rules *rules);
+
+/* Returns the oldest time that a retention of time_ms keeps; INT64_MIN if it keeps all, or if
+ * now_ms is INT64_MIN. */
+static inline int64_t tide__time_before(int64_t now_ms, int64_t time_ms)
+{
+    return time_ms == 0 || time_ms == TIDE_ROWS_FOR_EVER || now_ms < INT64_MIN + time_ms
+               ? INT64_MIN
+               : now_ms - time_ms;
+}
+
+struct tide_retention tide__rules_retention(const struct shard_rules *rules,
+                                            struct tide_slice tenant);
+
+/* Returns how long samples of the tenant stay while they are not downsampled yet: as long as their
+ * rows would. 0: they do not wait for downsampling. May be TIDE_ROWS_FOR_EVER. */
+int64_t tide__rules_downsampling_wait(const struct shard_rules *rules, struct tide_slice tenant);
+
+/* Returns the shortest time of the tenant's selectors that the rules before do not have, or have
+ * with a longer time; 0: there is no such selector. */
+int64_t tide__rules_new_selector_time(const struct shard_rules *before,
+                                      const struct shard_rules *after, struct tide_slice tenant);
+
+/* Returns whether the rules after have a lower limit on the size of the tenant's blocks. */
+bool tide__rules_keep_fewer_bytes(const struct shard_rules *before, const struct shard_rules *after,
+                                  struct tide_slice tenant);
+
+/* Returns whether the rules after keep some tenant's samples, blocks or rows for a shorter time, or
+ * fewer bytes of them, than the rules before. */
+bool tide__rules_keep_less(const struct shard_rules *before, const struct shard_rules *after);
+
+/* Creates rules whose retention keeps all that a or b keeps. They borrow nothing. Their other
+ * limits have no meaning. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rules_union(const struct shard_rules *a,
+                                                  const struct shard_rules *b,
+                                                  struct shard_rules *out);
+
+/* Returns the message in arena, which borrows from the rules, with sizes divided by shards, at
+ * least
+ * 1. NULL: no memory. */
+Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t shards,
+                                     struct tide_arena *arena);
+/* Appends the encoded message. Equal rules give equal bytes. */
+void tide__rules_write(const struct shard_rules *rules, uint32_t shards, struct tide_buf *out);
+/* Copies the rules, to be freed by tide__rules_deinit(). Errors: TIDE_ERR_CORRUPT,
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rules_from_message(const Store__Rules *message,
+                                                         struct shard_rules *out);
+
+#endif

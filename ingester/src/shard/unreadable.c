@@ -1,0 +1,88 @@
+/* Handles log entries that this replica cannot apply. Before an item of a newer program it stops
+ * until the process is upgraded. Broken entries are skipped, as on every replica, and copied to
+ * DATA/aside. */
+#include "shard_private.h"
+
+#include "tide/base/format.h"
+#include "tide/base/log.h"
+
+#include <dirent.h>
+#include <stdio.h>
+
+#define ASIDE_FILES_MAX 100u
+
+/* Returns whether this program can read an item by its first byte, which is the version of a push
+ * or the kind of another item. */
+static bool is_known(uint8_t kind)
+{
+    if (kind < TIDE__ITEM_RULES)
+        return kind <= TIDE_PUSH_VERSION_LAST || kind <= tide_push_version_known();
+    return kind <= TIDE__ITEM_LAST ||
+           (kind == TIDE__ITEM_NEXT && tide_format_known() > TIDE_FORMAT_LAST);
+}
+
+bool tide__item_readable(void *context, struct tide_slice item)
+{
+    struct shard *shard = context;
+    uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
+
+    if (kind == TIDE__ITEM_KNOWN)
+        kind = item.len == 1 ? 0 : item.ptr[1]; /* The version of the push in it. */
+    if (is_known(kind))
+        return true;
+    atomic_store_explicit(&shard->needs, kind, memory_order_relaxed);
+    tide_log(TIDE_LOG_ERROR, "ingester",
+             "stopped applying a shard's log, which a newer version of Tidemark has written: "
+             "upgrade this process",
+             "shard=%u needs=%s-%u reads=push-%u,item-%u", shard->id,
+             kind < TIDE__ITEM_RULES ? "push" : "item", kind, tide_push_version_known(),
+             TIDE__ITEM_LAST);
+    return false;
+}
+
+bool tide__shard_has_stopped(const struct shard *shard)
+{
+    struct tide_raft_group_stats stats;
+
+    tide_raft_group_stats(shard->group, &stats);
+    return stats.stopped_index != 0;
+}
+
+/* ---- Kept aside ---- */
+
+static size_t files_in(const char *path)
+{
+    const struct dirent *entry;
+    DIR *dir = opendir(path);
+    size_t count = 0;
+
+    while (dir != NULL && (entry = readdir(dir)) != NULL)
+        count += entry->d_name[0] != '.';
+    if (dir != NULL)
+        closedir(dir);
+    return count;
+}
+
+void tide__entry_skipped(void *context, uint64_t index, struct tide_slice bytes)
+{
+    const struct shard *shard = context;
+    struct tide_diag diag = {{0}};
+    char folder[4096], path[4200];
+    enum tide_err err;
+
+    if (shard->doomed)
+        return;
+    snprintf(folder, sizeof(folder), "%s/aside", shard->ingester->data_dir);
+    snprintf(path, sizeof(path), "%s/entry-%u-%llu", folder, shard->id, (unsigned long long)index);
+    err = tide_file_mkdirs(folder, &diag);
+    if (err == TIDE_OK && files_in(folder) >= ASIDE_FILES_MAX)
+        err = tide_diag_err(&diag, TIDE_ERR_LIMIT, "%s holds %u files", folder, ASIDE_FILES_MAX);
+    if (err == TIDE_OK)
+        err = tide_file_save(path, bytes, &diag);
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "ingester", "kept a broken log entry for inspection",
+                 "shard=%u path=%s", shard->id, path);
+    else
+        tide_log(TIDE_LOG_WARN, "ingester", "cannot keep a broken log entry",
+                 "shard=%u index=%llu error=%s", shard->id, (unsigned long long)index, diag.text);
+}

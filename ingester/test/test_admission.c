@@ -1,0 +1,113 @@
+/* While memory is short, new series are refused first, and those who take most of it first of all;
+ * what is written already goes on. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "support_ingester.h"
+
+#include <unistd.h>
+
+static atomic_uint percent;
+
+static uint32_t memory_percent(void)
+{
+    return atomic_load(&percent);
+}
+
+static int setup(void **state)
+{
+    static struct store store;
+
+    atomic_store(&percent, 0);
+    store_init(&store);
+    store.options.memory_percent = memory_percent;
+    store_open(&store);
+    *state = &store;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    store_deinit(*state);
+    return 0;
+}
+
+/* What becomes of a sample of series n: TIDE_OK, why it was refused, or why the push was. */
+static enum tide_err write_at(struct store *store, const char *tenant, int n, int64_t ts_ms)
+{
+    struct request request;
+    struct outcome out;
+
+    request_init(&request, store, tenant);
+    request_sample(&request, "x", n, ts_ms, n);
+    request_send(&request, 1000, &out);
+    request_deinit(&request);
+    if (out.err != TIDE_OK)
+        return out.err;
+    return out.reject_count == 0 ? TIDE_OK : out.rejects[0].why;
+}
+
+static void test_admission__new_series_and_large_tenants_go_first(void **state)
+{
+    struct store *store = *state;
+
+    for (int n = 0; n < 1000; n++)
+        assert_int_equal(write_at(store, "large", n, 1000), TIDE_OK);
+    for (int n = 0; n < 50; n++)
+        assert_int_equal(write_at(store, "small", n, 1000), TIDE_OK);
+    atomic_store(&percent, 86);
+    for (int n = 0; n < 20; n++) {
+        assert_int_equal(write_at(store, "large", n, 2000), TIDE_OK);
+        assert_int_equal(write_at(store, "large", 2000 + n, 2000), TIDE_ERR_MEMORY_SHORT);
+        assert_int_equal(write_at(store, "small", 2000 + n, 2000), TIDE_OK);
+    }
+    atomic_store(&percent, 94);
+    for (int n = 0; n < 20; n++) {
+        assert_int_equal(write_at(store, "large", n, 3000), TIDE_OK);
+        assert_int_equal(write_at(store, "small", n, 3000), TIDE_OK);
+        assert_int_equal(write_at(store, "small", 3000 + n, 3000), TIDE_ERR_MEMORY_SHORT);
+        assert_int_equal(write_at(store, "new", n, 3000), TIDE_ERR_UNAVAILABLE);
+    }
+    atomic_store(&percent, 98);
+    for (int n = 0; n < 20; n++) {
+        assert_int_equal(write_at(store, "large", n, 4000), TIDE_ERR_UNAVAILABLE);
+        assert_int_equal(write_at(store, "small", n, 4000), TIDE_OK);
+    }
+    /* A replay decides as the first time did, whatever memory there is by then. */
+    atomic_store(&percent, 0);
+    store_close(store);
+    store_open(store);
+    assert_null(strstr(read_all(store, "small", "x"), "n=\"3001\""));
+    assert_non_null(strstr(read_all(store, "small", "x"), "n=\"2001\""));
+    assert_int_equal(write_at(store, "new", 1, 5000), TIDE_OK);
+}
+
+/* There is nobody to make room for. */
+static void test_admission__who_is_alone_is_not_large(void **state)
+{
+    struct store *store = *state;
+
+    for (int n = 0; n < 50; n++)
+        assert_int_equal(write_at(store, "a", n, 1000), TIDE_OK);
+    atomic_store(&percent, 90);
+    for (int n = 0; n < 50; n++)
+        assert_int_equal(write_at(store, "a", 100 + n, 1000), TIDE_OK);
+    atomic_store(&percent, 99);
+    for (int n = 0; n < 50; n++)
+        assert_int_equal(write_at(store, "a", n, 2000), TIDE_OK);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_admission__new_series_and_large_tenants_go_first,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_admission__who_is_alone_is_not_large, setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

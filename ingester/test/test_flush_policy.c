@@ -1,0 +1,327 @@
+/* When old samples go into blocks. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "support_flush.h"
+
+#include "tide/base/clock.h"
+#include "tide/block/name.h"
+
+#define SECOND_MS 1000
+#define START_MS ((int64_t)5000000)
+#define DAY_MS (24 * 60 * MINUTE_MS)
+
+/* Samples arrive at a steady rate for so many seconds. Returns after how many seconds they no
+ * longer wait, or 0. */
+static int waited_s(struct due_wait *wait, uint64_t samples, uint64_t each_s, int seconds)
+{
+    for (int i = 1; i <= seconds; i++)
+        if (!tide__due_waits(wait, samples + each_s * (uint64_t)i, START_MS + i * SECOND_MS))
+            return i;
+    return 0;
+}
+
+static void test_flush_policy__samples_wait_while_many_arrive(void **state)
+{
+    struct due_wait wait = {0, 0};
+
+    (void)state;
+    assert_int_equal(waited_s(&wait, 2000000, 100000, 60), 0);
+}
+
+static void test_flush_policy__a_trickle_is_not_awaited(void **state)
+{
+    struct due_wait wait = {0, 0};
+    const int waited = waited_s(&wait, 2000000, 100, 60);
+
+    (void)state;
+    assert_in_range(waited, 5, 20);
+}
+
+/* A few samples are deleted or replaced all the time. */
+static void test_flush_policy__samples_that_vanish_change_nothing(void **state)
+{
+    struct due_wait wait = {0, 0};
+    int waited = 0;
+
+    (void)state;
+    while (waited < 60 &&
+           tide__due_waits(&wait, 2000000 - (uint64_t)waited, START_MS + waited * SECOND_MS))
+        waited++;
+    assert_in_range(waited, 5, 20);
+}
+
+static void test_flush_policy__the_next_backfill_is_awaited_again(void **state)
+{
+    struct due_wait wait = {0, 0};
+
+    (void)state;
+    assert_in_range(waited_s(&wait, 9000000, 0, 60), 5, 20);
+    /* They are in blocks now, and others come. */
+    assert_true(tide__due_waits(&wait, 2000000, START_MS + 60 * SECOND_MS));
+}
+
+static uint32_t used_percent;
+
+static uint32_t memory_percent(void)
+{
+    return used_percent;
+}
+
+/* While memory is not short, the samples that arrive last stay with their series. */
+static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
+{
+    const int64_t day_ms = INT64_C(21000) * DAY_MS;
+    struct store store;
+    struct request request;
+    struct outcome out;
+    bool soon, evicts;
+    struct shard *shard;
+    uint32_t id;
+
+    (void)state;
+    store_init(&store);
+    store.options.memory_percent = memory_percent;
+    store.options.archive_after_ms = DAY_MS;
+    store_open(&store);
+    store_clock_set(&store, day_ms + 3 * DAY_MS);
+    request_init(&request, &store, "t");
+    request_series(&request, "x", 0, &id);
+    for (int i = -600; i < 300; i++)
+        request_sample(&request, "x", 0, day_ms + i * MINUTE_MS, i);
+    request_send(&request, day_ms + 3 * DAY_MS, &out);
+    request_deinit(&request);
+    assert_int_equal(out.reject_count, 0);
+    store_clock_set(&store, day_ms + 4 * DAY_MS);
+    store_clock_set(&store, day_ms + 5 * DAY_MS);
+    shard = tide__shard_use(store.ingester, id);
+    used_percent = 10; /* The samples wait for more, and only the clock ends that. */
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
+    assert_true(soon);
+    used_percent = 60;
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), day_ms);
+    used_percent = 80;
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), day_ms + 4 * DAY_MS);
+    tide__shard_release(shard);
+    store_close(&store);
+    store_deinit(&store);
+}
+
+/* Writes two samples a day apart to 600 series, and returns up to when a shard is flushed then. */
+static int64_t ended_after(struct store *store, int first_series, int64_t at_ms, uint64_t bytes_min)
+{
+    struct request request;
+    struct outcome out;
+    struct shard *shard;
+    struct shard_state *state;
+    int64_t before_ms;
+
+    request_init(&request, store, "t");
+    for (int n = first_series; n < first_series + 600; n++) {
+        request_sample(&request, "x", n, at_ms, n);
+        request_sample(&request, "x", n, at_ms + DAY_MS, n);
+    }
+    request_send(&request, archive_now_ms, &out);
+    request_deinit(&request);
+    assert_int_equal(out.reject_count, 0);
+    shard = tide__shard_use(store->ingester, 0);
+    state = tide__shard_state(shard);
+    before_ms = tide__due_ended_before(state, archive_now_ms, bytes_min);
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return before_ms;
+}
+
+static void test_flush_policy__a_backfill_with_churn_leaves_by_fortnights(void **state)
+{
+    struct store *store = &((struct archived *)*state)->store;
+    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_FORTNIGHT_MS - 2) * TIDE_BLOCK_FORTNIGHT_MS;
+
+    assert_int_equal(ended_after(store, 0, end_ms - 13 * DAY_MS, 1), INT64_MIN);
+    assert_int_equal(ended_after(store, 0, end_ms - 6 * DAY_MS, 1), INT64_MIN);
+    /* The first series have lived for 8 days, and may go on. */
+    assert_int_equal(ended_after(store, 600, end_ms, 1), INT64_MIN);
+    assert_int_equal(ended_after(store, 600, end_ms + 12 * DAY_MS, 1), end_ms);
+    assert_int_equal(ended_after(store, 600, end_ms + 12 * DAY_MS, 1 << 30), INT64_MIN);
+}
+
+/* A flush of so few samples is not worth it until new series are refused. */
+static void test_flush_policy__series_are_evicted_when_new_series_are_refused(void **state)
+{
+    const int64_t now_ms = INT64_C(21000) * DAY_MS;
+    struct store store;
+    struct request request;
+    bool soon, evicts;
+    struct shard *shard;
+    uint32_t id;
+
+    (void)state;
+    used_percent = 84;
+    store_init(&store);
+    store.options.memory_percent = memory_percent;
+    store_open(&store);
+    store_clock_set(&store, now_ms);
+    request_init(&request, &store, "t");
+    request_series(&request, "x", 0, &id);
+    request_deinit(&request);
+    write_one(&store, "t", "x", 0, now_ms, 1);
+    shard = tide__shard_use(store.ingester, id);
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
+    used_percent = 85;
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MAX);
+    assert_true(evicts);
+    shard->archived_ms = tide_clock_mono_ms() + DAY_MS; /* The last flush is never long ago. */
+    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
+    tide__shard_release(shard);
+    store_close(&store);
+    store_deinit(&store);
+}
+
+/* Writes 250,000 samples of one series, and returns the size of its shard's log. */
+static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
+{
+    struct tide_raft_group_stats stats;
+    struct request request;
+    struct outcome out;
+    struct shard *shard;
+
+    request_init(&request, store, "t");
+    request_series(&request, "x", 0, id);
+    for (int i = 0; i < 250000; i++)
+        request_sample(&request, "x", 0, first_ms + i, i);
+    request_send(&request, archive_now_ms, &out);
+    request_deinit(&request);
+    assert_int_equal(out.reject_count, 0);
+    shard = tide__shard_use(store->ingester, *id);
+    tide_raft_group_stats(shard->group, &stats);
+    tide__shard_release(shard);
+    return stats.log_bytes;
+}
+
+static void test_flush_policy__old_samples_put_a_checkpoint_off(void **state)
+{
+    struct store *store = &((struct archived *)*state)->store;
+    struct shard *shard;
+    uint64_t bytes;
+    uint32_t id;
+
+    store_clock_set(store, archive_now_ms);
+    bytes = write_many(store, archive_now_ms - 10 * MINUTE_MS, &id);
+    shard = tide__shard_use(store->ingester, id);
+    assert_true(tide__checkpoint_is_due(shard, bytes * 3 / 4));
+    bytes = write_many(store, archive_now_ms - DAY_MS, &id);
+    assert_false(tide__checkpoint_is_due(shard, bytes * 3 / 4));
+    assert_true(tide__checkpoint_is_due(shard, bytes / 3));
+    tide__shard_release(shard);
+}
+
+/* A leader that has died while it built blocks never ends its seal. */
+static void test_flush_policy__a_seal_that_is_left_ends(void **state)
+{
+    const int64_t now_ms = INT64_C(21000) * DAY_MS;
+    struct store store;
+    struct shard *shard;
+
+    (void)state;
+    store_init(&store);
+    store_open(&store);
+    store_clock_set(&store, now_ms);
+    shard = tide__shard_use(store.ingester, 0);
+    assert_false(tide__seal_is_left(shard));
+    store_seal(&store, 0, INT64_MAX);
+    assert_false(tide__seal_is_left(shard));
+    store_clock_set(&store, now_ms + MINUTE_MS);
+    assert_true(tide__seal_is_left(shard));
+    store_seal(&store, 0, INT64_MIN);
+    assert_false(tide__seal_is_left(shard));
+    /* The time of the last one does not count for the next. */
+    store_seal(&store, 0, INT64_MAX);
+    assert_false(tide__seal_is_left(shard));
+    tide__shard_release(shard);
+    store_close(&store);
+    store_deinit(&store);
+}
+
+/* Pretends that many samples are kept apart, so that there is no room for others. */
+static void fill_up(void *context, uint64_t applied)
+{
+    struct shard *shard = context;
+
+    (void)applied;
+    shard->state->seal.deferred_samples = UINT32_MAX;
+}
+
+/* came_back: whether the push must come back. */
+static enum tide_err write_at(struct store *store, int64_t ts_ms, int64_t now_ms, bool came_back)
+{
+    struct request request;
+    struct outcome out;
+
+    request_init(&request, store, "t");
+    request_sample(&request, "x", 0, ts_ms, 1);
+    request_send(&request, now_ms, &out);
+    request_deinit(&request);
+    assert_int_equal(out.came_back, came_back);
+    return out.err;
+}
+
+/* Senders try again and again, and the log must not get the same samples each time. */
+static void test_flush_policy__refused_samples_are_logged_once(void **state)
+{
+    const int64_t now_ms = INT64_C(21000) * DAY_MS;
+    struct store store;
+    struct request request;
+    uint64_t before, after;
+    uint32_t id;
+
+    (void)state;
+    store_init(&store);
+    store_open(&store);
+    store_clock_set(&store, now_ms);
+    request_init(&request, &store, "t");
+    request_series(&request, "x", 0, &id);
+    request_deinit(&request);
+    store_seal(&store, id, now_ms - DAY_MS);
+    assert_int_equal(tide_raft_group_call(store.ingester->shards[id]->group, fill_up,
+                                          store.ingester->shards[id]),
+                     TIDE_OK);
+    assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, false), TIDE_ERR_BUSY);
+    pthread_mutex_lock(&store.ingester->lock); /* Nobody tells the log the time. */
+    assert_int_equal(tide_ingester_digest_mark(store.ingester, id, &before), TIDE_OK);
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, true), TIDE_ERR_BUSY);
+    assert_int_equal(tide_ingester_digest_mark(store.ingester, id, &after), TIDE_OK);
+    pthread_mutex_unlock(&store.ingester->lock);
+    assert_int_equal(after, before + 1);
+    /* Others are stored, and these as soon as there is room. */
+    assert_int_equal(write_at(&store, now_ms, now_ms, false), TIDE_OK);
+    store_seal(&store, id, INT64_MIN);
+    assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, false), TIDE_OK);
+    store_close(&store);
+    store_deinit(&store);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_flush_policy__samples_wait_while_many_arrive),
+        cmocka_unit_test(test_flush_policy__a_trickle_is_not_awaited),
+        cmocka_unit_test(test_flush_policy__samples_that_vanish_change_nothing),
+        cmocka_unit_test(test_flush_policy__the_next_backfill_is_awaited_again),
+        cmocka_unit_test_setup_teardown(
+            test_flush_policy__a_backfill_with_churn_leaves_by_fortnights, archive_setup,
+            archive_teardown),
+        cmocka_unit_test(test_flush_policy__short_memory_takes_all_old_samples),
+        cmocka_unit_test(test_flush_policy__series_are_evicted_when_new_series_are_refused),
+        cmocka_unit_test(test_flush_policy__a_seal_that_is_left_ends),
+        cmocka_unit_test_setup_teardown(test_flush_policy__old_samples_put_a_checkpoint_off,
+                                        archive_setup, archive_teardown),
+        cmocka_unit_test(test_flush_policy__refused_samples_are_logged_once),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,91 @@
+/* A store of one process goes to the next format level by itself, and can go back until then. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "support_ingester.h"
+
+/* From now on this program stands for the next one, or for itself again. */
+static void become_next(bool next)
+{
+    if (next)
+        setenv("TIDEMARK_TEST_NEXT_FORMAT", "no release can read this data", 1);
+    else
+        unsetenv("TIDEMARK_TEST_NEXT_FORMAT");
+}
+
+static int teardown(void **state)
+{
+    become_next(false);
+    tide_format_set(TIDE_FORMAT_LAST);
+    return store_teardown(state);
+}
+
+static void await_level(uint32_t level)
+{
+    for (int i = 0; i < 6000 && tide_format() != level; i++)
+        nanosleep(&(struct timespec){0, 10000000}, NULL);
+    assert_int_equal(tide_format(), level);
+}
+
+static void test_format_level__a_store_goes_back_until_the_next_level_begins(void **state)
+{
+    struct store *store = *state;
+    char level[32];
+    struct tide_diag diag = {{0}};
+
+    store_open(store);
+    store_close(store);
+    become_next(true);
+    store->options.format_after_ms = 3600000;
+    store_open(store);
+    assert_int_equal(tide_format(), TIDE_FORMAT_LAST);
+    store_close(store);
+    become_next(false);
+    store_open(store);
+    store_close(store);
+
+    become_next(true);
+    store->options.format_after_ms = 0;
+    store_open(store);
+    await_level(TIDE_FORMAT_LAST + 1);
+    store_close(store);
+    become_next(false);
+    assert_int_equal(store_open_err(store, &diag), TIDE_ERR_NEWER);
+    (void)snprintf(level, sizeof(level), "format level %u", TIDE_FORMAT_LAST + 1);
+    assert_non_null(strstr(diag.text, level));
+    assert_non_null(strstr(diag.text, "+next or a later one"));
+}
+
+static void test_format_level__a_new_store_has_the_newest_level(void **state)
+{
+    struct store *store = *state;
+
+    become_next(true);
+    store->options.format_after_ms = 3600000;
+    store_open(store);
+    assert_int_equal(tide_format(), TIDE_FORMAT_LAST + 1);
+    store_close(store);
+    tide_format_set(TIDE_FORMAT_LAST);
+    store_open(store);
+    assert_int_equal(tide_format(), TIDE_FORMAT_LAST + 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(
+            test_format_level__a_store_goes_back_until_the_next_level_begins, store_setup,
+            teardown),
+        cmocka_unit_test_setup_teardown(test_format_level__a_new_store_has_the_newest_level,
+                                        store_setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

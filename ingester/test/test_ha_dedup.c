@@ -1,0 +1,398 @@
+/* Series that several senders write: no gap, no time twice, no counter that seems to go back. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "support_ingester.h"
+
+#include "tide/base/mem.h"
+
+#include <stdlib.h>
+
+static bool take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale)
+{
+    bool taken = false;
+
+    assert_int_equal(tide__merged_take(m, sender, ts_ms, stale, &taken), TIDE_OK);
+    return taken;
+}
+
+/* ---- Simulated senders ---- */
+
+#define SENDERS 2
+#define SCRAPES 600
+#define POINTS_MAX ((size_t)SENDERS * (SCRAPES + 2))
+
+/* A scrape: its timestamp, when the target read the counter, and when the shard got the sample. */
+struct point {
+    int64_t ts_ms, read_ms, arrival_ms;
+    uint32_t sender;
+};
+
+static uint64_t seed;
+
+static int64_t below(int64_t bound)
+{
+    seed = seed * 6364136223846793005u + 1442695040888963407u;
+    return (int64_t)((seed >> 33) % (uint64_t)bound);
+}
+
+/* A sender has one of these troubles for a while. */
+enum trouble {
+    KILLED,  /* It does not scrape, and loses what it has not sent yet. */
+    STOPPED, /* It does not scrape. */
+    CUT_OFF, /* It scrapes, and sends everything afterwards. */
+    TROUBLES
+};
+
+/* Fills in the scrapes of a sender that has trouble from from_ms to to_ms in each period_ms. */
+static size_t scrape(uint32_t sender, int64_t interval_ms, int64_t period_ms, int64_t from_ms,
+                     int64_t to_ms, struct point *out)
+{
+    const int64_t offset_ms = below(interval_ms), send_every_ms = 1 + below(3 * interval_ms);
+    const int64_t behind_ms = below(interval_ms * 2 / 5); /* Its clock. */
+    enum trouble trouble = KILLED;
+    size_t count = 0;
+
+    for (int64_t ts_ms = offset_ms; ts_ms < SCRAPES * interval_ms; ts_ms += interval_ms) {
+        const int64_t at_ms = ts_ms % period_ms, sent_ms = ts_ms / send_every_ms * send_every_ms;
+        struct point p = {.ts_ms = ts_ms,
+                          .read_ms = ts_ms + behind_ms + below(interval_ms / 2),
+                          .arrival_ms = sent_ms + send_every_ms + below(100),
+                          .sender = sender};
+
+        if (at_ms < interval_ms)
+            trouble = (enum trouble)below(TROUBLES);
+        if (at_ms >= from_ms && at_ms < to_ms && trouble != CUT_OFF)
+            continue;
+        if (at_ms >= from_ms && at_ms < to_ms)
+            p.arrival_ms = ts_ms - at_ms + to_ms + 4 * interval_ms;
+        if (trouble == KILLED && at_ms < from_ms && p.arrival_ms > ts_ms - at_ms + from_ms)
+            continue;
+        if (count > 0 && p.arrival_ms < out[count - 1].arrival_ms)
+            p.arrival_ms = out[count - 1].arrival_ms;
+        out[count++] = p;
+    }
+    return count;
+}
+
+static int by_arrival(const void *a, const void *b)
+{
+    const struct point *x = a, *y = b;
+
+    if (x->arrival_ms != y->arrival_ms)
+        return x->arrival_ms < y->arrival_ms ? -1 : 1;
+    if (x->sender != y->sender)
+        return x->sender < y->sender ? -1 : 1;
+    return x->ts_ms < y->ts_ms ? -1 : x->ts_ms > y->ts_ms;
+}
+
+static int by_time(const void *a, const void *b)
+{
+    const struct point *x = a, *y = b;
+
+    return x->ts_ms < y->ts_ms ? -1 : x->ts_ms > y->ts_ms;
+}
+
+static void check_run(int64_t interval_ms)
+{
+    static struct point points[POINTS_MAX], taken[POINTS_MAX];
+    const int64_t period_ms = 80 * interval_ms;
+    struct tide__merged m;
+    size_t count = 0, kept = 0;
+
+    /* One at a time has trouble: the first early in each period, the second late. */
+    count += scrape(1, interval_ms, period_ms, 20 * interval_ms, 32 * interval_ms, points);
+    count += scrape(2, interval_ms, period_ms, 50 * interval_ms, 70 * interval_ms, points + count);
+    qsort(points, count, sizeof(points[0]), by_arrival);
+    tide__merged_begin(&m, points[0].sender);
+    for (size_t i = 0; i < count; i++)
+        if (take(&m, points[i].sender, points[i].ts_ms, false))
+            taken[kept++] = points[i];
+    tide__merged_deinit(&m);
+    qsort(taken, kept, sizeof(taken[0]), by_time);
+    assert_true(kept >= SCRAPES / 2);
+    assert_true(taken[0].ts_ms < 2 * interval_ms);
+    for (size_t i = 1; i < kept; i++) {
+        assert_true(taken[i].ts_ms > taken[i - 1].ts_ms);
+        assert_true(taken[i].ts_ms - taken[i - 1].ts_ms <= 2 * interval_ms);
+        /* So every reset of the counter shows, and no other. */
+        assert_true(taken[i].read_ms >= taken[i - 1].read_ms);
+    }
+}
+
+static void test_ha_dedup__one_in_trouble_leaves_no_trace(void **state)
+{
+    static const int64_t intervals_ms[] = {1000, 15000, 60000};
+
+    (void)state;
+    for (uint64_t run = 0; run < 3000; run++) {
+        seed = run;
+        check_run(intervals_ms[run % 3]);
+    }
+}
+
+/* ---- Single cases ---- */
+
+static void test_ha_dedup__a_marker_ends_the_series_when_all_say_so(void **state)
+{
+    struct tide__merged m;
+
+    (void)state;
+    tide__merged_begin(&m, 1);
+    for (int64_t t = 0; t < 100; t += 10) {
+        assert_true(take(&m, 1, t, false));
+        assert_false(take(&m, 2, t + 5, false));
+    }
+    /* The target is gone for the first sender only: the second goes on. */
+    assert_false(take(&m, 1, 100, true));
+    assert_true(take(&m, 2, 105, false));
+    assert_true(take(&m, 2, 115, false));
+    /* The first is back, and then the target is gone for both. */
+    assert_false(take(&m, 1, 120, false));
+    assert_false(take(&m, 1, 130, true));
+    assert_true(take(&m, 2, 125, true));
+    assert_false(take(&m, 2, 135, true));
+    /* Either may begin again. */
+    assert_true(take(&m, 1, 136, false));
+    tide__merged_deinit(&m);
+}
+
+static void test_ha_dedup__a_lone_sender_loses_nothing(void **state)
+{
+    struct tide__merged m;
+
+    (void)state;
+    tide__merged_begin(&m, 7);
+    assert_true(take(&m, 7, 1001, false));
+    assert_true(take(&m, 7, 1002, false));
+    assert_true(take(&m, 7, 900000, false));
+    assert_true(take(&m, 7, 900001, true));
+    assert_true(take(&m, 7, 900002, false));
+    /* Late ones, in any order and however close. */
+    assert_true(take(&m, 7, 500, false));
+    assert_true(take(&m, 7, 899999, false));
+    assert_true(take(&m, 7, 899998, false));
+    assert_true(take(&m, 7, 1003, true));
+    /* Another sender changes nothing about that. */
+    assert_false(take(&m, 8, 900002, false));
+    assert_true(take(&m, 7, 499, false));
+    tide__merged_deinit(&m);
+}
+
+/* The first sender misses four of each ten scrapes. The second one sends all later. */
+static void test_ha_dedup__a_backfill_fills_every_gap(void **state)
+{
+    (void)state;
+    for (int backwards = 0; backwards < 2; backwards++) {
+        struct tide__merged m;
+
+        tide__merged_begin(&m, 1);
+        for (int64_t i = 0; i < 1006; i++)
+            if (i % 10 < 6)
+                assert_true(take(&m, 1, i * 15000, false));
+        for (int64_t k = 0; k < 1005; k++) {
+            const int64_t i = backwards ? 1004 - k : k;
+
+            /* The last scrape of a gap is too close to the next one of the first sender. */
+            assert_int_equal(take(&m, 2, i * 15000 + 4000, false), i % 10 >= 6 && i % 10 < 9);
+        }
+        tide__merged_deinit(&m);
+    }
+}
+
+/* The past may have another interval. With a longer one, it has more gaps than are remembered. */
+static void test_ha_dedup__an_import_of_the_past_loses_nothing(void **state)
+{
+    static const int64_t steps_ms[] = {5000, 15000, 60000};
+
+    (void)state;
+    for (size_t run = 0; run < 6; run++) {
+        const int64_t step_ms = steps_ms[run % 3];
+        struct tide__merged m;
+
+        tide__merged_begin(&m, 1);
+        for (int64_t i = 0; i < 20; i++)
+            assert_true(take(&m, i < 10 ? 1 : 2, (i < 15 ? i : i + 4) * 15000, false));
+        for (int64_t k = 0; k < 1000; k++)
+            assert_true(
+                take(&m, 1, -60000 - (run < 3 ? 999 - k : k * 377 % 1000) * step_ms, false));
+        assert_in_range(m.older_count, 1, TIDE__MERGED_GAPS_MAX);
+        assert_true(take(&m, 1, 16 * 15000, false));
+        tide__merged_deinit(&m);
+    }
+}
+
+/* ---- Legacy checkpoints ---- */
+
+/* Appends a series of sender 1, whose samples are 10 s apart, with sender 2 as the other one. */
+static void legacy_series(struct tide_buf *out, int64_t gap_from_ms, int64_t gap_to_ms,
+                          int64_t last_ms)
+{
+    tide_buf_uvarint(out, 0);
+    tide_buf_u32(out, 1);
+    tide_buf_u32(out, 2);
+    tide_buf_byte(out, 0);
+    tide_buf_varint(out, last_ms);
+    tide_buf_varint(out, last_ms + 2000);
+    tide_buf_varint(out, gap_from_ms);
+    tide_buf_varint(out, gap_to_ms);
+    for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
+        tide_buf_uvarint(out, 10000);
+}
+
+static void test_ha_dedup__go_on_from_a_legacy_checkpoint(void **state)
+{
+    struct series_table table = {.type = &tide__merged_type}, again = table;
+    struct tide_buf bytes = {0};
+
+    (void)state;
+    legacy_series(&bytes, 50000, 70000, 100000);
+    legacy_series(&bytes, -TIDE__MERGED_TIME_MS_MAX, 70000, 100000); /* It begins at 70 s. */
+    legacy_series(&bytes, 70000, 70000, 100000); /* It had samples without a sender. */
+    assert_int_equal(tide__merged_restore_legacy(&table, tide_buf_view(&bytes), 3), TIDE_OK);
+    /* The next checkpoint must be readable, too. */
+    tide_buf_reset(&bytes);
+    tide__series_table_write(&table, &bytes);
+    assert_int_equal(tide__series_table_restore(&again, tide_buf_view(&bytes), 3), TIDE_OK);
+    for (uint32_t ref = 0; ref < 3; ref++) {
+        struct tide__merged *m = tide__series_table_find(&again, ref);
+
+        assert_non_null(m);
+        assert_false(take(m, 2, 103000, false));
+        assert_false(take(m, 2, 85000, false));
+        assert_int_equal(take(m, 2, 60000, false), ref != 2);
+        assert_int_equal(take(m, 2, 25000, false), ref == 1);
+        assert_true(take(m, 2, -86400000, false));
+        assert_true(take(m, 2, 112000, false));
+    }
+    tide__series_table_deinit(&table);
+    tide_buf_reset(&bytes);
+    legacy_series(&bytes, 70000, 50000, 100000);
+    assert_int_equal(tide__merged_restore_legacy(&table, tide_buf_view(&bytes), 1),
+                     TIDE_ERR_CORRUPT);
+    tide__series_table_deinit(&table);
+    tide__series_table_deinit(&again);
+    tide_buf_deinit(&bytes);
+}
+
+/* ---- In a store ---- */
+
+/* Sends a sample as a replica does. */
+static void send(struct store *store, const char *replica, int n, int64_t ts_ms, double value)
+{
+    struct request request;
+    struct outcome out;
+
+    request_init(&request, store, "t");
+    for (size_t i = 0; i < STORE_SHARDS; i++)
+        tide_push_sender(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
+    request_sample(&request, "x", n, ts_ms, value);
+    request_send(&request, ts_ms, &out);
+    assert_int_equal(out.err, TIDE_OK);
+    assert_int_equal(out.reject_count, 0);
+    request_deinit(&request);
+}
+
+static void test_ha_dedup__are_remembered_by_log_and_checkpoint(void **state)
+{
+    struct store *store = *state;
+    struct tide_diag diag = {{0}};
+
+    store_open(store);
+    for (int64_t t = 10000; t <= 30000; t += 10000) {
+        send(store, "a", 1, t, 1);
+        send(store, "b", 1, t + 2000, 2);
+    }
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"1\"} 10000:1 20000:1 30000:1\n");
+    for (int i = 0; i < 2; i++) {
+        store_close(store);
+        store_open(store);
+        send(store, "b", 1, 33000, 2); /* Not yet. */
+        assert_int_equal(tide_ingester_checkpoint(store->ingester, &diag), TIDE_OK);
+    }
+    send(store, "b", 1, 42000, 2);
+    send(store, "a", 1, 40000, 1); /* It comes too late. */
+    send(store, "a", 1, 50000, 1);
+    send(store, "b", 1, 52000, 2);
+    assert_string_equal(read_all(store, "t", "x"),
+                        "x{n=\"1\"} 10000:1 20000:1 30000:1 42000:2 52000:2\n");
+}
+
+/* A head takes samples of times that are too far away to be merged. A checkpoint must not say what
+ * the next start refuses. */
+static void test_ha_dedup__go_on_after_times_far_away(void **state)
+{
+    static const int64_t times_ms[] = {-TIDE_HEAD_TIME_MS_MAX, TIDE_HEAD_TIME_MS_MAX};
+    struct store *store = *state;
+    struct tide_diag diag = {{0}};
+
+    store_open(store);
+    for (int n = 0; n < 2; n++) {
+        send(store, "a", n, times_ms[n], 1);
+        send(store, "a", n, 10000, 2);
+        send(store, "b", n, 12000, 3);
+    }
+    assert_int_equal(tide_ingester_checkpoint(store->ingester, &diag), TIDE_OK);
+    store_close(store);
+    store_open(store);
+    for (int n = 0; n < 2; n++)
+        send(store, "a", n, 20000, 4);
+    /* Queries do not reach so far. */
+    assert_string_equal(read_all(store, "t", "x"),
+                        "x{n=\"0\"} 10000:2 20000:4\nx{n=\"1\"} 10000:2 20000:4\n");
+}
+
+/* A clock that shows an earlier time than that of this program's release is wrong. */
+#define NOW_MS INT64_C(1900000000000)
+
+static void test_ha_dedup__rejects_name_the_place_in_the_push(void **state)
+{
+    struct store *store = *state;
+    struct request request;
+    struct outcome out;
+
+    store->options.ahead_max_ms = 1000;
+    store_open(store);
+    send(store, "a", 1, NOW_MS - 500, 1);
+    send(store, "a", 1, NOW_MS, 1);
+    request_init(&request, store, "t");
+    for (size_t i = 0; i < STORE_SHARDS; i++)
+        tide_push_sender(&request.builders[i], TIDE_SLICE("eu"), TIDE_SLICE("b"));
+    request_sample(&request, "x", 1, NOW_MS + 1, 1);
+    request_sample(&request, "x", 1, NOW_MS + 2, 1);
+    request_sample(&request, "x", 1, NOW_MS + 9000, 1);
+    request_histogram(&request, "x", 1, NOW_MS + 3, 1, 1);
+    request_histogram(&request, "x", 1, NOW_MS + 9001, 1, 1);
+    request_send(&request, NOW_MS, &out);
+    assert_int_equal(out.err, TIDE_OK);
+    assert_int_equal(out.reject_count, 2);
+    assert_int_equal(out.rejects[0].index, 2);
+    assert_int_equal(out.rejects[0].why, TIDE_ERR_TOO_NEW);
+    assert_int_equal(out.rejects[1].index, 4);
+    request_deinit(&request);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"1\"} 1899999999500:1 1900000000000:1\n");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_ha_dedup__one_in_trouble_leaves_no_trace),
+        cmocka_unit_test(test_ha_dedup__a_marker_ends_the_series_when_all_say_so),
+        cmocka_unit_test(test_ha_dedup__a_lone_sender_loses_nothing),
+        cmocka_unit_test(test_ha_dedup__a_backfill_fills_every_gap),
+        cmocka_unit_test(test_ha_dedup__an_import_of_the_past_loses_nothing),
+        cmocka_unit_test(test_ha_dedup__go_on_from_a_legacy_checkpoint),
+        cmocka_unit_test_setup_teardown(test_ha_dedup__are_remembered_by_log_and_checkpoint,
+                                        store_setup, store_teardown),
+        cmocka_unit_test_setup_teardown(test_ha_dedup__go_on_after_times_far_away, store_setup,
+                                        store_teardown),
+        cmocka_unit_test_setup_teardown(test_ha_dedup__rejects_name_the_place_in_the_push,
+                                        store_setup, store_teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,103 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "support_ingester.h"
+
+#include "tide/ingester/readiness.h"
+
+static enum tide_err admits;
+
+static enum tide_err admit(struct tide_diag *diag)
+{
+    (void)diag;
+    return admits;
+}
+
+static void done(void *context, const struct tide_push_result *result)
+{
+    *(enum tide_err *)context = result->err;
+}
+
+/* Pushes bytes that no ingester can read, and returns what the gate says to them. */
+static enum tide_err push(const struct tide_ingester_gate *gate)
+{
+    enum tide_err err = TIDE_OK;
+    struct tide_buf bytes = {0};
+
+    tide_buf_str(&bytes, "no push");
+    gate->sink.push(gate->sink.context, STORE_SHARDS, &bytes, done, &err);
+    return err;
+}
+
+static enum tide_err read(const struct tide_ingester_gate *gate)
+{
+    const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
+    struct tide_query_limits limits = {0};
+    struct tide_series_set *set = NULL;
+    struct tide_diag diag = {{0}};
+    const enum tide_err err =
+        gate->source.select(gate->source.context, &select, &limits, &set, &diag);
+
+    if (err == TIDE_OK)
+        set->ops->free(set);
+    return err;
+}
+
+static void count_change(void *context, int64_t min_ms, int64_t max_ms)
+{
+    (void)min_ms;
+    (void)max_ms;
+    ++*(int *)context;
+}
+
+/* Asks which samples have ever changed. */
+static enum tide_err changes(const struct tide_ingester_gate *gate, int *count)
+{
+    const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
+    struct tide_query_limits limits = {0};
+    struct tide_diag diag = {{0}};
+
+    *count = 0;
+    return gate->source.changes(gate->source.context, &select, 0, &limits,
+                                &(struct tide_changes_sink){count, count_change}, &diag);
+}
+
+static void test_readiness__lets_through_once_it_is_open(void **state)
+{
+    struct store *store = *state;
+    struct tide_ingester_gate gate;
+    int count;
+
+    store_open(store);
+    tide_ingester_gate_init(&gate, admit);
+    assert_null(tide_ingester_gate_inside(&gate));
+    assert_int_equal(push(&gate), TIDE_ERR_NOT_LEADER);
+    assert_int_equal(read(&gate), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(changes(&gate, &count), TIDE_ERR_UNAVAILABLE);
+
+    tide_ingester_gate_open(&gate, store->ingester);
+    admits = TIDE_ERR_UNAVAILABLE;
+    assert_int_equal(push(&gate), TIDE_ERR_UNAVAILABLE);
+    admits = TIDE_OK;
+    assert_int_equal(push(&gate), TIDE_ERR_NOT_LEADER); /* The ingester has no such shard. */
+    assert_int_equal(read(&gate), TIDE_OK);
+    assert_int_equal(changes(&gate, &count), TIDE_OK);
+    assert_true(count > 0);
+
+    tide_ingester_gate_open(&gate, NULL);
+    assert_int_equal(read(&gate), TIDE_ERR_UNAVAILABLE);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_readiness__lets_through_once_it_is_open, store_setup,
+                                        store_teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

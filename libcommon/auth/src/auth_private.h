@@ -1,0 +1,229 @@
+/* How access control is put together:
+ *
+ *   struct tide_access       one for a process; counts wrong passwords (login_throttle.c)
+ *     struct tide__ward      what one version of the file says; immutable, replaced as a whole
+ *       users.c              passwords, tokens and certificates of users
+ *       jwt.c, keys.c        signed tokens and the keys that check them
+ *       tls.c                certificates of the server
+ *       logins               verified credentials, so that each password is hashed once
+ */
+#ifndef TIDE_AUTH_AUTH_PRIVATE_H
+#define TIDE_AUTH_AUTH_PRIVATE_H
+
+#include "tide/auth/auth.h"
+#include "tide/codec/yaml.h"
+
+#include <openssl/evp.h>
+#include <openssl/ssl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/stat.h>
+
+#define TIDE__DIGEST_BYTES 32u /* SHA-256. */
+
+/* ---- identity.c ---- */
+
+struct tide_identity {
+    atomic_uint refs;
+    uint32_t rights;
+    bool all_tenants;
+    struct tide_slice name;
+    struct tide_slice *tenants; /* The texts follow in the same memory. */
+    size_t tenant_count;
+};
+/* Copies all. "*" among the tenants stands for all tenants. Returns NULL if there is no memory. */
+struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
+                                         const struct tide_yaml_texts *tenants);
+struct tide_identity *tide__identity_ref(struct tide_identity *identity);
+/* Reads names of rights, such as "read". Returns false for an unknown one. */
+bool tide__right_add(struct tide_slice name, uint32_t *rights);
+
+/* ---- web_config.c: the file ---- */
+
+struct tide__tls_settings {
+    struct tide_slice cert, key, client_ca; /* PEM texts. */
+    struct tide_slice cert_file, key_file, client_ca_file;
+    struct tide_slice client_auth_type, min_version, max_version;
+    struct tide_yaml_texts client_allowed_sans, cipher_suites, curve_preferences;
+    bool prefer_server_cipher_suites;
+};
+
+struct tide__user_settings {
+    struct tide_slice username;
+    struct tide_slice password;     /* bcrypt. */
+    struct tide_slice bearer_token; /* SHA-256 in hexadecimal digits. */
+    struct tide_slice certificate;  /* A name in a client certificate. */
+    struct tide_yaml_texts tenants;
+    uint32_t rights;
+};
+
+struct tide__jwt_settings {
+    struct tide_slice keys_file, secret_file, issuer, audience, tenants_claim, rights_claim;
+    struct tide_yaml_texts tenants; /* For tokens without the claim, like the next. */
+    uint32_t rights;
+};
+
+struct tide__settings {
+    struct tide__tls_settings tls;
+    bool has_tls;
+    struct tide_slice headers; /* Lines that end in CR LF. */
+    struct tide__user_settings *users;
+    size_t user_count;
+    struct tide__jwt_settings *jwts;
+    size_t jwt_count;
+    int64_t rate_interval_ns; /* 0: no limit. */
+    uint32_t rate_burst;
+};
+/* Reads and checks the text of a file. All slices are in arena. Errors with diag: TIDE_ERR_INVALID,
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__settings_read(struct tide_slice text,
+                                                    struct tide_arena *arena,
+                                                    struct tide__settings *out,
+                                                    struct tide_diag *diag);
+
+/* ---- watched_files.c: files that are read, and whether they have changed ---- */
+
+#define TIDE__FILES_MAX 256u
+
+struct tide__file {
+    char *path; /* In the arena. */
+    struct stat seen;
+    bool exists;
+};
+struct tide__files {
+    struct tide_arena *arena;
+    const char *main_path; /* Relative paths begin in its folder. */
+    struct tide__file list[TIDE__FILES_MAX];
+    size_t count;
+};
+/* Reads a file and remembers its state. The caller owns out. Errors with diag: those of
+ * tide_file_read(); TIDE_ERR_INVALID, there are too many files. */
+TIDE_CHECK_RESULT enum tide_err tide__files_read(struct tide__files *files, struct tide_slice path,
+                                                 struct tide_buf *out, struct tide_diag *diag);
+bool tide__files_changed(const struct tide__files *files);
+
+/* ---- tls.c ---- */
+
+struct tide__tls {
+    SSL_CTX *ctx;                  /* NULL: connections are plain. */
+    struct tide_buf ca, cert, key; /* PEM texts, each with a NUL at its end. */
+};
+/* The caller calls tide__tls_deinit(), also after an error. */
+TIDE_CHECK_RESULT enum tide_err tide__tls_init(const struct tide__tls_settings *settings,
+                                               struct tide__files *files, struct tide__tls *out,
+                                               struct tide_diag *diag);
+void tide__tls_deinit(struct tide__tls *tls);
+/* Returns whether clients need a certificate that client_ca has signed. */
+bool tide__tls_needs_client(const struct tide__tls *tls);
+/* Returns the session for a new connection, or NULL if there is no memory. */
+SSL *tide__tls_session(const struct tide__tls *tls, bool is_http2);
+/* Returns whether these settings admit the client of a connection, which may have been opened with
+ * others. Appends the names in its certificate if that is verified, each followed by a NUL. */
+bool tide__tls_admits(const struct tide__tls *tls, SSL *connection, struct tide_buf *names);
+
+/* ---- keys.c: keys that check signatures ---- */
+
+struct tide__key {
+    struct tide_slice id; /* "kid" of a JWK; empty if it has none. */
+    EVP_PKEY *public_key; /* RSA, P-256 or Ed25519. NULL: an HMAC key. */
+    struct tide_slice secret;
+};
+struct tide__keys {
+    struct tide__key *list;
+    size_t count;
+};
+/* Reads a JWK set, or a public key in PEM. Errors with diag: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__keys_read(struct tide_slice text, struct tide_arena *arena,
+                                                struct tide__keys *out, struct tide_diag *diag);
+void tide__keys_deinit(struct tide__keys *keys);
+/* Decodes base64url without padding into arena. Returns false if it is malformed. */
+bool tide__base64url(struct tide_slice text, struct tide_arena *arena, struct tide_slice *out);
+
+/* ---- jwt.c ---- */
+
+struct tide__issuer {
+    const struct tide__jwt_settings *settings;
+    struct tide__keys keys;
+};
+struct tide__verdict {
+    struct tide_identity *identity; /* Owned by the caller. */
+    int64_t holds_s;                /* It holds for this long. */
+    bool is_signed; /* By a configured key. Set after errors, too: such a token is no guess. */
+};
+/* Checks a signed token at the time now_s. Errors with diag: TIDE_ERR_DENIED, TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__jwt_check(const struct tide__issuer *issuers, size_t count,
+                                                struct tide_slice token, int64_t now_s,
+                                                struct tide__verdict *out, struct tide_diag *diag);
+
+/* ---- users.c ---- */
+
+struct tide__user {
+    const struct tide__user_settings *settings;
+    struct tide_identity *identity;
+    uint8_t token[TIDE__DIGEST_BYTES]; /* If settings->bearer_token is not empty. */
+};
+struct tide__users {
+    struct tide__user *list; /* By rising name. */
+    size_t count;
+    /* Users with a token, ordered by its digest, and users with a certificate, ordered by its name.
+     */
+    const struct tide__user **by_token, **by_certificate;
+    size_t token_count, certificate_count;
+    char unknown[64]; /* A hash that no password has, as costly as the costliest of a user. */
+    bool has_passwords;
+};
+/* Errors with diag: TIDE_ERR_INVALID, a name occurs twice; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__users_new(const struct tide__settings *settings,
+                                                struct tide_arena *arena, struct tide__users *out,
+                                                struct tide_diag *diag);
+void tide__users_deinit(struct tide__users *users);
+/* Return the user with a token or a certificate, or NULL. */
+const struct tide__user *tide__users_by_token(const struct tide__users *users,
+                                              struct tide_slice token);
+const struct tide__user *tide__users_by_certificate(const struct tide__users *users,
+                                                    struct tide_slice names);
+/* Returns the user if the password is right, or NULL. Takes as long for an unknown name. */
+const struct tide__user *tide__users_by_password(const struct tide__users *users,
+                                                 struct tide_slice name,
+                                                 struct tide_slice password);
+
+/* ---- login_cache.c: credentials that were right ---- */
+
+struct tide__logins;
+struct tide__logins *tide__logins_new(void);
+void tide__logins_free(struct tide__logins *logins);
+/* Returns who showed these credentials before, or NULL. Times are those of the monotonic clock, so
+ * that a wrong wall clock does not extend them. */
+struct tide_identity *tide__logins_find(struct tide__logins *logins, struct tide_slice credentials,
+                                        int64_t now_s);
+void tide__logins_add(struct tide__logins *logins, struct tide_slice credentials,
+                      struct tide_identity *identity, int64_t until_s);
+
+/* ---- login_throttle.c: wrong credentials ---- */
+
+struct tide__attempts;
+struct tide__attempts *tide__attempts_new(void);
+void tide__attempts_free(struct tide__attempts *attempts);
+/* Returns whether this client may try a password for this user now. An empty user stands for
+ * credentials that name none. */
+bool tide__attempts_may(struct tide__attempts *attempts, struct tide_slice address,
+                        struct tide_slice user, int64_t now_ms);
+/* Counts a password as wrong before it is checked, because its sender may not wait for the check.
+ * It is pending until tide__attempts_note(), and the limit of the user does not prevent that check.
+ */
+void tide__attempts_begin(struct tide__attempts *attempts, struct tide_slice address,
+                          struct tide_slice user, int64_t now_ms);
+bool tide__attempts_is_pending(struct tide__attempts *attempts, struct tide_slice address,
+                               struct tide_slice user);
+/* Counts the result of a check. */
+void tide__attempts_note(struct tide__attempts *attempts, struct tide_slice address,
+                         struct tide_slice user, bool right, int64_t now_ms);
+
+/* ---- hash.c ---- */
+
+/* Computes SHA-256 of a followed by b. */
+void tide__sha256(struct tide_slice a, struct tide_slice b, uint8_t out[TIDE__DIGEST_BYTES]);
+
+#endif

@@ -1,0 +1,153 @@
+/* Asks other processes through an ingester, and answers their questions. */
+#include "tide/cluster/broadcast.h"
+
+#include "messages_private.h"
+#include "view_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/proto/proto.h"
+
+/* An ingester gathers answers for a second. */
+#define ASK_MS 2000
+#define ANSWER_MS 1000
+
+/* ---- Answering ---- */
+
+void tide_cluster_answer_with(struct tide_cluster_view *view, tide_cluster_answer answer,
+                              void *context)
+{
+    struct tide__answerer *answerer = tide__cluster_view_answerer(view);
+
+    pthread_mutex_lock(&answerer->lock);
+    answerer->answer = answer;
+    answerer->context = context;
+    pthread_mutex_unlock(&answerer->lock);
+}
+
+void tide__question_answer(struct tide_cluster_view *view, const Cluster__Question *question,
+                           struct tide_buf *out)
+{
+    const struct tide_cluster_question asked = {.about = question->about,
+                                                .tenant = tide_proto_slice(question->tenant),
+                                                .item = tide_proto_slice(question->item)};
+    struct tide__answerer *answerer = tide__cluster_view_answerer(view);
+
+    pthread_mutex_lock(&answerer->lock);
+    if (answerer->answer != NULL)
+        answerer->answer(answerer->context, &asked, out);
+    pthread_mutex_unlock(&answerer->lock);
+}
+
+/* If the answer does not arrive, the ingester reports this process as silent. */
+static void answered(void *context, enum tide_err err, const char *detail,
+                     struct tide_buf *response)
+{
+    (void)context, (void)err, (void)detail, (void)response;
+}
+
+void tide__question_take(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
+                         const Cluster__Question *question)
+{
+    struct tide_buf text = {0}, message = {0};
+    Cluster__Answer answer;
+
+    tide__question_answer(view, question, &text);
+    cluster__answer__init(&answer);
+    answer.question = question->id;
+    answer.process = tide_cluster_view_process_id(view);
+    answer.text = tide_proto_bytes(tide_buf_view(&text));
+    tide_proto_write(&answer, &message);
+    if (tide_buf_ok(&text) == TIDE_OK && tide_buf_ok(&message) == TIDE_OK)
+        tide_rpc_call(channel, TIDE__CLUSTER_ANSWER, &message, ANSWER_MS, answered, NULL);
+    tide_buf_deinit(&text);
+    tide_buf_deinit(&message);
+}
+
+/* ---- Asking ---- */
+
+struct asking {
+    void (*done)(void *context, enum tide_err err, const struct tide_diag *diag,
+                 const struct tide_cluster_answers *answers);
+    void *context;
+};
+
+/* Hands the answers over. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY; then nothing was done. */
+static enum tide_err hand_over(const struct asking *asking, struct tide_slice response)
+{
+    struct tide_cluster_answers answers;
+    struct tide_slice *texts;
+    struct tide_arena *arena;
+    enum tide_err err;
+    const Cluster__Gathered *gathered =
+        tide_proto_read_new(&cluster__gathered__descriptor, response, &arena, &err);
+
+    if (gathered == NULL) {
+        tide_arena_free(arena);
+        return err;
+    }
+    texts = tide_arena_new_array(arena, gathered->n_texts + 1, sizeof(*texts));
+    if (texts == NULL) {
+        tide_arena_free(arena);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    for (size_t i = 0; i < gathered->n_texts; i++)
+        texts[i] = tide_proto_slice(gathered->texts[i]);
+    answers = (struct tide_cluster_answers){.texts = texts,
+                                            .text_count = gathered->n_texts,
+                                            .silent = (const char *const *)gathered->silent,
+                                            .silent_count = gathered->n_silent};
+    asking->done(asking->context, TIDE_OK, NULL, &answers);
+    tide_arena_free(arena);
+    return TIDE_OK;
+}
+
+static void fail(const struct asking *asking, enum tide_err err, const char *detail)
+{
+    static const struct tide_cluster_answers none = {.texts = NULL};
+    struct tide_diag diag = {{0}};
+
+    tide_diag_set(&diag, "%s", detail[0] != 0 ? detail : tide_err_text(err));
+    asking->done(asking->context, err, &diag, &none);
+}
+
+static void asked(void *context, enum tide_err err, const char *detail, struct tide_buf *response)
+{
+    struct asking *asking = context;
+
+    if (err == TIDE_OK)
+        err = hand_over(asking, tide_buf_view(response));
+    if (err != TIDE_OK)
+        fail(asking, err, detail);
+    tide_mem_free(asking);
+}
+
+void tide_cluster_ask(struct tide_cluster_view *view, const struct tide_cluster_question *question,
+                      void (*done)(void *context, enum tide_err err, const struct tide_diag *diag,
+                                   const struct tide_cluster_answers *answers),
+                      void *context)
+{
+    struct tide_rpc_channel *channel = tide__cluster_view_contact(view);
+    struct asking asking = {done, context}, *kept = tide_mem_new(sizeof(*kept));
+    Cluster__GatherRequest request;
+    Cluster__Question message;
+    struct tide_buf bytes = {0};
+
+    cluster__question__init(&message);
+    message.about = (char *)(uintptr_t)question->about;
+    message.tenant = tide_proto_bytes(question->tenant);
+    message.item = tide_proto_bytes(question->item);
+    cluster__gather_request__init(&request);
+    request.role = (char *)(uintptr_t)question->role;
+    request.process = tide_cluster_view_process_id(view);
+    request.question = &message;
+    tide_proto_write(&request, &bytes);
+    if (kept == NULL || tide_buf_ok(&bytes) != TIDE_OK || channel == NULL) {
+        fail(&asking, channel == NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_NO_MEMORY,
+             channel == NULL ? "no ingester can be reached" : "");
+        tide_mem_free(kept);
+    } else {
+        *kept = asking;
+        tide_rpc_call(channel, TIDE__CLUSTER_GATHER, &bytes, ASK_MS, asked, kept);
+    }
+    tide_buf_deinit(&bytes);
+}

@@ -1,0 +1,342 @@
+/* Structures and functions that the files of control share. */
+#ifndef TIDE_CLUSTER_CONTROL_CONTROL_PRIVATE_H
+#define TIDE_CLUSTER_CONTROL_CONTROL_PRIVATE_H
+
+#include "map_private.h"
+#include "messages_private.h"
+#include "view_private.h"
+
+#include "tide/cluster/control.h"
+
+#include "tide/base/worker.h"
+
+#include <pthread.h>
+
+#define TIDE__PATH_BYTES 4096
+/* A node that has been silent for longer counts as not alive. Reports come twice a second. */
+#define TIDE__ALIVE_MS 3000
+/* How many requests may wait for the deciding thread. */
+#define TIDE__JOBS_MAX 256u
+
+/* ---- identity.c ---- */
+
+struct tide__identity {
+    uint8_t cluster_id[16];
+    uint32_t node;
+    uint64_t token; /* 0: the node is there from the beginning. */
+};
+/* Reads the identity of a directory. Errors with diag: TIDE_ERR_NOT_FOUND: it has none;
+ * TIDE_ERR_CORRUPT; TIDE_ERR_INVALID; TIDE_ERR_IO. */
+TIDE_CHECK_RESULT enum tide_err tide__identity_load(const char *dir, struct tide__identity *out,
+                                                    struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+tide__identity_save(const char *dir, const struct tide__identity *identity, struct tide_diag *diag);
+/* Returns the token that this node joins with. It is drawn once and kept in the directory until the
+ * node has an identity. */
+TIDE_CHECK_RESULT enum tide_err tide__identity_token(const char *dir, uint64_t *out,
+                                                     struct tide_diag *diag);
+/* Deletes the files that were needed only until the node had an identity. */
+void tide__identity_tidy(const char *dir);
+
+/* ---- commands.c: pure functions from a map and a request to the next map ---- */
+
+/* The state of a node, as the leader of group 0 knows it. */
+struct tide__order_node {
+    bool alive;
+    bool dead; /* As in tide_placement_node. */
+};
+typedef struct tide__order_node (*tide__order_ask)(void *context, uint32_t node);
+
+/* Makes the next map. Sets *out to NULL if the order changes nothing. Errors with diag:
+ * TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__order_apply(const struct tide_cluster_map *map,
+                                                  const struct tide_cluster_order *order,
+                                                  tide__order_ask ask, void *context,
+                                                  struct tide_cluster_map **out,
+                                                  struct tide_diag *diag);
+/* Gives the map a version that no process has seen yet, for a new leader of group 0. If logs were
+ * restored from copies, processes may follow a later map than the leader has, and they ignore all
+ * maps with lower versions. Sets *out to NULL if the version is high enough for this term. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__map_renew(const struct tide_cluster_map *map, uint64_t term,
+                                                struct tide_cluster_map **out);
+/* The same type as tide_control_options.settle. */
+typedef enum tide_err (*tide__settle)(void *context, const struct tide_cluster_map *map,
+                                      const struct tide_cluster_order *order,
+                                      struct tide_cluster_map *next, struct tide_diag *diag);
+/* Does the same for TIDE_CLUSTER_SET. */
+TIDE_CHECK_RESULT enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
+                                                     const struct tide_cluster_order *order,
+                                                     tide__settle settle, void *context,
+                                                     struct tide_cluster_map **out,
+                                                     struct tide_diag *diag);
+/* Does the same for a node that joins. Sets *node to the id that it has or gets. Further errors:
+ * TIDE_ERR_UNAVAILABLE: the node should ask again later; TIDE_ERR_BUSY: a node that is alive has
+ * its address. */
+TIDE_CHECK_RESULT enum tide_err
+tide__join_apply(const struct tide_cluster_map *map, const Cluster__JoinRequest *join,
+                 bool dead_is_replaced, tide__order_ask ask, void *context, uint32_t *node,
+                 struct tide_cluster_map **out, struct tide_diag *diag);
+
+/* ---- control.c ---- */
+
+/* A request for the deciding thread. */
+struct tide__job {
+    struct tide__job *next;
+    struct tide_arena *arena;   /* Holds the job and all that it points to. */
+    struct tide_rpc_call *call; /* NULL: nobody waits for an answer. */
+    /* If both are NULL, the job is an order. */
+    const Cluster__JoinRequest *join;
+    const Cluster__RecoverRequest *recover;
+    struct tide_cluster_order order;
+};
+
+/* A report. It stays while somebody reads it, even if a newer one has come. */
+struct tide__kept {
+    uint32_t refs; /* Guarded by the lock of control. */
+    struct tide_arena *arena;
+    const Cluster__Report *report; /* In arena. */
+    /* The earlier report whose shards this one has, too; or NULL. */
+    struct tide__kept *base;
+};
+struct tide__node_report {
+    uint32_t node; /* 0: a free slot. */
+    int64_t received_ms;
+    struct tide__kept *kept;
+};
+
+struct tide__watcher {
+    struct tide__watcher *next;
+    struct tide_control *control;
+    struct tide_rpc_stream *stream;
+    bool ready;                   /* Its request has come. */
+    uint64_t map_version;         /* Version of the map that was sent last. */
+    struct tide__process process; /* Its id is 0 if it has not registered. */
+    int64_t gone_ms;              /* Once stream is NULL: when it ended, by tide_clock_mono_ms(). */
+};
+
+struct tide__group0;
+struct tide__gather;
+
+/* The state of the reporting worker. Times are those of tide_clock_mono_ms(). */
+struct tide__reporter {
+    struct tide_control *control;
+    uint32_t turn; /* How often group 0 was asked without knowing its leader. */
+    int64_t complain_at_ms, alive_at_ms;
+    uint64_t number; /* The number of the last report. */
+    /* The report from which the leader of group 0 knows the shards of this node, and that leader.
+     * 0: it does not know them. */
+    uint64_t known;
+    uint32_t known_to;
+    int64_t sent_ms;       /* When the last report was sent. */
+    uint64_t group0_state; /* Hash of what the last full report said about group 0. */
+};
+
+struct tide_control {
+    struct tide_cluster_view *view;
+    struct tide_rpc_env *env;
+    char *data_dir;
+    char *advertise;
+    char *zone;
+    char **seeds; /* Sorted, each once. */
+    uint32_t seed_count;
+    uint32_t shard_count;
+    uint32_t replication;
+    struct tide_buf settings; /* Settings that a new cluster begins with. */
+    tide__settle settle;
+    struct tide_placement_options placement;
+    int64_t dead_after_ms;
+    enum tide_err (*report)(void *context, struct tide_arena *arena, Cluster__Report *out);
+    void *context;
+    uint64_t terms;              /* Hash of the seeds. */
+    struct tide_raft_node *node; /* Set by tide_control_start(). */
+    struct tide__group0 *group0;
+    struct tide__reporter reporter;
+    struct tide_worker *reporter_worker;
+    /* Ends questions to other processes in time, also while this node still opens its shards. */
+    struct tide_worker *gatherer;
+    /* Used by the deciding worker only. Times are those of tide_clock_mono_ms(). */
+    int64_t decided_ms;     /* When its last turn was; 0: there was none. */
+    int64_t step_at_ms;     /* When it next looks whether replicas should move. */
+    uint64_t still;         /* Hash of what it saw when nothing was to be done. */
+    int64_t still_until_ms; /* Until then it does not look again while it sees the same. */
+
+    pthread_mutex_t lock; /* Guards the fields up to the blank line. It is not held in calls of the
+                             Raft library. */
+    pthread_cond_t wake;  /* The joining thread has something to do. */
+    struct tide_worker *decider;
+    bool running; /* Between start and stop. */
+    bool joining; /* The joining thread is there to carry out Found. */
+    Cluster__Hello__State state;
+    struct tide__identity identity;    /* When state is MEMBER. */
+    struct tide_cluster_map *founding; /* When state is PREPARED. */
+    struct tide_rpc_call *found_call; /* A seed asks this one to keep found_map as the first map. */
+    struct tide_cluster_map *found_map;
+    struct tide__job *first_job, *last_job;
+    uint32_t job_count;
+    struct tide__node_report reports[TIDE_CLUSTER_NODES_MAX];
+    /* When this node began to lead group 0, or went on after the process was halted: only reports
+     * since then count. 0: it does not lead. */
+    int64_t leading_since_ms;
+    int64_t format_ms; /* When the map last heard how long the next format level has waited. */
+    int64_t led_ms;    /* When group 0 was last known to have a leader. */
+
+    pthread_mutex_t watch_lock; /* Guards the rest. Of other locks only that of the view is taken
+                                   while it is held. */
+    struct tide__watcher *watchers;
+    bool watching_ended;
+    struct tide__gather *gathers; /* Questions to other processes. */
+    /* The shards that this node leads. Group 0 is the last. Term 0: it has never led the shard. */
+    Cluster__Lead leads[TIDE_CLUSTER_SHARDS_MAX + 1];
+};
+
+static inline bool tide__control_leads_locked(const struct tide_control *control)
+{
+    return control->leading_since_ms != 0;
+}
+/* Returns whether group 0 has had no leader for a while, since most of its replicas are down or out
+ * of reach. Nodes then keep the reports that still reach them, so that people can see the state.
+ * Call it without locks. */
+bool tide__control_is_lost(struct tide_control *control);
+/* Returns whether this node has only just begun to lead group 0, and does not know yet which nodes
+ * are alive. Call it without locks. */
+bool tide__control_just_began(struct tide_control *control);
+/* Returns what is known about a node. Call it without locks. */
+struct tide__order_node tide__control_node(void *context, uint32_t node);
+/* Fills the request with which this node joins or tells its new address. It borrows from control.
+ */
+void tide__control_join_request(struct tide_control *control, Cluster__JoinRequest *out);
+
+/* ---- watch.c ---- */
+
+TIDE_CHECK_RESULT enum tide_err tide__watch_register(struct tide_control *control,
+                                                     struct tide_rpc_server *server);
+/* Sends the newest map to all watchers that lack it. The view calls it for each new map. */
+void tide__watch_map(void *context);
+void tide__watch_alive(struct tide_control *control);
+/* Ends all streams. */
+void tide__watch_end(struct tide_control *control);
+
+/* Sends news to a watcher that is ready. */
+void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__News *news);
+
+/* ---- broadcast_relay.c ---- */
+
+TIDE_CHECK_RESULT enum tide_err tide__gather_register(struct tide_control *control,
+                                                      struct tide_rpc_server *server);
+/* Returns the answers to all questions that have come so far. */
+void tide__gathers_end(struct tide_control *control);
+
+/* ---- join.c ---- */
+
+TIDE_CHECK_RESULT enum tide_err tide__join_register(struct tide_control *control,
+                                                    struct tide_rpc_server *server);
+/* Loads the identity of this node, or else the first map that it has kept as a seed. */
+TIDE_CHECK_RESULT enum tide_err tide__join_load(struct tide_control *control,
+                                                struct tide_diag *diag);
+/* Refuses the seed that waits for an answer, if there is one. */
+void tide__join_end(struct tide_control *control);
+
+/* ---- services.c ---- */
+
+TIDE_CHECK_RESULT enum tide_err tide__services_register(struct tide_control *control,
+                                                        struct tide_rpc_server *server);
+void tide__job_answer(struct tide__job *job, enum tide_err err, const char *detail,
+                      struct tide_buf *response); /* Answers the caller and frees the job. */
+/* Answers a RecoverRequest, on the deciding thread. */
+void tide__recover_do(struct tide_control *control, struct tide__job *job);
+/* Gives an encoded JoinRequest to the deciding thread, or passes it on to the leader of group 0.
+ * call gets the answer; NULL: nobody waits for one. */
+void tide__join_take(struct tide_control *control, struct tide_rpc_call *call,
+                     struct tide_slice request);
+/* Keeps a report as the last one of its node. Takes over the arena that holds it. Returns the
+ * number of the report from which the shards of this node are known; 0: a report must tell them. */
+uint64_t tide__reports_keep(struct tide_control *control, Cluster__Report *report,
+                            struct tide_arena *arena);
+void tide__reports_unref_locked(struct tide__kept *kept);
+void tide__reports_drop_locked(struct tide_control *control);
+/* Fills out with what is known about each node of the map. kept holds the reports that out points
+ * to, until tide__reports_release(). Returns false if this node does not lead group 0, or has only
+ * just begun to. */
+bool tide__reports_known(struct tide_control *control, const struct tide_cluster_map *map,
+                         struct tide_placement_node *out, struct tide__kept **kept,
+                         int64_t *ms_ago);
+void tide__reports_release(struct tide_control *control, struct tide__kept **kept, uint32_t count);
+
+/* ---- processes.c ---- */
+
+/* A process is forgotten this long after its last message. */
+#define TIDE__FORGET_MS 10000
+/* Returns whether a process with these roles, which have commas between them, has a role. */
+bool tide__has_role(const char *roles, const char *role);
+/* Keeps what a watching process says about itself; NULL: nothing. The caller holds watch_lock, also
+ * for the next function. */
+void tide__process_register_locked(struct tide__watcher *watcher, const Cluster__Process *process);
+/* Frees the watchers that have been gone for silent_ms, and those that never registered. */
+void tide__processes_forget_locked(struct tide_control *control, int64_t silent_ms);
+/* Lists all processes, this one and the silent ingesters of the map too; *out is the caller's.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__processes(struct tide_control *control,
+                                                const struct tide_cluster_map *map,
+                                                struct tide__process **out, size_t *count);
+
+/* ---- format_level.c: format levels ---- */
+
+/* Returns the highest level that all processes read: ingesters of the map, and those registered. */
+uint32_t tide__format_read_by_all(struct tide_control *control, const struct tide_cluster_map *map);
+/* Returns how long it takes until the next level begins, if no process goes back. */
+int64_t tide__format_left_ms(struct tide_control *control, const struct tide_cluster_map *map);
+/* Puts a level in force. */
+void tide__format_begin(struct tide_cluster_map *map, struct tide_format_state format);
+/* Sets *out to the next map if the state of the next level has changed. Called by the deciding
+ * worker once this node has led group 0 for a while. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__format_decide(struct tide_control *control,
+                                                    const struct tide_cluster_map *map,
+                                                    struct tide_cluster_map **out);
+/* Notes and logs the change of levels after group 0 has accepted the next map. */
+void tide__format_decided(struct tide_control *control, const struct tide_cluster_map *before,
+                          const struct tide_cluster_map *now);
+
+/* ---- store_migration.c ---- */
+
+/* Sets *out to the next map if the leaders of all shards say that the former store of blocks is no
+ * longer needed. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__store_change_decide(const struct tide_cluster_map *map,
+                                                          const struct tide_placement_node *known,
+                                                          struct tide_cluster_map **out);
+
+/* ---- reconcile.c: the deciding worker's turn ---- */
+
+void tide__decide_metrics_register(void);
+int64_t tide__decide(void *control);
+/* Refuses all jobs that still wait. */
+void tide__jobs_refuse(struct tide_control *control);
+/* ---- reporter.c: the reporting worker's turn ---- */
+int64_t tide__report(void *reporter);
+
+/* ---- group0.c: for the deciding thread only, if a function does not say otherwise ---- */
+
+TIDE_CHECK_RESULT enum tide_err tide__group0_new(struct tide_control *control,
+                                                 struct tide__group0 **out);
+void tide__group0_free(struct tide__group0 *group);
+/* Opens or destroys the replica of group 0 here, as the map asks, and cuts its log. Where it leads,
+ * it also changes the members of the group. Returns whether nothing is going on: the replica rests,
+ * or there is none and none is wanted. The deciding thread is woken when a rest ends. */
+bool tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map *map);
+/* Asks another node to lead group 0, since this one stops. Does not wait for it. */
+void tide__group0_hand_over(struct tide__group0 *group);
+/* Returns the newest map if this node leads group 0, else NULL. The caller releases it with
+ * tide_cluster_map_free(). */
+struct tide_cluster_map *tide__group0_map(struct tide__group0 *group);
+/* Returns the term in which this node leads group 0; 0: it does not lead. Threads: any. */
+uint64_t tide__group0_term(struct tide__group0 *group);
+/* Replaces the map of version expected (0: there is none yet), and waits for the outcome. Errors:
+ * TIDE_ERR_EXISTS: there is another version by now; TIDE_ERR_NOT_LEADER; TIDE_ERR_LIMIT: the map is
+ * too long; TIDE_ERR_UNAVAILABLE: the outcome is not known; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__group0_propose(struct tide__group0 *group, uint64_t expected,
+                                                     const struct tide_cluster_map *map);
+/* Returns the report on the replica of group 0 here, in arena, NULL if there is none. Threads: any.
+ */
+Cluster__ShardReport *tide__group0_report(struct tide__group0 *group, struct tide_arena *arena);
+
+#endif

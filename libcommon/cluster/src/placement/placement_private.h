@@ -1,0 +1,115 @@
+/* The state of one placement step, shared by the placement files. */
+#ifndef TIDE_CLUSTER_PLACEMENT_PLACEMENT_PRIVATE_H
+#define TIDE_CLUSTER_PLACEMENT_PLACEMENT_PRIVATE_H
+
+#include "tide/cluster/placement.h"
+
+#define TIDE__CONTROL_REPLICAS 3u
+#define TIDE__CONTROL_REPLICAS_LARGE 5u
+/* With this many nodes or more, group 0 has five replicas, so that it survives the loss of two. */
+#define TIDE__CONTROL_LARGE_NODES 7u
+
+struct tide__placement_node {
+    bool alive;
+    bool gone;         /* It is dead or removed: others get its replicas. */
+    bool usable;       /* It is active and not gone: it gets its share of replicas. */
+    bool full;         /* It is alive, and its disk takes no writes. */
+    bool target;       /* It is usable and alive and not full: it may get replicas and leads. */
+    bool needed;       /* Other nodes may need blocks on its disk, or it has not told yet. */
+    uint32_t zone;     /* Nodes of one zone have the same number. */
+    uint32_t load;     /* Replicas of shards it will have when all moves have ended. */
+    uint32_t joins;    /* Replicas that are joining here. */
+    uint32_t leads;    /* Shards that this node should lead. */
+    uint32_t controls; /* Replicas of group 0 it will have when all moves have ended: 0 or 1. */
+    uint32_t leaves;   /* Replicas that are leaving or being replaced here. */
+
+    double disk_bytes;  /* Part of its disk that it may use; 0: unknown, and it counts as empty. */
+    double spare_bytes; /* Free bytes of these if the node had no replicas. */
+    double room_bytes;  /* Free bytes of these when all moves have ended. */
+};
+
+/* The last report of a shard's leader. */
+struct tide__placement_leader {
+    const Cluster__ShardReport *report; /* NULL: no living node reports that it leads. */
+    uint64_t map_version;
+};
+
+/* Nodes are named by their index in map->nodes. */
+struct tide__placement {
+    struct tide_cluster_map *map; /* The next map. Its version is raised at the end. */
+    struct tide_placement_options options;
+    struct tide__placement_node nodes[TIDE_CLUSTER_NODES_MAX];
+    struct tide__placement_leader *leaders; /* One for each shard, then that of group 0. */
+    /* Size of a whole replica of each shard on a disk: that of the largest one now. */
+    double sizes[TIDE_CLUSTER_SHARDS_MAX + 1];
+    uint32_t moving; /* Shards with a joining replica. */
+    bool changed;
+};
+
+/* Both return UINT32_MAX if the map does not have the node. */
+uint32_t tide__placement_index(const struct tide_cluster_map *map, uint32_t node);
+uint32_t tide__placement_node_of(const struct tide_cluster_map *map, uint64_t replica);
+static inline bool tide__placement_is_voter(const struct tide_cluster_replica *replica)
+{
+    return replica->state == TIDE_REPLICA_INITIAL || replica->state == TIDE_REPLICA_VOTER;
+}
+/* Returns what the leader reports about a member of its group, NULL if the replica is none. */
+const Cluster__Member *tide__placement_member(const Cluster__ShardReport *leader, uint64_t replica);
+/* Returns whether the replica is a voter that its leader hears from, on a node that is alive. */
+bool tide__placement_healthy(const struct tide__placement *p, uint32_t shard, uint64_t replica);
+/* Returns a shard of the map. The number after the last shard stands for group 0, here and in all
+ * functions below. */
+struct tide_cluster_shard *tide__placement_shard(const struct tide__placement *p, uint32_t shard);
+uint32_t tide__placement_wanted(const struct tide__placement *p, uint32_t shard);
+/* Returns how many replicas of the shard are in the zone of node, not counting the replica without.
+ */
+uint32_t tide__placement_zone_mates(const struct tide__placement *p,
+                                    const struct tide_cluster_shard *shard, uint32_t node,
+                                    uint64_t without);
+/* Counts loads, joins and leads of all nodes again. */
+void tide__placement_count(struct tide__placement *p);
+
+/* Starts as many moves as the options allow. The most urgent come first: replacing lost replicas,
+ * emptying nodes that drain, spreading over zones, relieving full disks, then evening the loads. */
+void tide__placement_moves(struct tide__placement *p);
+/* Returns whether a move of this shard may begin: no other one is under way, and the shard has a
+ * leader to carry it out. */
+bool tide__placement_is_idle(const struct tide__placement *p, uint32_t shard);
+/* Returns whether all replicas of the shard are healthy, not counting the replica without. */
+bool tide__placement_all_healthy(const struct tide__placement *p, uint32_t shard, uint64_t without);
+/* Finds the single move that evens the loads most. Returns false if there is none. With gentle set,
+ * only shards whose voters are all healthy may move. */
+bool tide__placement_even(const struct tide__placement *p, bool gentle, uint32_t *shard,
+                          uint64_t *replica, uint32_t *to);
+/* Chooses the preferred leader of each shard. At most paths_max changes are made only to even the
+ * number of leads. */
+void tide__placement_leads(struct tide__placement *p, uint32_t paths_max);
+
+/* ---- disk_balance.c ---- */
+
+/* A node gives replicas away while less than this part of its disk is free, in percent. No replica
+ * comes to a node that would then have less free. */
+#define TIDE__DISK_TIGHT 10
+/* A replica that could stay where it is moves only to a node that has this much free afterwards. So
+ * none moves to and fro. */
+#define TIDE__DISK_ROOMY 20
+
+/* Notes the disks of the nodes, and what shards take there. */
+void tide__placement_disks(struct tide__placement *p, const struct tide_placement_node *known,
+                           uint32_t known_count);
+/* Returns whether at least this part of the node's disk will be free, in percent, once it has got
+ * more bytes. On a disk that is much larger than its replicas, a tenth of the percentage times
+ * their size is enough. */
+bool tide__placement_has_free(const struct tide__placement *p, uint32_t node, double more,
+                              uint32_t percent);
+/* Returns whether a replica of this size may move only to even the loads. Afterwards all
+ * replicas on `to` can double in size, or its disk is no fuller than that of `from` now. Otherwise
+ * the disk would soon be full, and the replica would move on. */
+bool tide__placement_may_even(const struct tide__placement *p, double bytes, uint32_t from,
+                              uint32_t to);
+/* Finds the single move that helps the nodes with nearly full disks most: that of the largest
+ * shard. Returns false if there is none. */
+bool tide__placement_relieve(const struct tide__placement *p, uint32_t *shard, uint64_t *replica,
+                             uint32_t *to);
+
+#endif

@@ -1,0 +1,301 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "control/control_private.h"
+
+#include "tide/raft/node.h"
+
+#include <stdio.h>
+
+/* Alive but those in the mask. */
+static uint32_t silent, dead;
+
+static struct tide__order_node ask(void *context, uint32_t node)
+{
+    (void)context;
+    return (struct tide__order_node){.alive = (silent >> node & 1) == 0,
+                                     .dead = (dead >> node & 1) != 0};
+}
+
+static struct tide_cluster_map *new_map(uint32_t count)
+{
+    struct tide_cluster_node nodes[8] = {{0}};
+    const uint8_t id[16] = {7};
+    struct tide_cluster_map *map;
+
+    silent = dead = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        nodes[i].id = i + 1;
+        nodes[i].level = 1;
+        snprintf(nodes[i].address, sizeof(nodes[i].address), "node-%u:1", i + 1);
+    }
+    assert_int_equal(tide_placement_initial(nodes, count, 4, 3, id, 1, &map), TIDE_OK);
+    return map;
+}
+
+/* Applies an order to *map; the error, or TIDE_END when nothing was left to do. */
+static enum tide_err apply(struct tide_cluster_map **map, struct tide_cluster_order order)
+{
+    struct tide_cluster_map *next = NULL;
+    struct tide_diag diag = {""};
+    enum tide_err err = tide__order_apply(*map, &order, ask, NULL, &next, &diag);
+
+    if (err != TIDE_OK) {
+        assert_true(diag.text[0] != 0);
+        return err;
+    }
+    if (next == NULL)
+        return TIDE_END;
+    /* A lost node may have changed the map alone. */
+    if (order.what == TIDE_CLUSTER_DECOMMISSION && order.force)
+        assert_true(next->version > (*map)->version + 1000000);
+    else
+        assert_true(next->version == (*map)->version + 1);
+    tide_cluster_map_free(*map);
+    *map = next;
+    return TIDE_OK;
+}
+
+static void test_order__drains_activates_and_decommissions(void **state)
+{
+    struct tide_cluster_map *map = new_map(4);
+
+    (void)state;
+    assert_int_equal(
+        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 9}),
+        TIDE_ERR_NOT_FOUND);
+    assert_int_equal(
+        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 2}), TIDE_OK);
+    assert_int_equal(map->nodes[1].state, TIDE_NODE_DRAINING);
+    assert_int_equal(
+        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 2}), TIDE_END);
+    assert_int_equal(
+        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_ACTIVATE, .node = 2}),
+        TIDE_OK);
+    assert_int_equal(map->nodes[1].state, TIDE_NODE_ACTIVE);
+    assert_int_equal(
+        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION, .node = 2}),
+        TIDE_ERR_INVALID);
+    assert_int_equal(apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION,
+                                                             .node = 2,
+                                                             .force = true}),
+                     TIDE_ERR_INVALID); /* Alive. */
+    silent = 1u << 2;
+    assert_int_equal(apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION,
+                                                             .node = 2,
+                                                             .force = true}),
+                     TIDE_OK);
+    assert_int_equal(map->nodes[1].state, TIDE_NODE_REMOVED);
+    assert_int_equal(
+        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_ACTIVATE, .node = 2}),
+        TIDE_ERR_INVALID);
+    tide_cluster_map_free(map);
+}
+
+static void test_order__moves_and_leads(void **state)
+{
+    struct tide_cluster_map *map = new_map(4);
+    struct tide_cluster_order order = {.what = TIDE_CLUSTER_MOVE, .shard = 0};
+
+    (void)state;
+    for (uint32_t node = 1; node <= 4; node++)
+        if (tide_cluster_shard_on(&map->shards[0], node) == NULL)
+            order.to_node = node;
+        else
+            order.node = node;
+    assert_int_equal(apply(&map, order), TIDE_OK);
+    assert_int_equal(map->shards[0].replica_count, 4);
+    assert_int_equal(map->shards[0].replicas[3].state, TIDE_REPLICA_JOINING);
+    assert_true(tide_cluster_shard_on(&map->shards[0], order.node)->replaced);
+    assert_int_equal(apply(&map, order), TIDE_END);
+    order.shard = 99;
+    assert_int_equal(apply(&map, order), TIDE_ERR_NOT_FOUND);
+    order = (struct tide_cluster_order){.what = TIDE_CLUSTER_LEAD,
+                                        .shard = 1,
+                                        .node = TIDE_RAFT_NODE_OF(map->shards[1].replicas[1].id)};
+    map->shards[1].preferred = TIDE_RAFT_NODE_OF(map->shards[1].replicas[0].id);
+    assert_int_equal(apply(&map, order), TIDE_OK);
+    assert_int_equal(map->shards[1].preferred, order.node);
+    assert_int_equal(apply(&map, order), TIDE_END);
+    for (order.node = 1; tide_cluster_shard_on(&map->shards[1], order.node) != NULL;)
+        order.node++;
+    assert_int_equal(apply(&map, order), TIDE_ERR_INVALID);
+    tide_cluster_map_free(map);
+}
+
+static enum tide_err join(struct tide_cluster_map **map, const Cluster__JoinRequest *request,
+                          bool dead_is_replaced, uint32_t *node)
+{
+    struct tide_cluster_map *next = NULL;
+    enum tide_err err =
+        tide__join_apply(*map, request, dead_is_replaced, ask, NULL, node, &next, NULL);
+
+    if (err == TIDE_OK && next != NULL) {
+        tide_cluster_map_free(*map);
+        *map = next;
+    }
+    return err;
+}
+
+/* Renews *map, and returns whether that has changed its version. */
+static bool renew(struct tide_cluster_map **map, uint64_t term)
+{
+    struct tide_cluster_map *next;
+
+    assert_int_equal(tide__map_renew(*map, term, &next), TIDE_OK);
+    if (next == NULL)
+        return false;
+    assert_true(next->version > (*map)->version);
+    tide_cluster_map_free(*map);
+    *map = next;
+    return true;
+}
+
+static void test_renew__gives_later_leaders_higher_versions(void **state)
+{
+    const struct tide_cluster_order give_up = {
+        .what = TIDE_CLUSTER_DECOMMISSION, .node = 2, .force = true};
+    const uint64_t first_term = 1700000000000, second_term = first_term + 3600000;
+    struct tide_cluster_map *map = new_map(4), *copy;
+    uint64_t version;
+
+    (void)state;
+    assert_true(renew(&map, first_term));
+    assert_false(renew(&map, first_term));
+    assert_int_equal(tide_cluster_map_copy(map, &copy), TIDE_OK);
+    for (uint32_t i = 0; i < 100; i++)
+        assert_int_equal(
+            apply(&map,
+                  (struct tide_cluster_order){
+                      .what = i % 2 == 0 ? TIDE_CLUSTER_DRAIN : TIDE_CLUSTER_ACTIVATE, .node = 2}),
+            TIDE_OK);
+    /* The log is restored from the copy. */
+    assert_true(renew(&copy, second_term));
+    assert_true(copy->version > map->version);
+    /* A node that was given up never has a higher version, even if it leads others later. */
+    silent = 1u << 2;
+    version = copy->version;
+    assert_int_equal(apply(&copy, give_up), TIDE_OK);
+    assert_true(copy->version > version + second_term);
+    assert_false(renew(&copy, second_term));
+    assert_true(renew(&copy, second_term + 1000));
+    tide_cluster_map_free(copy);
+    tide_cluster_map_free(map);
+}
+
+static void test_join__gives_one_id_for_one_token(void **state)
+{
+    struct tide_cluster_map *map = new_map(3);
+    Cluster__JoinRequest request = {.token = 55, .level = 1, .address = "new:1", .zone = "z"};
+    uint64_t version;
+    uint32_t node = 0;
+
+    (void)state;
+    assert_int_equal(join(&map, &request, false, &node), TIDE_OK);
+    assert_int_equal(node, 4);
+    version = map->version;
+    node = 0;
+    assert_int_equal(join(&map, &request, false, &node), TIDE_OK);
+    assert_int_equal(node, 4);
+    assert_true(map->version == version);
+    request.token = 56; /* Another one at the address of a node that is alive. */
+    assert_int_equal(join(&map, &request, false, &node), TIDE_ERR_BUSY);
+    silent = 1u << 4;
+    assert_int_equal(join(&map, &request, false, &node), TIDE_ERR_INVALID);
+    assert_int_equal(join(&map, &request, true, &node), TIDE_ERR_UNAVAILABLE);
+    dead = 1u << 4;
+    assert_int_equal(join(&map, &request, true, &node), TIDE_OK);
+    assert_int_equal(node, 5);
+    assert_int_equal(tide_cluster_map_node(map, 4)->state, TIDE_NODE_REMOVED);
+    request.token = 55; /* The old one is gone for good. */
+    assert_int_equal(join(&map, &request, true, &node), TIDE_ERR_INVALID);
+    request.token = 0;
+    assert_int_equal(join(&map, &request, true, &node), TIDE_ERR_INVALID);
+    tide_cluster_map_free(map);
+}
+
+static void test_join__a_node_with_an_id_changes_its_address(void **state)
+{
+    struct tide_cluster_map *map = new_map(3);
+    uint8_t id[16] = {7};
+    Cluster__JoinRequest request = {
+        .cluster_id = {16, id}, .node = 2, .level = 2, .address = "moved:1", .zone = ""};
+    uint32_t node = 0;
+
+    (void)state;
+    assert_int_equal(join(&map, &request, false, &node), TIDE_OK);
+    assert_string_equal(map->nodes[1].address, "moved:1");
+    assert_int_equal(map->nodes[1].level, 2);
+    request.token = 9; /* Not the one it joined with. */
+    assert_int_equal(join(&map, &request, false, &node), TIDE_ERR_INVALID);
+    request.token = 0;
+    request.address = "node-3:1";
+    assert_int_equal(join(&map, &request, false, &node), TIDE_ERR_BUSY);
+    id[0] = 8;
+    assert_int_equal(join(&map, &request, false, &node), TIDE_ERR_INVALID);
+    tide_cluster_map_free(map);
+}
+
+static void test_join__forgets_decommissioned_nodes_when_there_is_no_room(void **state)
+{
+    struct tide_cluster_map *map = new_map(3);
+    char address[32];
+    Cluster__JoinRequest request = {.level = 1, .address = address, .zone = ""};
+    uint32_t node = 0;
+
+    (void)state;
+    for (uint32_t i = 4; i <= TIDE_CLUSTER_NODES_MAX; i++) {
+        request.token = i;
+        snprintf(address, sizeof(address), "node-%u:1", i);
+        assert_int_equal(join(&map, &request, false, &node), TIDE_OK);
+    }
+    request.token = 1000;
+    snprintf(address, sizeof(address), "one-more:1");
+    assert_int_equal(join(&map, &request, false, &node), TIDE_ERR_LIMIT);
+    map->nodes[100].state = TIDE_NODE_REMOVED;
+    map->nodes[0].state = TIDE_NODE_REMOVED; /* Still has replicas. */
+    assert_int_equal(join(&map, &request, false, &node), TIDE_OK);
+    assert_int_equal(node, TIDE_CLUSTER_NODES_MAX + 1);
+    assert_int_equal(map->node_count, TIDE_CLUSTER_NODES_MAX);
+    assert_null(tide_cluster_map_node(map, 101));
+    assert_non_null(tide_cluster_map_node(map, 1));
+    tide_cluster_map_free(map);
+}
+
+static void test_join__refuses_a_program_that_does_not_read_what_is_written(void **state)
+{
+    struct tide_cluster_map *map = new_map(3);
+    uint8_t id[16] = {7};
+    Cluster__JoinRequest fresh = {.token = 55, .level = 2, .address = "new:1", .zone = ""};
+    Cluster__JoinRequest known = {
+        .cluster_id = {16, id}, .node = 2, .level = 2, .address = "node-2:1", .zone = ""};
+    uint32_t node = 0;
+
+    (void)state;
+    map->format.level = 3;
+    assert_int_equal(join(&map, &fresh, false, &node), TIDE_ERR_INVALID);
+    assert_int_equal(join(&map, &known, false, &node), TIDE_ERR_INVALID);
+    fresh.level = known.level = 3;
+    assert_int_equal(join(&map, &fresh, false, &node), TIDE_OK);
+    assert_int_equal(join(&map, &known, false, &node), TIDE_OK);
+    tide_cluster_map_free(map);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_order__drains_activates_and_decommissions),
+        cmocka_unit_test(test_order__moves_and_leads),
+        cmocka_unit_test(test_renew__gives_later_leaders_higher_versions),
+        cmocka_unit_test(test_join__gives_one_id_for_one_token),
+        cmocka_unit_test(test_join__a_node_with_an_id_changes_its_address),
+        cmocka_unit_test(test_join__forgets_decommissioned_nodes_when_there_is_no_room),
+        cmocka_unit_test(test_join__refuses_a_program_that_does_not_read_what_is_written),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,44 @@
+/* Values that a regular expression has not been matched against yet. A selection holds the lock of
+ * its index, and some expressions need milliseconds for a single value. So after a while the
+ * selection only notes the values. They are matched without the lock, and then the selection starts
+ * again and uses the results. */
+#ifndef TIDE_INDEX_DEFERRED_MATCH_PRIVATE_H
+#define TIDE_INDEX_DEFERRED_MATCH_PRIVATE_H
+
+#include "index_private.h"
+
+struct tide__doubts {
+    const struct tide_index *index;
+    const struct tide_matcher *matchers;
+    struct tide__doubt *items; /* One for each matcher. */
+    size_t count;
+    /* On the clock of tide_clock_mono_ns(). From then on values are only noted. */
+    int64_t until_ns;
+    size_t bytes; /* Bytes of text matched since the clock was last read. */
+    bool late;
+    enum tide_err err; /* Set if noting a value failed. */
+};
+
+/* Initialises the doubts of a selection. Call tide__doubts_deinit() also after a failure. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__doubts_init(struct tide__doubts *doubts,
+                                                  const struct tide_index *index,
+                                                  const struct tide_matcher *matchers,
+                                                  size_t count);
+void tide__doubts_deinit(struct tide__doubts *doubts, struct tide_query_limits *limits);
+
+/* [shared] Call this whenever the selection starts or starts again. */
+void tide__doubts_begin(struct tide__doubts *doubts);
+/* [shared] Returns whether a value satisfies a matcher. Also returns false if the value was only
+ * noted. */
+bool tide__doubts_match(struct tide__doubts *doubts, const struct tide_matcher *matcher,
+                        const struct tide__name *name, uint32_t value);
+/* Returns TIDE_END if values were noted, so that the selection must start again. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__doubts_check(const struct tide__doubts *doubts);
+/* [none] Matches the noted values. Errors: TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_CANCELED,
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__doubts_settle(struct tide__doubts *doubts,
+                                                    struct tide_query_limits *limits);
+
+#endif

@@ -1,0 +1,45 @@
+/* Makes a new kind of object store. A store is a structure that begins with a struct tide_objects,
+ * which points to the functions of its kind. Users call the functions of object.h, and need not
+ * know the kind. */
+#ifndef TIDE_OBJECT_BACKEND_H
+#define TIDE_OBJECT_BACKEND_H
+
+#include "tide/object/object.h"
+
+/* The functions of a kind. Each does what the function of the same name in object.h describes.
+ * Names have already been checked; a prefix is the beginning of some valid name. */
+struct tide_objects_kind {
+    enum tide_err (*put)(struct tide_objects *objects, const char *name, const char *path,
+                         struct tide_diag *diag);
+    enum tide_err (*get)(struct tide_objects *objects, const char *name, struct tide_blob *out,
+                         struct tide_diag *diag);
+    enum tide_err (*remove)(struct tide_objects *objects, const char *name, struct tide_diag *diag);
+    enum tide_err (*list)(struct tide_objects *objects, const char *prefix, tide_objects_sink sink,
+                          void *context, struct tide_diag *diag);
+    void (*cancel)(struct tide_objects *objects); /* NULL if no function takes long. */
+    void (*close)(struct tide_objects *objects);
+    bool (*exist)(struct tide_objects *objects); /* NULL if the store always has an address. */
+    bool (*own)(struct tide_objects *objects);   /* NULL if the store never is the cluster's own. */
+    bool (*remote)(struct tide_objects *objects); /* NULL if the store is local. */
+    /* NULL if the size does not help. */
+    enum tide_err (*get_sized)(struct tide_objects *objects, const char *name, uint64_t size,
+                               struct tide_blob *out, struct tide_diag *diag);
+};
+
+/* Calls get_sized of a store if it has that, or else get. */
+enum tide_err tide_objects_kind_get(struct tide_objects *objects, const char *name, uint64_t size,
+                                    struct tide_blob *out, struct tide_diag *diag);
+
+/* First member of each kind's own structure. */
+struct tide_objects {
+    const struct tide_objects_kind *kind;
+};
+
+/* Returns whether a name follows the rules in object.h. */
+bool tide_object_name_ok(const char *name);
+
+/* A folder store keeps unfinished files in this folder inside it. No object can have this name.
+ * When the store is opened, files there that have not changed for a day are deleted. */
+#define TIDE_OBJECT_UNFINISHED "in progress"
+
+#endif

@@ -1,0 +1,122 @@
+/* The object is named "store/identity-IDENTITY-MARK". When several processes with the same identity
+ * start at the same time, such as the ingesters of a new cluster, each may put its own mark. They
+ * all use the one that the cluster remembers; the others do no harm. */
+#include "tide/object/owner.h"
+
+#include "tide/base/file.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define PREFIX "store/identity-"
+#define HEX_DIGITS 16u
+/* The mark of a cluster's own store, if the cluster remembers no other. */
+#define OWN_MARK 1u
+#define NAME_BYTES (sizeof(PREFIX) + (size_t)2 * HEX_DIGITS + 1)
+
+struct marks {
+    char own[sizeof(PREFIX) + HEX_DIGITS + 1]; /* Includes the '-' after the identity. */
+    uint64_t wanted;
+    /* The wanted mark if it exists, otherwise the lowest one; 0 if there is none. */
+    uint64_t found;
+    /* Name of an object that belongs to another owner, or "". */
+    char another[TIDE_OBJECT_NAME_BYTES_MAX + 1];
+};
+
+static void mark_name(const struct tide_store_owner *owner, char out[NAME_BYTES])
+{
+    snprintf(out, NAME_BYTES, PREFIX "%016" PRIx64 "-%016" PRIx64, owner->identity, owner->mark);
+}
+
+static bool see_mark(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct marks *marks = context;
+    const size_t own_len = strlen(marks->own);
+    uint64_t mark = 0;
+
+    (void)size;
+    (void)modified_ms;
+    if (strlen(name) == own_len - 1 && strncmp(name, marks->own, own_len - 1) == 0)
+        return true; /* An object without a mark, from an earlier version. */
+    if (strncmp(name, marks->own, own_len) != 0) {
+        snprintf(marks->another, sizeof(marks->another), "%s", name);
+        return true;
+    }
+    /* NOLINTNEXTLINE(cert-err34-c): anything but a number leaves 0. */
+    if (sscanf(name + own_len, "%16" SCNx64, &mark) != 1 || mark == 0)
+        return true;
+    if (mark == marks->wanted || marks->found == 0 ||
+        (marks->found != marks->wanted && mark < marks->found))
+        marks->found = mark;
+    return true;
+}
+
+static enum tide_err belongs_to_another(struct tide_objects *objects, const struct marks *marks,
+                                        struct tide_diag *diag)
+{
+    struct tide_blob blob;
+
+    /* The full name tells people which store this is. */
+    if (tide_objects_get(objects, marks->another, &blob, NULL) != TIDE_OK)
+        blob = (struct tide_blob){.name = NULL};
+    tide_diag_set(diag,
+                  "the store of blocks belongs to another Tidemark: %s is there, and this one's "
+                  "begins with %s (docs/operations.md, \"Store identity\")",
+                  blob.name != NULL ? blob.name : marks->another, marks->own);
+    tide_blob_close(&blob);
+    return TIDE_ERR_EXISTS;
+}
+
+enum tide_err tide_store_prove(struct tide_objects *objects, const struct tide_store_owner *owner,
+                               uint64_t *mark, struct tide_diag *diag)
+{
+    struct marks marks = {.wanted = owner->mark};
+    enum tide_err err;
+
+    if (tide_objects_own(objects)) {
+        *mark = owner->mark != 0 ? owner->mark : OWN_MARK;
+        return TIDE_OK;
+    }
+    snprintf(marks.own, sizeof(marks.own), PREFIX "%016" PRIx64 "-", owner->identity);
+    err = tide_objects_list(objects, PREFIX, see_mark, &marks, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (marks.another[0] != '\0')
+        return belongs_to_another(objects, &marks, diag);
+    if (owner->mark != 0 && marks.found != owner->mark)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
+                             "the store of blocks is not the one that was used before: it lacks "
+                             "%s%016" PRIx64 "; is it mounted? (docs/operations.md, \"Store "
+                             "identity\")",
+                             marks.own, owner->mark);
+    if (marks.found == 0)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the store of blocks was never used");
+    *mark = marks.found;
+    return TIDE_OK;
+}
+
+enum tide_err tide_store_mark(struct tide_objects *objects, const struct tide_store_owner *owner,
+                              const char *temp_path, struct tide_diag *diag)
+{
+    char name[NAME_BYTES];
+    enum tide_err err;
+
+    if (tide_objects_own(objects))
+        return TIDE_OK;
+    err = tide_file_save(
+        temp_path,
+        TIDE_SLICE("The Tidemark that this object is named after keeps its blocks here.\n"), diag);
+    mark_name(owner, name);
+    return err == TIDE_OK ? tide_objects_put(objects, name, temp_path, diag) : err;
+}
+
+enum tide_err tide_store_unmark(struct tide_objects *objects, const struct tide_store_owner *owner,
+                                struct tide_diag *diag)
+{
+    char name[NAME_BYTES];
+
+    if (tide_objects_own(objects))
+        return TIDE_OK;
+    mark_name(owner, name);
+    return tide_objects_remove(objects, name, diag);
+}

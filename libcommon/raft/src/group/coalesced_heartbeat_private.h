@@ -1,0 +1,66 @@
+/* Signs of life between two nodes whose groups are at rest. A group rests when nobody writes to it:
+ * its replicas exchange no heartbeats and need no ticks (quiescence.c). Instead, their nodes send
+ * each other a digest of the groups that rest. While a node receives the same digest as its own,
+ * none of these groups has changed on the other node. If the digests differ, or if none arrives,
+ * the groups wake as if their heartbeats had been missing since the last equal digest.
+ *
+ * A group counts only in the digests between its leader's node and the nodes of its followers, and
+ * not in those between followers. Pure, like group_private.h. */
+#ifndef TIDE_RAFT_GROUP_COALESCED_HEARTBEAT_PRIVATE_H
+#define TIDE_RAFT_GROUP_COALESCED_HEARTBEAT_PRIVATE_H
+
+#include "group_private.h"
+
+/* The digests exchanged with one other node. */
+struct tide__pulse {
+    uint32_t node;
+    uint32_t count;  /* Number of resting groups that both nodes share. */
+    uint64_t digest; /* Sum of their keys. */
+    /* When the other node last sent the same digest, or when the first shared group began to rest.
+     */
+    uint64_t heard_ms;
+    uint64_t complete_ms; /* When a message that was certainly new had the same digest; 0: never. */
+    /* Groups begin and end their rest on both nodes within some milliseconds of each other, so
+     * digests may also be equal for a moment only. */
+    uint64_t before, changed_ms; /* The digest before the last changes, and when these began. */
+    uint64_t told, told_ms;      /* The last digest received, and when. */
+};
+
+struct tide__pulses {
+    struct tide__pulse *list;
+    size_t count, capacity;
+    /* The number of a node is a replica id without this many lower bits: 32, or 0 in the simulator.
+     */
+    unsigned replica_bits;
+};
+
+/* How a group at rest is counted in the pulses. All 0: it does not rest. */
+struct tide__resting {
+    uint64_t key; /* Hash of the group's id, its term and its last index. */
+    bool leads;
+    uint32_t node_count;
+    uint32_t nodes[TIDE__MEMBERS_MAX]; /* The other nodes that count this group. */
+};
+
+void tide__pulses_deinit(struct tide__pulses *pulses);
+/* Returns the pulse of a node, or NULL. */
+struct tide__pulse *tide__pulse_of(const struct tide__pulses *pulses, uint32_t node);
+/* Updates the pulses after a call of the group, which may have begun or ended its rest. group is
+ * NULL if it was closed. Returns whether *resting has changed. Without memory the group is not
+ * counted, so it soon wakes. */
+bool tide__pulses_update(struct tide__pulses *pulses, uint32_t id, const struct tide__group *group,
+                         struct tide__resting *resting, uint64_t now_ms);
+/* Processes a digest from another node. is_new: the message did not wait during a pause of this
+ * process. */
+void tide__pulses_take(struct tide__pulses *pulses, uint32_t node, uint64_t digest, uint64_t now_ms,
+                       bool is_new);
+/* Returns whether any node with shared groups was last heard at least silence_ms ago. */
+bool tide__pulses_lack(const struct tide__pulses *pulses, uint64_t now_ms, uint64_t silence_ms);
+/* Returns whether all digests have been unchanged for an election timeout, and the other nodes
+ * confirm them in time. Then half as many digests are enough. */
+bool tide__pulses_are_still(const struct tide__pulses *pulses, uint64_t now_ms,
+                            uint64_t election_timeout_ms);
+/* Implements tide__group_hooks.heard. */
+uint64_t tide__pulses_heard(const struct tide__pulses *pulses, uint64_t replica);
+
+#endif

@@ -1,0 +1,219 @@
+#include "libraft_patches_private.h"
+
+#define SHORT_MS_MAX 5000
+/* After so many answers in a row with a lower index than the member has acknowledged before, these
+ * are not just late. Heartbeats reach this number in five election timeouts. */
+#define LOW_ANSWERS_MAX 50
+
+static const struct raft_server *own_server(const struct tide__group *group)
+{
+    const struct raft_configuration *conf = &group->raft.configuration;
+
+    for (unsigned i = 0; i < conf->n; i++)
+        if (conf->servers[i].id == group->raft.id)
+            return &conf->servers[i];
+    return NULL;
+}
+
+bool tide__rule_drops_append(const struct tide__group *group, const struct tide__message *message)
+{
+    return tide__rule(group, TIDE__RULE_OWN_APPEND) && group->raft.state == RAFT_LEADER &&
+           message->term == group->raft.current_term;
+}
+
+bool tide__rule_refuses_leader(const struct tide__group *group, const struct tide__message *message)
+{
+    const struct tide__message answer = {.type = TIDE__APPEND_RESULT,
+                                         .from = group->raft.id,
+                                         .to = message->from,
+                                         .term = group->raft.current_term};
+
+    if (!tide__rule(group, TIDE__RULE_OLD_LEADER) || message->term >= group->raft.current_term ||
+        (message->type != TIDE__APPEND && message->type != TIDE__INSTALL_SNAPSHOT))
+        return false;
+    group->hooks.send(group->hooks.context, &answer,
+                      tide__rule(group, TIDE__RULE_GATE) ? group->gate : 0);
+    return true;
+}
+
+/* Returns whether entries of a message differ from those that the snapshot covers, as far as their
+ * terms are known. */
+static bool differs(const struct tide__group *group, const struct tide__message *message)
+{
+    const uint64_t snapshot_index = group->raft.trail.snapshot.index;
+
+    for (uint64_t i = 0; i <= message->entry_count && message->log_index + i <= snapshot_index;
+         i++) {
+        const uint64_t theirs = i == 0 ? message->log_term : message->entries[i - 1].term;
+        const uint64_t ours = tide__group_term_of(group, message->log_index + i);
+
+        if (ours != 0 && theirs != 0 && ours != theirs)
+            return true;
+    }
+    return false;
+}
+
+/* Returns whether a leader has sent only messages that end before the snapshot, for several
+ * seconds. A leader with the same log would have sent a later one right after its election. Single
+ * messages may just be late. */
+static bool falls_short(struct tide__group *group, const struct tide__message *message)
+{
+    if (message->log_index + message->entry_count >= group->raft.trail.snapshot.index) {
+        group->short_term = 0;
+        return false;
+    }
+    if (group->short_term != message->term) {
+        group->short_term = message->term;
+        group->short_since_ms = group->now_ms;
+    }
+    return group->now_ms - group->short_since_ms >= SHORT_MS_MAX;
+}
+
+bool tide__rule_trim_append(struct tide__group *group, struct tide__message *message)
+{
+    uint64_t snapshot_index = group->raft.trail.snapshot.index;
+    uint64_t below;
+
+    if (!tide__rule(group, TIDE__RULE_TRIM) || message->term < group->raft.current_term)
+        return true;
+    if (differs(group, message) || falls_short(group, message))
+        return false;
+    if (message->log_index >= snapshot_index)
+        return true;
+    /* A snapshot covers only committed entries, so these are equal to the existing ones. */
+    below = snapshot_index - message->log_index;
+    if (below >= message->entry_count) {
+        message->entry_count = 0;
+    } else {
+        message->entries += below;
+        message->entry_count -= (uint32_t)below;
+    }
+    message->log_index = snapshot_index;
+    message->log_term = group->raft.trail.snapshot.term;
+    return true;
+}
+
+uint32_t tide__rule_append_count(const struct tide__group *group,
+                                 const struct tide__message *message)
+{
+    if (!tide__rule(group, TIDE__RULE_SPLIT))
+        return message->entry_count;
+    for (uint32_t i = 1; i < message->entry_count; i++)
+        if (message->entries[i].type == TIDE__ENTRY_CHANGE)
+            return i;
+    return message->entry_count;
+}
+
+bool tide__rule_is_stuck(struct tide__group *group, const struct tide__message *message)
+{
+    struct tide__peer *peer;
+
+    if (!tide__rule(group, TIDE__RULE_STUCK) || message->type != TIDE__APPEND_RESULT ||
+        group->raft.state != RAFT_LEADER || message->term != group->raft.current_term)
+        return false;
+    peer = tide__group_peer(group, message->from);
+    /* While a member fetches a snapshot, it answers with index 0. */
+    if (message->log_index == 0 || message->log_index >= tide__group_match(group, message->from))
+        peer->low_answers = 0;
+    else
+        peer->low_answers++;
+    return peer->low_answers >= LOW_ANSWERS_MAX;
+}
+
+uint64_t tide__rule_refused(struct tide__group *group, const struct tide__message *message)
+{
+    struct tide__peer *peer;
+    uint64_t sent;
+
+    if (!tide__rule(group, TIDE__RULE_FETCH_AGAIN) || group->raft.state != RAFT_LEADER ||
+        message->term != group->raft.current_term || message->rejected == 0 ||
+        message->rejected != group->raft.trail.snapshot.index)
+        return message->rejected;
+    peer = tide__group_peer(group, message->from);
+    sent = peer->sent_snapshot_index;
+    /* While a member fetches a snapshot, its log ends with it. */
+    if (sent == 0 || sent >= message->rejected || message->log_index >= sent)
+        return message->rejected;
+    peer->sent_snapshot_index = 0; /* Only once: later refusals are about other messages. */
+    return sent;
+}
+
+void tide__rule_forget_leader(struct tide__group *group, const struct tide__message *message)
+{
+    /* A follower that knows a leader refuses to vote. */
+    if (tide__rule(group, TIDE__RULE_ROLE) && message->type == TIDE__VOTE &&
+        group->raft.state == RAFT_FOLLOWER &&
+        group->now_ms - group->last_lead_ms >= group->raft.election_timeout)
+        group->raft.follower_state.current_leader.id = 0;
+}
+
+void tide__rule_stand_sooner(struct tide__group *group)
+{
+    struct raft *raft = &group->raft;
+    const unsigned whole = raft->election_timeout;
+
+    if (raft->state == RAFT_FOLLOWER &&
+        raft->follower_state.randomized_election_timeout >= whole + whole / 2)
+        raft->follower_state.randomized_election_timeout -= whole / 2;
+    if (raft->state == RAFT_CANDIDATE && raft->candidate_state.randomized_election_timeout >= whole)
+        raft->candidate_state.randomized_election_timeout /= 2;
+}
+
+void tide__rule_stand_instead(struct tide__group *group, const struct tide__message *message)
+{
+    struct raft *raft = &group->raft;
+    const struct raft_server *own = own_server(group);
+    uint64_t last = raft_last_index(raft), last_term = tide__group_term_of(group, last);
+    raft_time timeout;
+
+    if (!tide__rule(group, TIDE__RULE_ROLE) || message->type != TIDE__VOTE || !message->pre_vote ||
+        raft->state != RAFT_FOLLOWER || own == NULL || own->role != RAFT_VOTER ||
+        group->now_ms - group->last_lead_ms < raft->election_timeout)
+        return;
+    if (message->log_term > last_term ||
+        (message->log_term == last_term && message->log_index >= last))
+        return;
+    timeout = raft->follower_state.randomized_election_timeout;
+    raft->election_timer_start = group->now_ms > timeout ? group->now_ms - timeout : 0;
+}
+
+bool tide__rule_votes_without_role(const struct tide__group *group,
+                                   const struct tide__message *message)
+{
+    const struct raft_server *own = own_server(group);
+
+    if (!tide__rule(group, TIDE__RULE_ROLE) || message->type != TIDE__VOTE ||
+        group->raft.state == RAFT_LEADER)
+        return false;
+    return own == NULL || own->role != RAFT_VOTER;
+}
+
+void tide__rule_correct_vote_result(const struct tide__group *group, struct tide__message *message)
+{
+    if (!tide__rule(group, TIDE__RULE_PRE_VOTE) || message->type != TIDE__VOTE_RESULT)
+        return;
+    if (message->pre_vote && !message->granted && message->term < group->raft.current_term)
+        message->term = group->raft.current_term;
+}
+
+void tide__rule_retry_politely(struct tide__group *group)
+{
+    if (!tide__rule(group, TIDE__RULE_RETRY) || group->raft.state != RAFT_CANDIDATE)
+        return;
+    group->raft.candidate_state.disrupt_leader = false;
+    group->raft.candidate_state.in_pre_vote = group->raft.pre_vote;
+}
+
+bool tide__rule_raises_term(const struct tide__group *group)
+{
+    const struct raft *raft = &group->raft;
+    const struct raft_server *own = own_server(group);
+    unsigned voters = 0;
+
+    if (!tide__rule(group, TIDE__RULE_SINGLE) || raft->state != RAFT_FOLLOWER ||
+        group->installing || own == NULL || own->role != RAFT_VOTER)
+        return false;
+    for (unsigned i = 0; i < raft->configuration.n; i++)
+        voters += raft->configuration.servers[i].role == RAFT_VOTER;
+    return voters == 1 && raft->last_stored == raft_last_index((struct raft *)(uintptr_t)raft);
+}

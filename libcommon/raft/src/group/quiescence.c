@@ -1,0 +1,172 @@
+/* Groups without writes rest: their replicas send no heartbeats and start no elections until
+ * something happens. Safety never depends on heartbeats, so all that matters is that a group wakes
+ * in time.
+ *
+ * When nothing was written for a moment and all members have the whole log, the leader offers in
+ * its heartbeats to rest. A follower that has applied the whole log accepts in its answer, and
+ * rests. When all have accepted, the leader rests, too. Old programs ignore the offer, so groups
+ * with them do not rest.
+ *
+ * Any message except those for reads wakes a replica, and so does any event that the library must
+ * process. It also wakes if, according to hooks.heard, the others have been silent for too long.
+ * For a leader this is half an election timeout, so that its heartbeats arrive before followers
+ * start an election without need. For a follower it is a whole election timeout, and then it starts
+ * an election. */
+#include "libraft_patches_private.h"
+
+/* Resting and waking costs less than two heartbeats. */
+#define REST_AFTER_MS 300
+
+static uint64_t last_index(const struct tide__group *group)
+{
+    return raft_last_index((struct raft *)(uintptr_t)&group->raft);
+}
+
+/* Returns whether this replica has applied its whole log, and waits for nothing. */
+static bool is_done(const struct tide__group *group)
+{
+    const struct raft *raft = &group->raft;
+    const uint64_t last = last_index(group);
+
+    return group->hooks.heard != NULL && !group->dead && !group->abstains && !group->installing &&
+           !tide__reads_pending(group) && raft->configuration_uncommitted_index == 0 &&
+           raft->last_stored == last && raft->commit_index == last && group->applied == last;
+}
+
+/* Returns whether the leader may offer rest. If a member is gone, the others would rest without the
+ * leader, and the digests of their nodes would differ from its own. */
+static bool may_offer(const struct tide__group *group)
+{
+    const struct raft_configuration *conf = &group->raft.configuration;
+    const uint64_t last = last_index(group);
+
+    if (group->now_ms - group->rest.busy_ms < REST_AFTER_MS || !is_done(group) ||
+        tide__group_term_of(group, last) != group->raft.current_term || group->promoting != 0 ||
+        group->raft.leader_state.promotee_id != 0 || raft_transferee(&group->raft) != 0)
+        return false;
+    for (unsigned i = 0; i < conf->n; i++)
+        if (conf->servers[i].role != RAFT_VOTER ||
+            !tide__group_has_contact(group, conf->servers[i].id) ||
+            (conf->servers[i].id != group->raft.id &&
+             tide__group_match(group, conf->servers[i].id) < last))
+            return false;
+    return true;
+}
+
+/* Begins the leader's rest if all others have accepted the last offer. */
+static void begin_if_all_rest(struct tide__group *group)
+{
+    const struct raft_configuration *conf = &group->raft.configuration;
+
+    for (unsigned i = 0; i < conf->n; i++)
+        if (conf->servers[i].id != group->raft.id &&
+            tide__group_peer(group, conf->servers[i].id)->rest_ms < group->rest.offer_ms)
+            return;
+    group->rest.offer_ms = 0;
+    group->rest.on = true;
+}
+
+void tide__rest_offer(struct tide__group *group)
+{
+    if (group->raft.state != RAFT_LEADER)
+        return;
+    group->rest.offer_ms = may_offer(group) ? group->now_ms : 0;
+    if (group->rest.offer_ms != 0)
+        begin_if_all_rest(group); /* A single member asks nobody. */
+}
+
+void tide__rest_mark(struct tide__group *group, struct tide__message *message)
+{
+    if (message->type == TIDE__APPEND)
+        message->rests = group->rest.offer_ms != 0 && message->entry_count == 0;
+    if (message->type == TIDE__APPEND_RESULT) {
+        message->rests = group->rest.offered && group->raft.state == RAFT_FOLLOWER &&
+                         message->rejected == 0 && message->log_index == last_index(group) &&
+                         is_done(group);
+        group->rest.accepted = message->rests;
+    }
+}
+
+/* Returns whether the message says that its sender rests, with the log of this leader. */
+static bool accepts(const struct tide__group *group, const struct tide__message *message)
+{
+    return message->type == TIDE__APPEND_RESULT && message->rests && message->rejected == 0 &&
+           group->raft.state == RAFT_LEADER && message->term == group->raft.current_term &&
+           message->log_index == last_index(group);
+}
+
+bool tide__rest_receive(struct tide__group *group, const struct tide__message *message)
+{
+    if (group->rest.on && accepts(group, message))
+        return false;
+    tide__rest_end(group);
+    group->rest.offered = message->type == TIDE__APPEND && message->rests;
+    group->rest.accepted = false;
+    return true;
+}
+
+void tide__rest_received(struct tide__group *group, const struct tide__message *message)
+{
+    if (group->rest.accepted && !group->dead)
+        group->rest.on = true;
+    group->rest.offered = group->rest.accepted = false;
+    if (group->rest.offer_ms == 0 || !accepts(group, message))
+        return;
+    tide__group_peer(group, message->from)->rest_ms = group->now_ms;
+    begin_if_all_rest(group);
+}
+
+void tide__rest_busy(struct tide__group *group)
+{
+    group->rest.busy_ms = group->now_ms;
+    group->rest.offer_ms = 0;
+}
+
+void tide__rest_end(struct tide__group *group)
+{
+    struct raft *raft = &group->raft;
+    uint64_t heard_ms;
+
+    if (!group->rest.on)
+        return;
+    group->rest.on = false;
+    tide__rest_busy(group);
+    for (uint32_t i = 0; raft->state == RAFT_LEADER && i < group->peer_count; i++) {
+        struct tide__peer *peer = &group->peers[i];
+
+        heard_ms = group->hooks.heard(group->hooks.context, peer->id);
+        if (heard_ms > peer->contact_ms)
+            peer->contact_ms = heard_ms;
+    }
+    if (raft->state != RAFT_FOLLOWER)
+        return;
+    heard_ms = group->hooks.heard(group->hooks.context, raft->follower_state.current_leader.id);
+    if (heard_ms > group->last_lead_ms)
+        group->last_lead_ms = heard_ms;
+    if (heard_ms > raft->election_timer_start)
+        raft->election_timer_start = heard_ms;
+}
+
+void tide__group_wake(struct tide__group *group, uint64_t now_ms)
+{
+    group->now_ms = now_ms;
+    tide__rest_end(group);
+}
+
+bool tide__rest_goes_on(struct tide__group *group)
+{
+    const struct raft *raft = &group->raft;
+    const bool leads = raft->state == RAFT_LEADER;
+    const uint64_t silence_ms =
+        leads ? TIDE__REST_SILENCE_MS(raft->election_timeout) : raft->election_timeout;
+
+    for (unsigned i = 0;
+         group->rest.on && tide__rule(group, TIDE__RULE_WAKE) && i < raft->configuration.n; i++) {
+        const uint64_t id = raft->configuration.servers[i].id;
+
+        if (id != raft->id && (leads || id == raft->follower_state.current_leader.id) &&
+            group->now_ms >= group->hooks.heard(group->hooks.context, id) + silence_ms)
+            tide__rest_end(group);
+    }
+    return group->rest.on;
+}

@@ -1,0 +1,243 @@
+/* Linearizable reads without writing to the log (ReadIndex: Ongaro 2014, section 6.4). A leader
+ * notes its commit index and asks the voters for their terms. If a majority still has the leader's
+ * term, no other leader was elected before the reads arrived, so everything committed by then is
+ * known here. The reads are answered when that is applied.
+ * Answers count only for their round. Round numbers are never reused, not even after a restart, so
+ * a late answer proves nothing. A round asks the members that were current when it began: every
+ * leader elected before that had a majority which overlaps theirs. Reads that arrive during a round
+ * wait for the next one.
+ *
+ * Another replica asks the voters for their last index, too (quorum reads: Charapko, Ailijiang and
+ * Demirbas 2019). What was committed before is in the logs of a majority, which overlaps the one
+ * that answers, so it comes no later than the highest of these indexes. The reads are answered when
+ * that is applied here. This needs no answer of the leader. The majorities overlap if the members
+ * are the same or differ by one. If there was a second change, a voter of the first one has the
+ * entry of that change in its log. This replica then applies the entry, notices that its members
+ * have changed, and fails the read. */
+#include "libraft_patches_private.h"
+
+#define ASK_AGAIN_MS 100
+
+static void give_back(struct tide__group *group, struct tide__read **list, enum tide_err err)
+{
+    while (*list != NULL) {
+        struct tide__read *read = *list;
+
+        *list = read->next;
+        read->next = NULL;
+        group->hooks.read_done(group->hooks.context, read, err);
+    }
+}
+
+static void append(struct tide__read **list, struct tide__read *more)
+{
+    while (*list != NULL)
+        list = &(*list)->next;
+    *list = more;
+}
+
+void tide__reads_fail(struct tide__group *group, enum tide_err err)
+{
+    struct tide__reads *reads = &group->reads;
+
+    give_back(group, &reads->waiting, err);
+    give_back(group, &reads->asking, err);
+    give_back(group, &reads->confirmed, err);
+}
+
+static void expire(struct tide__group *group, struct tide__read **list)
+{
+    while (*list != NULL) {
+        struct tide__read *read = *list;
+
+        if (group->now_ms < read->until_ms) {
+            list = &read->next;
+            continue;
+        }
+        *list = read->next;
+        read->next = NULL;
+        group->hooks.read_done(group->hooks.context, read, TIDE_ERR_UNAVAILABLE);
+    }
+}
+
+static void ask(struct tide__group *group)
+{
+    struct tide__reads *reads = &group->reads;
+
+    reads->sent_ms = group->now_ms;
+    for (uint32_t i = 0; i < reads->members.count; i++) {
+        struct tide__message message = {.type = TIDE__READ_ASK,
+                                        .from = group->raft.id,
+                                        .to = reads->members.list[i].id,
+                                        .term = reads->term,
+                                        .round = reads->round,
+                                        .with_index = !reads->leads};
+
+        if (reads->members.list[i].role == TIDE__ROLE_VOTER && !reads->answered[i])
+            group->hooks.send(group->hooks.context, &message, 0);
+    }
+}
+
+/* Returns the index of the entry with the current members, which identifies them. */
+static uint64_t members_index(const struct tide__group *group)
+{
+    const struct raft *raft = &group->raft;
+
+    return raft->configuration_uncommitted_index != 0 ? raft->configuration_uncommitted_index
+                                                      : raft->configuration_committed_index;
+}
+
+/* Returns whether the members are still those that the read's round has asked. Before they were
+ * committed, another change may have replaced them at the same index. */
+static bool members_same(const struct tide__group *group, const struct tide__read *read)
+{
+    return read->members_index == members_index(group) &&
+           (read->members_term == 0 ||
+            read->members_term == tide__group_term_of(group, read->members_index));
+}
+
+static void round_start(struct tide__group *group)
+{
+    struct tide__reads *reads = &group->reads;
+    const uint64_t known =
+        group->raft.state == RAFT_LEADER ? group->raft.commit_index : raft_last_index(&group->raft);
+
+    reads->asking = reads->waiting;
+    reads->waiting = NULL;
+    reads->round++;
+    reads->rounds++;
+    reads->term = group->raft.current_term;
+    reads->leads = group->raft.state == RAFT_LEADER;
+    tide__group_members(group, &reads->members);
+    for (uint32_t i = 0; i < reads->members.count; i++)
+        reads->answered[i] = reads->members.list[i].id == group->raft.id;
+    for (struct tide__read *read = reads->asking; read != NULL; read = read->next) {
+        read->index = known;
+        read->members_index = members_index(group);
+        read->members_term =
+            tide__group_term_of(group, group->raft.configuration_uncommitted_index);
+    }
+    ask(group);
+}
+
+static bool round_is_won(const struct tide__group *group)
+{
+    const struct tide__reads *reads = &group->reads;
+    uint32_t answers = 0;
+
+    if (!tide__rule(group, TIDE__RULE_READ_ROUND))
+        return true;
+    for (uint32_t i = 0; i < reads->members.count; i++)
+        answers += reads->members.list[i].role == TIDE__ROLE_VOTER && reads->answered[i];
+    return answers > tide__members_voters(&reads->members) / 2;
+}
+
+static bool may_start(const struct tide__group *group)
+{
+    return group->raft.state != RAFT_LEADER || !tide__rule(group, TIDE__RULE_READ_TERM) ||
+           tide__group_term_of(group, group->raft.commit_index) == group->raft.current_term;
+}
+
+static void answer_applied(struct tide__group *group)
+{
+    struct tide__reads *reads = &group->reads;
+    struct tide__read **list = &reads->confirmed;
+    uint64_t applied =
+        group->applied > group->applied_at_open ? group->applied : group->applied_at_open;
+    /* If the application cannot continue, answer with what it has. A leader acknowledges only what
+     * it has applied, and entries acknowledged by earlier leaders come before its first own
+     * entry. */
+    const bool all = reads->leads && group->stalled &&
+                     tide__group_term_of(group, applied) == group->raft.current_term;
+
+    while (*list != NULL) {
+        struct tide__read *read = *list;
+        const bool same = reads->leads || members_same(group, read) ||
+                          !tide__rule(group, TIDE__RULE_READ_MEMBERS);
+
+        if (!all && read->index > applied) {
+            list = &read->next;
+            continue;
+        }
+        *list = read->next;
+        read->next = NULL;
+        group->hooks.read_done(group->hooks.context, read, same ? TIDE_OK : TIDE_ERR_UNAVAILABLE);
+    }
+}
+
+void tide__reads_work(struct tide__group *group, bool tick)
+{
+    struct tide__reads *reads = &group->reads;
+
+    if (!tide__reads_pending(group))
+        return;
+    /* In another term this replica may lead, or the highest index may belong to an entry that was
+     * replaced. */
+    if (group->dead || ((reads->asking != NULL || reads->confirmed != NULL) &&
+                        (reads->term != group->raft.current_term ||
+                         reads->leads != (group->raft.state == RAFT_LEADER)))) {
+        tide__reads_fail(group, TIDE_ERR_UNAVAILABLE);
+        return;
+    }
+    if (tick) {
+        expire(group, &reads->waiting);
+        expire(group, &reads->asking);
+        expire(group, &reads->confirmed);
+        if (reads->asking != NULL && group->now_ms - reads->sent_ms >= ASK_AGAIN_MS)
+            ask(group);
+    }
+    for (;;) {
+        if (reads->asking == NULL && reads->waiting != NULL && may_start(group))
+            round_start(group);
+        if (reads->asking == NULL || !round_is_won(group))
+            break;
+        append(&reads->confirmed, reads->asking);
+        reads->asking = NULL;
+    }
+    answer_applied(group);
+}
+
+void tide__reads_receive(struct tide__group *group, const struct tide__message *message)
+{
+    struct tide__reads *reads = &group->reads;
+    struct tide__message answer = {.type = TIDE__READ_ANSWER,
+                                   .from = group->raft.id,
+                                   .to = message->from,
+                                   .term = group->raft.current_term,
+                                   .round = message->round,
+                                   .with_index = message->with_index,
+                                   .log_index = raft_last_index(&group->raft)};
+
+    if (message->type == TIDE__READ_ASK) {
+        /* No need to wait until the term is durable: a higher term can only refuse. */
+        group->hooks.send(group->hooks.context, &answer, 0);
+        return;
+    }
+    if (reads->asking == NULL || message->round != reads->round ||
+        (reads->leads ? message->term != reads->term : !message->with_index))
+        return;
+    for (struct tide__read *read = reads->asking; !reads->leads && read != NULL; read = read->next)
+        if (read->index < message->log_index)
+            read->index = message->log_index;
+    for (uint32_t i = 0; i < reads->members.count; i++)
+        if (reads->members.list[i].id == message->from)
+            reads->answered[i] = true;
+    tide__reads_work(group, false);
+}
+
+void tide__group_read(struct tide__group *group, struct tide__read *list, uint64_t now_ms)
+{
+    group->now_ms = now_ms;
+    while (list != NULL) {
+        struct tide__read *read = list;
+
+        list = read->next;
+        read->next = NULL;
+        if (!group->dead && (group->raft.state == RAFT_LEADER ||
+                             (read->anywhere && group->raft.configuration.n > 0)))
+            append(&group->reads.waiting, read);
+        else
+            group->hooks.read_done(group->hooks.context, read, TIDE_ERR_NOT_LEADER);
+    }
+    tide__reads_work(group, false);
+}

@@ -1,0 +1,202 @@
+/* The internal state of a group, shared by group.c, open.c, entry_cache.c, objects.c,
+ * libraft_patches.c, membership.c, messages.c, read_index.c and quiescence.c. */
+#ifndef TIDE_RAFT_GROUP_STATE_PRIVATE_H
+#define TIDE_RAFT_GROUP_STATE_PRIVATE_H
+
+#include "group_private.h"
+
+#include <raft.h>
+
+#define TIDE__ADDRESS_BYTES 24
+
+/* A committed configuration that a snapshot may need. */
+struct tide__conf_at {
+    uint64_t index;
+    struct tide__payload *conf;
+};
+
+/* An append operation in progress that truncates the log at `first`. */
+struct tide__cut {
+    uint64_t seq;
+    uint64_t first;
+};
+
+/* Reads in progress. They first wait for a round to begin, then for its answers, then until the
+ * commit index is applied. */
+struct tide__reads {
+    struct tide__read *waiting, *asking, *confirmed;
+    uint64_t round; /* Number of the last round. */
+    uint64_t rounds;
+    uint64_t term; /* Term of the round. A leader counts only answers with this term. */
+    bool leads;    /* Whether this replica led when the round began. */
+    uint64_t sent_ms;
+    struct tide__members members; /* The members when the round began. */
+    bool answered[TIDE__MEMBERS_MAX];
+};
+
+/* The state of a member, as the leader knows it. */
+struct tide__peer {
+    uint64_t id;
+    uint64_t contact_ms;
+    uint64_t sent_snapshot_ms; /* 0 if none was sent. */
+    uint64_t sent_snapshot_index;
+    uint64_t goal; /* Last index of this log at goal_ms. A new goal is set when the member has
+                      reached it. */
+    uint64_t goal_ms;
+    uint64_t rest_ms;     /* When it last accepted to rest. */
+    uint32_t low_answers; /* Last answers with a lower index than it had acknowledged. */
+};
+
+struct tide__rest {
+    bool on;
+    /* Follower: the message that is being processed offers to rest, and the answer accepts. */
+    bool offered, accepted;
+    uint64_t busy_ms;  /* When something was last written, or the role changed. */
+    uint64_t offer_ms; /* Leader: when it last offered rest; 0: something happened since. */
+};
+
+struct tide__group {
+    struct raft raft;
+    struct tide__group_hooks hooks;
+    uint32_t id;
+    unsigned rules;
+    uint64_t epoch;
+    uint64_t now_ms;
+    uint64_t apply_bytes_max;
+    uint64_t cache_bytes_max;
+    bool opening;
+    bool stalled; /* The application did not accept the next entry. */
+    bool dead;
+    enum tide_err dead_err;
+
+    /* Entries cache_first … cache_first + cache_count - 1, as a ring. Earlier ones are only on
+     * disk. */
+    struct tide__entry *cache;
+    size_t cache_capacity; /* A power of two, or 0. */
+    size_t cache_front;
+    size_t cache_count;
+    uint64_t cache_first;
+    uint64_t cache_bytes;
+
+    uint64_t applied; /* Index up to which entries were processed. The application may be ahead if
+                         it kept its state. */
+    uint64_t applied_at_open;
+    uint64_t *changes_at_open; /* Indexes of the configuration changes up to applied_at_open. */
+    size_t change_count;
+    size_t change_next;
+
+    /* Committed configurations, sorted. The first is that of the snapshot, or the oldest. */
+    struct tide__conf_at *confs;
+    size_t conf_count;
+    size_t conf_capacity;
+    size_t conf_passed; /* How many of confs the library has been told about. */
+
+    struct tide__snapshot *snapshot; /* The last durable snapshot, or NULL. */
+    bool installing;
+    bool taking;
+    bool bootstrapping; /* The first entry is not durable yet, although the library assumes so. */
+
+    uint64_t gate; /* Messages wait until this operation is durable. */
+    struct tide__cut *cuts;
+    size_t cut_count;
+    size_t cut_capacity;
+
+    uint64_t entry_bytes_mean; /* Average size of recently submitted entries. */
+    uint64_t promoting;        /* The replica that will be promoted when it has caught up, or 0. */
+    uint32_t promoting_voters_min;
+    bool want_barrier;
+    bool abstains;
+    uint64_t last_lead_ms;   /* When a leader was last heard from. */
+    uint64_t short_term;     /* Term of a leader whose messages all end before the snapshot, */
+    uint64_t short_since_ms; /* and when the first of them came. */
+    struct tide__peer peers[TIDE__MEMBERS_MAX];
+    uint32_t peer_count;
+    struct tide__reads reads;
+    struct tide__rest rest;
+};
+
+/* Limits for entries in flight to one member. */
+#define TIDE__INFLIGHT_ENTRIES_MAX 64
+#define TIDE__INFLIGHT_ENTRIES_MIN 8
+#define TIDE__INFLIGHT_BYTES ((uint64_t)4 << 20)
+
+/* Processes an event and all its consequences. Returns the library's result. */
+int tide__group_step(struct tide__group *group, struct raft_event *event);
+void tide__group_kill(struct tide__group *group, enum tide_err err, const char *reason);
+/* Appends entries as leader. */
+TIDE_CHECK_RESULT enum tide_err tide__group_append(struct tide__group *group,
+                                                   enum tide__entry_type type,
+                                                   struct tide__payload **payloads, uint32_t count,
+                                                   uint64_t *index);
+enum tide_err tide__group_err(int raft_code);
+/* Makes the current term and vote durable. */
+TIDE_CHECK_RESULT enum tide_err tide__group_persist_meta(struct tide__group *group);
+
+/* Returns a cached entry, or NULL. */
+struct tide__entry *tide__group_cached(struct tide__group *group, uint64_t index);
+TIDE_CHECK_RESULT enum tide_err tide__cache_reserve(struct tide__group *group, size_t count);
+/* Adds an entry to the cache, which must have room for it. Takes over the payload's reference. */
+void tide__cache_add(struct tide__group *group, struct tide__entry entry);
+void tide__cache_drop_from(struct tide__group *group, uint64_t index);
+/* Removes entries that are applied and durable, until the cache is within its limit. */
+void tide__cache_evict(struct tide__group *group);
+
+/* Adds a configuration. conf is borrowed. */
+TIDE_CHECK_RESULT enum tide_err tide__confs_add(struct tide__group *group, uint64_t index,
+                                                struct tide__payload *conf);
+/* Removes the configurations that no snapshot after index can need. */
+void tide__confs_drop_before(struct tide__group *group, uint64_t index);
+/* Replaces all known configurations by that of a snapshot, or by none if it is NULL. */
+TIDE_CHECK_RESULT enum tide_err tide__confs_reset(struct tide__group *group,
+                                                  const struct tide__snapshot *snapshot);
+TIDE_CHECK_RESULT enum tide_err tide__metadata_set(const struct tide__snapshot *snapshot,
+                                                   struct raft_snapshot_metadata *out);
+
+/* Promotes a replica when it has caught up. */
+void tide__group_promotion_work(struct tide__group *group);
+
+/* Returns the leader's record of a member. */
+struct tide__peer *tide__group_peer(struct tide__group *group, uint64_t id);
+
+/* ---- quiescence.c ---- */
+
+/* Called before the leader's heartbeats are sent. */
+void tide__rest_offer(struct tide__group *group);
+/* Sets `rests` of a message that is about to be sent. */
+void tide__rest_mark(struct tide__group *group, struct tide__message *message);
+/* Must be called before a message is processed. Returns false if it only confirms that its sender
+ * rests, and needs no processing. */
+bool tide__rest_receive(struct tide__group *group, const struct tide__message *message);
+/* Must be called after the message was processed. */
+void tide__rest_received(struct tide__group *group, const struct tide__message *message);
+/* Notes that something happens, so that the group will not rest soon. */
+void tide__rest_busy(struct tide__group *group);
+/* Wakes the group if it rests. */
+void tide__rest_end(struct tide__group *group);
+/* Wakes the group if another replica has been silent for too long. Returns whether it still rests.
+ */
+bool tide__rest_goes_on(struct tide__group *group);
+
+static inline bool tide__reads_pending(const struct tide__group *group)
+{
+    const struct tide__reads *reads = &group->reads;
+
+    return reads->waiting != NULL || reads->asking != NULL || reads->confirmed != NULL;
+}
+
+/* Processes reads as far as possible. With tick, also repeats questions and ends reads that timed
+ * out. */
+void tide__reads_work(struct tide__group *group, bool tick);
+void tide__reads_fail(struct tide__group *group, enum tide_err err);
+/* Processes READ_ASK and READ_ANSWER. */
+void tide__reads_receive(struct tide__group *group, const struct tide__message *message);
+
+/* Convert messages. The caller sets entries and snapshot of *out. */
+void tide__message_to_raft(const struct tide__message *message, struct raft_message *out,
+                           char address[TIDE__ADDRESS_BYTES]);
+void tide__message_from_raft(const struct raft_message *message, uint64_t from,
+                             struct tide__message *out);
+void tide__address(uint64_t replica, char out[TIDE__ADDRESS_BYTES]);
+TIDE_CHECK_RESULT int tide__conf_to_raft(struct tide_slice conf, struct raft_configuration *out);
+
+#endif

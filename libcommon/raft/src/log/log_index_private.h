@@ -1,0 +1,53 @@
+/* An index of the log in memory, for each group: its records, and where its entries are in the
+ * files. Built from the batches, at the start and whenever one was written. */
+#ifndef TIDE_RAFT_LOG_LOG_INDEX_PRIVATE_H
+#define TIDE_RAFT_LOG_LOG_INDEX_PRIVATE_H
+
+#include "record_private.h"
+#include "segments_private.h"
+
+/* Where the value of an entry is. */
+struct tide__place {
+    uint32_t segment;
+    uint32_t at;
+    uint32_t bytes; /* 0: the entry was not found yet. */
+};
+
+/* A record of an entry that begins a term or changes the configuration. */
+struct tide__marked {
+    uint64_t index;
+    uint8_t value[TIDE__MARK_BYTES];
+};
+
+struct tide__content {
+    uint32_t group;
+    struct tide_buf meta, snapshot; /* Values of these records; empty if there are none. */
+    struct tide__marked *marks;     /* Sorted. */
+    size_t mark_count, mark_capacity;
+    uint64_t first; /* Index of the first entry, whose place is places[front]. */
+    struct tide__place *places;
+    size_t front, count, capacity;
+    struct tide__content *next;
+};
+
+#define TIDE__CONTENT_BUCKETS 256u
+
+/* A zeroed structure is empty. */
+struct tide__contents {
+    struct tide__content *buckets[TIDE__CONTENT_BUCKETS]; /* Hashed by group. */
+};
+
+void tide__contents_deinit(struct tide__contents *contents);
+/* Returns what there is of a group, or NULL. */
+struct tide__content *tide__contents_find(const struct tide__contents *contents, uint32_t group);
+/* Returns the place of an entry, or NULL. */
+const struct tide__place *tide__content_place(const struct tide__content *content, uint64_t index);
+/* Applies the records of a batch, and counts the used bytes of all segments. After an error only a
+ * part was applied. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__contents_apply(struct tide__contents *contents,
+                                                     struct tide__segments *segments,
+                                                     const struct tide__batch_view *batch);
+/* Checks the values of a batch. Returns false if one is damaged. */
+bool tide__values_intact(const struct tide__batch_view *batch);
+
+#endif

@@ -1,0 +1,44 @@
+/* Frames: messages of many groups from one node to another. Layout: docs/format/raft-frame.md.
+ * Everything received is checked. */
+#ifndef TIDE_RAFT_NODE_WIRE_PRIVATE_H
+#define TIDE_RAFT_NODE_WIRE_PRIVATE_H
+
+#include "group/group_private.h"
+
+/* A frame is sent when it reaches this size. Only a larger entry leads to a larger frame. */
+#define TIDE__FRAME_BYTES ((size_t)1 << 20)
+/* Largest frame that is accepted: room for the largest entry. */
+#define TIDE__FRAME_BYTES_MAX ((size_t)128 << 20)
+
+/* ---- Writing ---- */
+
+struct tide__frame {
+    struct tide_buf bytes;
+    uint32_t count;
+};
+
+/* Adds a message with entries from *entry on, as many as fit, and moves *entry to the first that
+ * did not. If some are left, or none fitted, the frame is full: continue with the next one. */
+void tide__frame_add(struct tide__frame *frame, uint32_t group, const struct tide__message *message,
+                     uint32_t *entry);
+/* Gets the bytes of the frame and empties it. Errors: TIDE_ERR_NO_MEMORY, and its messages are
+ * lost. */
+TIDE_CHECK_RESULT enum tide_err tide__frame_end(struct tide__frame *frame, struct tide_buf *out);
+
+/* ---- Reading ---- */
+
+struct tide__received {
+    uint32_t group;
+    size_t bytes; /* Size of this message in the frame. */
+    struct tide__message message;
+    struct tide__received *next;
+};
+
+/* Reads all messages of a frame, in order. Takes over the content of bytes, in which large payloads
+ * stay. Errors, with no messages: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__frame_read(struct tide_buf *bytes,
+                                                 struct tide__received **out);
+/* Frees one message. NULL is allowed. */
+void tide__received_free(struct tide__received *received);
+
+#endif

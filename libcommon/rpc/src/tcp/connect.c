@@ -1,0 +1,443 @@
+/* Opens direct streams. The client first asks for a port and a ticket over gRPC. So a client gets a
+ * direct stream only if it may call the method over gRPC. Servers without direct streams do not
+ * know this call, and then the stream goes over gRPC. */
+#define _GNU_SOURCE /* accept4() */
+
+#include "tcp_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/listen.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/random.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define ASK_METHOD "/tide.Direct/Ask"
+/* Timeouts of the request for a ticket, and of the connection after it. The second one delays the
+ * first messages if a firewall drops all packets. */
+#define ASK_MS 2000
+#define CONNECT_MS 1000
+#define TICKETS_MAX 256
+#define TICKET_MS 5000
+/* Most connections that have not sent a ticket yet. */
+#define GREETING_MAX 64
+
+static const uint8_t magic[4] = {'T', 'D', 'S', 1};
+
+struct ticket {
+    uint8_t bytes[TIDE__TICKET_BYTES];
+    struct tide__rpc_method *method; /* NULL: not in use. */
+    int64_t until_ms;
+};
+
+/* Accepts the direct streams of a server. */
+struct tide__direct_door {
+    struct tide__direct_socket socket;
+    struct tide_rpc_env *env;
+    struct tide_rpc_server *server;
+    uint16_t port;
+    struct tide__directs streams;
+
+    pthread_mutex_t lock; /* Guards what follows. */
+    struct ticket tickets[TICKETS_MAX];
+    int greeting;
+};
+
+/* ---- The streams of a channel or a server ---- */
+
+void tide__directs_init(struct tide__directs *directs)
+{
+    pthread_mutex_init(&directs->lock, NULL);
+    pthread_cond_init(&directs->idle, NULL);
+}
+
+static void directs_add(struct tide__directs *directs, struct tide__direct *stream)
+{
+    pthread_mutex_lock(&directs->lock);
+    stream->owner = directs;
+    stream->next_owned = directs->first;
+    if (stream->next_owned != NULL)
+        stream->next_owned->prev_owned = stream;
+    directs->first = stream;
+    pthread_mutex_unlock(&directs->lock);
+}
+
+static void directs_remove(struct tide__direct *stream)
+{
+    struct tide__directs *directs = stream->owner;
+
+    pthread_mutex_lock(&directs->lock);
+    if (stream->prev_owned != NULL)
+        stream->prev_owned->next_owned = stream->next_owned;
+    else
+        directs->first = stream->next_owned;
+    if (stream->next_owned != NULL)
+        stream->next_owned->prev_owned = stream->prev_owned;
+    if (directs->first == NULL)
+        pthread_cond_broadcast(&directs->idle);
+    pthread_mutex_unlock(&directs->lock);
+}
+
+void tide__directs_cancel(struct tide__directs *directs)
+{
+    pthread_mutex_lock(&directs->lock);
+    for (struct tide__direct *stream = directs->first; stream != NULL; stream = stream->next_owned)
+        tide_rpc_stream_cancel(&stream->base);
+    pthread_mutex_unlock(&directs->lock);
+}
+
+void tide__directs_deinit(struct tide__directs *directs)
+{
+    tide__directs_cancel(directs);
+    pthread_mutex_lock(&directs->lock);
+    while (directs->first != NULL)
+        pthread_cond_wait(&directs->idle, &directs->lock);
+    pthread_mutex_unlock(&directs->lock);
+    pthread_cond_destroy(&directs->idle);
+    pthread_mutex_destroy(&directs->lock);
+}
+
+/* ---- Client ---- */
+
+/* Begins to connect to an IP address. Returns the socket, or -1 and sets errno. */
+static int connect_to(const char address[TIDE__RPC_ADDRESS_BYTES], uint16_t port)
+{
+    const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV,
+                                   .ai_socktype = SOCK_STREAM};
+    struct addrinfo *found = NULL;
+    const int one = 1;
+    char service[8];
+    int fd;
+
+    snprintf(service, sizeof(service), "%u", (unsigned)port);
+    if (getaddrinfo(address, service, &hints, &found) != 0) {
+        errno = EADDRNOTAVAIL;
+        return -1;
+    }
+    fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd >= 0 && connect(fd, found->ai_addr, found->ai_addrlen) != 0 && errno != EINPROGRESS) {
+        (void)close(fd);
+        fd = -1;
+    }
+    freeaddrinfo(found);
+    if (fd >= 0)
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
+    return fd;
+}
+
+/* Puts the greeting before the first message of the stream. */
+static void greet_first(struct tide__direct *stream, const uint8_t ticket[TIDE__TICKET_BYTES])
+{
+    struct tide_buf *out = &stream->out;
+
+    if (tide_buf_reserve(out, TIDE__GREETING_BYTES) == NULL)
+        return;
+    memmove(out->ptr + TIDE__GREETING_BYTES, out->ptr, out->len);
+    memcpy(out->ptr, magic, sizeof(magic));
+    memcpy(out->ptr + sizeof(magic), ticket, TIDE__TICKET_BYTES);
+    out->len += TIDE__GREETING_BYTES;
+    stream->first_end += TIDE__GREETING_BYTES;
+}
+
+/* Takes the answer with the port and the ticket. */
+static void answered(void *context, enum tide_err err, const char *detail, struct tide_buf *answer)
+{
+    struct tide__direct *stream = context;
+    struct tide_reader r = tide_reader(tide_buf_view(answer));
+    const struct tide_slice ticket = tide_get_slice(&r, TIDE__TICKET_BYTES);
+    const uint32_t port = tide_get_u32(&r);
+    const struct tide__direct_way *way = tide__direct_way(stream->channel);
+
+    pthread_mutex_lock(&stream->lock);
+    stream->asking = false;
+    /* The server has no free ticket, or its answer is of a later version. */
+    if (err == TIDE_ERR_LIMIT || (err == TIDE_OK && (r.failed || port > UINT16_MAX)))
+        err = TIDE_ERR_UNSUPPORTED;
+    if (err == TIDE_ERR_TIMEOUT) /* The stream itself has no deadline. */
+        err = TIDE_ERR_UNAVAILABLE;
+    if (err == TIDE_OK && stream->state == TIDE__DIRECT_ASKING) {
+        struct epoll_event event = {.events = EPOLLIN | EPOLLOUT, .data.ptr = &stream->socket};
+
+        greet_first(stream, ticket.ptr);
+        stream->state = TIDE__DIRECT_CONNECTING;
+        stream->deadline_ms = tide_clock_mono_ms() + CONNECT_MS;
+        stream->waits_out = true;
+        stream->socket.fd = connect_to(stream->peer, (uint16_t)port);
+        detail = stream->socket.fd < 0 ? strerror(errno) : "cannot set up the connection";
+        if (way->env->tls != NULL)
+            stream->ssl = tide__rpc_tls_session(way->env->tls, way->host);
+        if (stream->socket.fd < 0 || stream->out.failed ||
+            (way->env->tls != NULL &&
+             (stream->ssl == NULL || SSL_set_fd(stream->ssl, stream->socket.fd) != 1)) ||
+            epoll_ctl(stream->loop->epoll, EPOLL_CTL_ADD, stream->socket.fd, &event) != 0)
+            err = TIDE_ERR_UNSUPPORTED;
+    }
+    if (err != TIDE_OK)
+        tide__direct_fail_locked(stream, err, detail);
+    tide__direct_kick(stream); /* With the lock, because the stream may be gone afterwards. */
+    pthread_mutex_unlock(&stream->lock);
+}
+
+bool tide__direct_may(struct tide_rpc_channel *channel)
+{
+    return tide_clock_mono_ms() >=
+           atomic_load_explicit(&tide__direct_way(channel)->blocked_ms, memory_order_relaxed);
+}
+
+enum tide_err tide__direct_open(struct tide_rpc_channel *channel, const char *method,
+                                const struct tide_rpc_stream_handler *handler, void *context,
+                                struct tide_buf *first, struct tide_rpc_stream **out)
+{
+    struct tide__direct *stream = tide__direct_new(tide__direct_way(channel)->env);
+    struct tide_buf request = {0};
+
+    if (stream == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    stream->channel = channel;
+    stream->handler = handler;
+    stream->context = context;
+    stream->asking = true;
+    stream->deadline_ms = INT64_MAX; /* The call has a limit of its own. */
+    directs_add(&tide__direct_way(channel)->streams, stream);
+    *out = &stream->base;
+    tide__rpc_count_stream(TIDE__RPC_CLIENT, 1);
+    if (first != NULL && tide_rpc_stream_send(&stream->base, first, 0) != TIDE_OK)
+        tide_rpc_stream_cancel(&stream->base);
+    tide_buf_str(&request, method);
+    tide__rpc_call(channel, ASK_METHOD, &request, ASK_MS, answered, stream, stream->peer);
+    return TIDE_OK;
+}
+
+/* ---- Server ---- */
+
+static void ask(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+{
+    struct tide__direct_door *door = context;
+    struct tide__rpc_method *method = tide__rpc_method_find(door->server, tide_buf_view(request));
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct ticket *ticket = NULL;
+    struct tide_buf answer = {0};
+    enum tide_err err = method == NULL ? TIDE_ERR_UNSUPPORTED : TIDE_OK;
+
+    if (err == TIDE_OK && !tide__rpc_admits(call, tide__rpc_method_name(method)))
+        err = TIDE_ERR_DENIED;
+    pthread_mutex_lock(&door->lock);
+    for (size_t i = 0; err == TIDE_OK && i < TICKETS_MAX && ticket == NULL; i++)
+        if (door->tickets[i].method == NULL || now_ms >= door->tickets[i].until_ms)
+            ticket = &door->tickets[i];
+    if (err == TIDE_OK && ticket == NULL)
+        err = TIDE_ERR_LIMIT;
+    if (err == TIDE_OK)
+        err = tide_random_bytes(ticket->bytes, TIDE__TICKET_BYTES, NULL);
+    if (err == TIDE_OK) {
+        ticket->method = method;
+        ticket->until_ms = now_ms + TICKET_MS;
+        tide_buf_add(&answer, ticket->bytes, TIDE__TICKET_BYTES);
+        tide_buf_u32(&answer, door->port);
+    }
+    pthread_mutex_unlock(&door->lock);
+    tide_rpc_reply(call, err, method == NULL ? "the method has no direct streams" : NULL, &answer);
+}
+
+/* Returns the method that the ticket opens, and makes the ticket invalid. NULL: it has never been
+ * valid, or no longer is. */
+static struct tide__rpc_method *use_ticket(struct tide__direct_door *door,
+                                           const uint8_t bytes[TIDE__TICKET_BYTES])
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct tide__rpc_method *method = NULL;
+
+    pthread_mutex_lock(&door->lock);
+    for (size_t i = 0; i < TICKETS_MAX; i++) {
+        struct ticket *ticket = &door->tickets[i];
+
+        if (ticket->method != NULL && now_ms < ticket->until_ms &&
+            CRYPTO_memcmp(ticket->bytes, bytes, TIDE__TICKET_BYTES) == 0) {
+            method = ticket->method;
+            ticket->method = NULL;
+        }
+    }
+    pthread_mutex_unlock(&door->lock);
+    return method;
+}
+
+/* Counts a connection without a ticket. Returns false if there are too many. */
+static bool greeting_begins(struct tide__direct_door *door)
+{
+    bool fits;
+
+    pthread_mutex_lock(&door->lock);
+    fits = door->greeting < GREETING_MAX;
+    door->greeting += fits;
+    pthread_mutex_unlock(&door->lock);
+    return fits;
+}
+
+static void greeting_ends(struct tide__direct_door *door)
+{
+    pthread_mutex_lock(&door->lock);
+    door->greeting--;
+    pthread_mutex_unlock(&door->lock);
+}
+
+bool tide__direct_admit(struct tide__direct *stream, const uint8_t greeting[TIDE__GREETING_BYTES])
+{
+    struct tide__rpc_method *method = memcmp(greeting, magic, sizeof(magic)) == 0
+                                          ? use_ticket(stream->door, greeting + sizeof(magic))
+                                          : NULL;
+    const struct tide_rpc_streaming *streaming;
+
+    if (method == NULL)
+        return false;
+    pthread_mutex_lock(&stream->lock);
+    if (stream->state == TIDE__DIRECT_GREETING) {
+        tide__direct_opened_locked(stream);
+        tide__direct_ping_locked(stream,
+                                 stream->heard_ms); /* Tells the client that the stream is open. */
+    }
+    pthread_mutex_unlock(&stream->lock);
+    if (tide__rpc_method_begin(method)) {
+        greeting_ends(stream->door);
+        stream->method = method;
+        streaming = tide__rpc_method_streaming(method);
+        stream->context = streaming->open(streaming->context, &stream->base, &stream->handler);
+    }
+    if (stream->context != NULL) {
+        tide__rpc_count_stream(TIDE__RPC_SERVER, 1);
+        return true;
+    }
+    tide__rpc_count_refused();
+    stream->handler = NULL;
+    stream->drops = true;
+    tide_rpc_stream_finish(&stream->base, TIDE_ERR_LIMIT, "refused");
+    return true;
+}
+
+/* Creates the stream for a new connection, and waits for its ticket. Returns false if there is no
+ * memory. */
+static bool let_in(struct tide__direct_door *door, int fd)
+{
+    struct tide__direct *stream = tide__direct_new(door->env);
+    struct epoll_event event = {.events = EPOLLIN};
+    const int one = 1;
+
+    if (stream == NULL)
+        return false;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
+    stream->socket.fd = fd;
+    stream->door = door;
+    stream->state = TIDE__DIRECT_GREETING;
+    if (door->env->tls != NULL) {
+        stream->state = TIDE__DIRECT_SHAKING;
+        stream->ssl = tide__rpc_tls_session(door->env->tls, NULL);
+    }
+    stream->deadline_ms = tide_clock_mono_ms() + TICKET_MS;
+    directs_add(&door->streams, stream);
+    event.data.ptr = &stream->socket;
+    if ((door->env->tls != NULL && (stream->ssl == NULL || SSL_set_fd(stream->ssl, fd) != 1)) ||
+        epoll_ctl(stream->loop->epoll, EPOLL_CTL_ADD, fd, &event) != 0)
+        tide_rpc_stream_cancel(&stream->base);
+    tide__direct_kick(stream);
+    return true;
+}
+
+/* Accepts all connections that wait. If the process has too many open files, they wait until the
+ * next connection arrives. */
+static void enter(struct tide__direct_socket *socket, uint32_t events)
+{
+    struct tide__direct_door *door = (struct tide__direct_door *)(void *)socket;
+    int fd;
+
+    (void)events;
+    while ((fd = accept4(socket->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0) {
+        const bool fits = greeting_begins(door);
+
+        if (fits && let_in(door, fd))
+            continue;
+        (void)close(fd);
+        if (fits)
+            greeting_ends(door);
+    }
+}
+
+void tide__direct_leave(struct tide__direct *stream)
+{
+    struct tide__direct_door *door = stream->door;
+
+    if (stream->method != NULL)
+        tide__rpc_method_end(stream->method);
+    if (door != NULL && stream->method == NULL)
+        greeting_ends(door);
+    directs_remove(stream);
+}
+
+enum tide_err tide__direct_door_new(struct tide_rpc_server *server, struct tide_rpc_env *env,
+                                    const char *address, struct tide__direct_door **out,
+                                    struct tide_diag *diag)
+{
+    struct tide__direct_door *door = tide_mem_new(sizeof(*door));
+    const struct tide_rpc_unary unary = {.method = ASK_METHOD, .handle = ask, .context = door};
+    struct epoll_event event = {.events = EPOLLIN | EPOLLET};
+    char listen[256 + 8];
+    const char *colon = strrchr(address, ':');
+    enum tide_err err;
+
+    if (door == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    door->env = env;
+    door->server = server;
+    door->socket = (struct tide__direct_socket){.ready = enter, .fd = -1};
+    tide__directs_init(&door->streams);
+    pthread_mutex_init(&door->lock, NULL);
+    snprintf(listen, sizeof(listen), "%.*s:%u", (int)(colon - address), address,
+             (unsigned)env->direct_port);
+    err = tide_listen(listen, &door->socket.fd, &door->port, diag);
+    event.data.ptr = &door->socket;
+    if (err == TIDE_OK &&
+        epoll_ctl(env->direct->epoll, EPOLL_CTL_ADD, door->socket.fd, &event) != 0)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        err = tide_rpc_server_unary(server, &unary);
+    if (err != TIDE_OK) {
+        tide__direct_door_free(door);
+        return err;
+    }
+    *out = door;
+    return TIDE_OK;
+}
+
+void tide__direct_door_shut(struct tide__direct_door *door)
+{
+    if (door == NULL || door->socket.fd < 0)
+        return;
+    (void)epoll_ctl(door->env->direct->epoll, EPOLL_CTL_DEL, door->socket.fd, NULL);
+    /* The loop's thread may be accepting a connection. */
+    tide__direct_loop_wait(door->env->direct);
+    (void)close(door->socket.fd);
+    door->socket.fd = -1;
+}
+
+void tide__direct_door_cancel(struct tide__direct_door *door)
+{
+    if (door != NULL)
+        tide__directs_cancel(&door->streams);
+}
+
+void tide__direct_door_free(struct tide__direct_door *door)
+{
+    if (door == NULL)
+        return;
+    tide__direct_door_shut(door);
+    tide__directs_deinit(&door->streams);
+    pthread_mutex_destroy(&door->lock);
+    tide_mem_free(door);
+}

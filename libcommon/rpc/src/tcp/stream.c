@@ -1,0 +1,379 @@
+/* Direct streams: receiving and closing. Both happen on the loop's thread, which also calls the
+ * handler. Each message is a frame: docs/format/direct-stream.md. */
+#include "tcp_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <stddef.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define READ_BYTES ((size_t)64 << 10)
+/* The loop reads a stream at most this often before it turns to the next one. */
+#define READS_MAX 16
+/* A connection is dead if nothing has arrived for this long, because the other side pings once a
+ * second. */
+#define SILENCE_MS (TIDE__RPC_KEEPALIVE_MS + TIDE__RPC_KEEPALIVE_TIMEOUT_MS)
+/* If a server cannot be reached directly, new streams to it go over gRPC for this long. */
+#define BLOCKED_MS 600000
+/* The same if the failure came at once and so delayed nothing. The server may be of an old version,
+ * and come back as a new one after a moment. */
+#define REFUSED_MS 10000
+
+/* ---- Receiving; on the loop's thread ---- */
+
+static void fail(struct tide__direct *stream, enum tide_err err, const char *detail)
+{
+    pthread_mutex_lock(&stream->lock);
+    tide__direct_fail_locked(stream, err, detail);
+    pthread_mutex_unlock(&stream->lock);
+}
+
+static enum tide__direct_state state_of(struct tide__direct *stream)
+{
+    enum tide__direct_state state;
+
+    pthread_mutex_lock(&stream->lock);
+    state = stream->state;
+    pthread_mutex_unlock(&stream->lock);
+    return state;
+}
+
+/* Returns whether the user takes messages now. */
+static bool may_read(struct tide__direct *stream)
+{
+    bool may;
+
+    pthread_mutex_lock(&stream->lock);
+    /* A server that has finished needs no more messages. */
+    if (stream->finishing && stream->channel == NULL)
+        stream->drops = true;
+    may = !stream->paused && stream->state == TIDE__DIRECT_OPEN && !stream->drops;
+    pthread_mutex_unlock(&stream->lock);
+    return may;
+}
+
+/* Handles the frame with which the other side ends the stream. */
+static void take_end(struct tide__direct *stream, struct tide_slice bytes)
+{
+    const uint8_t *nul = memchr(bytes.ptr, '\0', bytes.len);
+    const size_t len = nul == NULL ? bytes.len : (size_t)(nul - bytes.ptr);
+    char detail[TIDE__RPC_DETAIL_BYTES_MAX + 1] = "";
+
+    stream->drops = true;
+    if (stream->channel == NULL) {
+        if (stream->handler->end != NULL)
+            stream->handler->end(stream->context, &stream->base);
+        return;
+    }
+    if (nul != NULL && bytes.len - len - 1 <= TIDE__RPC_DETAIL_BYTES_MAX)
+        memcpy(detail, nul + 1, bytes.len - len - 1);
+    fail(stream, len == 0 ? TIDE_OK : tide__rpc_err_of_name((struct tide_slice){bytes.ptr, len}),
+         detail);
+}
+
+/* Returns whether the stream only tests that the server can be reached: see tide__direct_open(). */
+static bool is_probe(const struct tide__direct *stream)
+{
+    return stream->channel != NULL && stream->handler->message == NULL;
+}
+
+static void take_frame(struct tide__direct *stream, uint8_t kind, struct tide_slice bytes)
+{
+    struct tide_buf message = {0};
+
+    if (!stream->answered) { /* Only this thread changes it. */
+        pthread_mutex_lock(&stream->lock);
+        stream->answered = true;
+        pthread_mutex_unlock(&stream->lock);
+    }
+    if (is_probe(stream)) {
+        fail(stream, TIDE_OK, "");
+    } else if (kind == TIDE__FRAME_END) {
+        take_end(stream, bytes);
+    } else if (kind == TIDE__FRAME_MESSAGE) {
+        tide_buf_slice(&message, bytes);
+        if (message.failed) {
+            fail(stream, TIDE_ERR_NO_MEMORY, "no memory for a message");
+            return;
+        }
+        tide__rpc_count_received(bytes.len);
+        stream->handler->message(stream->context, &stream->base, &message);
+        tide_buf_deinit(&message);
+    } else if (kind != TIDE__FRAME_PING) {
+        fail(stream, TIDE_ERR_CORRUPT, "received a frame of an unknown kind");
+    }
+}
+
+/* Handles the frames that are complete, unless the stream is paused. */
+static void take_frames(struct tide__direct *stream)
+{
+    size_t at = 0;
+
+    while (stream->in.len - at >= TIDE__FRAME_HEAD_BYTES && may_read(stream)) {
+        struct tide_reader r =
+            tide_reader((struct tide_slice){stream->in.ptr + at, stream->in.len - at});
+        const uint32_t len = tide_get_u32(&r);
+        const uint8_t kind = tide_get_byte(&r);
+
+        if (len > (uint32_t)stream->message_bytes_max) {
+            fail(stream, TIDE_ERR_TOO_LARGE, "received a message that is too long");
+            return;
+        }
+        if (len > r.rest.len)
+            break;
+        take_frame(stream, kind, (struct tide_slice){r.rest.ptr, len});
+        at += TIDE__FRAME_HEAD_BYTES + len;
+    }
+    if (stream->drops)
+        at = stream->in.len;
+    if (at == 0)
+        return;
+    stream->in.len -= at;
+    if (stream->in.len > 0)
+        memmove(stream->in.ptr, stream->in.ptr + at, stream->in.len);
+    else if (stream->in.capacity > 2 * READ_BYTES)
+        tide_buf_deinit(&stream->in);
+}
+
+static void greet(struct tide__direct *stream)
+{
+    if (stream->in.len < TIDE__GREETING_BYTES)
+        return;
+    if (!tide__direct_admit(stream, stream->in.ptr)) {
+        fail(stream, TIDE_ERR_DENIED, "no valid ticket");
+        return;
+    }
+    stream->in.len -= TIDE__GREETING_BYTES;
+    memmove(stream->in.ptr, stream->in.ptr + TIDE__GREETING_BYTES, stream->in.len);
+}
+
+/* Returns whether bytes have arrived that were not read yet. */
+static bool has_unread(const struct tide__direct *stream)
+{
+    uint8_t byte;
+
+    return recv(stream->socket.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) > 0;
+}
+
+/* Receives the bytes that have arrived. The memory grows with them, not with the length that the
+ * sender announces. */
+static void receive(struct tide__direct *stream, int64_t now_ms)
+{
+    int reads = 0;
+
+    do {
+        uint8_t *room = tide_buf_reserve(&stream->in, READ_BYTES);
+        ssize_t got;
+
+        if (room == NULL) {
+            fail(stream, TIDE_ERR_NO_MEMORY, "no memory for a message");
+            return;
+        }
+        got = tide__direct_read(stream, room, READ_BYTES);
+        if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
+            fail(stream, stream->channel != NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_CANCELED,
+                 "the other side is gone");
+        if (got <= 0)
+            return;
+        stream->heard_ms = now_ms;
+        stream->in.len += (size_t)got;
+        if (state_of(stream) == TIDE__DIRECT_GREETING)
+            greet(stream);
+        take_frames(stream);
+        /* OpenSSL may hold more bytes, for which epoll reports no event. So this only stops early
+         * if the socket has more, too. */
+    } while (stream->ssl != NULL && may_read(stream) &&
+             (++reads < READS_MAX || !has_unread(stream)));
+}
+
+void tide__direct_opened_locked(struct tide__direct *stream)
+{
+    stream->state = TIDE__DIRECT_OPEN;
+    stream->heard_ms = tide_clock_mono_ms();
+    stream->waits_out = stream->out.len > 0;
+    tide__direct_watch_locked(stream);
+}
+
+/* ---- Events; on the loop's thread ---- */
+
+/* Continues the connection: after the TLS handshake, a client's stream is open, and a server waits
+ * for the ticket. */
+static void proceed(struct tide__direct *stream)
+{
+    int error = 0;
+    socklen_t len = sizeof(error);
+
+    if (stream->state == TIDE__DIRECT_CONNECTING) {
+        (void)getsockopt(stream->socket.fd, SOL_SOCKET, SO_ERROR, &error, &len);
+        if (error != 0)
+            tide__direct_fail_locked(stream, TIDE_ERR_UNSUPPORTED, strerror(error));
+        else
+            stream->state = TIDE__DIRECT_SHAKING;
+    }
+    if (stream->state != TIDE__DIRECT_SHAKING)
+        return;
+    if (stream->ssl != NULL) {
+        const int result = SSL_do_handshake(stream->ssl);
+        const int why = SSL_get_error(stream->ssl, result);
+
+        ERR_clear_error();
+        stream->waits_out = why == SSL_ERROR_WANT_WRITE;
+        tide__direct_watch_locked(stream);
+        if (why == SSL_ERROR_WANT_READ || why == SSL_ERROR_WANT_WRITE)
+            return;
+        if (result != 1) {
+            tide__direct_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "the TLS handshake failed");
+            return;
+        }
+    }
+    if (stream->channel != NULL)
+        tide__direct_opened_locked(stream);
+    else
+        stream->state = TIDE__DIRECT_GREETING;
+}
+
+/* Returns whether drained() is due after more bytes were sent. */
+static bool is_drained_locked(struct tide__direct *stream, size_t before)
+{
+    const size_t half = stream->queue_max / 2, after = tide__direct_waiting_locked(stream);
+    const bool drained =
+        half == 0 ? stream->out.len == 0 : after <= half && (stream->refused || before > half);
+
+    if (drained)
+        stream->refused = false;
+    return drained && stream->state == TIDE__DIRECT_OPEN && !stream->finishing;
+}
+
+static void ready(struct tide__direct_socket *socket, uint32_t events)
+{
+    struct tide__direct *stream =
+        (struct tide__direct *)(void *)((char *)socket - offsetof(struct tide__direct, socket));
+    const int64_t now_ms = tide_clock_mono_ms();
+    bool drained = false, reads;
+
+    pthread_mutex_lock(&stream->lock);
+    proceed(stream);
+    if (stream->state == TIDE__DIRECT_OPEN && stream->waits_out) {
+        const size_t before = tide__direct_waiting_locked(stream);
+
+        tide__direct_flush_locked(stream);
+        drained = is_drained_locked(stream, before);
+    }
+    reads = (stream->state == TIDE__DIRECT_OPEN || stream->state == TIDE__DIRECT_GREETING) &&
+            ((events & ~(uint32_t)EPOLLOUT) != 0 || stream->ssl != NULL);
+    pthread_mutex_unlock(&stream->lock);
+    if (drained && stream->handler->drained != NULL)
+        stream->handler->drained(stream->context, &stream->base);
+    if (reads)
+        receive(stream, now_ms);
+    tide__direct_work(stream, now_ms);
+}
+
+/* ---- Life ---- */
+
+struct tide__direct *tide__direct_new(struct tide_rpc_env *env)
+{
+    struct tide__direct *stream = tide_mem_new(sizeof(*stream));
+
+    if (stream == NULL)
+        return NULL;
+    stream->base.kind = &tide__direct_kind;
+    stream->socket.ready = ready;
+    stream->socket.fd = -1;
+    stream->loop = env->direct;
+    stream->message_bytes_max = env->message_bytes_max;
+    pthread_mutex_init(&stream->lock, NULL);
+    return stream;
+}
+
+/* Tells the user that the stream has ended. From then on, only the loop's thread uses it. */
+static void tell_closed(struct tide__direct *stream)
+{
+    if (stream->closed)
+        return;
+    stream->closed = true;
+    if (stream->channel != NULL && stream->err == TIDE_ERR_UNSUPPORTED) {
+        struct tide__direct_way *way = tide__direct_way(stream->channel);
+        const int64_t now_ms = tide_clock_mono_ms();
+
+        atomic_store_explicit(&way->blocked_ms,
+                              now_ms + (now_ms < stream->deadline_ms ? REFUSED_MS : BLOCKED_MS),
+                              memory_order_relaxed);
+        if (!is_probe(stream))
+            tide_log(TIDE_LOG_INFO, "rpc",
+                     "streams to a node go over gRPC, which takes more CPU time", "host=%s why=%s",
+                     way->host, stream->detail);
+    }
+    if (stream->handler != NULL)
+        stream->handler->closed(stream->context, stream->err, stream->detail);
+    if (stream->handler != NULL)
+        tide__rpc_count_stream(stream->channel != NULL ? TIDE__RPC_CLIENT : TIDE__RPC_SERVER, -1);
+}
+
+static void stream_free(struct tide__direct *stream)
+{
+    if (stream->socket.fd >= 0)
+        (void)close(stream->socket.fd);
+    tide__direct_leave(stream);
+    SSL_free(stream->ssl);
+    tide_buf_deinit(&stream->in);
+    tide_buf_deinit(&stream->out);
+    pthread_mutex_destroy(&stream->lock);
+    tide_mem_free(stream);
+}
+
+void tide__direct_work(struct tide__direct *stream, int64_t now_ms)
+{
+    struct tide__direct_loop *loop = stream->loop;
+    bool over, asking, resumed;
+
+    pthread_mutex_lock(&stream->lock);
+    resumed = stream->resumed && stream->state == TIDE__DIRECT_OPEN;
+    stream->resumed = false;
+    if (resumed) /* While the stream was paused, no signs of life were read. */
+        stream->heard_ms = now_ms;
+    if (stream->state != TIDE__DIRECT_OPEN && stream->state != TIDE__DIRECT_FAILED &&
+        now_ms >= stream->deadline_ms)
+        tide__direct_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "no answer in time");
+    if (stream->state == TIDE__DIRECT_OPEN && !stream->paused &&
+        now_ms - stream->heard_ms > SILENCE_MS && !has_unread(stream))
+        tide__direct_fail_locked(stream, TIDE_ERR_UNAVAILABLE, "no sign of life");
+    tide__direct_ping_locked(stream, now_ms);
+    over = stream->state == TIDE__DIRECT_FAILED;
+    asking = stream->asking;
+    pthread_mutex_unlock(&stream->lock);
+    if (!over && !stream->listed) {
+        stream->listed = true;
+        stream->next = loop->streams;
+        if (stream->next != NULL)
+            stream->next->prev = stream;
+        loop->streams = stream;
+    }
+    if (resumed) {
+        take_frames(stream);
+        receive(stream, now_ms);
+    }
+    if (!over)
+        return;
+    tell_closed(stream);
+    pthread_mutex_lock(&loop->lock);
+    over = !stream->is_kicked && !asking;
+    pthread_mutex_unlock(&loop->lock);
+    if (!over)
+        return; /* The loop comes back to it. */
+    if (stream->listed) {
+        if (stream->prev != NULL)
+            stream->prev->next = stream->next;
+        else
+            loop->streams = stream->next;
+        if (stream->next != NULL)
+            stream->next->prev = stream->prev;
+    }
+    stream_free(stream);
+}

@@ -1,0 +1,141 @@
+/* Direct streams: messages of two processes on a TCP connection of their own, without gRPC. */
+#ifndef TIDE_RPC_TCP_TCP_PRIVATE_H
+#define TIDE_RPC_TCP_TCP_PRIVATE_H
+
+#include "rpc_private.h"
+
+#include <openssl/ssl.h>
+
+/* A ticket is random, works once, and names the method that its owner may open. */
+#define TIDE__TICKET_BYTES 16
+/* Length of the greeting, which a client sends first: the magic number and its ticket. */
+#define TIDE__GREETING_BYTES (4 + TIDE__TICKET_BYTES)
+
+struct tide__direct;
+
+/* Something that waits for a socket. ready() runs on the loop's thread. */
+struct tide__direct_socket {
+    void (*ready)(struct tide__direct_socket *socket, uint32_t events);
+    int fd; /* -1: none yet. */
+};
+
+/* ---- The thread that waits for sockets: event_loop.c ---- */
+
+struct tide__direct_loop {
+    int epoll;
+    int event; /* Wakes the thread. */
+    pthread_t thread;
+    int64_t tick_ms;
+    struct tide__direct *streams; /* Only the thread uses this and the line above. */
+
+    pthread_mutex_t lock; /* Guards what follows. No other lock is taken under it. */
+    struct tide__direct *kicked;
+    uint64_t turns;
+    pthread_cond_t turned;
+    bool stopping;
+};
+
+TIDE_CHECK_RESULT enum tide_err tide__direct_loop_new(struct tide__direct_loop **out);
+void tide__direct_loop_free(struct tide__direct_loop *loop);
+/* Waits until the thread has handled all events that it may have got before this call. */
+void tide__direct_loop_wait(struct tide__direct_loop *loop);
+/* Lets the thread look at a stream soon. */
+void tide__direct_kick(struct tide__direct *stream);
+
+/* ---- One stream: stream.c ---- */
+
+enum tide__direct_state {
+    TIDE__DIRECT_ASKING,     /* Client: waits for a ticket. */
+    TIDE__DIRECT_CONNECTING, /* Client. */
+    TIDE__DIRECT_SHAKING,    /* TLS. */
+    TIDE__DIRECT_GREETING,   /* Server: waits for a ticket. */
+    TIDE__DIRECT_OPEN,
+    TIDE__DIRECT_FAILED, /* Will be closed by the loop's thread. */
+};
+
+struct tide__direct {
+    struct tide_rpc_stream base;
+    struct tide__direct_loop *loop;
+    struct tide_rpc_channel *channel; /* Client. */
+    struct tide__direct_door *door;   /* Server. */
+    struct tide__rpc_method *method;  /* Server: once it is open. */
+    const struct tide_rpc_stream_handler *handler;
+    void *context;
+    struct tide__directs *owner;
+    struct tide__direct *next_owned, *prev_owned; /* Guarded by the owner's lock. */
+    struct tide__direct *next_kicked;             /* Guarded by the loop's lock, like is_kicked. */
+    bool is_kicked;
+    char peer[TIDE__RPC_ADDRESS_BYTES]; /* Client: IP address of the server. */
+    struct tide__direct_socket socket;
+
+    /* Only the loop's thread uses these. */
+    struct tide__direct *prev, *next;
+    struct tide_buf in; /* Received bytes that are not handled yet. */
+    int64_t heard_ms;
+    int message_bytes_max;
+    bool listed;
+    bool closed; /* closed() was called. */
+    bool drops;  /* All bytes received from now on are dropped. */
+
+    pthread_mutex_t lock; /* Guards what follows. */
+    SSL *ssl;
+    struct tide_buf out; /* Frames that are being sent. */
+    size_t out_at;       /* Number of bytes in `out` that the socket has taken. */
+    size_t first_end;    /* End of the first frame in `out`. */
+    size_t queue_max;    /* The bound given with the last message. */
+    int64_t sent_ms;
+    int64_t deadline_ms; /* The stream fails if it is not open by then. */
+    enum tide__direct_state state;
+    bool refused;   /* A message was refused; drained() must be called when there is room. */
+    bool waits_out; /* Waits until the socket takes more bytes. */
+    bool asking;    /* The client has asked for a ticket, and has no answer yet. */
+    bool answered;  /* The other side has sent a frame. */
+    bool paused;
+    bool resumed;
+    bool finishing; /* Nothing is sent after out. */
+    enum tide_err err;
+    char detail[TIDE__RPC_DETAIL_BYTES_MAX + 1];
+};
+
+#define TIDE__FRAME_HEAD_BYTES 5
+enum { TIDE__FRAME_MESSAGE = 1, TIDE__FRAME_PING = 2, TIDE__FRAME_END = 3 };
+
+/* Returns a new stream. The caller starts it with tide__direct_kick(). NULL: no memory. */
+struct tide__direct *tide__direct_new(struct tide_rpc_env *env);
+void tide__direct_opened_locked(struct tide__direct *stream);
+void tide__direct_fail_locked(struct tide__direct *stream, enum tide_err err, const char *detail);
+/* Does what is due for a stream, such as timeouts and pings, and frees it if it has ended. The loop
+ * calls this after tide__direct_kick(), and regularly for all streams. */
+void tide__direct_work(struct tide__direct *stream, int64_t now_ms);
+
+/* ---- Sending: send.c ---- */
+
+extern const struct tide__rpc_stream_kind tide__direct_kind;
+
+/* Tells epoll what the stream waits for. */
+void tide__direct_watch_locked(struct tide__direct *stream);
+/* Receives like recv() without waiting, also over TLS. */
+ssize_t tide__direct_read(struct tide__direct *stream, uint8_t *room, size_t len);
+/* Returns how many bytes wait behind the frame that is being sent. */
+size_t tide__direct_waiting_locked(const struct tide__direct *stream);
+/* Sends what the socket takes. */
+void tide__direct_flush_locked(struct tide__direct *stream);
+/* Sends a sign of life if nothing else was sent for a while. */
+void tide__direct_ping_locked(struct tide__direct *stream, int64_t now_ms);
+
+/* ---- Opening: connect.c ---- */
+
+/* Opens the stream for which the client has a ticket. Returns false if it has none. */
+TIDE_CHECK_RESULT bool tide__direct_admit(struct tide__direct *stream,
+                                          const uint8_t greeting[TIDE__GREETING_BYTES]);
+/* Removes the stream from its channel or server, which may be freed before this returns. */
+void tide__direct_leave(struct tide__direct *stream);
+
+/* ---- TLS: tls.c ---- */
+
+/* Returns a TLS session with the current certificates, or NULL if there is no memory. Each side
+ * must have a certificate that the authorities have signed. host: the name that the server's
+ * certificate must have; NULL on a server. */
+SSL *tide__rpc_tls_session(struct tide__rpc_tls *tls, const char *host);
+
+#endif

@@ -1,0 +1,420 @@
+/* Which clients get a direct stream, and how the others are refused. test_stream.c tests messages
+ * on direct streams. */
+#include "support_rpc.h"
+#include "tcp/tcp_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/listen.h"
+#include "tide/base/mem.h"
+#include "tide/rpc/link.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#define PING_BYTES ((size_t)TIDE__FRAME_HEAD_BYTES) /* A server sends one at once. */
+
+/* Connects, sends the bytes, and returns how many come back before the server closes or `expected`
+ * have come. */
+static size_t visit(uint16_t port, struct tide_slice bytes, size_t expected)
+{
+    const int fd = rig_connect(port);
+    uint8_t room[256];
+    size_t came = 0;
+    ssize_t got = 1;
+
+    assert_int_equal(send(fd, bytes.ptr, bytes.len, MSG_NOSIGNAL), bytes.len);
+    while (came < expected && got > 0) {
+        got = recv(fd, room, sizeof(room), 0);
+        came += got > 0 ? (size_t)got : 0;
+    }
+    close(fd);
+    return came;
+}
+
+static void test_tcp__a_ticket_works_once(void **state)
+{
+    struct rig rig;
+    uint8_t bytes[TIDE__GREETING_BYTES + 8];
+    const struct tide_slice sent = {bytes, sizeof(bytes)};
+    uint16_t port;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    port = rig_ask(&rig, "/test.Rig/Echoes", bytes);
+    memcpy(bytes + TIDE__GREETING_BYTES, "\3\0\0\0\1abc", 8); /* A message, which comes back. */
+    assert_int_equal(visit(port, sent, PING_BYTES + 8), PING_BYTES + 8);
+    assert_int_equal(visit(port, sent, 8), 0);
+    (void)rig_ask(&rig, "/test.Rig/Echoes", bytes);
+    bytes[TIDE__GREETING_BYTES - 1] ^= 1;
+    assert_int_equal(visit(port, sent, 8), 0);
+    bytes[TIDE__GREETING_BYTES - 1] ^= 1;
+    bytes[0] ^= 1;
+    assert_int_equal(visit(port, sent, 8), 0);
+    rig_stop(&rig);
+}
+
+static void test_tcp__a_wrong_frame_ends_the_stream(void **state)
+{
+    static const uint8_t frames[][5] = {
+        {0, 0, 0, 0, 9},             /* An unknown kind. */
+        {0xff, 0xff, 0xff, 0xff, 1}, /* Longer than any message. */
+    };
+    struct rig rig;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    for (size_t i = 0; i < sizeof(frames) / sizeof(frames[0]); i++) {
+        uint8_t bytes[TIDE__GREETING_BYTES + 5];
+        const uint16_t port = rig_ask(&rig, "/test.Rig/Echoes", bytes);
+
+        memcpy(bytes + TIDE__GREETING_BYTES, frames[i], 5);
+        assert_int_equal(visit(port, (struct tide_slice){bytes, sizeof(bytes)}, PING_BYTES + 1),
+                         PING_BYTES);
+    }
+    rig_stop(&rig);
+}
+
+/* The token decides about direct streams as about calls. */
+static void test_tcp__who_may_not_call_gets_no_ticket(void **state)
+{
+    struct rig rig;
+    struct tide_rpc_env *env;
+    struct tide_rpc_channel *ours;
+    struct rig_client client;
+    char address[64];
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){.tokens = "right"});
+    rig.direct = true;
+    rig_client_open(&client, &rig, "/test.Rig/Echoes", 0);
+    assert_int_equal(rig_client_send(&client, TIDE_SLICE("stop"), SIZE_MAX), TIDE_OK);
+    rig_client_wait_closed(&client);
+    assert_int_equal(client.err, TIDE_ERR_NOT_LEADER);
+    rig_client_deinit(&client);
+
+    snprintf(address, sizeof(address), "127.0.0.1:%u", (unsigned)rig.port);
+    assert_int_equal(tide_rpc_env_new(&(struct tide_rpc_options){.tokens = "wrong"}, &env, NULL),
+                     TIDE_OK);
+    ours = rig.channel;
+    assert_int_equal(tide_rpc_channel_new(env, address, &rig.channel), TIDE_OK);
+    rig_client_open(&client, &rig, "/test.Rig/Echoes", 0);
+    rig_client_wait_closed(&client);
+    assert_int_equal(client.err, TIDE_ERR_DENIED);
+    rig_client_deinit(&client);
+    tide_rpc_channel_free(rig.channel);
+    rig.channel = ours;
+    tide_rpc_env_free(env);
+    rig_stop(&rig);
+}
+
+static bool admits_echoes(void *context, const char *method, struct tide_slice names)
+{
+    (void)context;
+    (void)names;
+    return strcmp(method, "/test.Rig/Sink") != 0;
+}
+
+static void test_tcp__the_method_decides_who_gets_a_ticket(void **state)
+{
+    struct rig rig;
+    struct tide_buf answer = {0};
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){.admits = admits_echoes});
+    assert_int_equal(
+        rig_call(&rig, "/tide.Direct/Ask", TIDE_SLICE("/test.Rig/Sink"), 10000, &answer, NULL),
+        TIDE_ERR_DENIED);
+    assert_int_equal(
+        rig_call(&rig, "/tide.Direct/Ask", TIDE_SLICE("/test.Rig/Echoes"), 10000, &answer, NULL),
+        TIDE_OK);
+    tide_buf_deinit(&answer);
+    rig_stop(&rig);
+}
+
+/* ---- A link ---- */
+
+struct owner {
+    struct rig_gate gate;
+    struct tide_rpc_channel *channel;
+    int opened;
+    bool said;
+    bool answered;
+};
+
+static struct tide_rpc_channel *open_link(void *context, struct tide_buf *hello)
+{
+    struct owner *owner = context;
+
+    owner->opened++;
+    owner->said = owner->answered = false;
+    tide_buf_str(hello, "hello");
+    return owner->channel;
+}
+
+static void next(void *context, struct tide_buf *out)
+{
+    struct owner *owner = context;
+
+    if (!owner->said)
+        tide_buf_str(out, "next");
+    owner->said = true;
+}
+
+static enum tide_err take(void *context, struct tide_buf *message)
+{
+    struct owner *owner = context;
+
+    pthread_mutex_lock(&owner->gate.lock);
+    owner->answered = tide_slice_eq(tide_buf_view(message), TIDE_SLICE("next"));
+    pthread_cond_signal(&owner->gate.cond);
+    pthread_mutex_unlock(&owner->gate.lock);
+    return TIDE_OK;
+}
+
+/* Opens a link until an answer has come, and returns how many streams that took. */
+static int streams_needed(struct rig *rig, const char *method)
+{
+    const struct tide_rpc_link_owner kind = {
+        .method = method, .direct = true, .open = open_link, .next = next, .message = take};
+    struct owner owner = {.channel = rig->channel};
+    struct tide_rpc_link link = {0};
+
+    rig_gate_init(&owner.gate);
+    pthread_mutex_lock(&owner.gate.lock);
+    tide_rpc_link_init(&link, &kind, &owner, &owner.gate.lock, 0);
+    while (!owner.answered) {
+        (void)tide_rpc_link_open(&link);
+        pthread_mutex_unlock(&owner.gate.lock);
+        rig_sleep_ms(1);
+        pthread_mutex_lock(&owner.gate.lock);
+    }
+    tide_rpc_link_deinit(&link);
+    pthread_mutex_unlock(&owner.gate.lock);
+    rig_gate_deinit(&owner.gate);
+    return owner.opened;
+}
+
+/* Old servers do not know direct streams at all, and answer in the same way. */
+static void test_tcp__a_link_uses_gRPC_if_it_must(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    assert_int_equal(streams_needed(&rig, "/test.Rig/Echoes"), 1);
+    assert_true(tide__direct_may(rig.channel));
+    assert_int_equal(streams_needed(&rig, "/test.Rig/OnlyCalls"), 2);
+    assert_false(tide__direct_may(rig.channel));
+    /* A rolling update may replace the server soon. */
+    assert_true(atomic_load(&tide__direct_way(rig.channel)->blocked_ms) <=
+                tide_clock_mono_ms() + 120000);
+    assert_int_equal(streams_needed(&rig, "/test.Rig/OnlyCalls"), 1);
+    rig_stop(&rig);
+}
+
+/* The server was halted just when the link opened a direct stream. */
+static void test_tcp__a_link_comes_back_from_gRPC(void **state)
+{
+    const struct tide_rpc_link_owner kind = {.method = "/test.Rig/Echoes",
+                                             .direct = true,
+                                             .open = open_link,
+                                             .next = next,
+                                             .message = take};
+    struct owner owner = {0};
+    struct tide_rpc_link link = {0};
+    struct rig rig;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    owner.channel = rig.channel;
+    atomic_store(&tide__direct_way(rig.channel)->blocked_ms, INT64_MAX);
+    rig_gate_init(&owner.gate);
+    pthread_mutex_lock(&owner.gate.lock);
+    tide_rpc_link_init(&link, &kind, &owner, &owner.gate.lock, 0);
+    for (int pauses = 0; !(owner.answered && link.direct); pauses++) {
+        assert_in_range(pauses, 0, 60000);
+        (void)tide_rpc_link_open(&link);
+        if (!link.direct) {
+            link.probe_ms = 0; /* A busy machine may let a probe fail. */
+            if (owner.answered)
+                atomic_store(&tide__direct_way(rig.channel)->blocked_ms, 0);
+        }
+        pthread_mutex_unlock(&owner.gate.lock);
+        rig_sleep_ms(1);
+        pthread_mutex_lock(&owner.gate.lock);
+    }
+    assert_true(owner.opened >= 2);
+    tide_rpc_link_deinit(&link);
+    pthread_mutex_unlock(&owner.gate.lock);
+    rig_gate_deinit(&owner.gate);
+    rig_stop(&rig);
+}
+
+/* Silent connections take all places for connections without a ticket. */
+static void test_tcp__a_link_uses_gRPC_if_the_server_lets_nobody_in(void **state)
+{
+    struct rig rig;
+    int guests[64];
+    uint8_t greeting[TIDE__GREETING_BYTES];
+    uint16_t port;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    port = rig_ask(&rig, "/test.Rig/Echoes", greeting);
+    for (size_t i = 0; i < 64; i++)
+        guests[i] = rig_connect(port);
+    assert_in_range(streams_needed(&rig, "/test.Rig/Echoes"), 1, 2);
+    for (size_t i = 0; i < 64; i++)
+        close(guests[i]);
+    rig_stop(&rig);
+}
+
+static void test_tcp__a_taken_port_means_gRPC(void **state)
+{
+    struct rig rig;
+    int other;
+    struct tide_rpc_options options = {0};
+
+    (void)state;
+    assert_int_equal(tide_listen("127.0.0.1:0", &other, &options.direct_port, NULL), TIDE_OK);
+    rig_start(&rig, &options);
+    assert_int_equal(streams_needed(&rig, "/test.Rig/Echoes"), 2);
+    rig_stop(&rig);
+    close(other);
+}
+
+/* ---- Without a server ---- */
+
+struct pair {
+    struct rig rig;
+    struct tide__direct *stream;
+    int other;
+};
+
+/* Makes an open stream whose other side is a plain socket. The loop does not know it. */
+static void pair_start(struct pair *pair)
+{
+    int fds[2];
+
+    rig_start(&pair->rig, &(struct tide_rpc_options){0});
+    pair->stream = tide__direct_new(pair->rig.env);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    pair->stream->socket.fd = fds[0];
+    pair->other = fds[1];
+    pair->stream->listed = true;
+    pair->stream->state = TIDE__DIRECT_OPEN;
+}
+
+static void pair_stop(struct pair *pair)
+{
+    close(pair->stream->socket.fd);
+    close(pair->other);
+    tide_buf_deinit(&pair->stream->out);
+    pthread_mutex_destroy(&pair->stream->lock);
+    tide_mem_free(pair->stream);
+    rig_stop(&pair->rig);
+}
+
+static void test_tcp__a_ping_that_waits_refuses_no_message(void **state)
+{
+    struct pair pair;
+    struct tide_buf message = {0};
+
+    (void)state;
+    pair_start(&pair);
+    while (send(pair.stream->socket.fd, "", 1, MSG_NOSIGNAL) == 1)
+        ;
+    tide__direct_ping_locked(pair.stream, TIDE__RPC_KEEPALIVE_MS);
+    assert_true(tide_rpc_stream_sending(&pair.stream->base));
+    tide_buf_str(&message, "a message");
+    assert_int_equal(tide_rpc_stream_send(&pair.stream->base, &message, 0), TIDE_OK);
+    tide_buf_str(&message, "another");
+    assert_int_equal(tide_rpc_stream_send(&pair.stream->base, &message, 0), TIDE_ERR_LIMIT);
+    tide_buf_deinit(&message);
+    pair_stop(&pair);
+}
+
+/* A busy process may not have read it yet. */
+static void test_tcp__what_was_not_read_is_a_sign_of_life(void **state)
+{
+    struct pair pair;
+
+    (void)state;
+    pair_start(&pair);
+    assert_int_equal(send(pair.other, "", 1, MSG_NOSIGNAL), 1);
+    tide__direct_work(pair.stream, 60000);
+    assert_int_equal(pair.stream->state, TIDE__DIRECT_OPEN);
+    pair_stop(&pair);
+}
+
+static void note_closed(void *context, enum tide_err err, const char *detail)
+{
+    struct owner *owner = context;
+
+    (void)detail;
+    pthread_mutex_lock(&owner->gate.lock);
+    owner->answered = err == TIDE_ERR_CANCELED;
+    pthread_cond_signal(&owner->gate.cond);
+    pthread_mutex_unlock(&owner->gate.lock);
+}
+
+/* A server that hangs must not delay the end of a process. */
+static void test_tcp__is_canceled_before_there_is_a_ticket(void **state)
+{
+    static const struct tide_rpc_stream_handler handler = {.closed = note_closed};
+    struct rig rig;
+    struct owner owner = {0};
+    struct tide__directs directs = {0};
+    struct tide__direct *stream;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){0});
+    rig_gate_init(&owner.gate);
+    tide__directs_init(&directs);
+    stream = tide__direct_new(rig.env);
+    stream->channel = rig.channel;
+    stream->handler = &handler;
+    stream->context = &owner;
+    stream->asking = true;
+    stream->owner = &directs;
+    directs.first = stream;
+    tide_rpc_stream_cancel(&stream->base);
+    pthread_mutex_lock(&owner.gate.lock);
+    while (!owner.answered)
+        rig_gate_wait(&owner.gate);
+    pthread_mutex_unlock(&owner.gate.lock);
+
+    pthread_mutex_lock(&stream->lock); /* The answer comes. */
+    stream->asking = false;
+    tide__direct_kick(stream);
+    pthread_mutex_unlock(&stream->lock);
+    tide__directs_deinit(&directs);
+    rig_gate_deinit(&owner.gate);
+    rig_stop(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_tcp__a_ticket_works_once),
+        cmocka_unit_test(test_tcp__a_wrong_frame_ends_the_stream),
+        cmocka_unit_test(test_tcp__who_may_not_call_gets_no_ticket),
+        cmocka_unit_test(test_tcp__the_method_decides_who_gets_a_ticket),
+        cmocka_unit_test(test_tcp__a_link_uses_gRPC_if_it_must),
+        cmocka_unit_test(test_tcp__a_link_uses_gRPC_if_the_server_lets_nobody_in),
+        cmocka_unit_test(test_tcp__a_link_comes_back_from_gRPC),
+        cmocka_unit_test(test_tcp__a_taken_port_means_gRPC),
+        cmocka_unit_test(test_tcp__a_ping_that_waits_refuses_no_message),
+        cmocka_unit_test(test_tcp__what_was_not_read_is_a_sign_of_life),
+        cmocka_unit_test(test_tcp__is_canceled_before_there_is_a_ticket),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

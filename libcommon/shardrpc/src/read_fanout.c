@@ -1,0 +1,635 @@
+/* Asks all nodes that lead the wanted shards, each of them once for all its shards. Shards without
+ * an answer are asked for again while there is time. */
+#include "read_round_private.h"
+
+#include "compress_private.h"
+#include "error_codes_private.h"
+#include "push_wire_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/search.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define RETRY_MS_MAX 5000
+/* A node that hangs does not close its connection. After this time without a message, the caller
+ * checks whether another node leads its shards by now. */
+#define SUSPECT_MS 250
+/* If any replica may answer, a node that has sent nothing for so long is asked whether it is alive.
+ * Others answer for one that is not. */
+#define PROBE_MS 50
+
+TIDE_COUNTER(calls_sent, "tide_remote_reads_sent_total", "",
+             "Selections and other reads sent to other processes.");
+TIDE_COUNTER(shards_retried, "tide_remote_read_shards_retried_total", "",
+             "Shards that had to be asked for again: there was no leader, another leader or a "
+             "broken connection.");
+
+static struct tide__read_wanted *wanted_of(struct tide__read_round *round, uint32_t shard)
+{
+    size_t low = 0, high = round->wanted_count;
+
+    TIDE_SEARCH(low, high, middle, round->wanted[middle].shard < shard);
+    return low < round->wanted_count && round->wanted[low].shard == shard ? &round->wanted[low]
+                                                                          : NULL;
+}
+
+static void not_answered(struct tide__read_wanted *wanted, enum tide_err why,
+                         struct tide_slice detail)
+{
+    wanted->answered = false;
+    wanted->why = why;
+    snprintf(wanted->detail, sizeof(wanted->detail), "%.*s",
+             (int)(detail.len > 120 ? 120 : detail.len),
+             detail.len == 0 ? "" : (const char *)detail.ptr);
+}
+
+/* Returns whether another node may answer, or the same node later. */
+static bool may_change(enum tide_err err)
+{
+    return err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_CANCELED ||
+           err == TIDE_ERR_BUSY;
+}
+
+/* ---- Asking ---- */
+
+/* Puts the unanswered shards that node leads into round->shards, and returns their number. */
+static size_t gather(struct tide__read_round *round, uint32_t node)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < round->wanted_count; i++) {
+        struct tide__read_wanted *wanted = &round->wanted[i];
+
+        if (wanted->answered || wanted->asked || wanted->node != node)
+            continue;
+        wanted->asked = true;
+        wanted->answered = true; /* not_answered() takes it back. */
+        round->shards[count++] = wanted->shard;
+    }
+    return count;
+}
+
+/* Returns how much memory a node may use, so that all that work for the query keep to its limit
+ * together. */
+static uint64_t memory_part(const struct tide__read_round *round)
+{
+    const struct tide_query_limits *limits = round->fan->limits;
+    const uint64_t most = limits == NULL ? 0 : limits->memory_bytes_max;
+    const uint64_t used = limits == NULL ? 0 : atomic_load(&limits->memory_bytes);
+    const uint64_t part =
+        (most > used ? most - used : 0) / (round->in_turn ? 1 : round->node_count);
+
+    return most == 0 ? 0 : part == 0 ? 1 : part;
+}
+
+/* Returns whether a node that has failed may be asked again with more memory. */
+static bool had_a_part(struct tide__read_round *round, enum tide_err err)
+{
+    if (err != TIDE_ERR_LIMIT || round->in_turn || round->node_count < 2)
+        return false;
+    round->in_turn = round->goes_on = true;
+    return true;
+}
+
+enum tide_err tide__read_ask(struct tide__read_round *round, uint32_t node, size_t count,
+                             struct tide__read_call *first_try)
+{
+    struct tide__read_fan *fan = round->fan;
+    struct tide_question question = *fan->question;
+    struct tide_rpc_channel *channel = tide_cluster_view_channel(fan->options->view, node);
+    struct tide__read_call *call;
+    enum tide_err err = TIDE_ERR_UNAVAILABLE;
+
+    question.select.shards = round->shards;
+    question.select.shard_count = count;
+    if (channel != NULL)
+        err = tide__read_call_open(
+            fan->session, channel, node, &question,
+            (struct tide__read_terms){.memory_bytes_max = memory_part(round),
+                                      .votes = round->by_votes && first_try == NULL,
+                                      .anywhere = first_try != NULL},
+            &call);
+    if (err != TIDE_OK)
+        return TIDE_ERR_UNAVAILABLE;
+    tide_metric_add(&calls_sent, 1);
+    call->first_try = first_try;
+    err = tide_mem_grow((void **)&fan->calls, &fan->call_capacity, fan->call_count + 1,
+                        sizeof(struct tide__read_call *));
+    if (err != TIDE_OK)
+        tide__read_call_release(call);
+    else
+        fan->calls[fan->call_count++] = call;
+    return err;
+}
+
+static enum tide_err ask_node(struct tide__read_round *round, uint32_t node, size_t count)
+{
+    const enum tide_err err = tide__read_ask(round, node, count, NULL);
+
+    if (err != TIDE_ERR_UNAVAILABLE)
+        return err;
+    for (size_t i = 0; i < count; i++)
+        not_answered(wanted_of(round, round->shards[i]), TIDE_ERR_UNAVAILABLE,
+                     TIDE_SLICE("its leader cannot be reached"));
+    return TIDE_OK;
+}
+
+static void on_local_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
+{
+    struct tide__read_wanted *wanted = wanted_of(context, shard);
+
+    if (wanted != NULL)
+        not_answered(wanted, why, tide_slice_str(detail == NULL ? "" : detail));
+}
+
+/* Hands an answer to the caller's sink. */
+static bool give(void *context, const union tide_answer *answer)
+{
+    struct tide__read_fan *fan = context;
+
+    fan->given++;
+    fan->stopped = fan->stopped || !fan->sink.take(fan->sink.context, answer);
+    return !fan->stopped;
+}
+
+/* Asks the source of this process. */
+static enum tide_err ask_local(struct tide__read_round *round, size_t count)
+{
+    struct tide__read_fan *fan = round->fan;
+    struct tide__read_local *local = tide_mem_new(sizeof(*local));
+    const struct tide_source *source = fan->options->local;
+    const uint64_t given = fan->given;
+    struct tide_question question = *fan->question;
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (local == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    local->next = fan->locals;
+    fan->locals = local;
+    local->shards = tide_mem_alloc(count * sizeof(*local->shards));
+    if (local->shards == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    memcpy(local->shards, round->shards, count * sizeof(*local->shards));
+    local->shard_count = count;
+    question.select.shards = local->shards;
+    question.select.shard_count = count;
+    local->limits.whole = fan->limits;
+    if (fan->limits != NULL) {
+        local->limits.deadline_mono_ms = fan->limits->deadline_mono_ms;
+        local->limits.memory_bytes_max = memory_part(round);
+        local->limits.series_max = fan->limits->series_max;
+        local->limits.budget = fan->limits->budget;
+        local->limits.fresh = fan->limits->fresh;
+    }
+    local->limits.missing = on_local_missing;
+    local->limits.missing_context = round;
+    err =
+        question.ask == TIDE_ASK_SERIES
+            ? source->select(source->context, &question.select, &local->limits, &local->set, &diag)
+            : source->ask(source->context, &question, &local->limits,
+                          (struct tide_answer_sink){fan, give}, &diag);
+    local->limits.missing = NULL;
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    if (!may_change(err) && (fan->given > given || !had_a_part(round, err)))
+        return tide_diag_err(fan->diag, err, "%s", diag.text);
+    for (size_t i = 0; i < count; i++)
+        not_answered(wanted_of(round, local->shards[i]), err, tide_slice_str(diag.text));
+    return TIDE_OK;
+}
+
+static enum tide_err ask_all(struct tide__read_round *round)
+{
+    const struct tide_remote_source_options *options = round->fan->options;
+    enum tide_err err = TIDE_OK;
+    bool local = false;
+
+    round->first_call = round->fan->call_count;
+    round->goes_on = false;
+    tide__read_choose(round);
+    for (size_t i = 0; err == TIDE_OK && i < round->wanted_count; i++) {
+        const struct tide__read_wanted *wanted = &round->wanted[i];
+        uint32_t node;
+
+        if (wanted->answered || wanted->asked)
+            continue;
+        node = wanted->node;
+        if (node != 0 && node == options->local_node && options->local != NULL) {
+            local = true;
+            continue;
+        }
+        if (node == 0)
+            not_answered(&round->wanted[i], TIDE_ERR_UNAVAILABLE, TIDE_SLICE("no leader is known"));
+        else
+            err = ask_node(round, node, gather(round, node));
+        if (round->in_turn && node != 0)
+            return err;
+    }
+    if (err == TIDE_OK && local) { /* Meanwhile the other nodes work. */
+        const size_t count = gather(round, options->local_node);
+
+        if (count > 0)
+            err = ask_local(round, count);
+    }
+    return err;
+}
+
+/* ---- Answers ---- */
+
+/* Returns whether one of the call's shards has another leader now. */
+static bool is_left(struct tide__read_round *round, const struct tide__read_call *call)
+{
+    for (size_t i = 0; i < call->shard_count; i++) {
+        const uint32_t leader =
+            tide_cluster_view_leader(round->fan->options->view, call->shards[i], NULL);
+
+        if (leader != 0 && leader != call->node)
+            return true;
+    }
+    return false;
+}
+
+static enum tide_err wait_all(struct tide__read_round *round)
+{
+    struct tide__read_fan *fan = round->fan;
+    const int64_t start_ms = tide_clock_mono_ms();
+    enum tide_err err = TIDE_OK;
+    int64_t waited_ms;
+
+    pthread_mutex_lock(&fan->session->lock);
+    for (size_t i = round->first_call; err == TIDE_OK && i < fan->call_count;) {
+        struct tide__read_call *call = fan->calls[i];
+
+        if (tide__read_is_settled_locked(round, call)) {
+            i++;
+            continue;
+        }
+        if (tide__read_is_slow_locked(round, call)) {
+            pthread_mutex_unlock(&fan->session->lock);
+            err = tide__read_second_try(round, call);
+            pthread_mutex_lock(&fan->session->lock);
+            continue;
+        }
+        waited_ms = tide_clock_mono_ms() - start_ms;
+        if (call->first == NULL && !call->given_up && waited_ms > SUSPECT_MS &&
+            !tide__read_any_replica(fan) && is_left(round, call)) {
+            call->given_up = true;
+            continue;
+        }
+        if (call->first == NULL && waited_ms > PROBE_MS && tide__read_any_replica(fan))
+            tide__read_call_probe_locked(call);
+        tide__read_session_wait_locked(fan->session);
+        if (fan->limits != NULL)
+            err = tide_query_check(fan->limits);
+    }
+    pthread_mutex_unlock(&fan->session->lock);
+    return err;
+}
+
+static enum tide_err take_found(struct tide__read_round *round, const Read__Found *found,
+                                struct tide_arena *arena)
+{
+    const struct tide_question *question = round->fan->question;
+    struct tide__read_wanted *wanted;
+    union tide_answer answer;
+    enum tide_err err;
+
+    switch (found->found_case) {
+    case READ__FOUND__FOUND_MISSING:
+        wanted = wanted_of(round, found->missing->shard);
+        if (wanted != NULL)
+            not_answered(wanted, tide__wire_err_of(found->missing->error),
+                         tide_slice_str(found->missing->detail));
+        return TIDE_OK;
+    case READ__FOUND__FOUND_CATALOG:
+        return question->select.catalog == NULL
+                   ? TIDE_ERR_CORRUPT
+                   : tide_catalog_tell(tide_proto_slice(found->catalog), question->select.catalog);
+    case READ__FOUND__FOUND_VOTE:
+        return TIDE_OK;
+    default:
+        err = tide__read_answer_of(question->ask, found, arena, &answer);
+        if (err == TIDE_OK && !round->fan->stopped)
+            give(round->fan, &answer);
+        return err;
+    }
+}
+
+static enum tide_err take_all_found(struct tide__read_round *round, struct tide_slice messages,
+                                    struct tide_arena *arena)
+{
+    struct tide_reader r = tide_reader(messages);
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && r.rest.len > 0) {
+        const Read__Found *found = NULL;
+        const struct tide_slice bytes = tide_get_bytes(&r);
+
+        tide_arena_reset(arena);
+        err = tide_get_ok(&r);
+        if (err == TIDE_OK)
+            found = tide_proto_read(&read__found__descriptor, bytes, arena, &err);
+        if (found != NULL)
+            err = take_found(round, found, arena);
+    }
+    return err;
+}
+
+/* Reads one message that came before the samples. */
+static enum tide_err take_message(struct tide__read_round *round, struct tide__read_call *call,
+                                  struct tide_slice message, struct tide_arena *arena)
+{
+    struct tide_reader r = tide_reader((struct tide_slice){message.ptr + 1, message.len - 1});
+    enum tide_err err;
+
+    switch (message.ptr[0]) {
+    case TIDE__READ_FOUND:
+        return take_all_found(round, r.rest, arena);
+    case TIDE__READ_SMALL:
+        err = take_all_found(round, tide_get_bytes(&r), arena);
+        return err == TIDE_OK ? tide_label_table_add(&call->table, r.rest) : err;
+    case TIDE__READ_LABELS:
+        return tide_label_table_add(&call->table, r.rest);
+    case TIDE__READ_SELECTED:
+        return TIDE_OK;
+    default:
+        return TIDE_ERR_CORRUPT;
+    }
+}
+
+/* Reads what a node has answered, and frees the messages. */
+static enum tide_err take_call(struct tide__read_round *round, struct tide__read_call *call)
+{
+    struct tide__read_fan *fan = round->fan;
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    int64_t bytes;
+
+    for (struct tide__read_message *m = call->first; err == TIDE_OK && m != NULL; m = m->next) {
+        err = tide__wire_unpack(&m->bytes, TIDE__READ_PACKED);
+        if (err == TIDE_OK)
+            err = take_message(round, call, tide_buf_view(&m->bytes), arena);
+        if (err == TIDE_OK)
+            err = tide_query_check(fan->limits);
+    }
+    tide_arena_free(arena);
+    tide__read_messages_free(call->first);
+    call->first = call->last = NULL;
+    if (err != TIDE_OK || fan->limits == NULL)
+        return err;
+    bytes = (int64_t)tide_label_table_bytes(&call->table);
+    err = tide_query_charge(fan->limits, bytes - (int64_t)call->bytes);
+    if (err == TIDE_OK)
+        call->bytes = (uint64_t)bytes;
+    return err;
+}
+
+/* Returns whether the node has answered, and sets *err to why not. */
+static bool has_answered(struct tide__read_call *call, enum tide_err *err)
+{
+    bool ok;
+
+    pthread_mutex_lock(&call->session->lock);
+    *err = call->given_up ? TIDE_ERR_UNAVAILABLE : call->err;
+    ok = !call->given_up && (call->selected || (call->over && call->err == TIDE_OK));
+    pthread_mutex_unlock(&call->session->lock);
+    return ok;
+}
+
+/* Gathers the votes of this round. They count only for its answers. */
+static enum tide_err take_votes(struct tide__read_round *round)
+{
+    const struct tide__read_fan *fan = round->fan;
+    enum tide_err err = TIDE_OK, why;
+
+    round->votes.count = 0;
+    for (size_t i = round->first_call; round->by_votes && err == TIDE_OK && i < fan->call_count;
+         i++)
+        if (has_answered(fan->calls[i], &why))
+            err = tide__read_votes_take(&round->votes, fan->calls[i]);
+    return err;
+}
+
+/* Reads the answers of this round. Calls that failed are released. */
+static enum tide_err take_answers(struct tide__read_round *round)
+{
+    struct tide__read_fan *fan = round->fan;
+    size_t kept = round->first_call;
+    enum tide_err err = take_votes(round);
+
+    for (size_t i = round->first_call; i < fan->call_count; i++) {
+        struct tide__read_call *call = fan->calls[i];
+        enum tide_err call_err;
+        bool ok = has_answered(call, &call_err);
+
+        if (ok && !tide__read_votes_prove(&round->votes, call)) {
+            ok = false;
+            call_err = TIDE_ERR_UNAVAILABLE;
+            round->unproven = round->goes_on = true;
+        } else if (!ok && had_a_part(round, call_err)) {
+            call_err = TIDE_ERR_UNAVAILABLE;
+        }
+        if (ok && err == TIDE_OK)
+            err = take_call(round, call);
+        if (ok) {
+            fan->calls[kept++] = call;
+            round->goes_on = round->goes_on || round->in_turn;
+            continue;
+        }
+        if (err == TIDE_OK && !may_change(call_err))
+            err = tide_diag_err(fan->diag, call_err, "%s",
+                                call->detail[0] != '\0' ? call->detail : tide_err_text(call_err));
+        for (size_t k = 0; k < call->shard_count; k++)
+            not_answered(wanted_of(round, call->shards[k]),
+                         call_err == TIDE_ERR_NOT_LEADER ? call_err : TIDE_ERR_UNAVAILABLE,
+                         call->given_up ? TIDE_SLICE("its node does not answer")
+                                        : tide_slice_str(call->detail));
+        tide__read_call_release(call);
+    }
+    fan->call_count = kept;
+    return err;
+}
+
+/* ---- Rounds ---- */
+
+static size_t unanswered(const struct tide__read_round *round)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < round->wanted_count; i++)
+        count += !round->wanted[i].answered;
+    return count;
+}
+
+/* Waits before the next round. Returns false if there is no time for one. */
+static bool pause_before_next(const struct tide__read_round *round, uint32_t rounds,
+                              enum tide_err *err)
+{
+    const struct tide__read_fan *fan = round->fan;
+    const int64_t end_ms = tide_clock_mono_ms() + tide__push_pause_ms(rounds);
+
+    if (end_ms > round->until_ms)
+        return false;
+    pthread_mutex_lock(&fan->session->lock);
+    while (*err == TIDE_OK && tide_clock_mono_ms() < end_ms) {
+        tide__read_session_wait_locked(fan->session);
+        if (fan->limits != NULL)
+            *err = tide_query_check(fan->limits);
+    }
+    pthread_mutex_unlock(&fan->session->lock);
+    return *err == TIDE_OK;
+}
+
+/* Sets until when shards are asked for again: for some seconds, but at most for half of the time
+ * that the deadline leaves. */
+static void settle_patience(struct tide__read_round *round)
+{
+    const struct tide_query_limits *limits = round->fan->limits;
+    const int64_t now_ms = tide_clock_mono_ms();
+    int64_t ms = RETRY_MS_MAX;
+
+    if (limits != NULL && limits->deadline_mono_ms != 0 &&
+        (limits->deadline_mono_ms - now_ms) / 2 < ms)
+        ms = (limits->deadline_mono_ms - now_ms) / 2;
+    round->until_ms = now_ms + ms;
+    round->patient = ms == RETRY_MS_MAX;
+}
+
+static enum tide_err fail_for(const struct tide__read_round *round,
+                              const struct tide__read_wanted *wanted)
+{
+    const struct tide__read_fan *fan = round->fan;
+
+    if (round->patient && fan->limits != NULL &&
+        tide_cluster_view_lost(fan->options->view, wanted->shard)) {
+        atomic_store(&fan->limits->shard_lost, true);
+        return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE,
+                             "shard %u: it has no leader, since most of its ingesters are silent",
+                             wanted->shard);
+    }
+    return tide_diag_err(fan->diag, wanted->why, "shard %u: %s", wanted->shard,
+                         wanted->detail[0] != '\0' ? wanted->detail : tide_err_text(wanted->why));
+}
+
+static enum tide_err tell_missing(const struct tide__read_round *round)
+{
+    const struct tide__read_fan *fan = round->fan;
+
+    for (size_t i = 0; i < round->wanted_count; i++) {
+        const struct tide__read_wanted *wanted = &round->wanted[i];
+
+        if (wanted->answered)
+            continue;
+        if (fan->limits == NULL || fan->limits->missing == NULL)
+            return fail_for(round, wanted);
+        fan->limits->missing(fan->limits->missing_context, wanted->shard, wanted->why,
+                             wanted->detail);
+    }
+    return TIDE_OK;
+}
+
+static enum tide_err run_rounds(struct tide__read_round *round)
+{
+    enum tide_err err = TIDE_OK;
+
+    settle_patience(round);
+    for (uint32_t rounds = 1;; rounds++) {
+        err = ask_all(round);
+        if (err == TIDE_OK)
+            err = wait_all(round);
+        if (err == TIDE_OK) {
+            tide__read_second_end(round);
+            err = take_answers(round);
+        }
+        if (err != TIDE_OK || unanswered(round) == 0)
+            return err;
+        if (!round->goes_on && !tide__read_has_choice(round) &&
+            !pause_before_next(round, rounds, &err))
+            break;
+        tide_metric_add(&shards_retried, (int64_t)unanswered(round));
+    }
+    if (err == TIDE_OK && round->fan->limits != NULL)
+        err = tide_query_check(
+            round->fan->limits); /* A passed deadline comes before the errors of calls. */
+    return err == TIDE_OK ? tell_missing(round) : err;
+}
+
+static int shard_order(const void *a, const void *b)
+{
+    const uint32_t x = ((const struct tide__read_wanted *)a)->shard;
+    const uint32_t y = ((const struct tide__read_wanted *)b)->shard;
+
+    return (x > y) - (x < y);
+}
+
+/* Lists the wanted shards that exist, each once. */
+static enum tide_err wanted_init(struct tide__read_round *round)
+{
+    const struct tide_select *select = &round->fan->question->select;
+    struct tide_cluster_view *view = round->fan->options->view;
+    const struct tide_cluster_map *map = tide_cluster_view_map(view);
+    size_t asked, kept = 0;
+
+    if (map == NULL)
+        return tide_diag_err(round->fan->diag, TIDE_ERR_UNAVAILABLE, "no cluster map is known");
+    asked = select->shards == NULL ? map->shard_count : select->shard_count;
+    round->wanted = tide_mem_array(asked, sizeof(*round->wanted));
+    round->shards = tide_mem_array(asked, sizeof(*round->shards));
+    for (size_t i = 0; round->wanted != NULL && i < asked; i++) {
+        const uint32_t shard = select->shards == NULL ? (uint32_t)i : select->shards[i];
+
+        if (shard < map->shard_count)
+            round->wanted[kept++].shard = shard;
+    }
+    tide_cluster_view_release(view, map);
+    if (round->wanted == NULL || round->shards == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    qsort(round->wanted, kept, sizeof(*round->wanted), shard_order);
+    for (size_t i = 0; i < kept; i++)
+        if (round->wanted_count == 0 ||
+            round->wanted[round->wanted_count - 1].shard != round->wanted[i].shard)
+            round->wanted[round->wanted_count++] = round->wanted[i];
+    return TIDE_OK;
+}
+
+enum tide_err tide__read_fan_run(struct tide__read_fan *fan)
+{
+    struct tide__read_round round = {.fan = fan};
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    fan->session = tide__read_session_new(fan->limits);
+    if (fan->session != NULL)
+        err = wanted_init(&round);
+    if (err == TIDE_OK)
+        err = run_rounds(&round);
+    tide_mem_free(round.votes.list);
+    tide_mem_free(round.wanted);
+    tide_mem_free(round.shards);
+    return err;
+}
+
+void tide__read_fan_deinit(struct tide__read_fan *fan)
+{
+    for (size_t i = 0; i < fan->call_count; i++)
+        tide__read_call_release(fan->calls[i]);
+    tide_mem_free(fan->calls);
+    while (fan->locals != NULL) {
+        struct tide__read_local *local = fan->locals;
+
+        fan->locals = local->next;
+        if (local->set != NULL)
+            local->set->ops->free(local->set);
+        tide_mem_free(local->shards);
+        tide_mem_free(local);
+    }
+    tide__read_session_leave(fan->session);
+    fan->calls = NULL;
+    fan->call_count = 0;
+    fan->session = NULL;
+}

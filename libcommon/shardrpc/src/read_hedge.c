@@ -1,0 +1,245 @@
+/* Second tries. If a node takes much longer than the others, other replicas are asked for its
+ * shards, too. They need not lead: each proves that it has everything that was acknowledged. The
+ * first call goes on, and the side that has answered first wins. */
+#include "read_round_private.h"
+
+#include "compress_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+/* A node is slow if it takes this many times as long as another one for each shard, and this much
+ * longer. So a second try costs little compared with the first, and short queries have none. */
+#define SLOW_TIMES 3
+#define SLOW_MS 250
+
+TIDE_COUNTER(second_tries, "tide_remote_read_second_tries_total", "",
+             "Nodes that were slow, so that other replicas were asked for their shards, too.");
+TIDE_COUNTER(second_successes, "tide_remote_read_second_wins_total", "",
+             "Second tries that had an answer before the first.");
+
+static bool is_good(const struct tide__read_call *call)
+{
+    return !call->given_up && (call->selected || (call->over && call->err == TIDE_OK));
+}
+
+bool tide__read_is_slow_locked(const struct tide__read_round *round,
+                               const struct tide__read_call *call)
+{
+    const struct tide__read_fan *fan = round->fan;
+    const int64_t now_ms = tide_clock_mono_ms();
+    int64_t usual_ms = -1;
+
+    /* Whoever tells how samples arrive remembers what is late from then on, so the leader has to.
+     */
+    if (call->first_try != NULL || call->has_second || tide__read_any_replica(fan) ||
+        fan->question->ask == TIDE_ASK_ARRIVALS)
+        return false;
+    for (size_t i = round->first_call; i < fan->call_count; i++) {
+        const struct tide__read_call *other = fan->calls[i];
+        const int64_t ms = (other->done_ms - other->begun_ms) * (int64_t)call->shard_count /
+                           (int64_t)other->shard_count;
+
+        if (other != call && other->first_try == NULL && is_good(other) && ms > usual_ms)
+            usual_ms = ms;
+    }
+    return usual_ms >= 0 && now_ms - call->begun_ms > SLOW_TIMES * usual_ms + SLOW_MS;
+}
+
+/* ---- Asking ---- */
+
+static bool is_among(const uint32_t *nodes, size_t count, uint32_t node)
+{
+    for (size_t i = 0; i < count; i++)
+        if (nodes[i] == node)
+            return true;
+    return false;
+}
+
+/* Returns another node with a replica of the shard, if possible one of the first `count` nodes that
+ * were chosen already; 0: there is none. */
+static uint32_t other_node(const struct tide__read_round *round, const struct tide__read_call *slow,
+                           const struct tide_cluster_shard *shard, const uint32_t *chosen,
+                           size_t count)
+{
+    uint32_t found = 0;
+
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[i].id);
+
+        if (node == slow->node || node == round->fan->options->local_node ||
+            shard->replicas[i].state == TIDE_REPLICA_JOINING)
+            continue;
+        if (is_among(chosen, count, node))
+            return node;
+        found = found == 0 ? node : found;
+    }
+    return found;
+}
+
+/* Chooses a node for each shard of the slow call. Returns false if a shard has no other one. */
+static bool choose_nodes(const struct tide__read_round *round, const struct tide__read_call *slow,
+                         uint32_t *nodes)
+{
+    struct tide_cluster_view *view = round->fan->options->view;
+    const struct tide_cluster_map *map = tide_cluster_view_map(view);
+    bool all = map != NULL;
+
+    for (size_t i = 0; all && i < slow->shard_count; i++) {
+        nodes[i] = other_node(round, slow, &map->shards[slow->shards[i]], nodes, i);
+        all = nodes[i] != 0;
+    }
+    if (map != NULL)
+        tide_cluster_view_release(view, map);
+    return all;
+}
+
+/* Leaves the shards of the slow call to it alone. Those who were asked already have only some. */
+static void give_up(const struct tide__read_round *round, const struct tide__read_call *slow)
+{
+    const struct tide__read_fan *fan = round->fan;
+
+    pthread_mutex_lock(&fan->session->lock);
+    for (size_t i = round->first_call; i < fan->call_count; i++)
+        if (fan->calls[i]->first_try == slow)
+            fan->calls[i]->given_up = true;
+    pthread_mutex_unlock(&fan->session->lock);
+}
+
+enum tide_err tide__read_second_try(struct tide__read_round *round, struct tide__read_call *slow)
+{
+    uint32_t *nodes = tide_mem_array(slow->shard_count, sizeof(*nodes));
+    enum tide_err err = nodes == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    bool all = err == TIDE_OK && choose_nodes(round, slow, nodes);
+
+    slow->has_second = true;
+    for (size_t i = 0; all && err == TIDE_OK && i < slow->shard_count; i++) {
+        size_t count = 0;
+
+        if (is_among(nodes, i, nodes[i]))
+            continue; /* Asked already. */
+        for (size_t k = i; k < slow->shard_count; k++)
+            if (nodes[k] == nodes[i])
+                round->shards[count++] = slow->shards[k];
+        err = tide__read_ask(round, nodes[i], count, slow);
+        if (err == TIDE_ERR_UNAVAILABLE) {
+            give_up(round, slow);
+            err = TIDE_OK;
+            all = false;
+        }
+    }
+    tide_metric_add(&second_tries, all);
+    tide_mem_free(nodes);
+    return err;
+}
+
+/* ---- Who wins ---- */
+
+/* Returns whether a message says that a shard is missing in the answer. */
+static bool names_missing(struct tide_slice message)
+{
+    struct tide_reader r = tide_reader(message);
+    const uint8_t kind = tide_get_byte(&r);
+
+    if (kind != TIDE__READ_FOUND && kind != TIDE__READ_SMALL)
+        return false;
+    if (kind == TIDE__READ_SMALL)
+        r = tide_reader(tide_get_bytes(&r));
+    while (r.rest.len > 0 && !r.failed) {
+        const struct tide_slice found = tide_get_bytes(&r);
+
+        if (found.len > 0 && found.ptr[0] == (READ__FOUND__FOUND_MISSING << 3 | 2))
+            return true;
+    }
+    return r.failed;
+}
+
+/* Returns whether a second try has answered for all its shards. Nobody adds messages then. */
+static bool is_whole(struct tide__read_call *call)
+{
+    for (struct tide__read_message *m = call->first; m != NULL; m = m->next)
+        if (tide__wire_unpack(&m->bytes, TIDE__READ_PACKED) != TIDE_OK ||
+            names_missing(tide_buf_view(&m->bytes)))
+            return false;
+    return true;
+}
+
+bool tide__read_is_settled_locked(struct tide__read_round *round,
+                                  const struct tide__read_call *call)
+{
+    const struct tide__read_fan *fan = round->fan;
+    const bool done = call->over || call->selected || call->given_up;
+    bool any = false, all = true;
+
+    if (call->first_try != NULL) /* Its first try decides. */
+        return true;
+    if (!call->has_second || is_good(call))
+        return done;
+    for (size_t i = round->first_call; i < fan->call_count; i++) {
+        const struct tide__read_call *second = fan->calls[i];
+
+        if (second->first_try != call)
+            continue;
+        any = true;
+        if (!is_good(second)) {
+            if (second->over || second->given_up)
+                return done;
+            all = false;
+        }
+    }
+    if (!any) /* Nobody else could be asked. */
+        return done;
+    for (size_t i = round->first_call; all && i < fan->call_count; i++) {
+        struct tide__read_call *second = fan->calls[i];
+
+        if (second->first_try == call && !is_whole(second)) {
+            second->given_up = true;
+            return done;
+        }
+    }
+    return all;
+}
+
+/* Returns whether the second try for a call has succeeded, and the call has not. */
+static bool second_wins(const struct tide__read_round *round, const struct tide__read_call *call)
+{
+    const struct tide__read_fan *fan = round->fan;
+    size_t count = 0;
+    bool wins;
+
+    pthread_mutex_lock(&fan->session->lock);
+    wins = !is_good(call);
+    for (size_t i = round->first_call; wins && i < fan->call_count; i++)
+        if (fan->calls[i]->first_try == call) {
+            wins = is_good(fan->calls[i]);
+            count++;
+        }
+    pthread_mutex_unlock(&fan->session->lock);
+    return wins && count > 0;
+}
+
+void tide__read_second_end(struct tide__read_round *round)
+{
+    struct tide__read_fan *fan = round->fan;
+    size_t kept = round->first_call;
+
+    for (size_t i = round->first_call; i < fan->call_count; i++) {
+        struct tide__read_call *first = fan->calls[i];
+
+        if (!first->has_second)
+            continue;
+        first->loses = second_wins(round, first);
+        tide_metric_add(&second_successes, first->loses);
+        for (size_t k = round->first_call; k < fan->call_count; k++)
+            if (fan->calls[k]->first_try == first)
+                fan->calls[k]->loses = !first->loses;
+    }
+    for (size_t i = round->first_call; i < fan->call_count; i++) {
+        if (fan->calls[i]->loses)
+            tide__read_call_release(fan->calls[i]);
+        else
+            fan->calls[kept++] = fan->calls[i];
+    }
+    fan->call_count = kept;
+}

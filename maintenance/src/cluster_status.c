@@ -1,0 +1,204 @@
+#include "cluster_status_private.h"
+
+const char *tide__node_state_name(enum tide_node_state state)
+{
+    static const char *const names[] = {"active", "draining", "drained", "removed"};
+
+    return state <= TIDE_NODE_REMOVED ? names[state] : "unknown";
+}
+
+const char *tide__replica_state_name(enum tide_replica_state state)
+{
+    static const char *const names[] = {"voter", "voter", "joining", "leaving"};
+
+    return state <= TIDE_REPLICA_LEAVING ? names[state] : "unknown";
+}
+
+/* ---- What the reports say ---- */
+
+const Cluster__NodeStatus *tide__status_node(const struct tide_cluster_status *status,
+                                             uint32_t node)
+{
+    for (size_t i = 0; i < status->known->n_nodes; i++)
+        if (status->known->nodes[i]->id == node)
+            return status->known->nodes[i];
+    return NULL;
+}
+
+const Cluster__ShardReport *tide__report_of(const struct tide_cluster_status *status, uint32_t node,
+                                            uint32_t shard)
+{
+    const Cluster__NodeStatus *n = tide__status_node(status, node);
+
+    return n == NULL ? NULL : tide_report_of(n->report, shard);
+}
+
+bool tide__node_alive(const struct tide_cluster_status *status, uint32_t node)
+{
+    const Cluster__NodeStatus *n = tide__status_node(status, node);
+
+    return n != NULL && n->alive;
+}
+
+static uint32_t late_members(const struct tide_cluster_status *status, uint32_t leader,
+                             uint32_t shard)
+{
+    const Cluster__ShardReport *report = tide__report_of(status, leader, shard);
+    uint32_t count = 0;
+
+    for (size_t i = 0; report != NULL && i < report->n_members; i++)
+        count += report->members[i]->late &&
+                 tide__node_alive(status, TIDE_RAFT_NODE_OF(report->members[i]->replica));
+    return count;
+}
+
+struct tide_shard_state tide_shard_state(const struct tide_cluster_status *status, uint32_t shard)
+{
+    const struct tide_cluster_shard *wanted = &status->map->shards[shard];
+    struct tide_shard_state out = {0};
+
+    for (uint32_t i = 0; i < wanted->replica_count; i++) {
+        const struct tide_cluster_replica *replica = &wanted->replicas[i];
+        const uint32_t node = TIDE_RAFT_NODE_OF(replica->id);
+        const Cluster__ShardReport *report = tide__report_of(status, node, shard);
+        const bool live = tide__node_alive(status, node) && report != NULL;
+
+        if (live && report->leads && report->term >= out.term) {
+            out.leader = node;
+            out.term = report->term;
+            out.series = report->series;
+            out.commit_index = report->commit_index;
+        }
+        if (replica->state == TIDE_REPLICA_JOINING || replica->state == TIDE_REPLICA_LEAVING) {
+            out.moving = true;
+            continue;
+        }
+        out.voters++;
+        if (live && !report->fetching && !report->lost)
+            out.voters_live++;
+        out.stopped += live && report->stopped;
+        out.lacking += live && report->blocks_lacking > 0;
+    }
+    out.late = late_members(status, out.leader, shard);
+    return out;
+}
+
+/* Appends "N WHAT" to the list of problems, unless count is 0. */
+static void problem_add(struct tide_diag *problems, uint32_t count, const char *what)
+{
+    size_t len = strlen(problems->text);
+
+    if (count > 0)
+        snprintf(problems->text + len, sizeof(problems->text) - len, "%s%u %s", len > 0 ? ", " : "",
+                 count, what);
+}
+
+bool tide_cluster_is_settled(const struct tide_cluster_status *status, struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map = status->map;
+    uint32_t leaderless = 0, few = 0, moving = 0, misled = 0, draining = 0, late = 0, stopped = 0;
+    uint32_t lacking = 0;
+    struct tide_diag problems = {{0}};
+
+    for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+        const struct tide_shard_state state = tide_shard_state(status, shard);
+
+        leaderless += state.leader == 0;
+        misled += state.leader != 0 && map->shards[shard].preferred != 0 &&
+                  state.leader != map->shards[shard].preferred;
+        few += state.voters_live < map->replication;
+        moving += state.moving;
+        stopped += state.stopped;
+        late += state.late;
+        lacking += state.lacking;
+    }
+    for (uint32_t i = 0; i < map->node_count; i++)
+        draining += map->nodes[i].state == TIDE_NODE_DRAINING;
+    problem_add(&problems, leaderless, "shards without a leader");
+    problem_add(&problems, few, "shards with fewer live replicas than there should be");
+    problem_add(&problems, stopped, "replicas that need a newer version of Tidemark");
+    problem_add(&problems, late, "replicas that are behind");
+    problem_add(&problems, lacking, "replicas that lack blocks");
+    problem_add(&problems, moving, "shards on the move");
+    problem_add(&problems, misled, "shards led by another node than they should be");
+    problem_add(&problems, draining, "nodes draining");
+    tide_diag_set(diag, "%s", problems.text);
+    return problems.text[0] == '\0';
+}
+
+/* Entries that a replica may lack and still follow closely: under load there are always some. */
+#define LAG_MAX 100
+
+enum tide_err tide_replicas_ready(const struct tide_cluster_map *map, uint32_t node,
+                                  const Cluster__Report *report, struct tide_diag *diag)
+{
+    const struct tide_cluster_node *in_map = tide_cluster_map_node(map, node);
+    uint32_t behind = 0, wanted = 0;
+
+    if (in_map == NULL || in_map->state == TIDE_NODE_REMOVED)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "is not ready: node %u is decommissioned, stop it", node);
+    for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+        const struct tide_cluster_replica *replica =
+            tide_cluster_shard_on(&map->shards[shard], node);
+        const Cluster__ShardReport *r = tide_report_of(report, shard);
+
+        if (replica == NULL || replica->state == TIDE_REPLICA_LEAVING)
+            continue;
+        wanted++;
+        behind += r == NULL || r->leader == 0 || r->fetching ||
+                  r->commit_index > r->applied_index + LAG_MAX;
+    }
+    if (behind == 0)
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                         "is not ready: %u of %u replicas here do not follow a leader yet", behind,
+                         wanted);
+}
+
+struct tide__copying tide__copying(const struct tide_cluster_status *status)
+{
+    const struct tide_cluster_map *map = status->map;
+    const struct tide_slice key = TIDE_SLICE("blocks.store");
+    struct tide__copying out = {.some = map->former_mark != 0,
+                                .from = tide_settings_get(tide_buf_view(&map->former_store), key),
+                                .to = tide_settings_get(tide_buf_view(&map->settings), key),
+                                .failure = ""};
+
+    for (uint32_t shard = 0; shard < map->shard_count && out.some; shard++) {
+        const struct tide_shard_state state = tide_shard_state(status, shard);
+        const Cluster__ShardReport *report = tide__report_of(status, state.leader, shard);
+        const bool counted = report != NULL && report->former_mark == map->former_mark;
+
+        out.shards_left += !counted || !report->store_done;
+        out.blocks_left += counted ? report->blocks_left : 0;
+        out.bytes_left += counted ? report->bytes_left : 0;
+    }
+    for (size_t i = 0; i < status->known->n_nodes && out.some; i++)
+        if (status->known->nodes[i]->alive && status->known->nodes[i]->report != NULL &&
+            status->known->nodes[i]->report->copy_failure[0] != '\0')
+            out.failure = status->known->nodes[i]->report->copy_failure;
+    return out;
+}
+
+uint32_t tide__node_replicas(const struct tide_cluster_map *map, uint32_t node)
+{
+    uint32_t count = 0;
+
+    for (uint32_t shard = 0; shard < map->shard_count; shard++)
+        for (uint32_t i = 0; i < map->shards[shard].replica_count; i++)
+            count += TIDE_RAFT_NODE_OF(map->shards[shard].replicas[i].id) == node;
+    return count;
+}
+
+uint32_t tide__node_leads(const struct tide_cluster_status *status, uint32_t node)
+{
+    uint32_t count = 0;
+
+    for (uint32_t shard = 0; shard < status->map->shard_count; shard++) {
+        const struct tide_shard_state state = tide_shard_state(status, shard);
+
+        count += state.leader == node;
+    }
+    return count;
+}

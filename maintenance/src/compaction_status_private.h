@@ -1,0 +1,29 @@
+#ifndef TIDE_MAINTENANCE_COMPACTION_STATUS_PRIVATE_H
+#define TIDE_MAINTENANCE_COMPACTION_STATUS_PRIVATE_H
+
+#include "tide/cluster/view.h"
+#include "tide/codec/json.h"
+#include "tide/compactor/compactor.h"
+
+#include "shard.pb-c.h"
+
+/* The merges of several compactors. */
+struct tide__mergings {
+    Shard__Merging **list; /* Freed with tide_mem_free(); the messages are in an arena. */
+    size_t count, capacity;
+};
+
+/* Returns what a compactor does, in arena; NULL if it rests. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__merging_take(struct tide_compactor *compactor,
+                                                   struct tide_arena *arena, Shard__Merging **out);
+/* Adds what a compactor of this process and the ingesters of a cluster do. Both may be NULL.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__mergings_gather(struct tide__mergings *all,
+                                                      struct tide_cluster_view *view,
+                                                      struct tide_compactor *compactor,
+                                                      struct tide_arena *arena);
+/* Writes them as one object, or null if there is none. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__mergings_json(const struct tide__mergings *all,
+                                                    struct tide_json *json);
+
+#endif

@@ -1,0 +1,111 @@
+/* Remembers which queries took the most time, also after they have ended. */
+#include "querier_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/top_k.h"
+
+/* Queries that are remembered, of all tenants together. With their texts they take at most 4 MiB.
+ */
+#define COSTS_MAX 256
+
+struct cost {
+    uint64_t count;
+    uint64_t samples;
+    uint64_t memory_peak_bytes;
+    int64_t ns;
+    int64_t ns_max;
+    int64_t last_wall_ms;
+    size_t path_len; /* The key is the path of the call, and after it the query. */
+};
+
+enum tide_err tide__costs_init(struct tide_querier *querier)
+{
+    pthread_mutex_init(&querier->costs_lock, NULL);
+    querier->costs = tide_top_new(COSTS_MAX, sizeof(struct cost));
+    return querier->costs == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+void tide__costs_deinit(struct tide_querier *querier)
+{
+    tide_top_free(querier->costs);
+    pthread_mutex_destroy(&querier->costs_lock);
+}
+
+static void log_slow(const struct call *call, int64_t ns, uint64_t samples, uint64_t peak)
+{
+    const struct tide_slice about = tide_buf_view(&call->about);
+    const struct tide_slice path = {about.ptr + call->about_tenant,
+                                    call->about_path - call->about_tenant};
+    const struct tide_slice query = {about.ptr + call->about_path, about.len - call->about_path};
+
+    if (call->bounds.slow_ms == 0 || ns / 1000000 <= call->bounds.slow_ms)
+        return;
+    tide_log(TIDE_LOG_INFO, "querier", "slow query",
+             "seconds=%.3f tenant=%.*s call=%.*s samples=%llu memory_bytes=%llu query=%.*s",
+             (double)ns / 1e9, (int)call->about_tenant, (const char *)about.ptr,
+             TIDE_SLICE_ARGS(path), (unsigned long long)samples, (unsigned long long)peak,
+             TIDE_SLICE_ARGS(query));
+}
+
+void tide__costs_add(const struct call *call)
+{
+    const struct tide_slice about = tide_buf_view(&call->about);
+    const struct tide_slice tenant = {about.ptr, call->about_tenant};
+    const struct tide_slice key = {about.ptr + tenant.len, about.len - tenant.len};
+    const int64_t ns = tide_clock_mono_ns() - call->begun_mono_ns;
+    const uint64_t peak =
+        atomic_load_explicit(&call->limits.memory_peak_bytes, memory_order_relaxed);
+    const uint64_t samples = atomic_load_explicit(&call->limits.samples, memory_order_relaxed);
+    struct tide_querier *querier = call->querier;
+    struct cost *cost;
+
+    log_slow(call, ns, samples, peak);
+    pthread_mutex_lock(&querier->costs_lock);
+    cost = tide_top_add(querier->costs, tenant, key, (double)ns);
+    if (cost != NULL) { /* Without memory this query is missing in the list. */
+        cost->count++;
+        cost->samples += samples;
+        cost->ns += ns;
+        if (ns > cost->ns_max)
+            cost->ns_max = ns;
+        if (peak > cost->memory_peak_bytes)
+            cost->memory_peak_bytes = peak;
+        cost->last_wall_ms = call->begun_wall_ms;
+        cost->path_len = call->about_path - call->about_tenant;
+    }
+    pthread_mutex_unlock(&querier->costs_lock);
+}
+
+static void write_cost(const struct tide_querier *querier, struct tide_json *json,
+                       struct tide_slice key, const struct cost *cost)
+{
+    tide_json_object_begin(json);
+    tide__process_write(querier, json);
+    tide_json_field_string(json, "call", (struct tide_slice){key.ptr, cost->path_len});
+    tide_json_field_string(json, "query",
+                           (struct tide_slice){key.ptr + cost->path_len, key.len - cost->path_len});
+    tide_json_field_u64(json, "count", cost->count);
+    tide_json_key_str(json, "totalSeconds");
+    tide_json_number(json, (double)cost->ns / 1e9);
+    tide_json_key_str(json, "maxSeconds");
+    tide_json_number(json, (double)cost->ns_max / 1e9);
+    tide_json_field_u64(json, "samples", cost->samples);
+    tide_json_field_u64(json, "memoryPeakBytes", cost->memory_peak_bytes);
+    tide_json_key_str(json, "last");
+    tide_json_timestamp(json, cost->last_wall_ms);
+    tide_json_object_end(json);
+}
+
+void tide__costs_write(struct tide_querier *querier, struct tide_slice tenant,
+                       struct tide_json *json)
+{
+    struct tide_slice owner, key;
+    const struct cost *cost;
+
+    pthread_mutex_lock(&querier->costs_lock);
+    for (size_t n = 0; (cost = tide_top_at(querier->costs, n, &owner, &key)) != NULL; n++)
+        if (tide_slice_eq(owner, tenant) && tide__list_has_room(json))
+            write_cost(querier, json, key, cost);
+    pthread_mutex_unlock(&querier->costs_lock);
+}

@@ -1,0 +1,31 @@
+/* Stores what this process tells at /metrics, as a Prometheus would that scrapes it: with the
+ * labels job="tidemark" and instance, the series `up`, and staleness markers at the end. It all
+ * belongs to the tenant TIDE_TENANT_OWN. */
+#ifndef TIDE_RULER_SELF_SCRAPE_H
+#define TIDE_RULER_SELF_SCRAPE_H
+
+#include "tide/model/push.h"
+
+struct tide_own_metrics;
+
+struct tide_own_metrics_options {
+    const struct tide_push_sink *sink; /* Borrowed until free. */
+    uint64_t identity_seed;
+    int64_t interval_ms;
+    const char *instance; /* The label's value. Copied. */
+    /* Returns false while memory or disk space is short. Then nothing is stored. */
+    bool (*has_room)(void *context);
+    void *context;
+};
+
+/* Starts a thread that stores all metrics now and after each interval. It never has more than one
+ * write under way: while that takes longer than the interval, samples are left out. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_own_metrics_new(const struct tide_own_metrics_options *options,
+                                                     struct tide_own_metrics **out);
+/* Ends all series with staleness markers. Does not wait for that. NULL is allowed. */
+void tide_own_metrics_end(struct tide_own_metrics *own);
+/* Waits until the sink has answered what is under way. NULL is allowed. */
+void tide_own_metrics_free(struct tide_own_metrics *own);
+
+#endif

@@ -1,0 +1,179 @@
+/* The HTTP API by which Grafana, mimirtool and others manage groups of rules. Like Mimir's, it
+ * answers errors in plain text. Sources: Mimir's documentation, "HTTP API"; clients find out by the
+ * text "group does not exist" that there is such an API. */
+#include "config_yaml_private.h"
+#include "ruler_private.h"
+
+#include "tide/proto/proto.h"
+
+/* Room for a group, and for the request around it. */
+#define BODY_BYTES_MAX ((size_t)2 << 20)
+#define YAML_TYPE "application/yaml"
+#define TEXT_TYPE "text/plain; charset=utf-8"
+
+/* The names in a path. */
+struct names {
+    struct tide_slice tenant;
+    struct tide_slice file; /* The namespace. Empty: none is given, as with name. */
+    struct tide_slice name;
+    struct tide_buf file_text, name_text;
+    struct tide_diag diag;
+};
+
+static void names_deinit(struct names *names)
+{
+    tide_buf_deinit(&names->file_text);
+    tide_buf_deinit(&names->name_text);
+}
+
+static enum tide_err decode(struct tide_slice text, struct tide_buf *to, struct tide_slice *out,
+                            struct tide_diag *diag)
+{
+    if (text.len == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "a name in the path is empty");
+    if (!tide_http_decode(text, false, to))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "malformed percent-encoding in the path");
+    *out = tide_buf_view(to);
+    return tide_buf_ok(to);
+}
+
+/* Reads tenant, namespace and group. Some proxies decode %2F, so all but the last name belong to
+ * the namespace, and all names if has_group is false. */
+static enum tide_err read_names(const struct tide_ruler *ruler, const struct tide_http_exchange *x,
+                                bool has_group, struct names *out)
+{
+    const struct tide_slice rules = TIDE_SLICE("/rules");
+    struct tide_slice path = tide_http_path(x), group = {0};
+    const size_t at = tide_slice_find(path, rules) + rules.len;
+    enum tide_err err = ruler->options.tenant(x, &out->tenant, &out->diag);
+
+    path = (struct tide_slice){path.ptr + at, path.len - at};
+    if (err != TIDE_OK || path.len == 0)
+        return err;
+    path = (struct tide_slice){path.ptr + 1, path.len - 1}; /* Without its slash. */
+    for (size_t i = path.len; has_group && i-- > 0;)
+        if (path.ptr[i] == '/') {
+            group = (struct tide_slice){path.ptr + i + 1, path.len - i - 1};
+            path.len = i;
+            err = decode(group, &out->name_text, &out->name, &out->diag);
+            break;
+        }
+    return err == TIDE_OK ? decode(path, &out->file_text, &out->file, &out->diag) : err;
+}
+
+/* ---- Answers ---- */
+
+void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
+                        const struct tide_diag *diag)
+{
+    const int status = tide_err_http_status(err);
+    struct tide_buf body = {0};
+
+    tide_buf_printf(&body, "%s\n", diag->text[0] == '\0' ? tide_err_text(err) : diag->text);
+    if (status == 503)
+        tide_http_add_header(x, "Retry-After", "1");
+    tide_http_respond(x, status, TEXT_TYPE, &body);
+}
+
+static void answer_change(struct tide_http_exchange *x, enum tide_err err, struct names *names)
+{
+    struct tide_buf body = {0};
+
+    if (err == TIDE_ERR_NOT_FOUND)
+        tide_diag_set(&names->diag, names->name.len > 0 ? "group does not exist"
+                                                        : "group namespace does not exist");
+    if (err == TIDE_OK) {
+        tide_buf_str(&body, "{\"status\":\"success\"}");
+        tide_http_respond(x, 202, "application/json", &body);
+    } else {
+        tide__answer_error(x, err, &names->diag);
+    }
+    names_deinit(names);
+}
+
+/* ---- Calls ---- */
+
+static void handle_get(void *context, struct tide_http_exchange *x)
+{
+    struct tide_ruler *ruler = context;
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide__managed_groups groups = {.count = 0};
+    struct tide_buf body = {0};
+    struct names names = {.file = {0}};
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : read_names(ruler, x, true, &names);
+
+    if (err == TIDE_OK)
+        err = tide__managed_list(ruler, names.tenant, names.file, names.name, arena, &groups,
+                                 &names.diag);
+    if (err == TIDE_OK && names.name.len > 0 && groups.count == 0)
+        err = tide_diag_err(&names.diag, TIDE_ERR_NOT_FOUND, "group does not exist");
+    if (err == TIDE_OK)
+        err = names.name.len > 0 ? tide__managed_yaml_write_group(groups.list[0], &body)
+                                 : tide__managed_yaml_write(&groups, &body);
+    if (err == TIDE_OK) {
+        tide_http_respond(x, 200, YAML_TYPE, &body);
+    } else {
+        tide__answer_error(x, err, &names.diag);
+        tide_buf_deinit(&body);
+    }
+    names_deinit(&names);
+    tide_arena_free(arena);
+}
+
+static void handle_post(void *context, struct tide_http_exchange *x)
+{
+    struct tide_ruler *ruler = context;
+    struct names names = {.file = {0}};
+    enum tide_err err = read_names(ruler, x, false, &names);
+
+    if (err == TIDE_OK)
+        err = tide__managed_put(ruler, names.tenant, names.file, tide_http_body(x), &names.diag);
+    answer_change(x, err, &names);
+}
+
+static void handle_delete(void *context, struct tide_http_exchange *x)
+{
+    struct tide_ruler *ruler = context;
+    struct names names = {.file = {0}};
+    enum tide_err err = read_names(ruler, x, true, &names);
+
+    if (err == TIDE_OK)
+        err = tide__managed_remove(ruler, names.tenant, names.file, names.name, &names.diag);
+    answer_change(x, err, &names);
+}
+
+size_t tide_ruler_routes(struct tide_ruler *ruler,
+                         struct tide_http_route routes[TIDE_RULER_ROUTES_MAX])
+{
+    /* Changes do not use the pool for queries, so that pages of other sites cannot make them. */
+    static const struct tide_http_route table[TIDE_RULER_ROUTES_MAX] = {
+        {"GET", "/config/v1/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
+        {"GET", "/config/v1/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
+        {"POST", "/config/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE,
+         BODY_BYTES_MAX, handle_post, NULL},
+        {"DELETE", "/config/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
+         handle_delete, NULL},
+        {"GET", "/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
+        {"GET", "/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
+        {"POST", "/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, BODY_BYTES_MAX,
+         handle_post, NULL},
+        {"DELETE", "/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0, handle_delete,
+         NULL},
+        /* GET /api/v1/rules is a call of Prometheus, with another answer. */
+        {"GET", "/api/v1/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
+        {"POST", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, BODY_BYTES_MAX,
+         handle_post, NULL},
+        {"DELETE", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
+         handle_delete, NULL},
+        {"GET", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_QUERY, 0,
+         tide__backfill_list, NULL},
+        {"POST", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_ADMIN, 0,
+         tide__backfill_step, NULL},
+    };
+
+    for (size_t i = 0; i < TIDE_RULER_ROUTES_MAX; i++) {
+        routes[i] = table[i];
+        routes[i].context = ruler;
+    }
+    return TIDE_RULER_ROUTES_MAX;
+}

@@ -1,0 +1,231 @@
+/* Writes new results of a rule in place of those that are stored.
+ *
+ * First, only the differences are written. The shards replace results that are in memory, and
+ * report if old ones may be in blocks. There, the higher one of two values counts, so a correction
+ * that lowers a result has no effect. In this case, all results of the rule for this
+ * time are written again, and the shards hide those in blocks. */
+#include "recompute_private.h"
+
+#include "tide/base/format.h"
+
+enum change { KEEP, SET, END };
+
+/* Returns what must be done with a series at a moment.
+ * had_value  It had a value at the last moment without a failure. */
+static enum change change_of(const struct tide__repair *r, const struct tide__column *column,
+                             size_t m, bool had_value)
+{
+    const uint8_t flags = column->flags[m];
+
+    if (r->failed[m] || (flags & TIDE__IS_COVERED) != 0)
+        return KEEP;
+    if ((flags & TIDE__HAS_RESULT) != 0)
+        return (flags & TIDE__IS_SAME) != 0 ? KEEP : SET;
+    /* A marker in place of a stored result would delete it. */
+    return had_value && (flags & TIDE__IS_STORED) == 0 ? END : KEEP;
+}
+
+/* Returns whether a change in memory is not enough if a block has the stored result. */
+static bool is_held_by_blocks(const struct tide__column *column, size_t m, enum change change)
+{
+    return change == SET &&
+           (column->flags[m] & (TIDE__IS_STORED | TIDE__IS_LOWER)) == TIDE__IS_STORED;
+}
+
+struct writing {
+    const struct tide__repair *r;
+    uint8_t *changes;                   /* enum change: each column has all moments. */
+    uint32_t shard_count;               /* The following have an item for each shard. */
+    struct tide_push_builder *builders; /* The pushes. */
+    int64_t *old_ms; /* Blocks may have other results up to this time; INT64_MIN: they have none. */
+    struct tide_push_span *spans; /* Results that are written again. step_ms is 0 if none are. */
+    enum tide_err waits;          /* Why some results have to wait. */
+};
+
+static uint32_t shard_of(const struct writing *w, const struct tide__column *column)
+{
+    return tide_shard_of(column->identity, w->shard_count);
+}
+
+static enum tide_err begin(struct writing *w)
+{
+    const struct tide__repair *r = w->r;
+
+    w->changes = tide_arena_new_array(r->arena, r->column_count + 1, r->moments);
+    w->builders = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->builders));
+    w->old_ms = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->old_ms));
+    w->spans = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->spans));
+    if (w->changes == NULL || w->builders == NULL || w->old_ms == NULL || w->spans == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t s = 0; s < w->shard_count; s++)
+        w->old_ms[s] = INT64_MIN;
+    for (size_t i = 0; i < r->column_count; i++) {
+        const struct tide__column *column = &r->columns[i];
+        bool had_value = column->had_value;
+
+        for (size_t m = 0; m < r->moments; m++) {
+            const enum change change = change_of(r, column, m, had_value);
+
+            w->changes[i * r->moments + m] = (uint8_t)change;
+            r->counts->written += change == SET;
+            if (!r->failed[m])
+                had_value =
+                    (column->flags[m] & (TIDE__HAS_RESULT | TIDE__IS_COVERED)) == TIDE__HAS_RESULT;
+        }
+    }
+    return TIDE_OK;
+}
+
+/* Returns the time of sample i, or INT64_MIN if there is none. */
+static int64_t sample_time(const struct tide_push_builder *builder, uint32_t i)
+{
+    const bool is_float = i < builder->sample_count;
+    const struct tide_buf *times = is_float ? &builder->times : &builder->histogram_times;
+
+    if (!is_float)
+        i -= builder->sample_count;
+    return i < times->len / sizeof(int64_t) ? ((const int64_t *)(const void *)times->ptr)[i]
+                                            : INT64_MIN;
+}
+
+static void take_result(void *context, uint32_t shard, const struct tide_push_result *result)
+{
+    struct writing *w = context;
+
+    for (size_t i = 0; i < result->reject_count; i++) {
+        const enum tide_err why = result->rejects[i].why;
+
+        if (tide__push_has_to_wait(why)) {
+            w->waits = why;
+        } else if (why == TIDE_ERR_EXISTS || why == TIDE_ERR_DUPLICATE_TIMESTAMP) {
+            const int64_t ts_ms = sample_time(&w->builders[shard], result->rejects[i].index);
+
+            w->old_ms[shard] = ts_ms > w->old_ms[shard] ? ts_ms : w->old_ms[shard];
+        } else {
+            w->r->counts->refused++;
+        }
+    }
+}
+
+/* Adds the changes of a series from moment `first` to `last` to the push. If `all` is set, also
+ * adds the stored samples that stay. */
+static void add_column(const struct writing *w, size_t i, size_t first, size_t last, bool all)
+{
+    const struct tide__repair *r = w->r;
+    const struct tide__column *column = &r->columns[i];
+    struct tide_push_builder *builder = &w->builders[shard_of(w, column)];
+    uint32_t ref = 0;
+
+    for (size_t m = first; m <= last; m++) {
+        const enum change change = (enum change)w->changes[i * r->moments + m];
+        const int64_t time_ms = tide__repair_time(r, m);
+        const bool is_value =
+            change == SET || (change == KEEP && (column->flags[m] & TIDE__IS_MARKER) == 0);
+
+        if (change == KEEP && (!all || (column->flags[m] & TIDE__IS_STORED) == 0))
+            continue;
+        if (ref == 0)
+            ref = tide_push_add_series(builder, column->identity, column->labels) | TIDE_PUSH_NEW;
+        if (is_value && column->histograms[m] != NULL)
+            tide_push_add_histogram(builder, ref, time_ms, column->histograms[m]);
+        else
+            tide_push_add_sample(builder, ref, time_ms,
+                                 is_value ? column->bits[m] : TIDE_STALE_BITS);
+    }
+}
+
+/* ---- Results in blocks ---- */
+
+/* Finds the times for which blocks keep a wrong result. Returns whether there are any. */
+static bool find_spans(const struct writing *w)
+{
+    const struct tide__repair *r = w->r;
+    bool some = false;
+
+    for (size_t i = 0; i < r->column_count; i++) {
+        const uint32_t shard = shard_of(w, &r->columns[i]);
+        struct tide_push_span *span = &w->spans[shard];
+
+        for (size_t m = 0; m < r->moments && tide__repair_time(r, m) <= w->old_ms[shard]; m++) {
+            const int64_t time_ms = tide__repair_time(r, m);
+
+            if (!is_held_by_blocks(&r->columns[i], m, (enum change)w->changes[i * r->moments + m]))
+                continue;
+            if (span->step_ms == 0 || time_ms < span->min_ms)
+                span->min_ms = time_ms;
+            if (span->step_ms == 0 || time_ms > span->max_ms)
+                span->max_ms = time_ms;
+            span->step_ms = r->group->interval_ms;
+            some = true;
+        }
+    }
+    return some;
+}
+
+/* Gets the labels that all series of the rule have. */
+static enum tide_err span_labels(const struct tide__repair *r, struct tide_labels *out)
+{
+    const struct tide__rule *rule = &r->group->rules[r->rule];
+    const struct tide_reader foreign = tide_reader(tide_buf_view(&r->foreign_names));
+    size_t count = 1 + rule->label_count;
+    struct tide_label *pairs;
+
+    for (struct tide_reader names = foreign; names.rest.len > 0; count++)
+        (void)tide_get_bytes(&names);
+    pairs = tide_arena_new_array(r->arena, count, sizeof(*pairs));
+    if (pairs == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pairs[0] = (struct tide_label){TIDE_SLICE(TIDE_LABEL_METRIC), rule->name};
+    for (size_t i = 0; i < rule->label_count; i++)
+        pairs[1 + i] = (struct tide_label){rule->labels[i].name, rule->labels[i].text};
+    count = 1 + rule->label_count;
+    for (struct tide_reader names = foreign; names.rest.len > 0;) /* The results lack these. */
+        pairs[count++] = (struct tide_label){.name = tide_get_bytes(&names)};
+    *out = (struct tide_labels){pairs, count};
+    return TIDE_OK;
+}
+
+static enum tide_err write_spans(struct writing *w)
+{
+    const struct tide__repair *r = w->r;
+    struct tide_labels labels;
+    enum tide_err err = span_labels(r, &labels);
+
+    if (err != TIDE_OK)
+        return err;
+    for (uint32_t s = 0; s < w->shard_count; s++) {
+        tide_push_builder_reset(&w->builders[s]);
+        w->spans[s].labels = labels;
+        w->builders[s].span = &w->spans[s];
+    }
+    for (size_t i = 0; i < r->column_count; i++) {
+        const struct tide_push_span *span = &w->spans[shard_of(w, &r->columns[i])];
+        const int64_t interval_ms = r->group->interval_ms;
+
+        if (span->step_ms != 0)
+            add_column(w, i, (size_t)((span->min_ms - r->first_ms) / interval_ms),
+                       (size_t)((span->max_ms - r->first_ms) / interval_ms), true);
+    }
+    return tide__push_all(&r->env->store, r->group->tenant, true, w->builders, take_result, w);
+}
+
+/* ---- All of it ---- */
+
+enum tide_err tide__repair_write(const struct tide__repair *r)
+{
+    struct writing w = {.r = r, .shard_count = r->env->store.sink->shard_count};
+    enum tide_err err = begin(&w);
+
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; i < r->column_count; i++)
+        add_column(&w, i, 0, r->moments - 1, false);
+    err = tide__push_all(&r->env->store, r->group->tenant, true, w.builders, take_result, &w);
+    /* Below this format level, only results in memory can be replaced. */
+    if (err == TIDE_OK && !r->is_foreign && tide_format() >= TIDE_FORMAT_SPANS &&
+        tide__names_complete(&r->foreign_names) && find_spans(&w))
+        err = write_spans(&w);
+    for (uint32_t s = 0; s < w.shard_count; s++)
+        tide_push_builder_deinit(&w.builders[s]);
+    return err == TIDE_OK ? w.waits : err;
+}

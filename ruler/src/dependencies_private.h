@@ -1,0 +1,75 @@
+/* Which samples the rules of a group read. */
+#ifndef TIDE_RULER_DEPENDENCIES_PRIVATE_H
+#define TIDE_RULER_DEPENDENCIES_PRIVATE_H
+
+#include "files/rules_private.h"
+
+#include "tide/model/arrivals.h"
+#include "tide/model/source.h"
+#include "tide/promql/parse.h"
+#include "tide/promql/sample_range.h"
+
+/* Finds the metrics that a rule reads. They are in arena. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__metrics_find(const struct tide_promql *query,
+                                                   struct tide_arena *arena,
+                                                   struct tide__rule *rule);
+/* Returns whether a rule may read samples of this metric; 0 stands for any metrics. */
+bool tide__rule_reads(const struct tide__rule *rule, uint64_t metric);
+/* Returns the metric of a rule's results. */
+static inline uint64_t tide__rule_metric(const struct tide__rule *rule)
+{
+    return tide_late_metric(rule->alerts ? TIDE_SLICE("ALERTS") : rule->name);
+}
+
+struct tide__rule_reads {
+    /* The value at a time depends on the samples around it, as `needs` says. If not, it also
+     * depends on fixed times, or on the start of the query. */
+    bool is_steady;
+    struct tide_promql_needs needs;
+    /* It may read results of its own, or of later rules in the group. At each moment it gets those
+     * of the moment before. */
+    bool reads_back;
+    bool reads_before; /* It may read results that earlier rules have for the same moment. */
+};
+
+/* Returns whether a rule may read some of these samples when it is evaluated for this time. */
+bool tide__rule_sees(const struct tide__rule *rule, const struct tide__rule_reads *reads,
+                     const struct tide_late_samples *late, int64_t data_ms);
+
+struct tide__reads {
+    struct tide_arena *arena;
+    int64_t lookback_ms;
+    struct tide__rule_reads *rules; /* One for each rule of the group. */
+    bool reads_back;                /* One of the recording rules does. */
+};
+
+/* Finds out what the rules of a group read. The caller frees *out. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__reads_new(const struct tide__group *group,
+                                                int64_t lookback_ms, struct tide__reads **out);
+void tide__reads_free(struct tide__reads *reads); /* NULL is allowed. */
+
+/* The metrics that recording rules of all groups read by name. Evaluations that began before the
+ * rules were changed go on with the old ones. */
+struct tide__readers;
+/* The caller calls tide__readers_unref(). Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__readers_new(struct tide__group *const *groups, size_t count,
+                                                  struct tide__readers **out);
+struct tide__readers *tide__readers_ref(struct tide__readers *readers);
+void tide__readers_unref(struct tide__readers *readers); /* NULL is allowed. */
+/* Returns whether recording rules of another group read the metric. readers may be NULL. */
+bool tide__has_readers(const struct tide__readers *readers, uint64_t metric,
+                       const struct tide__group *group);
+
+/* A source without the results that a rule and later ones of its group have for one moment. They
+ * are there if the moment is evaluated again. */
+struct tide__earlier {
+    struct tide_source source; /* For queries. */
+    const struct tide_source *all;
+    const struct tide__group *group;
+    size_t rule; /* Index in the group. */
+    int64_t time_ms;
+};
+void tide__earlier_init(struct tide__earlier *earlier, const struct tide_source *all,
+                        const struct tide__group *group, size_t rule, int64_t time_ms);
+
+#endif

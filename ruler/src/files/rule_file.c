@@ -1,0 +1,427 @@
+#include "fields_private.h"
+#include "group_private.h"
+
+#include "tide/base/hash.h"
+#include "tide/base/regex.h"
+#include "tide/base/sort.h"
+#include "tide/promql/parse.h"
+#include "tide/tenant/tenant.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Limits of a managed group: its rules, the labels and the annotations of each, its YAML with all
+ * aliases written out, and its memory. */
+#define MANAGED_RULES_MAX 2000u
+#define MANAGED_TEXTS_MAX 1024u
+#define MANAGED_EXPANDED_BYTES_MAX ((size_t)2 << 20)
+#define MEMORY_BYTES_MAX ((size_t)16 << 20)
+/* A file may have this much more memory for each byte: no template without aliases needs more. */
+#define MEMORY_BYTES_EACH 512u
+/* What a selector, and a byte and an instruction of a regular expression count as. They are not
+ * kept, but take time whenever the group is parsed. */
+#define SELECTOR_BYTES 256u
+#define PATTERN_BYTES 64u
+#define INSTRUCTION_BYTES 8u
+
+struct reader {
+    struct tide_yaml yaml;
+    const struct tide__rule_defaults *defaults;
+    struct tide_slice tenant, file; /* Copies that live as long as the groups. */
+    size_t rule_count;              /* In the whole file. */
+    size_t rule_number;             /* In its group, from 1. */
+    struct tide_slice group;
+    size_t other_bytes; /* Memory that counts besides the arena. */
+    size_t memory_bytes_max;
+};
+
+static enum tide_err fail_memory(struct reader *r, const yaml_node_t *node)
+{
+    return tide_yaml_fail(&r->yaml, node, "the rules need more than %zu MiB of memory",
+                          r->memory_bytes_max >> 20);
+}
+
+static enum tide_err check_memory(struct reader *r, const yaml_node_t *node)
+{
+    return tide_arena_bytes(r->yaml.arena) + r->other_bytes > r->memory_bytes_max
+               ? fail_memory(r, node)
+               : TIDE_OK;
+}
+
+/* ---- Rules ---- */
+
+static enum tide_err parse_templates(struct reader *r, const yaml_node_t *node, const char *kind,
+                                     struct tide__named_texts *texts)
+{
+    for (size_t i = 0; i < texts->count; i++) {
+        struct tide_diag why = {{0}};
+        enum tide_err err = TIDE_OK;
+
+        if (texts->list[i].t != NULL ||
+            tide_slice_find(texts->list[i].text, TIDE_SLICE("{{")) == SIZE_MAX)
+            continue;
+        err = tide_template_new(texts->list[i].text, r->yaml.arena, &texts->list[i].t, &why);
+        if (err == TIDE_ERR_INVALID)
+            return tide_yaml_fail(&r->yaml, node, "%s \"%.*s\": %s", kind,
+                                  TIDE_SLICE_ARGS(texts->list[i].name), why.text);
+        if (err == TIDE_OK)
+            err = check_memory(r, node);
+        if (err != TIDE_OK)
+            return err;
+    }
+    return TIDE_OK;
+}
+
+/* Parses the templates of the labels of an alert, which has got those of its group. Each of these
+ * is parsed once, for the first alert that does not replace it. */
+static enum tide_err parse_labels(struct reader *r, const yaml_node_t *node,
+                                  const struct tide__named_texts *of_group,
+                                  struct tide__named_texts *labels)
+{
+    const enum tide_err err = parse_templates(r, node, "label", labels);
+
+    for (size_t i = 0, k = 0; i < labels->count && k < of_group->count; i++) {
+        if (!tide_slice_eq(labels->list[i].name, of_group->list[k].name))
+            continue;
+        if (labels->list[i].text.ptr == of_group->list[k].text.ptr)
+            of_group->list[k].t = labels->list[i].t;
+        k++;
+    }
+    return err;
+}
+
+struct rule_node {
+    struct tide_slice record, alert, expr;
+    int64_t for_ms, keep_firing_ms;
+    struct tide__named_texts labels, annotations;
+};
+
+/* Takes over what the rule needs of a parsed expression. */
+static enum tide_err keep_expr(struct reader *r, const struct tide_promql *query,
+                               struct tide__rule *out)
+{
+    struct tide_buf printed = {0};
+    enum tide_err err;
+
+    tide_promql_print(query->root, &printed);
+    out->expr = tide_arena_copy(r->yaml.arena, tide_buf_view(&printed));
+    err = printed.failed || out->expr.ptr == NULL ? TIDE_ERR_NO_MEMORY
+                                                  : tide__metrics_find(query, r->yaml.arena, out);
+    tide_buf_deinit(&printed);
+    return err;
+}
+
+static size_t parsing_bytes(const struct tide_promql *query)
+{
+    size_t bytes = query->selector_count * SELECTOR_BYTES;
+
+    for (size_t i = 0; i < query->selector_count; i++) {
+        const struct tide_selector *selector = &query->selectors[i]->u.selector;
+
+        for (size_t k = 0; k < selector->matcher_count; k++)
+            if (selector->matchers[k].regex != NULL && !selector->matchers[k].borrows_regex)
+                bytes += selector->matchers[k].value.len * PATTERN_BYTES +
+                         tide_regex_instructions(selector->matchers[k].regex) * INSTRUCTION_BYTES;
+    }
+    return bytes;
+}
+
+static enum tide_err read_expr(struct reader *r, const yaml_node_t *node, struct tide_slice text,
+                               struct tide__rule *out)
+{
+    struct tide_promql query = {.root = NULL};
+    struct tide_diag why = {{0}};
+    struct tide_arena *nodes; /* Freed soon: nodes take some hundred times the memory of a text. */
+    enum tide_err err;
+
+    if (text.len == 0)
+        return tide_yaml_fail(&r->yaml, node, "field 'expr' must be set in rule");
+    nodes = tide_arena_new(r->defaults->is_managed ? MEMORY_BYTES_MAX : 0);
+    err = nodes == NULL ? TIDE_ERR_NO_MEMORY : tide_promql_parse(text, nodes, &query, &why);
+    if (err == TIDE_ERR_INVALID)
+        err = tide_yaml_fail(&r->yaml, node, "could not parse expression: %s", why.text);
+    if (err == TIDE_ERR_NO_MEMORY && nodes != NULL && r->defaults->is_managed &&
+        tide_arena_bytes(nodes) > MEMORY_BYTES_MAX / 2)
+        err = fail_memory(r, node);
+    if (err == TIDE_OK) {
+        r->other_bytes += r->defaults->is_managed ? parsing_bytes(&query) : 0;
+        out->query = tide_arena_copy(r->yaml.arena, text);
+        err = out->query.ptr == NULL ? TIDE_ERR_NO_MEMORY : keep_expr(r, &query, out);
+        tide_promql_release(&query);
+    }
+    tide_arena_free(nodes);
+    return err;
+}
+
+static enum tide_err check_rule(struct reader *r, const yaml_node_t *node,
+                                const struct rule_node *from)
+{
+    if (from->record.len > 0 && from->alert.len > 0)
+        return tide_yaml_fail(&r->yaml, node, "only one of 'record' and 'alert' must be set");
+    if (from->record.len == 0 && from->alert.len == 0)
+        return tide_yaml_fail(&r->yaml, node, "one of 'record' or 'alert' must be set");
+    if (from->record.len == 0)
+        return TIDE_OK;
+    if (from->annotations.count > 0)
+        return tide_yaml_fail(&r->yaml, node, "invalid field 'annotations' in recording rule");
+    if (from->for_ms != 0)
+        return tide_yaml_fail(&r->yaml, node, "invalid field 'for' in recording rule");
+    if (from->keep_firing_ms != 0)
+        return tide_yaml_fail(&r->yaml, node, "invalid field 'keep_firing_for' in recording rule");
+    if (memchr(from->record.ptr, '{', from->record.len) != NULL ||
+        memchr(from->record.ptr, '}', from->record.len) != NULL)
+        return tide_yaml_fail(&r->yaml, node, "braces present in the recording rule name");
+    return TIDE_OK;
+}
+
+static enum tide_err read_rule(struct reader *r, const yaml_node_t *node,
+                               const struct tide__named_texts *group_labels, struct tide__rule *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"record", tide_yaml_text, offsetof(struct rule_node, record)},
+        {"alert", tide_yaml_text, offsetof(struct rule_node, alert)},
+        {"expr", tide_yaml_text, offsetof(struct rule_node, expr)},
+        {"for", tide__yaml_long_duration, offsetof(struct rule_node, for_ms)},
+        {"keep_firing_for", tide__yaml_long_duration, offsetof(struct rule_node, keep_firing_ms)},
+        {"labels", tide__yaml_named_texts, offsetof(struct rule_node, labels)},
+        {"annotations", tide__yaml_named_texts, offsetof(struct rule_node, annotations)},
+    };
+    struct rule_node from = {.record = {0}};
+    enum tide_err err = tide_yaml_keys(&r->yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
+
+    out->name = from.alert.len > 0 ? from.alert : from.record;
+    (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
+                   "group \"%.*s\", rule %zu, \"%.*s\": ", TIDE_SLICE_ARGS(r->group),
+                   r->rule_number, TIDE_SLICE_ARGS(out->name));
+    if (err == TIDE_OK)
+        err = check_rule(r, node, &from);
+    if (err == TIDE_OK)
+        err = read_expr(r, node, from.expr, out);
+    if (err == TIDE_OK)
+        err = tide__named_texts_join(&r->yaml, group_labels,
+                                     &from.labels); /* The rule's labels win. */
+    out->alerts = from.alert.len > 0;
+    out->for_ms = from.for_ms;
+    out->keep_firing_ms = from.keep_firing_ms;
+    out->labels = from.labels.list;
+    out->label_count = from.labels.count;
+    out->annotations = from.annotations.list;
+    out->annotation_count = from.annotations.count;
+    if (err == TIDE_OK && r->defaults->is_managed &&
+        (out->label_count > MANAGED_TEXTS_MAX || out->annotation_count > MANAGED_TEXTS_MAX))
+        return tide_yaml_fail(&r->yaml, node, "the rule has more than %u labels or annotations",
+                              MANAGED_TEXTS_MAX);
+    if (err == TIDE_OK && out->alerts)
+        err = parse_labels(r, node, group_labels, &from.labels);
+    if (err == TIDE_OK && out->alerts)
+        err = parse_templates(r, node, "annotation", &from.annotations);
+    r->other_bytes += sizeof(struct tide__rule_state);
+    /* The stored state has the labels of each rule, also those that it shares with its group. */
+    for (size_t i = 0; i < out->label_count; i++)
+        r->other_bytes += out->labels[i].name.len + out->labels[i].text.len;
+    return err == TIDE_OK ? check_memory(r, node) : err;
+}
+
+/* ---- Groups ---- */
+
+struct group_node {
+    struct tide_slice name;
+    int64_t interval_ms, offset_ms;
+    uint32_t limit;
+    struct tide__named_texts labels;
+    const yaml_node_t *rules;
+};
+
+/* Prometheus takes any integer, and only a positive one is a limit. */
+static enum tide_err read_limit(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide_slice text = {0};
+    double value = 0;
+    const enum tide_err err = tide_yaml_text(yaml, node, &text);
+
+    if (err == TIDE_OK && text.len > 0 &&
+        (!tide_yaml_parse_number(text, &value) || value != trunc(value) || fabs(value) > 0x1p63))
+        return tide_yaml_fail(yaml, node, "expected an integer");
+    *(uint32_t *)out = value < 0 || value > UINT32_MAX ? 0 : (uint32_t)value;
+    return err;
+}
+
+static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struct tide__group *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"name", tide_yaml_text, offsetof(struct group_node, name)},
+        {"interval", tide__yaml_duration, offsetof(struct group_node, interval_ms)},
+        {"query_offset", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
+        {"evaluation_delay", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
+        {"limit", read_limit, offsetof(struct group_node, limit)},
+        {"labels", tide__yaml_named_texts, offsetof(struct group_node, labels)},
+        {"rules", tide_yaml_node, offsetof(struct group_node, rules)},
+    };
+    struct group_node from = {.offset_ms = r->defaults->offset_ms};
+    size_t count = 0;
+    enum tide_err err = tide_yaml_keys(&r->yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
+
+    r->group = from.name;
+    if (err == TIDE_OK && from.name.len == 0)
+        return tide_yaml_fail(&r->yaml, node, "groupname must not be empty");
+    if (err == TIDE_OK)
+        err = tide_yaml_items(&r->yaml, from.rules, &count);
+    if (err == TIDE_OK && (r->rule_count += count) > TIDE__RULES_MAX)
+        return tide_yaml_fail(&r->yaml, node, "the file has more than %u rules", TIDE__RULES_MAX);
+    if (err == TIDE_OK && r->defaults->is_managed && count > MANAGED_RULES_MAX)
+        return tide_yaml_fail(&r->yaml, node, "the group has more than %u rules",
+                              MANAGED_RULES_MAX);
+    *out = (struct tide__group){
+        .tenant = r->tenant,
+        .file = r->file,
+        .name = from.name,
+        .interval_ms = from.interval_ms > 0 ? from.interval_ms : r->defaults->interval_ms,
+        .offset_ms = from.offset_ms,
+        .limit = from.limit,
+        .rules = tide_arena_new_array(r->yaml.arena, count + 1, sizeof(*out->rules)),
+        .is_managed = r->defaults->is_managed,
+        .is_slo = r->defaults->is_slo,
+    };
+    if (err == TIDE_OK && out->rules == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        const yaml_node_t *item = tide_yaml_item(&r->yaml, from.rules, i);
+
+        if (tide_yaml_is_null(item))
+            continue;
+        r->rule_number = i + 1;
+        (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
+                       "group \"%.*s\", rule %zu: ", TIDE_SLICE_ARGS(from.name), r->rule_number);
+        err = read_rule(r, item, &from.labels, &out->rules[out->rule_count++]);
+    }
+    r->yaml.where[0] = '\0';
+    return err;
+}
+
+static enum tide_err check_names(struct reader *r, const yaml_node_t *node,
+                                 const struct tide__rule_file *file)
+{
+    struct tide_slice *names =
+        tide_arena_new_array(r->yaml.arena, file->group_count + 1, sizeof(*names));
+
+    if (names == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < file->group_count; i++)
+        names[i] = file->groups[i].name;
+    qsort(names, file->group_count, sizeof(*names), tide_slices_compare);
+    for (size_t i = 1; i < file->group_count; i++)
+        if (tide_slice_eq(names[i - 1], names[i]))
+            return tide_yaml_fail(&r->yaml, node,
+                                  "groupname: \"%.*s\" is repeated in the same file",
+                                  TIDE_SLICE_ARGS(names[i]));
+    return TIDE_OK;
+}
+
+static enum tide_err read_groups(struct reader *r, const yaml_node_t *root,
+                                 struct tide__rule_file *out)
+{
+    static const struct tide_yaml_key keys[] = {{"groups", tide_yaml_node, 0}};
+    const yaml_node_t *groups = NULL;
+    size_t count = 0;
+    enum tide_err err;
+
+    if (root == NULL) /* An empty file. */
+        return TIDE_OK;
+    err = tide_yaml_keys(&r->yaml, root, keys, 1, &groups);
+    if (err == TIDE_OK)
+        err = tide_yaml_items(&r->yaml, groups, &count);
+    if (err == TIDE_OK && count > TIDE__RULES_MAX)
+        return tide_yaml_fail(&r->yaml, root, "the file has more than %u groups", TIDE__RULES_MAX);
+    out->groups = tide_arena_new_array(r->yaml.arena, count + 1, sizeof(*out->groups));
+    if (err == TIDE_OK && out->groups == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        const yaml_node_t *item = tide_yaml_item(&r->yaml, groups, i);
+
+        if (!tide_yaml_is_null(item))
+            err = read_group(r, item, &out->groups[out->group_count++]);
+    }
+    return err == TIDE_OK ? check_names(r, root, out) : err;
+}
+
+/* Reads a text that is a single group. */
+static enum tide_err read_managed(struct reader *r, const yaml_node_t *root,
+                                  struct tide__rule_file *out)
+{
+    if (root == NULL)
+        return tide_diag_err(r->yaml.diag, TIDE_ERR_INVALID, "expected a group of rules");
+    out->groups = tide_arena_new_array(r->yaml.arena, 1, sizeof(*out->groups));
+    if (out->groups == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    out->group_count = 1;
+    return read_group(r, root, out->groups);
+}
+
+enum tide_err tide__rule_file_read(struct tide_slice text,
+                                   const struct tide__rule_defaults *defaults,
+                                   struct tide__rule_file *out, struct tide_diag *diag)
+{
+    struct reader r = {.defaults = defaults, .yaml = {.diag = diag, .arena = tide_arena_new(0)}};
+    const uint64_t text_hash = tide_hash64(text, 0);
+    const yaml_node_t *root = NULL;
+    enum tide_err err;
+
+    *out = (struct tide__rule_file){.arena = r.yaml.arena};
+    if (r.yaml.arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    r.file = tide_arena_copy(r.yaml.arena, defaults->file);
+    r.tenant = tide_arena_copy(r.yaml.arena, defaults->tenant);
+    if (r.file.len != defaults->file.len || r.tenant.len != defaults->tenant.len)
+        return TIDE_ERR_NO_MEMORY;
+    r.memory_bytes_max =
+        MEMORY_BYTES_MAX + (defaults->is_managed ? 0 : MEMORY_BYTES_EACH * text.len);
+    r.yaml.expanded_bytes_max = defaults->is_managed ? MANAGED_EXPANDED_BYTES_MAX : 0;
+    err = defaults->is_managed ? tide_tenant_writable(defaults->tenant, diag) : TIDE_OK;
+    if (err == TIDE_OK)
+        err = tide_yaml_open(&r.yaml, text, &root);
+    if (err == TIDE_OK)
+        err = defaults->is_managed ? read_managed(&r, root, out) : read_groups(&r, root, out);
+    for (size_t i = 0; err == TIDE_OK && i < out->group_count; i++)
+        out->groups[i].text_hash = text_hash;
+    out->memory_bytes = tide_arena_bytes(r.yaml.arena) + r.other_bytes;
+    tide_yaml_close(&r.yaml);
+    return err;
+}
+
+void tide__rule_file_deinit(struct tide__rule_file *file)
+{
+    tide_arena_free(file->arena);
+    *file = (struct tide__rule_file){0};
+}
+
+/* ---- Moments ---- */
+
+/* Appends a text with its length, as Prometheus encodes label sets in memory. */
+static void add_sized(struct tide_buf *to, struct tide_slice text)
+{
+    if (text.len < 255) {
+        tide_buf_byte(to, (uint8_t)text.len);
+    } else {
+        tide_buf_byte(to, 255);
+        for (int i = 0; i < 3; i++)
+            tide_buf_byte(to, (uint8_t)(text.len >> (8 * i)));
+    }
+    tide_buf_slice(to, text);
+}
+
+int64_t tide__rule_group_moment(const struct tide__group *group, int64_t now_ns)
+{
+    const int64_t interval_ns = group->interval_ms * 1000000;
+    struct tide_buf key = {0};
+    int64_t offset_ns, since_ns;
+
+    add_sized(&key, TIDE_SLICE("file"));
+    add_sized(&key, group->file);
+    add_sized(&key, TIDE_SLICE("name"));
+    add_sized(&key, group->name);
+    offset_ns = (int64_t)(tide_hash_xxh64(tide_buf_view(&key)) % (uint64_t)interval_ns);
+    tide_buf_deinit(&key);
+    since_ns = now_ns - offset_ns;
+    return now_ns - since_ns % interval_ns;
+}

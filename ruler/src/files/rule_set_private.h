@@ -1,0 +1,60 @@
+/* All groups of a ruler: those of rule files, and those that clients manage over HTTP. */
+#ifndef TIDE_RULER_FILES_RULE_SET_PRIVATE_H
+#define TIDE_RULER_FILES_RULE_SET_PRIVATE_H
+
+#include "rules_private.h"
+
+#include "ruler.pb-c.h"
+
+struct tide__set_file; /* A parsed file or managed group, which several sets may share. */
+
+struct tide__named_rule {
+    uint64_t key; /* Hash of the tenant and the rule's name. */
+    size_t group; /* Index in the set. */
+    const struct tide__rule *rule;
+};
+
+struct tide__rule_set {
+    struct tide__set_file **files;
+    size_t file_count;
+    struct tide__group **groups; /* By file, name and tenant. Each occurs once. */
+    size_t group_count;
+    struct tide__named_rule *named; /* All rules, by rising key. */
+    size_t named_count;
+    int64_t interval_ms, offset_ms; /* For groups that do not set them. */
+};
+
+/* Groups that clients manage over HTTP. */
+struct tide__managed_groups {
+    Ruler__Managed *const *list;
+    size_t count;
+};
+
+/* Makes a set. Groups whose text and defaults are the same as in the old set are shared with it, so
+ * they keep their addresses. The caller calls tide__rule_set_deinit(), also after an error.
+ *
+ * files    NULL: the files of the old set stay.
+ * managed  NULL: the managed groups of the old set stay. A group that cannot be read is left out,
+ *          and the log says why.
+ * Errors:  those of tide__rule_file_read(), with diag, which names the file.
+ * Threads: one at a time for sets that share groups. */
+TIDE_CHECK_RESULT enum tide_err tide__rule_set_make(const struct tide__rule_set *old,
+                                                    const Ruler__Files *files,
+                                                    const struct tide__managed_groups *managed,
+                                                    struct tide__rule_set *out,
+                                                    struct tide_diag *diag);
+void tide__rule_set_deinit(struct tide__rule_set *set);
+/* Returns whether two sets share all their groups. */
+bool tide__rule_set_same(const struct tide__rule_set *a, const struct tide__rule_set *b);
+
+/* Compares two groups by file, name and tenant. */
+int tide__group_cmp(const struct tide__group *a, const struct tide__group *b);
+/* Returns the index of the group with these names, or SIZE_MAX if the set has none. */
+size_t tide__rule_set_find(const struct tide__rule_set *set, struct tide_slice tenant,
+                           struct tide_slice file, struct tide_slice name);
+/* Finds the rules of a tenant by tide_late_metric() of their name. They are the items of set->named
+ * from the returned index until before *end. */
+size_t tide__rule_set_named(const struct tide__rule_set *set, struct tide_slice tenant,
+                            uint64_t name, size_t *end);
+
+#endif

@@ -1,0 +1,82 @@
+/* Rules and groups as the files describe them. They never change, and live in one arena. */
+#ifndef TIDE_RULER_FILES_RULES_PRIVATE_H
+#define TIDE_RULER_FILES_RULES_PRIVATE_H
+
+#include "tide/labels/labels.h"
+#include "tide/template/template.h"
+
+/* Most rules in one file. An alias in YAML can repeat a long list with a few bytes. */
+#define TIDE__RULES_MAX 100000u
+
+/* A label or an annotation. */
+struct tide__text {
+    struct tide_slice name;
+    struct tide_slice text;
+    struct tide_template *t; /* NULL: the text is no template. */
+};
+
+struct tide__rule {
+    bool alerts; /* An alerting rule, not a recording one. */
+    struct tide_slice name;
+    struct tide_slice expr; /* In its canonical form, which people see. */
+    /* The expression as it was written, which is evaluated. The canonical form sorts matchers, but
+     * the labels of absent() depend on their order. */
+    struct tide_slice query;
+    uint64_t *metrics; /* Metrics that the rule reads: tide_late_metric() of each. */
+    size_t metric_count;
+    bool any_metric; /* It may read others, too. */
+    int64_t for_ms;
+    int64_t keep_firing_ms;
+    struct tide__text *labels; /* With those of the group, by rising name. */
+    size_t label_count;
+    struct tide__text *annotations;
+    size_t annotation_count;
+};
+
+struct tide__group {
+    struct tide_slice tenant;
+    struct tide_slice file; /* The path that the user wrote, or the namespace. */
+    struct tide_slice name;
+    int64_t interval_ms;
+    int64_t offset_ms; /* The data is read this long before its moment. */
+    uint32_t limit;    /* Most results of a rule; 0: none. */
+    struct tide__rule *rules;
+    size_t rule_count;
+    bool is_managed;    /* A client manages it over HTTP; else it is from a file. */
+    uint64_t text_hash; /* Hash of the YAML of a managed group, or of a group's whole file. */
+    bool is_slo;        /* It was made from a file of objectives. */
+};
+
+struct tide__rule_file {
+    struct tide_arena *arena;
+    struct tide__group *groups;
+    size_t group_count;
+    /* About what a ruler needs for the groups, without alerts and results. For a managed group, it
+     * also stands for the time to parse it. */
+    size_t memory_bytes;
+};
+
+struct tide__rule_defaults {
+    struct tide_slice tenant;
+    struct tide_slice file;
+    int64_t interval_ms;
+    int64_t offset_ms;
+    bool is_managed; /* The text is a single group, which a client manages over HTTP. */
+    bool is_slo;     /* The text was made from a file of objectives. */
+};
+
+/* Reads a rule file. The caller calls tide__rule_file_deinit(), also after an error. Errors with
+ * diag, which names line, column, group and rule: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY;
+ * TIDE_ERR_FORBIDDEN, a managed group is for a tenant that can only be read.
+ * Source: Prometheus documentation, "Defining recording rules" and "Alerting rules". */
+TIDE_CHECK_RESULT enum tide_err tide__rule_file_read(struct tide_slice text,
+                                                     const struct tide__rule_defaults *defaults,
+                                                     struct tide__rule_file *out,
+                                                     struct tide_diag *diag);
+void tide__rule_file_deinit(struct tide__rule_file *file);
+
+/* Returns the last moment up to now_ns at which the group is evaluated. Prometheus spreads its
+ * groups over the interval in the same way, so both record at the same milliseconds. */
+int64_t tide__rule_group_moment(const struct tide__group *group, int64_t now_ns);
+
+#endif

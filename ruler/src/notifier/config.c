@@ -1,0 +1,333 @@
+#include "config_private.h"
+
+#define TIMEOUT_MS_DEFAULT 10000
+#define DNS_REFRESH_MS_DEFAULT 30000
+/* Files are small, so changes are found by reading them often. */
+#define FILE_REFRESH_MS_MAX 5000
+#define REFRESH_MS_MIN 1000
+
+/* ---- Addresses ---- */
+
+/* Fails because an address has the wrong form. One with a password is not repeated. */
+static enum tide_err bad_address(struct tide_yaml *yaml, const yaml_node_t *node,
+                                 struct tide_slice text, const char *form)
+{
+    if (text.len > 0 && memchr(text.ptr, '@', text.len) != NULL)
+        return tide_yaml_fail(yaml, node,
+                              "an address must not have a user or a password: set basic_auth");
+    return tide_yaml_fail(yaml, node, "\"%.*s\" is not %s", TIDE_SLICE_ARGS(text), form);
+}
+
+static enum tide_err read_target_group(struct tide_yaml *yaml, const yaml_node_t *node,
+                                       struct tide__target_group *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"targets", tide_yaml_list, offsetof(struct tide__target_group, targets)},
+        {"labels", tide__yaml_labels, offsetof(struct tide__target_group, labels)},
+    };
+    enum tide_err err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+
+    for (size_t i = 0; i < out->targets.count && err == TIDE_OK; i++) {
+        const struct tide_slice target = out->targets.list[i];
+
+        if (target.len == 0 || memchr(target.ptr, '/', target.len) != NULL ||
+            memchr(target.ptr, '@', target.len) != NULL)
+            err = bad_address(yaml, node, target, "an address like host:9093");
+    }
+    return err;
+}
+
+enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide__target_groups *groups = out;
+    size_t count = 0;
+    enum tide_err err = tide_yaml_items(yaml, node, &count);
+
+    if (err != TIDE_OK)
+        return err;
+    groups->list = tide_arena_new_array(yaml->arena, count + 1, sizeof(*groups->list));
+    if (groups->list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (; groups->count < count && err == TIDE_OK; groups->count++)
+        err = read_target_group(yaml, tide_yaml_item(yaml, node, groups->count),
+                                &groups->list[groups->count]);
+    return err;
+}
+
+/* ---- Lookups ---- */
+
+static enum tide_err read_dns(struct tide_yaml *yaml, const yaml_node_t *node,
+                              struct tide__lookup *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"names", tide_yaml_list, offsetof(struct tide__lookup, names)},
+        {"type", tide_yaml_text, offsetof(struct tide__lookup, type)},
+        {"port", tide_yaml_number, offsetof(struct tide__lookup, port)},
+        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__lookup, refresh_ms)},
+    };
+    enum tide_err err;
+
+    *out = (struct tide__lookup){.type = TIDE_SLICE("SRV"), .refresh_ms = DNS_REFRESH_MS_DEFAULT};
+    err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+    if (err != TIDE_OK)
+        return err;
+    if (out->names.count == 0)
+        return tide_yaml_fail(yaml, node, "dns_sd_configs: there are no names");
+    if (tide_slice_eq(out->type, TIDE_SLICE("SRV")))
+        return TIDE_OK;
+    if (!tide_slice_eq(out->type, TIDE_SLICE("A")) && !tide_slice_eq(out->type, TIDE_SLICE("AAAA")))
+        return tide_yaml_fail(yaml, node, "dns_sd_configs: the type must be SRV, A or AAAA");
+    if (out->port == 0 || out->port > 65535)
+        return tide_yaml_fail(yaml, node, "dns_sd_configs: type %.*s needs a port",
+                              TIDE_SLICE_ARGS(out->type));
+    return TIDE_OK;
+}
+
+static enum tide_err read_files(struct tide_yaml *yaml, const yaml_node_t *node,
+                                struct tide__lookup *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"files", tide_yaml_patterns, offsetof(struct tide__lookup, files)},
+        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__lookup, refresh_ms)},
+    };
+    enum tide_err err;
+
+    *out = (struct tide__lookup){.refresh_ms = FILE_REFRESH_MS_MAX};
+    err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+    if (err == TIDE_OK && out->files.count == 0)
+        return tide_yaml_fail(yaml, node, "file_sd_configs: there are no files");
+    if (out->refresh_ms > FILE_REFRESH_MS_MAX)
+        out->refresh_ms = FILE_REFRESH_MS_MAX;
+    return err;
+}
+
+/* ---- One kind of Alertmanagers ---- */
+
+/* Keys whose values need more than one step to read. */
+struct config_node {
+    struct tide__manager_config config;
+    struct tide_slice api_version;
+    bool follow_redirects, http2;
+    const yaml_node_t *files, *dns;
+};
+
+#define AT(member) offsetof(struct tide__manager_config, member)
+
+static enum tide_err read_basic_auth(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"username", tide_yaml_text, AT(username.text)},
+        {"username_file", tide_yaml_path, AT(username.path)},
+        {"password", tide_yaml_text, AT(password.text)},
+        {"password_file", tide_yaml_path, AT(password.path)},
+    };
+
+    return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+}
+
+static enum tide_err read_authorization(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"type", tide_yaml_text, AT(credentials_type)},
+        {"credentials", tide_yaml_text, AT(credentials.text)},
+        {"credentials_file", tide_yaml_path, AT(credentials.path)},
+    };
+
+    return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+}
+
+static enum tide_err read_tls_version(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    static const char *const versions[] = {"TLS10", "TLS11", "TLS12", "TLS13"};
+    struct tide_slice *text = out;
+    enum tide_err err = tide_yaml_text(yaml, node, out);
+
+    for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]) && err == TIDE_OK; i++)
+        if (tide_slice_eq(*text, tide_slice_str(versions[i])))
+            return TIDE_OK;
+    return err == TIDE_OK ? tide_yaml_fail(yaml, node, "expected TLS10, TLS11, TLS12 or TLS13")
+                          : err;
+}
+
+static enum tide_err read_tls(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"ca", tide_yaml_text, AT(ca.text)},
+        {"ca_file", tide_yaml_path, AT(ca.path)},
+        {"cert", tide_yaml_text, AT(certificate.text)},
+        {"cert_file", tide_yaml_path, AT(certificate.path)},
+        {"key", tide_yaml_text, AT(key.text)},
+        {"key_file", tide_yaml_path, AT(key.path)},
+        {"server_name", tide_yaml_text, AT(server_name)},
+        {"insecure_skip_verify", tide_yaml_bool, AT(insecure)},
+        {"min_version", read_tls_version, AT(tls_min)},
+        {"max_version", read_tls_version, AT(tls_max)},
+    };
+
+    return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+}
+
+static bool is_given(const struct tide__material *material)
+{
+    return material->text.len > 0 || material->path.len > 0;
+}
+
+static enum tide_err check_config(struct tide_yaml *yaml, const yaml_node_t *node,
+                                  const struct config_node *from)
+{
+    const struct tide__manager_config *c = &from->config;
+    const struct {
+        const char *name;
+        const struct tide__material *material;
+    } materials[] = {{"username", &c->username},       {"password", &c->password},
+                     {"credentials", &c->credentials}, {"ca", &c->ca},
+                     {"cert", &c->certificate},        {"key", &c->key}};
+
+    for (size_t i = 0; i < sizeof(materials) / sizeof(materials[0]); i++)
+        if (materials[i].material->text.len > 0 && materials[i].material->path.len > 0)
+            return tide_yaml_fail(yaml, node, "only one of %s and %s_file may be set",
+                                  materials[i].name, materials[i].name);
+    if (!tide_slice_eq(c->scheme, TIDE_SLICE("http")) &&
+        !tide_slice_eq(c->scheme, TIDE_SLICE("https")))
+        return tide_yaml_fail(yaml, node, "the scheme must be http or https");
+    if (!tide_slice_eq(from->api_version, TIDE_SLICE("v2")))
+        return tide_yaml_fail(yaml, node, "only api_version v2 is supported");
+    if (c->timeout_ms <= 0)
+        return tide_yaml_fail(yaml, node, "the timeout must be above 0");
+    if (is_given(&c->username) && is_given(&c->credentials))
+        return tide_yaml_fail(yaml, node, "only one of basic_auth and authorization may be set");
+    if (is_given(&c->certificate) != is_given(&c->key))
+        return tide_yaml_fail(yaml, node, "cert and key must be set together");
+    if (c->statics.count == 0 && c->lookup_count == 0)
+        return tide_yaml_fail(yaml, node,
+                              "there are no addresses: set static_configs, dns_sd_configs or "
+                              "file_sd_configs");
+    return TIDE_OK;
+}
+
+static enum tide_err read_lookups(struct tide_yaml *yaml, struct config_node *from)
+{
+    struct tide__manager_config *c = &from->config;
+    size_t files = 0, names = 0;
+    enum tide_err err = tide_yaml_items(yaml, from->files, &files);
+
+    if (err == TIDE_OK)
+        err = tide_yaml_items(yaml, from->dns, &names);
+    if (err != TIDE_OK)
+        return err;
+    c->lookups = tide_arena_new_array(yaml->arena, files + names + 1, sizeof(*c->lookups));
+    if (c->lookups == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < files && err == TIDE_OK; i++)
+        err =
+            read_files(yaml, tide_yaml_item(yaml, from->files, i), &c->lookups[c->lookup_count++]);
+    for (size_t i = 0; i < names && err == TIDE_OK; i++)
+        err = read_dns(yaml, tide_yaml_item(yaml, from->dns, i), &c->lookups[c->lookup_count++]);
+    for (size_t i = 0; i < c->lookup_count; i++)
+        if (c->lookups[i].refresh_ms < REFRESH_MS_MIN)
+            c->lookups[i].refresh_ms = REFRESH_MS_MIN;
+    return err;
+}
+
+static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node,
+                                 struct tide__manager_config *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"scheme", tide_yaml_text, AT(scheme)},
+        {"path_prefix", tide_yaml_text, AT(path_prefix)},
+        {"timeout", tide__yaml_duration, AT(timeout_ms)},
+        {"api_version", tide_yaml_text, offsetof(struct config_node, api_version)},
+        {"static_configs", tide__target_groups_read, AT(statics)},
+        {"file_sd_configs", tide_yaml_node, offsetof(struct config_node, files)},
+        {"dns_sd_configs", tide_yaml_node, offsetof(struct config_node, dns)},
+        {"relabel_configs", tide__yaml_relabel, AT(relabel)},
+        {"alert_relabel_configs", tide__yaml_relabel, AT(alert_relabel)},
+        {"basic_auth", read_basic_auth, 0},
+        {"authorization", read_authorization, 0},
+        {"bearer_token", tide_yaml_text, AT(credentials.text)},
+        {"bearer_token_file", tide_yaml_path, AT(credentials.path)},
+        {"tls_config", read_tls, 0},
+        {"follow_redirects", tide_yaml_bool, offsetof(struct config_node, follow_redirects)},
+        {"enable_http2", tide_yaml_bool, offsetof(struct config_node, http2)},
+        {"proxy_url", tide_yaml_text, AT(proxy_url)},
+        {"no_proxy", tide_yaml_text, AT(no_proxy)},
+        {"proxy_from_environment", tide_yaml_bool, AT(proxy_of_environment)},
+    };
+    struct config_node from = {
+        .config = *out, .api_version = TIDE_SLICE("v2"), .follow_redirects = true, .http2 = true};
+    enum tide_err err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
+
+    if (err == TIDE_OK)
+        err = read_lookups(yaml, &from);
+    if (err == TIDE_OK)
+        err = check_config(yaml, node, &from);
+    *out = from.config; /* Its rules are freed after an error, too. */
+    out->no_redirects = !from.follow_redirects;
+    out->no_http2 = !from.http2;
+    return err;
+}
+
+/* Reads the short form, which is a URL without the path of the API. */
+static enum tide_err read_url(struct tide_yaml *yaml, const yaml_node_t *node,
+                              struct tide__manager_config *out)
+{
+    struct tide__target_group *group = tide_arena_new_array(yaml->arena, 1, sizeof(*group));
+    struct tide_slice *target = tide_arena_new_array(yaml->arena, 1, sizeof(*target));
+    struct tide_slice url = {0};
+    size_t at;
+    enum tide_err err = tide_yaml_text(yaml, node, &url);
+
+    if (err != TIDE_OK || group == NULL || target == NULL)
+        return err == TIDE_OK ? TIDE_ERR_NO_MEMORY : err;
+    at = tide_slice_find(url, TIDE_SLICE("://"));
+    if (at != SIZE_MAX) {
+        out->scheme = (struct tide_slice){url.ptr, at};
+        *target = (struct tide_slice){url.ptr + at + 3, url.len - at - 3};
+        at = tide_slice_find(*target, TIDE_SLICE("/"));
+        if (at != SIZE_MAX) {
+            out->path_prefix = (struct tide_slice){target->ptr + at, target->len - at};
+            target->len = at;
+        }
+    }
+    if (target->len == 0 || memchr(target->ptr, '@', target->len) != NULL ||
+        (!tide_slice_eq(out->scheme, TIDE_SLICE("http")) &&
+         !tide_slice_eq(out->scheme, TIDE_SLICE("https"))))
+        return bad_address(yaml, node, url, "a URL like http://host:9093");
+    group->targets = (struct tide_yaml_texts){target, 1};
+    out->statics = (struct tide__target_groups){group, 1};
+    return TIDE_OK;
+}
+
+/* ---- All Alertmanagers ---- */
+
+enum tide_err tide__manager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    struct tide__manager_configs *configs = out;
+    size_t count = 0;
+    enum tide_err err = tide_yaml_items(yaml, node, &count);
+
+    if (err != TIDE_OK)
+        return err;
+    configs->list = tide_arena_new_array(yaml->arena, count + 1, sizeof(*configs->list));
+    if (configs->list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    while (configs->count < count && err == TIDE_OK) {
+        const yaml_node_t *item = tide_yaml_item(yaml, node, configs->count);
+        struct tide__manager_config *config = &configs->list[configs->count++];
+
+        *config = (struct tide__manager_config){.scheme = TIDE_SLICE("http"),
+                                                .credentials_type = TIDE_SLICE("Bearer"),
+                                                .timeout_ms = TIMEOUT_MS_DEFAULT};
+        err = item->type == YAML_SCALAR_NODE ? read_url(yaml, item, config)
+                                             : read_config(yaml, item, config);
+    }
+    return err;
+}
+
+void tide__manager_configs_deinit(struct tide__manager_configs *configs)
+{
+    for (size_t i = 0; i < configs->count; i++) {
+        tide_relabel_free(configs->list[i].relabel);
+        tide_relabel_free(configs->list[i].alert_relabel);
+    }
+}

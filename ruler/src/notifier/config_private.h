@@ -1,0 +1,76 @@
+/* How Alertmanagers are found and reached: the elements of `ruler.alertmanagers`. They never
+ * change. Source: Prometheus documentation, "Configuration", alertmanager_config. */
+#ifndef TIDE_RULER_NOTIFIER_CONFIG_PRIVATE_H
+#define TIDE_RULER_NOTIFIER_CONFIG_PRIVATE_H
+
+#include "files/fields_private.h"
+
+#include "tide/relabel/relabel.h"
+
+/* A secret or a certificate: a text, or a file that is read again for each request. */
+struct tide__material {
+    struct tide_slice text;
+    struct tide_slice path; /* Empty: the text counts. */
+};
+
+/* Addresses (HOST:PORT) that have the same labels. */
+struct tide__target_group {
+    struct tide_yaml_texts targets;
+    struct tide_labels labels;
+};
+struct tide__target_groups {
+    struct tide__target_group *list;
+    size_t count;
+};
+
+/* Where addresses are looked up again and again. */
+struct tide__lookup {
+    struct tide_yaml_texts
+        files; /* Patterns of paths. If there are none, DNS is asked for names. */
+    struct tide_yaml_texts names;
+    struct tide_slice type; /* SRV, A or AAAA. */
+    uint32_t port;          /* For A and AAAA. */
+    int64_t refresh_ms;
+};
+
+struct tide__manager_config {
+    struct tide_slice scheme, path_prefix;
+    struct tide__target_groups statics;
+    struct tide__lookup *lookups; /* First those of files, then those of DNS. */
+    size_t lookup_count;
+    struct tide_relabel *relabel;       /* For addresses; NULL: none. */
+    struct tide_relabel *alert_relabel; /* For alerts, after those for all Alertmanagers. */
+
+    int64_t timeout_ms;
+    struct tide__material username, password;
+    struct tide_slice credentials_type; /* Such as Bearer. */
+    struct tide__material credentials;
+    struct tide__material ca, certificate, key; /* PEM */
+    struct tide_slice server_name;      /* Name in the certificate, if it differs from the host. */
+    struct tide_slice tls_min, tls_max; /* Such as TLS12. */
+    bool insecure;                      /* Any certificate is accepted. */
+    bool no_redirects;
+    bool no_http2;
+    struct tide_slice proxy_url, no_proxy;
+    bool proxy_of_environment;
+};
+
+struct tide__manager_configs {
+    struct tide__manager_config *list;
+    size_t count;
+};
+
+/* Reads the value of `ruler.alertmanagers`, for tide_yaml_key.read. `out` is a struct
+ * tide__manager_configs. The caller calls tide__manager_configs_deinit(), also after an error. */
+enum tide_err tide__manager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node,
+                                         void *out);
+void tide__manager_configs_deinit(struct tide__manager_configs *configs);
+/* Reads a list of addresses with labels, as in file_sd_config and static_configs. `out` is a struct
+ * tide__target_groups. */
+enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const yaml_node_t *node, void *out);
+
+/* relabel_config.c: reads a list of relabelling rules. `out` is a struct tide_relabel *, which the
+ * caller frees. */
+enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const yaml_node_t *node, void *out);
+
+#endif

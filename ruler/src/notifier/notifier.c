@@ -1,0 +1,467 @@
+#include "notifier_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/worker.h"
+
+#include <pthread.h>
+
+/* Most alerts in one request. */
+#define BATCH 256u
+/* Most alerts that wait for one Alertmanager. */
+#define PENDING_MAX 200000u
+/* Most bytes of the alerts that wait there for the managed groups of one tenant. Each counts as at
+ * least a KiB, so that the tenant leaves most places to others. */
+#define TENANT_BYTES_MAX ((size_t)32 << 20)
+#define ALERT_BYTES_MIN 1024u
+#define RETRY_MS_MIN 500
+#define RETRY_MS_MAX 15000
+
+TIDE_COUNTER(sent_alerts, "tide_ruler_alerts_sent_total", "", "Alerts that Alertmanagers took.");
+TIDE_COUNTER(refused_alerts, "tide_ruler_alerts_refused_total", "",
+             "Alerts that an Alertmanager refused for good, or that had no room to wait.");
+TIDE_COUNTER(failed_requests, "tide_ruler_notification_failures_total", "",
+             "Requests to Alertmanagers that failed and were repeated.");
+
+struct pending {
+    struct tide_hash128 key;
+    struct tide__alert_origin origin;
+    uint64_t serial; /* Tells whether the state has changed while it was sent. */
+    uint8_t *json;
+    size_t len;
+};
+
+struct manager {
+    struct manager *next;
+    char *url; /* With the path of the API. */
+    struct tide_worker *worker;
+    bool wanted; /* For tide__notifier_set(). */
+
+    pthread_mutex_t lock; /* Guards the fields up to the blank line. */
+    struct tide_ruler_settings *settings;
+    const struct tide__manager_config *config; /* One of the settings. */
+    struct pending *list;                      /* By rising key. */
+    size_t count, capacity;
+    size_t tenant_bytes[256]; /* For each bucket. */
+    uint64_t serial;
+    struct tide_hash128 after; /* Key of the alert that is sent next. */
+
+    /* For the worker alone. */
+    CURL *curl;
+    int64_t retry_ms;  /* The last pause after a failure; 0: the last request was good. */
+    size_t batch_most; /* Most alerts in the next request. */
+    bool refuses;      /* It has refused an alert since the last full batch. */
+};
+
+struct tide__notifier {
+    pthread_mutex_t lock; /* Guards the list. */
+    struct manager *managers;
+};
+
+/* ---- The list ---- */
+
+static size_t find(const struct manager *m, struct tide_hash128 key)
+{
+    size_t low = 0, high = m->count;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        const struct tide_hash128 *at = &m->list[middle].key;
+
+        if (at->hi < key.hi || (at->hi == key.hi && at->lo < key.lo))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool is_at(const struct manager *m, size_t at, struct tide_hash128 key)
+{
+    return at < m->count && tide_hash128_eq(m->list[at].key, key);
+}
+
+/* Returns what an alert counts against the limit of its tenant. */
+static size_t bytes_of(struct tide__alert_origin origin, size_t len)
+{
+    return !origin.is_managed ? 0 : len > ALERT_BYTES_MIN ? len : ALERT_BYTES_MIN;
+}
+
+static void release(struct manager *m, const struct pending *p)
+{
+    m->tenant_bytes[p->origin.bucket] -= bytes_of(p->origin, p->len);
+    tide_mem_free(p->json);
+}
+
+static void remove_at(struct manager *m, size_t at)
+{
+    release(m, &m->list[at]);
+    m->count--;
+    memmove(&m->list[at], &m->list[at + 1], (m->count - at) * sizeof(*m->list));
+}
+
+static bool put_locked(struct manager *m, struct tide__alert_origin origin, struct tide_hash128 key,
+                       struct tide_slice json)
+{
+    const size_t at = find(m, key);
+    const size_t bytes = bytes_of(origin, json.len);
+    const size_t old_bytes = is_at(m, at, key) ? bytes_of(m->list[at].origin, m->list[at].len) : 0;
+    void *list = m->list;
+    uint8_t *copy;
+
+    if (m->tenant_bytes[origin.bucket] + bytes > TENANT_BYTES_MAX + old_bytes)
+        return false;
+    copy = tide_mem_alloc(json.len + 1);
+    if (copy == NULL)
+        return false;
+    memcpy(copy, json.ptr, json.len);
+    if (is_at(m, at, key)) {
+        release(m, &m->list[at]);
+    } else {
+        if (m->count >= PENDING_MAX ||
+            tide_mem_grow(&list, &m->capacity, m->count + 1, sizeof(*m->list)) != TIDE_OK) {
+            tide_mem_free(copy);
+            return false;
+        }
+        m->list = list;
+        memmove(&m->list[at + 1], &m->list[at], (m->count - at) * sizeof(*m->list));
+        m->count++;
+    }
+    m->list[at] = (struct pending){key, origin, ++m->serial, copy, json.len};
+    m->tenant_bytes[origin.bucket] += bytes;
+    return true;
+}
+
+void tide__notifier_add(struct tide__notifier *notifier, const struct tide__manager_config *config,
+                        struct tide__alert_origin origin, struct tide_hash128 key,
+                        struct tide_slice json)
+{
+    pthread_mutex_lock(&notifier->lock);
+    for (struct manager *m = notifier->managers; m != NULL; m = m->next) {
+        bool put = true;
+
+        pthread_mutex_lock(&m->lock);
+        if (config == NULL ? m->config->alert_relabel == NULL : m->config == config)
+            put = put_locked(m, origin, key, json);
+        pthread_mutex_unlock(&m->lock);
+        tide_metric_add(&refused_alerts, !put);
+        tide_worker_wake(m->worker);
+    }
+    pthread_mutex_unlock(&notifier->lock);
+}
+
+void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group)
+{
+    pthread_mutex_lock(&notifier->lock);
+    for (struct manager *m = notifier->managers; m != NULL; m = m->next) {
+        size_t kept = 0;
+
+        pthread_mutex_lock(&m->lock);
+        for (size_t i = 0; i < m->count; i++) {
+            if (m->list[i].origin.group == group)
+                release(m, &m->list[i]);
+            else
+                m->list[kept++] = m->list[i];
+        }
+        m->count = kept;
+        pthread_mutex_unlock(&m->lock);
+    }
+    pthread_mutex_unlock(&notifier->lock);
+}
+
+/* ---- Sending ---- */
+
+/* Returns whether the Alertmanager will never take these alerts. Other errors pass, such as a proxy
+ * without a server or an old password. */
+static bool is_refusal(long status)
+{
+    return status == 400 || status == 413 || status == 422;
+}
+
+/* The alerts of one request. */
+struct batch {
+    struct tide_buf body;
+    struct tide_hash128 keys[BATCH];
+    uint64_t serials[BATCH];
+    size_t count;
+};
+
+/* Takes the alerts that follow the last batch, so that each has its turn. */
+static void take_batch(struct manager *m, struct batch *batch)
+{
+    size_t first;
+
+    tide_buf_byte(&batch->body, '[');
+    pthread_mutex_lock(&m->lock);
+    first = find(m, m->after);
+    for (; batch->count < m->batch_most && batch->count < m->count; batch->count++) {
+        const struct pending *p = &m->list[(first + batch->count) % m->count];
+
+        if (batch->count > 0)
+            tide_buf_byte(&batch->body, ',');
+        tide_buf_add(&batch->body, p->json, p->len);
+        batch->keys[batch->count] = p->key;
+        batch->serials[batch->count] = p->serial;
+    }
+    if (m->count > 0)
+        m->after = m->list[(first + batch->count) % m->count].key;
+    pthread_mutex_unlock(&m->lock);
+    tide_buf_byte(&batch->body, ']');
+}
+
+/* Removes those alerts of a batch whose state is still the one that was sent. */
+static void forget_batch(struct manager *m, const struct batch *batch)
+{
+    pthread_mutex_lock(&m->lock);
+    for (size_t i = 0; i < batch->count; i++) {
+        const size_t at = find(m, batch->keys[i]);
+
+        if (is_at(m, at, batch->keys[i]) && m->list[at].serial == batch->serials[i])
+            remove_at(m, at);
+    }
+    pthread_mutex_unlock(&m->lock);
+}
+
+/* Ends a request when the ruler is being stopped. */
+static int on_progress(void *context, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+{
+    const struct manager *m = context;
+
+    (void)a;
+    (void)b;
+    (void)c;
+    (void)d;
+    return tide_worker_stopping(m->worker) ? 1 : 0;
+}
+
+/* Returns the HTTP status, or 0 if there was no answer; `why` has the reason then. */
+static long post(struct manager *m, struct tide_slice body, struct tide_diag *why)
+{
+    struct tide__manager_target target = {.url = m->url};
+    long status;
+
+    if (m->curl == NULL)
+        m->curl = curl_easy_init();
+    if (m->curl == NULL)
+        return 0;
+    pthread_mutex_lock(&m->lock);
+    target.settings = tide__settings_ref(m->settings);
+    target.config = m->config;
+    pthread_mutex_unlock(&m->lock);
+    curl_easy_setopt(m->curl, CURLOPT_NOPROGRESS, 0L);
+    curl_easy_setopt(m->curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+    curl_easy_setopt(m->curl, CURLOPT_XFERINFODATA, m);
+    status = tide__alerts_post(m->curl, &target, body, why);
+    tide_ruler_settings_free(target.settings);
+    return status;
+}
+
+static int64_t pause_after_failure(struct manager *m, long status, const struct tide_diag *why)
+{
+    if (m->retry_ms == 0)
+        tide_log(TIDE_LOG_WARN, "ruler", "an Alertmanager does not take alerts: trying again",
+                 "url=%s status=%ld error=%s", m->url, status, why->text);
+    m->retry_ms = m->retry_ms == 0 ? RETRY_MS_MIN : 2 * m->retry_ms;
+    if (m->retry_ms > RETRY_MS_MAX)
+        m->retry_ms = RETRY_MS_MAX;
+    tide_metric_add(&failed_requests, 1);
+    tide_worker_pause(m->worker, m->retry_ms);
+    return 0;
+}
+
+/* An Alertmanager or a proxy refuses a whole request for one bad alert, or for its size. So a batch
+ * is sent again in smaller ones, until only those alerts are given up that are refused alone. */
+static void take_refusal(struct manager *m, const struct batch *batch, long status)
+{
+    if (batch->count > 1) {
+        pthread_mutex_lock(&m->lock);
+        m->after = batch->keys[0];
+        pthread_mutex_unlock(&m->lock);
+        m->batch_most = batch->count / 2;
+        return;
+    }
+    forget_batch(m, batch);
+    tide_metric_add(&refused_alerts, 1);
+    if (!m->refuses)
+        tide_log(TIDE_LOG_ERROR, "ruler", "an Alertmanager refused an alert", "url=%s status=%ld",
+                 m->url, status);
+    m->refuses = true;
+}
+
+/* Sends one batch. */
+static int64_t turn(void *context)
+{
+    struct manager *m = context;
+    struct batch batch = {.count = 0};
+    struct tide_diag why = {{0}};
+    int64_t wait_ms = 0;
+    long status;
+
+    take_batch(m, &batch);
+    if (batch.count == 0 || tide_worker_stopping(m->worker)) {
+        tide_buf_deinit(&batch.body);
+        return TIDE_WORKER_IDLE;
+    }
+    status = tide_buf_ok(&batch.body) == TIDE_OK ? post(m, tide_buf_view(&batch.body), &why) : 0;
+    if (status / 100 == 2) {
+        forget_batch(m, &batch);
+        tide_metric_add(&sent_alerts, (int64_t)batch.count);
+        m->refuses = m->refuses && m->batch_most < BATCH;
+        m->batch_most = 2 * m->batch_most < BATCH ? 2 * m->batch_most : BATCH;
+        m->retry_ms = 0;
+    } else if (is_refusal(status)) {
+        take_refusal(m, &batch, status);
+        m->retry_ms = 0;
+    } else {
+        wait_ms = pause_after_failure(m, status, &why);
+    }
+    tide_buf_deinit(&batch.body);
+    return wait_ms;
+}
+
+/* ---- Alertmanagers ---- */
+
+static void manager_free(struct manager *m)
+{
+    tide_worker_free(m->worker);
+    curl_easy_cleanup(m->curl);
+    while (m->count > 0)
+        tide_mem_free(m->list[--m->count].json);
+    tide_mem_free(m->list);
+    tide_mem_free(m->url);
+    tide_ruler_settings_free(m->settings);
+    pthread_mutex_destroy(&m->lock);
+    tide_mem_free(m);
+}
+
+static enum tide_err manager_new(const struct tide__manager_target *target, struct manager **out)
+{
+    struct manager *m = tide_mem_new(sizeof(*m));
+    const size_t bytes = strlen(target->url) + 1;
+    enum tide_err err;
+
+    if (m == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_init(&m->lock, NULL);
+    m->batch_most = BATCH;
+    m->settings = tide__settings_ref(target->settings);
+    m->config = target->config;
+    m->url = tide_mem_alloc(bytes);
+    if (m->url != NULL)
+        memcpy(m->url, target->url, bytes);
+    err = m->url == NULL ? TIDE_ERR_NO_MEMORY : tide_worker_new(turn, m, 1, &m->worker);
+    if (err != TIDE_OK) {
+        manager_free(m);
+        return err;
+    }
+    *out = m;
+    return TIDE_OK;
+}
+
+/* Gives an Alertmanager the settings of a target. */
+static void manager_update(struct manager *m, const struct tide__manager_target *target)
+{
+    struct tide_ruler_settings *before;
+
+    pthread_mutex_lock(&m->lock);
+    before = m->settings;
+    m->settings = tide__settings_ref(target->settings);
+    m->config = target->config;
+    pthread_mutex_unlock(&m->lock);
+    tide_ruler_settings_free(before);
+}
+
+static struct manager *find_manager(const struct tide__notifier *notifier, const char *url)
+{
+    for (struct manager *m = notifier->managers; m != NULL; m = m->next)
+        if (strcmp(m->url, url) == 0)
+            return m;
+    return NULL;
+}
+
+static void start_curl(void)
+{
+    curl_global_init(CURL_GLOBAL_DEFAULT);
+}
+
+enum tide_err tide__notifier_new(struct tide__notifier **out)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    struct tide__notifier *notifier = tide_mem_new(sizeof(*notifier));
+
+    if (notifier == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_once(&once, start_curl);
+    pthread_mutex_init(&notifier->lock, NULL);
+    *out = notifier;
+    return TIDE_OK;
+}
+
+/* Removes the Alertmanagers that are not wanted from the list, and returns them. */
+static struct manager *take_unwanted_locked(struct tide__notifier *notifier)
+{
+    struct manager *unwanted = NULL;
+
+    for (struct manager **link = &notifier->managers; *link != NULL;) {
+        struct manager *m = *link;
+
+        if (m->wanted) {
+            link = &m->next;
+            continue;
+        }
+        *link = m->next;
+        m->next = unwanted;
+        unwanted = m;
+    }
+    return unwanted;
+}
+
+static void free_managers(struct manager *m)
+{
+    while (m != NULL) {
+        struct manager *next = m->next;
+
+        manager_free(m);
+        m = next;
+    }
+}
+
+enum tide_err tide__notifier_set(struct tide__notifier *notifier,
+                                 const struct tide__manager_target *targets, size_t count)
+{
+    struct manager *unwanted;
+    enum tide_err err = TIDE_OK;
+
+    pthread_mutex_lock(&notifier->lock);
+    for (struct manager *m = notifier->managers; m != NULL; m = m->next)
+        m->wanted = false;
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        struct manager *m = find_manager(notifier, targets[i].url);
+
+        if (m != NULL) {
+            manager_update(m, &targets[i]);
+        } else {
+            err = manager_new(&targets[i], &m);
+            if (err != TIDE_OK)
+                break;
+            m->next = notifier->managers;
+            notifier->managers = m;
+        }
+        m->wanted = true;
+    }
+    unwanted = take_unwanted_locked(notifier);
+    pthread_mutex_unlock(&notifier->lock);
+    free_managers(unwanted); /* Waits for their threads. */
+    return err;
+}
+
+void tide__notifier_free(struct tide__notifier *notifier)
+{
+    if (notifier == NULL)
+        return;
+    free_managers(notifier->managers);
+    pthread_mutex_destroy(&notifier->lock);
+    tide_mem_free(notifier);
+}

@@ -1,0 +1,59 @@
+/* Tells Alertmanagers about alerts. Each has a thread and a list of its own, so that one that hangs
+ * does not delay the others. The list has the newest state of each alert, which is sent until the
+ * Alertmanager has taken it. Source: Alertmanager API v2, POST /api/v2/alerts. */
+#ifndef TIDE_RULER_NOTIFIER_NOTIFIER_PRIVATE_H
+#define TIDE_RULER_NOTIFIER_NOTIFIER_PRIVATE_H
+
+#include "settings_private.h"
+
+#include "tide/base/hash.h"
+#include "tide/codec/json.h"
+
+#include <curl/curl.h>
+
+struct tide__notifier;
+
+/* An Alertmanager, and the settings that say how it is reached. */
+struct tide__manager_target {
+    const char *url; /* With the path of the API. */
+    struct tide_ruler_settings *settings;
+    const struct tide__manager_config *config; /* One of the settings. */
+};
+
+TIDE_CHECK_RESULT enum tide_err tide__notifier_new(struct tide__notifier **out);
+/* Stops at once. What was not sent is sent again by the next ruler, after the resend delay. NULL is
+ * allowed. */
+void tide__notifier_free(struct tide__notifier *notifier);
+/* Sets the Alertmanagers, whose URLs differ. One that was there before keeps its list. Threads: one
+ * at a time. Errors: TIDE_ERR_NO_MEMORY, and some are missing. */
+TIDE_CHECK_RESULT enum tide_err tide__notifier_set(struct tide__notifier *notifier,
+                                                   const struct tide__manager_target *targets,
+                                                   size_t count);
+/* The group that an alert is from. */
+struct tide__alert_origin {
+    uint64_t group;  /* Identifies it. */
+    bool is_managed; /* Its alerts count against the limit of its tenant in each list. */
+    uint8_t bucket;  /* The bucket of its tenant. */
+};
+/* Queues the state of an alert in place of an older one with this key.
+ *
+ * config   Its Alertmanagers hear of the alert. NULL: all that have no alert_relabel_configs of
+ *          their own.
+ * Threads: any. */
+void tide__notifier_add(struct tide__notifier *notifier, const struct tide__manager_config *config,
+                        struct tide__alert_origin origin, struct tide_hash128 key,
+                        struct tide_slice json);
+/* Sends no more alerts of a group, because another ruler has it now. That one sends all of them
+ * again. An Alertmanager that was down would else hear the older state after the newer one.
+ * Threads: any. */
+void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group);
+
+/* ---- send.c ---- */
+
+/* Sends alerts to an Alertmanager. `curl` may have options that do not concern the request, such as
+ * a progress function. Returns the HTTP status, or 0 if there was no answer; then `why` has the
+ * reason. Blocks until the timeout of the configuration. */
+long tide__alerts_post(CURL *curl, const struct tide__manager_target *target,
+                       struct tide_slice body, struct tide_diag *why);
+
+#endif

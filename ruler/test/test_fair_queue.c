@@ -1,0 +1,77 @@
+/* Tenants share the threads of a ruler. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "fair_queue_private.h"
+
+/* One thread. One tenant always has slow groups that are due. Another has a quick one now and then,
+ * which must never wait for two of them. */
+static void test_fair_queue__a_quick_tenant_does_not_wait_for_a_slow_one(void **state)
+{
+    const uint8_t slow = tide__turns_bucket(TIDE_SLICE("slow"));
+    const uint8_t quick = tide__turns_bucket(TIDE_SLICE("quick"));
+    struct tide__turns turns = {.clock_ns = 0};
+    int waits = 0, served = 0;
+
+    (void)state;
+    assert_int_not_equal(slow, quick);
+    for (int i = 0; i < 1000; i++) {
+        const bool due = waits > 0 || i % 7 == 0;
+        const bool goes = due && tide__turns_start(&turns, quick) < tide__turns_start(&turns, slow);
+
+        tide__turns_begin(&turns, goes ? quick : slow);
+        tide__turns_end(&turns, goes ? quick : slow, goes ? 1000 : 1000000000);
+        served += goes;
+        waits = due && !goes ? waits + 1 : 0;
+        assert_in_range(waits, 0, 1);
+    }
+    assert_in_range(served, 140, 143);
+}
+
+/* A tenant that comes later gets half of the time, not all that the other one has had before. */
+static void test_fair_queue__a_new_tenant_gets_its_share_only(void **state)
+{
+    struct tide__turns turns = {.clock_ns = 0};
+    int counts[2] = {0};
+
+    (void)state;
+    for (int i = 0; i < 300; i++) {
+        const uint8_t next =
+            i >= 100 && tide__turns_start(&turns, 1) < tide__turns_start(&turns, 0);
+
+        tide__turns_begin(&turns, next);
+        tide__turns_end(&turns, next, 1000);
+        counts[next] += i >= 100;
+    }
+    assert_in_range(counts[0], 99, 101);
+    assert_in_range(counts[1], 99, 101);
+}
+
+/* Of one tenant, whose groups are all due. */
+static void test_fair_queue__evaluations_go_before_repairs(void **state)
+{
+    const struct tide__turns turns = {.clock_ns = 0};
+    const struct tide__need repair = {.due_ns = 10, .repairs = true};
+    const struct tide__need evaluation = {.due_ns = 20}, later = {.due_ns = 30};
+
+    (void)state;
+    assert_true(tide__turns_before(&turns, evaluation, repair, 25));
+    assert_false(tide__turns_before(&turns, repair, evaluation, 25));
+    assert_true(tide__turns_before(&turns, repair, later, 25)); /* It is not due yet. */
+    assert_true(tide__turns_before(&turns, evaluation, later, 40));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_fair_queue__a_quick_tenant_does_not_wait_for_a_slow_one),
+        cmocka_unit_test(test_fair_queue__a_new_tenant_gets_its_share_only),
+        cmocka_unit_test(test_fair_queue__evaluations_go_before_repairs),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,201 @@
+/* Adds a set of series to a block, in the order of tide_series_cmp(). It sorts them by the ranks of
+ * their metrics and targets, and compares labels only among series that share both. */
+#include "builder_private.h"
+#include "index/dictionary_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/sort.h"
+
+#include <stdlib.h>
+
+/* Number of series whose labels are looked up in one call. */
+#define LOOKUP_SERIES 256u
+/* Series are read together if there are at least SERIES_MIN in a row, and their samples take at
+ * most BYTES_MAX. */
+#define TOGETHER_SERIES_MIN 4u
+#define TOGETHER_BYTES_MAX (1u << 20)
+
+struct series {
+    size_t number; /* Index in the set. */
+    struct tide_labels labels;
+};
+
+struct adding {
+    struct tide_block_builder *builder;
+    struct tide_series_set *set;
+    const struct tide_block_set_options *options;
+    uint64_t *order;          /* The rank of the metric << 32 | the index in the set. */
+    uint32_t *targets;        /* The rank of the target of each series. */
+    struct tide_arena *arena; /* Holds the series of one metric and target, with their labels. */
+    struct tide_batch batch;
+};
+
+/* ---- Sorting ---- */
+
+/* Gets for each series the id of its values of two labels. The second name may be empty. */
+static enum tide_err ids_find(struct tide_series_set *set, const struct tide_slice names[2],
+                              struct tide__dictionary *dictionary, uint32_t *ids)
+{
+    struct tide_slice values[2][LOOKUP_SERIES] = {{{NULL, 0}}};
+    enum tide_err err = TIDE_OK;
+
+    for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
+        count = set->count - first < LOOKUP_SERIES ? set->count - first : LOOKUP_SERIES;
+        for (size_t k = 0; err == TIDE_OK && k < 2 && names[k].len > 0; k++)
+            err = tide_series_label_values(set, first, count, names[k], values[k]);
+        for (size_t i = first; err == TIDE_OK && i < first + count; i++) {
+            const struct tide_label pair = {values[0][i - first], values[1][i - first]};
+
+            if (i > 0 && tide__pairs_eq(&pair, &dictionary->entries[ids[i - 1]].pair))
+                ids[i] = ids[i - 1];
+            else
+                err = tide__dictionary_add(dictionary, &pair, &ids[i]);
+        }
+    }
+    return err;
+}
+
+/* Does the same, but gets the ranks of the values. scratch has room for an item for each series. */
+static enum tide_err ranks_find(const struct adding *a, const struct tide_slice names[2],
+                                uint64_t *scratch, uint32_t *ranks)
+{
+    struct tide__dictionary dictionary = {.seed = a->options->identity_seed};
+    uint32_t *sorted = NULL;
+    enum tide_err err = ids_find(a->set, names, &dictionary, ranks);
+
+    if (err == TIDE_OK)
+        err = tide__dictionary_sort(&dictionary, &sorted);
+    for (size_t rank = 0; err == TIDE_OK && rank < dictionary.count; rank++)
+        scratch[sorted[rank]] = rank;
+    for (size_t i = 0; err == TIDE_OK && i < a->set->count; i++)
+        ranks[i] = (uint32_t)scratch[ranks[i]];
+    tide_mem_free(sorted);
+    tide__dictionary_deinit(&dictionary);
+    return err;
+}
+
+/* Fills a->order and a->targets. */
+static enum tide_err series_sort(struct adding *a)
+{
+    const struct tide_slice target[2] = {TIDE_SLICE("job"), TIDE_SLICE("instance")};
+    const struct tide_slice metric[2] = {TIDE_SLICE(TIDE_LABEL_METRIC), {NULL, 0}};
+    const size_t count = a->set->count;
+    uint64_t *spare = tide_mem_array(count, sizeof(*spare));
+    uint32_t *metrics = tide_mem_array(count, sizeof(*metrics));
+    enum tide_err err = spare == NULL || metrics == NULL ? TIDE_ERR_NO_MEMORY
+                                                         : ranks_find(a, target, spare, a->targets);
+
+    if (err == TIDE_OK)
+        err = ranks_find(a, metric, spare, metrics);
+    if (err == TIDE_OK) {
+        for (size_t i = 0; i < count; i++)
+            a->order[i] = (uint64_t)a->targets[i] << 32 | i;
+        tide_sort_by_key(a->order, spare, count);
+        for (size_t i = 0; i < count; i++)
+            a->order[i] = (uint64_t)metrics[(uint32_t)a->order[i]] << 32 | (uint32_t)a->order[i];
+        tide_sort_by_key(a->order, spare, count);
+    }
+    tide_mem_free(spare);
+    tide_mem_free(metrics);
+    return err;
+}
+
+static int compare_series(const void *a, const void *b)
+{
+    return tide_labels_cmp(((const struct series *)a)->labels, ((const struct series *)b)->labels);
+}
+
+/* ---- Adding ---- */
+
+/* Returns whether the series of a group should be read at once. For short series, cache misses take
+ * longer than decoding, and they overlap if the series are read together. */
+static bool reads_together(const struct adding *a, const uint64_t *group, size_t count)
+{
+    struct tide_read_size size = {0};
+
+    return a->options->in_memory && count >= TOGETHER_SERIES_MIN &&
+           group[count - 1] - group[0] == count - 1 && a->set->ops->count != NULL &&
+           a->set->ops->count(a->set, (uint32_t)group[0], count, a->options->min_ms,
+                              a->options->max_ms, &size, NULL) == TIDE_OK &&
+           size.bytes <= TOGETHER_BYTES_MAX;
+}
+
+static enum tide_err read_series(struct adding *a, size_t first, size_t count)
+{
+    const struct tide_block_set_options *options = a->options;
+
+    if (options->stop != NULL && atomic_load_explicit(options->stop, memory_order_relaxed))
+        return TIDE_ERR_CANCELED;
+    return a->set->ops->read(a->set, first, count, options->min_ms, options->max_ms, &a->batch);
+}
+
+/* Adds the series of one metric and target, which are items of a->order, sorted by labels. */
+static enum tide_err add_group(struct adding *a, const uint64_t *group, size_t count,
+                               struct tide_diag *diag)
+{
+    const bool together = reads_together(a, group, count);
+    const size_t first = (uint32_t)group[0];
+    struct series *series;
+    enum tide_err err = TIDE_OK;
+
+    tide_arena_reset(a->arena);
+    series = tide_arena_new_array(a->arena, count, sizeof(*series));
+    if (series == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t n = 0; err == TIDE_OK && n < count; n++) {
+        series[n].number = (uint32_t)group[n];
+        err = a->set->ops->labels(a->set, series[n].number, a->arena, &series[n].labels);
+    }
+    if (err == TIDE_OK && count > 1)
+        qsort(series, count, sizeof(*series), compare_series);
+    if (err == TIDE_OK && together)
+        err = read_series(a, first, count);
+    for (size_t n = 0; err == TIDE_OK && n < count; n++) {
+        tide__builder_series_borrowed(
+            a->builder,
+            tide_labels_identity(a->options->tenant, series[n].labels, a->options->identity_seed),
+            series[n].labels);
+        if (!together)
+            err = read_series(a, series[n].number, 1);
+        if (err == TIDE_OK)
+            err = tide_block_builder_add(
+                a->builder, &a->batch.series[together ? series[n].number - first : 0], diag);
+    }
+    return err;
+}
+
+static bool same_group(const struct adding *a, uint64_t x, uint64_t y)
+{
+    return x >> 32 == y >> 32 && a->targets[(uint32_t)x] == a->targets[(uint32_t)y];
+}
+
+enum tide_err tide_block_builder_add_set(struct tide_block_builder *builder,
+                                         struct tide_series_set *set,
+                                         const struct tide_block_set_options *options,
+                                         struct tide_diag *diag)
+{
+    struct adding a = {.builder = builder,
+                       .set = set,
+                       .options = options,
+                       .order = tide_mem_array(set->count, sizeof(*a.order)),
+                       .targets = tide_mem_array(set->count, sizeof(*a.targets)),
+                       .arena = tide_arena_new(0),
+                       .batch = {.arena = tide_arena_new(0), .keeps = true, .diag = diag}};
+    enum tide_err err =
+        a.order == NULL || a.targets == NULL || a.arena == NULL || a.batch.arena == NULL
+            ? TIDE_ERR_NO_MEMORY
+            : series_sort(&a);
+
+    tide__builder_seed(builder, options->identity_seed);
+    for (size_t first = 0, end; err == TIDE_OK && first < set->count; first = end) {
+        for (end = first + 1; end < set->count && same_group(&a, a.order[first], a.order[end]);)
+            end++;
+        err = add_group(&a, a.order + first, end - first, diag);
+    }
+    tide_batch_end(&a.batch);
+    tide_mem_free(a.order);
+    tide_mem_free(a.targets);
+    tide_arena_free(a.arena);
+    tide_arena_free(a.batch.arena);
+    return err;
+}

@@ -1,0 +1,419 @@
+/* Chunks are untrusted. Bits beyond the end read as 0 and set `over`, so nothing outside the chunk
+ * is read. No more memory is allocated than the remaining bits can fill. */
+#include "chunk_private.h"
+
+#include <math.h>
+
+/* ---- Bits ---- */
+
+/* Reads bits, most significant first. */
+struct bits {
+    const uint8_t *bytes;
+    size_t at;
+    size_t end;
+    bool over;
+};
+
+static uint64_t take(struct bits *bits, unsigned count) /* count is at most 64. */
+{
+    uint64_t v = 0;
+
+    if (count > bits->end - bits->at) {
+        bits->at = bits->end;
+        bits->over = true;
+        return 0;
+    }
+    while (count > 0) {
+        const unsigned room = 8 - (unsigned)(bits->at % 8);
+        const unsigned n = count < room ? count : room;
+
+        v = v << n | (((unsigned)bits->bytes[bits->at / 8] >> (room - n)) & ((1u << n) - 1));
+        bits->at += n;
+        count -= n;
+    }
+    return v;
+}
+
+static unsigned take_ones(struct bits *bits, unsigned max)
+{
+    unsigned n = 0;
+
+    while (n < max && take(bits, 1) == 1)
+        n++;
+    return n;
+}
+
+static uint64_t take_uvarint(struct bits *bits)
+{
+    uint64_t v = 0, byte = 0x80;
+
+    for (unsigned shift = 0; shift < 64 && byte >= 0x80; shift += 7) {
+        byte = take(bits, 8);
+        v |= (byte & 0x7f) << shift;
+    }
+    bits->over = bits->over || byte >= 0x80;
+    return v;
+}
+
+/* Reads a signed number of width bits. Values above half of the range are negative. */
+static uint64_t take_signed(struct bits *bits, unsigned width)
+{
+    const uint64_t v = take(bits, width);
+
+    return width < 64 && v > (uint64_t)1 << (width - 1) ? v - ((uint64_t)1 << width) : v;
+}
+
+/* ---- Numbers ---- */
+
+/* A number and how it last changed. */
+struct number {
+    uint64_t v;
+    uint64_t delta;  /* Integers: difference to the previous one. */
+    uint8_t leading; /* Floats: position of the bits that differed last. */
+    uint8_t trailing;
+};
+
+static uint64_t next_float(struct bits *bits, struct number *n, bool first)
+{
+    if (first) {
+        n->v = take(bits, 64);
+    } else if (take(bits, 1) == 1) {
+        if (take(bits, 1) == 1) {
+            const unsigned leading = (unsigned)take(bits, 5);
+            unsigned width = (unsigned)take(bits, 6);
+
+            if (width == 0) /* 64 does not fit into six bits, so it is written as 0. */
+                width = 64;
+            if (leading + width > 64) {
+                bits->over = true;
+                return n->v;
+            }
+            n->leading = (uint8_t)leading;
+            n->trailing = (uint8_t)(64 - leading - width);
+        }
+        n->v ^= take(bits, 64u - n->leading - n->trailing) << n->trailing;
+    }
+    return n->v;
+}
+
+static uint64_t take_number(struct bits *bits, bool is_signed)
+{
+    const unsigned ones = take_ones(bits, TSDB_NUMBER_WIDTHS + 1);
+    const unsigned width = ones == 0                    ? 0
+                           : ones <= TSDB_NUMBER_WIDTHS ? tide__tsdb_number_widths[ones - 1]
+                                                        : 64;
+
+    return width == 0 ? 0 : is_signed ? take_signed(bits, width) : take(bits, width);
+}
+
+static uint64_t next_integer(struct bits *bits, struct number *n, bool first, bool is_signed)
+{
+    if (first) {
+        n->v = take_number(bits, is_signed);
+    } else {
+        n->delta += take_number(bits, true);
+        n->v += n->delta;
+    }
+    return n->v;
+}
+
+/* ---- Chunks ---- */
+
+static enum tide_err corrupt(struct tide_diag *diag, const char *what)
+{
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s", what);
+}
+
+static enum tide_err cut_off(struct tide_diag *diag)
+{
+    return corrupt(diag, "the chunk ends before its last sample, or its bits make no sense");
+}
+
+static enum tide_err check_time(const int64_t *times_ms, size_t i, struct tide_diag *diag)
+{
+    return i > 0 && times_ms[i] <= times_ms[i - 1] ? corrupt(diag, "its timestamps do not rise")
+                                                   : TIDE_OK;
+}
+
+static uint64_t next_time(struct bits *bits, struct number *time, size_t i)
+{
+    static const unsigned widths[] = {14, 17, 20, 64};
+    unsigned ones;
+
+    if (i == 0) {
+        time->v = take_uvarint(bits);
+        time->v = time->v >> 1 ^ (0 - (time->v & 1)); /* Zigzag. */
+        return time->v;
+    }
+    if (i == 1) {
+        time->delta = take_uvarint(bits);
+    } else {
+        ones = take_ones(bits, 4);
+        time->delta += ones == 0 ? 0 : take_signed(bits, widths[ones - 1]);
+    }
+    return time->v += time->delta;
+}
+
+static enum tide_err decode_floats(struct bits *bits, size_t count, struct tide_arena *arena,
+                                   struct tide_series_samples *out, struct tide_diag *diag)
+{
+    int64_t *times_ms = tide_arena_new_array(arena, count + 1, sizeof(*times_ms));
+    double *values = tide_arena_new_array(arena, count + 1, sizeof(*values));
+    struct number time = {0}, value = {0};
+    enum tide_err err = TIDE_OK;
+
+    if (times_ms == NULL || values == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        times_ms[i] = (int64_t)next_time(bits, &time, i);
+        values[i] = tide_value(next_float(bits, &value, i == 0));
+        err = bits->over ? cut_off(diag) : check_time(times_ms, i, diag);
+    }
+    *out = (struct tide_series_samples){.times_ms = times_ms, .values = values, .count = count};
+    return err;
+}
+
+/* ---- Histograms ---- */
+
+/* State while decoding a chunk of histograms. */
+struct histograms {
+    struct bits bits;
+    struct tide_arena *arena;
+    struct tide_diag *diag;
+    struct tide_histogram layout; /* The fields that all histograms of the chunk share. */
+    struct number time, count, zero_count, sum;
+    struct number *buckets; /* Positive buckets, then negative ones. */
+    bool integers;
+};
+
+static double take_threshold(struct bits *bits)
+{
+    const unsigned byte = (unsigned)take(bits, 8);
+
+    return byte == 0     ? 0
+           : byte == 255 ? tide_value(take(bits, 64))
+                         : ldexp(0.5, (int)byte - TSDB_THRESHOLD_BIAS);
+}
+
+/* Reads a number of items that take at least one bit each. Returns false if the chunk cannot hold
+ * that many. */
+static bool take_count(struct histograms *h, uint32_t *out)
+{
+    const uint64_t count = take_number(&h->bits, false);
+
+    *out = (uint32_t)count;
+    return count <= TIDE_HISTOGRAM_BUCKETS_MAX && count <= h->bits.end - h->bits.at;
+}
+
+static enum tide_err take_spans(struct histograms *h, const struct tide_span **out,
+                                uint32_t *span_count, uint32_t *bucket_count)
+{
+    struct tide_span *spans;
+    uint64_t buckets = 0;
+
+    if (!take_count(h, span_count))
+        return corrupt(h->diag, "it has more spans than there can be");
+    spans = tide_arena_new_array(h->arena, *span_count + 1, sizeof(*spans));
+    if (spans == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; i < *span_count; i++) {
+        const uint64_t length = take_number(&h->bits, false);
+        const int64_t offset = (int64_t)take_number(&h->bits, true);
+
+        if (length > TIDE_HISTOGRAM_BUCKETS_MAX || offset != (int32_t)offset)
+            return corrupt(h->diag, "a span is out of range");
+        spans[i] = (struct tide_span){(int32_t)offset, (uint32_t)length};
+        buckets += length;
+    }
+    if (buckets > TIDE_HISTOGRAM_BUCKETS_MAX)
+        return corrupt(h->diag, "it has more buckets than there can be");
+    *out = spans;
+    *bucket_count = (uint32_t)buckets;
+    return TIDE_OK;
+}
+
+static enum tide_err take_bounds(struct histograms *h)
+{
+    double *bounds;
+
+    if (!take_count(h, &h->layout.custom_count))
+        return corrupt(h->diag, "it has more bounds than there can be");
+    bounds = tide_arena_new_array(h->arena, h->layout.custom_count + 1, sizeof(*bounds));
+    if (bounds == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; i < h->layout.custom_count; i++) {
+        const uint64_t thousandths = take_number(&h->bits, false);
+
+        bounds[i] =
+            thousandths == 0 ? tide_value(take(&h->bits, 64)) : (double)(thousandths - 1) / 1000;
+    }
+    h->layout.custom_values = bounds;
+    return TIDE_OK;
+}
+
+static enum tide_err take_layout(struct histograms *h)
+{
+    struct tide_histogram *layout = &h->layout;
+    struct tide_histogram empty;
+    size_t buckets;
+    double *zeros;
+    int64_t schema;
+    enum tide_err err;
+
+    layout->zero_threshold = take_threshold(&h->bits);
+    schema = (int64_t)take_number(&h->bits, true);
+    if (schema != (int32_t)schema)
+        return corrupt(h->diag, "its schema is out of range");
+    layout->schema = (int32_t)schema;
+    err = take_spans(h, &layout->positive_spans, &layout->positive_span_count,
+                     &layout->positive_count);
+    if (err == TIDE_OK)
+        err = take_spans(h, &layout->negative_spans, &layout->negative_span_count,
+                         &layout->negative_count);
+    if (err == TIDE_OK && schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM)
+        err = take_bounds(h);
+    if (err != TIDE_OK)
+        return err;
+    if (h->bits.over)
+        return cut_off(h->diag);
+    /* Check only what bounds and indexes rely on. Whoever stores the histograms checks their
+     * counts. */
+    buckets = (size_t)layout->positive_count + layout->negative_count;
+    zeros = tide_arena_new_array(h->arena, buckets + 1, sizeof(*zeros));
+    h->buckets = tide_arena_new_array(h->arena, buckets + 1, sizeof(*h->buckets));
+    if (zeros == NULL || h->buckets == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    empty = *layout;
+    empty.positive = empty.negative = zeros;
+    err = tide_histogram_check(&empty, h->diag);
+    return err == TIDE_ERR_INVALID ? TIDE_ERR_CORRUPT : err;
+}
+
+/* Converts v to a double. Returns false if that is not exact. */
+static bool whole(uint64_t v, double *out)
+{
+    const int64_t i = (int64_t)v;
+
+    *out = (double)i;
+    return i <= (int64_t)TIDE_HISTOGRAM_INTEGER_MAX && i >= -(int64_t)TIDE_HISTOGRAM_INTEGER_MAX;
+}
+
+static enum tide_err take_buckets(struct histograms *h, bool first, struct number *numbers,
+                                  uint32_t count, const double **out)
+{
+    double *buckets = tide_arena_alloc(h->arena, ((size_t)count + 1) * sizeof(*buckets));
+    uint64_t v = 0;
+
+    if (buckets == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!h->integers) {
+            buckets[i] = tide_value(next_float(&h->bits, &numbers[i], first));
+            continue;
+        }
+        /* Buckets are stored as differences to the previous bucket. */
+        v += next_integer(&h->bits, &numbers[i], first, true);
+        if (!whole(v, &buckets[i]))
+            return corrupt(h->diag, "a bucket's count is over 2^53");
+    }
+    *out = buckets;
+    return TIDE_OK;
+}
+
+static enum tide_err take_histogram(struct histograms *h, bool first, struct tide_histogram *out)
+{
+    enum tide_err err;
+
+    *out = h->layout;
+    if (h->integers) {
+        if (!whole(next_integer(&h->bits, &h->count, first, false), &out->count) ||
+            !whole(next_integer(&h->bits, &h->zero_count, first, false), &out->zero_count))
+            return corrupt(h->diag, "a count is over 2^53");
+    } else {
+        out->count = tide_value(next_float(&h->bits, &h->count, first));
+        out->zero_count = tide_value(next_float(&h->bits, &h->zero_count, first));
+    }
+    out->sum = tide_value(next_float(&h->bits, &h->sum, first));
+    if (!first && tide_histogram_is_stale(out)) /* A stale marker has no buckets. */
+        goto stale;
+    if ((size_t)out->positive_count + out->negative_count > h->bits.end - h->bits.at)
+        return cut_off(h->diag);
+    err = take_buckets(h, first, h->buckets, out->positive_count, &out->positive);
+    if (err == TIDE_OK)
+        err = take_buckets(h, first, h->buckets + out->positive_count, out->negative_count,
+                           &out->negative);
+    if (err != TIDE_OK || !tide_histogram_is_stale(out))
+        return err;
+
+stale:
+    *out = (struct tide_histogram){.sum = tide_value(TIDE_STALE_BITS)};
+    return TIDE_OK;
+}
+
+/* Returns the reset hint of a histogram. A stored hint is kept only if comparing the counts would
+ * give a different answer. */
+static enum tide_counter_reset hint(uint64_t told, const struct tide_histogram *before,
+                                    const struct tide_histogram *h)
+{
+    if (tide_histogram_is_stale(h))
+        return TIDE_RESET_UNKNOWN;
+    if (told == TSDB_RESET_GAUGE)
+        return TIDE_RESET_GAUGE;
+    if (told == TSDB_RESET_YES)
+        return tide__histogram_shows_reset(before, h) ? TIDE_RESET_UNKNOWN : TIDE_RESET_YES;
+    return told == TSDB_RESET_NO && tide__histogram_shows_reset(before, h) ? TIDE_RESET_NO
+                                                                           : TIDE_RESET_UNKNOWN;
+}
+
+static enum tide_err decode_histograms(struct histograms *h, size_t count,
+                                       const struct tide_histogram *before,
+                                       struct tide_series_samples *out)
+{
+    struct tide_arena *arena = h->arena;
+    int64_t *times_ms = tide_arena_new_array(arena, count + 1, sizeof(*times_ms));
+    double *values = tide_arena_new_array(arena, count + 1, sizeof(*values));
+    struct tide_histogram *items = tide_arena_new_array(arena, count + 1, sizeof(*items));
+    const struct tide_histogram **histograms =
+        tide_arena_new_array(arena, count + 1, sizeof(struct tide_histogram *));
+    uint64_t told = take(&h->bits, 8) & TSDB_RESET_MASK;
+    enum tide_err err = take_layout(h);
+
+    if (times_ms == NULL || values == NULL || items == NULL || histograms == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        times_ms[i] = (int64_t)next_integer(&h->bits, &h->time, i == 0, true);
+        err = take_histogram(h, i == 0, &items[i]);
+        if (err == TIDE_OK)
+            err = h->bits.over ? cut_off(h->diag) : check_time(times_ms, i, h->diag);
+        if (err != TIDE_OK)
+            break;
+        items[i].reset = hint(told, before, &items[i]);
+        if (told != TSDB_RESET_GAUGE)
+            told = TSDB_RESET_NO; /* There is no reset within a chunk. */
+        histograms[i] = before = &items[i];
+    }
+    *out = (struct tide_series_samples){
+        .times_ms = times_ms, .values = values, .histograms = histograms, .count = count};
+    return err;
+}
+
+enum tide_err tide_tsdb_chunk_decode(unsigned encoding, struct tide_slice data,
+                                     const struct tide_histogram *before, struct tide_arena *arena,
+                                     struct tide_series_samples *out, struct tide_diag *diag)
+{
+    struct bits bits = {.bytes = data.ptr, .end = 8 * data.len};
+    struct histograms histograms = {.arena = arena, .diag = diag};
+    const size_t count = take(&bits, 16);
+
+    if (encoding != TIDE_TSDB_XOR && encoding != TIDE_TSDB_HISTOGRAM &&
+        encoding != TIDE_TSDB_FLOAT_HISTOGRAM)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "chunks of encoding %u are not supported",
+                             encoding);
+    if (bits.over || count > bits.end)
+        return cut_off(diag);
+    if (encoding == TIDE_TSDB_XOR)
+        return decode_floats(&bits, count, arena, out, diag);
+    histograms.bits = bits;
+    histograms.integers = encoding == TIDE_TSDB_HISTOGRAM;
+    return decode_histograms(&histograms, count, before, out);
+}

@@ -1,0 +1,24 @@
+/* Constants that writing and reading a head's checkpoint share. Layout:
+ * docs/format/checkpoint.md. */
+#ifndef TIDE_HEAD_CHECKPOINT_CHECKPOINT_PRIVATE_H
+#define TIDE_HEAD_CHECKPOINT_CHECKPOINT_PRIVATE_H
+
+#define TIDE__CHECKPOINT_MAGIC "TIDEHEAD"
+#define TIDE__CHECKPOINT_MAGIC_BYTES 8u
+#define TIDE__CHECKPOINT_VERSION 1u
+
+enum tide__section {
+    TIDE__SECTION_META = 1,
+    TIDE__SECTION_COLUMNS = 2,
+    TIDE__SECTION_SERIES = 3,
+    TIDE__SECTION_LATE = 4,
+    TIDE__SECTION_END = 5,
+    TIDE__SECTION_HISTOGRAMS = 6, /* Precedes END. */
+    TIDE__SECTION_STARTS = 7,     /* Follows HISTOGRAMS. */
+};
+/* Kind of a packed chunk. 0 is a plain chunk, 1 a timed one. */
+#define TIDE__CHECKPOINT_PACKED 2u
+/* A section ends after the item with which it reaches this size. */
+#define TIDE__SECTION_BYTES (1u << 20)
+
+#endif

@@ -1,0 +1,80 @@
+/* Moves what no longer changes from the heap into the chunk file: full slabs, late chunks and
+ * sealed histogram chunks, all called chunks here. The writer queues them. The thread of the file
+ * writes them in batches, and then replaces their pointers by pointers into the mapping. So readers
+ * need not know where a chunk is, but may use its pointer only while they hold the lock. */
+#ifndef TIDE_HEAD_MMAP_WRITE_QUEUE_PRIVATE_H
+#define TIDE_HEAD_MMAP_WRITE_QUEUE_PRIVATE_H
+
+#include "chunk_file_private.h"
+
+struct tide_head;
+struct tide__store;
+
+enum tide__kind { TIDE__KIND_SLAB, TIDE__KIND_LATE, TIDE__KIND_HISTOGRAMS };
+
+/* A chunk that waits to be mapped. It may have been freed since. */
+struct tide__pending {
+    void *memory;
+    uint32_t id; /* The number of the slab, or the reference of the series. */
+    uint32_t bytes : 30;
+    uint32_t kind : 2;
+};
+
+/* A zeroed queue is empty. */
+struct tide__map_queue {
+    struct tide__pending *items;
+    size_t count, capacity;
+    uint64_t bytes;  /* Of the chunks. */
+    bool has_failed; /* For tide__map_ahead(). */
+};
+
+/* Guarded by the lock of the head. */
+struct tide__mapping {
+    struct tide__map_queue queue;
+    struct tide__chunk_task task; /* Its function is NULL while the head is being restored. */
+    /* Sorted by address. Those without chunks are released, and stay until the next is added. */
+    struct tide__extent *extents;
+    size_t extent_count, extent_capacity;
+};
+
+/* ---- Under the write lock ---- */
+
+/* Queues a chunk of the head. Without a chunk file, or without memory, it stays on the heap. */
+void tide__map_later(struct tide_head *head, enum tide__kind kind, uint32_t id, void *memory,
+                     size_t bytes);
+/* Queues the slab that the last tide__store_add() found full, if there is one. A store and a queue
+ * that are not those of the head need no lock. */
+void tide__map_slab_later(struct tide_head *head, const struct tide__store *store,
+                          struct tide__map_queue *queue);
+/* Copies a slab back to the heap if it is mapped, so that it can be changed, and queues it again.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__unmap_slab(struct tide_head *head, uint32_t number);
+/* Moves all items of another queue to that of the head. */
+void tide__map_queue_adopt(struct tide_head *head, struct tide__map_queue *queue);
+/* Removes freed chunks from the queue, which would otherwise grow while the disk is full. */
+void tide__map_queue_prune(struct tide_head *head);
+bool tide__is_mapped(const struct tide__mapping *mapping, const void *memory);
+/* Frees a mapped chunk. Returns false, and does nothing, for NULL and for memory of the heap. */
+bool tide__mapping_release(struct tide_head *head, const void *memory);
+
+/* ---- Without the lock ---- */
+
+/* Maps one batch of a queue.
+ * store  The one with the slabs of the queue.
+ * waits  As for tide__chunk_file_write().
+ * Errors: also as there. The chunks are in the queue again then. */
+TIDE_CHECK_RESULT enum tide_err tide__map_batch(struct tide_head *head, struct tide__store *store,
+                                                struct tide__map_queue *queue, bool waits);
+/* Maps the full batches of a queue that no other thread sees, without waiting for the disk. This is
+ * for code that makes many chunks at once. After a failure it leaves them to the thread of the
+ * file. */
+void tide__map_ahead(struct tide_head *head, struct tide__store *store,
+                     struct tide__map_queue *queue);
+
+/* Lets the thread of the file work on a head that is complete, and that nobody else uses yet. */
+void tide__mapping_start(struct tide_head *head);
+/* The first and the last step of freeing a head. The last one frees all mapped chunks. */
+void tide__mapping_stop(struct tide_head *head);
+void tide__mapping_deinit(struct tide_head *head);
+
+#endif

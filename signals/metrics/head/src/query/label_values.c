@@ -1,0 +1,298 @@
+/* Lists the names or values of labels, of series that have a sample in a time range. The index
+ * lists all candidates. Series are then checked only until each candidate has been found in one
+ * with samples in the range. */
+#include "read_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/model/label_collector.h"
+#include "tide/model/presence.h"
+
+/* References checked before the lock is released. The first slices are smaller, because some series
+ * usually have all candidates. */
+#define SLICE_REFS 4096u
+#define FIRST_SLICE_REFS 64u
+/* Most series that are checked to find one with a sample for each value. The lock is held
+ * meanwhile. */
+#define LOOKS_MAX 16384u
+
+/* Adds a text to a buffer. It borrows from the index. */
+static bool keep_text(void *context, struct tide_slice text)
+{
+    struct tide_buf *found = context;
+
+    tide_buf_add(found, &text, sizeof(text));
+    return !found->failed;
+}
+
+/* Gives what was found to a listing, and frees the buffer. The sink of the caller's listing may
+ * wait for another process, so it gets nothing under the lock. */
+static void hand_on(struct tide_buf *found, struct tide_listing *listing)
+{
+    struct tide_slice text;
+    bool more = true;
+
+    for (size_t at = 0; more && at < found->len; at += sizeof(text)) {
+        memcpy(&text, found->ptr + at, sizeof(text));
+        more = tide_listing_give(listing, text);
+    }
+    tide_buf_deinit(found);
+}
+
+struct strings {
+    struct tide_head *head;
+    struct tide_index *index; /* Keeps the index alive, because the head may replace it. */
+    const struct tide_select *select;
+    struct tide_slice name; /* The label whose values are listed. Empty: label names are listed. */
+    struct tide_query_limits *limits;
+    struct tide_buf found; /* The results, copied under the lock. */
+    struct tide_listing listing;
+    struct tide_listing *caller; /* Receives the results. What it has is not listed again. */
+};
+
+/* Returns whether the newest sample of a series is in the range. The caller holds the lock. */
+static bool is_newest_there(void *strings, uint32_t ref)
+{
+    const struct strings *s = strings;
+    const struct tide__record *r = tide__record(&s->head->records, ref);
+    int64_t newest_ms;
+
+    return r != NULL && tide__newest_ms(s->head, ref, r, &newest_ms) &&
+           newest_ms >= s->select->mint_ms && newest_ms <= s->select->maxt_ms;
+}
+
+static void fetch(void *strings, uint32_t ref)
+{
+    const struct strings *s = strings;
+    const struct tide__record *r = tide__record(&s->head->records, ref);
+
+    if (r != NULL)
+        __builtin_prefetch(r);
+}
+
+static bool give(void *strings, struct tide_slice text)
+{
+    return keep_text(&((struct strings *)strings)->found, text);
+}
+
+static bool note(void *strings, struct tide_slice text)
+{
+    return tide_listing_note(&((struct strings *)strings)->listing, text);
+}
+
+static bool is_known(void *strings, struct tide_slice text)
+{
+    return tide_listing_has(((struct strings *)strings)->caller, text);
+}
+
+static bool note_unknown(void *strings, struct tide_slice text)
+{
+    return is_known(strings, text) || note(strings, text);
+}
+
+/* Gives and notes the values of the label. Usually the index finds a series with a sample for each
+ * value at once. Sets *complete if the newest samples of all series were looked at. Only if not,
+ * the listing has to know what was given, because all values are then listed again. */
+static enum tide_err note_values(struct strings *s, const struct tide_index_refs *refs,
+                                 bool *complete)
+{
+    const struct tide_index_wanted wanted = {is_known, is_newest_there, fetch, give, note, s};
+    enum tide_err err =
+        tide_index_list_wanted(s->index, refs, s->name, &wanted, LOOKS_MAX, complete);
+
+    if (err == TIDE_OK && !*complete) {
+        struct tide_buf given = s->found;
+
+        s->found = (struct tide_buf){0};
+        hand_on(&given, &s->listing);
+        s->listing.open = 0; /* All are noted again. */
+    }
+    return err == TIDE_OK ? s->listing.err : err;
+}
+
+/* Selects the series, and notes all candidates. Sets *checked if the newest samples of all series
+ * were checked; refs may then be empty. */
+static enum tide_err note_locked(struct strings *s, struct tide_index_refs *refs, bool *checked)
+{
+    const struct tide_select *select = s->select;
+    const struct tide_index_lock lock = tide__head_index_lock(s->head);
+    enum tide_err err = TIDE_OK;
+
+    *checked = !tide_index_has_unknown(s->index, s->name, is_known, s);
+    if (!*checked && s->name.len > 0 && select->matcher_count == 0)
+        err = note_values(s, NULL, checked);
+    if (err != TIDE_OK || *checked)
+        return err;
+    err = tide_index_select(s->index, select->matchers, select->matcher_count, s->limits, &lock,
+                            refs);
+    if (err == TIDE_OK && s->name.len > 0 && select->matcher_count > 0)
+        err = note_values(s, refs, checked);
+    if (err != TIDE_OK || *checked)
+        return err;
+    err = tide_index_list(s->index, s->name, select->matchers, select->matcher_count, s->limits,
+                          &lock, note_unknown, s);
+    return err == TIDE_OK ? s->listing.err : err;
+}
+
+static enum tide_err note_all(struct strings *s, struct tide_index_refs *refs, bool *checked)
+{
+    struct tide_head *head = s->head;
+    enum tide_err err = TIDE_ERR_UNAVAILABLE;
+
+    tide__head_lock_read(head);
+    s->index = tide__index_hold(head);
+    if (!tide__head_moves(head))
+        err = note_locked(s, refs, checked);
+    /* The index releases the lock at times, so samples may have moved meanwhile. */
+    if (err == TIDE_OK && tide__head_moves(head))
+        err = TIDE_ERR_UNAVAILABLE;
+    tide__head_unlock(head);
+    return err;
+}
+
+/* Gives the names or the value of one series. */
+static enum tide_err give_series(struct strings *s, uint32_t ref, struct tide_arena *arena)
+{
+    struct tide_labels labels = {.count = 0};
+    enum tide_err err = TIDE_OK;
+
+    if (s->name.len > 0) {
+        const struct tide_slice value = tide_index_label(s->index, ref, s->name);
+
+        if (value.len > 0)
+            tide_listing_give(&s->listing, value);
+    } else {
+        tide_arena_reset(arena);
+        err = tide_index_labels(s->index, ref, arena, &labels);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < labels.count; i++)
+        tide_listing_give(&s->listing, labels.pairs[i].name);
+    return err == TIDE_OK ? s->listing.err : err;
+}
+
+/* Gives the strings of series whose newest sample is in the range, until no candidate is left. */
+static enum tide_err give_newest(struct strings *s, const struct tide_index_refs *refs)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    bool present[SLICE_REFS];
+    size_t slice = FIRST_SLICE_REFS;
+
+    for (size_t first = 0, count; err == TIDE_OK && first < refs->count; first += count) {
+        count = refs->count - first < slice ? refs->count - first : slice;
+        slice = 2 * slice < SLICE_REFS ? 2 * slice : SLICE_REFS;
+        err = tide_query_check(s->limits);
+        tide__head_mark_newest(s->head, refs->refs + first, count, s->select->mint_ms,
+                               s->select->maxt_ms, present);
+        for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+            if (s->listing.open == 0 || s->listing.stopped)
+                break;
+            if (present[i])
+                err = give_series(s, refs->refs[first + i], arena);
+        }
+        if (s->listing.open == 0 || s->listing.stopped)
+            break;
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+/* Reads the samples of the series that have one of the remaining candidates. */
+static enum tide_err give_rest(struct strings *s)
+{
+    struct tide_select select = *s->select;
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_series_set *set = NULL;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK && s->name.len > 0)
+        err = tide_listing_narrow(&s->listing, s->name, arena, &select);
+    if (err == TIDE_OK)
+        err = tide_head_select(s->head, &select, s->limits, &set);
+    if (err == TIDE_OK) {
+        err = tide_series_strings(set, s->name, s->limits, tide_listing_give, &s->listing);
+        set->ops->free(set);
+    }
+    tide_arena_free(arena);
+    return err == TIDE_OK ? s->listing.err : err;
+}
+
+static enum tide_err strings_of_present(struct tide_head *head, const struct tide_select *select,
+                                        struct tide_slice name, struct tide_query_limits *limits,
+                                        struct tide_listing *listing)
+{
+    struct strings s = {.head = head,
+                        .select = select,
+                        .name = name,
+                        .limits = limits,
+                        .listing = {.sink = keep_text, .sink_context = &s.found, .limits = limits},
+                        .caller = listing};
+    struct tide_index_refs refs = {.count = 0};
+    bool checked = false;
+    enum tide_err err = note_all(&s, &refs, &checked);
+
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&s.found);
+    if (err == TIDE_OK)
+        hand_on(&s.found, listing);
+    s.listing.stopped = listing->stopped;
+    s.listing.sink = tide_listing_give;
+    s.listing.sink_context = listing;
+    if (err == TIDE_OK && !checked)
+        err = give_newest(&s, &refs);
+    tide_index_refs_deinit(&refs, limits);
+    if (err == TIDE_OK && s.listing.open > 0 && !s.listing.stopped)
+        err = give_rest(&s);
+    tide_buf_deinit(&s.found);
+    tide_listing_deinit(&s.listing);
+    tide_index_free(s.index);
+    return err;
+}
+
+/* Returns whether every series counts, because it has samples, and the range contains them all. */
+static bool holds_all(struct tide_head *head, const struct tide_select *select)
+{
+    bool all;
+
+    tide__head_lock_read(head);
+    all = !head->has_empty && select->mint_ms <= head->min_ms && select->maxt_ms >= head->max_ms;
+    tide__head_unlock(head);
+    return all;
+}
+
+/* Lists the strings of all selected series. */
+static enum tide_err strings_of_all(struct tide_head *head, const struct tide_select *select,
+                                    struct tide_slice name, struct tide_query_limits *limits,
+                                    struct tide_listing *listing)
+{
+    const struct tide_index_lock lock = tide__head_index_lock(head);
+    struct tide_buf found = {0};
+    struct tide_index *index;
+    enum tide_err err = TIDE_OK;
+
+    tide__head_lock_read(head);
+    index = tide__index_hold(head);
+    if (tide__head_moves(head))
+        err = TIDE_ERR_UNAVAILABLE;
+    else if (tide_index_has_unknown(index, name, tide_listing_has, listing))
+        err = tide_index_list(index, name, select->matchers, select->matcher_count, limits, &lock,
+                              keep_text, &found);
+    tide__head_unlock(head);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&found);
+    if (err == TIDE_OK)
+        hand_on(&found, listing);
+    tide_buf_deinit(&found);
+    tide_index_free(index);
+    return err;
+}
+
+enum tide_err tide_head_list(struct tide_head *head, const struct tide_select *select,
+                             struct tide_slice name, struct tide_query_limits *limits,
+                             struct tide_listing *listing)
+{
+    const enum tide_err err = select->present && !holds_all(head, select)
+                                  ? strings_of_present(head, select, name, limits, listing)
+                                  : strings_of_all(head, select, name, limits, listing);
+
+    return err == TIDE_OK ? listing->err : err;
+}

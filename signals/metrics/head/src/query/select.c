@@ -1,0 +1,305 @@
+/* Selects series: takes references from the index and sorts them by identity. */
+#include "read_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/model/presence.h"
+
+/* References checked before the lock is released. */
+#define SLICE_REFS 32768u
+#define PREFETCH_AHEAD 16u
+
+struct set {
+    struct tide_series_set base;
+    struct tide_head *head;
+    struct tide_index *index; /* Keeps the index alive, because the head may replace it. */
+    struct tide_query_limits *limits;
+    struct tide_index_refs refs;
+    uint64_t moves; /* Value of head->moves at the time of the selection. */
+    bool any_order; /* The series are not sorted by identity. */
+};
+
+static struct set *set_of(struct tide_series_set *set)
+{
+    return (struct set *)set; /* base is its first member. */
+}
+
+static enum tide_err set_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
+                                struct tide_labels *out)
+{
+    const struct set *s = set_of(set);
+    const size_t left = s->refs.count - i;
+
+    /* Callers usually get the labels of all series, whose order is not that in memory. */
+    if (i % PREFETCH_AHEAD == 0)
+        tide_index_prefetch(s->index, s->refs.refs + i,
+                            left < PREFETCH_AHEAD ? left : PREFETCH_AHEAD);
+    return tide_index_labels(s->index, s->refs.refs[i], arena, out);
+}
+
+static struct tide_slice set_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    return tide_index_label(set_of(set)->index, set_of(set)->refs.refs[i], name);
+}
+
+static enum tide_err set_label_values(struct tide_series_set *set, size_t first, size_t count,
+                                      struct tide_slice name, struct tide_slice *out)
+{
+    const struct set *s = set_of(set);
+
+    tide_index_label_values(s->index, s->refs.refs + first, count, name, out);
+    return TIDE_OK;
+}
+
+static enum tide_err set_read(struct tide_series_set *set, size_t first, size_t count,
+                              int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+{
+    struct set *s = set_of(set);
+
+    if (batch->ahead > s->refs.count - first - count)
+        batch->ahead = s->refs.count - first - count;
+    return tide__head_read(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, s->moves,
+                           s->limits, batch);
+}
+
+static enum tide_err set_count(struct tide_series_set *set, size_t first, size_t count,
+                               int64_t mint_ms, int64_t maxt_ms, struct tide_read_size *size,
+                               struct tide_diag *diag)
+{
+    const struct set *s = set_of(set);
+
+    (void)diag;
+    return tide__head_count(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, s->moves,
+                            s->limits, size);
+}
+
+static void set_free(struct tide_series_set *set)
+{
+    struct set *s = set_of(set);
+
+    if (s == NULL)
+        return;
+    tide_index_refs_deinit(&s->refs, s->limits);
+    tide_index_free(s->index);
+    tide_mem_free(s);
+}
+
+static uint32_t set_order_key(const struct tide_series_set *set, size_t i)
+{
+    const struct set *s = (const struct set *)set;
+
+    return tide_index_order_key(s->index, s->refs.refs[i]);
+}
+
+static enum tide_err set_sort(struct tide_series_set *set)
+{
+    struct set *s = set_of(set);
+    enum tide_err err = TIDE_OK;
+
+    if (s->any_order)
+        err = tide_index_sort(s->index, s->refs.refs, s->refs.count, s->limits);
+    s->any_order = s->any_order && err != TIDE_OK;
+    return err;
+}
+
+static enum tide_err set_reorder(struct tide_series_set *set, const uint32_t *order)
+{
+    struct set *s = set_of(set);
+    uint32_t *refs = tide_mem_alloc(set->count * sizeof(*refs));
+
+    if (refs == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < set->count; i++)
+        refs[i] = s->refs.refs[order[i]];
+    for (size_t i = 0; i < set->count; i++)
+        s->refs.refs[i] = refs[i];
+    tide_mem_free(refs);
+    s->any_order = true;
+    return TIDE_OK;
+}
+
+static enum tide_err set_hashes(struct tide_series_set *set, size_t first, size_t count,
+                                uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
+{
+    const struct set *s = set_of(set);
+
+    for (size_t i = 0; keys != NULL && i < count; i++)
+        keys[i] = set_order_key(set, first + i);
+    if (fingerprints != NULL)
+        tide_index_fingerprints(s->index, s->refs.refs + first, count, seed, fingerprints);
+    return TIDE_OK;
+}
+
+static const struct tide_series_set_ops set_ops = {
+    .labels = set_labels,
+    .label = set_label,
+    .label_values = set_label_values,
+    .read = set_read,
+    .free = set_free,
+    .order_key = set_order_key,
+    .sort = set_sort,
+    .reorder = set_reorder,
+    .hashes = set_hashes,
+    .count = set_count,
+};
+
+enum tide_err tide_head_read(struct tide_head *head, uint32_t ref, struct tide_batch *batch)
+{
+    return tide__head_read(head, &ref, 1, INT64_MIN, INT64_MAX, head->moves, NULL, batch);
+}
+
+uint32_t tide_head_set_ref(const struct tide_series_set *set, size_t i)
+{
+    return ((const struct set *)set)->refs.refs[i];
+}
+
+static void lock_take(void *context)
+{
+    tide__head_lock_read(context);
+}
+
+static void lock_release(void *context)
+{
+    tide__head_unlock(context);
+}
+
+struct tide_index_lock tide__head_index_lock(struct tide_head *head)
+{
+    return (struct tide_index_lock){lock_take, lock_release, head};
+}
+
+/* Drops series whose newest sample is before mint_ms, and those without samples unless with_empty
+ * is set. Errors: TIDE_ERR_UNAVAILABLE, samples have moved into blocks since the selection. */
+static enum tide_err keep_living(struct tide_head *head, uint64_t moves,
+                                 struct tide_index_refs *refs, int64_t mint_ms, bool with_empty)
+{
+    size_t kept = 0;
+    bool moved = false;
+
+    for (size_t first = 0; first < refs->count && !moved; first += SLICE_REFS) {
+        size_t end = refs->count - first < SLICE_REFS ? refs->count : first + SLICE_REFS;
+
+        tide__head_lock_read(head);
+        for (size_t i = first; i < end; i++) {
+            const struct tide__record *r = tide__record(&head->records, refs->refs[i]);
+            int64_t newest_ms;
+
+            if (i + PREFETCH_AHEAD < end) {
+                const struct tide__record *later =
+                    tide__record(&head->records, refs->refs[i + PREFETCH_AHEAD]);
+
+                if (later != NULL)
+                    __builtin_prefetch(&later->column);
+            }
+            if (r != NULL &&
+                (tide__newest_ms(head, refs->refs[i], r, &newest_ms) ? newest_ms >= mint_ms
+                                                                     : with_empty))
+                refs->refs[kept++] = refs->refs[i];
+        }
+        moved = tide__head_moved(head, moves, mint_ms);
+        tide__head_unlock(head);
+    }
+    refs->count = kept;
+    return moved ? TIDE_ERR_UNAVAILABLE : TIDE_OK;
+}
+
+void tide__head_mark_newest(struct tide_head *head, const uint32_t *refs, size_t count,
+                            int64_t mint_ms, int64_t maxt_ms, bool *present)
+{
+    for (size_t first = 0; first < count; first += SLICE_REFS) {
+        const size_t end = count - first < SLICE_REFS ? count : first + SLICE_REFS;
+
+        tide__head_lock_read(head);
+        for (size_t i = first; i < end; i++) {
+            const struct tide__record *r = tide__record(&head->records, refs[i]);
+            int64_t newest_ms;
+
+            present[i] = r != NULL && tide__newest_ms(head, refs[i], r, &newest_ms) &&
+                         newest_ms >= mint_ms && newest_ms <= maxt_ms;
+        }
+        tide__head_unlock(head);
+    }
+}
+
+/* Drops series without a sample in the time range. */
+static enum tide_err keep_present(struct set *set, const struct tide_select *select)
+{
+    const size_t count = set->refs.count;
+    bool *present = tide_mem_array(count, sizeof(*present));
+    int64_t min_ms, max_ms;
+    size_t kept = 0;
+    enum tide_err err;
+
+    if (present == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide__head_lock_read(set->head);
+    min_ms = set->head->min_ms;
+    max_ms = set->head->max_ms;
+    tide__head_unlock(set->head);
+    tide__head_mark_newest(set->head, set->refs.refs, count, select->mint_ms, select->maxt_ms,
+                           present);
+    set->base.count = count;
+    err = tide_series_find_present(
+        &set->base, 0, count, select->mint_ms > min_ms ? select->mint_ms : min_ms,
+        select->maxt_ms < max_ms ? select->maxt_ms : max_ms, set->limits, present);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        if (present[i])
+            set->refs.refs[kept++] = set->refs.refs[i];
+    set->refs.count = kept;
+    tide_mem_free(present);
+    return err;
+}
+
+static enum tide_err select_series(struct tide_head *head, const struct tide_select *select,
+                                   bool with_empty, struct tide_query_limits *limits,
+                                   struct tide_series_set **out)
+{
+    const struct tide_index_lock lock = tide__head_index_lock(head);
+    struct set *set = tide_mem_new(sizeof(*set));
+    enum tide_err err;
+
+    if (set == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *set = (struct set){.base.ops = &set_ops, .head = head, .limits = limits, .any_order = true};
+    tide__head_lock_read(head);
+    set->moves = head->moves;
+    set->index = tide__index_hold(head);
+    err = tide__head_moved(head, set->moves, select->mint_ms)
+              ? TIDE_ERR_UNAVAILABLE
+              : tide_index_select(set->index, select->matchers, select->matcher_count, limits,
+                                  &lock, &set->refs);
+    /* The index releases the lock at times, so samples may have moved meanwhile. */
+    if (err == TIDE_OK && tide__head_moved(head, set->moves, select->mint_ms))
+        err = TIDE_ERR_UNAVAILABLE;
+    tide__head_unlock(head);
+    if (err == TIDE_OK)
+        err = keep_living(head, set->moves, &set->refs, select->mint_ms, with_empty);
+    if (err == TIDE_OK && (!select->any_order || select->limit > 0))
+        err = set_sort(&set->base);
+    if (err == TIDE_OK && select->present)
+        err = keep_present(set, select);
+    if (err == TIDE_OK) {
+        if (select->limit > 0 && set->refs.count > select->limit)
+            set->refs.count = select->limit;
+        err = tide_query_count_series(limits, set->refs.count);
+    }
+    if (err != TIDE_OK) {
+        set_free(&set->base);
+        return err;
+    }
+    set->base.count = set->refs.count;
+    *out = &set->base;
+    return TIDE_OK;
+}
+
+enum tide_err tide_head_select(struct tide_head *head, const struct tide_select *select,
+                               struct tide_query_limits *limits, struct tide_series_set **out)
+{
+    return select_series(head, select, false, limits, out);
+}
+
+enum tide_err tide_head_select_with_empty(struct tide_head *head, const struct tide_select *select,
+                                          struct tide_query_limits *limits,
+                                          struct tide_series_set **out)
+{
+    return select_series(head, select, true, limits, out);
+}

@@ -1,0 +1,216 @@
+#include "start_timestamps_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/base/search.h"
+
+#include <string.h>
+
+enum tide_err tide__pages_grow(void **pages, size_t *count, uint64_t *bytes, size_t page)
+{
+    const size_t old = *count;
+    enum tide_err err = tide_mem_grow(pages, count, page + 1, sizeof(void *));
+
+    if (err != TIDE_OK)
+        return err;
+    memset((char *)*pages + old * sizeof(void *), 0, (*count - old) * sizeof(void *));
+    *bytes += (*count - old) * sizeof(void *);
+    return TIDE_OK;
+}
+
+/* Gets the entry of a series, with room for two more changes. */
+static enum tide_err get(struct tide__starts_table *table, uint32_t ref, struct tide__starts **out)
+{
+    size_t number = ref / TIDE__STARTS_PAGE, capacity;
+    struct tide__starts *starts;
+    struct tide__start *changes;
+
+    if (number >= table->page_count) {
+        enum tide_err err =
+            tide__pages_grow((void **)&table->pages, &table->page_count, &table->bytes, number);
+
+        if (err != TIDE_OK)
+            return err;
+    }
+    if (table->pages[number] == NULL) {
+        table->pages[number] = tide_mem_new(sizeof(struct tide__starts_page));
+        if (table->pages[number] == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        table->bytes += sizeof(struct tide__starts_page);
+    }
+    *out = starts = &table->pages[number]->items[ref % TIDE__STARTS_PAGE];
+    if (starts->count + 2 <= starts->capacity)
+        return TIDE_OK;
+    /* Most series never have more than two. */
+    capacity = starts->capacity == 0 ? 2 : starts->capacity * 2;
+    changes = tide_mem_realloc(starts->changes, capacity * sizeof(*changes));
+    if (changes == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    table->bytes += (capacity - starts->capacity) * sizeof(*changes);
+    starts->changes = changes;
+    starts->capacity = capacity;
+    return TIDE_OK;
+}
+
+/* Sets the number of changes, and updates the counts of the table. */
+static void set_count(struct tide__starts_table *table, uint32_t ref, struct tide__starts *starts,
+                      size_t count)
+{
+    struct tide__starts_page **page = &table->pages[ref / TIDE__STARTS_PAGE];
+
+    if (starts->count == 0 && count > 0) {
+        table->series++;
+        (*page)->used++;
+    }
+    table->changes += count - starts->count;
+    if (count > 0) {
+        starts->count = count;
+        return;
+    }
+    if (starts->count > 0) {
+        table->series--;
+        (*page)->used--;
+    }
+    table->bytes -= starts->capacity * sizeof(*starts->changes);
+    tide_mem_free(starts->changes);
+    *starts = (struct tide__starts){0};
+    if ((*page)->used == 0) {
+        tide_mem_free(*page);
+        *page = NULL;
+        table->bytes -= sizeof(struct tide__starts_page);
+    }
+}
+
+/* Returns the index of the first change after ts_ms. */
+static size_t after(const struct tide__starts *starts, int64_t ts_ms)
+{
+    size_t low = 0, high = starts->count;
+
+    TIDE_SEARCH(low, high, mid, starts->changes[mid].from_ms <= ts_ms);
+    return low;
+}
+
+/* Inserts a change at index `at`. There must be room. */
+static void insert(struct tide__starts *starts, size_t at, size_t *count, struct tide__start change)
+{
+    memmove(&starts->changes[at + 1], &starts->changes[at],
+            (*count - at) * sizeof(*starts->changes));
+    starts->changes[at] = change;
+    ++*count;
+}
+
+/* Removes the change at index `at` if it has the same value as the one before it. */
+static void merge(struct tide__starts *starts, size_t at, size_t *count)
+{
+    int64_t before = at == 0 ? 0 : starts->changes[at - 1].start_ms;
+
+    if (at >= *count || starts->changes[at].start_ms != before)
+        return;
+    --*count;
+    memmove(&starts->changes[at], &starts->changes[at + 1],
+            (*count - at) * sizeof(*starts->changes));
+}
+
+enum tide_err tide__starts_set(struct tide__starts_table *table, uint32_t ref, int64_t ts_ms,
+                               int64_t start_ms, bool newest, bool *any)
+{
+    const struct tide__starts *found = tide__starts_find(table, ref);
+    size_t at = found == NULL ? 0 : after(found, ts_ms), count;
+    int64_t before = at == 0 ? 0 : found->changes[at - 1].start_ms;
+    struct tide__starts *starts;
+    enum tide_err err;
+
+    *any = found != NULL;
+    if (before == start_ms)
+        return TIDE_OK;
+    err = get(table, ref, &starts);
+    if (err != TIDE_OK)
+        return err;
+    count = starts->count;
+    /* Samples after a late one keep their start timestamp. */
+    if (!newest && !(at < count && starts->changes[at].from_ms == ts_ms + 1))
+        insert(starts, at, &count, (struct tide__start){ts_ms + 1, before});
+    if (at > 0 && starts->changes[at - 1].from_ms == ts_ms)
+        starts->changes[--at].start_ms = start_ms;
+    else
+        insert(starts, at, &count, (struct tide__start){ts_ms, start_ms});
+    merge(starts, at + 1, &count);
+    merge(starts, at, &count);
+    *any = count > 0;
+    set_count(table, ref, starts, count);
+    return TIDE_OK;
+}
+
+enum tide_err tide__starts_add(struct tide__starts_table *table, uint32_t ref,
+                               struct tide__start change)
+{
+    struct tide__starts *starts;
+    enum tide_err err = get(table, ref, &starts);
+    const struct tide__start *last;
+
+    if (err != TIDE_OK)
+        return err;
+    TIDE_ASSERT(starts->changes != NULL);
+    last = starts->count == 0 ? NULL : &starts->changes[starts->count - 1];
+    if (last == NULL ? change.start_ms == 0
+                     : change.from_ms <= last->from_ms || change.start_ms == last->start_ms)
+        return TIDE_ERR_CORRUPT;
+    starts->changes[starts->count] = change;
+    set_count(table, ref, starts, starts->count + 1);
+    return TIDE_OK;
+}
+
+void tide__starts_remove(struct tide__starts_table *table, uint32_t ref)
+{
+    const struct tide__starts *found = tide__starts_find(table, ref);
+
+    TIDE_ASSERT(found != NULL);
+    set_count(table, ref, &table->pages[ref / TIDE__STARTS_PAGE]->items[ref % TIDE__STARTS_PAGE],
+              0);
+}
+
+bool tide__starts_cut(struct tide__starts_table *table, uint32_t ref, int64_t cut_ms)
+{
+    const struct tide__starts *found = tide__starts_find(table, ref);
+    struct tide__starts *starts;
+    size_t gone, count;
+
+    TIDE_ASSERT(found != NULL);
+    starts = &table->pages[ref / TIDE__STARTS_PAGE]->items[ref % TIDE__STARTS_PAGE];
+    gone = after(starts, cut_ms);
+    if (gone > 0 && starts->changes[gone - 1].start_ms != 0)
+        gone--; /* This change still applies at the cut. */
+    count = starts->count - gone;
+    if (gone > 0 && count > 0)
+        memmove(starts->changes, &starts->changes[gone], count * sizeof(*starts->changes));
+    set_count(table, ref, starts, count);
+    return count > 0;
+}
+
+bool tide__starts_fill(const struct tide__starts *starts, const int64_t *times_ms, size_t count,
+                       int64_t *out)
+{
+    size_t at = count == 0 ? 0 : after(starts, times_ms[0]);
+    bool any = false;
+
+    for (size_t i = 0; i < count; at++) {
+        int64_t start_ms = at == 0 ? 0 : starts->changes[at - 1].start_ms;
+        size_t first = i;
+
+        for (; i < count && (at == starts->count || times_ms[i] < starts->changes[at].from_ms); i++)
+            out[i] = start_ms;
+        any = any || (start_ms != 0 && i > first);
+    }
+    return any;
+}
+
+void tide__starts_deinit(struct tide__starts_table *table)
+{
+    for (size_t i = 0; i < table->page_count; i++) {
+        for (size_t k = 0; table->pages[i] != NULL && k < TIDE__STARTS_PAGE; k++)
+            tide_mem_free(table->pages[i]->items[k].changes);
+        tide_mem_free(table->pages[i]);
+    }
+    tide_mem_free(table->pages);
+    *table = (struct tide__starts_table){0};
+}

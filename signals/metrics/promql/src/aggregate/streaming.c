@@ -1,0 +1,817 @@
+/* Aggregations that process one series after another from a stream, so that the series need not fit
+ * in memory together. Each thread adds up the groups that it meets. These partial states are merged
+ * when they have become large, and at the end. The result depends neither on the order of the
+ * series nor on the number of threads. */
+#include "aggregate_private.h"
+#include "split_by_interval_private.h"
+#include "stats/sample_stats_private.h"
+
+#include "tide/base/mem.h"
+
+#include <stdlib.h>
+
+/* Each thread caches groups by the addresses of their label values. This works because a source
+ * returns the same address for the same text. The cache grows if it misses often. */
+#define GROUP_CACHE_SLOTS_MIN 64u
+#define GROUP_CACHE_SLOTS_MAX 16384u
+#define GROUP_CACHE_LABELS 4
+
+struct group_cache_slot {
+    struct tide_slice values[GROUP_CACHE_LABELS];
+    uint32_t group_plus1; /* 0 if the slot is empty. */
+};
+
+/* The memory that one thread uses to find groups. */
+struct group_finder {
+    struct group_cache_slot *cache;
+    size_t slot_count;  /* A power of two. */
+    uint32_t group_max; /* The highest group number in it. Some slots for each group are enough. */
+    size_t misses;      /* Since the cache has grown. */
+    struct tide_arena *labels; /* Label sets of the current series. */
+    struct tide_label *pairs;  /* The key that is being looked up. */
+    size_t pair_capacity;
+    uint64_t *floats; /* Steps at which a series with histograms has a float. */
+    /* The values of each label by which the series from `first` on are grouped. Each label has room
+     * for a batch. */
+    struct tide_slice *values;
+    size_t first;
+    size_t known; /* The last of these series whose group was found, or SIZE_MAX. */
+    uint32_t known_group;
+};
+
+/* The partial states of a thread are merged when they have so many groups or bytes. They should
+ * stay in the cache. */
+#define PARTIAL_GROUPS_MAX 1024u
+#define PARTIAL_BYTES_MAX (2u << 20)
+
+/* A row with at most this fraction of all steps is short. It is added to its group without a
+ * partial state, which would cost all steps. */
+#define SHORT_ROW_PART 4
+
+/* Most groups that are counted to explain a query. */
+#define COUNTED_GROUPS_MAX 65536u
+
+/* A short row that waits for the end of its batch, so that the lock is taken once. */
+struct short_row {
+    struct tide__segment segment;
+    uint32_t group;
+    bool drop_name;
+};
+
+/* The states of the groups that one thread has met since the last merge. */
+struct partial {
+    struct tide_arena *arena; /* Memory of the cells. */
+    uint64_t charged;
+    size_t count;
+    size_t room;
+    uint32_t *groups; /* Group numbers. */
+    bool *drop_name;
+    struct tide__cell *cells;
+    uint32_t *slots; /* Hash table from a group to its index + 1. */
+    size_t slot_count;
+    struct short_row *short_rows; /* Room for a batch. */
+    size_t short_count;
+    struct tide_arena *short_arena; /* Their arrays. */
+    uint64_t short_charged;
+};
+
+struct aggregation {
+    struct tide__eval *eval;
+    const struct tide_aggregation *expr;
+    enum tide_aggregate op;
+    struct tide__stream *stream;
+    size_t step_count;
+    struct tide_slice *names; /* Sorted. */
+    size_t name_count;
+    struct group_finder *finders[TIDE__SLOTS_MAX];
+    struct partial *partials[TIDE__SLOTS_MAX];
+
+    pthread_mutex_t lock; /* Protects the members from here to table_size. No other lock is taken
+                             while it is held. */
+    struct tide__group **groups;
+    size_t group_count;
+    size_t group_capacity;
+    uint32_t *table; /* Hash table from labels to the group number + 1. */
+    size_t table_size;
+
+    pthread_mutex_t merging; /* Protects the cells of all groups and the members below. `lock` may
+                                be taken while it is held. */
+    struct tide_arena *cells;
+    uint64_t cells_charged;
+    uint64_t checked_bytes; /* Their memory at the last check_size_locked(). */
+};
+
+/* ---- Groups ---- */
+
+static enum tide_err table_grow_locked(struct aggregation *agg)
+{
+    size_t size = agg->table_size == 0 ? 64 : agg->table_size * 2;
+    uint32_t *table = tide_mem_array(size, sizeof(*table));
+
+    if (table == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < agg->group_count; i++) {
+        size_t at = (size_t)agg->groups[i]->hash & (size - 1);
+
+        while (table[at] != 0)
+            at = (at + 1) & (size - 1);
+        table[at] = (uint32_t)i + 1;
+    }
+    tide_mem_free(agg->table);
+    agg->table = table;
+    agg->table_size = size;
+    return TIDE_OK;
+}
+
+static enum tide_err group_add_locked(struct aggregation *agg, struct tide_labels key,
+                                      uint64_t hash, size_t at, uint32_t *out)
+{
+    void *groups = agg->groups;
+    struct tide__group *group = tide__eval_alloc(agg->eval, sizeof(*group));
+    size_t bytes = key.count * sizeof(*key.pairs);
+    struct tide_label *pairs;
+    uint8_t *text;
+    enum tide_err err;
+
+    for (size_t i = 0; i < key.count; i++)
+        bytes += key.pairs[i].name.len + key.pairs[i].value.len;
+    pairs = tide__eval_alloc(agg->eval, bytes + 1);
+    if (group == NULL || pairs == NULL)
+        return tide__eval_no_memory(agg->eval);
+    err = tide_mem_grow(&groups, &agg->group_capacity, agg->group_count + 1,
+                        sizeof(struct tide__group *));
+    if (err != TIDE_OK)
+        return err;
+    agg->groups = groups;
+    /* Copy the texts, because the slices may live in the finder's arena. */
+    text = (uint8_t *)(pairs + key.count);
+    for (size_t i = 0; i < key.count; i++) {
+        struct tide_slice *parts[2] = {&pairs[i].name, &pairs[i].value};
+
+        pairs[i] = key.pairs[i];
+        for (size_t p = 0; p < 2; p++) {
+            memcpy(text, parts[p]->ptr, parts[p]->len);
+            parts[p]->ptr = text;
+            text += parts[p]->len;
+        }
+    }
+    *group = (struct tide__group){.labels = {pairs, key.count}, .hash = hash};
+    agg->groups[agg->group_count++] = group;
+    agg->table[at] = (uint32_t)agg->group_count;
+    *out = (uint32_t)agg->group_count - 1;
+    return TIDE_OK;
+}
+
+static enum tide_err group_of_key(struct aggregation *agg, struct tide_labels key, uint32_t *out)
+{
+    uint64_t hash = tide__labels_hash(key);
+    enum tide_err err = TIDE_OK;
+    size_t at;
+
+    (void)pthread_mutex_lock(&agg->lock);
+    if (agg->table_size < 2 * (agg->group_count + 1))
+        err = table_grow_locked(agg);
+    if (err == TIDE_OK) {
+        bool found = false;
+
+        at = (size_t)hash & (agg->table_size - 1);
+        for (; agg->table[at] != 0; at = (at + 1) & (agg->table_size - 1)) {
+            const struct tide__group *group = agg->groups[agg->table[at] - 1];
+
+            if (group->hash == hash && tide_labels_eq(group->labels, key)) {
+                *out = agg->table[at] - 1;
+                found = true;
+                break;
+            }
+        }
+        if (!found)
+            err = group_add_locked(agg, key, hash, at, out);
+    }
+    (void)pthread_mutex_unlock(&agg->lock);
+    return err;
+}
+
+/* Replaces the cache by an empty one. Returns false if there is no memory. */
+static bool cache_reset(struct group_finder *finder, size_t slot_count)
+{
+    /* Not zeroed memory: a page that is read before it is written causes two page faults. */
+    struct group_cache_slot *cache = tide_mem_alloc(slot_count * sizeof(*cache));
+
+    if (cache == NULL)
+        return false;
+    tide_mem_free(finder->cache);
+    finder->cache = memset(cache, 0, slot_count * sizeof(*cache));
+    finder->slot_count = slot_count;
+    finder->misses = 0;
+    return true;
+}
+
+static enum tide_err finder_of(struct aggregation *agg, unsigned slot, struct group_finder **out)
+{
+    struct group_finder *finder = agg->finders[slot];
+
+    if (finder == NULL) {
+        finder = tide_mem_new(sizeof(*finder));
+        if (finder == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        agg->finders[slot] = finder;
+        finder->labels = tide_arena_new(0);
+        finder->pair_capacity = agg->name_count;
+        finder->pairs = tide_mem_array(agg->name_count + 1, sizeof(*finder->pairs));
+        finder->floats = tide_mem_array(tide__word_count(agg->step_count), sizeof(uint64_t));
+        finder->values = tide_mem_alloc((agg->name_count * agg->stream->batch_series + 1) *
+                                        sizeof(*finder->values));
+        if (finder->labels == NULL || finder->pairs == NULL || finder->floats == NULL ||
+            finder->values == NULL || !cache_reset(finder, GROUP_CACHE_SLOTS_MIN))
+            return TIDE_ERR_NO_MEMORY;
+    }
+    *out = finder;
+    return TIDE_OK;
+}
+
+/* Gets the labels by which a batch is grouped, if they come from a source. */
+static enum tide_err read_values(const struct aggregation *agg, struct group_finder *finder,
+                                 size_t first, size_t count)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (agg->stream->set == NULL || agg->expr->without)
+        return TIDE_OK;
+    finder->first = first;
+    finder->known = SIZE_MAX;
+    for (size_t l = 0; err == TIDE_OK && l < agg->name_count; l++)
+        err = tide_series_label_values(agg->stream->set, first, count, agg->names[l],
+                                       finder->values + l * agg->stream->batch_series);
+    return err;
+}
+
+static struct tide_slice value_of(const struct aggregation *agg, const struct group_finder *finder,
+                                  size_t i, size_t l)
+{
+    if (agg->stream->set == NULL)
+        return tide_labels_get(agg->stream->rows->rows[i].labels, agg->names[l]);
+    return finder->values[l * agg->stream->batch_series + i - finder->first];
+}
+
+/* Returns whether a series is in the known group, as neighbours often are. */
+static bool is_in_known_group(const struct aggregation *agg, const struct group_finder *finder,
+                              size_t i)
+{
+    for (size_t l = 0; l < agg->name_count; l++) {
+        const struct tide_slice a = value_of(agg, finder, finder->known, l),
+                                b = value_of(agg, finder, i, l);
+
+        if (a.ptr != b.ptr || a.len != b.len)
+            return false;
+    }
+    return true;
+}
+
+/* Finds the group for `by (names)`. The label values themselves are the key, so no label set is
+ * built. */
+static enum tide_err group_by(struct aggregation *agg, struct group_finder *finder, size_t i,
+                              uint32_t *out)
+{
+    struct tide_slice values[GROUP_CACHE_LABELS] = {{0}};
+    struct group_cache_slot *slot = NULL;
+    struct tide_labels key = {finder->pairs, 0};
+    uint64_t hash = 0;
+    enum tide_err err;
+
+    for (size_t l = 0; l < agg->name_count; l++) {
+        struct tide_slice value = value_of(agg, finder, i, l);
+
+        if (value.len > 0)
+            finder->pairs[key.count++] = (struct tide_label){agg->names[l], value};
+        if (l < GROUP_CACHE_LABELS)
+            values[l] = value;
+        hash = (hash ^ (uintptr_t)value.ptr ^ value.len << 48) * 0x9e3779b97f4a7c15ULL;
+    }
+    if (agg->name_count <= GROUP_CACHE_LABELS) {
+        bool hit;
+
+        slot = &finder->cache[(hash >> 40) & (finder->slot_count - 1)];
+        hit = slot->group_plus1 != 0;
+        for (size_t l = 0; l < agg->name_count && hit; l++)
+            hit = slot->values[l].ptr == values[l].ptr && slot->values[l].len == values[l].len;
+        if (hit) {
+            *out = slot->group_plus1 - 1;
+            return TIDE_OK;
+        }
+    }
+    err = group_of_key(agg, key, out);
+    if (err == TIDE_OK && slot != NULL) {
+        memcpy(slot->values, values, agg->name_count * sizeof(*values));
+        slot->group_plus1 = *out + 1;
+        if (*out > finder->group_max)
+            finder->group_max = *out;
+        if (++finder->misses > finder->slot_count && finder->slot_count / 4 <= finder->group_max &&
+            finder->slot_count < GROUP_CACHE_SLOTS_MAX &&
+            !cache_reset(finder, 4 * finder->slot_count))
+            err = TIDE_ERR_NO_MEMORY;
+    }
+    return err;
+}
+
+static enum tide_err group_without(struct aggregation *agg, struct group_finder *finder, size_t i,
+                                   uint32_t *out)
+{
+    struct tide_labels labels;
+    struct tide_labels key;
+    enum tide_err err;
+
+    tide_arena_reset(finder->labels);
+    err = tide__stream_labels_in(agg->stream, finder->labels, i, &labels);
+    if (err != TIDE_OK)
+        return err;
+    if (labels.count > finder->pair_capacity) {
+        tide_mem_free(finder->pairs);
+        finder->pair_capacity = labels.count;
+        finder->pairs = tide_mem_array(labels.count + 1, sizeof(*finder->pairs));
+        if (finder->pairs == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
+    key =
+        (struct tide_labels){finder->pairs, tide__labels_filter(labels, agg->names, agg->name_count,
+                                                                false, true, finder->pairs)};
+    return group_of_key(agg, key, out);
+}
+
+/* Finds the group of series i. */
+static enum tide_err group_of(struct aggregation *agg, struct group_finder *finder, size_t i,
+                              uint32_t *out)
+{
+    enum tide_err err;
+
+    if (agg->expr->without)
+        return group_without(agg, finder, i, out);
+    if (agg->stream->set != NULL && finder->known != SIZE_MAX &&
+        is_in_known_group(agg, finder, i)) {
+        *out = finder->known_group;
+        return TIDE_OK;
+    }
+    err = group_by(agg, finder, i, out);
+    if (err == TIDE_OK) {
+        finder->known = i;
+        finder->known_group = *out;
+    }
+    return err;
+}
+
+/* ---- Partial states ---- */
+
+static void partial_free(struct partial *partial)
+{
+    tide_arena_free(partial->arena);
+    tide_mem_free(partial->groups);
+    tide_mem_free(partial->drop_name);
+    tide_mem_free(partial->cells);
+    tide_mem_free(partial->slots);
+    tide_mem_free(partial->short_rows);
+    tide_arena_free(partial->short_arena);
+    tide_mem_free(partial);
+}
+
+static struct partial *partial_new(const struct aggregation *agg)
+{
+    struct partial *partial = tide_mem_new(sizeof(*partial));
+    const size_t series = agg->stream->series_count;
+
+    if (partial == NULL)
+        return NULL;
+    partial->room = series < PARTIAL_GROUPS_MAX ? series : PARTIAL_GROUPS_MAX;
+    partial->slot_count = 32;
+    while (partial->slot_count < 2 * partial->room)
+        partial->slot_count *= 2;
+    partial->arena = tide__arena_new(agg->eval);
+    partial->groups = tide_mem_array(partial->room, sizeof(*partial->groups));
+    partial->drop_name = tide_mem_array(partial->room, sizeof(*partial->drop_name));
+    partial->cells = tide_mem_array(partial->room, sizeof(*partial->cells));
+    partial->slots = tide_mem_array(partial->slot_count, sizeof(*partial->slots));
+    partial->short_rows = tide_mem_alloc(agg->stream->batch_series * sizeof(*partial->short_rows));
+    partial->short_arena = tide__arena_new(agg->eval);
+    if (partial->short_rows == NULL || partial->short_arena == NULL || partial->arena == NULL ||
+        partial->groups == NULL || partial->drop_name == NULL || partial->cells == NULL ||
+        partial->slots == NULL) {
+        partial_free(partial);
+        return NULL;
+    }
+    return partial;
+}
+
+/* Gets the cell of a group for something that is added to it. Returns NULL if there is no memory.
+ */
+static struct tide__cell *cell_of_locked(struct aggregation *agg, struct tide__group *group,
+                                         bool drop_name)
+{
+    if (!group->has_cell && !tide__cell_new(agg->op, agg->step_count, agg->cells, &group->cell))
+        return NULL;
+    group->has_cell = true;
+    group->drop_name = group->drop_name || drop_name;
+    return &group->cell;
+}
+
+/* Charges the cells, and asks for fewer steps if they are too large. `series` have been read. */
+static enum tide_err check_size_locked(struct aggregation *agg, size_t series)
+{
+    struct tide__size size = {.step_count = agg->step_count,
+                              .step_bytes = tide_arena_bytes(agg->cells),
+                              .done = (double)series / (double)agg->stream->series_count};
+    const enum tide_err err = tide__charge_arena(agg->eval, agg->cells, &agg->cells_charged);
+
+    /* Counting the points takes a pass over all groups. */
+    if (err != TIDE_OK || size.step_bytes <= agg->checked_bytes + agg->checked_bytes / 8)
+        return err;
+    agg->checked_bytes = size.step_bytes;
+    (void)pthread_mutex_lock(&agg->lock);
+    for (size_t i = 0; i < agg->group_count; i++) {
+        if (!agg->groups[i]->has_cell)
+            continue;
+        size.rows++;
+        size.points +=
+            tide__bits_count(agg->groups[i]->cell.present, tide__word_count(agg->step_count));
+    }
+    (void)pthread_mutex_unlock(&agg->lock);
+    return tide__interval_check(agg->eval, &size);
+}
+
+/* Adds partial states to those of all groups and empties them. */
+static enum tide_err partial_merge_locked(struct aggregation *agg, struct partial *partial)
+{
+    for (size_t i = 0; i < partial->count; i++) {
+        struct tide__group *group;
+        struct tide__cell *cell;
+
+        (void)pthread_mutex_lock(&agg->lock); /* Another thread may be growing the array. */
+        group = agg->groups[partial->groups[i]];
+        (void)pthread_mutex_unlock(&agg->lock);
+        cell = cell_of_locked(agg, group, partial->drop_name[i]);
+        if (cell == NULL ||
+            !tide__cell_merge(agg->op, cell, 0, &partial->cells[i], 0, agg->step_count))
+            return tide__arena_no_memory(agg->eval, agg->cells);
+    }
+    partial->count = 0;
+    memset(partial->slots, 0, partial->slot_count * sizeof(*partial->slots));
+    tide_arena_reuse(partial->arena);
+    return TIDE_OK;
+}
+
+static enum tide_err partial_merge(struct aggregation *agg, struct partial *partial, size_t series)
+{
+    enum tide_err err;
+
+    (void)pthread_mutex_lock(&agg->merging);
+    err = partial_merge_locked(agg, partial);
+    if (err == TIDE_OK)
+        err = check_size_locked(agg, series);
+    (void)pthread_mutex_unlock(&agg->merging);
+    return err;
+}
+
+/* Copies a short row without histograms, to add it at the end of the batch. */
+static enum tide_err short_row_keep(const struct aggregation *agg, struct partial *partial,
+                                    struct short_row row)
+{
+    const size_t count = row.segment.count, words = tide__word_count(count);
+    uint64_t *present = tide_arena_alloc(partial->short_arena, (words + count) * sizeof(*present));
+
+    if (present == NULL)
+        return tide__arena_no_memory(agg->eval, partial->short_arena);
+    row.segment.present = memcpy(present, row.segment.present, words * sizeof(*present));
+    row.segment.values = memcpy(present + words, row.segment.values, count * sizeof(double));
+    partial->short_rows[partial->short_count++] = row;
+    return TIDE_OK;
+}
+
+/* Adds the short rows of a batch to their groups. */
+static enum tide_err short_rows_add(struct aggregation *agg, struct partial *partial, size_t series)
+{
+    struct tide__group *groups[TIDE__BATCH_SERIES_MAX];
+    enum tide_err err =
+        tide__charge_arena(agg->eval, partial->short_arena, &partial->short_charged);
+
+    (void)pthread_mutex_lock(&agg->lock);
+    for (size_t i = 0; i < partial->short_count; i++)
+        groups[i] = agg->groups[partial->short_rows[i].group];
+    (void)pthread_mutex_unlock(&agg->lock);
+    (void)pthread_mutex_lock(&agg->merging);
+    for (size_t i = 0; err == TIDE_OK && i < partial->short_count; i++) {
+        const struct short_row *row = &partial->short_rows[i];
+        struct tide__cell *cell = cell_of_locked(agg, groups[i], row->drop_name);
+
+        if (cell == NULL || !tide__cell_add(agg->op, cell, &row->segment))
+            err = tide__arena_no_memory(agg->eval, agg->cells);
+    }
+    if (err == TIDE_OK)
+        err = check_size_locked(agg, series);
+    (void)pthread_mutex_unlock(&agg->merging);
+    partial->short_count = 0;
+    tide_arena_reuse(partial->short_arena);
+    return err;
+}
+
+/* Gets the partial states of a thread, with room for the groups of another batch. */
+static enum tide_err partial_for(struct aggregation *agg, const struct tide__batch_run *run,
+                                 struct partial **out)
+{
+    struct partial *partial = agg->partials[run->slot];
+
+    if (partial == NULL)
+        partial = agg->partials[run->slot] = partial_new(agg);
+    if (partial == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *out = partial;
+    if (partial->count + run->count <= partial->room &&
+        tide_arena_bytes(partial->arena) <= PARTIAL_BYTES_MAX)
+        return TIDE_OK;
+    return partial_merge(agg, partial, run->first + run->count);
+}
+
+/* Gets the index of a group in the partial states. Adds an empty cell if it is not there yet. */
+static enum tide_err partial_cell(struct aggregation *agg, struct partial *partial, uint32_t group,
+                                  size_t *out)
+{
+    size_t at = ((size_t)group * 0x9e3779b1U) & (partial->slot_count - 1);
+
+    for (; partial->slots[at] != 0; at = (at + 1) & (partial->slot_count - 1)) {
+        if (partial->groups[partial->slots[at] - 1] == group) {
+            *out = partial->slots[at] - 1;
+            return TIDE_OK;
+        }
+    }
+    if (!tide__cell_new(agg->op, agg->step_count, partial->arena, &partial->cells[partial->count]))
+        return TIDE_ERR_NO_MEMORY;
+    partial->groups[partial->count] = group;
+    partial->drop_name[partial->count] = false;
+    *out = partial->count++;
+    partial->slots[at] = (uint32_t)partial->count;
+    return TIDE_OK;
+}
+
+static enum tide_err add_floats(const struct aggregation *agg, struct partial *partial, size_t at,
+                                const struct tide__segment *row)
+{
+    if (!tide__cell_add(agg->op, &partial->cells[at], row))
+        return tide__arena_no_memory(agg->eval, partial->arena);
+    return TIDE_OK;
+}
+
+/* Adds a series that has histograms. */
+static enum tide_err add_mixed(const struct aggregation *agg, const struct group_finder *finder,
+                               size_t i, struct partial *partial, size_t at,
+                               const struct tide__segment *row)
+{
+    struct tide__segment floats = *row;
+    bool any = false;
+    struct tide_slice metric;
+    enum tide_err err;
+
+    tide_arena_reset(finder->labels); /* The label sets in it are no longer needed. */
+    if (agg->op == TIDE_AGG_COUNT || agg->op == TIDE_AGG_GROUP)
+        return add_floats(agg, partial, at, row);
+    floats.present =
+        memcpy(finder->floats, row->present, tide__word_count(row->count) * sizeof(uint64_t));
+    for (size_t s = 0; s < row->count; s++) {
+        if (!tide__bit(row->present, s) || row->histograms[s] == NULL)
+            continue;
+        tide__bit_clear(finder->floats, s);
+        any = true;
+    }
+    err = add_floats(agg, partial, at, &floats);
+    if (err != TIDE_OK)
+        return err;
+    if (agg->op != TIDE_AGG_SUM && agg->op != TIDE_AGG_AVG) {
+        if (any)
+            tide__note_at(agg->eval, true, agg->expr->expr->pos,
+                          "ignored histogram in %s aggregation", tide_aggregate_text(agg->op));
+        return TIDE_OK;
+    }
+    err = tide__stream_metric(agg->stream, i, &metric);
+    if (err != TIDE_OK)
+        return err;
+    if (!tide__native_add(&partial->cells[at], row, metric, finder->labels))
+        return tide__arena_no_memory(agg->eval, partial->arena);
+    return tide__charge_arena(agg->eval, partial->arena, &partial->charged);
+}
+
+/* Adds the row of series i. */
+static enum tide_err add_row(struct aggregation *agg, struct group_finder *finder,
+                             struct partial *partial, size_t i, const struct tide__segment *row)
+{
+    const bool drop_name = tide__stream_drops_name(agg->stream, i);
+    uint32_t group = 0;
+    size_t at = 0;
+    enum tide_err err = group_of(agg, finder, i, &group);
+
+    if (err == TIDE_OK && row->histograms == NULL && row->count <= agg->step_count / SHORT_ROW_PART)
+        return short_row_keep(agg, partial, (struct short_row){*row, group, drop_name});
+    if (err == TIDE_OK)
+        err = partial_cell(agg, partial, group, &at);
+    if (err != TIDE_OK)
+        return err;
+    partial->drop_name[at] = partial->drop_name[at] || drop_name;
+    return row->histograms == NULL ? add_floats(agg, partial, at, row)
+                                   : add_mixed(agg, finder, i, partial, at, row);
+}
+
+static enum tide_err aggregate_batch(void *context, struct tide__batch_run *run)
+{
+    struct aggregation *agg = context;
+    struct partial *partial = NULL;
+    struct group_finder *finder = NULL;
+    enum tide_err err = finder_of(agg, run->slot, &finder);
+
+    if (err == TIDE_OK)
+        err = partial_for(agg, run, &partial);
+    if (err == TIDE_OK)
+        err = read_values(agg, finder, run->first, run->count);
+    if (err != TIDE_OK)
+        return err;
+    for (size_t k = 0; err == TIDE_OK && k < run->count; k++) {
+        struct tide__segment row;
+
+        err = tide__stream_row(run, k, &row);
+        if (err == TIDE_OK && tide__segment_has_points(&row))
+            err = add_row(agg, finder, partial, run->first + k, &row);
+    }
+    if (err == TIDE_OK && partial->short_count > 0)
+        err = short_rows_add(agg, partial, run->first + run->count);
+    return err == TIDE_OK ? tide__charge_arena(agg->eval, partial->arena, &partial->charged) : err;
+}
+
+/* ---- The whole ---- */
+
+static int compare_groups(const void *a, const void *b)
+{
+    const struct tide__group *const *x = a;
+    const struct tide__group *const *y = b;
+
+    return tide_labels_cmp((*x)->labels, (*y)->labels);
+}
+
+enum tide_err tide__groups_finish(struct tide__eval *eval, const struct tide_expr *expr,
+                                  struct tide__group **groups, size_t count,
+                                  struct tide__matrix **out)
+{
+    const struct tide_aggregation *agg = &expr->u.aggregation;
+    enum tide_err err = tide__matrix_new(eval, count, out);
+
+    if (err != TIDE_OK)
+        return err;
+    if (count > 1)
+        qsort(groups, count, sizeof(struct tide__group *), compare_groups);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct tide__cell *cell = &groups[i]->cell;
+        struct tide__row *row = &(*out)->rows[i];
+
+        row->labels = groups[i]->labels;
+        row->drop_name = groups[i]->drop_name;
+        memcpy(row->present, cell->present, (*out)->word_count * sizeof(*row->present));
+        if (agg->op == TIDE_AGG_QUANTILE)
+            continue;
+        tide__cell_finish(agg->op, cell, (*out)->step_count, row->values);
+        err = tide__native_finish(eval, agg->expr->pos, agg->op, cell, row);
+    }
+    if (err == TIDE_OK && agg->op == TIDE_AGG_QUANTILE)
+        err = tide__quantile_finish(eval, expr, groups, *out);
+    if (err != TIDE_OK)
+        tide__matrix_free(*out);
+    return err;
+}
+
+static void aggregation_deinit(struct aggregation *agg)
+{
+    for (unsigned slot = 0; slot < TIDE__SLOTS_MAX; slot++) {
+        if (agg->partials[slot] != NULL) {
+            tide__release(agg->eval,
+                          agg->partials[slot]->charged + agg->partials[slot]->short_charged);
+            partial_free(agg->partials[slot]);
+        }
+        if (agg->finders[slot] == NULL)
+            continue;
+        tide_arena_free(agg->finders[slot]->labels);
+        tide_mem_free(agg->finders[slot]->pairs);
+        tide_mem_free(agg->finders[slot]->floats);
+        tide_mem_free(agg->finders[slot]->values);
+        tide_mem_free(agg->finders[slot]->cache);
+        tide_mem_free(agg->finders[slot]);
+    }
+    tide__release(agg->eval, agg->cells_charged);
+    tide_arena_free(agg->cells);
+    tide_mem_free(agg->groups);
+    tide_mem_free(agg->table);
+    tide__stream_close(agg->stream);
+    (void)pthread_mutex_destroy(&agg->lock);
+    (void)pthread_mutex_destroy(&agg->merging);
+}
+
+/* Counts the groups of all series that the aggregation would read. If there are very many groups,
+ * uses the number of series as the bound. */
+static enum tide_err count_groups(struct aggregation *agg, const struct tide_expr *expr)
+{
+    struct tide__eval *eval = agg->eval;
+    const struct tide_series_set *set = agg->stream->set;
+    struct group_finder *finder;
+    struct tide__usage *usage;
+    size_t i = 0;
+    enum tide_err err = finder_of(agg, 0, &finder);
+
+    for (; err == TIDE_OK && i < set->count && agg->group_count < COUNTED_GROUPS_MAX; i++) {
+        const size_t batch = agg->stream->batch_series;
+        uint32_t group;
+
+        if (i % batch == 0)
+            err = read_values(agg, finder, i, set->count - i < batch ? set->count - i : batch);
+        if (err == TIDE_OK)
+            err = group_of(agg, finder, i, &group);
+        if (err == TIDE_OK && i % 8192 == 0)
+            err = tide__eval_check(eval);
+    }
+    if (err == TIDE_OK)
+        err = tide__usage_get(eval, eval->hashes[expr->id], 1, &usage);
+    if (err != TIDE_OK)
+        return err;
+    usage->points[0] = i < set->count ? set->count : agg->group_count;
+    agg->group_count = 0; /* The groups were only counted, and have no values. */
+    return TIDE_OK;
+}
+
+/* Takes ownership of the stream. */
+static enum tide_err
+aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct tide__stream *stream,
+                 enum tide_err (*take)(void *context, struct tide__group **groups, size_t count),
+                 void *context)
+{
+    struct aggregation agg = {
+        .eval = eval,
+        .expr = &expr->u.aggregation,
+        .op = expr->u.aggregation.op,
+        .stream = stream,
+        .step_count = eval->grid->step_count,
+    };
+    enum tide_err err;
+
+    (void)pthread_mutex_init(&agg.lock, NULL);
+    (void)pthread_mutex_init(&agg.merging, NULL);
+    agg.cells = tide__arena_new(eval);
+    err = agg.cells == NULL ? TIDE_ERR_NO_MEMORY
+                            : tide__names_sorted(eval, agg.expr->labels, agg.expr->label_count,
+                                                 &agg.names, &agg.name_count);
+    if (err == TIDE_OK && eval->explains && stream->set != NULL)
+        err = count_groups(&agg, expr);
+    if (err == TIDE_OK)
+        err = tide__stream_run(stream, &agg, aggregate_batch);
+    for (unsigned slot = 0; err == TIDE_OK && slot < TIDE__SLOTS_MAX; slot++)
+        if (agg.partials[slot] != NULL)
+            err = partial_merge(&agg, agg.partials[slot], stream->series_count);
+    if (err == TIDE_OK)
+        err = take(context, agg.groups, agg.group_count);
+    aggregation_deinit(&agg);
+    return err;
+}
+
+enum tide_err tide__aggregate_groups(
+    struct tide__eval *eval, const struct tide_expr *expr,
+    enum tide_err (*take)(void *context, struct tide__group **groups, size_t count), void *context)
+{
+    const struct tide_expr *operand = expr->u.aggregation.expr;
+    struct tide__stream *stream = NULL;
+    struct tide__matrix *m;
+    enum tide_err err;
+
+    if (expr->u.aggregation.op == TIDE_AGG_QUANTILE)
+        return tide__quantile_groups(eval, expr, take, context);
+    err = tide__stream_open(eval, operand, &stream);
+    if (err == TIDE_OK && stream == NULL) {
+        err = tide__eval_vector(eval, operand, &m);
+        if (err == TIDE_OK)
+            err = tide__stream_of(eval, m, &stream);
+    }
+    return err == TIDE_OK ? aggregate_stream(eval, expr, stream, take, context) : err;
+}
+
+struct finishing {
+    struct tide__eval *eval;
+    const struct tide_expr *expr;
+    struct tide__matrix **out;
+};
+
+static enum tide_err finish(void *context, struct tide__group **groups, size_t count)
+{
+    const struct finishing *f = context;
+
+    return tide__groups_finish(f->eval, f->expr, groups, count, f->out);
+}
+
+enum tide_err tide__aggregate(struct tide__eval *eval, const struct tide_expr *expr,
+                              struct tide__matrix **out)
+{
+    struct finishing finishing = {eval, expr, out};
+    struct tide__matrix *m;
+    enum tide_err err;
+
+    if (expr->u.aggregation.op < TIDE_AGG_TOPK)
+        return tide__aggregate_groups(eval, expr, finish, &finishing);
+    err = tide__eval_vector(eval, expr->u.aggregation.expr, &m);
+    return err != TIDE_OK ? err : tide__aggregate_whole(eval, expr, m, out);
+}

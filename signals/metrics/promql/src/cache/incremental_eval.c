@@ -1,0 +1,601 @@
+/* Evaluates a node only at those steps whose samples have changed since an earlier query.
+ *
+ * 1. A moment ends (tide/signal/changes.h). Whatever the evaluation does not see belongs to a later
+ *    moment, so the result will be valid for this one.
+ * 2. The source tells which times have changed since the moment of the earlier result, and
+ *    tide_promql_needs() which steps depend on them.
+ * 3. These steps and new ones are evaluated, and joined with the states of all others.
+ * 4. The states of all steps replace those in the cache.
+ *
+ * The notes of a query do not say at which steps they arose. So they are kept together with one
+ * step that has all of them on its own. If that step is still valid, a later query has these notes.
+ * If it is not, or if other notes arise, everything is evaluated anew. */
+#include "incremental_eval_private.h"
+
+#include "matrix_sparse_private.h"
+#include "results_cache_private.h"
+#include "split_by_interval_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+TIDE_COUNTER(steps_computed, "tide_promql_cache_steps_computed_total", "",
+             "Steps of queries and subqueries that were evaluated although the cache was in use.");
+TIDE_COUNTER(steps_reused, "tide_promql_cache_steps_reused_total", "",
+             "Steps of queries and subqueries whose value was taken from the cache.");
+
+/* Typical size of a row's labels. */
+#define LABELS_BYTES 64
+/* Subqueries deeper than this within others do without earlier results. Each level evaluates a step
+ * more for its notes, and with it all levels below, so the work would double with each level. */
+#define DEPTH_MAX 3
+/* Times beyond these are not worth a result that is kept. */
+#define TIME_MS_MAX ((int64_t)1 << 60)
+
+struct reuse {
+    struct tide__eval *eval;
+    const struct tide_expr *expr;
+    const struct tide__grid *grid;
+    struct tide_promql_needs needs;
+    struct tide__notes notes; /* Notes of other nodes. eval->notes has those of this one. */
+    struct tide__cached *old; /* NULL: every step is evaluated. */
+    struct tide__cached *made;
+    uint64_t *valid;                    /* The steps whose states are taken from `old`. */
+    uint64_t series_read, samples_read; /* By the query before this node. */
+    int64_t old_at;    /* The index of the first step of `old` in the grid. It may be negative. */
+    bool is_too_large; /* `made` is not kept. */
+};
+
+/* ---- What is valid ---- */
+
+/* Returns a hash of everything that the value of a step depends on, except the step and the
+ * samples. The positions in the text are a part of the notes. Queries of different length do not
+ * share results, since a short one would replace the result of a long one. */
+static enum tide_err key_of(const struct reuse *r, struct tide_hash128 *out)
+{
+    const struct tide__eval *eval = r->eval;
+    const struct tide__grid *grid = r->grid;
+    struct tide_buf buf = {0};
+    enum tide_err err;
+
+    tide_buf_bytes(&buf, eval->tenant);
+    tide_buf_u64(&buf, eval->scope);
+    tide_buf_bytes(&buf, eval->query.text);
+    tide_buf_u64(&buf, eval->hashes[r->expr->id].hi);
+    tide_buf_u64(&buf, eval->hashes[r->expr->id].lo);
+    tide_buf_byte(&buf, r->expr->kind == TIDE_EXPR_PAREN); /* Rows instead of groups. */
+    tide_buf_u64(&buf, (uint64_t)grid->step_ms);
+    tide_buf_u64(&buf, (uint64_t)eval->times.step_ms); /* In a subquery, step() is not its own. */
+    tide_buf_u64(&buf, (uint64_t)(grid->start_ms % grid->step_ms));
+    tide_buf_byte(&buf, (uint8_t)__builtin_clzll(grid->step_count));
+    tide_buf_byte(&buf, eval->use_start_timestamps);
+    tide_buf_u64(&buf, (uint64_t)eval->lookback_ms);
+    tide_buf_u64(&buf, (uint64_t)eval->subquery_step_ms);
+    tide_buf_u64(&buf, (uint64_t)eval->row_max_ms);
+    err = tide_buf_ok(&buf);
+    if (err == TIDE_OK)
+        *out = tide_hash128(tide_buf_view(&buf), 0);
+    tide_buf_deinit(&buf);
+    return err;
+}
+
+/* Returns the index of the first step at or after a time, or step_count. */
+static size_t step_from(const struct tide__grid *grid, int64_t time_ms)
+{
+    const int64_t last_ms = grid->times_ms[grid->step_count - 1];
+
+    if (time_ms <= grid->start_ms)
+        return 0;
+    if (time_ms > last_ms)
+        return grid->step_count;
+    return (size_t)((time_ms - grid->start_ms + grid->step_ms - 1) / grid->step_ms);
+}
+
+/* Implements tide_changes_sink.take. */
+static void take_change(void *context, int64_t min_ms, int64_t max_ms)
+{
+    struct reuse *r = context;
+    const struct tide__grid *grid = r->grid;
+    const int64_t last_ms = grid->times_ms[grid->step_count - 1];
+    size_t from = 0, end = grid->step_count;
+
+    if (min_ms > grid->start_ms)
+        from = step_from(grid, min_ms - r->needs.after_ms);
+    if (max_ms < last_ms)
+        end = step_from(grid, max_ms + r->needs.before_ms + 1);
+    for (size_t s = from; s < end; s++)
+        tide__bit_clear(r->valid, s);
+}
+
+/* Marks the steps that `old` has and whose samples have not changed. */
+static enum tide_err find_valid(struct reuse *r)
+{
+    struct tide__eval *eval = r->eval;
+    const struct tide__grid *grid = r->grid;
+    const struct tide_select select = {.tenant = eval->tenant,
+                                       .mint_ms = grid->start_ms - r->needs.before_ms,
+                                       .maxt_ms = grid->times_ms[grid->step_count - 1] +
+                                                  r->needs.after_ms};
+    const struct tide_changes_sink sink = {r, take_change};
+
+    r->old_at = (r->old->start_ms - grid->start_ms) / grid->step_ms;
+    for (size_t s = 0; s < grid->step_count; s++)
+        if ((int64_t)s >= r->old_at && (int64_t)s < r->old_at + (int64_t)r->old->step_count)
+            tide__bit_set(r->valid, s);
+    return eval->source->changes(eval->source->context, &select, r->old->moment, eval->limits,
+                                 &sink, &eval->diag);
+}
+
+/* ---- Evaluation ---- */
+
+/* Finds the next steps to evaluate, from `from` on. Short runs of valid steps between them are
+ * evaluated as well, so that there are at most eight runs. A run has two steps or more, so that the
+ * evaluator sees the distance of the steps. No two runs share a step, and a valid step follows
+ * each. Returns false if there are none. */
+static bool next_run(const struct reuse *r, size_t from, size_t *first, size_t *end)
+{
+    const size_t count = r->grid->step_count, gap_max = count / 8;
+
+    while (from < count && tide__bit(r->valid, from))
+        from++;
+    if (from == count)
+        return false;
+    *first = from;
+    *end = from + 2;
+    for (size_t s = *end; s < count && s <= *end + gap_max; s++)
+        if (!tide__bit(r->valid, s))
+            *end = s + 1;
+    if (*end > count) { /* Only the last step. The one before it is in no other run. */
+        --*first;
+        --*end;
+    }
+    return true;
+}
+
+/* A place for the states of some steps. */
+struct place {
+    struct tide__part *part;
+    size_t at;
+};
+
+static enum tide_err take_states(void *context, struct tide_slice piece)
+{
+    const struct place *place = context;
+
+    return tide__part_add(place->part, (int64_t)place->at, piece);
+}
+
+static enum tide_err leave_out(void *context, struct tide_slice piece)
+{
+    (void)context;
+    (void)piece;
+    return TIDE_OK;
+}
+
+static enum tide_err eval_steps(struct reuse *r, size_t first, size_t end,
+                                struct tide__part_sink sink)
+{
+    enum tide_err err = tide__grid_new(r->eval, r->grid->times_ms[first], r->grid->step_ms,
+                                       end - first, &r->eval->grid);
+
+    if (err == TIDE_OK)
+        err = tide__part_eval(r->eval, r->expr, sink);
+    r->eval->grid = r->grid;
+    return err;
+}
+
+/* Adds the valid steps of the earlier result. */
+static enum tide_err add_old(struct reuse *r, struct tide__part *part)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t s = 0, end; err == TIDE_OK && s < r->grid->step_count; s = end) {
+        struct tide_reader pieces = tide_reader(tide_buf_view(&r->old->pieces));
+
+        end = s + 1;
+        if (!tide__bit(r->valid, s))
+            continue;
+        while (end < r->grid->step_count && tide__bit(r->valid, end))
+            end++;
+        tide_metric_add(&steps_reused, (int64_t)(end - s));
+        while (err == TIDE_OK && pieces.rest.len > 0)
+            err = tide__part_add_steps(part, r->old_at, s, end, tide_get_bytes(&pieces));
+    }
+    return err;
+}
+
+/* Evaluates the steps that are not valid, and adds the others. */
+static enum tide_err join(struct reuse *r, struct tide__part *part)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t first, end = 0; err == TIDE_OK && next_run(r, end, &first, &end);) {
+        struct place place = {part, first};
+
+        for (size_t s = first; s < end; s++)
+            tide__bit_clear(r->valid, s);
+        tide_metric_add(&steps_computed, (int64_t)(end - first));
+        err = eval_steps(r, first, end, (struct tide__part_sink){&place, take_states});
+    }
+    return err == TIDE_OK ? add_old(r, part) : err;
+}
+
+/* Makes everything be evaluated. What was read until now does not count towards the limits. */
+static void forget_old(struct reuse *r)
+{
+    struct tide__eval *eval = r->eval;
+
+    tide__cached_unref(r->old);
+    r->old = NULL;
+    tide__notes_clear(&eval->notes);
+    eval->diag.text[0] = '\0';
+    atomic_store(&eval->limits->series, r->series_read);
+    atomic_store(&eval->limits->samples, r->samples_read);
+}
+
+/* Returns whether the notes of the earlier result are certainly those of its valid steps. */
+static bool has_same_notes(const struct reuse *r)
+{
+    const struct tide__grid *grid = r->grid;
+    const int64_t step = (r->old->notes_ms - grid->start_ms) / grid->step_ms;
+
+    return r->old->notes.count == 0 ||
+           (step >= 0 && step < (int64_t)grid->step_count && tide__bit(r->valid, (size_t)step));
+}
+
+/* Makes the states of all steps from the earlier result and an evaluation of the others. *out is
+ * NULL if everything must be evaluated. */
+static enum tide_err reuse_old(struct reuse *r, struct tide__part **out)
+{
+    struct tide__eval *eval = r->eval;
+    struct tide__part *part = NULL;
+    size_t note_count;
+    enum tide_err err;
+
+    *out = NULL;
+    if (r->old == NULL)
+        return TIDE_OK;
+    err = find_valid(r);
+    if (err != TIDE_OK)
+        return err;
+    if (!tide__any_present(r->valid, r->grid->word_count) || !has_same_notes(r)) {
+        forget_old(r);
+        return TIDE_OK;
+    }
+    tide__notes_join(&eval->notes, &r->old->notes);
+    note_count = eval->notes.count;
+    err = tide__part_new(eval, r->expr, &part);
+    if (err == TIDE_OK)
+        err = join(r, part);
+    /* If the query fails, the message must be that of a whole evaluation, which may need less
+     * memory. */
+    if (err == TIDE_ERR_EXECUTION || err == TIDE_ERR_LIMIT ||
+        (err == TIDE_OK && eval->notes.count != note_count)) {
+        forget_old(r);
+        err = TIDE_OK;
+    }
+    if (err == TIDE_OK && r->old != NULL)
+        *out = part;
+    else
+        tide__part_free(part);
+    return err;
+}
+
+/* ---- The new result ---- */
+
+/* Returns whether states of this size have room in the cache and are worth it. A single step is
+ * rarely asked for again, so it is only kept if it is smaller than the samples behind it. */
+static bool is_worth_it(const struct reuse *r, uint64_t bytes)
+{
+    const uint64_t samples = atomic_load(&r->eval->limits->samples) - r->samples_read;
+
+    return bytes <= tide__results_item_bytes_max(r->eval->results) &&
+           (r->grid->step_count > 1 || bytes <= samples * sizeof(double));
+}
+
+static enum tide_err keep_states(void *context, struct tide_slice piece)
+{
+    struct reuse *r = context;
+
+    r->is_too_large = r->is_too_large || !is_worth_it(r, r->made->pieces.len + piece.len);
+    if (r->is_too_large)
+        tide_buf_deinit(&r->made->pieces);
+    else
+        tide_buf_bytes(&r->made->pieces, piece);
+    return TIDE_OK;
+}
+
+/* Finds a step that has all notes on its own: that of the earlier result, or one in the last
+ * eighth, whose samples will hardly change. Returns false if there is none. What is read for it
+ * does not count towards the limits. */
+static bool find_notes_step(struct reuse *r)
+{
+    struct tide__eval *eval = r->eval;
+    const uint64_t series = atomic_load(&eval->limits->series);
+    const uint64_t samples = atomic_load(&eval->limits->samples);
+    const size_t count = r->grid->step_count, step = count - 1 - count / 8;
+    struct tide__notes all;
+    bool found = r->old != NULL;
+
+    if (count == 1) {
+        r->made->notes_ms = r->grid->start_ms;
+        return true;
+    }
+    r->made->notes_ms = r->old == NULL ? 0 : r->old->notes_ms;
+    if (found && r->made->notes_ms > r->grid->times_ms[count / 2])
+        return true;
+    tide__notes_init(&all);
+    tide__notes_swap(&eval->notes, &all);
+    if (eval_steps(r, step, step + 1, (struct tide__part_sink){NULL, leave_out}) == TIDE_OK &&
+        tide__notes_equal(&eval->notes, &all)) {
+        r->made->notes_ms = r->grid->times_ms[step];
+        found = true;
+    }
+    tide__notes_swap(&eval->notes, &all);
+    tide__notes_deinit(&all);
+    eval->diag.text[0] = '\0'; /* The query itself has not failed. */
+    atomic_store(&eval->limits->series, series);
+    atomic_store(&eval->limits->samples, samples);
+    return found;
+}
+
+/* Puts the states of all steps into the cache, if that is possible. */
+static void keep(struct reuse *r)
+{
+    struct tide__notes *notes = &r->eval->notes;
+    bool may_keep = !r->is_too_large && !r->eval->reads_rows && notes->count < TIDE__NOTES_MAX &&
+                    !atomic_load_explicit(&r->eval->lacks_samples, memory_order_relaxed) &&
+                    tide_buf_ok(&r->made->pieces) == TIDE_OK;
+
+    if (may_keep && notes->count > 0) {
+        tide__notes_join(&r->made->notes, notes);
+        may_keep = r->made->notes.count == notes->count && find_notes_step(r);
+    }
+    if (!may_keep)
+        return;
+    tide__results_put(r->eval->results, r->made);
+    r->made = NULL;
+}
+
+/* ---- Both ---- */
+
+static void reuse_end(struct reuse *r)
+{
+    struct tide__notes *notes = &r->eval->notes;
+
+    r->eval->reuse_depth--;
+    tide__notes_swap(notes, &r->notes);
+    tide__notes_join(notes, &r->notes);
+    tide__notes_deinit(&r->notes);
+    tide__cached_unref(r->old);
+    tide__cached_unref(r->made);
+}
+
+static enum tide_err reuse_begin(struct reuse *r)
+{
+    struct tide__eval *eval = r->eval;
+    enum tide_err err = TIDE_OK;
+
+    eval->reuse_depth++;
+    tide__notes_init(&r->notes);
+    tide__notes_swap(&eval->notes, &r->notes);
+    r->series_read = atomic_load(&eval->limits->series);
+    r->samples_read = atomic_load(&eval->limits->samples);
+    r->made = tide__cached_new();
+    r->valid = tide__eval_alloc(eval, r->grid->word_count * sizeof(*r->valid));
+    if (r->valid == NULL)
+        err = tide__eval_no_memory(eval);
+    if (r->made == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        err = key_of(r, &r->made->key);
+    if (err != TIDE_OK) {
+        reuse_end(r);
+        return err;
+    }
+    TIDE_ASSERT(r->valid != NULL);
+    memset(r->valid, 0, r->grid->word_count * sizeof(*r->valid));
+    r->made->tenant = tide_hash64(eval->tenant, 0);
+    r->made->start_ms = r->grid->start_ms;
+    r->made->step_count = r->grid->step_count;
+    r->made->moment = eval->moment; /* Not a later one: the query may have kept values since. */
+    r->old = tide__results_get(eval->results, r->made->key);
+    return TIDE_OK;
+}
+
+static bool has_results(const struct tide__eval *eval)
+{
+    const struct tide__grid *grid = eval->grid;
+
+    return eval->results != NULL && eval->reuse_depth < DEPTH_MAX &&
+           eval->source->changes != NULL && grid->start_ms > -TIME_MS_MAX &&
+           grid->times_ms[grid->step_count - 1] < TIME_MS_MAX;
+}
+
+static bool may_reuse(const struct tide__eval *eval, const struct tide_expr *expr,
+                      struct tide_promql_needs *needs)
+{
+    return has_results(eval) && tide_promql_needs(expr, eval->lookback_ms, needs);
+}
+
+static uint64_t bytes_of(const struct tide__matrix *m)
+{
+    return m->row_count * (LABELS_BYTES + m->step_count * sizeof(double));
+}
+
+/* Puts the value of a node into the cache. */
+static enum tide_err keep_rows(struct reuse *r, const struct tide__matrix *m)
+{
+    const enum tide_err err =
+        tide__part_of_rows(r->expr, m, (struct tide__part_sink){r, keep_states});
+
+    if (err == TIDE_OK)
+        keep(r);
+    return err;
+}
+
+static enum tide_err reuse_node(struct tide__eval *eval, const struct tide_expr *expr,
+                                struct tide__matrix **out)
+{
+    const struct tide_expr rows = tide__rows_of(expr);
+    struct reuse r = {.eval = eval, .expr = &rows, .grid = eval->grid};
+    struct tide__part *part;
+    enum tide_err err;
+
+    /* States have no order, but the result of an instant query may have one. */
+    if ((eval->grid->step_count == 1 && tide__is_ordered(expr)) || !may_reuse(eval, expr, &r.needs))
+        return tide__eval_vector(eval, expr, out);
+    err = reuse_begin(&r);
+    if (err != TIDE_OK)
+        return err;
+    err = reuse_old(&r, &part);
+    if (err == TIDE_OK && part != NULL) {
+        err = tide__part_finish(part, out);
+    } else if (err == TIDE_OK) {
+        tide_metric_add(&steps_computed, (int64_t)r.grid->step_count);
+        err = tide__eval_vector(eval, expr, out);
+    }
+    tide__part_free(part);
+    if (err == TIDE_OK && is_worth_it(&r, bytes_of(*out))) {
+        err = keep_rows(&r, *out);
+        if (err != TIDE_OK)
+            tide__matrix_free(*out);
+    }
+    reuse_end(&r);
+    return err;
+}
+
+/* Returns whether an expression may have notes that tell of several steps together, with their
+ * times. Then no step of it can be taken from an earlier result. */
+static bool joins_notes(const struct tide_expr *expr)
+{
+    const struct tide_expr *child;
+
+    if (expr->kind == TIDE_EXPR_CALL && (expr->u.call.fn == TIDE_FN_HISTOGRAM_QUANTILE ||
+                                         expr->u.call.fn == TIDE_FN_HISTOGRAM_QUANTILES ||
+                                         expr->u.call.fn == TIDE_FN_HISTOGRAM_FRACTION))
+        return true;
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
+        if (joins_notes(child))
+            return true;
+    return false;
+}
+
+/* Keeps the values of the largest subexpressions that can be used again until the query ends. */
+static enum tide_err reuse_below(struct tide__eval *eval, const struct tide_expr *expr)
+{
+    const struct tide_expr *child;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++) {
+        struct tide__matrix *m;
+
+        child = tide_expr_unparen(child);
+        if (child->type != TIDE_PROMQL_VECTOR)
+            continue;
+        if (joins_notes(child)) {
+            err = reuse_below(eval, child);
+            continue;
+        }
+        err = reuse_node(eval, child, &m);
+        if (err == TIDE_OK && !m->cached)
+            err = tide__eval_keep(eval, child, m);
+    }
+    return err;
+}
+
+enum tide_err tide__reuse_vector(struct tide__eval *eval, const struct tide_expr *expr,
+                                 struct tide__matrix **out)
+{
+    enum tide_err err = TIDE_OK;
+
+    expr = tide_expr_unparen(expr);
+    if (!has_results(eval))
+        return tide__eval_vector(eval, expr, out);
+    /* Equal subqueries share one value. */
+    *out = tide__eval_kept(eval, expr);
+    if (*out != NULL)
+        return TIDE_OK;
+    if (joins_notes(expr)) {
+        err = reuse_below(eval, expr);
+        return err == TIDE_OK ? tide__eval_vector(eval, expr, out) : err;
+    }
+    err = reuse_node(eval, expr, out);
+    return err == TIDE_OK && eval->is_shared[expr->id] && !(*out)->cached
+               ? tide__eval_keep(eval, expr, *out)
+               : err;
+}
+
+enum tide_err tide__reuse_keep(struct tide__eval *eval, const struct tide_expr *expr,
+                               enum tide_err (*make)(void *context, struct tide__matrix **out),
+                               void *context, struct tide__matrix **out)
+{
+    const struct tide_expr rows = tide__rows_of(expr);
+    struct reuse r = {.eval = eval, .expr = &rows, .grid = eval->grid};
+    struct tide__matrix *dense = NULL;
+    enum tide_err err;
+
+    if (expr->type != TIDE_PROMQL_VECTOR || joins_notes(expr) || !may_reuse(eval, expr, &r.needs))
+        return make(context, out);
+    err = reuse_begin(&r);
+    if (err != TIDE_OK)
+        return err;
+    tide__cached_unref(r.old);
+    r.old = NULL;
+    err = make(context, out);
+    /* A larger result would be split again as it is read from the cache. */
+    if (err == TIDE_OK && bytes_of(*out) <= tide__interval_small_bytes(eval) &&
+        is_worth_it(&r, bytes_of(*out))) {
+        err = tide__sparse_to_dense(*out, &dense);
+        if (err == TIDE_OK)
+            err = keep_rows(&r, dense);
+        tide__matrix_free(dense);
+        if (err != TIDE_OK)
+            tide__matrix_free(*out);
+    }
+    reuse_end(&r);
+    return err;
+}
+
+struct passing {
+    struct reuse *r;
+    struct tide__part_sink sink;
+};
+
+/* Keeps a piece, and passes it on. */
+static enum tide_err pass_states(void *context, struct tide_slice piece)
+{
+    const struct passing *passing = context;
+    enum tide_err err = keep_states(passing->r, piece);
+
+    return err == TIDE_OK ? passing->sink.take(passing->sink.context, piece) : err;
+}
+
+enum tide_err tide__reuse_part(struct tide__eval *eval, const struct tide_expr *expr,
+                               struct tide__part_sink sink)
+{
+    struct reuse r = {.eval = eval, .expr = expr, .grid = eval->grid};
+    struct passing passing = {&r, sink};
+    struct tide__part *part;
+    enum tide_err err;
+
+    if (!may_reuse(eval, expr, &r.needs))
+        return tide__part_eval(eval, expr, sink);
+    err = reuse_begin(&r);
+    if (err != TIDE_OK)
+        return err;
+    err = reuse_old(&r, &part);
+    sink = (struct tide__part_sink){&passing, pass_states};
+    if (err == TIDE_OK && part != NULL) {
+        err = tide__part_write(part, sink);
+    } else if (err == TIDE_OK) {
+        tide_metric_add(&steps_computed, (int64_t)r.grid->step_count);
+        err = tide__part_eval(eval, expr, sink);
+    }
+    tide__part_free(part);
+    if (err == TIDE_OK)
+        keep(&r);
+    reuse_end(&r);
+    return err;
+}

@@ -1,0 +1,160 @@
+/* The interface between functions and the evaluator. The evaluator walks the syntax tree, reads the
+ * series, computes the windows and arguments, and handles metric names. A function computes plain
+ * arrays.
+ * table.c has one row for each function. These functions have no row, because the evaluator
+ * computes them itself: time, scalar, vector, absent, absent_over_time, sort, sort_desc,
+ * sort_by_label, sort_by_label_desc, timestamp, start_timestamp, info, pi, start, end, step, range,
+ * min_of and max_of. A call to any other function without a row fails with TIDE_ERR_UNSUPPORTED. */
+#ifndef TIDE_PROMQL_FUNCTIONS_FUNCTIONS_PRIVATE_H
+#define TIDE_PROMQL_FUNCTIONS_FUNCTIONS_PRIVATE_H
+
+#include "matrix_private.h"
+
+#include "tide/promql/ast.h"
+
+/* ---- The call ---- */
+
+/* The value of an argument at all steps. A range vector is TIDE__ARG_NONE, because its samples are
+ * in struct tide__range_args. */
+enum tide__arg_kind { TIDE__ARG_NONE, TIDE__ARG_SCALAR, TIDE__ARG_STRING, TIDE__ARG_MATRIX };
+struct tide__arg {
+    enum tide__arg_kind kind;
+    const double *scalar;        /* SCALAR: step_count values. */
+    struct tide_slice string;    /* STRING. */
+    struct tide__matrix *matrix; /* MATRIX. */
+};
+
+struct tide__call {
+    struct tide__eval *eval;
+    const struct tide_expr *expr; /* The call in the syntax tree. */
+    size_t step_count;
+    size_t word_count;
+    const int64_t *step_ms; /* The evaluation time of each step, without offset and @. */
+    const struct tide__arg *args;
+    size_t arg_count;
+};
+
+/* A call for some of its steps. */
+struct tide__call_steps {
+    struct tide__call call;
+    struct tide__arg args[4]; /* No function of single series has more. */
+};
+/* Returns the call for `count` of its steps, from `first` on. It may be in `room`. */
+const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t first,
+                                           size_t count, struct tide__call_steps *room);
+
+/* Adds "PromQL warning: <text> (line:col)" or "PromQL info: …" to the result. The position is that
+ * of argument `arg`, or of the call if arg is SIZE_MAX. Duplicates are dropped. Threads: safe to
+ * call from several threads. */
+void tide__call_warn(const struct tide__call *call, size_t arg, const char *format, ...)
+    TIDE_PRINTF(3, 4);
+void tide__call_info(const struct tide__call *call, size_t arg, const char *format, ...)
+    TIDE_PRINTF(3, 4);
+
+/* ---- Functions over a range vector ---- */
+
+/* The windows over one array of timestamps, for the steps from its first sample to its last one.
+ * Series with the same array share this, including what the function's `prepare` returned. */
+struct tide__windows {
+    /* Strictly increasing. Staleness markers are removed. May be NULL for functions with
+     * TIDE__FN_VALUES. */
+    const int64_t *times_ms;
+    /* NULL, or samples within the windows are left out, and these are their indexes among all. Only
+     * `rate` and `increase` get this, for floats without start timestamps. */
+    const uint32_t *places;
+    size_t count;
+    size_t first_step; /* The step of the grid that is step 0 here. */
+    size_t step_count;
+    size_t word_count;
+    /* Step s has the samples lo[s] <= i < hi[s], whose times are in (start, end]. */
+    const uint32_t *lo;
+    const uint32_t *hi;      /* Neither lo nor hi decreases from one step to the next. */
+    const int64_t *start_ms; /* For each step: end_ms - range_ms. */
+    const int64_t *end_ms;   /* For each step: its time, shifted by offset and @. */
+    /* For each step: its time without the shift. predict_linear needs it. */
+    const int64_t *step_ms;
+    int64_t range_ms;
+    /* The query's lookback. An `anchored` selector also has samples up to this long before the
+     * first window; a `smoothed` selector has them on both sides. For other selectors, samples
+     * outside the windows have no meaning. */
+    int64_t lookback_ms;
+    const uint64_t *present1; /* Steps with at least one sample. Bits beyond step_count are 0. */
+    const uint64_t *present2; /* Steps with at least two samples. */
+    void *prepared;           /* The result of the function's `prepare`, or NULL. */
+};
+
+struct tide__range_args {
+    /* Its args are the scalars, at their positions in the PromQL call. */
+    const struct tide__call *call;
+    const struct tide__windows *windows;
+    const double *values; /* windows->count values, in the order of times_ms. */
+    /* One start timestamp for each sample, 0 if it has none. NULL if no sample has one, or if the
+     * selector is `anchored` or `smoothed`, which use values only. */
+    const int64_t *starts_ms;
+    /* At least 32 * windows->count + 64 bytes, 16-byte aligned and uninitialised. */
+    void *scratch;
+    double *out; /* step_count values. The function sets those that are present. */
+    /* word_count words, initially 0. The function sets the bits of its results. */
+    uint64_t *out_present;
+
+    /* The following are set only for series that have histograms, for the function `mixed`. */
+    /* One entry for each sample, NULL if it is a float. */
+    const struct tide_histogram *const *histograms;
+    const struct tide_histogram **out_histograms; /* Results: step_count entries, initially NULL. */
+    struct tide_arena *arena;                     /* Memory for results and intermediate values. */
+
+    /* The metric name. Set if there are histograms or starts_ms. */
+    struct tide_slice name;
+};
+
+/* ---- The table ---- */
+
+enum tide__function_flags {
+    /* The result keeps the metric name, as for last_over_time and label_replace. */
+    /* The info "metric might not be a counter…" applies. */
+    TIDE__FN_KEEP_NAME = 1,
+    TIDE__FN_COUNTER = 2,
+    TIDE__FN_DEFAULT_TIME = 4, /* Without arguments the function uses vector(time()). */
+    TIDE__FN_VALUES = 8,       /* With `range`: does not look at timestamps of floats. */
+};
+
+/* A row of the table. Exactly one of range, map, of_histogram and matrix is set. */
+struct tide__function {
+    unsigned flags;
+
+    /* Computes one value for each step from a range vector. Called once for each series, from
+     * several threads at once. */
+    void (*range)(const struct tide__range_args *args);
+    /* Optional, with `range`. Computes what depends only on the timestamps, once for each distinct
+     * array. The result is allocated in `arena` and stored in windows->prepared. Returns NULL if
+     * there is no memory. */
+    void *(*prepare)(const struct tide__windows *windows, struct tide_arena *arena);
+    /* Optional, with `range`. Replaces `range` for series that have histograms. Returns false if
+     * there is no memory. Functions without it ignore histograms; the result then has an info if
+     * there are floats as well (tide__range_floats() in over_time_histograms.c). */
+    bool (*mixed)(const struct tide__function *function, const struct tide__range_args *args);
+
+    /* Computes each value on its own. Changes the values of one row in place, and removes an
+     * element by clearing its bit in `present`. Scalar arguments are at their positions in
+     * call->args; the first MATRIX argument is the vector. Called from several threads at once. */
+    void (*map)(const struct tide__call *call, double *values, uint64_t *present);
+    /* Computes a number from each histogram and removes floats. Functions without it remove
+     * histograms. */
+    double (*of_histogram)(const struct tide_histogram *h);
+
+    /* Computes a whole matrix, for example for label_replace and histogram_quantile. *out is a new
+     * matrix, or an argument that was changed in place, which is allowed if its `cached` is false.
+     * The evaluator then checks for rows with equal labels. Called from one thread. */
+    enum tide_err (*matrix)(const struct tide__call *call, struct tide__matrix **out);
+
+    /* Optional, not with `range`. Validates the parameters before the computation. Reports errors
+     * with tide__eval_fail() and TIDE_ERR_EXECUTION. */
+    enum tide_err (*check)(const struct tide__call *call);
+    /* Optional, with `range`. Does the same for each series. Ignores steps without samples. */
+    enum tide_err (*check_range)(const struct tide__range_args *args);
+};
+
+/* Returns the table row of a function, or NULL if it has none. */
+const struct tide__function *tide__function(enum tide_fn fn);
+
+#endif

@@ -1,0 +1,147 @@
+/* Functions of one value. Results are bit for bit those of Go's math package where the C library
+ * agrees with it. */
+#include "math_private.h"
+
+#include <stdlib.h>
+
+/* The value of Go's math.Pi. */
+#define PI 3.14159265358979323846264338327950288
+
+/* Go computes sinh and cosh from exp(), so the last bits and the overflow limits differ from libm.
+ * For small values sinh is a quotient of polynomials. Source: Hart and others, "Computer
+ * Approximations", 1968, number 2029. */
+static double small_sinh(double v)
+{
+    double s = v * v;
+    double over = -0.2630563213397497062819489e+2;
+    double under = s - 0.173678953558233699533450911e+3;
+
+    over = over * s - 0.2894211355989563807284660366e+4;
+    over = over * s - 0.8991272022039509355398013511e+5;
+    over = over * s - 0.6307673640497716991184787251e+6;
+    under = under * s + 0.1521517378790019070696485176e+5;
+    under = under * s - 0.6307673640497716991212077277e+6;
+    return over * v / under;
+}
+
+static double go_sinh(double v)
+{
+    double grown = exp(fabs(v));
+
+    if (fabs(v) <= 0.5)
+        return small_sinh(v);
+    return copysign(fabs(v) > 21 ? grown * 0.5 : (grown - 1 / grown) * 0.5, v);
+}
+
+static double go_cosh(double v)
+{
+    double grown = exp(fabs(v));
+
+    return fabs(v) > 21 ? grown * 0.5 : (grown + 1 / grown) * 0.5;
+}
+
+/* Each function has its own loop, so that the compiler can vectorize it. The loop also computes
+ * absent values: their memory is initialised, and skipping them would cost more. */
+#define MAP(name, expression)                                                                      \
+    void tide__fn_##name(const struct tide__call *call, double *values, uint64_t *present)         \
+    {                                                                                              \
+        (void)present;                                                                             \
+        for (size_t s = 0; s < call->step_count; s++) {                                            \
+            double v = values[s];                                                                  \
+                                                                                                   \
+            values[s] = (expression);                                                              \
+        }                                                                                          \
+    }
+
+MAP(abs, fabs(v))
+MAP(ceil, ceil(v))
+MAP(floor, floor(v))
+MAP(exp, exp(v))
+MAP(ln, log(v))
+MAP(log2, log2(v))
+MAP(log10, log10(v))
+MAP(sqrt, sqrt(v))
+MAP(sin, sin(v))
+MAP(cos, cos(v))
+MAP(tan, tan(v))
+MAP(asin, asin(v))
+MAP(acos, acos(v))
+MAP(atan, atan(v))
+MAP(sinh, go_sinh(v))
+MAP(cosh, go_cosh(v))
+MAP(tanh, tanh(v))
+MAP(asinh, asinh(v))
+MAP(acosh, acosh(v))
+MAP(atanh, atanh(v))
+MAP(rad, v *PI / 180)
+MAP(deg, v * 180 / PI)
+MAP(sgn, v<0 ? -1 : v> 0 ? 1 : v) /* Zero keeps its sign, and NaN stays NaN. */
+
+/* Rounds to the nearest multiple, ties upwards. C's round() rounds ties away from zero. */
+void tide__fn_round(const struct tide__call *call, double *values, uint64_t *present)
+{
+    const double *to_nearest = call->arg_count > 1 ? call->args[1].scalar : NULL;
+
+    (void)present;
+    for (size_t s = 0; s < call->step_count; s++) {
+        double inverse = to_nearest != NULL ? 1 / to_nearest[s] : 1;
+
+        values[s] = floor(values[s] * inverse + 0.5) / inverse;
+    }
+}
+
+/* ---- Clamping ---- */
+
+/* These equal Go's math.Min and math.Max: the infinity that the function looks for wins even over
+ * NaN, and -0 is less than 0. */
+static double least(double a, double b)
+{
+    if (isinf(a) && a < 0)
+        return a;
+    if (isinf(b) && b < 0)
+        return b;
+    if (isnan(a) || isnan(b))
+        return NAN;
+    if (a == 0 && b == 0)
+        return signbit(a) ? a : b;
+    return a < b ? a : b;
+}
+
+static double most(double a, double b)
+{
+    if (isinf(a) && a > 0)
+        return a;
+    if (isinf(b) && b > 0)
+        return b;
+    if (isnan(a) || isnan(b))
+        return NAN;
+    if (a == 0 && b == 0)
+        return signbit(a) ? b : a;
+    return a > b ? a : b;
+}
+
+static void clamp_step(double *values, uint64_t *present, size_t s, double min, double max)
+{
+    if (max < min)
+        tide__bit_clear(present, s); /* No value can be between them. */
+    else
+        values[s] = most(min, least(max, values[s]));
+}
+
+void tide__fn_clamp(const struct tide__call *call, double *values, uint64_t *present)
+{
+    for (size_t s = 0; s < call->step_count; s++)
+        clamp_step(values, present, s, call->args[1].scalar[s], call->args[2].scalar[s]);
+}
+
+void tide__fn_clamp_min(const struct tide__call *call, double *values, uint64_t *present)
+{
+    for (size_t s = 0; s < call->step_count; s++)
+        clamp_step(values, present, s, call->args[1].scalar[s], INFINITY);
+}
+
+void tide__fn_clamp_max(const struct tide__call *call, double *values, uint64_t *present)
+{
+    for (size_t s = 0; s < call->step_count; s++)
+        clamp_step(values, present, s, -INFINITY, call->args[1].scalar[s]);
+}

@@ -1,0 +1,101 @@
+/* Helpers that the functions share, such as Prometheus' compensated sum. Each function does the
+ * same operations in the same order as Prometheus 3.14 (promql/functions.go), so that results are
+ * equal to the last bit. */
+#ifndef TIDE_PROMQL_FUNCTIONS_NUMERIC_PRIVATE_H
+#define TIDE_PROMQL_FUNCTIONS_NUMERIC_PRIVATE_H
+
+#include "functions_private.h"
+
+#include <math.h>
+
+/* A compensated sum (Kahan summation with Neumaier's improvement): the sum and its rounding error.
+ * The error of an infinite sum is 0, because inf - inf would make it NaN. Source: A. Neumaier,
+ * "Rundungsfehleranalyse einiger Verfahren zur Summation endlicher Summen", ZAMM 54 (1974). */
+struct tide__kahan {
+    double sum;
+    double lost;
+};
+
+static inline void tide__kahan_add(struct tide__kahan *k, double v)
+{
+    double sum = k->sum + v;
+
+    if (isinf(sum))
+        k->lost = 0;
+    else if (fabs(k->sum) >= fabs(v))
+        k->lost += (k->sum - sum) + v;
+    else
+        k->lost += (v - sum) + k->sum;
+    k->sum = sum;
+}
+
+/* Converts milliseconds to seconds with the rounding of Go's Duration.Seconds(). */
+static inline double tide__seconds(int64_t ms)
+{
+    int64_t whole = ms / 1000;
+    int64_t nanoseconds = ms % 1000 * 1000000;
+
+    return (double)whole + (double)nanoseconds / 1e9;
+}
+
+/* Returns the quantile q in [0, 1] of at least one value. The values are sorted with NaN first.
+ * Interpolates linearly between the two nearest ranks. */
+double tide__quantile_sorted(double q, const double *sorted, size_t count);
+/* Returns the quantile of unsorted values, and sorts them. Returns NaN if q is NaN, -Inf if q is
+ * below 0, and +Inf if q is above 1. */
+double tide__quantile(double q, double *values, size_t count);
+
+/* The place of a quantile between the values with the ranks low and low + 1. Ranks begin with 0. */
+struct tide__rank {
+    size_t low;
+    double weight; /* Share of the second value in the quantile, from 0 to 1. */
+};
+/* Returns the place of the quantile q in [0, 1] among `count` values, at least one. */
+static inline struct tide__rank tide__rank_of(double q, size_t count)
+{
+    const double rank = q * (double)(count - 1);
+    const double lower = floor(rank);
+
+    return (struct tide__rank){(size_t)lower, rank - lower};
+}
+static inline double tide__rank_value(struct tide__rank rank, const double pair[2])
+{
+    return pair[0] * (1 - rank.weight) + pair[1] * rank.weight;
+}
+/* Returns whether a value comes before another in the order of ranks: NaN first, -0 before 0. */
+static inline bool tide__ranks_before(double a, double b)
+{
+    return a < b || (isnan(a) && !isnan(b)) || (a == 0 && b == 0 && signbit(a) > signbit(b));
+}
+/* Finds the values with the ranks `low` and low + 1, or the first one twice if it is the last.
+ * Changes the order of the values. */
+void tide__rank_pair(double *values, size_t count, size_t low, double pair[2]);
+/* Moves the values with the ranks from `first` to end - 1 to these places, in any order. */
+void tide__select_ranks(double *values, size_t count, size_t first, size_t end);
+
+static inline bool tide__quantile_is_valid(double q)
+{
+    return q >= 0 && q <= 1; /* False for NaN. */
+}
+/* Adds the warning that q is outside [0, 1]. */
+void tide__quantile_warn(const struct tide__call *call, size_t arg, double q);
+
+/* ---- Windows of plain reductions ---- */
+
+enum tide__reduction { TIDE__REDUCE_SUM, TIDE__REDUCE_AVG, TIDE__REDUCE_MIN, TIDE__REDUCE_MAX };
+
+/* Reduces one window of at least one value. This is the reference implementation. */
+double tide__window_reduce(enum tide__reduction reduction, const double *values, size_t count);
+
+/* Reduces all windows that are not empty, four at a time. The results equal those of
+ * tide__window_reduce() bit for bit, except for the payload of a NaN. Returns false and does
+ * nothing if the processor has no AVX2. */
+bool tide__windows_reduce_avx2(enum tide__reduction reduction, const struct tide__windows *w,
+                               const double *values, double *out);
+
+/* Returns the population variance of at least one value. tide__windows_variance_avx2() computes it
+ * for all windows and returns false if the processor has no AVX2. */
+double tide__window_variance(const double *values, size_t count);
+bool tide__windows_variance_avx2(const struct tide__windows *w, const double *values, double *out);
+
+#endif

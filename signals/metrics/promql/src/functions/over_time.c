@@ -1,0 +1,331 @@
+#include "over_time_private.h"
+
+#include "tide/model/downsample.h"
+
+/* From this average window length on, a sliding window is faster than a new scan of each window. */
+#define EXTREME_SLIDE_MIN 64
+#define EXTREME_LANES 8u
+
+/* ---- One window ---- */
+
+static double window_sum(const double *values, size_t count)
+{
+    struct tide__kahan k = {0};
+
+    for (size_t i = 0; i < count; i++)
+        tide__kahan_add(&k, values[i]);
+    return isinf(k.sum) ? k.sum : k.sum + k.lost;
+}
+
+/* Returns the sum divided by the count. If the sum would overflow, continues with a running mean
+ * from that sample on. */
+static double window_avg(const double *values, size_t count)
+{
+    struct tide__kahan sum = {values[0], 0};
+    struct tide__kahan mean;
+    size_t i = 1;
+    double n;
+
+    for (; i < count; i++) {
+        struct tide__kahan next = sum;
+
+        tide__kahan_add(&next, values[i]);
+        if (isinf(next.sum))
+            break;
+        sum = next;
+    }
+    n = (double)i;
+    if (i == count)
+        return sum.sum / n + sum.lost / n;
+    mean = (struct tide__kahan){sum.sum / n, sum.lost / n};
+    for (; i < count; i++) {
+        double share;
+
+        n = (double)(i + 1);
+        share = (n - 1) / n;
+        mean = (struct tide__kahan){share * mean.sum, share * mean.lost};
+        tide__kahan_add(&mean, values[i] / n);
+    }
+    return mean.sum + mean.lost;
+}
+
+/* Returns the greatest value, or the least one if sign is -1, and NaN only if all values are NaN.
+ * Comparisons with a single result would wait for each other, so there are several. */
+static double window_extreme(const double *values, size_t count, double sign)
+{
+    double best[EXTREME_LANES];
+    size_t i = 0;
+
+    while (i + 1 < count && isnan(values[i]))
+        i++;
+    for (size_t k = 0; k < EXTREME_LANES; k++)
+        best[k] = sign * values[i];
+    for (; count - i >= EXTREME_LANES; i += EXTREME_LANES)
+        for (size_t k = 0; k < EXTREME_LANES; k++)
+            best[k] = sign * values[i + k] > best[k] ? sign * values[i + k] : best[k];
+    for (; i < count; i++)
+        best[0] = sign * values[i] > best[0] ? sign * values[i] : best[0];
+    for (size_t k = 1; k < EXTREME_LANES; k++)
+        best[0] = best[k] > best[0] ? best[k] : best[0];
+    /* 0 and -0 are equal. The first one counts, as if the values were compared in their order. */
+    for (i = 0; best[0] == 0 && i < count; i++)
+        if (values[i] == 0)
+            return values[i];
+    return sign * best[0];
+}
+
+double tide__window_reduce(enum tide__reduction reduction, const double *values, size_t count)
+{
+    switch (reduction) {
+    case TIDE__REDUCE_SUM:
+        return window_sum(values, count);
+    case TIDE__REDUCE_AVG:
+        return window_avg(values, count);
+    case TIDE__REDUCE_MIN:
+        return window_extreme(values, count, -1);
+    case TIDE__REDUCE_MAX:
+        break;
+    }
+    return window_extreme(values, count, 1);
+}
+
+/* Uses Welford's method with compensated sums for both running values. */
+double tide__window_variance(const double *values, size_t count)
+{
+    struct tide__kahan mean = {0};
+    struct tide__kahan squares = {0};
+
+    for (size_t i = 0; i < count; i++) {
+        double difference = values[i] - (mean.sum + mean.lost);
+
+        tide__kahan_add(&mean, difference / (double)(i + 1));
+        tide__kahan_add(&squares, difference * (values[i] - (mean.sum + mean.lost)));
+    }
+    return (squares.sum + squares.lost) / (double)count;
+}
+
+/* ---- All windows ---- */
+
+static void set_present1(const struct tide__range_args *args)
+{
+    const struct tide__windows *w = args->windows;
+
+    memcpy(args->out_present, w->present1, w->word_count * sizeof(*w->present1));
+}
+
+static void reduce(const struct tide__range_args *args, enum tide__reduction reduction)
+{
+    const struct tide__windows *w = args->windows;
+
+    set_present1(args);
+    if (tide__windows_reduce_avx2(reduction, w, args->values, args->out))
+        return;
+    for (size_t s = 0; s < w->step_count; s++)
+        if (w->hi[s] > w->lo[s])
+            args->out[s] =
+                tide__window_reduce(reduction, args->values + w->lo[s], w->hi[s] - w->lo[s]);
+}
+
+void tide__fn_sum_over_time(const struct tide__range_args *args)
+{
+    reduce(args, TIDE__REDUCE_SUM);
+}
+
+/* ---- Samples from downsampled blocks, which are sums of several samples ---- */
+
+bool tide__has_sums(const struct tide__range_args *args)
+{
+    for (size_t i = 0; args->starts_ms != NULL && i < args->windows->count; i++)
+        if (tide_is_row_count(args->starts_ms[i]))
+            return true;
+    return false;
+}
+
+double tide__summed_count(const struct tide__range_args *args, size_t s)
+{
+    double count = 0;
+
+    for (uint32_t i = args->windows->lo[s]; i < args->windows->hi[s]; i++)
+        count += tide_row_samples(args->starts_ms[i]);
+    return count;
+}
+
+void tide__fn_avg_over_time(const struct tide__range_args *args)
+{
+    const bool sums = tide__has_sums(args);
+
+    reduce(args, sums ? TIDE__REDUCE_SUM : TIDE__REDUCE_AVG);
+    for (size_t s = 0; sums && s < args->windows->step_count; s++)
+        if (args->windows->hi[s] > args->windows->lo[s])
+            args->out[s] /= tide__summed_count(args, s);
+}
+
+/* Computes the extremes with a queue of candidate indices. Their values strictly decrease (for the
+ * maximum) from the window's extreme on. Of equal values the oldest is kept, so that -0 and +0 come
+ * out as in a plain loop. NaN is never a candidate. */
+static void slide_extreme(const struct tide__range_args *args, double sign)
+{
+    const struct tide__windows *w = args->windows;
+    const double *values = args->values;
+    uint32_t *queue = args->scratch;
+    size_t head = 0;
+    size_t tail = 0;
+    uint32_t next = 0;
+
+    for (size_t s = 0; s < w->step_count; s++) {
+        if (w->hi[s] <= w->lo[s])
+            continue;
+        if (next < w->lo[s])
+            next = w->lo[s];
+        for (; next < w->hi[s]; next++) {
+            if (isnan(values[next]))
+                continue;
+            while (tail > head && sign * values[queue[tail - 1]] < sign * values[next])
+                tail--;
+            queue[tail++] = next;
+        }
+        while (head < tail && queue[head] < w->lo[s])
+            head++;
+        args->out[s] = head < tail ? values[queue[head]] : values[w->hi[s] - 1];
+    }
+    set_present1(args);
+}
+
+static bool windows_are_long(const struct tide__windows *w)
+{
+    size_t middle = w->step_count / 2;
+
+    return w->step_count > 1 && w->hi[middle] - w->lo[middle] >= EXTREME_SLIDE_MIN;
+}
+
+void tide__fn_min_over_time(const struct tide__range_args *args)
+{
+    if (windows_are_long(args->windows))
+        slide_extreme(args, -1);
+    else
+        reduce(args, TIDE__REDUCE_MIN);
+}
+
+void tide__fn_max_over_time(const struct tide__range_args *args)
+{
+    if (windows_are_long(args->windows))
+        slide_extreme(args, 1);
+    else
+        reduce(args, TIDE__REDUCE_MAX);
+}
+
+void tide__fn_count_over_time(const struct tide__range_args *args)
+{
+    const struct tide__windows *w = args->windows;
+    const bool sums = tide__has_sums(args);
+
+    for (size_t s = 0; s < w->step_count; s++)
+        args->out[s] = sums ? tide__summed_count(args, s) : (double)(w->hi[s] - w->lo[s]);
+    set_present1(args);
+}
+
+void tide__fn_first_over_time(const struct tide__range_args *args)
+{
+    const struct tide__windows *w = args->windows;
+
+    for (size_t s = 0; s < w->step_count; s++)
+        if (w->hi[s] > w->lo[s])
+            args->out[s] = args->values[w->lo[s]];
+    set_present1(args);
+}
+
+void tide__fn_last_over_time(const struct tide__range_args *args)
+{
+    const struct tide__windows *w = args->windows;
+
+    for (size_t s = 0; s < w->step_count; s++)
+        if (w->hi[s] > w->lo[s])
+            args->out[s] = args->values[w->hi[s] - 1];
+    set_present1(args);
+}
+
+void tide__fn_present_over_time(const struct tide__range_args *args)
+{
+    for (size_t s = 0; s < args->windows->step_count; s++)
+        args->out[s] = 1;
+    set_present1(args);
+}
+
+static void variance(const struct tide__range_args *args, bool root)
+{
+    const struct tide__windows *w = args->windows;
+
+    set_present1(args);
+    if (!tide__windows_variance_avx2(w, args->values, args->out))
+        for (size_t s = 0; s < w->step_count; s++)
+            if (w->hi[s] > w->lo[s])
+                args->out[s] = tide__window_variance(args->values + w->lo[s], w->hi[s] - w->lo[s]);
+    for (size_t s = 0; root && s < w->step_count; s++)
+        if (tide__bit(w->present1, s))
+            args->out[s] = sqrt(args->out[s]);
+}
+
+void tide__fn_stdvar_over_time(const struct tide__range_args *args)
+{
+    variance(args, false);
+}
+
+void tide__fn_stddev_over_time(const struct tide__range_args *args)
+{
+    variance(args, true);
+}
+
+/* ---- Times of samples ---- */
+
+static double seconds_at(const struct tide__windows *w, uint32_t i)
+{
+    return (double)w->times_ms[i] / 1000;
+}
+
+void tide__fn_ts_of_first_over_time(const struct tide__range_args *args)
+{
+    const struct tide__windows *w = args->windows;
+
+    for (size_t s = 0; s < w->step_count; s++)
+        if (w->hi[s] > w->lo[s])
+            args->out[s] = seconds_at(w, w->lo[s]);
+    set_present1(args);
+}
+
+void tide__fn_ts_of_last_over_time(const struct tide__range_args *args)
+{
+    const struct tide__windows *w = args->windows;
+
+    for (size_t s = 0; s < w->step_count; s++)
+        if (w->hi[s] > w->lo[s])
+            args->out[s] = seconds_at(w, w->hi[s] - 1);
+    set_present1(args);
+}
+
+/* Finds the last of equal extremes, whereas min_over_time() takes the first. */
+static void ts_of_extreme(const struct tide__range_args *args, double sign)
+{
+    const struct tide__windows *w = args->windows;
+
+    for (size_t s = 0; s < w->step_count; s++) {
+        uint32_t best = w->lo[s];
+
+        if (w->hi[s] <= w->lo[s])
+            continue;
+        for (uint32_t i = best; i < w->hi[s]; i++)
+            if (sign * args->values[i] >= sign * args->values[best] || isnan(args->values[best]))
+                best = i;
+        args->out[s] = seconds_at(w, best);
+    }
+    set_present1(args);
+}
+
+void tide__fn_ts_of_min_over_time(const struct tide__range_args *args)
+{
+    ts_of_extreme(args, -1);
+}
+
+void tide__fn_ts_of_max_over_time(const struct tide__range_args *args)
+{
+    ts_of_extreme(args, 1);
+}

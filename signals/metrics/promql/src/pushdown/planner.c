@@ -1,0 +1,177 @@
+/* Finds the parts of a query from the bottom up: first how the value of each node is made of
+ * series, then the highest nodes that need only some of the series at a time. */
+#include "planner_private.h"
+
+#include "functions/functions_private.h"
+
+#include "tide/base/assert.h"
+
+/* ---- What a node needs ---- */
+
+static bool has_value(const struct tide__plan_node *node)
+{
+    return node->reach != TIDE__REACH_NONE;
+}
+
+/* Returns true for functions that compute each row from one row of their argument. */
+static bool is_by_row(enum tide_fn fn)
+{
+    const struct tide__function *function = tide__function(fn);
+
+    if (fn == TIDE_FN_TIMESTAMP || fn == TIDE_FN_START_TIMESTAMP)
+        return true;
+    return fn != TIDE_FN_ABSENT_OVER_TIME && function != NULL && function->matrix == NULL;
+}
+
+static void needs_whole(struct tide__plan_node *node, const char *reason)
+{
+    node->reach = TIDE__REACH_WHOLE;
+    node->reason = reason;
+}
+
+/* Combines the children of a node that has at most one vector, as all nodes have but operators
+ * between vectors. */
+static void join_children(const struct tide_expr *expr, struct tide__plan_node *nodes)
+{
+    struct tide__plan_node *node = &nodes[expr->id];
+    const struct tide_expr *child;
+
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
+        const struct tide__plan_node *below = &nodes[child->id];
+
+        if (!has_value(below))
+            continue;
+        if (has_value(node) || below->reach != TIDE__REACH_ROWS) {
+            needs_whole(node, NULL);
+            return;
+        }
+        node->reach = TIDE__REACH_ROWS;
+        node->selector = below->selector;
+    }
+}
+
+static void plan_call(const struct tide_expr *expr, struct tide__plan_node *nodes)
+{
+    struct tide__plan_node *node = &nodes[expr->id];
+
+    join_children(expr, nodes);
+    if (node->reach == TIDE__REACH_ROWS && !is_by_row(expr->u.call.fn))
+        needs_whole(node, "the function compares or joins series");
+}
+
+static void plan_aggregation(const struct tide_expr *expr, struct tide__plan_node *nodes)
+{
+    const struct tide_aggregation *agg = &expr->u.aggregation;
+    struct tide__plan_node *node = &nodes[expr->id];
+
+    join_children(expr, nodes);
+    if (node->reach != TIDE__REACH_ROWS || agg->op == TIDE_AGG_LIMIT_RATIO)
+        return;
+    node->reach = TIDE__REACH_STATES;
+}
+
+static bool is_same_matcher(const struct tide_matcher *a, const struct tide_matcher *b)
+{
+    return a->op == b->op && tide_slice_eq(a->name, b->name) && tide_slice_eq(a->value, b->value);
+}
+
+/* Returns true if both select the same series of one metric. Their times may differ. */
+static bool is_same_metric(const struct tide_selector *a, const struct tide_selector *b)
+{
+    if (a->name.len == 0 || a->matcher_count != b->matcher_count)
+        return false;
+    for (size_t i = 0; i < a->matcher_count; i++)
+        if (!is_same_matcher(&a->matchers[i], &b->matchers[i]))
+            return false;
+    return true;
+}
+
+/* Operators between vectors match all labels but the metric name, unless the query says otherwise.
+ * If both sides have the same series of one metric, each series meets only itself. */
+static void plan_operator(const struct tide_expr *expr, struct tide__plan_node *nodes)
+{
+    const struct tide_binary *binary = &expr->u.binary;
+    const struct tide_matching *matching = &binary->matching;
+    const struct tide__plan_node *lhs = &nodes[binary->lhs->id];
+    const struct tide__plan_node *rhs = &nodes[binary->rhs->id];
+    struct tide__plan_node *node = &nodes[expr->id];
+
+    if (!binary->has_matching) {
+        join_children(expr, nodes);
+        return;
+    }
+    if (!has_value(lhs) && !has_value(rhs))
+        return;
+    if (lhs->reach != TIDE__REACH_ROWS || rhs->reach != TIDE__REACH_ROWS)
+        needs_whole(node, NULL);
+    else if (!is_same_metric(lhs->selector, rhs->selector))
+        needs_whole(node, "the series of both sides may be in different shards");
+    else if (binary->op == TIDE_OP_OR || matching->on || matching->label_count > 0 ||
+             matching->include_count > 0 || matching->has_fill_left || matching->has_fill_right)
+        needs_whole(node, "the operator may match different series");
+    else
+        *node = (struct tide__plan_node){.reach = TIDE__REACH_ROWS, .selector = lhs->selector};
+}
+
+static void plan_node(const struct tide_expr *expr, struct tide__plan_node *nodes)
+{
+    struct tide__plan_node *node = &nodes[expr->id];
+    const struct tide_expr *child;
+
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
+        plan_node(child, nodes);
+    *node = (struct tide__plan_node){.reach = TIDE__REACH_NONE};
+    switch (expr->kind) {
+    case TIDE_EXPR_SELECTOR:
+        node->reach = TIDE__REACH_ROWS;
+        node->selector = &expr->u.selector;
+        break;
+    case TIDE_EXPR_CALL:
+        plan_call(expr, nodes);
+        break;
+    case TIDE_EXPR_AGGREGATE:
+        plan_aggregation(expr, nodes);
+        break;
+    case TIDE_EXPR_BINARY:
+        plan_operator(expr, nodes);
+        break;
+    default:
+        join_children(expr, nodes);
+        break;
+    }
+}
+
+/* ---- Parts ---- */
+
+/* Marks the highest nodes that can be parts. Samples themselves are no part: `x[5m]` is read as a
+ * whole if it is not the argument of a function that is part of one. */
+static void mark_parts(const struct tide_expr *expr, struct tide__plan_node *nodes)
+{
+    struct tide__plan_node *node = &nodes[expr->id];
+    const struct tide_expr *child;
+
+    if (!has_value(node))
+        return;
+    if (expr->kind == TIDE_EXPR_MATRIX) {
+        node->reason = "the samples themselves are needed";
+        return;
+    }
+    if (expr->kind != TIDE_EXPR_PAREN && expr->type == TIDE_PROMQL_VECTOR &&
+        node->reach != TIDE__REACH_WHOLE) {
+        node->is_part = true;
+        return;
+    }
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
+        /* The second argument of info() only names series; the function selects them itself. */
+        if (expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == TIDE_FN_INFO && i > 0)
+            break;
+        mark_parts(child, nodes);
+    }
+}
+
+void tide__plan_query(const struct tide_promql *query, struct tide__plan_node *nodes)
+{
+    memset(nodes, 0, query->node_count * sizeof(*nodes));
+    plan_node(query->root, nodes);
+    mark_parts(query->root, nodes);
+}

@@ -1,0 +1,470 @@
+/* Evaluates the parts of queries for other processes. */
+#include "tide/promql/pushdown.h"
+
+#include "cache/incremental_eval_private.h"
+#include "partial_private.h"
+#include "split_by_interval_private.h"
+#include "stats/node_stats_private.h"
+#include "stats/sample_stats_private.h"
+#include "wire_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+struct tide_parts {
+    struct tide_parts_options options;
+    struct tide_source source;
+};
+
+/* An answer that waits until all parts are evaluated. */
+struct answer {
+    struct answer *next;
+    struct tide_buf text;
+};
+
+/* A shard that could not be read. */
+struct lost {
+    uint32_t shard;
+    enum tide_err why;
+    struct tide_diag detail;
+};
+
+struct answering {
+    const struct tide_parts *parts;
+    struct tide__parts_question parts_question;
+    bool columns; /* The querier reads states in columns. */
+    struct tide_query_limits *limits;
+    struct tide_source source; /* Selects from `shards` only. */
+    uint32_t *shards;
+    size_t shard_count;
+    size_t place; /* The number of the part that is being evaluated. */
+    struct answer *first;
+    struct answer **end;
+    uint64_t charged;
+    struct tide__eval *eval;
+
+    pthread_mutex_t lock; /* Protects the members below. No other lock is taken while it is held. */
+    struct lost *lost;    /* Room for all shards. */
+    size_t lost_count;
+    enum tide_err unreadable; /* Why a block cannot be read. */
+};
+
+/* ---- Shards ---- */
+
+/* Returns the error of an evaluation for the querier. If the limits here or a block are the cause,
+ * it is TIDE_ERR_TOO_LARGE: the querier then reads the series itself, by its own limits, and knows
+ * what to do if a block is missing. */
+static enum tide_err error_for_querier(const struct answering *a, enum tide_err err)
+{
+    switch (err) {
+    case TIDE_OK:
+    case TIDE_ERR_INVALID:
+    case TIDE_ERR_EXECUTION:
+    case TIDE_ERR_CANCELED:
+    case TIDE_ERR_TIMEOUT:
+    case TIDE_ERR_NOT_LEADER:
+        return err;
+    case TIDE_ERR_NEWER:
+        return TIDE_ERR_UNSUPPORTED;
+    case TIDE_ERR_UNAVAILABLE:
+        return atomic_load(&a->limits->block_missed_ms) == 0 ? err : TIDE_ERR_TOO_LARGE;
+    default:
+        return TIDE_ERR_TOO_LARGE;
+    }
+}
+
+/* Returns why the last selection does not have all shards, or TIDE_OK if it has them. */
+static enum tide_err find_missing(struct answering *a)
+{
+    enum tide_err err;
+
+    (void)pthread_mutex_lock(&a->lock);
+    err = a->unreadable != TIDE_OK ? a->unreadable
+          : a->lost_count > 0      ? TIDE_ERR_NOT_LEADER
+                                   : TIDE_OK;
+    (void)pthread_mutex_unlock(&a->lock);
+    return err;
+}
+
+static void on_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
+{
+    struct answering *a = context;
+    size_t i = 0;
+
+    atomic_store_explicit(&a->eval->lacks_samples, true, memory_order_relaxed);
+    (void)pthread_mutex_lock(&a->lock);
+    while (i < a->lost_count && a->lost[i].shard != shard)
+        i++;
+    if (error_for_querier(a, why) == TIDE_ERR_TOO_LARGE)
+        a->unreadable = TIDE_ERR_TOO_LARGE;
+    else if (i == a->lost_count && i < a->shard_count) {
+        a->lost[i] = (struct lost){.shard = shard, .why = why};
+        tide_diag_set(&a->lost[i].detail, "%s", detail == NULL ? "" : detail);
+        a->lost_count++;
+    }
+    (void)pthread_mutex_unlock(&a->lock);
+}
+
+/* Implements tide_query_limits.stalled. The part is declined, so that it holds no thread that all
+ * queries need: the querier waits for the store itself. */
+static bool on_stalled(void *context)
+{
+    struct answering *a = context;
+
+    (void)pthread_mutex_lock(&a->lock);
+    a->unreadable = TIDE_ERR_TOO_LARGE;
+    (void)pthread_mutex_unlock(&a->lock);
+    return false;
+}
+
+/* Implements tide_source.select for the evaluation. Fails if a shard is missing, because other
+ * selections of the query may have it. */
+static enum tide_err select_shards(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag)
+{
+    struct answering *a = context;
+    const struct tide_source *samples = a->parts->options.samples;
+    struct tide_select own = *select;
+    enum tide_err err;
+
+    own.shards = a->shards;
+    own.shard_count = a->shard_count;
+    err = samples->select(samples->context, &own, limits, out, diag);
+    if (err != TIDE_OK || find_missing(a) == TIDE_OK)
+        return err;
+    (*out)->ops->free(*out);
+    return find_missing(a);
+}
+
+/* Implements tide_source.changes for the evaluation. */
+static enum tide_err changes_of_shards(void *context, const struct tide_select *select,
+                                       uint64_t since, const struct tide_query_limits *limits,
+                                       const struct tide_changes_sink *sink, struct tide_diag *diag)
+{
+    struct answering *a = context;
+    const struct tide_source *samples = a->parts->options.samples;
+    struct tide_select own = *select;
+    enum tide_err err;
+
+    own.shards = a->shards;
+    own.shard_count = a->shard_count;
+    err = samples->changes(samples->context, &own, since, limits, sink, diag);
+    return err == TIDE_OK ? find_missing(a) : err;
+}
+
+/* Reports the missing shards to the caller, and goes on without them. */
+static void leave_lost(struct answering *a)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < a->shard_count; i++) {
+        size_t k = 0;
+
+        while (k < a->lost_count && a->lost[k].shard != a->shards[i])
+            k++;
+        if (k == a->lost_count)
+            a->shards[kept++] = a->shards[i];
+    }
+    a->shard_count = kept;
+    for (size_t i = 0; i < a->lost_count; i++)
+        a->limits->missing(a->limits->missing_context, a->lost[i].shard, a->lost[i].why,
+                           a->lost[i].detail.text);
+    a->lost_count = 0;
+}
+
+/* ---- Answers ---- */
+
+static void answers_free(struct answering *a)
+{
+    enum tide_err err = tide_query_charge(a->limits, -(int64_t)a->charged);
+
+    TIDE_ASSERT(err == TIDE_OK);
+    a->charged = 0;
+    while (a->first != NULL) {
+        struct answer *next = a->first->next;
+
+        tide_buf_deinit(&a->first->text);
+        tide_mem_free(a->first);
+        a->first = next;
+    }
+    a->end = &a->first;
+}
+
+/* Keeps an answer. Takes over its text. */
+static enum tide_err answer_add(struct answering *a, struct tide_buf *text)
+{
+    struct answer *answer = tide_mem_new(sizeof(*answer));
+    enum tide_err err = answer == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(text);
+
+    if (err == TIDE_OK)
+        err = tide_query_charge(a->limits, (int64_t)text->len);
+    if (err != TIDE_OK) {
+        tide_buf_deinit(text);
+        tide_mem_free(answer);
+        return err;
+    }
+    a->charged += text->len;
+    answer->text = *text;
+    *a->end = answer;
+    a->end = &answer->next;
+    return TIDE_OK;
+}
+
+static enum tide_err take_piece(void *context, struct tide_slice piece)
+{
+    struct answering *a = context;
+    struct tide_buf text = {0};
+
+    tide_buf_byte(&text, TIDE__PARTS_PIECE);
+    tide_buf_uvarint(&text, a->place);
+    tide_buf_slice(&text, piece);
+    return answer_add(a, &text);
+}
+
+/* ---- Evaluation ---- */
+
+static const struct tide_expr *find_node(const struct tide__eval *eval,
+                                         const struct tide_expr *expr, struct tide_hash128 hash)
+{
+    const struct tide_expr *found = NULL;
+    const struct tide_expr *child;
+
+    if (expr->type == TIDE_PROMQL_VECTOR && expr->kind != TIDE_EXPR_PAREN &&
+        tide_hash128_eq(eval->hashes[expr->id], hash))
+        return expr;
+    for (size_t i = 0; found == NULL && (child = tide_expr_child(expr, i)) != NULL; i++)
+        found = find_node(eval, child, hash);
+    return found;
+}
+
+static enum tide_err evaluate_place(struct answering *a, struct tide__eval *eval)
+{
+    const struct tide__part_place *place = &a->parts_question.places[a->place];
+    const struct tide_expr *node = find_node(eval, eval->query.root, place->node);
+    const uint64_t samples = atomic_load(&a->limits->samples);
+    const int64_t start_ns = tide_clock_mono_ns();
+    struct tide_node_stats *before;
+    struct tide_buf cost = {0};
+    enum tide_err err;
+
+    if (node == NULL) /* The querier is of another version. */
+        return TIDE_ERR_NEWER;
+    err = tide__grid_new(eval, place->start_ms, place->step_ms, (size_t)place->step_count,
+                         &eval->grid);
+    before = tide__node_enter(eval, node);
+    if (err == TIDE_OK)
+        err = tide__reuse_part(eval, node, (struct tide__part_sink){a, take_piece});
+    tide__node_leave(eval, before);
+    if (err != TIDE_OK || !eval->counts_usage)
+        return err;
+    tide_buf_byte(&cost, TIDE__PARTS_COST);
+    tide_buf_uvarint(&cost, a->place);
+    tide_buf_uvarint(&cost, atomic_load(&a->limits->samples) - samples);
+    tide_buf_uvarint(&cost, (uint64_t)(tide_clock_mono_ns() - start_ns));
+    return answer_add(a, &cost);
+}
+
+/* Adds the summary of an evaluation, which comes after all its parts. */
+static enum tide_err summarize(struct answering *a, struct tide__eval *eval, uint64_t series,
+                               uint64_t samples)
+{
+    struct tide_buf summary = {0};
+    enum tide_err err;
+
+    tide__parts_summary_write(&eval->notes, series, samples, &summary);
+    err = answer_add(a, &summary);
+    for (const struct tide__usage *usage = eval->usages; err == TIDE_OK && usage != NULL;
+         usage = usage->next) {
+        struct tide_buf text = {0};
+
+        tide_buf_byte(&text, TIDE__PARTS_USAGE);
+        tide__usage_write(usage, &text);
+        err = answer_add(a, &text);
+    }
+    if (err == TIDE_OK && eval->nodes != NULL && !eval->explains) {
+        struct tide_buf text = {0};
+
+        tide_buf_byte(&text, TIDE__PARTS_NODES);
+        tide__node_stats_write(eval, &text);
+        err = answer_add(a, &text);
+    }
+    return err;
+}
+
+/* Replaces all answers with the request to split the steps. */
+static enum tide_err ask_to_split(struct answering *a, const struct tide__interval *interval)
+{
+    struct tide_buf text = {0};
+
+    answers_free(a);
+    tide_buf_byte(&text, TIDE__PARTS_TOO_LONG);
+    tide_buf_uvarint(&text, atomic_load(&interval->is_too_long) ? atomic_load(&interval->load) : 0);
+    return answer_add(a, &text);
+}
+
+static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
+{
+    const uint64_t series = atomic_load(&a->limits->series);
+    const uint64_t samples = atomic_load(&a->limits->samples);
+    const uint64_t matrix_bytes_max = a->parts_question.matrix_bytes_max;
+    struct tide__interval interval = {.steps_max = SIZE_MAX}; /* The querier limits the steps. */
+    struct tide__eval *eval;
+    enum tide_err err = tide__engine_begin(a->parts->options.engine, &a->parts_question.params,
+                                           &a->source, a->limits, &eval, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    a->eval = eval;
+    eval->subquery_step_ms = a->parts_question.subquery_step_ms;
+    eval->use_start_timestamps = a->parts_question.use_start_timestamps;
+    eval->columns = a->columns;
+    if (matrix_bytes_max > 0) {
+        eval->interval = &interval;
+        if (matrix_bytes_max < eval->matrix_bytes_max)
+            eval->matrix_bytes_max = matrix_bytes_max;
+    }
+    eval->scope = tide_hash64(
+        (struct tide_slice){(const uint8_t *)a->shards, a->shard_count * sizeof(*a->shards)}, 0);
+    /* No result is kept that lacks samples: see on_missing(). */
+    tide__engine_reuse(a->parts->options.engine, eval);
+    if (eval->explains)
+        err = tide__engine_run(eval);
+    for (a->place = 0; err == TIDE_OK && a->place < a->parts_question.count; a->place++)
+        err = evaluate_place(a, eval);
+    if (err == TIDE_OK)
+        err = summarize(a, eval, atomic_load(&a->limits->series) - series,
+                        atomic_load(&a->limits->samples) - samples);
+    else if (matrix_bytes_max > 0 && tide__lacks_memory(eval, err))
+        err = ask_to_split(a, &interval);
+    if (err == TIDE_OK) /* Blocks that cannot be read are left out, without an error. */
+        err = find_missing(a);
+    /* If a shard was lost, the evaluation is repeated, and nothing of this one counts. */
+    if (find_missing(a) == TIDE_ERR_NOT_LEADER) {
+        atomic_store(&a->limits->series, series);
+        atomic_store(&a->limits->samples, samples);
+        diag = NULL;
+    }
+    tide__engine_end(eval, err, diag);
+    return err;
+}
+
+static enum tide_err answer_all(struct answering *a, struct tide_answer_sink sink,
+                                struct tide_diag *diag)
+{
+    void (*const missing)(void *, uint32_t, enum tide_err, const char *) = a->limits->missing;
+    void *const missing_context = a->limits->missing_context;
+    bool (*const stalled)(void *) = a->limits->stalled;
+    void *const stalled_context = a->limits->stalled_context;
+    enum tide_err err = TIDE_OK;
+
+    while (a->shard_count > 0) {
+        if (missing != NULL) {
+            a->limits->missing = on_missing;
+            a->limits->missing_context = a;
+        }
+        a->limits->stalled = on_stalled;
+        a->limits->stalled_context = a;
+        err = evaluate(a, diag);
+        a->limits->stalled = stalled;
+        a->limits->stalled_context = stalled_context;
+        a->limits->missing = missing;
+        a->limits->missing_context = missing_context;
+        if (err == TIDE_ERR_UNAVAILABLE && find_missing(a) == TIDE_ERR_TOO_LARGE)
+            err = TIDE_ERR_TOO_LARGE;
+        if (find_missing(a) != TIDE_ERR_NOT_LEADER)
+            break;
+        answers_free(a);
+        leave_lost(a);
+        err = TIDE_OK;
+    }
+    for (struct answer *answer = a->first; err == TIDE_OK && answer != NULL; answer = answer->next)
+        if (!sink.take(sink.context, &(union tide_answer){.text = tide_buf_view(&answer->text)}))
+            break;
+    return err;
+}
+
+static enum tide_err answer_question(const struct tide_parts *parts,
+                                     const struct tide_question *question,
+                                     struct tide_query_limits *limits, struct tide_answer_sink sink,
+                                     struct tide_diag *diag)
+{
+    const size_t count = question->select.shard_count;
+    struct answering a = {.parts = parts, .limits = limits, .columns = question->columns};
+    struct tide_arena *arena;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    if (question->select.shards == NULL || limits == NULL)
+        return TIDE_ERR_UNSUPPORTED;
+    arena = tide_arena_new(0);
+    a.end = &a.first;
+    a.source = (struct tide_source){.context = &a, .select = select_shards};
+    if (parts->options.samples->changes != NULL)
+        a.source.changes = changes_of_shards;
+    (void)pthread_mutex_init(&a.lock, NULL);
+    if (arena != NULL) {
+        a.shards = tide_arena_new_array(arena, count, sizeof(*a.shards));
+        a.lost = tide_arena_new_array(arena, count, sizeof(*a.lost));
+    }
+    if (a.shards != NULL && a.lost != NULL)
+        err = tide__parts_question_read(question->name, arena, &a.parts_question);
+    if (err == TIDE_OK) {
+        a.parts_question.params.tenant = question->select.tenant;
+        if (count > 0)
+            memcpy(a.shards, question->select.shards, count * sizeof(*a.shards));
+        a.shard_count = count;
+        err = answer_all(&a, sink, diag);
+    }
+    err = error_for_querier(&a, err);
+    answers_free(&a);
+    (void)pthread_mutex_destroy(&a.lock);
+    tide_arena_free(arena);
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", tide_err_text(err));
+}
+
+/* ---- The source ---- */
+
+static enum tide_err source_select(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag)
+{
+    const struct tide_source *others = ((const struct tide_parts *)context)->options.others;
+
+    return others->select(others->context, select, limits, out, diag);
+}
+
+static enum tide_err source_ask(void *context, const struct tide_question *question,
+                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+                                struct tide_diag *diag)
+{
+    const struct tide_parts *parts = context;
+    const struct tide_source *others = parts->options.others;
+
+    return question->ask == TIDE_ASK_PARTS
+               ? answer_question(parts, question, limits, sink, diag)
+               : others->ask(others->context, question, limits, sink, diag);
+}
+
+enum tide_err tide_parts_new(const struct tide_parts_options *options, struct tide_parts **out)
+{
+    struct tide_parts *parts = tide_mem_new(sizeof(*parts));
+
+    if (parts == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    parts->options = *options;
+    parts->source =
+        (struct tide_source){.context = parts, .select = source_select, .ask = source_ask};
+    *out = parts;
+    return TIDE_OK;
+}
+
+void tide_parts_free(struct tide_parts *parts)
+{
+    tide_mem_free(parts);
+}
+
+const struct tide_source *tide_parts_source(const struct tide_parts *parts)
+{
+    return &parts->source;
+}

@@ -1,0 +1,170 @@
+#include "wire_private.h"
+
+#include "tide/base/number.h"
+
+/* A new layout or a changed meaning of states gets a new version. */
+#define VERSION 1u
+/* A question for several tenants. Older ingesters would find no series. */
+#define VERSION_TENANTS 2u
+/* A question for quantiles. Older ingesters would answer with the quantile of their own series. */
+#define VERSION_QUANTILES 3u
+/* Flags of a question. */
+#define INSTANT 1u
+#define NO_CACHE 2u
+#define COUNTS_USAGE 4u
+#define EXPLAINS 8u
+#define COUNTS_NODES 16u /* An older ingester refuses it, and its series are read instead. */
+#define USE_START_TIMESTAMPS 32u /* An older ingester refuses it, too. */
+#define MAY_SPLIT 64u            /* And this. */
+/* More than any evaluation has. It keeps times from overflowing. */
+#define STEPS_MAX (UINT64_C(1) << 32)
+
+/* ---- Questions ---- */
+
+static uint8_t version_of(const struct tide__parts_question *question)
+{
+    const struct tide_slice tenant = question->params.tenant;
+
+    if (question->has_quantiles)
+        return VERSION_QUANTILES;
+    return tenant.len > 0 && memchr(tenant.ptr, '|', tenant.len) != NULL ? VERSION_TENANTS
+                                                                         : VERSION;
+}
+
+void tide__parts_question_write(const struct tide__parts_question *question, struct tide_buf *out)
+{
+    const struct tide_engine_params *params = &question->params;
+
+    tide_buf_byte(out, version_of(question));
+    tide_buf_bytes(out, params->expr);
+    tide_buf_byte(out,
+                  (uint8_t)((params->instant ? INSTANT : 0u) | (params->no_cache ? NO_CACHE : 0u) |
+                            (params->counts_usage ? COUNTS_USAGE : 0u) |
+                            (params->explains ? EXPLAINS : 0u) |
+                            (params->counts_nodes ? COUNTS_NODES : 0u) |
+                            (question->use_start_timestamps ? USE_START_TIMESTAMPS : 0u) |
+                            (question->matrix_bytes_max > 0 ? MAY_SPLIT : 0u)));
+    tide_buf_varint(out, params->start_ms);
+    tide_buf_varint(out, params->end_ms);
+    tide_buf_varint(out, params->step_ms);
+    tide_buf_varint(out, params->lookback_ms);
+    tide_buf_varint(out, params->row_max_ms);
+    tide_buf_varint(out, question->subquery_step_ms);
+    if (question->matrix_bytes_max > 0)
+        tide_buf_uvarint(out, question->matrix_bytes_max);
+    tide_buf_uvarint(out, question->count);
+    for (size_t i = 0; i < question->count; i++) {
+        tide_buf_u64(out, question->places[i].node.hi);
+        tide_buf_u64(out, question->places[i].node.lo);
+        tide_buf_varint(out, question->places[i].start_ms);
+        tide_buf_varint(out, question->places[i].step_ms);
+        tide_buf_uvarint(out, question->places[i].step_count);
+    }
+}
+
+/* Reads a time or a duration. Returns min_ms if it is out of range, so that it can be a divisor. */
+static int64_t get_ms(struct tide_reader *r, int64_t min_ms)
+{
+    const int64_t ms = tide_get_varint(r);
+
+    if (ms >= min_ms && ms <= TIDE_TIME_MS_MAX)
+        return ms;
+    tide_get_fail(r);
+    return min_ms;
+}
+
+static void get_place(struct tide_reader *r, struct tide__part_place *out)
+{
+    out->node.hi = tide_get_u64(r);
+    out->node.lo = tide_get_u64(r);
+    out->start_ms = get_ms(r, -TIDE_TIME_MS_MAX);
+    out->step_ms = get_ms(r, 1);
+    out->step_count = tide_get_uvarint_max(r, STEPS_MAX);
+    if (r->failed)
+        return;
+    if (out->step_count == 0 ||
+        out->step_count - 1 > (uint64_t)(TIDE_TIME_MS_MAX - out->start_ms) / (uint64_t)out->step_ms)
+        tide_get_fail(r);
+}
+
+enum tide_err tide__parts_question_read(struct tide_slice bytes, struct tide_arena *arena,
+                                        struct tide__parts_question *out)
+{
+    struct tide_reader r = tide_reader(bytes);
+    struct tide_engine_params *params = &out->params;
+    const uint8_t version = tide_get_byte(&r);
+    uint8_t flags;
+
+    *out = (struct tide__parts_question){0};
+    if (version < VERSION || version > VERSION_QUANTILES)
+        return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
+    params->expr = tide_get_bytes(&r);
+    flags = tide_get_kind(&r, INSTANT | NO_CACHE | COUNTS_USAGE | EXPLAINS | COUNTS_NODES |
+                                  USE_START_TIMESTAMPS | MAY_SPLIT);
+    params->instant = (flags & INSTANT) != 0;
+    params->no_cache = (flags & NO_CACHE) != 0;
+    params->counts_usage = (flags & COUNTS_USAGE) != 0;
+    params->explains = (flags & EXPLAINS) != 0;
+    params->counts_nodes = (flags & COUNTS_NODES) != 0;
+    out->use_start_timestamps = (flags & USE_START_TIMESTAMPS) != 0;
+    params->start_ms = get_ms(&r, -TIDE_TIME_MS_MAX);
+    params->end_ms = get_ms(&r, params->start_ms);
+    params->step_ms = get_ms(&r, params->instant ? 0 : 1);
+    params->lookback_ms = get_ms(&r, 1);
+    params->row_max_ms = get_ms(&r, 0);
+    out->subquery_step_ms = get_ms(&r, 1);
+    if ((flags & MAY_SPLIT) != 0)
+        out->matrix_bytes_max = tide_get_uvarint(&r);
+    out->count = tide_get_count(&r, 19);
+    if (out->count > TIDE__PARTS_MAX)
+        return TIDE_ERR_CORRUPT;
+    out->places = tide_arena_new_array(arena, out->count, sizeof(*out->places));
+    if (out->places == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < out->count; i++)
+        get_place(&r, &out->places[i]);
+    return tide_get_end(&r);
+}
+
+/* ---- Summaries ---- */
+
+void tide__parts_summary_write(struct tide__notes *notes, uint64_t series, uint64_t samples,
+                               struct tide_buf *out)
+{
+    tide_buf_byte(out, TIDE__PARTS_SUMMARY);
+    tide_buf_uvarint(out, series);
+    tide_buf_uvarint(out, samples);
+    tide_buf_uvarint(out, notes->count);
+    for (size_t i = 0; i < notes->count; i++) {
+        tide_buf_byte(out, notes->list[i]->info);
+        tide_buf_bytes(out, tide__note_text(notes->list[i]));
+    }
+}
+
+enum tide_err tide__parts_summary_take(struct tide__eval *eval, struct tide_reader *r)
+{
+    const uint64_t series = tide_get_uvarint_max(r, INT64_MAX);
+    const uint64_t samples = tide_get_uvarint_max(r, INT64_MAX);
+    const size_t notes = tide_get_count(r, 2);
+    enum tide_err err;
+
+    if (notes > TIDE__NOTES_MAX)
+        return TIDE_ERR_CORRUPT;
+    for (size_t i = 0; i < notes; i++) {
+        const bool info = tide_get_kind(r, 1) == 1;
+        const struct tide_slice text = tide_get_bytes(r);
+
+        if (text.len > TIDE__NOTE_BYTES_MAX)
+            tide_get_fail(r);
+        if (!r->failed)
+            tide__note_keep(eval, info, text);
+    }
+    err = tide_get_end(r);
+    if (err != TIDE_OK)
+        return err;
+    if (tide_query_count_series(eval->limits, series) != TIDE_OK)
+        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query selects more series than it may");
+    if (tide_query_count_samples(eval->limits, samples) != TIDE_OK)
+        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query reads more samples than it may");
+    return TIDE_OK;
+}

@@ -1,0 +1,323 @@
+/* Evaluates a whole query, and makes the result that the caller gets. */
+#include "result_private.h"
+
+#include "functions/rate_private.h"
+#include "histogram/hist_private.h"
+#include "split_by_interval_private.h"
+#include "stats/explain_private.h"
+#include "stats/node_stats_private.h"
+#include "stats/sample_stats_private.h"
+
+#include "tide/base/assert.h"
+
+#include <stdlib.h>
+
+/* Most warnings, and most infos, in one result. Prometheus uses the same number. */
+#define NOTES_SHOWN_MAX 10
+
+/* Removes the metric names that functions marked for removal. Fails if this makes two series equal.
+ * Skips this check if all rows lose the same name and nothing else, because they then remain
+ * distinct. */
+static enum tide_err drop_names(struct tide__matrix *m)
+{
+    struct tide_slice first = {0};
+    bool alike = true;
+    size_t dropped = 0;
+
+    for (size_t i = 0; i < m->row_count; i++) {
+        struct tide__row *row = &m->rows[i];
+        struct tide_slice name;
+        struct tide_label *pairs;
+        size_t kept;
+
+        if (!row->drop_name)
+            continue;
+        pairs = tide__eval_alloc(m->eval, (row->labels.count + 1) * sizeof(*pairs));
+        if (pairs == NULL)
+            return tide__eval_no_memory(m->eval);
+        name = tide_labels_get(row->labels, TIDE_SLICE(TIDE_LABEL_METRIC));
+        kept = tide__labels_filter(row->labels, NULL, 0, false, TIDE__DROP_METADATA, pairs);
+        if (dropped++ == 0)
+            first = name;
+        alike = alike && tide_slice_eq(name, first) && kept + (name.len > 0) == row->labels.count;
+        row->labels.count = kept;
+        row->labels.pairs = pairs;
+        row->drop_name = false; /* Done. */
+    }
+    if (dropped == 0 || (dropped == m->row_count && alike))
+        return TIDE_OK;
+    return tide__matrix_merge_same(m, TIDE__SAME_LABELS);
+}
+
+static int series_order(const void *a, const void *b)
+{
+    const struct tide_result_series *x = a;
+    const struct tide_result_series *y = b;
+
+    return tide_labels_cmp(x->labels, y->labels);
+}
+
+static enum tide_err answer_rows(struct tide__result *result, bool sorted)
+{
+    struct tide__eval *eval = &result->eval;
+    struct tide__matrix *m = result->matrix;
+    struct tide_result_series *series;
+    enum tide_err err = drop_names(m);
+
+    if (err != TIDE_OK)
+        return err;
+    tide__matrix_compact(m);
+    if (sorted)
+        tide__rows_sort(m->rows, m->row_count);
+    series = tide__eval_alloc(eval, (m->row_count + 1) * sizeof(*series));
+    if (series == NULL)
+        return tide__eval_no_memory(eval);
+    for (size_t i = 0; i < m->row_count; i++)
+        series[i] = (struct tide_result_series){
+            .labels = m->rows[i].labels,
+            .times_ms = m->is_sparse ? m->rows[i].times_ms : eval->grid->times_ms,
+            .values = m->rows[i].values,
+            .histograms = m->rows[i].histograms,
+            .present = m->is_sparse ? NULL : m->rows[i].present,
+            .count = m->is_sparse ? m->rows[i].point_count : m->step_count,
+        };
+    result->answer.series = series;
+    result->answer.series_count = m->row_count;
+    return TIDE_OK;
+}
+
+static enum tide_err answer_vector(struct tide__result *result)
+{
+    struct tide__eval *eval = &result->eval;
+    struct tide__matrix *m;
+    enum tide_err err = tide__eval_intervals(eval, eval->query.root, &m);
+
+    if (err == TIDE_OK)
+        err = tide__matrix_own(m, &m);
+    if (err != TIDE_OK)
+        return err;
+    result->matrix = m;
+    result->answer.kind = eval->instant ? TIDE_RESULT_VECTOR : TIDE_RESULT_MATRIX;
+    return answer_rows(result, !eval->instant || !tide__is_ordered(eval->query.root));
+}
+
+static enum tide_err answer_scalar(struct tide__result *result)
+{
+    struct tide__eval *eval = &result->eval;
+    const enum tide_err err = tide__eval_intervals(eval, eval->query.root, &result->matrix);
+
+    if (err != TIDE_OK)
+        return err;
+    result->answer.kind = eval->instant ? TIDE_RESULT_SCALAR : TIDE_RESULT_MATRIX;
+    if (!eval->instant)
+        return answer_rows(result, false);
+    result->answer.scalar = result->matrix->rows[0].values[0];
+    return TIDE_OK;
+}
+
+static bool is_stale_sample(const struct tide_series_samples *samples, size_t i)
+{
+    const struct tide_histogram *h = samples->histograms == NULL ? NULL : samples->histograms[i];
+
+    return h == NULL ? tide_value_is_stale(samples->values[i]) : tide__hist_is_stale(h);
+}
+
+/* Gets the samples of one series without staleness markers. */
+static enum tide_err plain_points(struct tide__eval *eval,
+                                  const struct tide_series_samples *samples,
+                                  struct tide_result_series *out)
+{
+    size_t words = tide__word_count(samples->count);
+    uint64_t *present = tide__eval_alloc(eval, (words + 1) * sizeof(*present));
+
+    if (present == NULL)
+        return tide__eval_no_memory(eval);
+    memset(present, 0, (words + 1) * sizeof(*present));
+    for (size_t s = 0; s < samples->count; s++)
+        if (!is_stale_sample(samples, s))
+            tide__bit_set(present, s);
+    *out = (struct tide_result_series){
+        .times_ms = samples->times_ms,
+        .values = samples->values,
+        .histograms = samples->histograms,
+        .present = present,
+        .count = tide__any_present(present, words) ? samples->count : 0,
+    };
+    return TIDE_OK;
+}
+
+/* Gets the points of an `anchored` or `smoothed` selector, with the values at the borders of the
+ * range that rate() uses. */
+static enum tide_err extended_points(struct tide__eval *eval,
+                                     const struct tide_series_samples *samples, int64_t start_ms,
+                                     int64_t end_ms, bool smoothed, struct tide_result_series *out)
+{
+    int64_t *times = tide__eval_alloc(eval, (samples->count + 2) * sizeof(*times));
+    double *values = tide__eval_alloc(eval, (samples->count + 2) * sizeof(*values));
+    size_t count = 0;
+
+    if (times == NULL || values == NULL)
+        return tide__eval_no_memory(eval);
+    for (size_t s = 0; s < samples->count; s++) {
+        if (is_stale_sample(samples, s))
+            continue;
+        if (samples->histograms != NULL && samples->histograms[s] != NULL)
+            return tide__eval_fail(eval, TIDE_ERR_EXECUTION,
+                                   "anchored modifier is not supported with histograms");
+        times[count] = samples->times_ms[s];
+        values[count++] = samples->values[s];
+    }
+    *out = (struct tide_result_series){
+        .times_ms = times,
+        .values = values,
+        .count = tide__extend(times, values, count, start_ms, end_ms, smoothed),
+    };
+    return TIDE_OK;
+}
+
+/* Answers a range selector such as `up[5m]` with its samples. */
+static enum tide_err answer_samples(struct tide__result *result, const struct tide_expr *range)
+{
+    struct tide__eval *eval = &result->eval;
+    const struct tide_expr *selector = range->u.matrix.selector;
+    bool smoothed = selector->u.selector.smoothed;
+    bool extended = selector->u.selector.anchored || smoothed;
+    int64_t end = tide__shifted(&selector->u.selector.shift, eval->times.start_ms);
+    int64_t start = end - range->u.matrix.range_ms;
+    int64_t read_start = start + 1 - (extended ? eval->lookback_ms : 0);
+    int64_t read_end = end + (smoothed ? eval->lookback_ms : 0);
+    struct tide_series_set *set;
+    struct tide_batch batch = {0};
+    struct tide_result_series *series;
+    size_t kept = 0;
+    enum tide_err err;
+
+    err = tide__select(eval, selector, read_start, read_end, (struct tide_rows_use){.lanes = 0},
+                       &set);
+    if (err != TIDE_OK)
+        return err;
+    if (eval->explains)
+        return tide__explain_reading(eval, range, set, set->count, set->count, read_start,
+                                     read_end);
+    result->raw = tide_arena_new(0);
+    series = tide__eval_alloc(eval, (set->count + 1) * sizeof(*series));
+    if (result->raw == NULL || series == NULL)
+        return tide__eval_no_memory(eval);
+    batch.arena = result->raw;
+    if (set->count > 0)
+        err = tide__read(eval, set, 0, set->count, read_start, read_end, &batch);
+    if (err == TIDE_OK)
+        err = tide__charge_arena(eval, result->raw, &result->raw_charged);
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        err = extended
+                  ? extended_points(eval, &batch.series[i], start, end, smoothed, &series[kept])
+                  : plain_points(eval, &batch.series[i], &series[kept]);
+        if (err == TIDE_OK && series[kept].count > 0)
+            err = set->ops->labels(set, i, eval->arena, &series[kept++].labels);
+    }
+    if (err == TIDE_OK)
+        err = tide__usage_of_samples(eval, range, series, kept);
+    if (err != TIDE_OK)
+        return err;
+    tide__node_samples(eval, range, kept, &batch);
+    qsort(series, kept, sizeof(*series), series_order);
+    result->answer.series = series;
+    result->answer.series_count = kept;
+    return TIDE_OK;
+}
+
+static enum tide_err answer_range(struct tide__result *result)
+{
+    struct tide__eval *eval = &result->eval;
+    const struct tide_expr *range = tide_expr_unparen(eval->query.root);
+    const struct tide__grid *grid;
+    int64_t end;
+    enum tide_err err;
+
+    result->answer.kind = TIDE_RESULT_MATRIX;
+    if (range->kind == TIDE_EXPR_MATRIX)
+        return answer_samples(result, range);
+    TIDE_ASSERT(range->kind == TIDE_EXPR_SUBQUERY);
+    end = tide__shifted(&range->u.subquery.shift, eval->times.start_ms);
+    err =
+        tide__subquery(eval, range, end - range->u.subquery.range_ms, end, &grid, &result->matrix);
+    if (err != TIDE_OK || grid == NULL)
+        return err;
+    eval->grid = grid;
+    err = tide__matrix_own(result->matrix, &result->matrix);
+    if (err != TIDE_OK)
+        return err;
+    return answer_rows(result, true);
+}
+
+static enum tide_err answer_notes(struct tide__eval *eval, bool info, const struct tide_slice **out,
+                                  size_t *out_count)
+{
+    struct tide__notes *notes = &eval->notes;
+    struct tide_slice *list = tide__eval_alloc(eval, (notes->count + 1) * sizeof(*list));
+    size_t count = 0;
+    char *more;
+
+    if (list == NULL)
+        return tide__eval_no_memory(eval);
+    for (size_t i = 0; i < notes->count; i++)
+        if (notes->list[i]->info == info)
+            list[count++] = tide__note_text(notes->list[i]);
+    if (count > NOTES_SHOWN_MAX) {
+        more = tide_arena_printf(eval->arena, "%zu more %s annotations omitted",
+                                 count - NOTES_SHOWN_MAX, info ? "info" : "warning");
+        if (more == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        list[NOTES_SHOWN_MAX] = tide_slice_str(more);
+        count = NOTES_SHOWN_MAX + 1;
+    }
+    *out = list;
+    *out_count = count;
+    return TIDE_OK;
+}
+
+enum tide_err tide__engine_run(struct tide__eval *eval)
+{
+    struct tide__result *result = tide__result_of(eval);
+    struct tide_engine_result *answer = &result->answer;
+    const struct tide__grid *grid = eval->grid;
+    enum tide_err err;
+
+    answer->time_ms = eval->times.start_ms;
+    switch (eval->query.root->type) {
+    case TIDE_PROMQL_STRING:
+        answer->kind = TIDE_RESULT_STRING;
+        answer->string = tide_expr_unparen(eval->query.root)->u.string;
+        err = TIDE_OK;
+        break;
+    case TIDE_PROMQL_SCALAR:
+        err = answer_scalar(result);
+        break;
+    case TIDE_PROMQL_MATRIX:
+        err = answer_range(result);
+        break;
+    default:
+        err = answer_vector(result);
+        break;
+    }
+    if (err == TIDE_OK)
+        err = answer_notes(eval, false, &answer->warnings, &answer->warning_count);
+    if (err == TIDE_OK)
+        err = answer_notes(eval, true, &answer->infos, &answer->info_count);
+    answer->stats = (struct tide_engine_stats){
+        .series = atomic_load(&eval->limits->series),
+        .samples = atomic_load(&eval->limits->samples),
+        .memory_peak_bytes = atomic_load(&eval->limits->memory_peak_bytes),
+        .steps = grid->step_count,
+        .parts = eval->parts,
+        .part_count = eval->part_count,
+        .root = eval->query.root,
+        .nodes = eval->nodes,
+        .bytes = tide__node_bytes(eval),
+    };
+    tide__node_leave(eval, NULL);
+    eval->grid = grid;
+    if (err == TIDE_OK && eval->counts_usage)
+        err = tide__usage_sum(eval, &answer->stats);
+    return err;
+}

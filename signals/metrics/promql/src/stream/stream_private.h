@@ -1,0 +1,172 @@
+/* A stream produces the rows of an expression that needs only one series at a time: a selector, a
+ * range function, or operations on single elements. Several threads compute it in batches. A
+ * consumer processes each row, so the whole matrix never has to be in memory.
+ * No result depends on the order of the rows or on the borders of the batches. */
+#ifndef TIDE_PROMQL_STREAM_STREAM_PRIVATE_H
+#define TIDE_PROMQL_STREAM_STREAM_PRIVATE_H
+
+#include "eval_private.h"
+
+/* Most series in a batch. */
+#define TIDE__BATCH_SERIES_MAX 256
+/* Most operations that a stream can apply to its rows. */
+#define TIDE__STREAM_OPS_MAX 8
+
+/* An operation on single elements: a function's `map`, a binary operator with a scalar, or the
+ * unary minus. */
+struct tide__row_op {
+    enum { TIDE__ROW_MAP, TIDE__ROW_BINARY, TIDE__ROW_NEGATE } kind;
+    struct tide_promql_range pos; /* BINARY: position of the operation. */
+    const struct tide_expr *expr;
+    const struct tide__function *function; /* MAP. */
+    struct tide__call call;                /* MAP. */
+    enum tide_binary_op op;                /* BINARY. */
+    bool return_bool;
+    bool swapped;
+    const double *scalar;
+};
+
+enum tide__stream_kind {
+    TIDE__STREAM_INSTANT,   /* The last sample in each step's lookback window. */
+    TIDE__STREAM_TIMESTAMP, /* The time of that sample, for timestamp(selector). */
+    TIDE__STREAM_START,     /* The start time of that sample, for start_timestamp(selector). */
+    TIDE__STREAM_RANGE,     /* A function over each step's window. */
+    TIDE__STREAM_ROWS       /* The rows of a matrix. */
+};
+
+struct tide__stream {
+    struct tide__eval *eval;
+    const struct tide__grid *grid;
+    enum tide__stream_kind kind;
+    size_t series_count;
+    size_t batch_series;     /* Most series in a batch. */
+    size_t batch_series_min; /* Those in a batch until it is known that series have few samples. */
+    bool drop_name;
+
+    /* The source of the samples: selected series, or the rows of a subquery. For TIDE__STREAM_ROWS
+     * any matrix. */
+    struct tide_series_set *set;
+    struct tide__matrix *rows;
+    bool owns_rows;
+    const struct tide__grid *rows_grid; /* The steps of the subquery. */
+
+    /* The time range to read. */
+    int64_t mint_ms;
+    int64_t maxt_ms;
+    int64_t range_ms;
+    const int64_t *start_ms; /* For each step: the window (start, end]. */
+    const int64_t *end_ms;
+    struct tide_ends ends; /* The samples that are needed. If count is 0, all are. */
+    bool smoothed;         /* INSTANT: interpolate between samples. */
+    bool extended;         /* The selector is `anchored` or `smoothed`. */
+    bool finds_resets;     /* See finds_resets in struct tide__eval. */
+    bool floats_only;      /* Used for info series: a histogram is an error. */
+    const struct tide__function *function;
+    struct tide__call call;
+
+    /* Whether the info "metric might not be a counter" may still be needed. Relaxed access is
+     * enough, because a duplicate info is dropped. */
+    _Atomic bool counter_check;
+    bool counter_one_name; /* All series have the same name, so one check is enough. */
+    struct tide_promql_range counter_pos; /* Position of the selector, for notes about samples. */
+
+    struct tide__row_op ops[TIDE__STREAM_OPS_MAX];
+    size_t op_count;
+
+    /* The node that reads the samples: a selector, or the call of a range function. NULL for
+     * TIDE__STREAM_ROWS. */
+    const struct tide_expr *expr;
+    /* The counts of this node and of the operations; NULL for those that are not counted. */
+    struct tide__usage *usages[TIDE__STREAM_OPS_MAX + 1];
+};
+
+/* The memory that one thread needs to compute rows. */
+struct tide__stream_worker;
+
+/* Opens a stream for an expression. *out is NULL if the expression cannot be a stream. */
+TIDE_CHECK_RESULT enum tide_err
+tide__stream_open(struct tide__eval *eval, const struct tide_expr *expr, struct tide__stream **out);
+/* Opens a stream for the operand of an operation on single elements: of its samples, or of its
+ * value if that is kept or cannot be a stream. The stream has room for one more operation. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_operand(struct tide__eval *eval,
+                                                     const struct tide_expr *expr,
+                                                     struct tide__stream **out);
+/* Makes a stream of a matrix. Takes ownership of m, even on an error. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_of(struct tide__eval *eval, struct tide__matrix *m,
+                                                struct tide__stream **out);
+/* Returns for each step the time of the current sample of info series. The selector need not be
+ * part of the query. Errors: TIDE_ERR_EXECUTION if the sample is a histogram; as tide__select() and
+ * tide__read(). */
+TIDE_CHECK_RESULT enum tide_err tide__stream_times(struct tide__eval *eval,
+                                                   const struct tide_expr *selector,
+                                                   struct tide__matrix **out);
+/* Opens a stream that applies `function` to the range vector argument of a call. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_range(struct tide__eval *eval,
+                                                   const struct tide_expr *call,
+                                                   const struct tide__function *function,
+                                                   struct tide__stream **out);
+/* Selects the series that match a selector and have samples in [mint_ms, maxt_ms]. The query owns
+ * them. */
+TIDE_CHECK_RESULT enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr,
+                                             int64_t mint_ms, int64_t maxt_ms,
+                                             struct tide_rows_use rows,
+                                             struct tide_series_set **out);
+/* downsample_hints.c. Returns how a stream can use downsampled rows. Its windows must be set. */
+struct tide_rows_use tide__rows_use(const struct tide__stream *stream);
+/* Reads consecutive series. Adds a message if a limit is exceeded. */
+TIDE_CHECK_RESULT enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set,
+                                           size_t first, size_t count, int64_t mint_ms,
+                                           int64_t maxt_ms, struct tide_batch *batch);
+/* Applies `@` and offset to a time. The result is limited to ±TIDE_TIME_MS_MAX, so that a range and
+ * the lookback can be added without overflow. */
+int64_t tide__shifted(const struct tide_shift *shift, int64_t time_ms);
+/* Evaluates the inner expression of a subquery at all its steps in (start_ms, end_ms]. *grid
+ * receives the steps. If there are none, *grid is NULL and the matrix is empty. The matrix may be
+ * sparse. */
+TIDE_CHECK_RESULT enum tide_err tide__subquery(struct tide__eval *eval,
+                                               const struct tide_expr *expr, int64_t start_ms,
+                                               int64_t end_ms, const struct tide__grid **grid,
+                                               struct tide__matrix **out);
+/* Makes the grid that tide__subquery() uses if the subquery is the argument of a function that is
+ * evaluated on the current grid. *out is NULL if it has no steps. */
+TIDE_CHECK_RESULT enum tide_err tide__subquery_grid(struct tide__eval *eval,
+                                                    const struct tide_expr *expr,
+                                                    const struct tide__grid **out);
+void tide__stream_close(struct tide__stream *stream);
+/* Estimates how many samples each series has in the time range that is read. */
+size_t tide__stream_samples(const struct tide__stream *stream);
+
+/* A batch that one thread computes. Call tide__stream_row() for its rows in order. */
+struct tide__batch_run {
+    struct tide__stream *stream;
+    struct tide__stream_worker *worker;
+    unsigned slot;
+    size_t first;
+    size_t count;
+};
+/* Computes row k of the batch. The arrays of *out are valid until the next row. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k,
+                                                 struct tide__segment *out);
+/* Gets the metric name of series i. Errors: those of the set. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_metric(const struct tide__stream *stream, size_t i,
+                                                    struct tide_slice *out);
+bool tide__stream_drops_name(const struct tide__stream *stream, size_t i);
+/* Get the labels of series i. They are in `arena`, in the slot's arena, or in the stream's
+ * source. */
+enum tide_err tide__stream_labels_in(const struct tide__stream *stream, struct tide_arena *arena,
+                                     size_t i, struct tide_labels *out);
+enum tide_err tide__stream_labels(const struct tide__stream *stream, unsigned slot, size_t i,
+                                  struct tide_labels *out);
+
+/* Calls consume(context, run) for each batch, from several threads and in any order. Stops at the
+ * first error. */
+TIDE_CHECK_RESULT enum tide_err
+tide__stream_run(struct tide__stream *stream, void *context,
+                 enum tide_err (*consume)(void *context, struct tide__batch_run *run));
+
+/* collect.c. Collects the rows that have points in a matrix, in any order. The rows of a matrix
+ * keep their order. Closes the stream, even on an error. */
+TIDE_CHECK_RESULT enum tide_err tide__stream_collect(struct tide__stream *stream,
+                                                     struct tide__matrix **out);
+
+#endif

@@ -1,0 +1,29 @@
+/* Comparing two answers of the engine bit by bit. */
+#ifndef TIDE_PROMQL_SUPPORT_RESULT_H
+#define TIDE_PROMQL_SUPPORT_RESULT_H
+
+#include "tide/promql/engine.h"
+
+struct support_answer {
+    enum tide_err err;
+    struct tide_diag diag;
+    struct tide_engine_result *result; /* NULL after an error. */
+    /* Of the counter reset hints, only that of gauges is compared with this answer. The others
+     * depend on whether the sample before the first window was read. */
+    bool ignores_reset_hints;
+};
+
+/* Runs one query. limits may be NULL. */
+struct support_answer support_ask(struct tide_engine *engine,
+                                  const struct tide_engine_params *params,
+                                  const struct tide_source *source,
+                                  struct tide_query_limits *limits);
+void support_answer_free(struct support_answer *answer);
+
+/* Appends to *difference what differs first; nothing when the answers are the same: error, labels,
+ * times, bits of values and histograms (all NaNs count as one), warnings and infos
+ * but for their places in the query. */
+void support_answers_compare(const struct support_answer *a, const struct support_answer *b,
+                             struct tide_buf *difference);
+
+#endif

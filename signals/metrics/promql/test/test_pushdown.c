@@ -1,0 +1,841 @@
+/* Queries whose parts are evaluated by several shards. */
+#include "pushdown/wire_private.h"
+#include "support_generate.h"
+#include "support_histogram.h"
+#include "support_hostile.h"
+#include "support_result.h"
+#include "support_sharded.h"
+
+#include "tide/base/mem.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define START_MS 300000
+#define END_MS 1700000
+#define STEP_MS 21000
+
+struct world {
+    struct tide_engine *whole; /* Reads series. */
+    struct tide_engine *parts; /* Asks for parts. */
+    struct support_source *samples;
+    struct support_divided divided;
+    size_t asked; /* Every second query counts what it loads. */
+    /* Queries that were explained, and those that read at least half as much as was said. */
+    size_t explained, close;
+};
+
+static struct tide_engine *engine_new(bool has_parts)
+{
+    const struct tide_engine_options options = {
+        .threads = 2, .has_parts = has_parts, .use_start_timestamps = true};
+    struct tide_engine *engine;
+
+    assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
+    return engine;
+}
+
+static void world_init(struct world *w, struct support_source *samples, uint32_t shard_count)
+{
+    w->whole = engine_new(false);
+    w->parts = engine_new(true);
+    w->asked = w->explained = w->close = 0;
+    w->samples = samples;
+    support_divided_init(&w->divided, samples, shard_count, w->whole);
+}
+
+static void world_deinit(struct world *w)
+{
+    support_divided_deinit(&w->divided);
+    support_source_free(w->samples);
+    tide_engine_free(w->whole);
+    tide_engine_free(w->parts);
+}
+
+static int by_labels(const void *a, const void *b)
+{
+    return tide_labels_cmp(((const struct support_series *)a)->labels,
+                           ((const struct support_series *)b)->labels);
+}
+
+/* Adds three native histograms. */
+static void add_histograms(struct support_source *src)
+{
+    const struct tide_histogram *h =
+        tide_histogram_parse(TIDE_SLICE("{{schema:0 sum:5 count:4 buckets:[1 2 1]}}"), src->arena);
+
+    assert_non_null(h);
+    for (int i = 0; i < 3; i++) {
+        char text[32];
+        struct support_series *s;
+
+        (void)snprintf(text, sizeof(text), "native{job=\"%d\"}", i);
+        s = support_source_series(src, text);
+        for (int64_t t = 0; t < 120; t++)
+            support_series_append_histogram(src, s, t * 15000, h);
+    }
+}
+
+/* Returns three metrics with 40 series each, and native histograms. */
+static struct support_source *some_samples(void)
+{
+    static const char *const metrics[] = {"a_total", "b", "h_bucket"};
+    static const char *const bounds[] = {"0.5", "1", "5", "+Inf"};
+    struct support_source *src = support_source_new();
+    struct generator g = {.state = 5};
+
+    for (unsigned i = 0; i < 120; i++) {
+        char text[128];
+        struct support_series *s;
+        double v = 0;
+
+        (void)snprintf(text, sizeof(text), "%s{job=\"%u\", i=\"%u\", le=\"%s\"}", metrics[i % 3],
+                       i % 4, i / 12, bounds[i / 3 % 4]);
+        s = support_source_series(src, text);
+        for (int64_t t = 0; t < 120; t++) {
+            if (generator_below(&g, 30) == 0)
+                continue;
+            v = i % 3 == 1 ? (double)generator_below(&g, 100000) / 7 - 2000
+                           : v + (double)generator_below(&g, 100) * (i % 3 == 0 ? 0.1 : 1);
+            support_series_append(s, t * 15000 + (int64_t)(i % 2) * 700, v);
+        }
+    }
+    add_histograms(src);
+    qsort(src->series, src->count, sizeof(*src->series), by_labels);
+    return src;
+}
+
+/* Compares the statistics, which must not depend on who evaluates what. */
+static void expect_same_usage(const struct tide_engine_stats *a, const struct tide_engine_stats *b,
+                              struct tide_slice expr)
+{
+    if (a->loaded != b->loaded || a->loaded_peak != b->loaded_peak || a->steps != b->steps ||
+        memcmp(a->loaded_steps, b->loaded_steps, a->steps * sizeof(*a->loaded_steps)) != 0)
+        fail_msg("%.*s: loaded %llu and %llu samples, held %llu and %llu", TIDE_SLICE_ARGS(expr),
+                 (unsigned long long)a->loaded, (unsigned long long)b->loaded,
+                 (unsigned long long)a->loaded_peak, (unsigned long long)b->loaded_peak);
+}
+
+/* Compares the series of each node that both have evaluated. Returns the samples that the nodes of
+ * `a` have read. */
+static uint64_t expect_same_nodes(const struct tide_engine_stats *a,
+                                  const struct tide_engine_stats *b, const struct tide_expr *expr)
+{
+    const struct tide_node_stats *x = &a->nodes[expr->id], *y = &b->nodes[expr->id];
+    const struct tide_expr *child;
+    uint64_t samples = x->samples;
+
+    if (x->counted && y->counted && x->series != y->series)
+        fail_msg("node at %u: %llu and %llu series", expr->pos.start, (unsigned long long)x->series,
+                 (unsigned long long)y->series);
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
+        samples += expect_same_nodes(a, b, child);
+    return samples;
+}
+
+/* Explains a query. Its plan must have upper bounds for what the query has read. */
+static void expect_plan(struct world *w, struct tide_engine *engine,
+                        const struct tide_source *source, struct tide_engine_params params,
+                        const struct tide_engine_stats *stats)
+{
+    const struct tide_engine_plan *plan;
+    struct support_answer answer;
+
+    params.explains = true;
+    params.counts_usage = false;
+    answer = support_ask(engine, &params, source, NULL);
+    if (answer.err != TIDE_OK)
+        fail_msg("%.*s: %s", TIDE_SLICE_ARGS(params.expr), answer.diag.text);
+    plan = answer.result->plan;
+    assert_int_equal(plan->steps, stats->steps);
+    if (plan->series < stats->series || plan->samples < stats->samples)
+        fail_msg("%.*s: at most %llu series and %llu samples, but it read %llu and %llu",
+                 TIDE_SLICE_ARGS(params.expr), (unsigned long long)plan->series,
+                 (unsigned long long)plan->samples, (unsigned long long)stats->series,
+                 (unsigned long long)stats->samples);
+    if (params.counts_nodes)
+        assert_true(plan->bytes >= stats->bytes);
+    if (plan->memory_bytes < stats->memory_peak_bytes)
+        fail_msg("%.*s: at most %llu bytes of memory, but it used %llu",
+                 TIDE_SLICE_ARGS(params.expr), (unsigned long long)plan->memory_bytes,
+                 (unsigned long long)stats->memory_peak_bytes);
+    w->explained++;
+    w->close += plan->series <= 2 * stats->series && plan->samples <= 2 * stats->samples;
+    support_answer_free(&answer);
+}
+
+/* Asks both engines and compares the answers bit by bit, and what they read if either the querier
+ * or the shards read everything. Returns whether there is a result. */
+static bool expect_same(struct world *w, struct tide_engine_params *params)
+{
+    struct tide_buf difference = {0};
+    struct tide_query_limits limits[2] = {{.memory_bytes_max = 0}};
+    struct support_answer a, b;
+    bool answered;
+
+    params->counts_usage = params->counts_nodes = w->asked++ % 2 == 1;
+    a = support_ask(w->whole, params, &w->samples->source, &limits[0]);
+    b = support_ask(w->parts, params, &w->divided.source, &limits[1]);
+    answered = a.err == TIDE_OK && a.result->series_count > 0;
+
+    support_answers_compare(&a, &b, &difference);
+    if (difference.len > 0)
+        fail_msg("%.*s: %.*s", TIDE_SLICE_ARGS(params->expr),
+                 TIDE_SLICE_ARGS(tide_buf_view(&difference)));
+    tide_buf_deinit(&difference);
+    if ((w->divided.selections == 0 || w->divided.last != TIDE_OK) && answered) {
+        assert_int_equal(a.result->stats.series, b.result->stats.series);
+        assert_int_equal(a.result->stats.samples, b.result->stats.samples);
+    }
+    if (a.err == TIDE_OK && params->counts_usage)
+        expect_same_usage(&a.result->stats, &b.result->stats, params->expr);
+    if (a.err == TIDE_OK && params->counts_nodes && w->divided.last == TIDE_OK) {
+        const struct tide_engine_stats *x = &a.result->stats, *y = &b.result->stats;
+
+        assert_int_equal(expect_same_nodes(x, y, x->root), x->samples);
+        assert_int_equal(expect_same_nodes(y, x, y->root), y->samples);
+    }
+    if (a.err == TIDE_OK && w->divided.last == TIDE_OK && w->asked % 4 == 0) {
+        const size_t selections = w->divided.selections, answers = w->divided.answered;
+
+        expect_plan(w, w->whole, &w->samples->source, *params, &a.result->stats);
+        expect_plan(w, w->parts, &w->divided.source, *params, &b.result->stats);
+        w->divided.selections = selections;
+        w->divided.answered = answers;
+    }
+    support_answer_free(&a);
+    support_answer_free(&b);
+    assert_int_equal(atomic_load(&limits[1].memory_bytes), 0);
+    return answered;
+}
+
+static struct tide_engine_params range_query(struct tide_slice expr)
+{
+    return (struct tide_engine_params){
+        .expr = expr, .start_ms = START_MS, .end_ms = END_MS, .step_ms = STEP_MS};
+}
+
+static void test_pushdown__tell_what_they_took(void **state)
+{
+    struct tide_engine_params params = range_query(TIDE_SLICE("sum(a_total) / max( b )"));
+    const struct tide_engine_stats *stats;
+    struct support_answer answer;
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 3);
+    params.counts_usage = true;
+    answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+    assert_int_equal(answer.err, TIDE_OK);
+    stats = &answer.result->stats;
+    assert_int_equal(stats->part_count, 2);
+    assert_true(tide_slice_eq(stats->parts[0].expr, TIDE_SLICE("sum(a_total)")));
+    assert_true(tide_slice_eq(stats->parts[1].expr, TIDE_SLICE("max(b)")));
+    assert_int_equal(stats->parts[0].samples + stats->parts[1].samples, stats->samples);
+    for (size_t i = 0; i < 2; i++) {
+        assert_true(stats->parts[i].samples > 0);
+        assert_true(stats->parts[i].bytes > 0);
+        assert_true(stats->parts[i].eval_ns > 0);
+    }
+    support_answer_free(&answer);
+    world_deinit(&w);
+}
+
+static void test_explain__tells_where_nodes_are_evaluated_and_why(void **state)
+{
+    struct tide_engine_params params =
+        range_query(TIDE_SLICE("sum(rate(a_total[5m])) / absent(b)"));
+    const struct tide_expr *root, *sum, *absent;
+    const struct tide_engine_plan *plan;
+    struct support_answer answer;
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 3);
+    params.explains = true;
+    answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+    assert_int_equal(answer.err, TIDE_OK);
+    plan = answer.result->plan;
+    root = plan->root;
+    sum = root->u.binary.lhs;
+    absent = root->u.binary.rhs;
+    assert_false(plan->nodes[root->id].elsewhere);
+    assert_null(plan->nodes[root->id].reason);
+    assert_true(plan->nodes[sum->id].elsewhere);
+    assert_false(plan->nodes[sum->id].reads);
+    assert_true(plan->nodes[sum->u.aggregation.expr->id].elsewhere);
+    assert_int_equal(plan->nodes[sum->u.aggregation.expr->id].series, 40);
+    assert_false(plan->nodes[absent->id].elsewhere);
+    assert_string_equal(plan->nodes[absent->id].reason, "the function compares or joins series");
+    assert_true(plan->nodes[absent->u.call.args[0]->id].elsewhere);
+    assert_int_equal(plan->series, 80);
+    assert_int_equal(w.divided.selections, 0);
+    support_answer_free(&answer);
+    world_deinit(&w);
+}
+
+/* The shards evaluate these queries completely, so the querier selects no series. */
+static void test_pushdown__are_evaluated_by_the_shards(void **state)
+{
+    static const char *const queries[] = {
+        "sum by (job) (rate(a_total[5m]))",
+        "sum(a_total)",
+        "count without (i) (b)",
+        "avg by (job) (b * 2 + 1)",
+        "min(b) / max(b)",
+        "group by (job, le) (b > 100)",
+        "stddev by (job) (b)",
+        "stdvar(-b)",
+        "count_values by (job) (\"v\", round(b / 1000))",
+        "topk by (job) (2, b)",
+        "bottomk(3, rate(a_total[2m]))",
+        "limitk(5, b)",
+        "limit_ratio(0.3, b)",
+        "quantile by (job) (0.9, b)",
+        "histogram_quantile(0.9, sum by (job, le) (rate(h_bucket[5m])))",
+        "histogram_quantile(0.9, rate(h_bucket[5m]))",
+        "sum by (job) (max_over_time(rate(a_total[1m])[5m:30s]))",
+        "max_over_time(sum(rate(a_total[1m]))[5m:30s])",
+        "sum(b) by (job) + on (job) group_right count by (job, le) (b)",
+        "sum(rate(a_total[5m]) > 0 and rate(a_total[1m]) > 0)",
+        "sum(b - b offset 5m)",
+        "rate(a_total[5m]) / on (job, i) group_left sum by (job, i) (b)",
+        "b > scalar(avg(b))",
+        "sum(b @ 600)",
+        "sum(native)",
+        "avg(native + native)", /* Without a name. */
+        "b @ 600 + 1",
+        "label_replace(sum by (job) (b), \"x\", \"$1\", \"job\", \"(.*)\")",
+        "sort_desc(b)",
+        "absent(nosuch)",
+        "absent(b)",
+        "absent_over_time(sum(b)[5m:1m])",
+        "sum(sum by (job) (b)) and on () sum(sum by (job) (b))",
+        "sum by (job) ({__name__=~\"a_total|b\"})",
+        "{__name__=~\"a_total|b\", job=\"1\"}",
+        "rate(a_total[5m])",
+    };
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 3);
+    for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
+        struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
+
+        w.divided.selections = w.divided.answered = 0;
+        if (!expect_same(&w, &params) && strstr(queries[i], "absent") == NULL)
+            fail_msg("%s has no result", queries[i]);
+        if (w.divided.selections != 0 || w.divided.answered != 1)
+            fail_msg("%s: %zu selections and %zu answers", queries[i], w.divided.selections,
+                     w.divided.answered);
+    }
+    world_deinit(&w);
+}
+
+/* Returns 800 series, whose values are low in one of two shards and high in the other if they are
+ * `apart`. */
+static struct support_source *many_values(bool apart)
+{
+    struct support_source *src = support_source_new();
+
+    for (unsigned i = 0; i < 800; i++) {
+        char text[32];
+        struct support_series *s;
+        double more = 0;
+
+        (void)snprintf(text, sizeof(text), "b{i=\"%u\"}", i);
+        s = support_source_series(src, text);
+        if (apart && tide_labels_fingerprint(s->labels, 1) % 2 == 0)
+            more = 1e6;
+        for (int64_t t = 0; t < 20; t++)
+            support_series_append(s, START_MS + t * 15000, more + (double)(i * 7919 % 1009));
+    }
+    qsort(src->series, src->count, sizeof(*src->series), by_labels);
+    return src;
+}
+
+/* Shards send only the values near a quantile. If these do not have it, the querier reads all. */
+static void test_pushdown__of_quantiles_are_few_values(void **state)
+{
+    struct tide_engine_params params = range_query(TIDE_SLICE("quantile(0.5, b) > quantile(0, b)"));
+
+    (void)state;
+    for (int apart = 0; apart < 2; apart++) {
+        struct world w;
+
+        world_init(&w, many_values(apart == 1), 2);
+        for (int i = 0; i < 2; i++) { /* With and without statistics. */
+            w.divided.selections = 0;
+            assert_true(expect_same(&w, &params));
+            assert_int_equal(w.divided.selections > 0, apart);
+        }
+        world_deinit(&w);
+    }
+}
+
+/* If the querier has to read the series itself after all, they count once. */
+static void test_pushdown__that_come_to_nothing_do_not_count(void **state)
+{
+    static const enum tide_err errors[] = {TIDE_ERR_TOO_LARGE, TIDE_ERR_UNSUPPORTED};
+    /* It has a note, since the name does not end in "_total". */
+    struct tide_engine_params params = range_query(TIDE_SLICE("sum(rate(b[5m]))"));
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 3);
+    for (size_t i = 0; i < 2; i++) {
+        w.divided.last = errors[i];
+        w.divided.selections = 0;
+        assert_true(expect_same(&w, &params));
+        assert_int_equal(w.divided.selections, 1);
+    }
+    world_deinit(&w);
+}
+
+/* Whatever the query and however many the shards, the answer has the same bits. */
+static void test_pushdown__do_not_change_answers(void **state)
+{
+    static const char *const metrics[] = {"a_total", "b", "h_bucket"};
+    static const char *const labels[] = {"job", "le"};
+    static const char *const values[] = {"0", "1", "+Inf", "0.5"};
+    struct generator g = {.state = 11,
+                          .metrics = metrics,
+                          .metric_count = 3,
+                          .labels = labels,
+                          .label_count = 2,
+                          .values = values,
+                          .value_count = 4};
+
+    (void)state;
+    for (uint32_t shards = 1; shards <= 16; shards *= 4) {
+        struct world w;
+        size_t answered = 0;
+
+        world_init(&w, some_samples(), shards);
+        for (int i = 0; i < 500; i++) {
+            struct tide_buf expr = {0};
+            struct tide_engine_params params;
+
+            generator_query(&g, TIDE_PROMQL_VECTOR, 1 + i % 4, &expr);
+            params = range_query(tide_buf_view(&expr));
+            answered += expect_same(&w, &params);
+            tide_buf_deinit(&expr);
+        }
+        assert_true(answered > 100);
+        assert_true(w.divided.answered > 300);
+        assert_true(w.close > w.explained / 2);
+        world_deinit(&w);
+    }
+}
+
+/* The same holds for native histograms, and for samples and queries at the edges of what is
+ * possible.
+ */
+static void test_pushdown__do_not_change_answers_about_hostile_samples(void **state)
+{
+    size_t answered = 0;
+
+    (void)state;
+    for (uint64_t seed = 0; seed < 8; seed++) {
+        struct generator g = support_hostile_generator(NULL, 0);
+        struct world w;
+
+        g.state = seed;
+        world_init(&w, support_hostile_source(seed, false), 3);
+        for (int i = 0; i < 60; i++) {
+            struct tide_buf expr = {0};
+            struct tide_engine_params params = support_hostile_query(&g, &expr);
+
+            answered += expect_same(&w, &params);
+            tide_buf_deinit(&expr);
+        }
+        world_deinit(&w);
+    }
+    assert_true(answered > 50);
+}
+
+/* An ingester that loses a shard between two selections of a query. */
+struct losing {
+    struct support_source *samples;
+    size_t selections;
+    size_t shards_seen[8];  /* The number of shards in each selection, */
+    uint32_t first_seen[8]; /* and the first of them. */
+};
+
+static enum tide_err select_losing(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag)
+{
+    struct losing *l = context;
+    const struct tide_source *samples = &l->samples->source;
+
+    assert_true(l->selections < 8);
+    l->first_seen[l->selections] = select->shards[0];
+    l->shards_seen[l->selections++] = select->shard_count;
+    if (l->selections == 2)
+        limits->missing(limits->missing_context, 5, TIDE_ERR_NOT_LEADER, "moved away");
+    return samples->select(samples->context, select, limits, out, diag);
+}
+
+struct told {
+    size_t missing;
+    size_t answers;
+};
+
+static void on_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
+{
+    struct told *told = context;
+
+    assert_int_equal(told->answers, 0); /* The querier hears of it before any answer. */
+    assert_int_equal(shard, 5);
+    assert_int_equal(why, TIDE_ERR_NOT_LEADER);
+    assert_string_equal(detail, "moved away");
+    told->missing++;
+}
+
+static bool count_answer(void *context, const union tide_answer *answer)
+{
+    (void)answer;
+    ((struct told *)context)->answers++;
+    return true;
+}
+
+/* Keeps the question that the engine asks, and answers nothing. */
+static enum tide_err keep_question(void *context, const struct tide_question *question,
+                                   struct tide_query_limits *limits, struct tide_answer_sink sink,
+                                   struct tide_diag *diag)
+{
+    (void)limits;
+    (void)sink;
+    (void)diag;
+    tide_buf_slice(context, question->name);
+    return TIDE_OK;
+}
+
+/* Has an ingester with shards 5 and 7 answer a query from the given samples. */
+static enum tide_err answer_from(const struct world *w, const struct tide_source *samples,
+                                 struct tide_slice expr, struct tide_query_limits *limits,
+                                 struct told *told)
+{
+    static const uint32_t shards[] = {5, 7};
+    struct tide_buf question = {0};
+    const struct tide_source asks = {.context = &question, .ask = keep_question};
+    const struct tide_engine_params params = range_query(expr);
+    struct support_answer answer = support_ask(w->parts, &params, &asks, NULL);
+    struct tide_parts *parts;
+    enum tide_err err;
+
+    assert_int_equal(answer.err, TIDE_OK);
+    support_answer_free(&answer);
+    assert_int_equal(
+        tide_parts_new(&(struct tide_parts_options){.engine = w->whole, .samples = samples},
+                       &parts),
+        TIDE_OK);
+    limits->missing = on_missing;
+    limits->missing_context = told;
+    err = tide_parts_source(parts)->ask(
+        tide_parts_source(parts)->context,
+        &(struct tide_question){.ask = TIDE_ASK_PARTS,
+                                .select = {.shards = shards, .shard_count = 2},
+                                .name = tide_buf_view(&question)},
+        limits, (struct tide_answer_sink){told, count_answer}, NULL);
+    tide_parts_free(parts);
+    tide_buf_deinit(&question);
+    return err;
+}
+
+/* No part of an answer has a shard that another part lacks. */
+static void test_pushdown__leave_out_a_shard_that_is_lost_meanwhile(void **state)
+{
+    struct world w;
+    struct told told = {0};
+    struct losing losing = {0};
+    const struct tide_source lost = {.context = &losing, .select = select_losing};
+    struct tide_query_limits limits = {0};
+
+    (void)state;
+    world_init(&w, some_samples(), 1);
+    losing.samples = w.samples;
+    assert_int_equal(answer_from(&w, &lost, TIDE_SLICE("sum(a_total) / sum(b)"), &limits, &told),
+                     TIDE_OK);
+    assert_int_equal(told.missing, 1);
+    assert_int_equal(told.answers, 3); /* Two sums and the summary. */
+    assert_int_equal(losing.selections, 4);
+    assert_int_equal(losing.shards_seen[1], 2);
+    assert_int_equal(losing.shards_seen[2], 1);
+    assert_int_equal(losing.first_seen[2], 7);
+    assert_int_equal(atomic_load(&limits.series), 80); /* The first try does not count. */
+    world_deinit(&w);
+}
+
+static const struct tide_series_set_ops *true_ops;
+static struct tide_query_limits *reading;
+
+/* A block turns out to be damaged when its samples are read. */
+static enum tide_err read_without_block(struct tide_series_set *set, size_t first, size_t count,
+                                        int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+{
+    reading->missing(reading->missing_context, 5, TIDE_ERR_CORRUPT, "page 0 is corrupt");
+    return true_ops->read(set, first, count, mint_ms, maxt_ms, batch);
+}
+
+static enum tide_err select_damaged(void *context, const struct tide_select *select,
+                                    struct tide_query_limits *limits, struct tide_series_set **out,
+                                    struct tide_diag *diag)
+{
+    static struct tide_series_set_ops ops;
+    const struct support_source *samples = context;
+    enum tide_err err = samples->source.select(samples->source.context, select, limits, out, diag);
+
+    assert_int_equal(err, TIDE_OK);
+    reading = limits;
+    true_ops = (*out)->ops;
+    ops = *true_ops;
+    ops.read = read_without_block;
+    (*out)->ops = &ops;
+    return err;
+}
+
+/* The querier then reads the series itself, and knows what to do about the block. */
+static void test_pushdown__are_declined_if_a_block_cannot_be_read(void **state)
+{
+    struct world w;
+    struct told told = {0};
+    struct tide_source damaged = {.select = select_damaged};
+    struct tide_query_limits limits = {0};
+
+    (void)state;
+    world_init(&w, some_samples(), 1);
+    damaged.context = w.samples;
+    assert_int_equal(answer_from(&w, &damaged, TIDE_SLICE("sum(b)"), &limits, &told),
+                     TIDE_ERR_TOO_LARGE);
+    assert_int_equal(told.answers, 0);
+    world_deinit(&w);
+}
+
+/* Each allocation on either side fails once. */
+static void test_pushdown__survive_each_failed_allocation(void **state)
+{
+    static const char *const queries[] = {"avg by (job) (b)", "topk(2, b) + 1",
+                                          "count_values by (job) (\"v\", b > bool 0)",
+                                          "quantile(0.5, b) or max(b offset 1m)"};
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 2);
+    tide_test_mem_fail_in_arenas(true);
+    for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
+        const struct tide_engine_params params = {.expr = tide_slice_str(queries[i]),
+                                                  .instant = true,
+                                                  .start_ms = START_MS,
+                                                  .counts_usage = i % 2 == 0};
+        bool fired = true;
+
+        for (int nth = 1; fired; nth++) {
+            const long before = tide_test_mem_live();
+            struct support_answer answer;
+
+            tide_test_mem_fail_nth(nth);
+            answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+            fired = tide_test_mem_fired();
+            assert_true(answer.err == TIDE_OK || answer.err == TIDE_ERR_NO_MEMORY);
+            assert_true(fired || answer.err == TIDE_OK);
+            support_answer_free(&answer);
+            assert_int_equal(tide_test_mem_live(), before);
+        }
+    }
+    tide_test_mem_fail_in_arenas(false);
+    world_deinit(&w);
+}
+
+static struct tide_slice cut(void *context, struct tide_slice answer)
+{
+    const size_t len = *(const size_t *)context;
+
+    return (struct tide_slice){answer.ptr, len < answer.len ? len : answer.len};
+}
+
+/* An answer that ends too early is an error, wherever it ends. */
+static void test_pushdown__refuse_cut_answers(void **state)
+{
+    static const char *const queries[] = {"stddev by (job) (b)", "b", "min(b)", "quantile(0.5, b)"};
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 1);
+    w.divided.spoil = cut;
+    for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
+        for (size_t len = 0; len < 200; len++) {
+            struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
+            struct support_answer answer;
+
+            params.counts_usage = len % 2 == 0;
+            w.divided.spoil_context = &len;
+            answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+            assert_int_equal(answer.err, TIDE_ERR_CORRUPT);
+            assert_string_equal(answer.diag.text,
+                                "an ingester sent an unreadable part of the result");
+        }
+    }
+    world_deinit(&w);
+}
+
+/* Leaves the counts of one step in the statistics of a node. */
+static struct tide_slice shorten_usage(void *context, struct tide_slice answer)
+{
+    struct tide_buf *out = context;
+    struct tide_reader r = tide_reader(answer);
+
+    if (tide_get_byte(&r) != TIDE__PARTS_USAGE)
+        return answer;
+    out->len = 0;
+    tide_buf_byte(out, TIDE__PARTS_USAGE);
+    tide_buf_u64(out, tide_get_u64(&r));
+    tide_buf_u64(out, tide_get_u64(&r));
+    tide_buf_uvarint(out, tide_get_uvarint(&r));
+    tide_buf_uvarint(out, 1);
+    for (int i = 0; i < 3; i++)
+        tide_buf_uvarint(out, 1);
+    return tide_buf_view(out);
+}
+
+/* An ingester does not decide how many steps a query has. Its counts are refused or left out, and
+ * nobody reads behind them. */
+static void test_pushdown__use_no_statistics_of_other_steps(void **state)
+{
+    static const char *const queries[] = {"min(b)", "sum(rate(a_total[1m]))"};
+    struct tide_buf text = {0};
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 1);
+    w.divided.spoil = shorten_usage;
+    w.divided.spoil_context = &text;
+    for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
+        struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
+        struct support_answer answer;
+
+        params.counts_usage = true;
+        params.step_ms = 100; /* More steps than there are bytes behind the counts. */
+        answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+        assert_true(answer.err == TIDE_ERR_CORRUPT || answer.err == TIDE_OK);
+        support_answer_free(&answer);
+    }
+    tide_buf_deinit(&text);
+    world_deinit(&w);
+}
+
+/* Keeps the length of the longest answer. */
+static struct tide_slice measure(void *context, struct tide_slice answer)
+{
+    size_t *longest = context;
+
+    *longest = answer.len > *longest ? answer.len : *longest;
+    return answer;
+}
+
+/* Most shards have the same groups, and their labels take nearly all bytes. They are sent in pieces
+ * of about 1 MiB, and the querier keeps each label once. */
+static void test_pushdown__with_long_labels_take_little_memory(void **state)
+{
+    enum { GROUPS = 500, LABEL_BYTES = 4000, SHARDS = 4 };
+    const struct tide_engine_params params = {.expr = TIDE_SLICE("sum by (g) (a)"),
+                                              .start_ms = 15000,
+                                              .end_ms = 15000,
+                                              .step_ms = 1000,
+                                              .lookback_ms = 300000};
+    struct support_source *src = support_source_new();
+    struct tide_query_limits limits = {.memory_bytes_max = 0};
+    struct support_answer answer;
+    size_t longest = 0;
+    struct world w;
+
+    (void)state;
+    for (int i = 0; i < GROUPS * SHARDS; i++) {
+        char text[LABEL_BYTES + 64];
+
+        (void)snprintf(text, sizeof(text), "a{g=\"%-*d\", i=\"%d\"}", LABEL_BYTES, i % GROUPS,
+                       i / GROUPS);
+        support_series_append(support_source_series(src, text), 15000, 1);
+    }
+    world_init(&w, src, SHARDS);
+    w.divided.spoil = measure;
+    w.divided.spoil_context = &longest;
+    answer = support_ask(w.parts, &params, &w.divided.source, &limits);
+    assert_int_equal(answer.err, TIDE_OK);
+    assert_int_equal(answer.result->series_count, GROUPS);
+    assert_int_equal(w.divided.selections, 0);
+    assert_true(longest < (1 << 20) + 2 * LABEL_BYTES);
+    assert_true(limits.memory_peak_bytes < GROUPS * LABEL_BYTES + (1 << 20));
+    support_answer_free(&answer);
+    world_deinit(&w);
+}
+
+/* The counter grows by 1 each second, and its start timestamp changes once. */
+static void test_pushdown__use_start_timestamps_as_the_querier_does(void **state)
+{
+    static const struct {
+        const char *query;
+        double without, with;
+    } cases[] = {{"sum(increase(c_total[1m]))", 60, 1460},
+                 {"sum(rate(c_total[1m]))", 1, 1460.0 / 60},
+                 {"sum(irate(c_total[1m]))", 1, 71},
+                 {"sum(resets(c_total[1m]))", 0, 1},
+                 {"sum(start_timestamp(c_total))", 50, 50}};
+    const struct tide_engine_options options = {.has_parts = true};
+    struct support_source *samples = support_source_new();
+    struct support_series *series = support_source_series(samples, "c_total");
+    struct tide_engine *plain;
+    struct world w;
+
+    (void)state;
+    for (int64_t s = 15; s <= 60; s += 15) {
+        support_series_append(series, s * 1000, (double)(1005 + s));
+        support_series_start(series, s < 60 ? -1000 : 50000);
+    }
+    world_init(&w, samples, 2);
+    assert_int_equal(tide_engine_new(&options, &plain), TIDE_OK);
+    for (size_t i = 0; i < 2 * sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct tide_engine_params params = {
+            .expr = tide_slice_str(cases[i / 2].query), .instant = true, .start_ms = 60000};
+        const double expected = i % 2 == 0 ? cases[i / 2].without : cases[i / 2].with;
+        struct support_answer answer =
+            support_ask(i % 2 == 0 ? plain : w.parts, &params, &w.divided.source, NULL);
+
+        assert_int_equal(answer.err, TIDE_OK);
+        assert_int_equal(answer.result->series_count, 1);
+        assert_float_equal(answer.result->series[0].values[0], expected, 1e-3);
+        support_answer_free(&answer);
+    }
+    assert_true(w.divided.answered > 0);
+    tide_engine_free(plain);
+    world_deinit(&w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_pushdown__tell_what_they_took),
+        cmocka_unit_test(test_explain__tells_where_nodes_are_evaluated_and_why),
+        cmocka_unit_test(test_pushdown__are_evaluated_by_the_shards),
+        cmocka_unit_test(test_pushdown__of_quantiles_are_few_values),
+        cmocka_unit_test(test_pushdown__that_come_to_nothing_do_not_count),
+        cmocka_unit_test(test_pushdown__do_not_change_answers),
+        cmocka_unit_test(test_pushdown__do_not_change_answers_about_hostile_samples),
+        cmocka_unit_test(test_pushdown__leave_out_a_shard_that_is_lost_meanwhile),
+        cmocka_unit_test(test_pushdown__are_declined_if_a_block_cannot_be_read),
+        cmocka_unit_test(test_pushdown__survive_each_failed_allocation),
+        cmocka_unit_test(test_pushdown__refuse_cut_answers),
+        cmocka_unit_test(test_pushdown__use_start_timestamps_as_the_querier_does),
+        cmocka_unit_test(test_pushdown__use_no_statistics_of_other_steps),
+        cmocka_unit_test(test_pushdown__with_long_labels_take_little_memory),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

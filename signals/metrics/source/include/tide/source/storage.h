@@ -1,0 +1,38 @@
+/* A source over heads and blocks. */
+#ifndef TIDE_SOURCE_STORAGE_H
+#define TIDE_SOURCE_STORAGE_H
+
+#include "tide/model/source.h"
+#include "tide/object/object.h"
+
+struct tide_tier_options {
+    const struct tide_source *recent; /* The heads. It also tells which blocks exist
+                                         (tide_select.catalog). Borrowed until free. */
+    struct tide_objects *objects;     /* Holds the blocks. Borrowed until free. */
+    uint64_t identity_seed;           /* The store's. */
+    /* For pages of blocks. The headers of open blocks that no query uses take at most a quarter of
+     * this in addition. */
+    uint64_t cache_bytes_max;
+};
+
+struct tide_tier;
+TIDE_CHECK_RESULT enum tide_err tide_tier_new(const struct tide_tier_options *options,
+                                              struct tide_tier **out);
+/* Frees the tier. All sets of its source must have been freed. NULL is allowed. */
+void tide_tier_free(struct tide_tier *tier);
+
+/* Returns the source, which lives as long as the tier. Each answer shows heads and blocks as they
+ * were at one moment.
+ *
+ * Selections, labels, statistics and pairs are those of heads and blocks; exemplars and metadata
+ * are only in heads. select.catalog must be NULL.
+ *
+ * Callers that read samples or labels of many series should set select.any_order and go forward
+ * through the set. Each block is then read in the order of its file.
+ *
+ * Errors beside those of recent: TIDE_ERR_UNAVAILABLE: a block has just been replaced; ask again.
+ * Errors of reading blocks: diag names the object. If limits->missing is set, it gets the shard of
+ * a block that cannot be opened or searched, and the call continues. */
+struct tide_source tide_tier_source(struct tide_tier *tier);
+
+#endif

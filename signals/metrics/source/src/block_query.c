@@ -1,0 +1,231 @@
+/* Opens the blocks that one call needs, and works on them: on many at once if the store is remote
+ * and their pages are not cached. */
+#include "storage_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/base/thread.h"
+
+/* How long a query goes on looking for blocks that are not in the store. */
+#define MISSED_MS_MAX 2000
+
+enum tide_err tide__asking_begin(struct tide__asking *a, struct tide_tier *tier,
+                                 const struct tide_select *select, struct tide_query_limits *limits)
+{
+    *a = (struct tide__asking){.tier = tier, .limits = limits};
+    pthread_mutex_init(&a->lock, NULL);
+    return tide__block_list_init(&a->list, select);
+}
+
+void tide__asking_end(struct tide__asking *a)
+{
+    for (size_t i = 0; a->blocks != NULL && i < a->list.block_count; i++)
+        tide_block_unref(a->blocks[i]);
+    tide_mem_free(a->blocks);
+    tide__block_list_deinit(&a->list);
+    pthread_mutex_destroy(&a->lock);
+}
+
+/* Returns whether the block is at fault, not the call. */
+static bool is_of_block(enum tide_err err)
+{
+    return err != TIDE_ERR_NO_MEMORY && err != TIDE_ERR_LIMIT && err != TIDE_ERR_TIMEOUT &&
+           err != TIDE_ERR_CANCELED;
+}
+
+/* Makes the call fail because of block i, or reports its shard as missing. */
+static void block_failed(struct tide__asking *a, size_t i, enum tide_err err, const char *why)
+{
+    const struct tide_block_entry *entry = &a->list.blocks[i];
+    struct tide_diag diag = {""};
+
+    tide_diag_set(&diag, "block %s of tenant %.*s, shard %u: %s", (const char *)entry->name.ptr,
+                  TIDE_SLICE_ARGS(entry->tenant), (unsigned)entry->shard,
+                  why[0] != '\0' ? why : tide_err_text(err));
+    if (is_of_block(err) && a->limits != NULL && a->limits->missing != NULL) {
+        a->limits->missing(a->limits->missing_context, entry->shard, err, diag.text);
+        return;
+    }
+    pthread_mutex_lock(&a->lock);
+    if (a->err == TIDE_OK || i < a->failed) {
+        a->failed = i;
+        a->err = err;
+        a->diag = diag;
+    }
+    pthread_mutex_unlock(&a->lock);
+}
+
+static bool has_failed(struct tide__asking *a)
+{
+    bool failed;
+
+    pthread_mutex_lock(&a->lock);
+    failed = a->err != TIDE_OK;
+    pthread_mutex_unlock(&a->lock);
+    return failed;
+}
+
+/* Returns what a block that was not found means. At first that the query should ask again: another
+ * block may stand in its place by now. Later that blocks are lost, or their folder is not mounted,
+ * which waiting for the deadline would not change. */
+static enum tide_err block_missed(struct tide_query_limits *limits)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    int64_t first_ms = 0;
+
+    if (limits == NULL ||
+        atomic_compare_exchange_strong(&limits->block_missed_ms, &first_ms, now_ms))
+        return TIDE_ERR_UNAVAILABLE;
+    return now_ms - first_ms < MISSED_MS_MAX ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO;
+}
+
+static enum tide_err result(struct tide__asking *a, struct tide_diag *diag)
+{
+    if (a->err != TIDE_OK)
+        tide_diag_set(diag, "%s", a->diag.text);
+    return a->err;
+}
+
+/* Work on each block from `first` on. */
+struct job {
+    struct tide__asking *asking;
+    size_t first;
+    enum tide_err (*call)(void *context, size_t i); /* NULL: the block is opened. */
+    void *context;
+};
+
+static void job_run(void *context, size_t k)
+{
+    const struct job *job = context;
+    struct tide__asking *a = job->asking;
+    const size_t i = job->first + k;
+    struct tide_diag diag;
+    enum tide_err err;
+
+    if ((a->blocks[i] == NULL) != (job->call == NULL) || has_failed(a))
+        return;
+    diag.text[0] = '\0';
+    err = tide_query_check(a->limits);
+    if (err == TIDE_OK && job->call != NULL)
+        err = job->call(job->context, i);
+    else if (err == TIDE_OK)
+        err = tide__open_blocks_get(a->tier->blocks, &a->list.blocks[i], &a->blocks[i], &diag);
+    if (err != TIDE_OK)
+        block_failed(a, i, err == TIDE_ERR_NOT_FOUND ? block_missed(a->limits) : err, diag.text);
+}
+
+static void jobs_run(struct job job)
+{
+    struct tide__asking *a = job.asking;
+    const struct tide_waiter before = tide_waiter_set(tide_query_waiter(a->limits));
+    const uint64_t waits = tide_waiter_waits();
+
+    for (; !a->parallel && job.first < a->list.block_count; job.first++) {
+        job_run(&job, 0);
+        a->parallel = tide_waiter_waits() != waits;
+    }
+    if (job.first < a->list.block_count)
+        tide_thread_each_io(a->list.block_count - job.first, job_run, &job);
+    tide_waiter_set(before);
+}
+
+enum tide_err tide__asking_open(struct tide__asking *a, struct tide_diag *diag)
+{
+    size_t closed = 0;
+    enum tide_err err = tide__block_list_finish(&a->list);
+
+    if (err != TIDE_OK || a->list.block_count == 0)
+        return err;
+    a->blocks = tide_mem_array(a->list.block_count, sizeof(struct tide_block *));
+    if (a->blocks == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < a->list.block_count; i++) {
+        a->blocks[i] = tide__open_blocks_find(a->tier->blocks, a->list.blocks[i].name);
+        closed += a->blocks[i] == NULL;
+    }
+    if (closed > 0) {
+        a->parallel = closed > 1 && tide_objects_remote(a->tier->objects);
+        jobs_run((struct job){.asking = a});
+        /* Some or all blocks of a cluster's own store are on this node. */
+        a->parallel = a->parallel && tide__asking_remote(a) > 1;
+    }
+    tide__open_blocks_trim(a->tier->blocks);
+    return result(a, diag);
+}
+
+size_t tide__asking_remote(const struct tide__asking *a)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < a->list.block_count; i++)
+        count += a->blocks[i] != NULL && tide_block_is_remote(a->blocks[i]);
+    return count;
+}
+
+enum tide_err tide__asking_each(struct tide__asking *a,
+                                enum tide_err (*call)(void *context, size_t i), void *context,
+                                struct tide_diag *diag)
+{
+    jobs_run((struct job){.asking = a, .call = call, .context = context});
+    return result(a, diag);
+}
+
+struct tide_merge_options tide__asking_merge_options(const struct tide__asking *a,
+                                                     const struct tide_select *select)
+{
+    return (struct tide_merge_options){.tenant = select->tenant,
+                                       .identity_seed = a->tier->identity_seed,
+                                       .order = select->any_order ? TIDE_MERGE_ANY_ORDER
+                                                                  : TIDE_MERGE_BY_IDENTITY,
+                                       .tombstones = a->list.tombstones,
+                                       .tombstone_count = a->list.tombstone_count,
+                                       .limits = a->limits,
+                                       .present = select->present,
+                                       .mint_ms = select->mint_ms,
+                                       .maxt_ms = select->maxt_ms};
+}
+
+/* ---- Tombstones ---- */
+
+enum hiding { HIDES_NONE, HIDES_SOME, HIDES_ALL };
+
+/* Returns which of a matching series' samples in a block and in the range of the call are hidden.
+ */
+static enum hiding hiding_of(const struct tide__asking *a, const struct tide_block_entry *entry,
+                             const struct tide_tombstone *t)
+{
+    const int64_t min_ms = entry->min_ms > a->list.mint_ms ? entry->min_ms : a->list.mint_ms,
+                  max_ms = entry->max_ms < a->list.maxt_ms ? entry->max_ms : a->list.maxt_ms;
+
+    if (t->shard != tide__part_shard(entry) || t->index <= entry->index || t->min_ms > max_ms ||
+        t->max_ms < min_ms)
+        return HIDES_NONE;
+    return t->step_ms == 0 && t->min_ms <= min_ms && t->max_ms >= max_ms ? HIDES_ALL : HIDES_SOME;
+}
+
+size_t tide__asking_hidden(const struct tide__asking *a, size_t i,
+                           const struct tide_tombstone **out)
+{
+    size_t count = 0;
+
+    for (size_t k = 0; k < a->list.tombstone_count; k++) {
+        if (hiding_of(a, &a->list.blocks[i], &a->list.tombstones[k]) != HIDES_ALL)
+            continue;
+        if (out != NULL)
+            out[count] = &a->list.tombstones[k];
+        count++;
+    }
+    return count;
+}
+
+bool tide__asking_present(const struct tide__asking *a, size_t i)
+{
+    const struct tide_block_entry *entry = &a->list.blocks[i];
+
+    if (tide_level_row_ms(entry->level) > 0)
+        return true;
+    for (size_t k = 0; k < a->list.tombstone_count; k++)
+        if (hiding_of(a, entry, &a->list.tombstones[k]) == HIDES_SOME)
+            return false;
+    return true;
+}

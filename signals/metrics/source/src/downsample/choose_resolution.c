@@ -1,0 +1,190 @@
+/* Chooses which blocks to read. A block of samples and the rows that were made of it have the same
+ * series, so only one of them is read. All other blocks are read side by side: which of them counts
+ * is decided for each series and row, when they are merged (tide_merge_part.precedence). */
+#include "storage_private.h"
+
+#include "tide/base/mem.h"
+
+#include <stdlib.h>
+
+/* Sorts blocks by shard, time and index. A block of rows has those of the samples it was made of,
+ * so it follows their block; short rows come before long ones. */
+static int by_origin(const void *a, const void *b)
+{
+    const struct tide_block_entry *x = a, *y = b;
+
+    if (x->shard != y->shard)
+        return x->shard < y->shard ? -1 : 1;
+    if (x->min_ms != y->min_ms)
+        return x->min_ms < y->min_ms ? -1 : 1;
+    if (x->max_ms != y->max_ms)
+        return x->max_ms < y->max_ms ? -1 : 1;
+    if (x->index != y->index)
+        return x->index < y->index ? -1 : 1;
+    return x->level < y->level ? -1 : x->level > y->level;
+}
+
+uint32_t tide__rows_precedence(const struct tide_rows_use *use, int64_t row_ms)
+{
+    const uint32_t minutes = (uint32_t)(row_ms / 60000), middle = UINT32_MAX / 2;
+
+    return row_ms <= use->row_max_ms ? middle + minutes : middle - minutes;
+}
+
+static bool has_rows(const struct tide_block_entry *entry)
+{
+    return tide_level_row_ms(entry->level) > 0;
+}
+
+static bool overlap(int64_t min_ms, int64_t max_ms, const struct tide_block_entry *entry)
+{
+    return min_ms <= entry->max_ms && max_ms >= entry->min_ms;
+}
+
+/* Marks a block that is not read: it has no name. */
+static void leave_out(struct tide_block_entry *entry)
+{
+    entry->name.len = 0;
+}
+
+/* Returns whether rows stand for all samples that the shard has of their time. They do not know of
+ * late samples and deletions until these are merged into the block that the rows were made of. A
+ * standing tombstone is no obstacle: it would stay one for ever, and hide_rows() hides all rows up
+ * to its end, so that at most the last of them is missing. */
+static bool is_complete(const struct tide__block_list *list, size_t first, size_t end,
+                        size_t samples, const struct tide_block_entry *rows)
+{
+    const struct tide_block_entry *origin = &list->blocks[samples];
+    const int64_t row_ms = tide_level_row_ms(rows->level);
+    const int64_t min_ms = tide_row_begin(origin->min_ms, row_ms),
+                  max_ms = tide_row_time(origin->max_ms, row_ms);
+
+    for (size_t i = first; i < end; i++)
+        if (i != samples && !has_rows(&list->blocks[i]) &&
+            overlap(min_ms, max_ms, &list->blocks[i]))
+            return false;
+    for (size_t i = 0; i < list->tombstone_count; i++) {
+        const struct tide_tombstone *t = &list->tombstones[i];
+
+        if (t->shard == origin->shard && t->index > origin->index && !tide_tombstone_stands(t) &&
+            overlap(t->min_ms, t->max_ms, origin))
+            return false;
+    }
+    return true;
+}
+
+/* Chooses one of blocks[from … to-1]: samples, if they still exist, and the rows that were made of
+ * them. Marks the others as not read. */
+static void choose_one(struct tide__block_list *list, size_t first, size_t end, size_t from,
+                       size_t to)
+{
+    const struct tide_block_entry *blocks = list->blocks;
+    size_t best = to - 1;
+
+    for (size_t i = from; i < to; i++)
+        if (has_rows(&blocks[i]) &&
+            tide__rows_precedence(&list->rows, tide_level_row_ms(blocks[i].level)) >
+                tide__rows_precedence(&list->rows, tide_level_row_ms(blocks[best].level)))
+            best = i;
+    if (!has_rows(&blocks[from]) &&
+        (tide_level_row_ms(blocks[best].level) > list->rows.row_max_ms ||
+         !is_complete(list, first, end, from, &blocks[best])))
+        best = from;
+    for (size_t i = from; i < to; i++)
+        if (i != best)
+            leave_out(&list->blocks[i]);
+}
+
+static void choose_of_shard(struct tide__block_list *list, size_t first, size_t end)
+{
+    for (size_t from = first, to; from < end; from = to) {
+        const struct tide_block_entry *entry = &list->blocks[from];
+
+        for (to = from + 1;
+             to < end && has_rows(&list->blocks[to]) && list->blocks[to].index == entry->index &&
+             list->blocks[to].min_ms == entry->min_ms && list->blocks[to].max_ms == entry->max_ms;)
+            to++;
+        if (to > from + 1)
+            choose_one(list, first, end, from, to);
+    }
+}
+
+/* ---- Tombstones of rows ---- */
+
+static enum tide_err tombstone_add(struct tide__block_list *list, const struct tide_tombstone *t)
+{
+    enum tide_err err = tide_mem_grow((void **)&list->tombstones, &list->tombstone_capacity,
+                                      list->tombstone_count + 1, sizeof(*list->tombstones));
+
+    if (err == TIDE_OK)
+        err = tide_tombstone_copy(list->arena, t, &list->tombstones[list->tombstone_count]);
+    list->tombstone_count += err == TIDE_OK;
+    return err;
+}
+
+/* Widens deletions to whole rows, since no sample can be taken out of a maximum. Tombstones of
+ * replaced results (step_ms above 0) hide no rows. */
+static enum tide_err hide_rows(struct tide__block_list *list, size_t tombstone_count)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < list->block_count; i++) {
+        const struct tide_block_entry *rows = &list->blocks[i];
+
+        for (size_t k = 0; err == TIDE_OK && has_rows(rows) && k < tombstone_count; k++) {
+            struct tide_tombstone t = list->tombstones[k];
+
+            if (t.shard != rows->shard || t.index <= rows->index || t.step_ms != 0 ||
+                !overlap(t.min_ms, t.max_ms, rows))
+                continue;
+            tide_rows_hidden(rows, &t);
+            t.shard = tide__part_shard(rows);
+            err = tombstone_add(list, &t);
+        }
+    }
+    return err;
+}
+
+/* ---- The choice ---- */
+
+static int by_time(const void *a, const void *b)
+{
+    const struct tide_block_entry *x = a, *y = b;
+
+    if (x->min_ms != y->min_ms)
+        return x->min_ms < y->min_ms ? -1 : 1;
+    return tide_slice_cmp(x->name, y->name);
+}
+
+static void choose(struct tide__block_list *list)
+{
+    size_t kept = 0;
+
+    qsort(list->blocks, list->block_count, sizeof(*list->blocks), by_origin);
+    for (size_t first = 0, end; first < list->block_count; first = end) {
+        end = first + 1;
+        while (end < list->block_count && list->blocks[end].shard == list->blocks[first].shard)
+            end++;
+        choose_of_shard(list, first, end);
+    }
+    for (size_t i = 0; i < list->block_count; i++)
+        if (list->blocks[i].name.len > 0)
+            list->blocks[kept++] = list->blocks[i];
+    list->block_count = kept;
+}
+
+enum tide_err tide__block_list_finish(struct tide__block_list *list)
+{
+    const size_t tombstone_count = list->tombstone_count;
+    bool rows = false;
+    enum tide_err err = list->err;
+
+    if (err != TIDE_OK || list->block_count == 0)
+        return err;
+    for (size_t i = 0; i < list->block_count && !rows; i++)
+        rows = has_rows(&list->blocks[i]);
+    if (rows)
+        choose(list);
+    qsort(list->blocks, list->block_count, sizeof(*list->blocks), by_time);
+    return rows ? hide_rows(list, tombstone_count) : TIDE_OK;
+}

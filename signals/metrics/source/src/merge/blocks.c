@@ -1,0 +1,383 @@
+#include "tide/source/block_merge.h"
+
+#include "downsample/downsample_private.h"
+#include "fragments_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/block/cursor.h"
+
+/* The limits are checked after this many series. */
+#define CHECK_SERIES 1024u
+/* A series is not read in shorter parts, because a chunk is always decoded as a whole. */
+#define PART_MS_MIN 60000u
+
+struct input {
+    const struct tide_block_merge_source *source;
+    struct tide_block_cursor *cursor;
+    struct tide_labels labels; /* Of the series that the cursor is at. */
+    struct tide_block_series series;
+    struct input *same; /* Another input that is at the same series. */
+};
+
+struct tide_block_merge {
+    struct tide_block_merge_options options;
+    struct input *inputs;
+    size_t input_count;
+    /* One input for each series that inputs are at, the last series first. A sorted array takes
+     * fewer comparisons than a heap, and most of all if all blocks have the same series. */
+    struct input **queue;
+    size_t queue_count;
+    unsigned unchecked;
+    /* The tombstones that apply to some block. The first matched_count match the current series. */
+    const struct tide_tombstone **tombstones;
+    size_t tombstone_count, matched_count;
+
+    struct input *current;  /* The inputs that have the current series. */
+    int64_t min_ms, max_ms; /* The times of its samples, within those of the selection. */
+    bool is_read;           /* All its samples were given. */
+    /* Only for a series that is read in parts: */
+    uint64_t part_ms; /* The length to try for the next part. 0: it is not read in parts so far. */
+    int64_t from_ms;  /* Where the next part begins. */
+    unsigned lane;    /* Lanes follow each other in time, so all parts are read once for each. */
+
+    struct tide_block_cursor **read; /* Those that the last samples came from. */
+    size_t read_count;
+    struct tide__pieces pieces;
+    struct tide__merge_memo *memo; /* NULL until a series has several pieces. */
+    struct tide_arena *arena;      /* Holds the samples of the last read. */
+};
+
+/* ---- Series ---- */
+
+/* Puts an input into the queue. `last` is the one that was put there before, or NULL. */
+static void queue_insert(struct tide_block_merge *m, struct input *input, struct input *last)
+{
+    size_t low = 0, high = m->queue_count;
+
+    if (last != NULL && last->series.key == input->series.key &&
+        tide_labels_cmp(last->labels, input->labels) == 0) {
+        input->same = last->same;
+        last->same = input;
+        return;
+    }
+    /* Begins at the end, because the next series is often in the same block. */
+    for (size_t mid = high - 1; low < high; mid = low + (high - low) / 2) {
+        const int order = tide_series_cmp(input->labels, m->queue[mid]->labels);
+
+        if (order == 0) {
+            input->same = m->queue[mid]->same;
+            m->queue[mid]->same = input;
+            return;
+        }
+        if (order < 0)
+            low = mid + 1;
+        else
+            high = mid;
+    }
+    memmove(&m->queue[low + 1], &m->queue[low], (m->queue_count - low) * sizeof(struct input *));
+    m->queue[low] = input;
+    m->queue_count++;
+    input->same = NULL;
+}
+
+/* Moves the inputs of the current series to their next ones. */
+static enum tide_err advance(struct tide_block_merge *m, struct tide_diag *diag)
+{
+    struct input *last = NULL;
+
+    while (m->current != NULL) {
+        struct input *input = m->current;
+        const enum tide_err err =
+            tide_block_cursor_next(input->cursor, &input->labels, &input->series, diag);
+
+        m->current = input->same;
+        if (err == TIDE_END)
+            continue;
+        if (err != TIDE_OK)
+            return err;
+        /* For rows, the cursor gives the times of the first lane. */
+        if (tide_level_row_ms(tide_block_info(input->source->block)->level) > 0)
+            input->series.max_ms += (TIDE_LANES - 1) * TIDE_LANE_MS;
+        queue_insert(m, input, last);
+        last = input;
+    }
+    return TIDE_OK;
+}
+
+static void series_begin(struct tide_block_merge *m)
+{
+    const struct tide_select *select = &m->options.select;
+    int64_t min_ms = INT64_MAX, max_ms = INT64_MIN;
+
+    TIDE_ASSERT(m->current != NULL);
+    for (const struct input *input = m->current; input != NULL; input = input->same) {
+        min_ms = input->series.min_ms < min_ms ? input->series.min_ms : min_ms;
+        max_ms = input->series.max_ms > max_ms ? input->series.max_ms : max_ms;
+    }
+    m->from_ms = m->min_ms = min_ms > select->mint_ms ? min_ms : select->mint_ms;
+    m->max_ms = max_ms < select->maxt_ms ? max_ms : select->maxt_ms;
+    m->is_read = m->min_ms > m->max_ms;
+    m->part_ms = m->lane = 0;
+    m->matched_count = 0;
+    for (size_t i = 0; i < m->tombstone_count; i++) {
+        const struct tide_tombstone *t = m->tombstones[i];
+
+        if (t->min_ms > m->max_ms || t->max_ms < m->min_ms ||
+            !tide_matchers_match(t->matchers, t->matcher_count, m->current->labels))
+            continue;
+        m->tombstones[i] = m->tombstones[m->matched_count];
+        m->tombstones[m->matched_count++] = t;
+    }
+}
+
+enum tide_err tide_block_merge_next(struct tide_block_merge *m, struct tide_labels *labels,
+                                    uint32_t *key, struct tide_diag *diag)
+{
+    enum tide_err err = m->unchecked++ % CHECK_SERIES == 0 && m->options.limits != NULL
+                            ? tide_query_check(m->options.limits)
+                            : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = advance(m, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (m->queue_count == 0)
+        return TIDE_END;
+    m->current = m->queue[--m->queue_count];
+    series_begin(m);
+    *labels = m->current->labels;
+    *key = m->current->series.key;
+    return TIDE_OK;
+}
+
+/* ---- Samples ---- */
+
+static bool hides(const struct tide_tombstone *t, const struct tide_block_merge_source *source)
+{
+    return t->shard == source->shard && t->index > source->index;
+}
+
+/* Collects the pieces of the series in a time range. Errors: also TIDE_ERR_TOO_LARGE if a block has
+ * more than bytes_max of them. */
+static enum tide_err pieces_read(struct tide_block_merge *m, int64_t min_ms, int64_t max_ms,
+                                 uint64_t bytes_max, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    m->pieces.count = m->read_count = 0;
+    for (struct input *input = m->current; err == TIDE_OK && input != NULL; input = input->same) {
+        const size_t first = m->pieces.count;
+        struct tide_series_samples samples;
+
+        if (input->series.min_ms > max_ms || input->series.max_ms < min_ms)
+            continue;
+        m->read[m->read_count++] = input->cursor;
+        err = tide_block_cursor_read(input->cursor, min_ms, max_ms, bytes_max, &samples, diag);
+        if (err == TIDE_OK)
+            err = tide__pieces_add(&m->pieces, &samples, 0, samples.count);
+        for (size_t i = 0; err == TIDE_OK && i < m->matched_count; i++)
+            if (hides(m->tombstones[i], input->source))
+                err = tide__pieces_hide(&m->pieces, first, m->tombstones[i]);
+    }
+    return err;
+}
+
+static enum tide_err pieces_join(struct tide_block_merge *m, struct tide_series_samples *out)
+{
+    const struct tide__merge_times *times;
+    struct tide__summary sum;
+    enum tide_err err = TIDE_OK;
+
+    *out = m->pieces.count == 1 ? m->pieces.of[0] : (struct tide_series_samples){.count = 0};
+    if (m->pieces.count < 2)
+        return TIDE_OK;
+    if (m->memo == NULL)
+        err = tide__merge_memo_new(1, &m->memo);
+    if (err != TIDE_OK)
+        return err;
+    tide__merge_memo_forget(m->memo); /* Cursors use the same memory for other timestamps. */
+    sum = tide__pieces_sort(&m->pieces);
+    err = tide__merge_times(m->memo, m->pieces.of, m->pieces.count, sum.overlap, &times);
+    return err == TIDE_OK ? tide__pieces_join(&m->pieces, &sum, times, NULL, m->arena, out) : err;
+}
+
+/* Returns the last time of a part of about part_ms. A part never ends within a row. */
+static int64_t part_end(const struct tide_block_merge *m)
+{
+    const int64_t slice_ms = m->options.slice_ms;
+    uint64_t length_ms = m->part_ms;
+    int64_t end_ms;
+
+    if (length_ms > (uint64_t)m->max_ms - (uint64_t)m->from_ms)
+        return m->max_ms;
+    end_ms = (int64_t)((uint64_t)m->from_ms + length_ms);
+    if (m->options.row_ms > 0) {
+        end_ms = tide_row_time(end_ms, m->options.row_ms);
+        return end_ms < m->max_ms ? end_ms : m->max_ms;
+    }
+    if (slice_ms > 0 && length_ms > (uint64_t)slice_ms)
+        end_ms -= (end_ms % slice_ms + slice_ms) % slice_ms;
+    return end_ms - 1;
+}
+
+/* Collects the pieces of the next part, which is as long as the memory allows. */
+static enum tide_err part_read(struct tide_block_merge *m, uint64_t bytes_max,
+                               struct tide_diag *diag)
+{
+    int64_t end_ms;
+    enum tide_err err;
+
+    for (;; m->part_ms /= 2) {
+        end_ms = part_end(m);
+        err = pieces_read(m, m->from_ms, end_ms, m->part_ms <= PART_MS_MIN ? UINT64_MAX : bytes_max,
+                          diag);
+        if (err != TIDE_ERR_TOO_LARGE || m->part_ms <= PART_MS_MIN)
+            break;
+    }
+    /* Later samples may be far apart. */
+    m->part_ms += m->part_ms < UINT64_MAX / 2 ? m->part_ms / 4 + 1 : 0;
+    m->is_read = end_ms == m->max_ms;
+    m->from_ms = m->is_read ? m->min_ms : end_ms + 1;
+    return err;
+}
+
+/* Collects the pieces of the whole series, or of its next part. */
+static enum tide_err next_read(struct tide_block_merge *m, struct tide_diag *diag)
+{
+    const struct tide_select *select = &m->options.select;
+    const uint64_t bytes_max =
+        m->options.read_bytes_max == 0 ? UINT64_MAX : m->options.read_bytes_max / m->input_count;
+
+    if (m->part_ms == 0) {
+        /* With the same range for all series, the cursors keep their pages. */
+        const enum tide_err err = pieces_read(m, select->mint_ms, select->maxt_ms, bytes_max, diag);
+
+        m->is_read = err != TIDE_ERR_TOO_LARGE;
+        if (m->is_read)
+            return err;
+        m->part_ms = ((uint64_t)m->max_ms - (uint64_t)m->min_ms) / 2 + 1;
+    }
+    return part_read(m, bytes_max, diag);
+}
+
+/* Replaces samples by their rows: all lanes of a whole series, or the current lane of a part. */
+static enum tide_err rows_make(struct tide_block_merge *m, struct tide_series_samples *samples)
+{
+    const unsigned lanes = m->part_ms == 0 ? TIDE_LANE_BIT(TIDE_LANES) - 1 : TIDE_LANE_BIT(m->lane);
+
+    if (m->part_ms > 0 && m->is_read)
+        m->is_read = ++m->lane == TIDE_LANES;
+    return tide__rows_make(samples, m->options.row_ms, lanes, m->arena, samples);
+}
+
+enum tide_err tide_block_merge_read(struct tide_block_merge *m, struct tide_series_samples *out,
+                                    struct tide_diag *diag)
+{
+    while (!m->is_read) {
+        enum tide_err err = next_read(m, diag);
+
+        tide_arena_reuse(m->arena);
+        if (err == TIDE_OK)
+            err = pieces_join(m, out);
+        if (err == TIDE_OK)
+            tide__samples_trim(out);
+        if (err == TIDE_OK && m->options.row_ms > 0)
+            err = rows_make(m, out);
+        if (err != TIDE_OK || out->count > 0)
+            return err;
+    }
+    return TIDE_END;
+}
+
+enum tide_err tide_block_merge_add(const struct tide_block_merge *m,
+                                   const struct tide_series_samples *samples,
+                                   struct tide_block_builder *builder, struct tide_diag *diag)
+{
+    return tide_block_builder_add_merged(builder, samples, m->read, m->read_count, diag);
+}
+
+/* ---- Creating and freeing ---- */
+
+void tide_block_merge_free(struct tide_block_merge *m)
+{
+    if (m == NULL)
+        return;
+    for (size_t i = 0; m->inputs != NULL && i < m->input_count; i++)
+        tide_block_cursor_free(m->inputs[i].cursor);
+    tide_mem_free(m->inputs);
+    tide_mem_free(m->queue);
+    tide_mem_free(m->read);
+    tide_mem_free(m->tombstones);
+    tide_mem_free(m->pieces.of);
+    tide__merge_memo_free(m->memo);
+    tide_arena_free(m->arena);
+    tide_mem_free(m);
+}
+
+/* Opens a cursor for each block with samples of the selected time. All begin as inputs of the
+ * current series, so that the first call of tide_block_merge_next() moves them to their first. */
+static enum tide_err inputs_open(struct tide_block_merge *m)
+{
+    const struct tide_block_merge_options *options = &m->options;
+
+    for (size_t i = 0; i < options->source_count; i++) {
+        const struct tide_block_info *info = tide_block_info(options->sources[i].block);
+        struct input *input = &m->inputs[m->input_count];
+        enum tide_err err;
+
+        if (info->min_ms > options->select.maxt_ms || info->max_ms < options->select.mint_ms)
+            continue;
+        *input = (struct input){.source = &options->sources[i], .same = m->current};
+        err = tide_block_cursor_new(input->source->block, &options->select, options->limits,
+                                    &input->cursor);
+        if (err != TIDE_OK)
+            return err;
+        m->current = input;
+        m->input_count++;
+    }
+    return TIDE_OK;
+}
+
+static void tombstones_choose(struct tide_block_merge *m)
+{
+    for (size_t i = 0; i < m->options.tombstone_count; i++) {
+        const struct tide_tombstone *t = &m->options.tombstones[i];
+        bool applies = false;
+
+        for (size_t k = 0; k < m->input_count && !applies; k++) {
+            const struct tide_block_info *info = tide_block_info(m->inputs[k].source->block);
+
+            applies = hides(t, m->inputs[k].source) && t->min_ms <= info->max_ms &&
+                      t->max_ms >= info->min_ms;
+        }
+        if (applies)
+            m->tombstones[m->tombstone_count++] = t;
+    }
+}
+
+enum tide_err tide_block_merge_new(const struct tide_block_merge_options *options,
+                                   struct tide_block_merge **out, struct tide_diag *diag)
+{
+    struct tide_block_merge *m = tide_mem_new(sizeof(*m));
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    if (m != NULL) {
+        m->options = *options;
+        m->is_read = true;
+        m->inputs = tide_mem_array(options->source_count, sizeof(*m->inputs));
+        m->queue = tide_mem_array(options->source_count, sizeof(struct input *));
+        m->tombstones = tide_mem_array(options->tombstone_count, sizeof(struct tide_tombstone *));
+        m->read = tide_mem_array(options->source_count, sizeof(struct tide_block_cursor *));
+        m->arena = tide_arena_new(0);
+        if (m->inputs != NULL && m->queue != NULL && m->read != NULL && m->tombstones != NULL &&
+            m->arena != NULL)
+            err = inputs_open(m);
+    }
+    if (err != TIDE_OK) {
+        tide_block_merge_free(m);
+        return tide_diag_err(diag, err, "cannot begin to merge blocks: %s", tide_err_text(err));
+    }
+    tombstones_choose(m);
+    *out = m;
+    return TIDE_OK;
+}

@@ -1,0 +1,134 @@
+/* The merged set, shared by the files that make and read it. */
+#ifndef TIDE_SOURCE_MERGE_MERGE_PRIVATE_H
+#define TIDE_SOURCE_MERGE_MERGE_PRIVATE_H
+
+#include "fragments_private.h"
+
+#include "tide/source/merge.h"
+
+/* One of the sets that were merged. Its series have the same order in the merged set, so a run of
+ * merged series is a run of the part, too. */
+struct tide__merge_part {
+    struct tide_series_set *set;
+    uint64_t index;
+    uint32_t shard;
+    bool by_labels, present; /* See tide_merge_part. */
+    bool overrides;          /* Its rows may take the place of what another part has. */
+    bool overridden;         /* The rows of another part may take the place of what it has. */
+    uint32_t precedence;
+    size_t prefetch_series;
+    size_t end_row; /* From this row of the table on, it has no series. */
+    uint32_t min_key, max_key;
+    int64_t min_ms, max_ms, row_ms, samples_max_ms;
+    uint32_t *tombstones; /* The numbers of those that may hide some of its samples. */
+    size_t tombstone_count;
+};
+
+/* Says which of 64 consecutive merged series, a row of the table, one part has. */
+struct tide__merge_word {
+    uint64_t has; /* Bit i % 64 stands for series i. Never 0. */
+    uint32_t part;
+    uint32_t before; /* How many series the part has in earlier rows. */
+};
+
+struct tide__merge {
+    struct tide_series_set base;
+    uint64_t id; /* Unique in this process. */
+    struct tide_slice tenant;
+    uint64_t identity_seed;
+    enum tide_merge_order order;
+    struct tide_query_limits *limits;
+    uint64_t charged;
+    struct tide__merge_part *parts;
+    size_t part_count;
+    atomic_bool prefetched; /* A reader has prefetched the first series of all parts. */
+    /* The table: a bit matrix of series and parts, in compressed sparse rows. Row r has the words
+     * from starts[r] to starts[r + 1] - 1, sorted by part. */
+    size_t *starts;
+    struct tide__merge_word *words;
+    size_t start_capacity, word_capacity;
+    struct tide_tombstone *tombstones; /* Only tombstones that may hide samples. */
+    size_t tombstone_count;
+    struct tide_arena *arena; /* Holds the tombstones. */
+    uint8_t tenant_bytes[];
+};
+
+/* Returns a word with the bits from low to high - 1, where low < high <= 64. */
+static inline uint64_t tide__merge_bits(size_t low, size_t high)
+{
+    return UINT64_MAX >> (64 - (high - low)) % 64 << low % 64;
+}
+
+/* Returns the first series of the row after that of series i. */
+static inline size_t tide__merge_next_row(size_t i)
+{
+    return (i | 63) + 1;
+}
+
+/* Returns the bits of the series from i to end - 1 in the row of series i. */
+static inline uint64_t tide__merge_row_bits(size_t i, size_t end)
+{
+    return tide__merge_bits(i % 64, end < tide__merge_next_row(i) ? end % 64 : 64);
+}
+
+static inline bool tide__merge_has(const struct tide__merge_word *word, size_t i)
+{
+    return (word->has >> i % 64 & 1) != 0;
+}
+
+/* Returns how many series the part has before a bit of the word, which is 64 at most. */
+static inline size_t tide__merge_rank(const struct tide__merge_word *word, size_t bit)
+{
+    return word->before +
+           (bit == 0 ? 0 : (size_t)__builtin_popcountll(word->has & tide__merge_bits(0, bit)));
+}
+
+/* Charges memory until the set is freed. Errors: TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_charge(struct tide__merge *merge, uint64_t bytes);
+/* Makes room in the table. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_table_grow(struct tide__merge *merge, size_t rows,
+                                                       size_t words);
+/* Writes the table, and sets the number of series and their order. Has the errors of
+ * tide_merge_sets(). */
+TIDE_CHECK_RESULT enum tide_err tide__merge_match(struct tide__merge *merge,
+                                                  enum tide_merge_order order);
+/* Makes a set of those series that have a sample in the range. Takes over merge, also when it
+ * fails. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_present(struct tide__merge *merge, int64_t mint_ms,
+                                                    int64_t maxt_ms, struct tide_series_set **out);
+
+/* The series that the parts have of a run of merged series. */
+struct tide__merge_ranges {
+    struct tide__merge_range {
+        uint32_t first, count;
+    } * of;          /* One for each part. */
+    uint32_t *parts; /* The parts whose count is not 0. */
+    size_t count;
+};
+/* Call deinit also after a failure. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_ranges_init(struct tide__merge_ranges *ranges,
+                                                        const struct tide__merge *merge);
+void tide__merge_ranges_deinit(struct tide__merge_ranges *ranges);
+/* Finds the ranges of a run. Takes no time for parts that have none of its series. */
+void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tide__merge *merge,
+                             size_t first, size_t count);
+/* Prefetches for all remote parts of a run at once, from its first series on. The first call for a
+ * set does that for the other parts, too. */
+void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
+                          int64_t mint_ms, int64_t maxt_ms);
+
+/* Returns a time, moved by by_ms as far as there is room. */
+static inline int64_t tide__time_moved(int64_t ts_ms, int64_t by_ms)
+{
+    int64_t sum_ms;
+
+    return !__builtin_add_overflow(ts_ms, by_ms, &sum_ms) ? sum_ms
+           : by_ms < 0                                    ? INT64_MIN
+                                                          : INT64_MAX;
+}
+
+/* Implements tide_series_set_ops.read. */
+enum tide_err tide__merge_read(struct tide_series_set *set, size_t first, size_t count,
+                               int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch);
+
+#endif

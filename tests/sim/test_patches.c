@@ -1,0 +1,717 @@
+/* Faults of the library that random runs find rarely or never, as scripts: each must show with its
+ * rule off, so that we notice when a rule is no longer needed, and must not with all rules on.
+ *
+ * The laboratory: replicas with instant disks and links that are there or not. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "group/libraft_patches_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+
+#define REPLICAS_MAX 5
+#define INDEXES_MAX 128
+#define PUMP_STEPS_MAX 20000
+
+struct lab;
+
+struct lab_mail {
+    struct tide__message message;
+    struct lab_mail *next;
+};
+
+struct lab_replica {
+    struct lab *lab;
+    struct tide__group *core;
+    uint64_t id;
+};
+
+struct lab {
+    struct lab_replica replicas[REPLICAS_MAX + 1]; /* By id. */
+    bool link[REPLICAS_MAX + 1][REPLICAS_MAX + 1];
+    uint64_t now_ms;
+    uint64_t seq;
+    struct tide__op *ops, **ops_end;
+    struct lab_mail *mail, **mail_end;
+    uint64_t committed_term[INDEXES_MAX]; /* The terms of the applied entries. */
+    bool unsafe;
+    unsigned elections;
+    enum tide_err read_err; /* Result of the last read. */
+};
+
+static void hook_persist(void *context, struct tide__op *op)
+{
+    struct lab *lab = ((struct lab_replica *)context)->lab;
+
+    op->seq = ++lab->seq;
+    op->next = NULL;
+    *lab->ops_end = op;
+    lab->ops_end = &op->next;
+}
+
+static void hook_send(void *context, const struct tide__message *message, uint64_t gate)
+{
+    struct lab *lab = ((struct lab_replica *)context)->lab;
+    struct lab_mail *mail;
+
+    (void)gate; /* All is durable at once. */
+    if (message->to < 1 || message->to > REPLICAS_MAX || !lab->link[message->from][message->to])
+        return;
+    mail = tide_mem_new(sizeof(*mail));
+    mail->message = *message;
+    mail->message.entries = tide_mem_array(message->entry_count + 1, sizeof(struct tide__entry));
+    for (uint32_t i = 0; i < message->entry_count; i++) {
+        mail->message.entries[i] = message->entries[i];
+        tide__payload_ref(message->entries[i].payload);
+    }
+    *lab->mail_end = mail;
+    lab->mail_end = &mail->next;
+}
+
+static enum tide_err hook_load(void *context, uint64_t index, struct tide__entry *out)
+{
+    /* Crafted logs are read back only here: all their entries are empty commands of term 1. */
+    (void)context;
+    (void)index;
+    *out = (struct tide__entry){1, TIDE__ENTRY_COMMAND, tide__payload_copy(TIDE_SLICE("\1x"))};
+    return TIDE_OK;
+}
+
+static bool hook_apply(void *context, uint64_t index, const struct tide__entry *entry)
+{
+    struct lab *lab = ((struct lab_replica *)context)->lab;
+
+    assert_true(index < INDEXES_MAX);
+    if (lab->committed_term[index] != 0 && lab->committed_term[index] != entry->term)
+        lab->unsafe = true;
+    lab->committed_term[index] = entry->term;
+    return true;
+}
+
+static void hook_snapshot(void *context, struct tide__snapshot *snapshot)
+{
+    (void)context, (void)snapshot;
+    fail_msg("no snapshots here");
+}
+
+static void hook_state(void *context)
+{
+    struct lab_replica *replica = context;
+    struct tide__group_status status;
+
+    if (replica->core == NULL)
+        return;
+    tide__group_status(replica->core, &status);
+    replica->lab->elections += status.state == TIDE__LEADER;
+}
+
+static enum tide_err hook_restore(void *context, struct tide__snapshot *snapshot)
+{
+    hook_snapshot(context, snapshot);
+    return TIDE_OK;
+}
+
+static void hook_read_done(void *context, struct tide__read *read, enum tide_err err)
+{
+    (void)read;
+    ((struct lab_replica *)context)->lab->read_err = err;
+}
+
+static void hook_dead(void *context, enum tide_err err, const char *reason)
+{
+    (void)context, (void)err, (void)reason;
+}
+
+static struct lab *lab_new(void)
+{
+    struct lab *lab = tide_mem_new(sizeof(*lab));
+
+    lab->now_ms = 1000;
+    lab->ops_end = &lab->ops;
+    lab->mail_end = &lab->mail;
+    return lab;
+}
+
+static void lab_open(struct lab *lab, uint64_t id, unsigned rules,
+                     const struct tide__stored *stored, const struct tide__members *bootstrap)
+{
+    static const struct tide__stored nothing = {.first = 1};
+    struct tide__group_options options = {
+        .hooks = {.context = &lab->replicas[id],
+                  .persist = hook_persist,
+                  .send = hook_send,
+                  .load = hook_load,
+                  .apply = hook_apply,
+                  .fetch = hook_snapshot,
+                  .restore = hook_restore,
+                  .read_done = hook_read_done,
+                  .state = hook_state,
+                  .dead = hook_dead},
+        .id = 1,
+        .replica = id,
+        .rules = rules,
+        .seed = (unsigned)(77 + id),
+        .epoch = 1,
+        .apply_bytes_max = 1 << 20,
+        .cache_bytes_max = 1 << 20,
+    };
+
+    lab->replicas[id] = (struct lab_replica){lab, NULL, id};
+    assert_int_equal(tide__group_open(&options, stored == NULL ? &nothing : stored, bootstrap,
+                                      lab->now_ms, &lab->replicas[id].core, NULL),
+                     TIDE_OK);
+}
+
+static void mail_free(struct lab_mail *mail)
+{
+    for (uint32_t i = 0; i < mail->message.entry_count; i++)
+        tide__payload_unref(mail->message.entries[i].payload);
+    tide_mem_free(mail->message.entries);
+    tide_mem_free(mail);
+}
+
+/* Until nothing is under way. */
+static void lab_pump(struct lab *lab)
+{
+    for (int step = 0; lab->ops != NULL || lab->mail != NULL; step++) {
+        assert_true(step < PUMP_STEPS_MAX);
+        while (lab->ops != NULL) {
+            struct tide__op *op = lab->ops;
+            struct lab_replica *replica = op->context;
+
+            lab->ops = op->next;
+            if (lab->ops == NULL)
+                lab->ops_end = &lab->ops;
+            tide__group_persisted(replica->core, op, lab->now_ms);
+            tide__op_free(op);
+        }
+        if (lab->mail != NULL) {
+            struct lab_mail *mail = lab->mail;
+            struct lab_replica *to = &lab->replicas[mail->message.to];
+
+            lab->mail = mail->next;
+            if (lab->mail == NULL)
+                lab->mail_end = &lab->mail;
+            if (to->core != NULL)
+                tide__group_receive(to->core, &mail->message, lab->now_ms);
+            mail_free(mail);
+        }
+    }
+}
+
+static void lab_free(struct lab *lab)
+{
+    memset(lab->link, 0, sizeof(lab->link));
+    lab_pump(lab);
+    for (int id = 1; id <= REPLICAS_MAX; id++)
+        tide__group_close(lab->replicas[id].core);
+    tide_mem_free(lab);
+}
+
+/* Only these reach each other; ids as digits. */
+static void lab_links(struct lab *lab, const char *ids)
+{
+    memset(lab->link, 0, sizeof(lab->link));
+    for (const char *a = ids; *a != '\0'; a++)
+        for (const char *b = ids; *b != '\0'; b++)
+            lab->link[*a - '0'][*b - '0'] = *a != *b;
+}
+
+static struct tide__group_status status_of(const struct lab *lab, int id)
+{
+    struct tide__group_status status;
+
+    tide__group_status(lab->replicas[id].core, &status);
+    return status;
+}
+
+/* Lets time pass for one replica only, and has those it reaches forget their leader. */
+static void lab_elect(struct lab *lab, int id)
+{
+    for (int attempt = 0; attempt < 6 && status_of(lab, id).state != TIDE__LEADER; attempt++) {
+        for (int other = 1; other <= REPLICAS_MAX; other++) {
+            struct tide__group *core = lab->replicas[other].core;
+
+            if (core != NULL && lab->link[id][other] && core->raft.state == RAFT_FOLLOWER)
+                core->raft.follower_state.current_leader.id = 0;
+        }
+        lab->now_ms += 2500;
+        tide__group_tick(lab->replicas[id].core, lab->now_ms);
+        lab_pump(lab);
+    }
+}
+
+static void lab_heartbeats(struct lab *lab, int id)
+{
+    for (int i = 0; i < 3; i++) {
+        lab->now_ms += 150;
+        tide__group_tick(lab->replicas[id].core, lab->now_ms);
+        lab_pump(lab);
+    }
+}
+
+/* Lets time pass for all. */
+static void lab_run(struct lab *lab, uint64_t ms)
+{
+    for (uint64_t end_ms = lab->now_ms + ms; lab->now_ms < end_ms; lab->now_ms += 20) {
+        for (int id = 1; id <= REPLICAS_MAX; id++)
+            if (lab->replicas[id].core != NULL)
+                tide__group_tick(lab->replicas[id].core, lab->now_ms);
+        lab_pump(lab);
+    }
+}
+
+static int lab_leader(const struct lab *lab)
+{
+    for (int id = 1; id <= REPLICAS_MAX; id++)
+        if (lab->replicas[id].core != NULL && status_of(lab, id).state == TIDE__LEADER)
+            return id;
+    return 0;
+}
+
+static void members_of(struct tide__members *out, uint32_t voters)
+{
+    out->count = voters;
+    for (uint32_t i = 0; i < voters; i++)
+        out->list[i] = (struct tide__member){i + 1, TIDE__ROLE_VOTER};
+}
+
+static struct tide__payload *conf_payload(uint32_t voters)
+{
+    struct tide__members members;
+    struct tide_buf conf = {0};
+    struct tide__payload *payload;
+
+    members_of(&members, voters);
+    assert_int_equal(tide__conf_encode(&members, &conf), TIDE_OK);
+    payload = tide__payload_of_buf(&conf);
+    assert_non_null(payload);
+    return payload;
+}
+
+/* A log of a configuration and empty commands of term 1. */
+static void craft(struct tide__stored *out, uint64_t term, uint64_t last, uint32_t voters)
+{
+    *out = (struct tide__stored){.term = term, .first = 1, .last = last, .mark_count = 1};
+    out->marks = tide_mem_array(1, sizeof(*out->marks));
+    out->marks[0] = (struct tide__mark){1, 1, TIDE__ENTRY_CHANGE, conf_payload(voters)};
+}
+
+/* Four voters; the first leader promotes a fifth where only that one hears it, the second one
+ * removes the first where only one voter hears it, then the first comes back: two majorities
+ * without a common member (Ongaro, 2015). */
+static bool own_term_script(unsigned rules)
+{
+    struct lab *lab = lab_new();
+    struct tide__members members;
+    enum tide_err removed;
+    bool unsafe;
+
+    members_of(&members, 4);
+    for (uint64_t id = 1; id <= 5; id++) {
+        lab_open(lab, id, rules, NULL, id < 5 ? &members : NULL);
+        raft_set_pre_vote(&lab->replicas[id].core->raft, false);
+    }
+    lab_links(lab, "12345");
+    lab_elect(lab, 1);
+    lab_heartbeats(lab, 1);
+    assert_int_equal(
+        tide__group_change(lab->replicas[1].core, 5, TIDE__ADD_STANDBY, 1, lab->now_ms), TIDE_OK);
+    lab_pump(lab);
+    lab_heartbeats(lab, 1);
+    lab_links(lab, "15");
+    assert_int_equal(tide__group_change(lab->replicas[1].core, 5, TIDE__PROMOTE, 1, lab->now_ms),
+                     TIDE_OK);
+    lab_pump(lab);
+    lab_links(lab, "234");
+    lab_elect(lab, 2);
+    lab_links(lab, "23");
+    removed = tide__group_change(lab->replicas[2].core, 1, TIDE__REMOVE, 1, lab->now_ms);
+    lab_pump(lab);
+    lab_heartbeats(lab, 2);
+    lab_links(lab, "145");
+    /* The first leader notices that it leads no one any more, then is elected by the others. */
+    lab->now_ms += 3000;
+    tide__group_tick(lab->replicas[1].core, lab->now_ms);
+    lab_pump(lab);
+    lab_elect(lab, 1);
+    lab_heartbeats(lab, 1);
+    unsafe = lab->unsafe;
+    if ((rules & TIDE__RULE_OWN_TERM) != 0)
+        assert_int_equal(status_of(lab, 2).uncommitted_conf_index, 0);
+    (void)removed;
+    lab_free(lab);
+    return unsafe;
+}
+
+static void test_rule_own_term__keeps_two_majorities_from_disagreeing(void **state)
+{
+    (void)state;
+    assert_true(own_term_script(TIDE__RULES_ALL & ~TIDE__RULE_OWN_TERM));
+    assert_false(own_term_script(TIDE__RULES_ALL));
+}
+
+/* A change that comes behind a command, and is overwritten by the next leader. Returns the members
+ * that the follower sees then. */
+static uint32_t split_script(unsigned rules)
+{
+    struct lab *lab = lab_new();
+    struct tide__payload *conf = conf_payload(5);
+    struct tide__payload *command = tide__payload_copy(TIDE_SLICE("\1x"));
+    struct tide__entry entries[] = {{2, TIDE__ENTRY_COMMAND, command},
+                                    {2, TIDE__ENTRY_CHANGE, conf}};
+    struct tide__entry other = {3, TIDE__ENTRY_COMMAND, command};
+    struct tide__message message = {.type = TIDE__APPEND,
+                                    .from = 1,
+                                    .to = 3,
+                                    .term = 2,
+                                    .log_index = 1,
+                                    .log_term = 1,
+                                    .commit = 1,
+                                    .entry_count = 2,
+                                    .entries = entries};
+    struct tide__members members;
+    uint32_t count;
+
+    members_of(&members, 3);
+    lab_open(lab, 3, rules, NULL, &members);
+    lab_pump(lab);
+    tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
+    lab_pump(lab);
+    tide__group_members(lab->replicas[3].core, &members);
+    assert_int_equal(members.count, 5);
+    message.from = 2;
+    message.term = 3;
+    message.log_index = 2;
+    message.log_term = 2;
+    message.entry_count = 1;
+    message.entries = &other;
+    tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
+    lab_pump(lab);
+    tide__group_members(lab->replicas[3].core, &members);
+    count = members.count;
+    lab_free(lab);
+    tide__payload_unref(conf);
+    tide__payload_unref(command);
+    return count;
+}
+
+static void test_rule_split__undoes_a_change_that_is_overwritten(void **state)
+{
+    (void)state;
+    assert_int_equal(split_script(TIDE__RULES_ALL & ~TIDE__RULE_SPLIT), 5);
+    assert_int_equal(split_script(TIDE__RULES_ALL), 3);
+}
+
+/* Six voters. A follower has a change of the first leader that was never committed. It already has
+ * the term of the second leader when it asks the members of that change. Then the second leader's
+ * own change replaces it at the same index. The majorities of the two need not overlap, so later
+ * writes may be unknown to all that were asked. Returns the result of the read. */
+static enum tide_err read_script(unsigned rules)
+{
+    struct lab *lab = lab_new();
+    struct tide__payload *confs[] = {conf_payload(5), conf_payload(4)};
+    struct tide__payload *command = tide__payload_copy(TIDE_SLICE("\1x"));
+    struct tide__read read = {.anywhere = true, .until_ms = UINT64_MAX};
+    struct tide__members members;
+    enum tide_err err;
+
+    members_of(&members, 6);
+    lab_open(lab, 3, rules, NULL, &members);
+    lab_pump(lab);
+    for (uint64_t leader = 1; leader <= 2; leader++) {
+        const uint64_t term = leader + 1;
+        struct tide__entry entries[] = {{term, TIDE__ENTRY_COMMAND, command},
+                                        {term, TIDE__ENTRY_CHANGE, confs[leader - 1]}};
+        struct tide__message message = {.type = TIDE__APPEND,
+                                        .from = leader,
+                                        .to = 3,
+                                        .term = term,
+                                        .log_index = 3,
+                                        .log_term = term,
+                                        .commit = 1};
+
+        /* The log does not match yet, but the term is new. */
+        tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
+        lab_pump(lab);
+        if (leader == 2) {
+            lab->read_err = TIDE_ERR_BUSY;
+            tide__group_read(lab->replicas[3].core, &read, lab->now_ms);
+            for (uint64_t from = 4; from <= 5; from++) {
+                const struct tide__message answer = {.type = TIDE__READ_ANSWER,
+                                                     .from = from,
+                                                     .to = 3,
+                                                     .term = 1,
+                                                     .round = lab->replicas[3].core->reads.round,
+                                                     .with_index = true,
+                                                     .log_index = 1};
+
+                tide__group_receive(lab->replicas[3].core, &answer, lab->now_ms);
+            }
+            assert_int_equal(lab->read_err, TIDE_ERR_BUSY); /* It waits for entry 3. */
+            message.commit = 3;
+        }
+        message.log_index = message.log_term = 1;
+        message.entry_count = 2;
+        message.entries = entries;
+        tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
+        lab_pump(lab);
+    }
+    err = lab->read_err;
+    lab_free(lab);
+    tide__payload_unref(confs[0]);
+    tide__payload_unref(confs[1]);
+    tide__payload_unref(command);
+    return err;
+}
+
+static void test_rule_read_members__notices_a_change_that_replaces_another(void **state)
+{
+    (void)state;
+    assert_int_equal(read_script(TIDE__RULES_ALL & ~TIDE__RULE_READ_MEMBERS), TIDE_OK);
+    assert_int_equal(read_script(TIDE__RULES_ALL), TIDE_ERR_UNAVAILABLE);
+}
+
+/* Three voters. The longer a log is, the lower is the term of its node. */
+static int pre_vote_script(unsigned rules)
+{
+    static const struct {
+        uint64_t term, last;
+    } states[] = {{0, 0}, {2, 30}, {9, 20}, {16, 10}};
+    struct lab *lab = lab_new();
+    int leader;
+
+    for (uint64_t id = 1; id <= 3; id++) {
+        struct tide__stored stored;
+
+        craft(&stored, states[id].term, states[id].last, 3);
+        lab_open(lab, id, rules, &stored, NULL);
+        tide__stored_deinit(&stored);
+    }
+    lab_links(lab, "123");
+    lab_run(lab, 60000);
+    leader = lab_leader(lab);
+    lab_free(lab);
+    return leader;
+}
+
+static void test_rule_pre_vote__lets_three_that_disagree_elect(void **state)
+{
+    (void)state;
+    assert_int_equal(pre_vote_script(TIDE__RULES_ALL & ~TIDE__RULE_PRE_VOTE), 0);
+    assert_int_not_equal(pre_vote_script(TIDE__RULES_ALL), 0);
+}
+
+/* The third of three voters was told to take over, then removed without hearing of it. Returns how
+ * many elections the other two need in a minute. */
+static unsigned retry_script(unsigned rules)
+{
+    struct lab *lab = lab_new();
+    struct tide__stored stored;
+    struct tide__message take_over = {
+        .type = TIDE__TIMEOUT_NOW, .from = 1, .to = 3, .term = 1, .log_index = 5, .log_term = 1};
+    unsigned elections;
+
+    for (uint64_t id = 1; id <= 2; id++) {
+        craft(&stored, 1, 20, 2);
+        lab_open(lab, id, rules, &stored, NULL);
+        tide__stored_deinit(&stored);
+    }
+    craft(&stored, 1, 5, 3);
+    lab_open(lab, 3, rules, &stored, NULL);
+    tide__stored_deinit(&stored);
+    lab_links(lab, "123");
+    /* It knows the first as its leader, who tells it. */
+    lab->replicas[3].core->raft.follower_state.current_leader.id = 1;
+    tide__group_receive(lab->replicas[3].core, &take_over, lab->now_ms);
+    lab_run(lab, 60000);
+    elections = lab->elections;
+    assert_int_not_equal(elections, 0);
+    lab_free(lab);
+    return elections;
+}
+
+static void test_rule_retry__lets_a_removed_server_disturb_only_once(void **state)
+{
+    (void)state;
+    assert_true(retry_script(TIDE__RULES_ALL & ~TIDE__RULE_RETRY) > 5);
+    assert_true(retry_script(TIDE__RULES_ALL) <= 3);
+}
+
+/* Leaves ones on the stack, where the functions that are called next have their variables. */
+static void muddy_stack(void)
+{
+    volatile uint8_t mud[16384];
+
+    for (size_t i = 0; i < sizeof(mud); i++)
+        mud[i] = 1;
+}
+
+/* A leader sends a snapshot, and leads again in a later term before the follower gets it. Returns
+ * the last entry that the follower says it has. */
+static uint64_t old_leader_script(unsigned rules)
+{
+    static void (*volatile const muddy)(void) = muddy_stack; /* Cannot be inlined. */
+    struct lab *lab = lab_new();
+    struct tide__payload *conf = conf_payload(3);
+    struct tide__message message = {.type = TIDE__INSTALL_SNAPSHOT,
+                                    .from = 1,
+                                    .to = 3,
+                                    .term = 5,
+                                    .log_index = 50,
+                                    .log_term = 5};
+    struct tide__stored stored;
+    uint64_t index;
+
+    message.snapshot = tide__snapshot_new(50, 5, 1, conf->parts[0], TIDE_SLICE("state"));
+    craft(&stored, 6, 5, 3);
+    lab_open(lab, 3, rules, &stored, NULL);
+    tide__stored_deinit(&stored);
+    lab_links(lab, "13");
+    muddy();
+    tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
+    assert_non_null(lab->mail);
+    assert_int_equal(lab->mail->message.type, TIDE__APPEND_RESULT);
+    assert_int_equal(lab->mail->message.term, 6);
+    assert_int_equal(lab->mail->message.rejected, 0);
+    index = lab->mail->message.log_index;
+    lab_free(lab);
+    tide__snapshot_unref(message.snapshot);
+    tide__payload_unref(conf);
+    return index;
+}
+
+static void test_rule_old_leader__promises_no_entries(void **state)
+{
+    (void)state;
+    /* Without the rule, the number depends on the compiler. */
+    print_message("without the rule: %llu\n",
+                  (unsigned long long)old_leader_script(TIDE__RULES_ALL & ~TIDE__RULE_OLD_LEADER));
+    assert_int_equal(old_leader_script(TIDE__RULES_ALL), 0);
+}
+
+enum stuck { RESTORED, RESTORED_BEFORE_WRITE, REFUSED_LATE };
+
+/* Three voters have the same log. Then the third one comes back with an older copy of it, or one of
+ * its refusals arrives late. Returns how many entries it lacks after a minute. */
+static uint64_t stuck_script(unsigned rules, enum stuck why)
+{
+    struct lab *lab = lab_new();
+    struct tide__payload *command = tide__payload_copy(TIDE_SLICE("\1x"));
+    struct tide__message late = {.type = TIDE__APPEND_RESULT, .from = 3, .to = 1};
+    struct tide__stored stored;
+    uint64_t index, lag;
+
+    for (uint64_t id = 1; id <= 3; id++) {
+        craft(&stored, 1, 20, 3);
+        lab_open(lab, id, rules, &stored, NULL);
+        tide__stored_deinit(&stored);
+    }
+    lab_links(lab, "123");
+    lab_elect(lab, 1);
+    lab_heartbeats(lab, 1);
+    assert_int_equal(status_of(lab, 3).last_index, status_of(lab, 1).last_index);
+    if (why == REFUSED_LATE) {
+        lab_links(lab, "12");
+        for (int i = 0; i < 10; i++)
+            lab_heartbeats(lab, 1);
+        late.term = status_of(lab, 1).term;
+        late.rejected = status_of(lab, 1).last_index;
+        late.log_index = late.rejected - 2;
+        tide__group_receive(lab->replicas[1].core, &late, lab->now_ms);
+        lab_links(lab, "123");
+    } else {
+        tide__group_close(lab->replicas[3].core);
+        craft(&stored, 1, 10, 3);
+        lab_open(lab, 3, rules, &stored, NULL);
+        tide__stored_deinit(&stored);
+    }
+    if (why == RESTORED)
+        tide__payload_unref(command);
+    else
+        assert_int_equal(
+            tide__group_submit(lab->replicas[1].core, &command, 1, lab->now_ms, &index), TIDE_OK);
+    lab_run(lab, 60000);
+    assert_int_not_equal(lab_leader(lab), 0);
+    lag = status_of(lab, lab_leader(lab)).last_index - status_of(lab, 3).last_index;
+    lab_free(lab);
+    return lag;
+}
+
+static void test_rule_stuck__brings_all_members_up_to_date(void **state)
+{
+    (void)state;
+    for (int why = RESTORED; why <= REFUSED_LATE; why++) {
+        assert_int_not_equal(stuck_script(TIDE__RULES_ALL & ~TIDE__RULE_STUCK, (enum stuck)why), 0);
+        assert_int_equal(stuck_script(TIDE__RULES_ALL, (enum stuck)why), 0);
+    }
+}
+
+/* Returns whether an entry is committed before any time passes. */
+static bool commits_at_once(struct lab *lab, int id)
+{
+    struct tide__payload *command = tide__payload_copy(TIDE_SLICE("\1x"));
+    uint64_t index;
+
+    assert_int_equal(tide__group_submit(lab->replicas[id].core, &command, 1, lab->now_ms, &index),
+                     TIDE_OK);
+    lab_pump(lab);
+    return lab->replicas[id].core->raft.commit_index == index;
+}
+
+/* Writes come so often that no heartbeats are needed, then they pause. Tries all moments and
+ * lengths of the pause. Returns how many writes had to wait. */
+static unsigned heartbeat_script(unsigned rules)
+{
+    unsigned late = 0;
+
+    for (uint64_t busy_ms = 0; busy_ms <= 1200; busy_ms += 40) {
+        for (uint64_t pause_ms = 40; pause_ms <= 400; pause_ms += 40) {
+            struct lab *lab = lab_new();
+            struct tide__members members;
+
+            members_of(&members, 3);
+            for (uint64_t id = 1; id <= 3; id++)
+                lab_open(lab, id, rules, NULL, &members);
+            lab_links(lab, "123");
+            lab_elect(lab, 1);
+            lab_heartbeats(lab, 1);
+            for (uint64_t ms = 0; ms < busy_ms; ms += 40) {
+                late += !commits_at_once(lab, 1);
+                lab_run(lab, 40);
+            }
+            lab_run(lab, pause_ms);
+            late += !commits_at_once(lab, 1);
+            lab_free(lab);
+        }
+    }
+    return late;
+}
+
+static void test_rule_heartbeat__lets_no_write_wait_after_a_pause(void **state)
+{
+    (void)state;
+    assert_int_not_equal(heartbeat_script(TIDE__RULES_ALL & ~TIDE__RULE_HEARTBEAT), 0);
+    assert_int_equal(heartbeat_script(TIDE__RULES_ALL), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rule_own_term__keeps_two_majorities_from_disagreeing),
+        cmocka_unit_test(test_rule_split__undoes_a_change_that_is_overwritten),
+        cmocka_unit_test(test_rule_read_members__notices_a_change_that_replaces_another),
+        cmocka_unit_test(test_rule_pre_vote__lets_three_that_disagree_elect),
+        cmocka_unit_test(test_rule_retry__lets_a_removed_server_disturb_only_once),
+        cmocka_unit_test(test_rule_old_leader__promises_no_entries),
+        cmocka_unit_test(test_rule_stuck__brings_all_members_up_to_date),
+        cmocka_unit_test(test_rule_heartbeat__lets_no_write_wait_after_a_pause),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

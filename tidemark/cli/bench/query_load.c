@@ -1,0 +1,336 @@
+#include "query_load.h"
+
+#include "api.h"
+#include "tide/base/cond.h"
+#include "tide/base/mem.h"
+
+#include <math.h>
+#include <stdio.h>
+
+#define THREADS 2
+#define PANELS_MAX 8
+/* The time range and the steps of a graph. */
+#define GRAPH_S 1800
+#define STEP_S 15
+#define RATE_S 300
+
+/* A query in which %s stands for matchers: always the cluster, and a service if it is about one. */
+struct panel {
+    char query[320];
+    double series_share; /* Share of all series of the fleet. 0: there is no such panel. */
+    bool one_service;
+    bool is_graph;
+    bool is_rate;
+};
+
+struct asker {
+    struct panels *panels;
+    struct api api;
+    pthread_t thread;
+};
+
+struct panels {
+    struct tide_fleet fleet;
+    struct panel items[PANELS_MAX];
+    size_t count;
+    double per_second;
+    int64_t start_ms; /* There are no samples before. */
+    struct asker askers[THREADS];
+    size_t started;
+
+    pthread_mutex_t lock; /* Guards the fields below and fleet. Not held during I/O. */
+    pthread_cond_t changed;
+    bool stop;
+    uint64_t turn;
+    int64_t next_ms;
+    char failure[256];
+    uint64_t queries, failures;
+    double samples_read;
+
+    struct latencies latencies;
+    atomic_bool canceled;
+};
+
+/* ---- What is asked ---- */
+
+static struct tide_slice metric_of(const struct tide_fleet_target *target, uint32_t k)
+{
+    struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
+    struct tide_labels labels = {pairs, tide_fleet_labels(target, k, pairs)};
+
+    return tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC));
+}
+
+/* Returns the share of an instance's series that belong to a metric. */
+static double share_of(const struct tide_fleet_target *target, struct tide_slice metric)
+{
+    const uint32_t all = target->fleet->shape_count;
+    uint32_t found = 0;
+
+    for (uint32_t k = 0; k < all; k++)
+        found += tide_slice_eq(metric_of(target, k), metric);
+    return (double)found / all;
+}
+
+static void add_panel(struct panels *p, const struct tide_fleet_target *target,
+                      const struct panel *panel, const char *metric)
+{
+    double share = share_of(target, tide_slice_str(metric));
+
+    if (share <= 0 || p->count == PANELS_MAX)
+        return;
+    p->items[p->count] = *panel;
+    p->items[p->count++].series_share = share;
+}
+
+/* Rules look at all services, dashboards mostly at one. */
+static void add_built_in(struct panels *p, const struct tide_fleet_target *target)
+{
+    static const struct {
+        struct panel panel;
+        const char *metric;
+    } list[] = {
+        {{.query = "sum by (service) (rate(http_requests_total{%s}[5m]))", .is_rate = true},
+         "http_requests_total"},
+        {{.query = "sum by (code) (rate(http_requests_total{%s}[5m]))",
+          .one_service = true,
+          .is_graph = true,
+          .is_rate = true},
+         "http_requests_total"},
+        {{.query = "histogram_quantile(0.99, sum by (service, le) "
+                   "(rate(http_request_duration_seconds_bucket{%s}[5m])))",
+          .is_rate = true},
+         "http_request_duration_seconds_bucket"},
+        {{.query = "histogram_quantile(0.95, sum by (le) "
+                   "(rate(http_request_duration_seconds_bucket{%s}[5m])))",
+          .one_service = true,
+          .is_graph = true,
+          .is_rate = true},
+         "http_request_duration_seconds_bucket"},
+        {{.query = "topk(5, process_resident_memory_bytes{%s})",
+          .one_service = true,
+          .is_graph = true},
+         "process_resident_memory_bytes"},
+        {{.query = "sum by (namespace) (container_memory_working_set_bytes{%s})", .is_graph = true},
+         "container_memory_working_set_bytes"},
+    };
+
+    for (size_t i = 0; i < sizeof(list) / sizeof(list[0]); i++)
+        add_panel(p, target, &list[i].panel, list[i].metric);
+}
+
+/* Metrics from all over the recording, in turn for all services and as a graph of one. */
+static void add_recorded(struct panels *p, const struct tide_fleet_target *target)
+{
+    for (uint32_t i = 0; i < PANELS_MAX; i++) {
+        uint32_t k = (uint32_t)((uint64_t)i * target->fleet->shape_count / PANELS_MAX);
+        struct tide_slice name = metric_of(target, k);
+        bool is_rate = tide_slice_ends(name, TIDE_SLICE("_total")) ||
+                       tide_slice_ends(name, TIDE_SLICE("_bucket")) ||
+                       tide_slice_ends(name, TIDE_SLICE("_count"));
+        struct panel panel = {
+            .is_rate = is_rate, .is_graph = i % 2 == 1, .one_service = i % 2 == 1};
+        char metric[200];
+
+        if (name.len >= sizeof(metric))
+            continue;
+        (void)snprintf(metric, sizeof(metric), "%.*s", TIDE_SLICE_ARGS(name));
+        (void)snprintf(panel.query, sizeof(panel.query),
+                       is_rate ? "sum by (service) (rate(%s{%%s}[5m]))"
+                               : "avg by (service) (%s{%%s})",
+                       metric);
+        add_panel(p, target, &panel, metric);
+    }
+}
+
+/* ---- Asking ---- */
+
+struct question {
+    char text[512];
+    struct api_range range;
+    double samples;
+};
+
+/* Replaces %s. */
+static void put_matchers(const char *query, const char *matchers, char *out, size_t size)
+{
+    const char *gap = strstr(query, "%s");
+
+    (void)snprintf(out, size, "%.*s%s%s", (int)(gap - query), query, matchers, gap + 2);
+}
+
+static void make_question(const struct panels *p, const struct tide_fleet *fleet, uint64_t turn,
+                          struct question *out)
+{
+    const struct panel *panel = &p->items[turn % p->count];
+    const double now_s = (double)tide_clock_wall_ms() / 1000;
+    struct tide_fleet_target target;
+    char matchers[160];
+    double window_s = panel->is_rate ? RATE_S : 0;
+    double series = panel->series_share * fleet->series_count;
+    int len;
+
+    tide_fleet_target_init(
+        fleet, (uint32_t)(turn * 7 % fleet->service_count % tide_fleet_target_count(fleet)), 0,
+        &target);
+    len = snprintf(matchers, sizeof(matchers), "cluster=\"bench-%llu\"",
+                   (unsigned long long)fleet->seed);
+    if (panel->one_service) {
+        (void)snprintf(matchers + len, sizeof(matchers) - (size_t)len, ",service=\"%s\"",
+                       target.text[7]);
+        series /= fleet->service_count;
+    }
+    put_matchers(panel->query, matchers, out->text, sizeof(out->text));
+    out->range = (struct api_range){.end_s = now_s};
+    if (panel->is_graph) { /* Steps at round times, as Grafana sends them. */
+        out->range.end_s = floor(now_s / STEP_S) * STEP_S;
+        out->range.start_s = out->range.end_s - GRAPH_S;
+        out->range.step_s = STEP_S;
+        window_s += GRAPH_S;
+    }
+    window_s = fmin(window_s, now_s - (double)p->start_ms / 1000);
+    out->samples = series * fmax(1, window_s * 1000 / (double)fleet->interval_ms);
+}
+
+static bool next_question(struct panels *p, struct question *out)
+{
+    struct tide_fleet fleet;
+    uint64_t turn;
+    int64_t at_ms;
+    bool go_on;
+
+    pthread_mutex_lock(&p->lock);
+    turn = p->turn++;
+    at_ms = p->next_ms;
+    /* Queries that a slow store has missed are not sent later. */
+    if (at_ms < tide_clock_mono_ms() - 1000)
+        at_ms = tide_clock_mono_ms();
+    p->next_ms = at_ms + (int64_t)(1000 / p->per_second);
+    while (!p->stop && tide_cond_wait_until(&p->changed, &p->lock, at_ms))
+        continue;
+    go_on = !p->stop;
+    fleet = p->fleet;
+    pthread_mutex_unlock(&p->lock);
+    if (go_on)
+        make_question(p, &fleet, turn, out);
+    return go_on;
+}
+
+static void ask(struct panels *p, struct api *api, const struct question *question)
+{
+    struct tide_diag diag = {{0}};
+    int64_t start_ns = tide_clock_mono_ns();
+    enum tide_err err = api_query(api, question->text, &question->range, false, &diag);
+
+    if (err == TIDE_ERR_CANCELED)
+        return;
+    latencies_note(&p->latencies, tide_clock_mono_ns() - start_ns);
+    pthread_mutex_lock(&p->lock);
+    p->queries++;
+    p->samples_read += question->samples;
+    if (err != TIDE_OK) {
+        p->failures++;
+        if (p->failure[0] == '\0')
+            (void)snprintf(p->failure, sizeof(p->failure), "%.250s", diag.text);
+    }
+    pthread_mutex_unlock(&p->lock);
+}
+
+static void *work(void *context)
+{
+    struct asker *asker = context;
+    struct question question;
+
+    while (next_question(asker->panels, &question))
+        ask(asker->panels, &asker->api, &question);
+    return NULL;
+}
+
+enum tide_err panels_new(const struct store *store, const struct tide_fleet *fleet,
+                         double per_second, struct panels **out, struct tide_diag *diag)
+{
+    struct panels *p = tide_mem_new(sizeof(*p));
+    struct http_client_options client = store->reader;
+    struct tide_fleet_target target;
+    enum tide_err err = TIDE_OK;
+
+    if (p == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    p->fleet = *fleet;
+    p->per_second = per_second;
+    p->start_ms = tide_clock_wall_ms();
+    p->next_ms = tide_clock_mono_ms();
+    pthread_mutex_init(&p->lock, NULL);
+    tide_cond_init(&p->changed);
+    client.canceled = &p->canceled;
+    tide_fleet_target_init(fleet, 0, 0, &target);
+    if (fleet->recording == NULL)
+        add_built_in(p, &target);
+    else
+        add_recorded(p, &target);
+    for (size_t i = 0; err == TIDE_OK && p->count > 0 && i < THREADS; i++) {
+        struct asker *asker = &p->askers[i];
+
+        asker->panels = p;
+        err = api_open(&client, store->query_prefix, &asker->api, diag);
+        if (err == TIDE_OK && pthread_create(&asker->thread, NULL, work, asker) != 0)
+            err = TIDE_ERR_NO_MEMORY;
+        p->started += err == TIDE_OK;
+    }
+    if (err == TIDE_OK)
+        *out = p;
+    else
+        panels_free(p);
+    return err;
+}
+
+void panels_free(struct panels *p)
+{
+    if (p == NULL)
+        return;
+    atomic_store(&p->canceled, true);
+    pthread_mutex_lock(&p->lock);
+    p->stop = true;
+    pthread_cond_broadcast(&p->changed);
+    pthread_mutex_unlock(&p->lock);
+    for (size_t i = 0; i < p->started; i++)
+        pthread_join(p->askers[i].thread, NULL);
+    for (size_t i = 0; i < THREADS; i++)
+        api_close(&p->askers[i].api);
+    pthread_cond_destroy(&p->changed);
+    pthread_mutex_destroy(&p->lock);
+    tide_mem_free(p);
+}
+
+void panels_set_fleet(struct panels *p, const struct tide_fleet *fleet)
+{
+    pthread_mutex_lock(&p->lock);
+    p->fleet = *fleet;
+    pthread_mutex_unlock(&p->lock);
+}
+
+void panels_stats(struct panels *p, struct panels_stats *out)
+{
+    memset(out, 0, sizeof(*out));
+    latencies_add(&out->latencies, &p->latencies);
+    pthread_mutex_lock(&p->lock);
+    out->queries = p->queries;
+    out->failures = p->failures;
+    out->samples_read = p->samples_read;
+    pthread_mutex_unlock(&p->lock);
+}
+
+void panels_stats_since(struct panels_stats *stats, const struct panels_stats *earlier)
+{
+    stats->queries -= earlier->queries;
+    stats->failures -= earlier->failures;
+    stats->samples_read -= earlier->samples_read;
+    latencies_remove(&stats->latencies, &earlier->latencies);
+}
+
+void panels_failure(struct panels *p, char text[256])
+{
+    pthread_mutex_lock(&p->lock);
+    memcpy(text, p->failure, sizeof(p->failure));
+    pthread_mutex_unlock(&p->lock);
+}

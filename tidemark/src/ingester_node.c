@@ -1,0 +1,466 @@
+#include "ingester_node.h"
+
+#include "memory.h"
+#include "process.h"
+#include "pushdown.h"
+#include "store_migration.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/maintenance/client.h"
+#include "tide/maintenance/service.h"
+#include "tide/maintenance/status.h"
+#include "tide/shardrpc/fetch.h"
+#include "tide/shardrpc/peerstore.h"
+#include "tide/shardrpc/push.h"
+#include "tide/shardrpc/raft_transport.h"
+#include "tide/shardrpc/read.h"
+
+#include <stdio.h>
+#include <time.h>
+
+/* Time limit for transferring leadership before this node stops. It takes one or two rounds of
+ * messages for each shard. If it fails, the writers of that shard wait for an election. */
+#define HAND_OVER_MS 3000
+/* Calls under way may take this long to end. Then they are canceled. */
+#define SERVER_GRACE_MS 300
+
+/* Time limit for the cluster to agree on a store of blocks. */
+#define MARK_MS 5000
+#define MARK_POLL_MS 50
+
+struct node {
+    const struct config *config;
+    struct common *common;
+    struct tide_rpc_env *env;
+    struct tide_cluster_view *view;
+    struct tide_remote_blocks *blocks;
+    struct tide_identity identity;
+    struct tide_control *control;
+    struct tide_rpc_server *server;
+    struct tide_remote_peers *peers;
+    struct tide_remote_fetch_server *fetch;
+    struct tide_remote_push_server *push;
+    struct tide_remote_read_server *read;
+    struct tide_shard_service *shard_service;
+    struct tide_ingester_gate gate;
+    struct evaluator *evaluator;
+    bool control_started;
+    struct tide_alarms *alarms;
+    struct tide_ingester *ingester;
+    struct tide_compactor *compactor;
+};
+
+/* ---- What control, the ingester and the peers call ---- */
+
+static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Report *out)
+{
+    struct node *self = context;
+    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+    const enum tide_err err =
+        ingester == NULL ? TIDE_ERR_UNAVAILABLE : tide_ingester_report(ingester, arena, out);
+
+    if (err != TIDE_OK)
+        return err;
+    out->settings_differing = common_differing(self->common);
+    out->no_compactor = tide_objects_exist(common_objects(self->common)) &&
+                        !tide_objects_own(common_objects(self->common)) &&
+                        tide_shard_service_lacks_compactor(self->shard_service);
+    return TIDE_OK;
+}
+
+static void led(void *context, uint32_t shard, uint64_t term, bool leads)
+{
+    struct node *self = context;
+
+    tide_control_led(self->control, shard, term, leads);
+}
+
+static bool clock_of(void *context, uint32_t node, int64_t *clock_ms)
+{
+    struct node *self = context;
+
+    if (node != self->identity.node)
+        return tide_remote_peers_clock(self->peers, node, clock_ms);
+    *clock_ms = tide_clock_wall_ms();
+    return true;
+}
+
+/* Returns whether the name of a file is that of a block, and not of a checkpoint. */
+static bool is_block(const char *name)
+{
+    return strchr(name, '/') != NULL;
+}
+
+static enum tide_err fetch(void *context, uint32_t node, uint32_t shard, const char *name,
+                           const char *path, const _Atomic bool *stop, struct tide_diag *diag)
+{
+    struct node *self = context;
+
+    return tide_remote_fetch(self->view, node, shard, name, path,
+                             is_block(name) ? self->config->copy_bytes_per_s : 0, stop, diag);
+}
+
+static enum tide_err blocks_held(void *context, uint32_t node, uint32_t shard,
+                                 const struct tide_block_file *files, size_t count,
+                                 enum tide_block_claim *claims, struct tide_diag *diag)
+{
+    struct node *self = context;
+
+    return tide_shard_blocks_held(self->view, node, shard, files, count, claims, diag);
+}
+
+static uint32_t leader(void *context, uint32_t shard)
+{
+    const struct node *self = context;
+
+    return tide_cluster_view_leader(self->view, shard, NULL);
+}
+
+static enum tide_err quotas(void *context, uint32_t node, bool more,
+                            const struct tide_quotas *request, struct tide_arena *arena,
+                            struct tide_quotas *answer, struct tide_diag *diag)
+{
+    const struct node *self = context;
+
+    return tide_shard_quotas(self->view, node, more, request, arena, answer, diag);
+}
+
+static void block_doubt(void *context, const char *name)
+{
+    struct node *self = context;
+    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+
+    if (ingester != NULL)
+        tide_ingester_block_doubt(ingester, name);
+}
+
+/* Opens a checkpoint or a block for another node. Only names of blocks have a '/'. */
+static enum tide_err open_file(void *context, uint32_t shard, const char *name, int *fd,
+                               uint64_t *size)
+{
+    struct node *self = context;
+    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+
+    if (is_block(name))
+        return tide_remote_blocks_open(self->blocks, name, fd, size);
+    return ingester == NULL ? TIDE_ERR_UNAVAILABLE
+                            : tide_ingester_checkpoint_file(ingester, shard, name, fd, size);
+}
+
+static void receive(void *context, uint32_t from, struct tide_buf *frame)
+{
+    struct node *self = context;
+    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+
+    if (ingester == NULL)
+        tide_buf_deinit(frame); /* Raft sends again what matters. */
+    else if (tide_raft_receive(tide_ingester_raft(ingester), from, frame) != TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "tidemark", "dropped an unreadable Raft frame", "from=%u", from);
+}
+
+/* Implements tide_ingester_cluster.store_mark: all ingesters of the cluster agree on one store by
+ * its map. */
+static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark,
+                                struct tide_diag *diag)
+{
+    struct node *self = context;
+    const struct tide_cluster_order order = {.what = TIDE_CLUSTER_MARK, .mark = proposed};
+    const int64_t deadline_ms = tide_clock_mono_ms() + MARK_MS;
+    enum tide_err err = TIDE_OK;
+
+    while (true) {
+        const struct tide_cluster_map *map = tide_cluster_view_map(self->view);
+        const struct timespec pause = {0, MARK_POLL_MS * 1000000L};
+
+        *mark = map->store_mark;
+        tide_cluster_view_release(self->view, map);
+        if (*mark != 0 || proposed == 0)
+            return TIDE_OK;
+        err = tide_cluster_order(self->view, &order, MARK_MS, diag);
+        if (err != TIDE_OK)
+            return err;
+        if (tide_clock_mono_ms() >= deadline_ms)
+            return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                                 "the cluster has not agreed on a store of blocks yet");
+        nanosleep(&pause, NULL); /* Wait until the new map has arrived. */
+    }
+}
+
+/* Implements tide_control_options.settle. */
+static enum tide_err settle(void *context, const struct tide_cluster_map *map,
+                            const struct tide_cluster_order *order, struct tide_cluster_map *next,
+                            struct tide_diag *diag)
+{
+    const struct node *self = context;
+    struct tide_buf settled = {0};
+    const enum tide_err err = config_common_settle(tide_buf_view(&next->settings), &settled, diag);
+
+    tide_buf_deinit(&next->settings);
+    next->settings = settled;
+    return err == TIDE_OK ? store_change(self->config, map, order->force, next, diag) : err;
+}
+
+/* Implements tide_ingester_cluster.answered. */
+static void answered(void *context)
+{
+    const struct node *self = context;
+
+    tide_remote_push_server_flush(self->push);
+}
+
+/* ---- Opening ---- */
+
+static enum tide_err make_control(struct node *self, struct tide_diag *diag)
+{
+    const struct config *c = self->config;
+    const struct tide_control_options options = {
+        .view = self->view,
+        .env = self->env,
+        .data_dir = c->data_dir,
+        .advertise = c->advertise,
+        .zone = c->zone,
+        .seeds = c->seeds,
+        .seed_count = c->seed_count,
+        .shard_count = c->shards,
+        .replication = c->replication,
+        .settings = tide_buf_view(&c->common),
+        .settle = settle,
+        .placement = {.moves_max = c->moves_max, .node_moves_max = c->node_moves_max},
+        .dead_after_ms = c->dead_after_ms,
+        .report = report,
+        .context = self};
+
+    return tide_control_new(&options, &self->control, diag);
+}
+
+static void tell_votes(void *context, struct tide_raft_vote_sink sink)
+{
+    const struct node *self = context;
+    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+
+    if (ingester != NULL)
+        tide_ingester_votes(ingester, sink);
+}
+
+static enum tide_err serve(struct node *self, struct tide_diag *diag)
+{
+    /* A query of years may take seconds. Short ones share the processors with it. */
+    const struct tide_remote_read_options read = {.source = evaluator_source(self->evaluator),
+                                                  .votes = tell_votes,
+                                                  .votes_context = self,
+                                                  .threads = 4 * self->config->query_threads};
+    struct tide_rpc_server *server;
+    enum tide_err err = tide_rpc_server_new(self->env, &self->server);
+
+    if (err != TIDE_OK)
+        return err;
+    server = self->server;
+    err = tide_control_register(self->control, server);
+    if (err == TIDE_OK)
+        err = tide_remote_peers_serve(server, self->peers);
+    if (err == TIDE_OK)
+        err = tide_remote_fetch_serve(server, open_file, self, &self->fetch);
+    /* An ingester that copies blocks faster than by default expects the same of the others. */
+    if (err == TIDE_OK && self->config->copy_bytes_per_s > TIDE_REMOTE_FETCH_RATE)
+        tide_remote_fetch_rate(self->fetch, self->config->copy_bytes_per_s);
+    if (err == TIDE_OK)
+        err = tide_remote_blocks_serve(self->blocks, server);
+    if (err == TIDE_OK)
+        err = tide_remote_push_serve(server, self->view, &self->gate.sink, &self->push);
+    if (err == TIDE_OK)
+        err = tide_remote_read_serve(server, &read, &self->read);
+    if (err == TIDE_OK)
+        err = tide_shard_service_new(server, &self->gate, &self->shard_service);
+    if (err == TIDE_OK)
+        err = tide_rpc_server_start(server, self->config->rpc_listen, diag);
+    return err;
+}
+
+static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(self->view);
+    const struct tide_ingester_cluster cluster = {
+        .node = self->identity.node,
+        .identity_seed = self->identity.seed,
+        .transport = tide_remote_peers_transport(self->peers, self->identity.node),
+        .context = self,
+        .fetch = fetch,
+        .own_blocks = tide_remote_blocks_folder(self->blocks),
+        .blocks_held = blocks_held,
+        .clock_of = clock_of,
+        .store_mark = store_mark,
+        .leader = leader,
+        .quotas = quotas,
+        .led = led,
+        .answered = answered};
+    struct tide_ingester_options options;
+    struct config config;
+    enum tide_err err;
+
+    tide_remote_blocks_node_set(self->blocks, self->identity.node);
+    tide_remote_blocks_doubt_set(self->blocks, block_doubt, self);
+    common_follow(self->common, map);
+    err = common_config(self->common, &config, diag);
+    if (err == TIDE_OK) {
+        options = process_ingester_options(&config, common_objects(self->common));
+        options.cluster = &cluster;
+        options.shard_count = map->shard_count;
+        err = tide_ingester_open(&options, &self->ingester, diag);
+        config_deinit(&config);
+    }
+    tide_cluster_view_release(self->view, map);
+    if (err != TIDE_OK)
+        return err;
+    common_ingester_set(self->common, self->ingester);
+    tide_ingester_gate_open(&self->gate, self->ingester);
+    node_map_changed(self);
+    err = tide_control_start(self->control, tide_ingester_raft(self->ingester), diag);
+    self->control_started = err == TIDE_OK;
+    return err == TIDE_OK ? tide_alarms_new(self->control, &self->alarms) : err;
+}
+
+/* Implements tide_compactor_options.rests. Ingesters that keep the blocks merge them, too, unless
+ * there are processes for that. */
+static bool rests(void *context)
+{
+    const struct node *self = context;
+
+    return !tide_objects_own(common_objects(self->common)) ||
+           tide_shard_service_has_compactor(self->shard_service);
+}
+
+/* Starts merging the blocks of the shards that this node leads. */
+static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
+{
+    struct tide_compactor_options options =
+        process_compactor_options(self->config, self->common, self->identity.seed);
+    char dir[4096];
+    enum tide_err err;
+
+    snprintf(dir, sizeof(dir), "%s/merge-led", self->config->data_dir);
+    options.catalog = tide_ingester_catalog(self->ingester);
+    options.temp_dir = dir;
+    options.rests = rests;
+    options.rests_context = self;
+    err = tide_compactor_new(&options, &self->compactor, diag);
+    if (err == TIDE_OK)
+        tide_shard_service_compactor_set(self->shard_service, self->compactor);
+    return err;
+}
+
+enum tide_err node_open(const struct config *config, struct common *common,
+                        struct tide_rpc_env *env, struct tide_cluster_view *view,
+                        struct tide_remote_blocks *blocks, const _Atomic bool *stop,
+                        struct node **out, struct tide_diag *diag)
+{
+    struct node *self = tide_mem_new(sizeof(*self));
+    enum tide_err err;
+
+    if (self == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    self->config = config;
+    self->common = common;
+    self->env = env;
+    self->view = view;
+    self->blocks = blocks;
+    tide_ingester_gate_init(&self->gate, memory_admit);
+    err = make_control(self, diag);
+    if (err == TIDE_OK)
+        err = evaluator_open(config, common, &self->gate.source, &self->evaluator);
+    if (err == TIDE_OK)
+        err = tide_remote_peers_new(env, view, receive, self, &self->peers);
+    if (err == TIDE_OK)
+        err = serve(self, diag);
+    if (err == TIDE_OK)
+        err = tide_control_join(self->control, stop, &self->identity, diag);
+    if (err == TIDE_OK)
+        err = open_shards(self, diag);
+    if (err == TIDE_OK)
+        err = start_compactor(self, diag);
+    if (err != TIDE_OK) {
+        node_close(self);
+        return err;
+    }
+    tide_log(TIDE_LOG_INFO, "tidemark", "opened this node of the cluster",
+             "node=%u advertise=%s zone=%s", self->identity.node, config->advertise, config->zone);
+    *out = self;
+    return TIDE_OK;
+}
+
+void node_close(struct node *self)
+{
+    if (self == NULL)
+        return;
+    tide_alarms_free(self->alarms);
+    if (self->compactor != NULL)
+        tide_compactor_stop(self->compactor);
+    if (self->ingester != NULL)
+        tide_ingester_hand_over(self->ingester, HAND_OVER_MS);
+    tide_rpc_server_stop(self->server, SERVER_GRACE_MS);
+    if (self->control_started)
+        tide_control_stop(self->control);
+    tide_shard_service_free(self->shard_service);
+    tide_compactor_free(self->compactor);
+    tide_remote_read_server_free(self->read);
+    evaluator_close(self->evaluator);
+    tide_remote_fetch_server_free(self->fetch);
+    tide_ingester_gate_open(&self->gate, NULL);
+    common_ingester_set(self->common, NULL);
+    tide_remote_blocks_doubt_set(self->blocks, NULL, NULL);
+    tide_ingester_close(self->ingester);
+    tide_remote_push_server_free(self->push); /* The ingester used it to the end. */
+    tide_remote_peers_free(self->peers);
+    tide_control_free(self->control);
+    tide_mem_free(self);
+}
+
+/* ---- Afterwards ---- */
+
+const struct tide_ingester_gate *node_gate(const struct node *self)
+{
+    return &self->gate;
+}
+
+const struct tide_source *node_source(const struct node *self)
+{
+    return evaluator_source(self->evaluator);
+}
+
+const struct tide_identity *node_identity(const struct node *self)
+{
+    return &self->identity;
+}
+
+void node_map_changed(struct node *self)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(self->view);
+
+    if (map == NULL)
+        return;
+    tide_ingester_map_set(self->ingester, map);
+    tide_cluster_view_release(self->view, map);
+}
+
+enum tide_err node_ready(const struct node *self, struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map;
+    struct tide_arena *arena;
+    Cluster__Report here;
+    enum tide_err err = tide_ingester_health(self->ingester);
+
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "answers queries but refuses writes: %s",
+                             tide_err_text(err));
+    cluster__report__init(&here);
+    arena = tide_arena_new(0);
+    err = arena == NULL ? TIDE_ERR_NO_MEMORY : tide_ingester_report(self->ingester, arena, &here);
+    map = tide_cluster_view_map(self->view);
+    if (err == TIDE_OK)
+        err = tide_replicas_ready(map, self->identity.node, &here, diag);
+    else
+        tide_diag_set(diag, "is not ready: %s", tide_err_text(err));
+    tide_cluster_view_release(self->view, map);
+    tide_arena_free(arena);
+    return err;
+}

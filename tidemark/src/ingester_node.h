@@ -1,0 +1,36 @@
+/* An ingester of a cluster: its RPC server with all services, its identity and its shards, opened
+ * in the order in which they need each other. */
+#ifndef TIDE_TIDEMARK_INGESTER_NODE_H
+#define TIDE_TIDEMARK_INGESTER_NODE_H
+
+#include "cluster_settings.h"
+
+#include "tide/cluster/control.h"
+#include "tide/ingester/readiness.h"
+#include "tide/object/object.h"
+
+struct node;
+struct tide_remote_blocks;
+
+/* Starts the RPC server, joins the cluster and opens the shards. Blocks; returns TIDE_ERR_CANCELED
+ * once *stop is set. env, view and blocks are borrowed until close. Errors with diag. */
+TIDE_CHECK_RESULT enum tide_err node_open(const struct config *config, struct common *common,
+                                          struct tide_rpc_env *env, struct tide_cluster_view *view,
+                                          struct tide_remote_blocks *blocks,
+                                          const _Atomic bool *stop, struct node **out,
+                                          struct tide_diag *diag);
+/* Hands the shards that it leads to other nodes, then stops. node_map_changed() must not be called
+ * any more. NULL is allowed. */
+void node_close(struct node *self);
+
+/* Return the gate of its shards, and the source that also evaluates parts of queries. A distributor
+ * or querier of the same process uses them without RPC. */
+const struct tide_ingester_gate *node_gate(const struct node *self);
+const struct tide_source *node_source(const struct node *self);
+const struct tide_identity *node_identity(const struct node *self);
+/* Applies the new map of the view. Threads: any. */
+void node_map_changed(struct node *self);
+/* Returns TIDE_OK if it takes writes and all its replicas follow a leader closely. */
+enum tide_err node_ready(const struct node *self, struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,145 @@
+/* Lists that each process keeps for itself: running and costly queries, and senders. In a cluster,
+ * a process that is asked for one asks the others, too. No thread waits for the answers. */
+#include "process.h"
+
+#include "tide/base/mem.h"
+#include "tide/cluster/broadcast.h"
+
+_Static_assert(TIDE_QUERIER_LIST_BYTES_MAX <= TIDE_CLUSTER_ANSWER_BYTES_MAX,
+               "answers are too long");
+
+#define SENDERS "senders"
+
+/* A request that waits for the other processes. */
+struct request {
+    struct tide_http_exchange *x;
+    const char *about; /* A literal. */
+    struct tide_buf item;
+    struct tide_buf own;
+};
+
+static void answer(void *context, enum tide_err err, const struct tide_diag *diag,
+                   const struct tide_cluster_answers *answers)
+{
+    struct request *request = context;
+    struct tide_slice *arrays = tide_mem_array(answers->text_count + 1, sizeof(*arrays));
+    struct tide_querier_lists lists = {.about = request->about,
+                                       .item = tide_buf_view(&request->item),
+                                       .arrays = arrays,
+                                       .silent = answers->silent,
+                                       .silent_count = answers->silent_count,
+                                       .failure = err == TIDE_OK ? NULL : diag->text};
+
+    if (arrays != NULL) {
+        arrays[lists.array_count++] = tide_buf_view(&request->own);
+        for (size_t i = 0; i < answers->text_count; i++)
+            arrays[lists.array_count++] = answers->texts[i];
+    } else {
+        lists.failure = tide_err_text(TIDE_ERR_NO_MEMORY);
+    }
+    tide_querier_lists_answer(request->x, &lists);
+    tide_mem_free(arrays);
+    tide_buf_deinit(&request->item);
+    tide_buf_deinit(&request->own);
+    tide_mem_free(request);
+}
+
+/* Implements tide_querier_others.answer. Without a cluster there are no others. */
+static void ask_others(void *context, struct tide_http_exchange *x,
+                       const struct tide_querier_question *question, struct tide_buf *own)
+{
+    const struct process *process = context;
+    const bool about_senders = strcmp(question->about, SENDERS) == 0;
+    const struct tide_cluster_question asked = {.role = about_senders ? "distributor" : "querier",
+                                                .about = question->about,
+                                                .tenant = question->tenant,
+                                                .item = question->item};
+    struct request *request = process->member == NULL ? NULL : tide_mem_new(sizeof(*request));
+
+    if (request == NULL) {
+        const struct tide_slice array = tide_buf_view(own);
+        const char *failure = process->member == NULL ? NULL : tide_err_text(TIDE_ERR_NO_MEMORY);
+
+        tide_querier_lists_answer(x, &(struct tide_querier_lists){.about = question->about,
+                                                                  .item = question->item,
+                                                                  .arrays = &array,
+                                                                  .array_count = 1,
+                                                                  .failure = failure});
+        tide_buf_deinit(own);
+        return;
+    }
+    *request = (struct request){.x = x, .about = question->about, .own = *own};
+    *own = (struct tide_buf){0};
+    tide_buf_slice(&request->item, question->item);
+    tide_cluster_ask(member_view(process->member), &asked, answer, request);
+}
+
+static void write_senders(const struct process *process, struct tide_slice tenant,
+                          struct tide_buf *out)
+{
+    struct tide_json json = tide_json(out);
+
+    if (process->distributor != NULL)
+        tide_distributor_senders_show(process->distributor, tenant, &json);
+}
+
+void process_handle_senders(void *context, struct tide_http_exchange *x)
+{
+    struct process *process = context;
+    struct tide_querier_question question = {.about = SENDERS};
+    struct tide_buf own = {0};
+    struct tide_diag diag = {{0}};
+    const char *content_type;
+    enum tide_err err = tide_tenant_of(x, &question.tenant, &diag);
+
+    if (err == TIDE_OK) {
+        write_senders(process, question.tenant, &own);
+        err = tide_buf_ok(&own);
+    }
+    if (err != TIDE_OK) {
+        tide_buf_deinit(&own);
+        tide_querier_error_body(tide_err_http_status(err),
+                                diag.text[0] != '\0' ? diag.text : tide_err_text(err), &own,
+                                &content_type);
+        tide_http_respond(x, tide_err_http_status(err), content_type, &own);
+    } else {
+        ask_others(process, x, &question, &own);
+    }
+}
+
+/* Answers a question of another process, in a thread that receives messages. */
+static void tell(void *context, const struct tide_cluster_question *asked, struct tide_buf *out)
+{
+    const struct process *process = context;
+    const struct tide_querier_question question = {
+        .about = asked->about, .tenant = asked->tenant, .item = asked->item};
+
+    if (strcmp(asked->about, SENDERS) == 0)
+        write_senders(process, asked->tenant, out);
+    else if (process->querier != NULL)
+        tide_querier_tell(process->querier, process->server, &question, out);
+}
+
+const struct tide_querier_others *process_others(struct process *process)
+{
+    if (process->member == NULL)
+        return NULL;
+    process->others = (struct tide_querier_others){
+        .context = process,
+        .process = tide_cluster_view_process_id(member_view(process->member)),
+        .address = tide_cluster_view_process_address(member_view(process->member)),
+        .answer = ask_others};
+    return &process->others;
+}
+
+void process_lists_start(struct process *process)
+{
+    if (process->member != NULL)
+        tide_cluster_answer_with(member_view(process->member), tell, process);
+}
+
+void process_lists_stop(struct process *process)
+{
+    if (process->member != NULL)
+        tide_cluster_answer_with(member_view(process->member), NULL, NULL);
+}

@@ -1,0 +1,152 @@
+#include "store_migration.h"
+
+#include "tide/base/random.h"
+
+#include <stdio.h>
+
+/* Limit for each request to the new store. Meanwhile the leader of group 0 decides nothing else. */
+#define REQUEST_MS 2000
+
+/* Appends the settings that say where blocks are. */
+static void store_lines(struct tide_slice settings, struct tide_buf *out)
+{
+    static const char *const keys[] = {"blocks.s3.endpoint", "blocks.s3.path_style",
+                                       "blocks.s3.region", "blocks.store"};
+
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        const struct tide_slice value = tide_settings_get(settings, tide_slice_str(keys[i]));
+
+        if (value.len > 0)
+            tide_buf_printf(out, "%s=%.*s\n", keys[i], TIDE_SLICE_ARGS(value));
+    }
+}
+
+static struct tide_slice store_of(struct tide_slice settings)
+{
+    const struct tide_slice store = tide_settings_get(settings, TIDE_SLICE("blocks.store"));
+
+    return tide_slice_eq(store, TIDE_SLICE("none")) ? (struct tide_slice){NULL, 0} : store;
+}
+
+/* Checks that the folder for blocks of a cluster's own store is not another store, such as the old
+ * one: ingesters remove blocks from it that others have. */
+static enum tide_err check_folder(const struct config *own, const struct tide_store_owner *owner,
+                                  struct tide_diag *diag)
+{
+    char path[4200];
+    const struct tide_objects_options options = {.url = path, .unproven = true};
+    struct tide_objects *objects;
+    uint64_t found;
+    enum tide_err err;
+
+    snprintf(path, sizeof(path), "%s/blocks", own->data_dir);
+    err = tide_objects_open(&options, &objects, diag);
+    if (err != TIDE_OK)
+        return err;
+    err = tide_store_prove(objects, owner, &found, NULL);
+    tide_objects_close(objects);
+    return err == TIDE_ERR_NOT_FOUND
+               ? TIDE_OK
+               : tide_diag_err(diag, TIDE_ERR_EXISTS,
+                               "%s is a store by itself, and ingesters need this folder for their "
+                               "own blocks",
+                               path);
+}
+
+enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
+                            const struct tide_store_owner *owner, struct tide_diag *diag)
+{
+    const struct tide_store_owner anybody = {.identity = owner->identity};
+    struct tide_objects_options options;
+    struct tide_objects *objects = NULL;
+    struct tide_diag cause = {{0}};
+    struct config config;
+    uint64_t found;
+    char path[4200];
+    enum tide_err err = config_go_by(own, settings, &config, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    options = config_store(&config);
+    options.deadline_ms = REQUEST_MS;
+    err = tide_objects_late(&objects);
+    if (err == TIDE_OK)
+        err = tide_objects_late_set(objects, &options);
+    if (err == TIDE_OK)
+        err = tide_objects_own(objects) ? check_folder(own, &anybody, &cause)
+                                        : tide_store_prove(objects, &anybody, &found, &cause);
+    /* Without blocks, the store need not be available yet. */
+    if (err == TIDE_ERR_NOT_FOUND || (err != TIDE_ERR_EXISTS && owner->mark == 0)) {
+        err = TIDE_OK;
+        cause.text[0] = '\0'; /* The first text would hide that of a later error. */
+    }
+    if (err == TIDE_OK && owner->mark != 0) {
+        snprintf(path, sizeof(path), "%s/archive/new-mark", own->data_dir);
+        err = tide_store_mark(objects, owner, path, &cause);
+    }
+    tide_objects_close(objects);
+    config_deinit(&config);
+    return err == TIDE_OK ? TIDE_OK
+                          : tide_diag_err(diag, err, "blocks.store: nothing is changed: %s",
+                                          cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+}
+
+/* Makes the old store the former one. now and wanted are the settings of the old and of the new
+ * store. */
+static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice now,
+                           struct tide_slice wanted, struct tide_cluster_map *next,
+                           struct tide_diag *diag)
+{
+    const struct tide_slice former = tide_buf_view(&map->former_store);
+
+    /* Going back is possible at any time, since all blocks are in one of the two. */
+    if (map->former_mark != 0 && !tide_slice_eq(wanted, former))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "blocks.store: blocks are still being copied from %.*s: wait until "
+                             "that is complete, or go back to it first",
+                             TIDE_SLICE_ARGS(store_of(former)));
+    next->former_store.len = 0;
+    tide_buf_slice(&next->former_store, now);
+    next->former_mark = map->store_mark;
+    /* The former store lacks the new mark, unless both addresses lead to the same store. */
+    next->store_mark = 0;
+    while (next->store_mark == 0) {
+        const enum tide_err err =
+            tide_random_bytes(&next->store_mark, sizeof(next->store_mark), diag);
+
+        if (err != TIDE_OK)
+            return err;
+    }
+    return tide_buf_ok(&next->former_store);
+}
+
+enum tide_err store_change(const struct config *own, const struct tide_cluster_map *map, bool force,
+                           struct tide_cluster_map *next, struct tide_diag *diag)
+{
+    const struct tide_slice store = store_of(tide_buf_view(&next->settings));
+    const bool copied = map->store_mark != 0 && !force; /* A store without a mark has no blocks. */
+    struct tide_buf now = {0}, wanted = {0};
+    enum tide_err err;
+
+    store_lines(tide_buf_view(&map->settings), &now);
+    store_lines(tide_buf_view(&next->settings), &wanted);
+    err = tide_buf_ok(&now) == TIDE_OK ? tide_buf_ok(&wanted) : TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK && !tide_slice_eq(tide_buf_view(&now), tide_buf_view(&wanted))) {
+        if (copied && store.len == 0)
+            err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                                "blocks.store: there are blocks, which nobody could read any more; "
+                                "--force gives them up");
+        else if (copied)
+            err = leave(map, tide_buf_view(&now), tide_buf_view(&wanted), next, diag);
+        if (err == TIDE_OK && store.len > 0) {
+            const struct tide_store_owner owner = {next->identity_seed, next->store_mark};
+
+            /* After other errors the order would be tried again. */
+            if (store_prepare(own, tide_buf_view(&next->settings), &owner, diag) != TIDE_OK)
+                err = TIDE_ERR_INVALID;
+        }
+    }
+    tide_buf_deinit(&now);
+    tide_buf_deinit(&wanted);
+    return err;
+}

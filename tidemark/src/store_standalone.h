@@ -1,0 +1,28 @@
+/* Remembers where the blocks of a process without a cluster are, in the file DATA/blocks-store. If
+ * the configuration names another store, blocks are copied into it as in a cluster. */
+#ifndef TIDE_TIDEMARK_STORE_STANDALONE_H
+#define TIDE_TIDEMARK_STORE_STANDALONE_H
+
+#include "config.h"
+
+#include "tide/base/slice.h"
+
+/* Both are settings for config_go_by(). */
+struct store_places {
+    struct tide_buf store;  /* Empty: there is no store. */
+    struct tide_buf former; /* Blocks are being copied from there. Empty: there is no former one. */
+};
+void store_places_deinit(struct store_places *places);
+
+/* Chooses the stores that config asks for, and remembers them. identity and mark are those of the
+ * store in use; mark is 0 if there is none. If the store of config cannot be used, this returns an
+ * error with diag, and *out has the stores that were used before. The caller frees *out in any
+ * case. Blocks for some seconds if a new store does not answer. */
+TIDE_CHECK_RESULT enum tide_err store_alone_choose(const struct config *config, uint64_t identity,
+                                                   uint64_t mark, struct store_places *out,
+                                                   struct tide_diag *diag);
+/* Forgets the former store. */
+TIDE_CHECK_RESULT enum tide_err
+store_alone_copied(const char *data_dir, struct store_places *places, struct tide_diag *diag);
+
+#endif
