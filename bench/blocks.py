@@ -22,7 +22,7 @@ def settled_rss(node):
     deadline, last, same = time.monotonic() + SETTLE_S, None, 0
     while same < 70 and time.monotonic() < deadline:
         time.sleep(1)
-        now = (node.metrics()["tide_head_samples"], node.metrics()["tide_ingester_blocks_built_total"])
+        now = (node.metrics()["tide_head_samples"], node.metrics()["tide_ingester_flushed_blocks_total"])
         same = same + 1 if now == last else 0
         last = now
     return rss_bytes(node)

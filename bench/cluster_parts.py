@@ -62,14 +62,14 @@ def measure_parts(options, new_cluster):
         for name, query in QUERIES.items():
             for i in range(options.rounds + 1):
                 if i == 1: # The first round is not counted.
-                    bytes_before = querier.metrics()["tide_promql_parts_bytes_total"]
+                    bytes_before = querier.metrics()["tide_promql_pushdown_received_bytes_total"]
                     for side in sides:
                         side.used_s = 0.0
                 for side in sides:
                     side.ask(query, start_ms // 1000 + scrapes * INTERVAL_S)
                 if sides[0].body != sides[1].body:
                     sys.exit("cluster: the responses to a query differ: " + query)
-            received = querier.metrics()["tide_promql_parts_bytes_total"] - bytes_before
+            received = querier.metrics()["tide_promql_pushdown_received_bytes_total"] - bytes_before
             alone, together = (side.used_s / options.rounds for side in sides)
             figures["parts_%s_one_cpu_ms" % name] = 1000 * alone
             figures["parts_%s_cpu_ratio" % name] = together / alone

@@ -89,7 +89,7 @@ def measure_fleet(node, fleet):
     figures.update(timed(node, "flush", flush))
     figures.update(compact_watched(node))
     metrics = node.metrics()
-    return dict(figures, all_merges_s=metrics["tide_compactor_merge_seconds_sum"],
+    return dict(figures, all_merges_s=metrics["tide_compactor_compaction_duration_seconds_sum"],
                 merges_of_a_sample=metrics["tide_compactor_written_samples_total"] / fleet.samples)
 
 

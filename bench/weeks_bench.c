@@ -144,12 +144,12 @@ static enum tide_err blocks_select(void *context, const struct tide_select *sele
                                                .order = select->any_order ? TIDE_MERGE_ANY_ORDER
                                                                           : TIDE_MERGE_BY_IDENTITY};
     const struct blocks *b = context;
-    struct tide_merge_part parts[BLOCKS_MAX];
+    struct tide_merge_input parts[BLOCKS_MAX];
 
     for (size_t i = 0; i < b->count; i++) {
         const struct tide_block_info *info = tide_block_info(b->blocks[i]);
 
-        parts[i] = (struct tide_merge_part){
+        parts[i] = (struct tide_merge_input){
             .min_ms = info->min_ms, .max_ms = info->max_ms, .by_labels = select->any_order};
         check(tide_block_select(b->blocks[i], select, limits, &parts[i].set), diag);
     }

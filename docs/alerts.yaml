@@ -6,9 +6,9 @@ groups:
       - record: tidemark:samples_stored:rate5m
         expr: sum(rate(tide_distributor_samples_total{outcome="stored"}[5m]))
       - record: tidemark:write_seconds:p99_5m
-        expr: histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_seconds_bucket[5m])))
+        expr: histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_duration_seconds_bucket[5m])))
       - record: tidemark:query_seconds:p99_5m
-        expr: histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_seconds_bucket[5m])))
+        expr: histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))
       - record: tidemark:query_failures:ratio5m
         expr: sum(rate(tide_querier_requests_total{outcome="failed"}[5m])) / sum(rate(tide_querier_requests_total[5m]))
   - name: tidemark
@@ -58,21 +58,21 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The disk will be full in {{ $value | humanizeDuration }}", runbook: "docs/alerts.md#tidemarkdiskfullsoon"}
       - alert: TidemarkDiskSlow
-        expr: histogram_quantile(0.99, rate(tide_raft_log_write_seconds_bucket[5m])) > 0.5
+        expr: histogram_quantile(0.99, rate(tide_raft_log_write_duration_seconds_bucket[5m])) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The disk delays every write", runbook: "docs/alerts.md#tidemarkdiskslow"}
       - alert: TidemarkStoreUnusable
-        expr: tide_ingester_store_unusable > 0
+        expr: tide_ingester_object_store_unavailable > 0
         for: 15m
         labels: {severity: critical}
         annotations: {summary: "Samples cannot move to blocks and fill the memory", runbook: "docs/alerts.md#tidemarkstoreunusable"}
       - alert: TidemarkMergesFail
-        expr: increase(tide_compactor_merges_total{outcome="failed"}[1h]) > 2
+        expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
         labels: {severity: warning}
         annotations: {summary: "Blocks are not merged, and queries get slower", runbook: "docs/alerts.md#tidemarkmergesfail"}
       - alert: TidemarkBlocksDamaged
-        expr: increase(tide_ingester_blocks_damaged_total[1d]) > 0
+        expr: increase(tide_ingester_blocks_corrupted_total[1d]) > 0
         labels: {severity: warning}
         annotations: {summary: "The disk of an ingester has damaged blocks", runbook: "docs/alerts.md#tidemarkblocksdamaged"}
       - alert: TidemarkBlocksLost

@@ -249,7 +249,7 @@ int main(int argc, char **argv)
                                                               .temp_dir = path},
                              &compactor, &diag),
           "compactor", &diag);
-    check(tide_compactor_run_all(compactor, INT64_MAX, &diag), "merge", &diag);
+    check(tide_compactor_compact_all(compactor, INT64_MAX, &diag), "merge", &diag);
     tide_compactor_free(compactor);
     cpu = cpu_s() - cpu;
     seconds = (double)tide_clock_mono_ns() / 1e9 - seconds;

@@ -20,10 +20,10 @@
 /* Most blocks in one merge. Each is an open file and a cursor with some pages. */
 #define MERGE_BLOCKS_MAX 64u
 /* Interval between checks of a shard that has no work. Heads create blocks every two hours. */
-#define LOOK_MS 30000
+#define CHECK_MS 30000
 /* A check costs messages to other replicas, so the interval grows with the number of shards. */
-#define LOOK_EACH_MS 300
-#define LOOK_MS_MAX 300000
+#define CHECK_PER_SHARD_MS 300
+#define CHECK_MS_MAX 300000
 /* Delay after an error of the catalog. It doubles with each further error. */
 #define ERROR_WAIT_MS 100
 #define ERROR_DOUBLINGS_MAX 8u
@@ -48,14 +48,14 @@ void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum t
 }
 
 /* Returns how long a shard without work is left alone. A compactor in a process of its own always
- * waits LOOK_MS, because its checks tell the ingesters that it is running. */
+ * waits CHECK_MS, because its checks tell the ingesters that it is running. */
 static int64_t pause_ms(const struct tide_compactor *c)
 {
-    const int64_t all_ms = (int64_t)c->shard_count * LOOK_EACH_MS;
+    const int64_t all_ms = (int64_t)c->shard_count * CHECK_PER_SHARD_MS;
 
-    if (c->shop.catalog->changed == NULL || all_ms < LOOK_MS)
-        return LOOK_MS;
-    return all_ms < LOOK_MS_MAX ? all_ms : LOOK_MS_MAX;
+    if (c->env.catalog->changed == NULL || all_ms < CHECK_MS)
+        return CHECK_MS;
+    return all_ms < CHECK_MS_MAX ? all_ms : CHECK_MS_MAX;
 }
 
 static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
@@ -63,7 +63,7 @@ static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
     pthread_mutex_lock(&c->lock);
     if (shard->merged < shard->until)
         shard->merged = shard->until;
-    shard->next_ms = tide_clock_mono_ms() + (shard->asked > shard->merged ? 0 : pause_ms(c));
+    shard->next_ms = tide_clock_mono_ms() + (shard->requested > shard->merged ? 0 : pause_ms(c));
     shard->errors = 0;
     if (shard->work.failed == 0)
         shard->failure = TIDE_OK;
@@ -74,60 +74,60 @@ static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
 
 /* Reads the blocks of a shard. Leaves the survey empty if they are not the business of this
  * compactor now. */
-static enum tide_err survey(struct tide_compactor *c, struct tide__shard *shard, int64_t mono_ms,
-                            struct tide_diag *diag)
+static enum tide_err planner(struct tide_compactor *c, struct tide__shard *shard, int64_t mono_ms,
+                             struct tide_diag *diag)
 {
-    const bool rests =
-        shard->until == 0 && c->options.rests != NULL && c->options.rests(c->options.rests_context);
-    const struct tide_catalog *catalog = c->shop.catalog;
+    const bool on_demand = shard->until == 0 && c->options.on_demand != NULL &&
+                           c->options.on_demand(c->options.on_demand_context);
+    const struct tide_catalog *catalog = c->env.catalog;
     enum tide_err err;
 
     if (catalog->changed != NULL) /* Later changes are noticed. */
         (void)catalog->changed(catalog->context, shard->number, &shard->seen);
-    err = rests ? TIDE_ERR_NOT_LEADER
-                : tide__survey_take(&shard->survey, catalog, shard->number, mono_ms,
-                                    shard->until != 0, diag);
-    shard->bare = !rests && (err == TIDE_ERR_NOT_LEADER ||
-                             (err == TIDE_OK && shard->survey.block_count == 0));
+    err = on_demand ? TIDE_ERR_NOT_LEADER
+                    : tide__planner_refresh(&shard->planner, catalog, shard->number, mono_ms,
+                                            shard->until != 0, diag);
+    shard->is_empty = !on_demand && (err == TIDE_ERR_NOT_LEADER ||
+                                     (err == TIDE_OK && shard->planner.block_count == 0));
     if (err != TIDE_ERR_NOT_LEADER)
         return err;
-    tide__survey_deinit(&shard->survey);
+    tide__planner_deinit(&shard->planner);
     pthread_mutex_lock(&c->lock);
     /* Forgets the request. Nobody may ask again, and it would keep this thread busy forever. */
     shard->unserved = shard->until != 0;
     if (shard->unserved)
-        shard->asked = 0;
+        shard->requested = 0;
     shard->until = 0;
     pthread_mutex_unlock(&c->lock);
     return TIDE_OK;
 }
 
-static enum tide_err look(struct tide_compactor *c, struct tide__shard *shard,
-                          struct tide_diag *diag)
+static enum tide_err check_shard(struct tide_compactor *c, struct tide__shard *shard,
+                                 struct tide_diag *diag)
 {
     struct tide__plan_options options = {.now_ms = tide_clock_wall_ms(),
                                          .mono_ms = tide_clock_mono_ms(),
                                          .bytes_max = c->options.block_bytes_max,
                                          .blocks_max = MERGE_BLOCKS_MAX};
-    bool forgive;
+    bool clear_backoff;
     enum tide_err err;
 
     pthread_mutex_lock(&c->lock);
-    shard->until = shard->asked > shard->merged ? shard->asked : 0;
-    forgive = shard->forgive;
-    shard->forgive = false;
+    shard->until = shard->requested > shard->merged ? shard->requested : 0;
+    clear_backoff = shard->clear_backoff;
+    shard->clear_backoff = false;
     pthread_mutex_unlock(&c->lock);
-    if (forgive) /* The user may have fixed the cause of earlier failures, so try again. */
-        tide__survey_forgive(&shard->survey);
-    err = survey(c, shard, options.mono_ms, diag);
+    if (clear_backoff) /* The user may have fixed the cause of earlier failures, so try again. */
+        tide__planner_clear_backoff(&shard->planner);
+    err = planner(c, shard, options.mono_ms, diag);
     options.all = shard->until != 0;
     if (err == TIDE_OK)
-        err = tide__survey_plan(&shard->survey, &c->options, &options,
-                                options.all ? shard->until : UINT64_MAX, &shard->work);
+        err = tide__planner_plan(&shard->planner, &c->options, &options,
+                                 options.all ? shard->until : UINT64_MAX, &shard->work);
     if (err != TIDE_OK)
         tide__work_deinit(&shard->work);
     pthread_mutex_lock(&c->lock);
-    shard->stored_bytes = shard->survey.bytes;
+    shard->stored_bytes = shard->planner.bytes;
     if (shard->work.job_count == 0 && shard->ticket != 0) {
         shard->ticket = 0;
         tide_worker_wake(c->threads); /* The next shard in the queue may begin. */
@@ -142,7 +142,7 @@ static enum tide_err look(struct tide_compactor *c, struct tide__shard *shard,
 static void visit(struct tide_compactor *c, struct tide__shard *shard)
 {
     struct tide_diag diag = {""};
-    enum tide_err err = look(c, shard, &diag);
+    enum tide_err err = check_shard(c, shard, &diag);
 
     if (err != TIDE_OK) {
         tide_diag_set(&diag, "%s", tide_err_text(err));
@@ -156,7 +156,7 @@ static void visit(struct tide_compactor *c, struct tide__shard *shard)
         nothing_to_do(c, shard);
     } else if (!tide__schedule_turn(c, shard)) {
         pthread_mutex_lock(&c->lock);
-        shard->next_ms = tide_clock_mono_ms() + LOOK_MS;
+        shard->next_ms = tide_clock_mono_ms() + CHECK_MS;
         pthread_mutex_unlock(&c->lock);
     }
 }
@@ -165,9 +165,9 @@ static void visit(struct tide_compactor *c, struct tide__shard *shard)
 
 /* Gets the number of shards from the catalog, without holding the lock, because the catalog has its
  * own. Returns when to ask again. */
-static int64_t shards_learn(struct tide_compactor *c)
+static int64_t shards_init(struct tide_compactor *c)
 {
-    const uint32_t count = c->shop.catalog->shard_count(c->shop.catalog->context);
+    const uint32_t count = c->env.catalog->shard_count(c->env.catalog->context);
     struct tide__shard *shards = count == 0 ? NULL : tide_mem_array(count, sizeof(*shards));
 
     if (shards == NULL)
@@ -188,12 +188,12 @@ static int64_t shards_learn(struct tide_compactor *c)
 }
 
 /* Returns whether a check of the shard would find nothing, as the last one did. */
-static bool is_still_bare(const struct tide_compactor *c, const struct tide__shard *shard)
+static bool is_still_empty(const struct tide_compactor *c, const struct tide__shard *shard)
 {
-    const struct tide_catalog *catalog = c->shop.catalog;
+    const struct tide_catalog *catalog = c->env.catalog;
     uint32_t seen = shard->seen; /* A copy: only a check of the shard counts as having seen it. */
 
-    return shard->bare && shard->asked <= shard->merged && catalog->changed != NULL &&
+    return shard->is_empty && shard->requested <= shard->merged && catalog->changed != NULL &&
            !catalog->changed(catalog->context, shard->number, &seen);
 }
 
@@ -210,7 +210,7 @@ struct tide__shard *tide__shard_next_locked(struct tide_compactor *c, int64_t no
         struct tide__shard *shard = &c->shards[i];
 
         /* Also those that are due later: else each shard would wake a thread at its own time. */
-        if (!shard->busy && is_still_bare(c, shard))
+        if (!shard->busy && is_still_empty(c, shard))
             shard->next_ms = now_ms + pause_ms(c);
         if (!shard->busy && (next == NULL || shard->next_ms < next->next_ms))
             next = shard;
@@ -224,15 +224,15 @@ static int64_t turn(void *context)
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide__shard *shard;
 
-    tide_thread_in_background();
+    tide_thread_background_priority();
     pthread_mutex_lock(&c->lock);
     shard = tide__shard_next_locked(c, now_ms);
     if (c->stopping || shard == NULL || shard->next_ms > now_ms) {
-        const int64_t wait_ms = c->stopping || shard == NULL ? LOOK_MS : shard->next_ms - now_ms;
+        const int64_t wait_ms = c->stopping || shard == NULL ? CHECK_MS : shard->next_ms - now_ms;
         const bool learn = !c->stopping && c->shard_count == 0;
 
         pthread_mutex_unlock(&c->lock);
-        return learn ? shards_learn(c) : wait_ms;
+        return learn ? shards_init(c) : wait_ms;
     }
     shard->busy = true;
     pthread_mutex_unlock(&c->lock);
@@ -245,13 +245,13 @@ static int64_t turn(void *context)
 
 /* ---- Merging everything ---- */
 
-static void see_block(void *context, const struct tide_block_entry *block)
+static void ignore_block(void *context, const struct tide_block_entry *block)
 {
     (void)context;
     (void)block;
 }
 
-static void see_tombstone(void *context, const struct tide_tombstone *tombstone)
+static void ignore_tombstone(void *context, const struct tide_tombstone *tombstone)
 {
     (void)context;
     (void)tombstone;
@@ -268,7 +268,7 @@ static enum tide_err merge_locked(struct tide_compactor *c, uint32_t number, uin
         return tide_diag_err(diag, TIDE_ERR_BUSY, "the number of shards is not known yet");
     shard = &c->shards[number];
     if (begins && shard->failure != TIDE_OK) /* Another request tries again. */
-        shard->merged = shard->asked = 0;
+        shard->merged = shard->requested = 0;
     if (begins) /* The catalog has just answered: this process serves the shard again. */
         shard->unserved = false;
     if (shard->merged >= index)
@@ -279,9 +279,9 @@ static enum tide_err merge_locked(struct tide_compactor *c, uint32_t number, uin
         shard->unserved = false;
         return TIDE_ERR_NOT_LEADER;
     }
-    if (shard->asked < index) {
-        shard->asked = index;
-        shard->forgive = true;
+    if (shard->requested < index) {
+        shard->requested = index;
+        shard->clear_backoff = true;
         shard->failure = TIDE_OK;
         shard->next_ms = 0;
         tide_worker_wake(c->threads);
@@ -294,8 +294,8 @@ static enum tide_err merge_locked(struct tide_compactor *c, uint32_t number, uin
 enum tide_err tide_compactor_merge(struct tide_compactor *c, uint32_t shard, uint64_t *index,
                                    struct tide_diag *diag)
 {
-    const struct tide_catalog *catalog = c->shop.catalog;
-    const struct tide_catalog_sink nothing = {NULL, see_block, see_tombstone};
+    const struct tide_catalog *catalog = c->env.catalog;
+    const struct tide_catalog_sink nothing = {NULL, ignore_block, ignore_tombstone};
     const bool begins = *index == 0;
     enum tide_err err = TIDE_OK;
 
@@ -322,8 +322,8 @@ struct request {
 #define FINISHED UINT64_MAX
 
 /* Returns TIDE_ERR_BUSY if some shard is not finished yet; diag has the first. */
-static enum tide_err request_ask(struct tide_compactor *c, struct request *request,
-                                 struct tide_diag *diag)
+static enum tide_err request_poll(struct tide_compactor *c, struct request *request,
+                                  struct tide_diag *diag)
 {
     enum tide_err all = request->count == 0 ? TIDE_ERR_BUSY : TIDE_OK;
 
@@ -378,8 +378,8 @@ static void request_wait(struct tide_compactor *c, uint64_t changes, int64_t dea
     pthread_mutex_unlock(&c->lock);
 }
 
-enum tide_err tide_compactor_run_all(struct tide_compactor *c, int64_t deadline_mono_ms,
-                                     struct tide_diag *diag)
+enum tide_err tide_compactor_compact_all(struct tide_compactor *c, int64_t deadline_mono_ms,
+                                         struct tide_diag *diag)
 {
     struct request request = {.count = 0};
     struct tide_diag waiting = {"the number of shards is not known yet"};
@@ -388,7 +388,7 @@ enum tide_err tide_compactor_run_all(struct tide_compactor *c, int64_t deadline_
     while (err == TIDE_ERR_BUSY && tide_clock_mono_ms() < deadline_mono_ms) {
         const uint64_t changes = request_begin(c, &request);
 
-        err = request_ask(c, &request, &waiting);
+        err = request_poll(c, &request, &waiting);
         if (err == TIDE_ERR_BUSY)
             request_wait(c, changes, deadline_mono_ms);
     }
@@ -448,7 +448,7 @@ void tide_compactor_free(struct tide_compactor *c)
     tide_compactor_stop(c);
     tide_worker_free(c->threads);
     for (uint32_t i = 0; i < c->shard_count; i++) {
-        tide__survey_deinit(&c->shards[i].survey);
+        tide__planner_deinit(&c->shards[i].planner);
         tide__work_deinit(&c->shards[i].work);
     }
     tide_mem_free(c->shards);
@@ -459,7 +459,7 @@ void tide_compactor_free(struct tide_compactor *c)
 }
 
 /* Returns how many of `wanted` merges fit into the memory, but at least one. */
-static unsigned fitting(unsigned wanted, uint64_t memory_bytes, uint64_t each_bytes)
+static unsigned merges_that_fit(unsigned wanted, uint64_t memory_bytes, uint64_t each_bytes)
 {
     const uint64_t count = memory_bytes / each_bytes < wanted ? memory_bytes / each_bytes : wanted;
 
@@ -473,17 +473,17 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
     c->options = *options;
     snprintf(c->temp_dir, sizeof(c->temp_dir), "%s", options->temp_dir);
     c->options.temp_dir = c->temp_dir;
-    c->options.threads = fitting(options->threads, memory_bytes, MERGE_MEMORY_BYTES);
+    c->options.threads = merges_that_fit(options->threads, memory_bytes, MERGE_MEMORY_BYTES);
     memory_bytes /= c->options.threads;
-    c->small_jobs_max =
-        fitting(TIDE_COMPACTOR_THREADS_MAX / c->options.threads, memory_bytes, SMALL_MEMORY_BYTES);
+    c->small_jobs_max = merges_that_fit(TIDE_COMPACTOR_THREADS_MAX / c->options.threads,
+                                        memory_bytes, SMALL_MEMORY_BYTES);
     if (c->options.block_bytes_max == 0)
         c->options.block_bytes_max = BLOCK_BYTES_MAX;
-    c->shop.catalog = options->catalog;
-    c->shop.objects = options->objects;
-    c->shop.identity_seed = options->identity_seed;
-    c->shop.throttle.bytes_per_s = options->bytes_per_s;
-    c->shop.memory_bytes = memory_bytes < MERGE_MEMORY_BYTES ? memory_bytes : MERGE_MEMORY_BYTES;
+    c->env.catalog = options->catalog;
+    c->env.objects = options->objects;
+    c->env.identity_seed = options->identity_seed;
+    c->env.throttle.bytes_per_s = options->bytes_per_s;
+    c->env.memory_bytes = memory_bytes < MERGE_MEMORY_BYTES ? memory_bytes : MERGE_MEMORY_BYTES;
 }
 
 enum tide_err tide_compactor_new(const struct tide_compactor_options *options,

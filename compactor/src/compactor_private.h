@@ -10,16 +10,16 @@
 /* The state of one shard. At most one thread works on a shard at a time. */
 struct tide__shard {
     uint32_t number;
-    bool busy;       /* A thread works on the shard and owns the members from `survey` on. */
-    int64_t next_ms; /* When to check the shard again, in monotonic time. */
-    bool bare;       /* It had no blocks at the last check, or another process served it. */
-    uint32_t seen;   /* See tide_catalog.changed. */
-    uint32_t errors; /* Consecutive errors of the catalog. */
-    uint64_t asked;  /* Everything up to this index is to be merged now; see
-                        tide_compactor_merge(). */
-    uint64_t merged; /* Everything up to this index is merged, or has failed. */
-    bool forgive;    /* Failed merges are to be tried again. */
-    bool unserved;   /* The last request came for a shard that this process does not serve. */
+    bool busy;          /* A thread works on the shard and owns the members from `survey` on. */
+    int64_t next_ms;    /* When to check the shard again, in monotonic time. */
+    bool is_empty;      /* It had no blocks at the last check, or another process served it. */
+    uint32_t seen;      /* See tide_catalog.changed. */
+    uint32_t errors;    /* Consecutive errors of the catalog. */
+    uint64_t requested; /* Everything up to this index is to be merged now; see
+                       tide_compactor_merge(). */
+    uint64_t merged;    /* Everything up to this index is merged, or has failed. */
+    bool clear_backoff; /* Failed merges are to be tried again. */
+    bool unserved;      /* The last request came for a shard that this process does not serve. */
     /* Its place in the queue of shards that wait for other merges to end, or 0. Lower numbers come
      * first. */
     uint64_t ticket;
@@ -29,7 +29,7 @@ struct tide__shard {
     enum tide_err failure; /* The last error, or TIDE_OK. */
     struct tide_diag failure_text;
 
-    struct tide__survey survey;
+    struct tide__planner planner;
     struct tide__work work;
     /* The tenant of the last large job. Tenants take turns. */
     char served[TIDE_BLOCK_TENANT_BYTES_MAX + 1];
@@ -49,14 +49,14 @@ struct tide_compactor {
     struct tide_compactor_options options; /* With defaults applied. */
     char temp_dir[TIDE__TEMP_PATH_BYTES / 2 + 1];
     unsigned small_jobs_max; /* Most small jobs of one shard at a time. */
-    struct tide__shop shop;
+    struct tide__job_env env;
     int folder_lock;
 
     /* Protects the members below, except those that belong to the thread that works on a shard. */
     pthread_mutex_t lock;
-    pthread_cond_t changed; /* Wakes up calls of tide_compactor_run_all(). */
+    pthread_cond_t changed; /* Wakes up calls of tide_compactor_compact_all(). */
     bool stopping;
-    uint64_t changes; /* Counts what tide_compactor_run_all() waits for. */
+    uint64_t changes; /* Counts what tide_compactor_compact_all() waits for. */
     struct tide__shard *shards;
     uint32_t shard_count;                                                 /* 0 if not known yet. */
     struct tide_compactor_failure failures[TIDE_COMPACTOR_FAILURES_KEPT]; /* A ring buffer. */
@@ -72,8 +72,8 @@ struct tide_compactor {
 struct tide__shard *tide__shard_next_locked(struct tide_compactor *compactor, int64_t now_ms);
 
 /* Schedules the next check after a failed merge (is_failure), or after the catalog returned an
- * error or rejected the merge. Keeps the error for tide_compactor_run_all(); the error of a merge
- * has priority. */
+ * error or rejected the merge. Keeps the error for tide_compactor_compact_all(); the error of a
+ * merge has priority. */
 void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum tide_err err,
                               const struct tide_diag *diag);
 
@@ -94,7 +94,7 @@ bool tide__schedule_turn(struct tide_compactor *compactor, struct tide__shard *s
 /* Record the start and the end of a merge. Call them without holding the lock. */
 void tide__status_begin(struct tide__slot *slot, const struct tide__shard *shard,
                         const struct tide__job *job);
-void tide__status_end(struct tide__slot *slot, const struct tide__compacted *made,
+void tide__status_end(struct tide__slot *slot, const struct tide__job_result *made,
                       enum tide_err err);
 /* Records and logs a failure. Call it without holding the lock. `tenant` may be empty. */
 void tide__status_failure(struct tide_compactor *compactor, uint32_t shard,

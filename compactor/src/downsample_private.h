@@ -6,7 +6,7 @@
 /* Returns true if blocks[at], which has no rows yet, should be downsampled. It must be the only
  * large block of its time range, and no merge may be planned for it. `blocks` are all blocks of the
  * tenant with samples, after tide__plan(). */
-bool tide__rows_wanted(const struct tide__plan_block *blocks, size_t count, size_t at,
-                       const struct tide__plan_options *options);
+bool tide__downsample_is_due(const struct tide__plan_block *blocks, size_t count, size_t at,
+                             const struct tide__plan_options *options);
 
 #endif

@@ -36,15 +36,15 @@ struct range {
 };
 
 struct compaction {
-    struct tide__shop *shop;
-    const struct tide__survey *survey;
+    struct tide__job_env *env;
+    const struct tide__planner *planner;
     const struct tide__job *job;
     const char *path;
     struct tide_query_limits *limits;
     _Atomic uint64_t *bytes_read;
-    struct tide__compacted *out;
-    int64_t row_ms; /* The row length if the only source is a downsampled block. 0 if the sources
-                       have samples. */
+    struct tide__job_result *out;
+    int64_t resolution_ms; /* The row length if the only source is a downsampled block. 0 if the
+                       sources have samples. */
     struct tide_block_cache *cache;
     const struct tide_block_entry **entries; /* Sorted by time. */
     struct tide_block_merge_source *sources; /* The block of each entry. */
@@ -52,7 +52,7 @@ struct compaction {
     size_t tombstone_count;
     struct range *ranges; /* The time range of each new block, sorted. */
     size_t range_count, range_capacity;
-    int64_t range_fortnights; /* The length of each range, until neighbours are joined. */
+    int64_t range_length; /* The length of each range, until neighbours are joined. */
 };
 
 /* ---- Sources ---- */
@@ -84,10 +84,10 @@ static enum tide_err source_open(struct compaction *c, const struct tide_block_e
     struct tide_block_name name;
     struct tide_diag cause = {""};
     struct tide_blob blob;
-    enum tide_err err = tide_objects_get(c->shop->objects, name_text(entry, &name), &blob, diag);
+    enum tide_err err = tide_objects_get(c->env->objects, name_text(entry, &name), &blob, diag);
 
     if (err == TIDE_OK)
-        err = tide__throttle_wrap(&c->shop->throttle, c->limits, c->bytes_read, &blob);
+        err = tide__throttle_wrap(&c->env->throttle, c->limits, c->bytes_read, &blob);
     if (err != TIDE_OK)
         return err;
     err = tide_block_open_entry(&blob, entry, c->cache, out, &cause);
@@ -99,10 +99,10 @@ static enum tide_err source_open(struct compaction *c, const struct tide_block_e
 
 static enum tide_err sources_open(struct compaction *c, struct tide_diag *diag)
 {
-    enum tide_err err = tide_block_cache_new(c->shop->memory_bytes / CACHE_PART, &c->cache);
+    enum tide_err err = tide_block_cache_new(c->env->memory_bytes / CACHE_PART, &c->cache);
 
     for (size_t i = 0; i < c->job->count; i++)
-        c->entries[i] = &c->survey->blocks[c->job->blocks[i]].entry;
+        c->entries[i] = &c->planner->blocks[c->job->blocks[i]].entry;
     qsort(c->entries, c->job->count, sizeof(struct tide_block_entry *), by_time);
     for (size_t i = 0; err == TIDE_OK && i < c->job->count; i++) {
         c->sources[i].shard = c->entries[i]->shard;
@@ -115,7 +115,7 @@ static enum tide_err sources_open(struct compaction *c, struct tide_diag *diag)
 }
 
 /* Finds the corrupt block after a read returned TIDE_ERR_CORRUPT, and names it in diag. */
-static void blame(struct compaction *c, struct tide_diag *diag)
+static void find_corrupt_source(struct compaction *c, struct tide_diag *diag)
 {
     for (size_t i = 0; i < c->job->count; i++) {
         struct tide_diag cause = {""};
@@ -136,7 +136,7 @@ static struct tide_block_merge_options merge_options(const struct compaction *c,
     return (struct tide_block_merge_options){.sources = c->sources,
                                              .source_count = c->job->count,
                                              .select = {.mint_ms = min_ms, .maxt_ms = max_ms},
-                                             .read_bytes_max = c->shop->memory_bytes / READ_PART,
+                                             .read_bytes_max = c->env->memory_bytes / READ_PART,
                                              .limits = c->limits};
 }
 
@@ -144,17 +144,17 @@ static struct tide_block_merge_options merge_options(const struct compaction *c,
 
 static void tombstone_add(struct compaction *c, const struct tide_tombstone *t)
 {
-    if (c->row_ms == 0)
+    if (c->resolution_ms == 0)
         c->tombstones[c->tombstone_count++] = *t;
     else
         c->tombstone_count +=
-            tide_rows_tombstones(c->entries[0], t, &c->tombstones[c->tombstone_count]);
+            tide_downsampled_tombstones(c->entries[0], t, &c->tombstones[c->tombstone_count]);
 }
 
 static enum tide_err tombstones_take(struct compaction *c)
 {
     const struct tide__job *job = c->job;
-    const size_t each = c->row_ms == 0 ? 1 : TIDE_LANES;
+    const size_t each = c->resolution_ms == 0 ? 1 : TIDE_DOWNSAMPLE_AGGREGATES;
 
     c->tombstones = tide_mem_array(job->tombstone_count * each, sizeof(*c->tombstones));
     if (c->tombstones == NULL)
@@ -207,7 +207,7 @@ static bool has_deletion(const struct compaction *c)
     for (size_t i = 0; i < c->job->tombstone_count; i++) {
         const struct tide_tombstone *t = &c->job->tombstones[i].tombstone;
 
-        if (!tide_tombstone_stands(t) && t->index > c->entries[0]->index)
+        if (!tide_tombstone_is_retention(t) && t->index > c->entries[0]->index)
             return true;
     }
     return false;
@@ -231,14 +231,14 @@ static enum tide_err range_add(struct compaction *c, int64_t first, uint64_t byt
     if (err != TIDE_OK)
         return err;
     memmove(&c->ranges[at + 1], &c->ranges[at], (c->range_count++ - at) * sizeof(*c->ranges));
-    c->ranges[at] = (struct range){first, first + c->range_fortnights - 1, bytes};
+    c->ranges[at] = (struct range){first, first + c->range_length - 1, bytes};
     return TIDE_OK;
 }
 
 /* Doubles the length of all ranges. */
 static void ranges_widen(struct compaction *c)
 {
-    const int64_t length = c->range_fortnights *= 2;
+    const int64_t length = c->range_length *= 2;
     size_t kept = 0;
 
     for (size_t i = 0; i < c->range_count; i++) {
@@ -280,14 +280,14 @@ static enum tide_err page_note(void *context, const struct tide_block_page *page
     enum tide_err err = TIDE_OK;
 
     for (;; ranges_widen(c)) {
-        first = tide__range_of(page->min_ms, c->range_fortnights * TIDE__FORTNIGHT_MS);
-        last = tide__range_of(page->max_ms, c->range_fortnights * TIDE__FORTNIGHT_MS);
+        first = tide__range_of(page->min_ms, c->range_length * TIDE__BLOCK_RANGE_MS);
+        last = tide__range_of(page->max_ms, c->range_length * TIDE__BLOCK_RANGE_MS);
         if (c->range_count + (uint64_t)(last - first) < RANGES_MAX)
             break;
     }
     /* A page may cover several ranges. */
     for (int64_t range = first; err == TIDE_OK && range <= last; range++)
-        err = range_add(c, range * c->range_fortnights,
+        err = range_add(c, range * c->range_length,
                         page->stored_bytes / (uint64_t)(last - first + 1));
     return err;
 }
@@ -298,7 +298,7 @@ static enum tide_err ranges_take(struct compaction *c, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
-    c->range_fortnights = 1;
+    c->range_length = 1;
     for (size_t i = 0; err == TIDE_OK && i < c->job->count; i++)
         err = tide_block_pages(c->sources[i].block, page_note, c, diag);
     if (err == TIDE_OK)
@@ -344,7 +344,7 @@ static int64_t slice_choose(const struct compaction *c)
 /* Returns the row length of part i, or 0 if it has samples. */
 static int64_t rows_of(const struct compaction *c, size_t i)
 {
-    return c->job->rows ? tide_row_lengths_ms[i] : c->row_ms;
+    return c->job->rows ? tide_resolutions_ms[i] : c->resolution_ms;
 }
 
 static void options_init(const struct compaction *c, size_t i,
@@ -354,11 +354,11 @@ static void options_init(const struct compaction *c, size_t i,
         (struct tide_block_builder_options){.tenant = c->entries[0]->tenant,
                                             .shard = c->entries[0]->shard,
                                             .high_compression = true,
-                                            .identity_seed = c->shop->identity_seed,
-                                            .memory_bytes_max = c->shop->memory_bytes / INDEX_PART};
+                                            .identity_seed = c->env->identity_seed,
+                                            .memory_bytes_max = c->env->memory_bytes / INDEX_PART};
     if (rows_of(c, i) > 0) {
-        options->slice_ms = rows_of(c, i) * TIDE_ROWS_PER_SLICE;
-        options->level = tide_row_level(rows_of(c, i));
+        options->slice_ms = rows_of(c, i) * TIDE_DOWNSAMPLE_INTERVALS_PER_SLICE;
+        options->level = tide_resolution_level(rows_of(c, i));
         return;
     }
     options->slice_ms = slice_choose(c);
@@ -400,12 +400,13 @@ static enum tide_err write_part(struct compaction *c, size_t i, const char *path
 
     options_init(c, i, &options);
     if (rows_of(c, i) == 0) {
-        merging.select.mint_ms = c->ranges[i].first * TIDE__FORTNIGHT_MS;
-        merging.select.maxt_ms = c->ranges[i].last * TIDE__FORTNIGHT_MS + (TIDE__FORTNIGHT_MS - 1);
+        merging.select.mint_ms = c->ranges[i].first * TIDE__BLOCK_RANGE_MS;
+        merging.select.maxt_ms =
+            c->ranges[i].last * TIDE__BLOCK_RANGE_MS + (TIDE__BLOCK_RANGE_MS - 1);
     }
     merging.tombstones = c->tombstones;
     merging.tombstone_count = c->tombstone_count;
-    merging.row_ms = c->job->rows ? rows_of(c, i) : 0;
+    merging.resolution_ms = c->job->rows ? rows_of(c, i) : 0;
     merging.slice_ms = options.slice_ms;
     err = tide_block_builder_new(&options, path, &builder, diag);
     if (err != TIDE_OK)
@@ -443,8 +444,10 @@ static enum tide_err verify_part(const struct compaction *c, const char *path,
 
 static enum tide_err write_parts(struct compaction *c, struct tide_diag *diag)
 {
-    const size_t count = c->job->rows ? TIDE_ROW_LENGTHS : c->row_ms > 0 ? 1 : c->range_count;
-    struct tide__compacted *out = c->out;
+    const size_t count = c->job->rows           ? TIDE_RESOLUTIONS
+                         : c->resolution_ms > 0 ? 1
+                                                : c->range_count;
+    struct tide__job_result *out = c->out;
     enum tide_err err = TIDE_OK;
 
     out->made = tide_mem_array(count, sizeof(*out->made));
@@ -493,14 +496,14 @@ static enum tide_err count_samples(const struct compaction *c, struct tide_diag 
 static enum tide_err replace(struct compaction *c, const struct tide_block_entry *with,
                              size_t with_count, struct tide_diag *diag)
 {
-    const struct tide_catalog *catalog = c->shop->catalog;
+    const struct tide_catalog *catalog = c->env->catalog;
     struct tide_arena *arena = tide_arena_new(0);
     Store__Replace change = STORE__REPLACE__INIT;
     enum tide_err err;
 
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    change.seen = c->survey->index;
+    change.seen = c->planner->index;
     change.n_names = c->job->count;
     change.names = tide_arena_new_array(arena, change.n_names, sizeof(*change.names));
     for (size_t i = 0; change.names != NULL && i < change.n_names; i++)
@@ -509,7 +512,7 @@ static enum tide_err replace(struct compaction *c, const struct tide_block_entry
     change.with = tide_block_entries_to_messages(with, with_count, arena);
     err = change.names == NULL || change.with == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     if (err == TIDE_OK) {
-        c->out->decided = true;
+        c->out->from_catalog = true;
         err = catalog->replace(catalog->context, c->entries[0]->shard, &change, diag);
     }
     tide_arena_free(arena);
@@ -523,7 +526,7 @@ static enum tide_err put_parts(struct compaction *c, struct tide_block_entry *en
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < c->out->count; i++) {
-        struct tide__made *made = &c->out->made[i];
+        struct tide__new_block *made = &c->out->made[i];
         char path[PATH_BYTES];
 
         part_path(c, i, path);
@@ -532,7 +535,7 @@ static enum tide_err put_parts(struct compaction *c, struct tide_block_entry *en
             break;
         *put = i + 1; /* Count it even if the upload fails, because the object may exist. */
         entries[i] = tide_block_entry_of(&made->info, &made->name);
-        err = tide_objects_put(c->shop->objects, made->name.text, path, diag);
+        err = tide_objects_put(c->env->objects, made->name.text, path, diag);
         if (err == TIDE_OK)
             err = tide_query_check(c->limits);
         if (err == TIDE_OK && tide_clock_mono_ms() > until_ms)
@@ -557,10 +560,10 @@ static enum tide_err publish(struct compaction *c, struct tide_diag *diag)
     }
     /* Remove the new objects only if the catalog surely does not list them. The owner of the shard
      * removes any that remain. */
-    if (err != TIDE_OK && (!c->out->decided || err == TIDE_ERR_BUSY)) {
+    if (err != TIDE_OK && (!c->out->from_catalog || err == TIDE_ERR_BUSY)) {
         for (size_t i = 0; i < put; i++) {
             const enum tide_err removed =
-                tide_objects_remove(c->shop->objects, c->out->made[i].name.text, NULL);
+                tide_objects_remove(c->env->objects, c->out->made[i].name.text, NULL);
 
             (void)removed; /* If this fails, the owner of the shard removes the object. */
         }
@@ -576,7 +579,7 @@ static enum tide_err compact(struct compaction *c, struct tide_diag *diag)
     bool deleted = false;
     enum tide_err err;
 
-    c->row_ms = tide_level_row_ms(c->survey->blocks[c->job->blocks[0]].entry.level);
+    c->resolution_ms = tide_level_resolution_ms(c->planner->blocks[c->job->blocks[0]].entry.level);
     err = sources_open(c, diag);
 
     if (err == TIDE_OK)
@@ -592,25 +595,25 @@ static enum tide_err compact(struct compaction *c, struct tide_diag *diag)
         }
     }
     if (err == TIDE_OK) {
-        if (c->row_ms == 0 && !c->job->rows)
+        if (c->resolution_ms == 0 && !c->job->rows)
             err = ranges_take(c, diag);
         if (err == TIDE_OK)
             err = write_parts(c, diag);
         if (err == TIDE_ERR_CORRUPT)
-            blame(c, diag);
+            find_corrupt_source(c, diag);
     }
     if (err == TIDE_OK)
         err = count_samples(c, diag);
     return err == TIDE_OK ? publish(c, diag) : err;
 }
 
-enum tide_err tide__compact(struct tide__shop *shop, const struct tide__survey *survey,
+enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planner *planner,
                             const struct tide__job *job, const char *path,
                             struct tide_query_limits *limits, _Atomic uint64_t *bytes_read,
-                            struct tide__compacted *out, struct tide_diag *diag)
+                            struct tide__job_result *out, struct tide_diag *diag)
 {
-    struct compaction c = {.shop = shop,
-                           .survey = survey,
+    struct compaction c = {.env = env,
+                           .planner = planner,
                            .job = job,
                            .path = path,
                            .limits = limits,
@@ -621,7 +624,7 @@ enum tide_err tide__compact(struct tide__shop *shop, const struct tide__survey *
                                tide_mem_array(job->count, sizeof(struct tide_block_merge_source))};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    *out = (struct tide__compacted){.made = NULL};
+    *out = (struct tide__job_result){.made = NULL};
     if (c.entries != NULL && c.sources != NULL)
         err = compact(&c, diag);
     for (size_t i = 0; i <= out->count; i++) { /* Some of the files may not exist. */

@@ -23,7 +23,7 @@ TIDE_CHECK_RESULT enum tide_err tide__throttle_wrap(struct tide__throttle *throt
 /* ---- planner.c: the blocks of one shard and their history ---- */
 
 /* Kept for a block or tombstone between surveys. */
-struct tide__known {
+struct tide__block_history {
     uint64_t key;      /* Hash of a block's name or of a tombstone's index. */
     int64_t seen_ms;   /* When it was first seen, in monotonic time. */
     uint64_t index;    /* The log index of a block when it was first seen. Its current index may be
@@ -35,48 +35,48 @@ struct tide__known {
 };
 
 /* A new block. */
-struct tide__made {
+struct tide__new_block {
     struct tide_block_info info;
     struct tide_block_name name;
 };
 
-struct tide__survey_block {
+struct tide__planner_block {
     struct tide_block_entry entry;
-    struct tide__known known;
+    struct tide__block_history history;
 };
-struct tide__survey_tombstone {
+struct tide__planner_tombstone {
     struct tide_tombstone tombstone;
-    struct tide__known known;
+    struct tide__block_history history;
 };
 
 /* The blocks of a shard at one time. Initialise it with zeros. */
-struct tide__survey {
-    struct tide_arena *arena;          /* Memory of the entries and tombstones. */
-    struct tide__survey_block *blocks; /* Blocks of the same tenant are adjacent. */
+struct tide__planner {
+    struct tide_arena *arena;           /* Memory of the entries and tombstones. */
+    struct tide__planner_block *blocks; /* Blocks of the same tenant are adjacent. */
     size_t block_count, block_capacity;
-    struct tide__survey_tombstone *tombstones; /* Sorted by tenant, like the blocks. */
+    struct tide__planner_tombstone *tombstones; /* Sorted by tenant, like the blocks. */
     size_t tombstone_count, tombstone_capacity;
-    uint64_t bytes;            /* Size of all blocks. */
-    bool all;                  /* To merge everything now. */
-    uint64_t index;            /* For blocks that are made of these: see tide_catalog.list. */
-    struct tide__known *heirs; /* Entries for blocks that were created since. */
-    size_t heir_count, heir_capacity;
+    uint64_t bytes; /* Size of all blocks. */
+    bool all;       /* To merge everything now. */
+    uint64_t index; /* For blocks that are made of these: see tide_catalog.list. */
+    struct tide__block_history *outputs; /* Entries for blocks that were created since. */
+    size_t output_count, output_capacity;
 };
-void tide__survey_deinit(struct tide__survey *survey);
+void tide__planner_deinit(struct tide__planner *planner);
 /* Reads the shard's blocks from the catalog. Keeps the history of blocks that still exist. all:
  * everything is to be merged now. Errors: those of tide_catalog.list; TIDE_ERR_NO_MEMORY. On an
  * error the survey does not change. */
-TIDE_CHECK_RESULT enum tide_err tide__survey_take(struct tide__survey *survey,
-                                                  const struct tide_catalog *catalog,
-                                                  uint32_t shard, int64_t mono_ms, bool all,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__planner_refresh(struct tide__planner *planner,
+                                                      const struct tide_catalog *catalog,
+                                                      uint32_t shard, int64_t mono_ms, bool all,
+                                                      struct tide_diag *diag);
 
 /* Blocks of one tenant to merge, downsample or clean. It borrows from the survey. */
 struct tide__job {
     size_t *blocks; /* Indices into the survey's blocks. */
     size_t count;
     struct tide_slice tenant;
-    const struct tide__survey_tombstone *tombstones; /* Those of the tenant. */
+    const struct tide__planner_tombstone *tombstones; /* Those of the tenant. */
     size_t tombstone_count;
     uint64_t bytes;
     bool erases; /* Rewrite one block to erase deleted samples. */
@@ -98,28 +98,28 @@ void tide__work_deinit(struct tide__work *work);
  * until  Ignores blocks of heads and deletions after this log index. A request to merge everything
  *        can thus finish while new data arrives.
  * Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__survey_plan(const struct tide__survey *survey,
-                                                  const struct tide_compactor_options *compactor,
-                                                  const struct tide__plan_options *options,
-                                                  uint64_t until, struct tide__work *work);
+TIDE_CHECK_RESULT enum tide_err tide__planner_plan(const struct tide__planner *planner,
+                                                   const struct tide_compactor_options *compactor,
+                                                   const struct tide__plan_options *options,
+                                                   uint64_t until, struct tide__work *work);
 /* Records that a job's blocks were replaced by new ones. */
-void tide__survey_merged(struct tide__survey *survey, const struct tide__job *job,
-                         const struct tide__made *made, size_t count);
+void tide__planner_merged(struct tide__planner *planner, const struct tide__job *job,
+                          const struct tide__new_block *made, size_t count);
 /* Records that a job to erase samples found none. */
-void tide__survey_searched(struct tide__survey *survey, const struct tide__job *job);
+void tide__planner_searched(struct tide__planner *planner, const struct tide__job *job);
 /* Records a failed job. Its blocks are skipped for a while, which doubles with each failure. `bad`
  * is the block that caused the error, and only it is skipped. NULL means unknown. */
-void tide__survey_failed(struct tide__survey *survey, const struct tide__job *job,
-                         const struct tide_block_entry *bad, int64_t mono_ms);
+void tide__planner_failed(struct tide__planner *planner, const struct tide__job *job,
+                          const struct tide_block_entry *bad, int64_t mono_ms);
 /* Clears all delays after failed merges. */
-void tide__survey_forgive(struct tide__survey *survey);
+void tide__planner_clear_backoff(struct tide__planner *planner);
 
 /* ---- job.c: one merge ---- */
 
 #define TIDE__TEMP_PATH_BYTES 4096u
 
 /* Shared by all merges of a compactor. */
-struct tide__shop {
+struct tide__job_env {
     const struct tide_catalog *catalog;
     struct tide_objects *objects;
     uint64_t identity_seed;
@@ -127,11 +127,11 @@ struct tide__shop {
     uint64_t memory_bytes; /* For one merge. */
 };
 
-struct tide__compacted {
-    struct tide__made *made; /* The new blocks in order of time. None if no sample was left. The
-                                caller frees the array. */
+struct tide__job_result {
+    struct tide__new_block *made; /* The new blocks in order of time. None if no sample was left.
+                                The caller frees the array. */
     size_t count;
-    bool decided; /* The catalog returned the error. Read the shard's blocks again. */
+    bool from_catalog; /* The catalog returned the error. Read the shard's blocks again. */
     const struct tide_block_entry *bad; /* The block of the survey that cannot be read, or NULL. */
 };
 
@@ -142,8 +142,8 @@ struct tide__compacted {
  * Errors, with a message in diag: any. The catalog is then unchanged, except after
  * TIDE_ERR_UNAVAILABLE with out->decided set, where its state is unknown. */
 TIDE_CHECK_RESULT enum tide_err
-tide__compact(struct tide__shop *shop, const struct tide__survey *survey,
+tide__job_run(struct tide__job_env *env, const struct tide__planner *planner,
               const struct tide__job *job, const char *path, struct tide_query_limits *limits,
-              _Atomic uint64_t *bytes_read, struct tide__compacted *out, struct tide_diag *diag);
+              _Atomic uint64_t *bytes_read, struct tide__job_result *out, struct tide_diag *diag);
 
 #endif

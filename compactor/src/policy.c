@@ -5,27 +5,27 @@
 
 /* The levels of time ranges: everything, fortnights and days. */
 enum { EVERYTHING, FORTNIGHTS, DAYS, LEVELS };
-static const int64_t range_ms[LEVELS] = {0, TIDE__FORTNIGHT_MS, TIDE__DAY_MS};
+static const int64_t range_ms[LEVELS] = {0, TIDE__BLOCK_RANGE_MS, TIDE__DAY_MS};
 /* Marks a block that no single range of a level contains. */
 #define NONE INT64_MAX
 
-/* A range may be merged when 1/SETTLED_PART of its length has passed since its end. Most late
+/* A range may be merged when 1/DELAY_DIVISOR of its length has passed since its end. Most late
  * samples have arrived by then. */
-#define SETTLED_PART 4
-/* New blocks that make up less than 1/WORTH_PART of a range are not merged into it at once, because
- * the whole range must be written again. They wait for 1/WAIT_PART of the range's age, within the
- * limits below. However often late samples arrive, the range is thus rewritten only each time its
- * age has doubled. */
-#define WORTH_PART 4
-#define WAIT_PART 2
+#define DELAY_DIVISOR 4
+/* New blocks that make up less than 1/REWRITE_DIVISOR of a range are not merged into it at once,
+ * because the whole range must be written again. They wait for 1/WAIT_DIVISOR of the range's age,
+ * within the limits below. However often late samples arrive, the range is thus rewritten only each
+ * time its age has doubled. */
+#define REWRITE_DIVISOR 4
+#define WAIT_DIVISOR 2
 #define WAIT_MS_MIN TIDE__DAY_MS
 #define WAIT_MS_MAX (28 * TIDE__DAY_MS)
 /* If a range that cannot be merged as a whole has more blocks than this, the small ones are merged
  * with each other. Heads create twelve blocks a day. */
-#define MANY 16u
+#define WAITING_BLOCKS_MAX 16u
 /* If some samples always arrive late, each block of a head spans several fortnights and must be
  * split. Such blocks are collected for this long. */
-#define CUT_WAIT_MS (TIDE__DAY_MS / 2)
+#define SPLIT_WAIT_MS (TIDE__DAY_MS / 2)
 
 struct planner {
     struct tide__plan_block *blocks;
@@ -139,9 +139,9 @@ static int64_t wait_ms(int64_t range, int64_t length_ms, int64_t now_ms)
     int64_t wait;
 
     /* Beyond this, computing the end of the range could overflow. */
-    if (tide__range_of(now_ms, length_ms) - range > WAIT_PART * WAIT_MS_MAX / length_ms)
+    if (tide__range_of(now_ms, length_ms) - range > WAIT_DIVISOR * WAIT_MS_MAX / length_ms)
         return WAIT_MS_MAX;
-    wait = (now_ms - (range + 1) * length_ms) / WAIT_PART;
+    wait = (now_ms - (range + 1) * length_ms) / WAIT_DIVISOR;
     return wait < WAIT_MS_MIN ? WAIT_MS_MIN : wait > WAIT_MS_MAX ? WAIT_MS_MAX : wait;
 }
 
@@ -154,9 +154,9 @@ static bool is_due(const struct planner *p, const struct run *run, unsigned leve
         return false;
     if (p->options->all)
         return true;
-    if (range >= tide__range_of(now_ms - length_ms / SETTLED_PART, length_ms))
+    if (range >= tide__range_of(now_ms - length_ms / DELAY_DIVISOR, length_ms))
         return false;
-    return run->bytes - run->bytes_largest >= run->bytes / WORTH_PART ||
+    return run->bytes - run->bytes_largest >= run->bytes / REWRITE_DIVISOR ||
            p->options->mono_ms - run->seen_ms >= wait_ms(range, length_ms, now_ms);
 }
 
@@ -176,7 +176,7 @@ static size_t part(struct planner *p, size_t first, size_t end,
     return first;
 }
 
-static bool is_to_be_cut(const struct tide__plan_block *block)
+static bool needs_split(const struct tide__plan_block *block)
 {
     return !block->merged;
 }
@@ -191,20 +191,20 @@ static bool is_small(const struct tide__plan_block *block)
  * remain are merged if there are many. */
 static void plan_wide(struct planner *p, size_t first, size_t end)
 {
-    const size_t sparse = part(p, first, end, is_to_be_cut);
+    const size_t sparse = part(p, first, end, needs_split);
     const size_t large = part(p, sparse, end, is_small);
     int64_t seen_ms = INT64_MAX;
 
     for (size_t i = first; i < sparse; i++)
         seen_ms = p->blocks[i].seen_ms < seen_ms ? p->blocks[i].seen_ms : seen_ms;
-    if (sparse > first && (p->options->all || sparse - first > MANY ||
-                           p->options->mono_ms - seen_ms >= CUT_WAIT_MS)) {
+    if (sparse > first && (p->options->all || sparse - first > WAITING_BLOCKS_MAX ||
+                           p->options->mono_ms - seen_ms >= SPLIT_WAIT_MS)) {
         /* Split first. A fortnight that is merged before would be written again for its new part.
          */
         p->out->next = 0;
         merge_smallest(p, first, sparse, 1, 1);
-    } else if (large - sparse > MANY) {
-        merge_smallest(p, sparse, large, MANY, 1);
+    } else if (large - sparse > WAITING_BLOCKS_MAX) {
+        merge_smallest(p, sparse, large, WAITING_BLOCKS_MAX, 1);
     }
 }
 
@@ -213,8 +213,8 @@ static void plan_rest(struct planner *p, size_t first, size_t end)
 {
     if (p->options->all)
         merge_smallest(p, first, end, 2, 1);
-    else if (end - first > MANY)
-        merge_smallest(p, first, end, MANY / 4, 2);
+    else if (end - first > WAITING_BLOCKS_MAX)
+        merge_smallest(p, first, end, WAITING_BLOCKS_MAX / 4, 2);
 }
 
 static bool is_in_one_day(const struct tide__plan_block *block)

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #define TIDE__DAY_MS (INT64_C(24) * 3600 * 1000)
-#define TIDE__FORTNIGHT_MS TIDE_BLOCK_FORTNIGHT_MS
+#define TIDE__BLOCK_RANGE_MS TIDE_BLOCK_RANGE_MS
 
 /* A merge lets fortnights share a block only if each has fewer bytes than this. Otherwise rare
  * samples would give a block each. */

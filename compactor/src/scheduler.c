@@ -14,10 +14,11 @@
  * they share the syncs of the disk and of the Raft log, and wait for the object store together. */
 #define SMALL_BYTES_MAX ((uint64_t)256 << 10)
 /* Old and new blocks exist side by side until a merge ends. Turns run at the same time only while
- * their jobs have at most one part in DISK_PART of all blocks. */
-#define DISK_PART 4u
+ * their jobs have at most one part in DISK_DIVISOR of all blocks. */
+#define DISK_DIVISOR 4u
 
-_Static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_EACH_MAX, "too many small jobs at once");
+_Static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_PARALLEL_MAX,
+               "too many small jobs at once");
 
 struct turn {
     struct tide_compactor *compactor;
@@ -47,24 +48,24 @@ static struct tide__slot *slot_take(struct tide_compactor *c)
 }
 
 static void job_record_locked(struct turn *turn, const struct tide__job *job,
-                              const struct tide__compacted *made, enum tide_err err,
+                              const struct tide__job_result *made, enum tide_err err,
                               const struct tide_diag *diag)
 {
     struct tide__shard *shard = turn->shard;
 
     if (err == TIDE_OK) {
-        tide__survey_merged(&shard->survey, job, made->made, made->count);
+        tide__planner_merged(&shard->planner, job, made->made, made->count);
     } else if (err == TIDE_END) {
-        tide__survey_searched(&shard->survey, job);
+        tide__planner_searched(&shard->planner, job);
     } else if (err == TIDE_ERR_CANCELED) {
         turn->ends = true;
     } else {
-        if (!made->decided)
-            tide__survey_failed(&shard->survey, job, made->bad, tide_clock_mono_ms());
-        if (!made->decided || !turn->ends)
-            tide__shard_retry_locked(shard, !made->decided, err, diag);
+        if (!made->from_catalog)
+            tide__planner_failed(&shard->planner, job, made->bad, tide_clock_mono_ms());
+        if (!made->from_catalog || !turn->ends)
+            tide__shard_retry_locked(shard, !made->from_catalog, err, diag);
         turn->retries = true;
-        turn->ends = turn->ends || made->decided;
+        turn->ends = turn->ends || made->from_catalog;
     }
 }
 
@@ -73,19 +74,19 @@ static void job_run(struct turn *turn, const struct tide__job *job)
     struct tide_compactor *c = turn->compactor;
     struct tide__slot *slot = slot_take(c);
     char path[TIDE__TEMP_PATH_BYTES];
-    struct tide__compacted made;
+    struct tide__job_result made;
     struct tide_diag diag = {""};
     enum tide_err err;
 
     snprintf(path, sizeof(path), "%s/" TIDE__TEMP_PREFIX "%u", c->temp_dir,
              (unsigned)(slot - c->slots));
     tide__status_begin(slot, turn->shard, job);
-    err = tide__compact(&c->shop, &turn->shard->survey, job, path, &slot->limits, &slot->bytes_read,
+    err = tide__job_run(&c->env, &turn->shard->planner, job, path, &slot->limits, &slot->bytes_read,
                         &made, &diag);
     tide__status_end(slot, &made, err);
     if (err != TIDE_OK && err != TIDE_END && err != TIDE_ERR_CANCELED) {
         tide_diag_set(&diag, "%s", tide_err_text(err));
-        if (err != TIDE_ERR_BUSY || !made.decided)
+        if (err != TIDE_ERR_BUSY || !made.from_catalog)
             tide__status_failure(c, turn->shard->number, job->tenant, diag.text);
     }
     pthread_mutex_lock(&c->lock);
@@ -160,7 +161,7 @@ struct tide__shard *tide__schedule_next_locked(const struct tide_compactor *c)
     if (first == NULL || c->merging == 0)
         return first;
     return c->merging < c->options.threads &&
-                   c->disk_bytes + first->disk_bytes <= stored_bytes / DISK_PART
+                   c->disk_bytes + first->disk_bytes <= stored_bytes / DISK_DIVISOR
                ? first
                : NULL;
 }
@@ -207,7 +208,7 @@ bool tide__schedule_turn(struct tide_compactor *c, struct tide__shard *shard)
     turn_plan(&turn);
     if (!turn_begin(&turn))
         return false;
-    tide_thread_each(turn.threads, small_run, &turn);
+    tide_thread_parallel_for(turn.threads, small_run, &turn);
     if (turn.large != NULL && !turn.ends) {
         snprintf(shard->served, sizeof(shard->served), "%.*s", TIDE_SLICE_ARGS(turn.large->tenant));
         job_run(&turn, turn.large);

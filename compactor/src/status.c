@@ -8,19 +8,22 @@
 #include <stdio.h>
 
 #define MERGES_HELP "Merges of blocks by outcome."
-TIDE_COUNTER(merges_done, "tide_compactor_merges_total", "outcome=\"done\"", MERGES_HELP);
-TIDE_COUNTER(merges_needless, "tide_compactor_merges_total", "outcome=\"needless\"", MERGES_HELP);
-TIDE_COUNTER(merges_beaten, "tide_compactor_merges_total", "outcome=\"beaten\"", MERGES_HELP);
-TIDE_COUNTER(merges_failed, "tide_compactor_merges_total", "outcome=\"failed\"", MERGES_HELP);
+TIDE_COUNTER(merges_done, "tide_compactor_compactions_total", "outcome=\"done\"", MERGES_HELP);
+TIDE_COUNTER(merges_needless, "tide_compactor_compactions_total", "outcome=\"needless\"",
+             MERGES_HELP);
+TIDE_COUNTER(merges_conflicted, "tide_compactor_compactions_total", "outcome=\"beaten\"",
+             MERGES_HELP);
+TIDE_COUNTER(merges_failed, "tide_compactor_compactions_total", "outcome=\"failed\"", MERGES_HELP);
 TIDE_COUNTER(read_bytes, "tide_compactor_read_bytes_total", "",
              "Bytes of blocks read to merge them.");
 TIDE_COUNTER(written_bytes, "tide_compactor_written_bytes_total", "",
              "Bytes of blocks made by merging.");
 TIDE_COUNTER(written_samples, "tide_compactor_written_samples_total", "",
              "Samples in blocks made by merging.");
-TIDE_HISTOGRAM_SECONDS(merge_seconds, "tide_compactor_merge_seconds", "", "Duration of merges.");
-TIDE_GAUGE(waiting_merges, "tide_compactor_waiting_merges", "", "Merges that are due.");
-TIDE_GAUGE(waiting_bytes, "tide_compactor_waiting_bytes", "",
+TIDE_HISTOGRAM_SECONDS(merge_seconds, "tide_compactor_compaction_duration_seconds", "",
+                       "Duration of merges.");
+TIDE_GAUGE(waiting_merges, "tide_compactor_pending_compactions", "", "Merges that are due.");
+TIDE_GAUGE(waiting_bytes, "tide_compactor_pending_bytes", "",
            "Bytes of blocks that the waiting merges will read.");
 
 /* ---- One merge ---- */
@@ -37,7 +40,7 @@ void tide__status_begin(struct tide__slot *slot, const struct tide__shard *shard
 
     snprintf(merge.tenant, sizeof(merge.tenant), "%.*s", TIDE_SLICE_ARGS(job->tenant));
     for (size_t i = 0; i < job->count; i++) {
-        const struct tide_block_entry *entry = &shard->survey.blocks[job->blocks[i]].entry;
+        const struct tide_block_entry *entry = &shard->planner.blocks[job->blocks[i]].entry;
 
         merge.min_ms = entry->min_ms < merge.min_ms ? entry->min_ms : merge.min_ms;
         merge.max_ms = entry->max_ms > merge.max_ms ? entry->max_ms : merge.max_ms;
@@ -48,16 +51,16 @@ void tide__status_begin(struct tide__slot *slot, const struct tide__shard *shard
     pthread_mutex_unlock(&slot->compactor->lock);
 }
 
-static struct tide_metric *outcome_of(enum tide_err err, bool decided)
+static struct tide_metric *outcome_of(enum tide_err err, bool from_catalog)
 {
     if (err == TIDE_OK)
         return &merges_done;
     if (err == TIDE_END)
         return &merges_needless;
-    return err == TIDE_ERR_BUSY && decided ? &merges_beaten : &merges_failed;
+    return err == TIDE_ERR_BUSY && from_catalog ? &merges_conflicted : &merges_failed;
 }
 
-void tide__status_end(struct tide__slot *slot, const struct tide__compacted *made,
+void tide__status_end(struct tide__slot *slot, const struct tide__job_result *made,
                       enum tide_err err)
 {
     const struct tide_compactor_merge merge = slot->merge; /* No other thread changes it. */
@@ -72,14 +75,14 @@ void tide__status_end(struct tide__slot *slot, const struct tide__compacted *mad
     tide_metric_add(&read_bytes, (int64_t)read);
     if (err == TIDE_ERR_CANCELED)
         return;
-    tide_metric_add(outcome_of(err, made->decided), 1);
+    tide_metric_add(outcome_of(err, made->from_catalog), 1);
     tide_metric_observe(&merge_seconds, (double)took_ms / 1000);
     if (err != TIDE_OK)
         return;
     for (size_t i = 0; i < made->count; i++) {
         bytes += made->made[i].info.bytes;
         samples += made->made[i].info.samples;
-        rows = rows || tide_level_row_ms(made->made[i].info.level) > 0;
+        rows = rows || tide_level_resolution_ms(made->made[i].info.level) > 0;
     }
     tide_metric_add(&written_bytes, (int64_t)bytes);
     tide_metric_add(&written_samples, (int64_t)samples);
@@ -134,8 +137,8 @@ void tide_compactor_status(struct tide_compactor *compactor, struct tide_compact
     uint64_t kept;
 
     memset(out, 0, sizeof(*out));
-    out->rests = compactor->options.rests != NULL &&
-                 compactor->options.rests(compactor->options.rests_context);
+    out->on_demand = compactor->options.on_demand != NULL &&
+                     compactor->options.on_demand(compactor->options.on_demand_context);
     pthread_mutex_lock(&compactor->lock);
     for (unsigned i = 0; i < TIDE_COMPACTOR_THREADS_MAX; i++) {
         struct tide__slot *slot = &compactor->slots[i];

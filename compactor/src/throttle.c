@@ -7,7 +7,7 @@
 #include <time.h>
 
 /* Sleep in short intervals, so that a canceled merge ends soon. */
-#define NAP_NS INT64_C(50000000)
+#define SLEEP_NS INT64_C(50000000)
 
 struct throttled {
     struct tide_blob inner;
@@ -32,9 +32,10 @@ static enum tide_err wait_for(struct tide__throttle *throttle, uint64_t bytes,
     while (!atomic_compare_exchange_weak_explicit(&throttle->free_ns, &free_ns, turn_ns + cost_ns,
                                                   memory_order_relaxed, memory_order_relaxed));
     for (; err == TIDE_OK && now_ns < turn_ns; now_ns = tide_clock_mono_ns()) {
-        const struct timespec nap = {0, turn_ns - now_ns < NAP_NS ? turn_ns - now_ns : NAP_NS};
+        const struct timespec interval = {0, turn_ns - now_ns < SLEEP_NS ? turn_ns - now_ns
+                                                                         : SLEEP_NS};
 
-        nanosleep(&nap, NULL);
+        nanosleep(&interval, NULL);
         err = tide_query_check(limits);
     }
     return err;

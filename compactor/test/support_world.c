@@ -188,7 +188,7 @@ static struct fake_entry *entry_find(struct fake_catalog *f, struct tide_slice n
 
 static bool has_rows(const struct fake_entry *entry)
 {
-    return tide_level_row_ms(entry->entry.level) > 0;
+    return tide_level_resolution_ms(entry->entry.level) > 0;
 }
 
 static bool is_made_of(const struct fake_entry *rows, const struct fake_entry *samples)
@@ -489,7 +489,7 @@ void world_delete(struct world *w, uint32_t tenant, uint32_t series, unsigned fi
 /* The blocks of a tenant in a shard, opened. */
 struct opened {
     struct tide_block *blocks[ENTRIES_MAX];
-    struct tide_merge_part parts[ENTRIES_MAX];
+    struct tide_merge_input parts[ENTRIES_MAX];
     size_t count;
     uint64_t samples;
 };
@@ -506,10 +506,10 @@ static void open_block(struct world *w, const struct fake_entry *entry, struct o
     assert_int_equal(tide_block_verify(block, &diag), TIDE_OK);
     assert_string_equal(tide_block_info(block)->tenant, entry->tenant);
     assert_int_equal(tide_block_info(block)->samples, entry->entry.samples);
-    o->parts[o->count] = (struct tide_merge_part){.index = entry->entry.index,
-                                                  .shard = entry->entry.shard,
-                                                  .min_ms = entry->entry.min_ms,
-                                                  .max_ms = entry->entry.max_ms};
+    o->parts[o->count] = (struct tide_merge_input){.index = entry->entry.index,
+                                                   .shard = entry->entry.shard,
+                                                   .min_ms = entry->entry.min_ms,
+                                                   .max_ms = entry->entry.max_ms};
     assert_int_equal(tide_block_select(block, &all, NULL, &o->parts[o->count].set), TIDE_OK);
     o->blocks[o->count++] = block;
     o->samples += entry->entry.samples;
@@ -645,11 +645,11 @@ static double rows_count(struct world *w, const struct fake_entry *entry)
     double count = 0;
 
     open_block(w, entry, o);
-    assert_int_equal(tide_rows_lane(o->parts[0].set, TIDE_LANE_SUM, &set), TIDE_OK);
+    assert_int_equal(tide_downsampled_set(o->parts[0].set, TIDE_DOWNSAMPLE_SUM, &set), TIDE_OK);
     assert_int_equal(set->ops->read(set, 0, set->count, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
     for (size_t i = 0; i < batch.count; i++)
         for (size_t k = 0; k < batch.series[i].count; k++)
-            count += tide_row_samples(batch.series[i].starts_ms[k]);
+            count += tide_downsample_count(batch.series[i].starts_ms[k]);
     set->ops->free(set);
     tide_arena_free(batch.arena);
     tide_block_unref(o->blocks[0]);
@@ -667,13 +667,13 @@ void world_check_rows(struct world *w)
         for (size_t k = 0; k < w->shared->entry_count && !has_rows(&entries[i]); k++) {
             if (!is_made_of(&entries[k], &entries[i]))
                 continue;
-            lengths_ms += tide_level_row_ms(entries[k].entry.level);
+            lengths_ms += tide_level_resolution_ms(entries[k].entry.level);
             assert_int_equal(entries[k].entry.min_ms, entries[i].entry.min_ms);
             assert_int_equal(entries[k].entry.max_ms, entries[i].entry.max_ms);
             assert_true(rows_count(w, &entries[k]) == (double)entries[i].entry.samples);
         }
         if (!has_rows(&entries[i]))
-            assert_int_equal(lengths_ms, tide_row_lengths_ms[0] + tide_row_lengths_ms[1]);
+            assert_int_equal(lengths_ms, tide_resolutions_ms[0] + tide_resolutions_ms[1]);
     }
 }
 
@@ -769,7 +769,7 @@ void world_merge_all(struct world *w)
 {
     struct tide_compactor *compactor = world_compactor(w, "temp", 0);
     struct tide_diag diag = {""};
-    enum tide_err err = tide_compactor_run_all(compactor, tide_clock_mono_ms() + 120000, &diag);
+    enum tide_err err = tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag);
 
     if (err != TIDE_OK)
         print_message("%s: %s\n", tide_err_name(err), diag.text);

@@ -97,7 +97,7 @@ static void test_compactor__keeps_rows_of_replaced_samples(void **state)
     world_free(w);
 }
 
-static void nap(void)
+static void interval(void)
 {
     nanosleep(&(struct timespec){0, 5000000}, NULL);
 }
@@ -111,7 +111,7 @@ static void test_compactor__merges_what_is_old_unasked(void **state)
     for (unsigned tick = 0; tick < 240; tick += 20)
         assert_true(world_bring(w, 0, 0, tick, tick + 20));
     compactor = world_compactor(w, "temp", 0);
-    for (size_t blocks = 12; blocks > 1; nap()) { /* The test's time limit is the bound. */
+    for (size_t blocks = 12; blocks > 1; interval()) { /* The test's time limit is the bound. */
         pthread_mutex_lock(&w->shared->lock);
         blocks = w->shared->entry_count;
         pthread_mutex_unlock(&w->shared->lock);
@@ -230,7 +230,7 @@ static void *ask(void *context)
 {
     struct asker *asker = context;
 
-    asker->err = tide_compactor_run_all(asker->compactor, tide_clock_mono_ms() + 120000, NULL);
+    asker->err = tide_compactor_compact_all(asker->compactor, tide_clock_mono_ms() + 120000, NULL);
     return NULL;
 }
 
@@ -261,7 +261,7 @@ static void test_compactor__shares_work_without_harm(void **state)
     world_free(w);
 }
 
-static void test_compactor__merges_all_small_tenants_after_one_survey(void **state)
+static void test_compactor__merges_all_small_tenants_after_one_planner(void **state)
 {
     struct world *w = world_new(19);
 
@@ -295,7 +295,7 @@ static void test_compactor__lets_large_tenants_take_turns(void **state)
         entry->name[strlen(entry->name) - 1] = '_';
     }
     compactor = world_compactor(w, "temp", 0);
-    for (; status.failure_count < 4; nap())
+    for (; status.failure_count < 4; interval())
         tide_compactor_status(compactor, &status);
     for (size_t i = 0; i < 4; i++)
         assert_string_equal(status.failures[i].tenant, newest_first[i]);
@@ -324,7 +324,7 @@ static void test_compactor__runs_merges_of_a_quarter_of_the_blocks(void **state)
     test_free(c);
 }
 
-static bool rests(void *context)
+static bool on_demand(void *context)
 {
     return *(const bool *)context;
 }
@@ -336,8 +336,8 @@ static void test_compactor__that_rests_merges_on_request(void **state)
     struct tide_compactor_options options = {.catalog = &w->catalog,
                                              .objects = w->objects,
                                              .identity_seed = SEED,
-                                             .rests = rests,
-                                             .rests_context = &resting};
+                                             .on_demand = on_demand,
+                                             .on_demand_context = &resting};
     struct tide_compactor *compactor;
     uint64_t index = 0;
     char path[96];
@@ -350,7 +350,7 @@ static void test_compactor__that_rests_merges_on_request(void **state)
         assert_true(world_bring(w, 0, 1, tick, tick + 2));
     assert_int_equal(tide_compactor_new(&options, &compactor, NULL), TIDE_OK);
     for (int i = 0; i < 10; i++)
-        nap();
+        interval();
     assert_int_equal(w->shared->replaced, 0);
     do
         err = tide_compactor_merge(compactor, 1, &index, NULL);
@@ -363,7 +363,7 @@ static void test_compactor__that_rests_merges_on_request(void **state)
     assert_int_equal(tide_compactor_new(&options, &compactor, NULL), TIDE_OK);
     for (index = w->shared->index + 1;
          tide_compactor_merge(compactor, 1, &index, NULL) == TIDE_ERR_BUSY;)
-        nap();
+        interval();
     tide_compactor_free(compactor);
     world_check_merged(w);
     world_free(w);
@@ -408,12 +408,12 @@ static void test_compactor__gives_up_a_request_when_the_shard_leaves(void **stat
     w->shared->not_led = 1;
     compactor = world_compactor(w, "temp", 0);
     while (not_led_asks(w) == 0)
-        nap();
+        interval();
     assert_int_equal(tide_compactor_merge(compactor, 1, &index, NULL), TIDE_ERR_BUSY);
     for (unsigned tick = 0; tick < 1000; tick += 20) {
         assert_true(world_bring(w, 0, 0, tick, tick + 20));
         for (index = 0; tide_compactor_merge(compactor, 0, &index, NULL) == TIDE_ERR_BUSY;)
-            nap();
+            interval();
     }
     /* Two, and another one each half minute. */
     assert_in_range(not_led_asks(w), 2, 20);
@@ -432,7 +432,8 @@ static bool killed_at(struct world *w, int nth)
         struct tide_compactor *compactor = world_compactor(w, "temp", 0);
 
         fault_set(FAULT_DIE, nth);
-        _exit(tide_compactor_run_all(compactor, tide_clock_mono_ms() + 120000, NULL) != TIDE_OK);
+        _exit(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, NULL) !=
+              TIDE_OK);
     }
     assert_int_equal(waitpid(pid, &status, 0), pid);
     world_inherit(w);
@@ -484,7 +485,7 @@ static void test_compactor__survives_each_call_that_fails(void **state)
         for (unsigned tick = 0; tick < 400; tick += 100)
             assert_true(world_bring(w, 0, 0, tick, tick + 60));
         fault_set(FAULT_FAIL, nth);
-        err = tide_compactor_run_all(compactor, tide_clock_mono_ms() + 120000, &diag);
+        err = tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag);
         happened = fault_happened();
         /* Errors of the catalog are followed by another attempt, and errors of the store are
          * reported. */
@@ -493,7 +494,8 @@ static void test_compactor__survives_each_call_that_fails(void **state)
             assert_true(happened);
             assert_non_null(strstr(diag.text, "shard"));
             assert_int_equal(
-                tide_compactor_run_all(compactor, tide_clock_mono_ms() + 120000, &diag), TIDE_OK);
+                tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag),
+                TIDE_OK);
         }
         tide_compactor_free(compactor);
         world_check_merged(w);
@@ -524,7 +526,7 @@ static void test_compactor__names_a_corrupt_block_and_merges_the_others(void **s
     byte ^= 4;
     assert_int_equal(pwrite(fd, &byte, 1, 60), 1);
     compactor = world_compactor(w, "temp", 0);
-    assert_int_equal(tide_compactor_run_all(compactor, tide_clock_mono_ms() + 120000, &diag),
+    assert_int_equal(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag),
                      TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, name));
     assert_int_equal(w->shared->entry_count, 2);
@@ -536,7 +538,7 @@ static void test_compactor__names_a_corrupt_block_and_merges_the_others(void **s
     byte ^= 4;
     assert_int_equal(pwrite(fd, &byte, 1, 60), 1);
     close(fd);
-    assert_int_equal(tide_compactor_run_all(compactor, tide_clock_mono_ms() + 120000, &diag),
+    assert_int_equal(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag),
                      TIDE_OK);
     tide_compactor_free(compactor);
     world_check_merged(w);
@@ -585,15 +587,15 @@ static void test_compactor__erases_what_was_deleted(void **state)
 static void test_compactor__erases_what_is_past_its_retention(void **state)
 {
     struct world *w = world_new(15);
-    struct fake_tombstone *standing;
+    struct fake_tombstone *retention;
     uint64_t replaced;
 
     (void)state;
     assert_true(world_bring(w, 0, 0, 0, 100));
     assert_true(world_bring(w, 0, 0, 400, 500));
     world_delete(w, 0, 2, 0, 50);
-    standing = &w->shared->tombstones[0];
-    standing->index |= TIDE_TOMBSTONE_STANDING;
+    retention = &w->shared->tombstones[0];
+    retention->index |= TIDE_TOMBSTONE_RETENTION;
     world_merge_all(w);
     world_check_merged(w); /* No sample is left in a block. */
     assert_int_equal(w->shared->tombstone_count, 1);
@@ -603,7 +605,7 @@ static void test_compactor__erases_what_is_past_its_retention(void **state)
     assert_int_equal(w->shared->replaced, replaced);
     world_delete(w, 0, 2, 50, 450);
     w->shared->tombstone_count--;
-    standing->max_ms = START_MS + 450 * TICK_MS - 1;
+    retention->max_ms = START_MS + 450 * TICK_MS - 1;
     world_merge_all(w);
     world_check_merged(w);
     assert_true(w->shared->replaced > replaced);
@@ -625,7 +627,7 @@ static void test_compactor__stops_in_the_middle(void **state)
     asker.compactor = world_compactor(w, "temp", 1); /* It would take hours. */
     assert_int_equal(pthread_create(&asker.thread, NULL, ask, &asker), 0);
     /* One merge at a time, and the other shard is looked at meanwhile. */
-    for (; status.running_count == 0 || status.waiting_merges < SHARDS; nap())
+    for (; status.running_count == 0 || status.waiting_merges < SHARDS; interval())
         tide_compactor_status(asker.compactor, &status);
     assert_int_equal(status.running_count, 1);
     assert_int_equal(status.running[0].blocks, 10);
@@ -697,11 +699,11 @@ static void test_compactor__checks_all_shards_that_changed_at_once(void **state)
     struct tide_compactor *c = test_calloc(1, sizeof(*c));
 
     (void)state;
-    c->shop.catalog = &catalog;
+    c->env.catalog = &catalog;
     c->shards = shards;
     c->shard_count = 3;
     for (uint32_t i = 0; i < 3; i++) {
-        shards[i].bare = true;
+        shards[i].is_empty = true;
         shards[i].seen = 1;
         shards[i].next_ms = 500 + 1000 * i;
     }
@@ -721,19 +723,19 @@ static void test_compactor__checks_all_shards_that_changed_at_once(void **state)
 
 static void test_compactor__checks_many_shards_less_often(void **state)
 {
-    enum { MANY = 4096 };
-    uint32_t numbers[MANY] = {0};
+    enum { WAITING_BLOCKS_MAX = 4096 };
+    uint32_t numbers[WAITING_BLOCKS_MAX] = {0};
     const struct tide_catalog catalog = {.context = numbers, .changed = fake_changed};
     struct tide_compactor *c = test_calloc(1, sizeof(*c));
 
     (void)state;
-    c->shop.catalog = &catalog;
-    c->shards = test_calloc(MANY, sizeof(*c->shards));
-    for (uint32_t i = 0; i < MANY; i++)
-        c->shards[i] = (struct tide__shard){.number = i, .bare = true};
+    c->env.catalog = &catalog;
+    c->shards = test_calloc(WAITING_BLOCKS_MAX, sizeof(*c->shards));
+    for (uint32_t i = 0; i < WAITING_BLOCKS_MAX; i++)
+        c->shards[i] = (struct tide__shard){.number = i, .is_empty = true};
     c->shard_count = 16;
     assert_int_equal(tide__shard_next_locked(c, 0)->next_ms, 30000);
-    c->shard_count = MANY;
+    c->shard_count = WAITING_BLOCKS_MAX;
     assert_int_equal(tide__shard_next_locked(c, 0)->next_ms, 300000);
     test_free(c->shards);
     test_free(c);
@@ -747,7 +749,7 @@ int main(void)
         cmocka_unit_test(test_compactor__ends_though_more_blocks_come),
         cmocka_unit_test(test_compactor__ends_though_samples_are_deleted),
         cmocka_unit_test(test_compactor__shares_work_without_harm),
-        cmocka_unit_test(test_compactor__merges_all_small_tenants_after_one_survey),
+        cmocka_unit_test(test_compactor__merges_all_small_tenants_after_one_planner),
         cmocka_unit_test(test_compactor__lets_large_tenants_take_turns),
         cmocka_unit_test(test_compactor__runs_merges_of_a_quarter_of_the_blocks),
         cmocka_unit_test(test_compactor__that_rests_merges_on_request),

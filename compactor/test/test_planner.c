@@ -9,14 +9,14 @@
 #include "job_private.h"
 
 #define HOUR_MS (INT64_C(3600) * 1000)
-#define BEGIN_MS (1000 * TIDE__FORTNIGHT_MS)
+#define BEGIN_MS (1000 * TIDE__BLOCK_RANGE_MS)
 
 /* A shard with one merged block of a day, and a standing tombstone. */
 struct shard {
     int64_t hidden_until_ms;
     uint64_t setting; /* The lower part of the tombstone's index. */
     bool is_others;   /* The tombstone is for another tenant. */
-    struct tide__survey survey;
+    struct tide__planner planner;
     struct tide__work work;
 };
 
@@ -37,7 +37,7 @@ static enum tide_err list(void *context, uint32_t number, const struct tide_cata
                                                           .series = 5,
                                                           .samples = 50});
     sink->tombstone(sink->context,
-                    &(struct tide_tombstone){.index = TIDE_TOMBSTONE_STANDING | shard->setting,
+                    &(struct tide_tombstone){.index = TIDE_TOMBSTONE_RETENTION | shard->setting,
                                              .tenant = shard->is_others ? TIDE_SLICE("others")
                                                                         : TIDE_SLICE("t"),
                                              .min_ms = INT64_MIN,
@@ -51,16 +51,17 @@ static bool is_due(struct shard *shard, int64_t mono_ms, bool all)
 {
     const struct tide_catalog catalog = {.context = shard, .list = list};
     const struct tide_compactor_options compactor = {.threads = 1};
-    const struct tide__plan_options options = {.now_ms = BEGIN_MS + 100 * TIDE__FORTNIGHT_MS,
+    const struct tide__plan_options options = {.now_ms = BEGIN_MS + 100 * TIDE__BLOCK_RANGE_MS,
                                                .mono_ms = mono_ms,
                                                .all = all,
                                                .bytes_max = 1 << 30,
                                                .blocks_max = 10};
 
-    assert_int_equal(tide__survey_take(&shard->survey, &catalog, 0, mono_ms, all, NULL), TIDE_OK);
-    assert_int_equal(
-        tide__survey_plan(&shard->survey, &compactor, &options, all ? 8 : UINT64_MAX, &shard->work),
-        TIDE_OK);
+    assert_int_equal(tide__planner_refresh(&shard->planner, &catalog, 0, mono_ms, all, NULL),
+                     TIDE_OK);
+    assert_int_equal(tide__planner_plan(&shard->planner, &compactor, &options, all ? 8 : UINT64_MAX,
+                                        &shard->work),
+                     TIDE_OK);
     if (shard->work.job_count == 0)
         return false;
     assert_int_equal(shard->work.jobs[0].count, 1);
@@ -79,7 +80,7 @@ static void test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention(
     shard.hidden_until_ms = BEGIN_MS + TIDE__DAY_MS;
     assert_true(is_due(&shard, 3 * HOUR_MS, false));
     /* Nothing was found in it: it is not searched again as time goes on. */
-    tide__survey_searched(&shard.survey, &shard.work.jobs[0]);
+    tide__planner_searched(&shard.planner, &shard.work.jobs[0]);
     assert_false(is_due(&shard, 3 * HOUR_MS, false));
     shard.hidden_until_ms += TIDE__DAY_MS;
     assert_false(is_due(&shard, 30 * HOUR_MS, false));
@@ -89,7 +90,7 @@ static void test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention(
     assert_false(is_due(&shard, 31 * HOUR_MS, false));
     shard.is_others = false;
     assert_true(is_due(&shard, 31 * HOUR_MS, false));
-    tide__survey_deinit(&shard.survey);
+    tide__planner_deinit(&shard.planner);
     tide__work_deinit(&shard.work);
 }
 
@@ -101,11 +102,11 @@ static void test_planner__a_request_to_merge_everything_does_not_wait(void **sta
     assert_false(is_due(&shard, HOUR_MS, true));
     shard.hidden_until_ms = BEGIN_MS + 5;
     assert_true(is_due(&shard, HOUR_MS, true));
-    tide__survey_searched(&shard.survey, &shard.work.jobs[0]);
+    tide__planner_searched(&shard.planner, &shard.work.jobs[0]);
     assert_false(is_due(&shard, HOUR_MS, true));
     shard.hidden_until_ms = BEGIN_MS + 6;
     assert_true(is_due(&shard, HOUR_MS, true));
-    tide__survey_deinit(&shard.survey);
+    tide__planner_deinit(&shard.planner);
     tide__work_deinit(&shard.work);
 }
 

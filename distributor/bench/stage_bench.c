@@ -210,7 +210,8 @@ static void gzip(const struct tide_buf *body, struct tide_buf *out)
 int main(int argc, char **argv)
 {
     struct tide_buf written = {0}, snappy = {0}, otlp = {0}, zipped = {0};
-    struct tide__write_body body = {.door = &tide__remote_write, .tenant = TIDE_SLICE("anonymous")};
+    struct tide__write_body body = {.protocol = &tide__remote_write,
+                                    .tenant = TIDE_SLICE("anonymous")};
 
     for (uint32_t t = 0; t < TARGETS; t++) {
         for (uint32_t i = 0; i < METRICS * POINTS; i++) {
@@ -226,7 +227,7 @@ int main(int argc, char **argv)
     body.encoding = TIDE_ENCODING_SNAPPY;
     if (argc < 2 || argv[1][0] == 'r')
         measure("remote_write_snappy", &body);
-    body.door = &tide__otlp;
+    body.protocol = &tide__otlp;
     body.bytes = tide_buf_view(&otlp);
     body.encoding = TIDE_ENCODING_IDENTITY;
     if (argc < 2 || argv[1][0] == 'o')

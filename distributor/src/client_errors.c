@@ -10,53 +10,55 @@
 #define AGENT_BYTES_MAX 100
 
 #define FAULT_METRIC(name_, label)                                                                 \
-    {.name = "tide_distributor_faults_total",                                                      \
+    {.name = "tide_distributor_client_errors_total",                                               \
      .labels = "fault=\"" label "\"",                                                              \
      .help = "What was repaired, dropped or refused in remote_write requests.",                    \
      .type = TIDE_METRIC_COUNTER},
-static struct tide_metric metrics[TIDE__FAULT_COUNT] = {TIDE__FAULT_MAP(FAULT_METRIC)};
+static struct tide_metric metrics[TIDE__CLIENT_ERROR_COUNT] = {
+    TIDE__CLIENT_ERROR_MAP(FAULT_METRIC)};
 
 #define FAULT_LABEL(name, label) label,
-static const char *const labels[TIDE__FAULT_COUNT] = {TIDE__FAULT_MAP(FAULT_LABEL)};
+static const char *const labels[TIDE__CLIENT_ERROR_COUNT] = {TIDE__CLIENT_ERROR_MAP(FAULT_LABEL)};
 
-void tide__fault_metrics_register(void)
+void tide__client_error_metrics_register(void)
 {
-    for (size_t i = 0; i < TIDE__FAULT_COUNT; i++)
+    for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++)
         tide_metric_register(&metrics[i]);
 }
 
-void tide__fault_log_init(struct tide__fault_log *log)
+void tide__client_error_log_init(struct tide__client_error_log *log)
 {
-    *log = (struct tide__fault_log){0};
+    *log = (struct tide__client_error_log){0};
     pthread_mutex_init(&log->lock, NULL);
 }
 
-void tide__fault_log_deinit(struct tide__fault_log *log)
+void tide__client_error_log_deinit(struct tide__client_error_log *log)
 {
     pthread_mutex_destroy(&log->lock);
 }
 
-enum tide__fault tide__fault_of(enum tide_err err)
+enum tide__client_error tide__client_error_of(enum tide_err err)
 {
     switch (err) {
     case TIDE_ERR_DUPLICATE_TIMESTAMP:
-        return TIDE__FAULT_DUPLICATE_TIMESTAMP;
+        return TIDE__CLIENT_ERROR_DUPLICATE_TIMESTAMP;
     case TIDE_ERR_OUT_OF_ORDER:
-        return TIDE__FAULT_OUT_OF_ORDER;
+        return TIDE__CLIENT_ERROR_OUT_OF_ORDER;
     case TIDE_ERR_TOO_OLD:
-        return TIDE__FAULT_TOO_OLD;
+        return TIDE__CLIENT_ERROR_TOO_OLD;
     case TIDE_ERR_TOO_NEW:
-        return TIDE__FAULT_TOO_NEW;
+        return TIDE__CLIENT_ERROR_TOO_NEW;
     default:
-        return TIDE__FAULT_LIMIT;
+        return TIDE__CLIENT_ERROR_LIMIT;
     }
 }
 
 /* Returns whether a line about this sender is due. If so, sets *silent to the number of its
  * requests that had faults since the last line. */
-static bool take_turn(struct tide__fault_log *log, struct tide_slice address, uint64_t *silent)
+static bool take_turn(struct tide__client_error_log *log, struct tide_slice address,
+                      uint64_t *silent)
 {
-    const size_t slot = tide_hash64(address, 0) % TIDE__FAULT_SENDERS;
+    const size_t slot = tide_hash64(address, 0) % TIDE__ERROR_LOG_SLOTS;
     const int64_t now_ms = tide_clock_mono_ms();
     bool turn;
 
@@ -73,26 +75,27 @@ static bool take_turn(struct tide__fault_log *log, struct tide_slice address, ui
     return turn;
 }
 
-void tide__faults_report(struct tide__fault_log *log, const struct tide__faults *faults,
-                         const struct tide__fault_sender *sender, int status, const char *text)
+void tide__client_errors_report(struct tide__client_error_log *log,
+                                const struct tide__client_errors *client_errors,
+                                const struct tide__sender *sender, int status, const char *text)
 {
     struct tide_buf counts = {0};
     struct tide_slice agent = sender->agent;
     uint64_t silent;
     bool any = false;
 
-    for (size_t i = 0; i < TIDE__FAULT_COUNT; i++) {
-        if (faults->counts[i] == 0)
+    for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++) {
+        if (client_errors->counts[i] == 0)
             continue;
         any = true;
-        tide_metric_add(&metrics[i], (int64_t)faults->counts[i]);
+        tide_metric_add(&metrics[i], (int64_t)client_errors->counts[i]);
     }
     if (!any || !take_turn(log, sender->address, &silent))
         return;
-    for (size_t i = 0; i < TIDE__FAULT_COUNT; i++)
-        if (faults->counts[i] > 0)
+    for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++)
+        if (client_errors->counts[i] > 0)
             tide_buf_printf(&counts, "%s%s: %llu", counts.len > 0 ? ", " : "", labels[i],
-                            (unsigned long long)faults->counts[i]);
+                            (unsigned long long)client_errors->counts[i]);
     if (agent.len > AGENT_BYTES_MAX)
         agent.len = AGENT_BYTES_MAX;
     tide_log(TIDE_LOG_WARN, "distributor",
@@ -101,6 +104,6 @@ void tide__faults_report(struct tide__fault_log *log, const struct tide__faults 
              "sender=%.*s agent=%.*s tenant=%.*s status=%d faults=%.*s first=%s unlogged=%llu",
              TIDE_SLICE_ARGS(sender->address), TIDE_SLICE_ARGS(agent),
              TIDE_SLICE_ARGS(sender->tenant), status, TIDE_SLICE_ARGS(tide_buf_view(&counts)),
-             text != NULL ? text : faults->first.text, (unsigned long long)silent);
+             text != NULL ? text : client_errors->first.text, (unsigned long long)silent);
     tide_buf_deinit(&counts);
 }

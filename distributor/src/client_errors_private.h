@@ -8,7 +8,7 @@
 #include <pthread.h>
 
 /* Name and label of the metric. docs/metrics.md says what each means and what it costs. */
-#define TIDE__FAULT_MAP(X)                                                                         \
+#define TIDE__CLIENT_ERROR_MAP(X)                                                                  \
     X(LABELS_UNSORTED, "labels_unsorted")                                                          \
     X(LABEL_EMPTY, "label_empty")                                                                  \
     X(EXEMPLAR_TOO_LONG, "exemplar_too_long")                                                      \
@@ -26,49 +26,50 @@
     X(LINE_INVALID, "line_invalid")                                                                \
     X(REQUEST_INVALID, "request_invalid")
 
-enum tide__fault {
-#define TIDE__FAULT_ENUM(name, label) TIDE__FAULT_##name,
-    TIDE__FAULT_MAP(TIDE__FAULT_ENUM)
-#undef TIDE__FAULT_ENUM
-        TIDE__FAULT_COUNT
+enum tide__client_error {
+#define TIDE__CLIENT_ERROR_ENUM(name, label) TIDE__CLIENT_ERROR_##name,
+    TIDE__CLIENT_ERROR_MAP(TIDE__CLIENT_ERROR_ENUM)
+#undef TIDE__CLIENT_ERROR_ENUM
+        TIDE__CLIENT_ERROR_COUNT
 };
 
 /* The faults of one request. */
-struct tide__faults {
-    uint64_t counts[TIDE__FAULT_COUNT];
+struct tide__client_errors {
+    uint64_t counts[TIDE__CLIENT_ERROR_COUNT];
     struct tide_diag first; /* The first fault that cost no sample. The answer names the others. */
 };
 
 /* Returns the fault under which a sample is counted that was refused with err. */
-enum tide__fault tide__fault_of(enum tide_err err);
+enum tide__client_error tide__client_error_of(enum tide_err err);
 
 /* Senders share slots by the hash of their address. So the log gets at most this many lines a
  * minute, however many senders there are. */
-#define TIDE__FAULT_SENDERS 16u
+#define TIDE__ERROR_LOG_SLOTS 16u
 
-struct tide__fault_log {
+struct tide__client_error_log {
     pthread_mutex_t lock; /* Guards what follows; taken alone. */
     struct {
         int64_t next_ms; /* Monotonic time of the next line, at the earliest. */
         uint64_t silent; /* Requests with faults since the last line. */
-    } senders[TIDE__FAULT_SENDERS];
+    } senders[TIDE__ERROR_LOG_SLOTS];
 };
 
-struct tide__fault_sender {
+struct tide__sender {
     struct tide_slice address;
     struct tide_slice agent; /* The header User-Agent. */
     struct tide_slice tenant;
 };
 
-void tide__fault_log_init(struct tide__fault_log *log);
-void tide__fault_log_deinit(struct tide__fault_log *log);
+void tide__client_error_log_init(struct tide__client_error_log *log);
+void tide__client_error_log_deinit(struct tide__client_error_log *log);
 /* Registers the counters, so that /metrics shows them before the first fault. */
-void tide__fault_metrics_register(void);
+void tide__client_error_metrics_register(void);
 /* Counts the faults of an answered request, and logs them if a line about this sender is due.
  *
  * text     The text of the answer, or NULL.
  * Threads: any. */
-void tide__faults_report(struct tide__fault_log *log, const struct tide__faults *faults,
-                         const struct tide__fault_sender *sender, int status, const char *text);
+void tide__client_errors_report(struct tide__client_error_log *log,
+                                const struct tide__client_errors *client_errors,
+                                const struct tide__sender *sender, int status, const char *text);
 
 #endif

@@ -7,8 +7,8 @@
 #define IN_FLIGHT_BYTES_MAX_DEFAULT ((uint64_t)64 << 20)
 /* The cache forgets a series that was not sent for this time, at the latest after twice this time.
  * If the series comes again, its labels are sent once more. */
-#define FORGET_MS 1800000
-#define SETTLE_MS 1000
+#define EVICT_MS 1800000
+#define RECLAIM_MS 1000
 
 void tide__slow_add(struct tide_distributor *distributor, struct write_request *request)
 {
@@ -56,19 +56,19 @@ static struct write_request *slow_take(struct tide_distributor *distributor, int
 }
 
 /* Removes unused memory of the cache. Returns after how many milliseconds to call this again. */
-static int64_t cache_look_after(struct tide_distributor *distributor)
+static int64_t cache_maintain(struct tide_distributor *distributor)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (!tide__ref_cache_settle(distributor->cache))
-        return SETTLE_MS;
-    if (distributor->forget_ms == 0)
-        distributor->forget_ms = now_ms + FORGET_MS;
-    if (now_ms < distributor->forget_ms)
-        return distributor->forget_ms - now_ms;
-    tide__ref_cache_forget(distributor->cache);
-    distributor->forget_ms = now_ms + FORGET_MS;
-    return SETTLE_MS;
+    if (!tide__ref_cache_reclaim(distributor->cache))
+        return RECLAIM_MS;
+    if (distributor->evict_ms == 0)
+        distributor->evict_ms = now_ms + EVICT_MS;
+    if (now_ms < distributor->evict_ms)
+        return distributor->evict_ms - now_ms;
+    tide__ref_cache_evict_unused(distributor->cache);
+    distributor->evict_ms = now_ms + EVICT_MS;
+    return RECLAIM_MS;
 }
 
 /* Naming a refused sample means reading its body again. The thread that answers pushes applies the
@@ -80,7 +80,7 @@ static int64_t slow_turn(void *context)
     struct write_request *request = slow_take(context, &wait_ms);
 
     if (request == NULL) {
-        cache_ms = cache_look_after(context);
+        cache_ms = cache_maintain(context);
         return cache_ms < wait_ms ? cache_ms : wait_ms;
     }
     tide__write_finish_slow(request);
@@ -100,13 +100,14 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
         return TIDE_ERR_NO_MEMORY;
     distributor->options = *options;
     pthread_mutex_init(&distributor->lock, NULL);
-    tide__fault_log_init(&distributor->fault_log);
+    tide__client_error_log_init(&distributor->error_log);
     if (options->in_flight_bytes_max == 0)
         distributor->options.in_flight_bytes_max = IN_FLIGHT_BYTES_MAX_DEFAULT;
-    distributor->senders = tide__senders_new();
-    err = distributor->senders == NULL
-              ? TIDE_ERR_NO_MEMORY
-              : tide__fair_new(distributor->options.in_flight_bytes_max, &distributor->fair);
+    distributor->senders = tide__sender_stats_new();
+    err =
+        distributor->senders == NULL
+            ? TIDE_ERR_NO_MEMORY
+            : tide__inflight_new(distributor->options.in_flight_bytes_max, &distributor->inflight);
     if (err == TIDE_OK)
         err = tide__ref_cache_new(options->cache_series_max, &distributor->cache);
     if (err == TIDE_OK)
@@ -116,7 +117,7 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
                                           .shard_count = options->sink->shard_count,
                                           .limits = options->limits,
                                           .tenant_limits = options->tenant_limits,
-                                          .sieve = options->sieve,
+                                          .tenant_relabel = options->tenant_relabel,
                                           .otlp = options->otlp},
             &distributor->stagers);
     if (err == TIDE_OK)
@@ -126,7 +127,7 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
         return err;
     }
     tide_metrics_register("tide_distributor_");
-    tide__fault_metrics_register();
+    tide__client_error_metrics_register();
     *out = distributor;
     return TIDE_OK;
 }
@@ -137,9 +138,10 @@ void tide_distributor_limits_set(struct tide_distributor *distributor,
     tide__stagers_limits_set(distributor->stagers, limits);
 }
 
-void tide_distributor_sieve_set(struct tide_distributor *distributor, struct tide_sieve *sieve)
+void tide_distributor_relabel_set(struct tide_distributor *distributor,
+                                  struct tide_tenant_relabel *tenant_relabel)
 {
-    tide__stagers_sieve_set(distributor->stagers, sieve);
+    tide__stagers_relabel_set(distributor->stagers, tenant_relabel);
 }
 
 void tide_distributor_free(struct tide_distributor *distributor)
@@ -149,9 +151,9 @@ void tide_distributor_free(struct tide_distributor *distributor)
     tide_worker_free(distributor->slow_worker);
     tide__stagers_free(distributor->stagers);
     tide__ref_cache_free(distributor->cache);
-    tide__fair_free(distributor->fair);
+    tide__inflight_free(distributor->inflight);
     pthread_mutex_destroy(&distributor->lock);
-    tide__fault_log_deinit(&distributor->fault_log);
-    tide__senders_free(distributor->senders);
+    tide__client_error_log_deinit(&distributor->error_log);
+    tide__sender_stats_free(distributor->senders);
     tide_mem_free(distributor);
 }

@@ -17,16 +17,16 @@ struct tide_distributor {
     struct tide_distributor_options options;
     struct tide_ref_cache *cache;
     struct tide__stagers *stagers;
-    struct tide__fair *fair;
-    struct tide__fault_log fault_log;
-    struct tide__senders *senders;
+    struct tide__inflight *inflight;
+    struct tide__client_error_log error_log;
+    struct tide__sender_stats *senders;
 
     pthread_mutex_t lock;             /* Guards the fields up to the blank line. */
     struct write_request *slow_first; /* Requests that must be read again, for the slow worker. */
     struct write_request *slow_last;
 
     struct tide_worker *slow_worker;
-    int64_t forget_ms; /* When the slow worker removes unused series from the cache; 0: not set. */
+    int64_t evict_ms; /* When the slow worker removes unused series from the cache; 0: not set. */
 };
 
 /* Ends a request that must be read again: to name a refused sample, or to send its labels. */

@@ -6,28 +6,31 @@
 
 #include "tide/base/slice.h"
 
-struct tide__fair;
-struct tide__fair_tenant;
+struct tide__inflight;
+struct tide__inflight_tenant;
 
-TIDE_CHECK_RESULT enum tide_err tide__fair_new(uint64_t bytes_max, struct tide__fair **out);
-void tide__fair_free(struct tide__fair *fair); /* All requests must have left. NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide__inflight_new(uint64_t bytes_max, struct tide__inflight **out);
+void tide__inflight_free(
+    struct tide__inflight *inflight); /* All requests must have left. NULL is allowed. */
 
 /* Takes room for a request of this many bytes. A tenant's first request is accepted as long as
  * there is room at all. Errors: TIDE_ERR_LIMIT, the tenant has used its share while others have
  * requests; TIDE_ERR_UNAVAILABLE, there is no room; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__fair_enter(struct tide__fair *fair, struct tide_slice name,
-                                                 uint64_t bytes, struct tide__fair_tenant **out);
+TIDE_CHECK_RESULT enum tide_err tide__inflight_acquire(struct tide__inflight *inflight,
+                                                       struct tide_slice name, uint64_t bytes,
+                                                       struct tide__inflight_tenant **out);
 /* Takes more room for a request that is larger than its body told: a few bytes can become many
  * pushes. It is judged as if it came only now. No request takes more than a quarter of the room, so
  * that a large one finds it, too.
  * held  The room that the request has. Raised, never lowered. Errors: as above. */
-TIDE_CHECK_RESULT enum tide_err tide__fair_grow(struct tide__fair *fair,
-                                                struct tide__fair_tenant *tenant, uint64_t bytes,
-                                                uint64_t *held);
+TIDE_CHECK_RESULT enum tide_err tide__inflight_grow(struct tide__inflight *inflight,
+                                                    struct tide__inflight_tenant *tenant,
+                                                    uint64_t bytes, uint64_t *held);
 /* Returns whether requests may keep their room for seconds, since at least half of it is free for
  * others. */
-bool tide__fair_may_wait(struct tide__fair *fair);
+bool tide__inflight_may_wait(struct tide__inflight *inflight);
 /* Gives back the room of a request that was answered. */
-void tide__fair_leave(struct tide__fair *fair, struct tide__fair_tenant *tenant, uint64_t bytes);
+void tide__inflight_release(struct tide__inflight *inflight, struct tide__inflight_tenant *tenant,
+                            uint64_t bytes);
 
 #endif

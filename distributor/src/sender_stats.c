@@ -12,9 +12,9 @@
 #define SENDERS_MAX 256
 #define AGENT_BYTES_MAX 100
 
-struct tide__senders {
+struct tide__sender_stats {
     pthread_mutex_t lock; /* Guards the list; taken alone. */
-    struct tide_top *top;
+    struct tide_top_k *top;
 };
 
 /* The key of a sender is its address, and after it its User-Agent. */
@@ -31,25 +31,25 @@ struct record {
     char error[256];
 };
 
-struct tide__senders *tide__senders_new(void)
+struct tide__sender_stats *tide__sender_stats_new(void)
 {
-    struct tide__senders *senders = tide_mem_new(sizeof(*senders));
+    struct tide__sender_stats *senders = tide_mem_new(sizeof(*senders));
 
     if (senders == NULL)
         return NULL;
     pthread_mutex_init(&senders->lock, NULL);
-    senders->top = tide_top_new(SENDERS_MAX, sizeof(struct record));
+    senders->top = tide_top_k_new(SENDERS_MAX, sizeof(struct record));
     if (senders->top != NULL)
         return senders;
-    tide__senders_free(senders);
+    tide__sender_stats_free(senders);
     return NULL;
 }
 
-void tide__senders_free(struct tide__senders *senders)
+void tide__sender_stats_free(struct tide__sender_stats *senders)
 {
     if (senders == NULL)
         return;
-    tide_top_free(senders->top);
+    tide_top_k_free(senders->top);
     pthread_mutex_destroy(&senders->lock);
     tide_mem_free(senders);
 }
@@ -72,8 +72,8 @@ static void add(struct record *record, const struct tide__sent *sent, int64_t no
              sent->text != NULL ? sent->text : "");
 }
 
-void tide__senders_add(struct tide__senders *senders, const struct tide__fault_sender *sender,
-                       const struct tide__sent *sent)
+void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tide__sender *sender,
+                            const struct tide__sent *sent)
 {
     char name[256];
     const int len =
@@ -88,7 +88,7 @@ void tide__senders_add(struct tide__senders *senders, const struct tide__fault_s
     if (len < 0 || (size_t)len >= sizeof(name))
         return;
     pthread_mutex_lock(&senders->lock);
-    record = tide_top_add(senders->top, sender->tenant, key, weight);
+    record = tide_top_k_add(senders->top, sender->tenant, key, weight);
     if (record != NULL) { /* Without memory this sender is missing in the list. */
         record->address_len = sender->address.len;
         add(record, sent, tide_clock_wall_ms());
@@ -120,16 +120,16 @@ static void write_record(struct tide_json *json, struct tide_slice key, const st
     tide_json_object_end(json);
 }
 
-void tide_distributor_senders_show(struct tide_distributor *distributor, struct tide_slice tenant,
-                                   struct tide_json *json)
+void tide_distributor_senders_write_json(struct tide_distributor *distributor,
+                                         struct tide_slice tenant, struct tide_json *json)
 {
-    struct tide__senders *senders = distributor->senders;
+    struct tide__sender_stats *senders = distributor->senders;
     struct tide_slice owner, key;
     const struct record *record;
 
     tide_json_array_begin(json);
     pthread_mutex_lock(&senders->lock);
-    for (size_t n = 0; (record = tide_top_at(senders->top, n, &owner, &key)) != NULL; n++)
+    for (size_t n = 0; (record = tide_top_k_at(senders->top, n, &owner, &key)) != NULL; n++)
         if (tide_slice_eq(owner, tenant))
             write_record(json, key, record);
     pthread_mutex_unlock(&senders->lock);

@@ -5,7 +5,7 @@
 
 #include "client_errors_private.h"
 
-struct tide__senders;
+struct tide__sender_stats;
 
 /* The outcome of one request. */
 struct tide__sent {
@@ -17,10 +17,10 @@ struct tide__sent {
 };
 
 /* Returns NULL if there is no memory. */
-struct tide__senders *tide__senders_new(void);
-void tide__senders_free(struct tide__senders *senders); /* NULL is allowed. */
+struct tide__sender_stats *tide__sender_stats_new(void);
+void tide__sender_stats_free(struct tide__sender_stats *senders); /* NULL is allowed. */
 /* Counts an answered request. Threads: any. */
-void tide__senders_add(struct tide__senders *senders, const struct tide__fault_sender *sender,
-                       const struct tide__sent *sent);
+void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tide__sender *sender,
+                            const struct tide__sent *sent);
 
 #endif

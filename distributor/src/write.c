@@ -34,12 +34,12 @@ TIDE_COUNTER(throttled_rate, "tide_distributor_throttled_total", "why=\"rate\"",
              "Requests refused for lack of room, to be sent again.");
 TIDE_GAUGE(in_flight_bytes, "tide_distributor_in_flight_bytes", "",
            "Room taken by write requests that are not yet answered.");
-TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_seconds", "",
+TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
                        "Time from a whole request to its answer.");
 
 /* A request is tried again for so long while its samples have to wait. So senders are slowed down
  * before they are refused. */
-#define AGAIN_MS 8000
+#define RETRY_MS 8000
 /* Pauses while a limit of series is divided, which takes some milliseconds. */
 #define SCARCE_PAUSE_MS_MIN 30
 #define SCARCE_PAUSE_MS_MAX 500
@@ -51,9 +51,9 @@ struct write_request {
     struct tide_distributor *distributor;
     struct tide__slow slow;
     struct tide__write_caller caller;
-    struct tide__write_body body;    /* Borrows from the caller. */
-    struct tide__fair_tenant *share; /* NULL: the request has not been given room. */
-    uint64_t room_bytes;             /* The room that it has been given. */
+    struct tide__write_body body;        /* Borrows from the caller. */
+    struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
+    uint64_t inflight_bytes;             /* The room that it has been given. */
     int64_t started_ns;
     struct tide_trace_span span;
     struct tide__staged staged; /* The pushes of this pass. */
@@ -84,8 +84,9 @@ static void request_free(struct write_request *request)
 {
     tide__staged_free(&request->staged);
     if (request->share != NULL) {
-        tide__fair_leave(request->distributor->fair, request->share, request->room_bytes);
-        tide_metric_add(&in_flight_bytes, -(int64_t)request->room_bytes);
+        tide__inflight_release(request->distributor->inflight, request->share,
+                               request->inflight_bytes);
+        tide_metric_add(&in_flight_bytes, -(int64_t)request->inflight_bytes);
     }
     tide_buf_deinit(&request->refused_points);
     pthread_mutex_destroy(&request->lock);
@@ -102,31 +103,31 @@ static void report(const struct write_request *request, int status, const char *
                                         outcome->samples_written + outcome->histograms_written,
                                     .samples_refused = outcome->samples_refused,
                                     .bytes = request->body.bytes.len};
-    const struct tide__fault_sender sender = {.address = request->caller.address,
-                                              .agent = request->caller.agent,
-                                              .tenant = request->body.tenant};
+    const struct tide__sender sender = {.address = request->caller.address,
+                                        .agent = request->caller.agent,
+                                        .tenant = request->body.tenant};
 
-    tide__senders_add(request->distributor->senders, &sender, &sent);
+    tide__sender_stats_add(request->distributor->senders, &sender, &sent);
     if (status < 500)
-        tide__faults_report(&request->distributor->fault_log, &outcome->faults, &sender, status,
-                            text);
+        tide__client_errors_report(&request->distributor->error_log, &outcome->client_errors,
+                                   &sender, status, text);
 }
 
 /* Tells the caller the token of its write: where its samples are in the logs of the shards. Older
  * ingesters do not know it. */
-static void tell_token(const struct write_request *request)
+static void send_token(const struct write_request *request)
 {
     const struct tide_distributor_options *options = &request->distributor->options;
     const struct tide_token_cluster cluster = {options->identity_seed, options->sink->shard_count};
     const struct tide__staged *staged = &request->staged;
-    struct tide_log_place places[TIDE_TOKEN_PLACES_MAX];
+    struct tide_log_position places[TIDE_TOKEN_POSITIONS_MAX];
     struct tide_buf text = {0};
 
     if (request->caller.token == NULL || staged->count == 0 ||
-        staged->count > TIDE_TOKEN_PLACES_MAX)
+        staged->count > TIDE_TOKEN_POSITIONS_MAX)
         return;
     for (uint32_t i = 0; i < staged->count; i++) {
-        places[i] = (struct tide_log_place){staged->pushes[i].shard, staged->pushes[i].index};
+        places[i] = (struct tide_log_position){staged->pushes[i].shard, staged->pushes[i].index};
         if (places[i].index == 0)
             return;
     }
@@ -155,12 +156,12 @@ static void end_span(const struct write_request *request, int status)
 }
 
 /* Answers and ends the request. */
-static void answer(struct write_request *request, int status, const char *text)
+static void respond(struct write_request *request, int status, const char *text)
 {
     const struct tide__write_caller caller = request->caller;
     struct tide_buf body = {0};
     const char *type =
-        request->body.door->answer(caller.context, status, text, &request->outcome, &body);
+        request->body.protocol->respond(caller.context, status, text, &request->outcome, &body);
 
     tide_metric_add(status < 300   ? &requests_ok
                     : status < 500 ? &requests_bad
@@ -175,49 +176,49 @@ static void answer(struct write_request *request, int status, const char *text)
     report(request, status, text);
     end_span(request, status);
     if (status < 300)
-        tell_token(request);
+        send_token(request);
     request_free(request);
     caller.respond(caller.context, status, type, &body);
 }
 
-static void answer_err(struct write_request *request, enum tide_err err)
+static void respond_error(struct write_request *request, enum tide_err err)
 {
     char text[sizeof(request->outcome.diag.text)];
 
     snprintf(text, sizeof(text), "%s",
              request->outcome.diag.text[0] != '\0' ? request->outcome.diag.text
                                                    : tide_err_text(err));
-    answer(request, tide_err_http_status(err), text);
+    respond(request, tide_err_http_status(err), text);
 }
 
 /* Refuses a whole request: nothing of it was stored. */
 static void refuse(struct write_request *request, enum tide_err err)
 {
     request->outcome = (struct tide__write_outcome){.diag = request->outcome.diag};
-    request->outcome.faults.counts[TIDE__FAULT_REQUEST_INVALID] = 1;
-    answer_err(request, err);
+    request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] = 1;
+    respond_error(request, err);
 }
 
 /* Answers a request of which only a part was stored. */
-static void answer_partial(struct write_request *request, enum tide_err err)
+static void respond_partial(struct write_request *request, enum tide_err err)
 {
-    const struct tide__door *door = request->body.door;
+    const struct tide__protocol *protocol = request->body.protocol;
 
-    if (door->may_store_part && tide_err_http_status(err) < 500)
-        answer(request, door->status_ok, request->outcome.diag.text);
+    if (protocol->may_store_part && tide_err_http_status(err) < 500)
+        respond(request, protocol->status_ok, request->outcome.diag.text);
     else
-        answer_err(request, err);
+        respond_error(request, err);
 }
 
 /* Answers a request of which no sample of the sender was refused. If the protocol has warnings, the
  * answer says what else was dropped. */
-static void answer_stored(struct write_request *request)
+static void respond_stored(struct write_request *request)
 {
     const struct tide__write_outcome *outcome = &request->outcome;
-    const uint64_t exemplars = outcome->faults.counts[TIDE__FAULT_EXEMPLAR_REFUSED];
+    const uint64_t exemplars = outcome->client_errors.counts[TIDE__CLIENT_ERROR_EXEMPLAR_REFUSED];
     struct tide_diag warning = {{0}};
 
-    if (request->body.door->may_store_part) {
+    if (request->body.protocol->may_store_part) {
         /* Only target_info belongs to no data point. */
         if (outcome->samples_refused > 0)
             tide_diag_set(&warning, "%llu samples of target_info refused: %s",
@@ -227,15 +228,16 @@ static void answer_stored(struct write_request *request)
             tide_diag_set(&warning,
                           "%llu exemplars dropped: they are out of order, too old or too new",
                           (unsigned long long)exemplars);
-        tide_diag_set(&warning, "%s", outcome->faults.first.text);
+        tide_diag_set(&warning, "%s", outcome->client_errors.first.text);
     }
-    answer(request, request->body.door->status_ok, warning.text[0] != '\0' ? warning.text : NULL);
+    respond(request, request->body.protocol->status_ok,
+            warning.text[0] != '\0' ? warning.text : NULL);
 }
 
 /* ---- Room ---- */
 
 /* Explains why there is no room for the request, or no more of it. */
-static enum tide_err refuse_room(struct write_request *request, enum tide_err err)
+static enum tide_err reject_inflight(struct write_request *request, enum tide_err err)
 {
     request->outcome.diag.text[0] = '\0'; /* A bad series is not why. */
     if (err != TIDE_ERR_LIMIT) {
@@ -251,31 +253,32 @@ static enum tide_err refuse_room(struct write_request *request, enum tide_err er
 }
 
 /* Takes room for the body from what all tenants share. */
-static enum tide_err take_room(struct write_request *request)
+static enum tide_err acquire_inflight(struct write_request *request)
 {
     const size_t bytes = request->body.bytes.len;
-    enum tide_err err =
-        tide__fair_enter(request->distributor->fair, request->body.tenant, bytes, &request->share);
+    enum tide_err err = tide__inflight_acquire(request->distributor->inflight, request->body.tenant,
+                                               bytes, &request->share);
 
     if (err != TIDE_OK)
-        return refuse_room(request, err);
-    request->room_bytes = bytes;
+        return reject_inflight(request, err);
+    request->inflight_bytes = bytes;
     tide_metric_add(&in_flight_bytes, (int64_t)bytes);
     return TIDE_OK;
 }
 
 /* Takes room for the staged pushes, if they need more than the body. */
-static enum tide_err take_more_room(struct write_request *request)
+static enum tide_err grow_inflight(struct write_request *request)
 {
-    const uint64_t before = request->room_bytes;
+    const uint64_t before = request->inflight_bytes;
     uint64_t bytes = 0;
     enum tide_err err;
 
     for (uint32_t i = 0; i < request->staged.count; i++)
         bytes += request->staged.pushes[i].bytes.len;
-    err = tide__fair_grow(request->distributor->fair, request->share, bytes, &request->room_bytes);
-    tide_metric_add(&in_flight_bytes, (int64_t)(request->room_bytes - before));
-    return err == TIDE_OK ? TIDE_OK : refuse_room(request, err);
+    err = tide__inflight_grow(request->distributor->inflight, request->share, bytes,
+                              &request->inflight_bytes);
+    tide_metric_add(&in_flight_bytes, (int64_t)(request->inflight_bytes - before));
+    return err == TIDE_OK ? TIDE_OK : reject_inflight(request, err);
 }
 
 /* Refuses the request if its tenant has sent too many samples lately. */
@@ -295,7 +298,7 @@ static enum tide_err check_rate(struct write_request *request)
                         "this tenant sends more than %u samples a second (samples_per_s_max): send "
                         "again later",
                         limits.samples_per_s_max);
-    tide_usage_refuse(options->usage, tenant, "samples_per_s_max", 1, request->outcome.diag.text,
+    tide_usage_reject(options->usage, tenant, "samples_per_s_max", 1, request->outcome.diag.text,
                       now_ms);
     return err;
 }
@@ -350,7 +353,7 @@ static void run(struct write_request *request)
     if (err == TIDE_ERR_NO_MEMORY)
         request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
     if (err == TIDE_OK)
-        err = take_more_room(request);
+        err = grow_inflight(request);
     if (err != TIDE_OK) {
         refuse(request, err);
         return;
@@ -413,8 +416,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
             request->reference_lost = true;
             continue;
         }
-        request->outcome.faults.counts[tide__fault_of(reject->why)]++;
-        if (request->body.door->may_store_part)
+        request->outcome.client_errors.counts[tide__client_error_of(reject->why)]++;
+        if (request->body.protocol->may_store_part)
             count_refused_point(request, push->items[reject->index]);
         if (push->items[reject->index] == UINT32_MAX)
             request->info_why = reject->why;
@@ -427,7 +430,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
     request->outcome.samples_written += push->sample_count - (refused - histograms_refused);
     request->outcome.histograms_written += push->histogram_count - histograms_refused;
     request->outcome.exemplars_written += push->exemplar_count - result->exemplar_reject_count;
-    request->outcome.faults.counts[TIDE__FAULT_EXEMPLAR_REFUSED] += result->exemplar_reject_count;
+    request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_EXEMPLAR_REFUSED] +=
+        result->exemplar_reject_count;
 }
 
 static void remember_stored(struct tide_ref_cache *cache, const struct tide__staged_push *push,
@@ -497,15 +501,15 @@ static int64_t within(int64_t value, int64_t low, int64_t high)
 /* Returns when to send the request again because it has to wait for its shards: they divide the
  * last places for new series, or cannot take more old samples until their blocks are written. 0:
  * its sender is to do so. */
-static int64_t again_at(const struct write_request *request)
+static int64_t retry_at(const struct write_request *request)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     const int64_t waited_ms = now_ms - request->started_ns / 1000000;
     const bool blocks = request->err == TIDE_ERR_BUSY;
     const bool scarce = request->err == TIDE_OK && request->refused_why == TIDE_ERR_SERIES_SCARCE;
 
-    if ((!blocks && !scarce) || waited_ms >= AGAIN_MS ||
-        !tide__fair_may_wait(request->distributor->fair))
+    if ((!blocks && !scarce) || waited_ms >= RETRY_MS ||
+        !tide__inflight_may_wait(request->distributor->inflight))
         return 0;
     return now_ms + (blocks ? within(waited_ms, BLOCKS_PAUSE_MS_MIN, BLOCKS_PAUSE_MS_MAX)
                             : within(waited_ms / 2, SCARCE_PAUSE_MS_MIN, SCARCE_PAUSE_MS_MAX));
@@ -515,7 +519,7 @@ static int64_t again_at(const struct write_request *request)
  * Replacing is slower than appending and rarely needed, so it is never tried first. */
 static bool must_replace(const struct write_request *request)
 {
-    return request->has_conflict && request->body.door->last_write_wins &&
+    return request->has_conflict && request->body.protocol->last_write_wins &&
            !request->body.replaces && tide_format() >= TIDE_FORMAT_RESULTS;
 }
 
@@ -527,7 +531,7 @@ static void finish(struct write_request *request)
 
     request->sends_rest =
         request->err == TIDE_ERR_BUSY && request->pushes_left == request->pushes_failed;
-    request->slow.due_ms = again ? 0 : again_at(request);
+    request->slow.due_ms = again ? 0 : retry_at(request);
     if (request->sends_rest && request->slow.due_ms != 0) {
         tide__slow_add(request->distributor, request);
         return;
@@ -536,7 +540,7 @@ static void finish(struct write_request *request)
         request->outcome.diag.text[0] = '\0'; /* A bad series is not why a push has failed. */
     /* The limit of series refuses single samples; only the limit of tenants refuses a push. */
     if (request->err == TIDE_ERR_LIMIT) {
-        request->outcome.faults.counts[TIDE__FAULT_LIMIT]++;
+        request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;
         tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.tenants_max)");
     }
     if (request->err == TIDE_ERR_BUSY)
@@ -546,11 +550,11 @@ static void finish(struct write_request *request)
         (request->err == TIDE_OK && request->first_refused != UINT32_MAX)) {
         tide__slow_add(request->distributor, request);
     } else if (request->err != TIDE_OK) {
-        answer_err(request, request->err);
+        respond_error(request, request->err);
     } else if (request->outcome.series_refused > 0 || request->outcome.diag.text[0] != '\0') {
-        answer_partial(request, TIDE_ERR_INVALID);
+        respond_partial(request, TIDE_ERR_INVALID);
     } else {
-        answer_stored(request);
+        respond_stored(request);
     }
 }
 
@@ -573,11 +577,11 @@ static void name_refused(struct write_request *request)
                       : tide_err_text(request->refused_why));
     if (request->refused_why == TIDE_ERR_SERIES_LIMIT ||
         request->refused_why == TIDE_ERR_METRIC_LIMIT)
-        tide_usage_refuse(request->distributor->options.usage, request->body.tenant,
+        tide_usage_reject(request->distributor->options.usage, request->body.tenant,
                           request->refused_why == TIDE_ERR_SERIES_LIMIT ? "series_max"
                                                                         : "series_per_metric_max",
                           outcome->samples_refused, outcome->diag.text, tide_clock_mono_ms());
-    if (before.text[0] != '\0' && request->body.door->may_store_part) {
+    if (before.text[0] != '\0' && request->body.protocol->may_store_part) {
         const struct tide_diag refused = outcome->diag;
 
         outcome->diag.text[0] = '\0';
@@ -587,7 +591,7 @@ static void name_refused(struct write_request *request)
 }
 
 /* Sends the whole request again: a sample that is stored twice changes nothing. */
-static void run_again(struct write_request *request)
+static void run_retry(struct write_request *request)
 {
     tide__staged_free(&request->staged);
     tide_buf_reset(&request->refused_points);
@@ -614,11 +618,11 @@ void tide__write_finish_slow(struct write_request *request)
     if (replaces)
         request->body.replaces = true;
     if (again || replaces || request->slow.due_ms != 0) {
-        run_again(request);
+        run_retry(request);
         return;
     }
     name_refused(request);
-    answer_partial(request, request->refused_why);
+    respond_partial(request, request->refused_why);
 }
 
 /* ---- Admission ---- */
@@ -643,7 +647,7 @@ struct tide__write_caller tide__http_caller(struct tide_http_exchange *x)
                                        .traceparent = tide_http_header(x, "traceparent")};
 }
 
-enum tide_err tide__refuse_extra_label(const struct tide_http_exchange *x, struct tide_diag *diag)
+enum tide_err tide__reject_extra_label(const struct tide_http_exchange *x, struct tide_diag *diag)
 {
     struct tide_slice label;
 
@@ -664,7 +668,7 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
     if (request == NULL) {
         static const struct tide__write_outcome nothing;
         struct tide_buf text = {0};
-        const char *type = body->door->answer(caller->context, 503, NULL, &nothing, &text);
+        const char *type = body->protocol->respond(caller->context, 503, NULL, &nothing, &text);
 
         caller->respond(caller->context, 503, type, &text);
         return;
@@ -683,7 +687,7 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
     else
         err = tide_tenant_writable(body->tenant, &request->outcome.diag);
     if (err == TIDE_OK)
-        err = take_room(request);
+        err = acquire_inflight(request);
     if (err == TIDE_OK && distributor->options.admit != NULL)
         err =
             distributor->options.admit(distributor->options.admit_context, &request->outcome.diag);

@@ -24,7 +24,7 @@ struct tide__write_caller {
 struct tide__write_caller tide__http_caller(struct tide_http_exchange *x);
 /* Returns TIDE_ERR_INVALID with diag if the request has the parameter extra_label. For protocols
  * whose series cannot get that label. */
-TIDE_CHECK_RESULT enum tide_err tide__refuse_extra_label(const struct tide_http_exchange *x,
+TIDE_CHECK_RESULT enum tide_err tide__reject_extra_label(const struct tide_http_exchange *x,
                                                          struct tide_diag *diag);
 
 /* Takes a request, and answers it now or later. caller and body are copied.

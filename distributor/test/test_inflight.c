@@ -12,15 +12,16 @@
 #define C TIDE_SLICE("team-c")
 
 struct room {
-    struct tide__fair *fair;
-    struct tide__fair_tenant *entered[64];
+    struct tide__inflight *inflight;
+    struct tide__inflight_tenant *entered[64];
     uint64_t bytes[64];
     size_t count;
 };
 
 static enum tide_err enter(struct room *room, struct tide_slice name, uint64_t bytes)
 {
-    enum tide_err err = tide__fair_enter(room->fair, name, bytes, &room->entered[room->count]);
+    enum tide_err err =
+        tide__inflight_acquire(room->inflight, name, bytes, &room->entered[room->count]);
 
     if (err == TIDE_OK)
         room->bytes[room->count++] = bytes;
@@ -30,12 +31,12 @@ static enum tide_err enter(struct room *room, struct tide_slice name, uint64_t b
 static void leave_last(struct room *room)
 {
     room->count--;
-    tide__fair_leave(room->fair, room->entered[room->count], room->bytes[room->count]);
+    tide__inflight_release(room->inflight, room->entered[room->count], room->bytes[room->count]);
 }
 
 static void leave_first(struct room *room)
 {
-    tide__fair_leave(room->fair, room->entered[0], room->bytes[0]);
+    tide__inflight_release(room->inflight, room->entered[0], room->bytes[0]);
     room->count--;
     for (size_t i = 0; i < room->count; i++) {
         room->entered[i] = room->entered[i + 1];
@@ -47,7 +48,7 @@ static void empty(struct room *room)
 {
     while (room->count > 0)
         leave_last(room);
-    tide__fair_free(room->fair);
+    tide__inflight_free(room->inflight);
 }
 
 static void test_inflight__one_tenant_leaves_room_for_another(void **state)
@@ -55,7 +56,7 @@ static void test_inflight__one_tenant_leaves_room_for_another(void **state)
     struct room room = {0};
 
     (void)state;
-    assert_int_equal(tide__fair_new(1000, &room.fair), TIDE_OK);
+    assert_int_equal(tide__inflight_new(1000, &room.inflight), TIDE_OK);
     for (int i = 0; i < 7; i++)
         assert_int_equal(enter(&room, A, 100), TIDE_OK);
     /* Alone, it is the whole that is full, not its share. */
@@ -69,7 +70,7 @@ static void test_inflight__a_tenant_over_its_share_is_told_so_while_others_are_t
     struct room room = {0};
 
     (void)state;
-    assert_int_equal(tide__fair_new(1000, &room.fair), TIDE_OK);
+    assert_int_equal(tide__inflight_new(1000, &room.inflight), TIDE_OK);
     for (int i = 0; i < 7; i++)
         assert_int_equal(enter(&room, A, 100), TIDE_OK);
     assert_int_equal(enter(&room, B, 100), TIDE_OK);
@@ -97,7 +98,7 @@ static void test_inflight__a_large_request_passes_when_nobody_is_there(void **st
     struct room room = {0};
 
     (void)state;
-    assert_int_equal(tide__fair_new(1000, &room.fair), TIDE_OK);
+    assert_int_equal(tide__inflight_new(1000, &room.inflight), TIDE_OK);
     assert_int_equal(enter(&room, A, 5000), TIDE_OK);
     assert_int_equal(enter(&room, A, 1), TIDE_ERR_UNAVAILABLE);
     assert_int_equal(enter(&room, B, 1), TIDE_ERR_UNAVAILABLE);
@@ -108,7 +109,7 @@ static void test_inflight__a_large_request_passes_when_nobody_is_there(void **st
 
 static enum tide_err grow(struct room *room, size_t i, uint64_t bytes)
 {
-    return tide__fair_grow(room->fair, room->entered[i], bytes, &room->bytes[i]);
+    return tide__inflight_grow(room->inflight, room->entered[i], bytes, &room->bytes[i]);
 }
 
 static void test_inflight__a_request_counts_with_what_becomes_of_it(void **state)
@@ -116,7 +117,7 @@ static void test_inflight__a_request_counts_with_what_becomes_of_it(void **state
     struct room room = {0};
 
     (void)state;
-    assert_int_equal(tide__fair_new(1000, &room.fair), TIDE_OK);
+    assert_int_equal(tide__inflight_new(1000, &room.inflight), TIDE_OK);
     for (int i = 0; i < 4; i++)
         assert_int_equal(enter(&room, A, 1), TIDE_OK);
     assert_int_equal(enter(&room, B, 1), TIDE_OK);

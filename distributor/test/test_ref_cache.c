@@ -152,16 +152,16 @@ static void test_ref_cache__forgets_what_nobody_looks_up(void **state)
     assert_int_equal(tide__ref_cache_new(1u << 20, &cache), TIDE_OK);
     for (uint32_t n = 0; n < 50000; n++)
         tide__ref_cache_put(cache, key(n), 5, n);
-    tide__ref_cache_forget(cache); /* All are new. */
+    tide__ref_cache_evict_unused(cache); /* All are new. */
     assert_int_equal(tide__ref_cache_count(cache), 50000);
     for (uint32_t n = 0; n < 50000; n += 100)
         assert_true(get(cache, key(n), &shard, &ref));
     tide__ref_cache_begin(cache);
-    tide__ref_cache_forget(cache);
+    tide__ref_cache_evict_unused(cache);
     assert_int_equal(tide__ref_cache_count(cache), 500);
-    assert_false(tide__ref_cache_settle(cache)); /* Somebody may still look into the old table. */
+    assert_false(tide__ref_cache_reclaim(cache)); /* Somebody may still look into the old table. */
     tide__ref_cache_end(cache);
-    assert_true(tide__ref_cache_settle(cache));
+    assert_true(tide__ref_cache_reclaim(cache));
     assert_int_equal(tide__ref_cache_bytes(cache), 1024 * 16);
     for (uint32_t n = 0; n < 50000; n++) {
         assert_int_equal(get(cache, key(n), &shard, &ref), n % 100 == 0);

@@ -29,7 +29,7 @@ static int set_up(void **state)
     static struct world w;
 
     w = (struct world){0};
-    w.body = (struct tide__write_body){.door = &tide__remote_write,
+    w.body = (struct tide__write_body){.protocol = &tide__remote_write,
                                        .tenant = TIDE_SLICE("team-a"),
                                        .encoding = TIDE_ENCODING_IDENTITY};
     assert_int_equal(tide__ref_cache_new(1000, &w.cache), TIDE_OK);
@@ -183,7 +183,7 @@ static void test_stage__leaves_out_bad_series_and_names_the_first(void **state)
     assert_int_equal(new_series(w), 2);
     assert_int_equal(w->outcome.series_refused, 2);
     assert_int_equal(w->outcome.samples_refused, 4);
-    assert_int_equal(w->outcome.faults.counts[TIDE__FAULT_LABELS_INVALID], 2);
+    assert_int_equal(w->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LABELS_INVALID], 2);
     assert_non_null(strstr(w->outcome.diag.text, "series 1"));
 
     tide__stage_print(w->stagers, &w->body, 2, &name);
@@ -218,16 +218,17 @@ static void test_stage__remembers_what_relabelling_makes_of_series(void **state)
          .replacement = ""},
         {.regex = "n", .replacement = "m", .action = "labelmap"},
     };
-    struct tide_sieve *sieve = NULL;
+    struct tide_tenant_relabel *tenant_relabel = NULL;
     struct world *w = *state;
 
     for (uint32_t i = 0; i < 10; i++)
         add(w, "up", i, 1 + i % 2);
-    assert_int_equal(tide_sieve_new(&(struct tide_sieve_tenant){.rules = rules, .count = 3}, NULL,
-                                    0, &sieve, NULL),
-                     TIDE_OK);
-    tide__stagers_sieve_set(w->stagers, sieve);
-    tide_sieve_unref(sieve);
+    assert_int_equal(
+        tide_tenant_relabel_new(&(struct tide_tenant_relabel_config){.rules = rules, .count = 3},
+                                NULL, 0, &tenant_relabel, NULL),
+        TIDE_OK);
+    tide__stagers_relabel_set(w->stagers, tenant_relabel);
+    tide_tenant_relabel_unref(tenant_relabel);
     /* The second time all is in the cache, but for the series that is refused each time. */
     for (uint32_t known = 0; known < 2; known++) {
         assert_int_equal(stage(w), TIDE_OK);
@@ -240,7 +241,7 @@ static void test_stage__remembers_what_relabelling_makes_of_series(void **state)
             remember(w, &w->staged.pushes[i], 100 * i);
     }
     /* Without rules the same labels are other series. */
-    tide__stagers_sieve_set(w->stagers, NULL);
+    tide__stagers_relabel_set(w->stagers, NULL);
     assert_int_equal(stage(w), TIDE_OK);
     assert_int_equal(new_series(w), 10);
     assert_int_equal(samples(w), 15);

@@ -19,10 +19,10 @@
 /* A shard that answers the first pushes with an error, and a sender that waits for its answer. */
 struct world {
     enum tide_err why;
-    uint64_t room_bytes; /* For all requests; 0: the default. */
-    unsigned failures;   /* How many pushes to the first shard fail. */
-    unsigned series;     /* 0: one. */
-    bool returns;        /* Failed pushes come back. */
+    uint64_t inflight_bytes; /* For all requests; 0: the default. */
+    unsigned failures;       /* How many pushes to the first shard fail. */
+    unsigned series;         /* 0: one. */
+    bool returns;            /* Failed pushes come back. */
     unsigned pushes[SHARDS];
     uint32_t first; /* The first shard that got a push. */
 
@@ -84,16 +84,16 @@ static int write_one(struct world *w)
     struct tide_distributor_options options = {.sink = &sink,
                                                .limits = tide_write_limits_default,
                                                .cache_series_max = 100,
-                                               .in_flight_bytes_max = w->room_bytes};
+                                               .in_flight_bytes_max = w->inflight_bytes};
     const struct tide__write_caller caller = {.context = w, .respond = respond};
     const struct tide_sample sample = {NOW_MS, 1};
-    struct tide__door door = tide__remote_write;
+    struct tide__protocol protocol = tide__remote_write;
     struct tide__write_body body = {
-        .door = &door, .tenant = TIDE_SLICE("team-a"), .encoding = TIDE_ENCODING_IDENTITY};
+        .protocol = &protocol, .tenant = TIDE_SLICE("team-a"), .encoding = TIDE_ENCODING_IDENTITY};
     struct tide_distributor *distributor;
     struct tide_buf bytes = {0};
 
-    door.answer = no_text; /* The other one needs an exchange. */
+    protocol.respond = no_text; /* The other one needs an exchange. */
     pthread_mutex_init(&w->lock, NULL);
     pthread_cond_init(&w->answered, NULL);
     for (unsigned i = 0; i < w->series + (w->series == 0); i++) {
@@ -150,7 +150,7 @@ static void test_write__answers_other_errors_at_once(void **state)
 /* Otherwise requests that wait for one shard would take the room of all others. */
 static void test_write__waits_only_while_others_find_room(void **state)
 {
-    struct world w = {.why = TIDE_ERR_BUSY, .failures = 1, .room_bytes = 1};
+    struct world w = {.why = TIDE_ERR_BUSY, .failures = 1, .inflight_bytes = 1};
 
     (void)state;
     assert_int_equal(write_one(&w), 503);

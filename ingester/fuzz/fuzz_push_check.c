@@ -50,7 +50,7 @@ static void identities_mend(const struct tide_ingester *ingester, uint8_t *bytes
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct tide_ingester ingester = {.shard_count = 1,
-                                     .options = {.exemplars_max = 10, .archive_after_ms = 1}};
+                                     .options = {.exemplars_max = 10, .flush_delay_ms = 1}};
     uint8_t *bytes = tide_mem_alloc(size);
     const struct tide_slice item = {bytes, size};
     struct tide_hash128 digest;

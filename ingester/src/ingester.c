@@ -26,7 +26,7 @@ bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min)
         due = shard->checkpoint_bytes;
     pthread_mutex_unlock(&shard->files_lock);
     tide_raft_group_stats(shard->group, &stats);
-    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__due_are_many(shard));
+    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__flush_is_near(shard));
 }
 
 /* Removes files that a checkpoint of another replica has replaced, and a fetched state that is no
@@ -49,7 +49,7 @@ static void leftovers_sweep(struct shard *shard)
     pthread_mutex_unlock(&shard->files_lock);
     tide__state_unref(unused);
     if (leftovers)
-        tide__checkpoint_sweep(shard, false);
+        tide__checkpoint_cleanup(shard, false);
 }
 
 static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_only,
@@ -58,10 +58,10 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
     struct looks *looks = &ingester->checkpoint_looks;
     enum tide_err first = TIDE_OK;
 
-    tide__looks_begin(looks);
+    tide__dirty_begin(looks);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct shard *shard =
-            due_only ? tide__looks_use(looks, ingester, i) : tide__shard_use(ingester, i);
+            due_only ? tide__dirty_use(looks, ingester, i) : tide__shard_use(ingester, i);
         struct tide_diag cause = {{0}};
         enum tide_err err = TIDE_OK;
 
@@ -106,19 +106,19 @@ static void tell_shards(struct tide_ingester *ingester)
     ingester->rules_level = level;
     if (is_new_level)
         looks->all_ms = 0;
-    tide__looks_begin(looks);
+    tide__dirty_begin(looks);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__looks_use(looks, ingester, i);
+        struct shard *shard = tide__dirty_use(looks, ingester, i);
 
         if (shard == NULL)
             continue;
         if (tide__shard_proposes(shard) &&
             (is_new_level || atomic_load_explicit(&shard->rules_failed, memory_order_relaxed))) {
             /* The time since the last reading must not count towards a grace period. */
-            (void)tide__clock_tell_due(shard, true);
-            tide__shard_rules_propose(shard);
+            (void)tide__clock_propose_due(shard, true);
+            tide__shard_settings_propose(shard);
         }
-        if (!tide__clock_tell_due(shard, false))
+        if (!tide__clock_propose_due(shard, false))
             looks->seen[i] = 0;
         tide__shard_release(shard);
     }
@@ -131,8 +131,8 @@ static int64_t look_after_shards(void *context)
 
     pthread_mutex_lock(&ingester->lock);
     tide__clock_watch(ingester);
-    tide__fill_watch(ingester);
-    tide__disk_watch(ingester);
+    tide__memory_forecast_update(ingester);
+    tide__disk_forecast_update(ingester);
     tell_shards(ingester);
     if (ingester->replicas == NULL)
         tide__format_keep(ingester);
@@ -148,7 +148,7 @@ static int64_t look_after_shards(void *context)
 /* Exposes which shards wait for an upgrade of this process, and for which log item. */
 static void collect_needs(struct tide_ingester *ingester, struct tide_buf *out)
 {
-    tide_metrics_family(out, "tide_ingester_shard_needs", "gauge",
+    tide_metrics_family(out, "tide_ingester_shard_upgrade_required", "gauge",
                         "First byte of the log item that needs a newer version of Tidemark.");
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct shard *shard = tide__shard_use(ingester, i);
@@ -158,7 +158,7 @@ static void collect_needs(struct tide_ingester *ingester, struct tide_buf *out)
             continue;
         snprintf(labels, sizeof(labels), "shard=\"%u\"", i);
         if (tide__shard_has_stopped(shard))
-            tide_metrics_sample(out, "tide_ingester_shard_needs", labels,
+            tide_metrics_sample(out, "tide_ingester_shard_upgrade_required", labels,
                                 atomic_load_explicit(&shard->needs, memory_order_relaxed));
         tide__shard_release(shard);
     }
@@ -188,7 +188,7 @@ static void collect(void *context, struct tide_buf *out)
         {"purpose=\"open_chunks\"", offsetof(struct tide_head_stats, bytes_open)},
         {"purpose=\"sealed_chunks\"", offsetof(struct tide_head_stats, bytes_sealed)},
         {"purpose=\"timestamp_columns\"", offsetof(struct tide_head_stats, bytes_columns)},
-        {"purpose=\"late_samples\"", offsetof(struct tide_head_stats, bytes_late)},
+        {"purpose=\"late_samples\"", offsetof(struct tide_head_stats, bytes_out_of_order)},
         {"purpose=\"histograms\"", offsetof(struct tide_head_stats, bytes_histograms)},
         {"purpose=\"labels\"", offsetof(struct tide_head_stats, bytes_labels)},
         {"purpose=\"postings\"", offsetof(struct tide_head_stats, bytes_postings)},
@@ -231,7 +231,7 @@ static void collect(void *context, struct tide_buf *out)
     collect_needs(ingester, out);
     collect_chunk_file(ingester, out);
     tide__grace_print(ingester, out);
-    tide__sender_counts_print(&ingester->sender_counts, out);
+    tide__ha_counters_print(&ingester->sender_counts, out);
     tide__series_counts_print(ingester, out);
     tide_metrics_family(out, "tide_head_series", "gauge", "Series in the heads.");
     tide_metrics_sample(out, "tide_head_series", "", (double)sum.series);
@@ -248,8 +248,9 @@ static void collect(void *context, struct tide_buf *out)
     tide_metrics_family(out, "tide_ingester_tenants", "gauge",
                         "Tenants, as the shard with most of them has it.");
     tide_metrics_sample(out, "tide_ingester_tenants", "", (double)tenants);
-    tide_metrics_family(out, "tide_ingester_log_bytes", "gauge", "Log after the last checkpoints.");
-    tide_metrics_sample(out, "tide_ingester_log_bytes", "", (double)log_bytes);
+    tide_metrics_family(out, "tide_ingester_raft_log_bytes", "gauge",
+                        "Log after the last checkpoints.");
+    tide_metrics_sample(out, "tide_ingester_raft_log_bytes", "", (double)log_bytes);
     tide_metrics_family(out, "tide_ingester_queue_bytes", "gauge", "Pushes that wait for the log.");
     tide_metrics_sample(out, "tide_ingester_queue_bytes", "", (double)queue_bytes);
 }
@@ -262,7 +263,7 @@ static void destroy(struct tide_ingester *ingester)
     tide_worker_free(ingester->background);
     if (ingester->node != NULL)
         tide_raft_node_close(ingester->node);
-    tide__pace_free(ingester);
+    tide__throttle_free(ingester);
     tide__shards_free(ingester);
     tide__replicas_free(ingester);
     tide__quotas_free(ingester);
@@ -273,9 +274,9 @@ static void destroy(struct tide_ingester *ingester)
     pthread_cond_destroy(&ingester->drained);
     pthread_mutex_destroy(&ingester->lock);
     pthread_mutex_destroy(&ingester->rules_lock);
-    tide__sender_counts_deinit(&ingester->sender_counts);
+    tide__ha_counters_deinit(&ingester->sender_counts);
     tide_arena_free(ingester->rules_memory);
-    tide__standing_unref(ingester->standing);
+    tide__selector_retention_unref(ingester->standing);
     tide_mem_free(ingester->data_dir);
     tide_mem_free(ingester);
 }
@@ -288,8 +289,8 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
     atomic_store(&ingester->shard_count, ingester->options.shard_count);
     err = tide__shards_open(ingester, diag);
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->options.shard_count; i++) {
-        if (tide__shard_rules_differ(ingester->shards[i]))
-            tide__shard_rules_propose(ingester->shards[i]);
+        if (tide__shard_settings_differ(ingester->shards[i]))
+            tide__shard_settings_propose(ingester->shards[i]);
     }
     return err;
 }
@@ -319,7 +320,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
                                              .disk_free_bytes_min = options->disk_free_bytes_min,
                                              .queue_bytes_max = 32u << 20,
                                              .sync = true};
-    enum tide_err err = tide__store_open(ingester, diag);
+    enum tide_err err = tide__data_dir_open(ingester, diag);
 
     if (err == TIDE_OK)
         err = open_chunk_file(ingester);
@@ -337,7 +338,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     ingester->rules_level = tide_format();
     snprintf(log_dir, sizeof(log_dir), "%s/log", ingester->data_dir);
     snprintf(manifest, sizeof(manifest), "%s/segments", ingester->data_dir);
-    err = tide__pace_start(ingester);
+    err = tide__throttle_start(ingester);
     if (err == TIDE_OK)
         err = tide__quotas_start(ingester);
     if (err == TIDE_OK)
@@ -353,10 +354,10 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     tide_metrics_collector_add(collect, ingester);
     err = tide_worker_new(look_after_shards, ingester, 1, &ingester->background);
     if (err == TIDE_OK)
-        err = tide__archive_start(ingester, diag);
+        err = tide__flusher_start(ingester, diag);
     if (err == TIDE_OK)
-        err = tide__former_start(ingester);
-    return err == TIDE_OK ? tide__keeper_start(ingester) : err;
+        err = tide__migration_start(ingester);
+    return err == TIDE_OK ? tide__repair_start(ingester) : err;
 }
 
 enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
@@ -367,9 +368,9 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     enum tide_err err;
 
     if (options->cluster == NULL &&
-        (options->shard_count == 0 || options->shard_count > TIDE__SHARDS_MAX_ALONE))
+        (options->shard_count == 0 || options->shard_count > TIDE__SHARDS_MAX_STANDALONE))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%u shards: 1 to %u are possible",
-                             options->shard_count, TIDE__SHARDS_MAX_ALONE);
+                             options->shard_count, TIDE__SHARDS_MAX_STANDALONE);
     ingester = tide_mem_new(sizeof(*ingester));
     if (ingester == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -379,14 +380,14 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     pthread_mutex_init(&ingester->drained_lock, NULL);
     pthread_cond_init(&ingester->drained, NULL);
     pthread_mutex_init(&ingester->rules_lock, NULL);
-    tide__sender_counts_init(&ingester->sender_counts);
+    tide__ha_counters_init(&ingester->sender_counts);
     ingester->options = *options;
     ingester->data_dir = tide_mem_alloc(strlen(options->data_dir) + 1);
     ingester->shards =
         tide_mem_array(options->cluster != NULL ? TIDE_CLUSTER_SHARDS_MAX : options->shard_count,
                        sizeof(struct shard *));
     if (ingester->data_dir == NULL || ingester->shards == NULL ||
-        tide__rules_wanted_set(ingester, options) != TIDE_OK) {
+        tide__desired_settings_set(ingester, options) != TIDE_OK) {
         destroy(ingester);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -398,15 +399,15 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
                                 .push = tide__shard_push,
                                 .flush = tide__shard_flush};
     ingester->source = tide__source(ingester);
-    ingester->catalog = tide__catalog(ingester);
+    ingester->catalog = tide__compaction_catalog(ingester);
     err = open_all(ingester, diag);
     ingester->options.cluster = NULL; /* The caller's; what is needed of it was copied. */
     if (err != TIDE_OK) {
-        tide__pace_stop(ingester);
+        tide__throttle_stop(ingester);
         tide__quotas_stop(ingester);
-        tide__former_stop(ingester);
-        tide__keeper_stop(ingester);
-        tide__archive_stop(ingester);
+        tide__migration_stop(ingester);
+        tide__repair_stop(ingester);
+        tide__flusher_stop(ingester);
         tide_worker_stop(ingester->background);
         tide__replicas_stop(ingester);
         destroy(ingester);
@@ -423,11 +424,11 @@ void tide_ingester_close(struct tide_ingester *ingester)
 {
     if (ingester == NULL)
         return;
-    tide__pace_stop(ingester);
+    tide__throttle_stop(ingester);
     tide__quotas_stop(ingester);
-    tide__former_stop(ingester);
-    tide__keeper_stop(ingester);
-    tide__archive_stop(ingester);
+    tide__migration_stop(ingester);
+    tide__repair_stop(ingester);
+    tide__flusher_stop(ingester);
     tide_worker_stop(ingester->background);
     tide__replicas_stop(ingester);
     /* Without this checkpoint the next start replays the log instead: nothing is lost. */
@@ -468,7 +469,7 @@ enum tide_err tide_ingester_health(const struct tide_ingester *ingester)
     return tide_raft_node_health(ingester->node);
 }
 
-uint32_t tide_ingester_stopped(struct tide_ingester *ingester)
+uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester)
 {
     uint32_t count = 0;
 

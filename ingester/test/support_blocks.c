@@ -31,7 +31,7 @@ static enum tide_err mark(void *context, uint64_t proposed, uint64_t *out, struc
 
 static enum tide_err held(void *context, uint32_t node, uint32_t shard,
                           const struct tide_block_file *files, size_t count,
-                          enum tide_block_claim *claims, struct tide_diag *diag)
+                          enum tide_block_presence *claims, struct tide_diag *diag)
 {
     const struct member *self = context;
     struct cluster *c = self->cluster;
@@ -39,8 +39,8 @@ static enum tide_err held(void *context, uint32_t node, uint32_t shard,
 
     pthread_rwlock_rdlock(&c->lock);
     if (c->members[node - 1].ingester != NULL)
-        err = tide_ingester_blocks_held(c->members[node - 1].ingester, shard, files, count, claims,
-                                        diag);
+        err = tide_ingester_blocks_status(c->members[node - 1].ingester, shard, files, count,
+                                          claims, diag);
     pthread_rwlock_unlock(&c->lock);
     return err;
 }
@@ -69,10 +69,10 @@ void blocks_init(struct cluster *c)
         snprintf(path, sizeof(path), "%s/blocks", m->dir);
         m->blocks = open_folder(path);
         m->self.own_blocks = m->blocks;
-        m->self.blocks_held = held;
+        m->self.blocks_status = held;
         m->self.store_mark = mark;
         m->options.objects = store;
-        m->options.archive_after_ms = INT64_C(3600000);
+        m->options.flush_delay_ms = INT64_C(3600000);
     }
 }
 
@@ -129,8 +129,8 @@ void blocks_make(struct cluster *c, const uint32_t *nodes, uint32_t count)
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++) {
         struct tide_diag diag = {{0}};
 
-        if (tide_ingester_archive(c->members[cluster_leader(c, shard) - 1].ingester, shard,
-                                  &diag) != TIDE_OK)
+        if (tide_ingester_flush(c->members[cluster_leader(c, shard) - 1].ingester, shard, &diag) !=
+            TIDE_OK)
             fail_msg("%s", diag.text);
     }
     assert_int_equal(tide_objects_list(store, "", give, &giving, NULL), TIDE_OK);

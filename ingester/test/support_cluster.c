@@ -162,8 +162,8 @@ static enum tide_err ask_quotas(void *context, uint32_t node, bool more,
     if (ingester == NULL)
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "node %u is closed", node);
     else
-        err = more ? tide_ingester_quotas_more(ingester, request)
-                   : tide_ingester_quotas(ingester, request, arena, answer, diag);
+        err = more ? tide_ingester_quotas_demand(ingester, request)
+                   : tide_ingester_quotas_update(ingester, request, arena, answer, diag);
     pthread_rwlock_unlock(&c->lock);
     return err;
 }
@@ -181,8 +181,8 @@ int64_t cluster_clock_hold(struct cluster *c, uint32_t shard)
     assert_int_equal(tide_raft_members(led->group, &members), TIDE_OK);
     tide__clock_learn(led, &members);
     for (int64_t ms = 0; ms <= TIDE__TIME_HELD_MS; ms += TIDE__TIME_STEP_MS_MAX)
-        tide__clock_tell(led, TIDE__TIME_STEP_MS_MAX);
-    assert_int_equal(tide_ingester_digest_mark(ingester, shard, &index), TIDE_OK);
+        tide__clock_propose(led, TIDE__TIME_STEP_MS_MAX);
+    assert_int_equal(tide_ingester_digest_request(ingester, shard, &index), TIDE_OK);
     now_ms = atomic_load(&led->state->now_ms);
     tide__shard_release(led);
     return now_ms;
@@ -316,7 +316,7 @@ const Cluster__ShardReport *cluster_report(struct cluster *c, uint32_t node, uin
     cluster__report__init(&report);
     assert_int_equal(tide_ingester_report(ingester, c->reports, &report), TIDE_OK);
     assert_int_equal(report.node, node);
-    return tide_report_of(&report, shard);
+    return tide_report_find_shard(&report, shard);
 }
 
 struct leader_of {
@@ -524,8 +524,8 @@ void cluster_digest(struct cluster *c, uint32_t shard, const uint32_t *nodes, ui
     const int64_t until_ms = tide_clock_mono_ms() + WAIT_MS;
     struct digest_of of = {.shard = shard, .nodes = nodes, .count = count};
 
-    while (tide_ingester_digest_mark(c->members[cluster_leader(c, shard) - 1].ingester, shard,
-                                     &of.index) != TIDE_OK) {
+    while (tide_ingester_digest_request(c->members[cluster_leader(c, shard) - 1].ingester, shard,
+                                        &of.index) != TIDE_OK) {
         if (tide_clock_mono_ms() > until_ms)
             fail_msg("nobody takes a mark for shard %u", shard);
         pause_ms(20);

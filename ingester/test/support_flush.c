@@ -25,7 +25,7 @@ int archive_setup(void **state)
     snprintf(a.objects_dir, sizeof(a.objects_dir), "%s/objects", a.store.dir);
     assert_int_equal(tide_objects_open(&options, &a.objects, &diag), TIDE_OK);
     a.store.options.objects = a.objects;
-    a.store.options.archive_after_ms = HOUR_MS;
+    a.store.options.flush_delay_ms = HOUR_MS;
     store_open(&a.store);
     *state = &a;
     return 0;
@@ -47,7 +47,7 @@ enum tide_err archive_all(struct archived *a)
     enum tide_err err = TIDE_OK;
 
     for (uint32_t shard = 0; err == TIDE_OK && shard < STORE_SHARDS; shard++)
-        err = tide_ingester_archive(a->store.ingester, shard, &diag);
+        err = tide_ingester_flush(a->store.ingester, shard, &diag);
     return err;
 }
 
@@ -64,7 +64,7 @@ static void add_block(void *context, uint64_t applied)
 
     (void)applied;
     pthread_rwlock_wrlock(&adding->state->tenants_lock);
-    adding->err = tide__blocks_add(&adding->state->blocks, &adding->entry);
+    adding->err = tide__catalog_add(&adding->state->blocks, &adding->entry);
     pthread_rwlock_unlock(&adding->state->tenants_lock);
 }
 

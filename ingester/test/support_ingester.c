@@ -56,14 +56,14 @@ void store_clock_set(struct store *store, int64_t clock_ms)
         struct shard *shard = store->ingester->shards[i];
         uint64_t index;
 
-        assert_int_equal(tide_ingester_digest_mark(store->ingester, i, &index), TIDE_OK);
+        assert_int_equal(tide_ingester_digest_request(store->ingester, i, &index), TIDE_OK);
         /* No longer than it takes: a clock that shows the same for long is a wrong one. */
         for (int64_t ms = 0; atomic_load(&shard->state->now_ms) != clock_ms;
              ms += TIDE__TIME_STEP_MS_MAX) {
             assert_true(ms <= 2 * TIDE__TIME_HELD_MS);
-            tide__clock_tell(shard, TIDE__TIME_STEP_MS_MAX);
+            tide__clock_propose(shard, TIDE__TIME_STEP_MS_MAX);
             /* What was proposed before a mark is applied before it. */
-            assert_int_equal(tide_ingester_digest_mark(store->ingester, i, &index), TIDE_OK);
+            assert_int_equal(tide_ingester_digest_request(store->ingester, i, &index), TIDE_OK);
         }
     }
     pthread_mutex_unlock(&store->ingester->lock);
@@ -75,8 +75,8 @@ void store_pass(struct store *store, int64_t ms)
         uint64_t index;
 
         for (int64_t left_ms = ms; left_ms > 0; left_ms -= TIDE__TIME_STEP_MS_MAX)
-            tide__clock_tell(store->ingester->shards[i], left_ms);
-        assert_int_equal(tide_ingester_digest_mark(store->ingester, i, &index), TIDE_OK);
+            tide__clock_propose(store->ingester->shards[i], left_ms);
+        assert_int_equal(tide_ingester_digest_request(store->ingester, i, &index), TIDE_OK);
     }
 }
 
@@ -84,9 +84,9 @@ void store_reload(struct store *store)
 {
     pthread_mutex_lock(
         &store->ingester->lock); /* The background thread would propose them later. */
-    assert_int_equal(tide_ingester_rules_set(store->ingester, &store->options), TIDE_OK);
+    assert_int_equal(tide_ingester_settings_set(store->ingester, &store->options), TIDE_OK);
     for (uint32_t i = 0; i < STORE_SHARDS; i++)
-        tide__shard_rules_propose(store->ingester->shards[i]);
+        tide__shard_settings_propose(store->ingester->shards[i]);
     store_pass(store, 0);
     pthread_mutex_unlock(&store->ingester->lock);
 }
@@ -213,7 +213,7 @@ void request_sample(struct request *request, const char *name, int n, int64_t ts
 void request_histogram(struct request *request, const char *name, int n, int64_t ts_ms,
                        double count, double sum)
 {
-    const struct tide_span span = {0, 1};
+    const struct tide_bucket_span span = {0, 1};
     const struct tide_histogram h = {.count = count,
                                      .sum = sum,
                                      .positive_spans = &span,

@@ -17,7 +17,7 @@
 #define NAMES_MAX 2000u
 #define SOURCES_MAX 3u
 #define MERGES 3u
-#define ROWS_LEVEL tide_row_level(300000)
+#define ROWS_LEVEL tide_resolution_level(300000)
 
 /* Samples are bits: bit i is the one at time i. */
 struct merge {
@@ -86,7 +86,7 @@ static struct seen *look(const struct model *m)
 
     seen.m = m;
     seen.entry_count = seen.tombstone_count = 0;
-    tide__blocks_tell(&m->blocks, TENANT, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&m->blocks, TENANT, INT64_MIN, INT64_MAX, &sink);
     return &seen;
 }
 
@@ -171,7 +171,7 @@ static void seal(struct model *m)
     m->head |= m->sealed; /* A seal before that was not finished has no effect. */
     m->building = m->sealed = m->head;
     m->head = 0;
-    m->blocks.coming = tide__blocks_next(&m->blocks);
+    m->blocks.coming = tide__catalog_next_index(&m->blocks);
 }
 
 static void publish(struct model *m)
@@ -183,7 +183,7 @@ static void publish(struct model *m)
     if (m->building != 0) {
         make(m, m->building, 0, &made);
         made.entry.index = m->blocks.coming;
-        assert_int_equal(tide__blocks_add(&m->blocks, &made.entry), TIDE_OK);
+        assert_int_equal(tide__catalog_add(&m->blocks, &made.entry), TIDE_OK);
     }
     m->blocks.coming = m->sealed = m->building = 0;
 }
@@ -204,7 +204,7 @@ static void delete_some(struct model *m)
     if (tide__tombstone_needed(&m->blocks, &tombstone))
         assert_int_equal(tide__tombstones_add(&m->blocks,
                                               tide_tombstone_to_message(&tombstone, arena), 0,
-                                              tide__blocks_next(&m->blocks)),
+                                              tide__catalog_next_index(&m->blocks)),
                          TIDE_OK);
     tide_arena_free(arena);
 }
@@ -234,25 +234,25 @@ static void merge_begin(struct model *m, struct merge *merge)
 static bool is_due(const struct model *m, const struct merge *merge, const Store__Replace *change)
 {
     bool due = change->n_with == 0 ||
-               !tide__blocks_use_index(&m->blocks, TENANT, tide_proto_slice(change->with[0]->name),
-                                       merge->seen);
+               !tide__catalog_use_index(&m->blocks, TENANT, tide_proto_slice(change->with[0]->name),
+                                        merge->seen);
 
     for (size_t i = 0; i < change->n_names; i++)
-        due = due && tide__blocks_has(&m->blocks, tide_proto_slice(change->names[i]));
+        due = due && tide__catalog_has(&m->blocks, tide_proto_slice(change->names[i]));
     return due;
 }
 
 static void change_list(struct model *m, const struct merge *merge, const Store__Replace *change)
 {
     const bool due = is_due(m, merge, change);
-    const enum tide_err err = tide__blocks_change(&m->blocks, 0, change);
+    const enum tide_err err = tide__catalog_change(&m->blocks, 0, change);
 
     assert_true(due ? err == TIDE_OK : err == TIDE_ERR_BUSY || err == TIDE_END);
     m->done += due;
     m->refused += !due;
     check(m);
     if (err == TIDE_OK && draw(m, 3) == 0) /* The answer was lost. */
-        assert_int_not_equal(tide__blocks_change(&m->blocks, 0, change),
+        assert_int_not_equal(tide__catalog_change(&m->blocks, 0, change),
                              change->n_with == 0 ? TIDE_OK : TIDE_ERR_BUSY);
 }
 
@@ -301,16 +301,16 @@ static void restore(struct model *m)
     struct blocks blocks = {.coming = m->blocks.coming, .last = m->blocks.last};
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf catalog = {0};
-    const struct tide_catalog_sink sink = tide_catalog_gather(&catalog);
+    const struct tide_catalog_sink sink = tide_catalog_encoder(&catalog);
     const Store__Catalog *message;
     enum tide_err err = TIDE_OK;
 
-    tide__blocks_tell(&m->blocks, TENANT, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&m->blocks, TENANT, INT64_MIN, INT64_MAX, &sink);
     message = tide_proto_read(&store__catalog__descriptor, tide_buf_view(&catalog), arena, &err);
     assert_non_null(message);
-    assert_int_equal(tide__blocks_restore(&blocks, message, 0), TIDE_OK);
+    assert_int_equal(tide__catalog_restore(&blocks, message, 0), TIDE_OK);
     assert_int_equal(blocks.last, m->blocks.last);
-    tide__blocks_deinit(&m->blocks);
+    tide__catalog_deinit(&m->blocks);
     m->blocks = blocks;
     tide_buf_deinit(&catalog);
     tide_arena_free(arena);
@@ -361,7 +361,7 @@ static void test_catalog__show_what_was_written_and_not_deleted(void **state)
             step(&m);
         done += m.done;
         refused += m.refused;
-        tide__blocks_deinit(&m.blocks);
+        tide__catalog_deinit(&m.blocks);
     }
     assert_true(done > refused);
     assert_true(refused > 0);
@@ -379,10 +379,10 @@ static void test_catalog__refuse_an_index_of_the_future(void **state)
     change.n_with = 1;
     change.with = tide_block_entries_to_messages(&entry, 1, arena);
     change.seen = blocks.last + 2;
-    assert_int_equal(tide__blocks_change(&blocks, 0, &change), TIDE_ERR_BUSY);
+    assert_int_equal(tide__catalog_change(&blocks, 0, &change), TIDE_ERR_BUSY);
     change.seen = blocks.last + 1;
-    assert_int_equal(tide__blocks_change(&blocks, 0, &change), TIDE_OK);
-    tide__blocks_deinit(&blocks);
+    assert_int_equal(tide__catalog_change(&blocks, 0, &change), TIDE_OK);
+    tide__catalog_deinit(&blocks);
     tide_arena_free(arena);
 }
 
@@ -414,7 +414,7 @@ static void test_catalog__tombstones_that_hide_nothing_go(void **state)
 
             snprintf(name, sizeof(name), "%s/0/%u", tenant, (unsigned)i);
             entry.name = tide_slice_str(name);
-            assert_int_equal(tide__blocks_add(&blocks, &entry), TIDE_OK);
+            assert_int_equal(tide__catalog_add(&blocks, &entry), TIDE_OK);
         }
         for (uint64_t i = 1; i <= 20; i++) {
             const int64_t min_ms = (int64_t)draw(&m, 40);
@@ -432,12 +432,12 @@ static void test_catalog__tombstones_that_hide_nothing_go(void **state)
         tide__tombstones_expire(&blocks);
         assert_int_equal(blocks.tombstone_count, count);
         seen.entry_count = seen.tombstone_count = 0;
-        tide__blocks_tell(&blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+        tide__catalog_list(&blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
         for (size_t i = 0; i < count; i++)
             assert_true(seen.tombstones[i].index == needed[i]);
         kept += count;
         gone += 20 - count;
-        tide__blocks_deinit(&blocks);
+        tide__catalog_deinit(&blocks);
     }
     assert_true(kept > 1000);
     assert_true(gone > 1000);

@@ -87,14 +87,14 @@ static void test_changes__samples_of_any_age_are_noted(void **state)
     for (int minute = 60; minute < MINUTES; minute++)
         write_at(a, "x", minute, minute);
     write_at(a, "h", 70, 1); /* Its shard knows the tenant from now on. */
-    since = tide_moment_end();
+    since = tide_epoch_end();
     assert_int_equal(changes_since(a, "t", since)->count, 0);
     write_at(a, "x", 30, 1);
     assert_int_equal(changes_since(a, "t", since)->count, 1);
     assert_true(changes_since(a, "t", since)->minutes[30]);
     assert_int_equal(changes_since(a, "other", since)->count, 0);
 
-    since = tide_moment_end();
+    since = tide_epoch_end();
     request_init(&request, &a->store, "t");
     request_histogram(&request, "h", 1, minute_ms(100), 1, 2);
     request_histogram(&request, "h", 1, minute_ms(90), 1, 2);
@@ -116,16 +116,16 @@ static void test_changes__deletions_are_noted(void **state)
     for (int minute = 0; minute < MINUTES; minute += 10)
         write_at(a, "x", minute, minute);
     write_at(a, "y", 0, 1);
-    since = tide_moment_end();
+    since = tide_epoch_end();
     delete_name(a, "x", 100, 200); /* A part of the series. */
     assert_true(changes_since(a, "t", since)->minutes[100]);
     assert_true(changes_since(a, "t", since)->minutes[200]);
-    since = tide_moment_end();
+    since = tide_epoch_end();
     delete_name(a, "x", 0, MINUTES);
     assert_true(changes_since(a, "t", since)->minutes[0]);
     assert_true(changes_since(a, "t", since)->minutes[MINUTES - 10]);
     /* Now the tenant has nothing left in the shard of y. */
-    since = tide_moment_end();
+    since = tide_epoch_end();
     delete_name(a, "y", 0, MINUTES);
     assert_int_equal(changes_since(a, "t", since)->count, MINUTES);
 }
@@ -137,20 +137,20 @@ static void test_changes__blocks_and_tombstones_are_noted(void **state)
 
     for (int minute = 0; minute < MINUTES; minute += 10)
         write_at(a, "x", minute, minute);
-    since = tide_moment_end();
+    since = tide_epoch_end();
     assert_int_equal(archive_all(a), TIDE_OK);
     assert_string_equal(read_all(&a->store, "t", "x"), "");
     assert_true(changes_since(a, "t", since)->minutes[0]);
     assert_true(changes_since(a, "t", since)->minutes[MINUTES - 10]);
 
-    since = tide_moment_end();
+    since = tide_epoch_end();
     delete_name(a, "x", 300, 310);
     assert_true(changes_since(a, "t", since)->minutes[300]);
     assert_true(changes_since(a, "t", since)->minutes[310]);
     assert_false(changes_since(a, "t", since)->minutes[100]);
 
     /* After a restart nothing is known of earlier times. */
-    since = tide_moment_end();
+    since = tide_epoch_end();
     store_close(&a->store);
     store_open(&a->store);
     assert_int_equal(changes_since(a, "t", since)->count, MINUTES);
@@ -173,12 +173,12 @@ static void test_changes__blocks_that_go_are_noted(void **state)
         tide__shard_release(shard);
         shard = tide__shard_use(a->store.ingester, ++id);
     }
-    name = tide_proto_bytes(tide__blocks_at(&shard->state->blocks, 0)->name);
+    name = tide_proto_bytes(tide__catalog_at(&shard->state->blocks, 0)->name);
     change.seen = shard->state->blocks.last + 1;
     change.names = &name;
     change.n_names = 1;
     write_at(a, "x", 600, 1); /* The tenant stays. */
-    since = tide_moment_end();
+    since = tide_epoch_end();
     assert_int_equal(catalog->replace(catalog->context, id, &change, NULL), TIDE_OK);
     assert_true(changes_since(a, "t", since)->minutes[50]);
     assert_false(changes_since(a, "t", since)->minutes[300]);
@@ -188,7 +188,7 @@ static void test_changes__blocks_that_go_are_noted(void **state)
 static void test_changes__blocks_of_a_tenant_without_pushes_are_noted(void **state)
 {
     struct archived *a = *state;
-    uint64_t since = tide_moment_end();
+    uint64_t since = tide_epoch_end();
 
     assert_int_equal(changes_since(a, "restored", since)->count, 0);
     archive_add_block(a, "restored", minute_ms(50), minute_ms(60));
@@ -224,7 +224,7 @@ static void test_changes__another_state_has_changed_everywhere(void **state)
         assert_int_equal(tide__state_tenant_add(prepared[id], TIDE_SLICE("t"), NULL, &tenant),
                          TIDE_OK);
     }
-    since = tide_moment_end();
+    since = tide_epoch_end();
     assert_int_equal(changes_since(a, "t", since)->count, 0);
     for (uint32_t id = 0; id < STORE_SHARDS; id++) {
         struct replacing replacing = {tide__shard_use(a->store.ingester, id), prepared[id]};

@@ -426,7 +426,7 @@ static void test_checkpoint__each_failed_file_call_loses_nothing(void **state)
             shard_file(store, id, "checkpoint-", path, sizeof(path));
             assert_null(strstr(path, ".tmp"));
             /* The log may name a file although storing that failed. */
-            tide__checkpoint_sweep(shard, false);
+            tide__checkpoint_cleanup(shard, false);
             assert_true(path[0] == '\0' || !shard->unsure || access(path, F_OK) == 0);
             tide__shard_release(shard);
         }

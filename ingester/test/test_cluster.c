@@ -195,7 +195,7 @@ static void note_missing(void *context, uint32_t shard, enum tide_err why, const
     missing[shard]++;
 }
 
-static bool ignore_answer(void *context, const union tide_answer *answer)
+static bool ignore_answer(void *context, const union tide_source_response *answer)
 {
     (void)context;
     (void)answer;
@@ -207,7 +207,8 @@ static void test_cluster__shards_led_elsewhere_are_told_as_missing(void **state)
     struct cluster *c = *state;
     uint32_t missing[CLUSTER_SHARDS] = {0};
     struct tide_query_limits limits = {.missing = note_missing, .missing_context = missing};
-    const struct tide_question question = {.ask = TIDE_ASK_STATS, .select.tenant = TIDE_SLICE("a")};
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
+                                                 .select.tenant = TIDE_SLICE("a")};
     const struct tide_source *source;
     struct tide_diag diag = {{0}};
 
@@ -216,35 +217,38 @@ static void test_cluster__shards_led_elsewhere_are_told_as_missing(void **state)
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
         (void)cluster_leader(c, shard);
     source = tide_ingester_source(c->members[0].ingester);
-    assert_int_equal(source->ask(source->context, &question, &limits,
-                                 (struct tide_answer_sink){NULL, ignore_answer}, &diag),
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){NULL, ignore_answer}, &diag),
                      TIDE_OK);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
         assert_int_equal(missing[shard], cluster_leader(c, shard) != 1);
 }
 
 static enum tide_err ask_fresh(const struct tide_ingester *ingester,
-                               const struct tide_freshness *fresh, uint32_t shard, bool canceled)
+                               const struct tide_read_consistency *read_consistency, uint32_t shard,
+                               bool canceled)
 {
     const struct tide_source *source = tide_ingester_source(ingester);
-    const struct tide_question question = {
-        .ask = TIDE_ASK_STATS,
+    const struct tide_source_request question = {
+        .kind = TIDE_REQUEST_STATS,
         .select = {.tenant = TIDE_SLICE("a"), .shards = &shard, .shard_count = 1}};
-    struct tide_query_limits limits = {
-        .fresh = fresh, .deadline_mono_ms = tide_clock_mono_ms() + 300, .canceled = canceled};
+    struct tide_query_limits limits = {.read_consistency = read_consistency,
+                                       .deadline_mono_ms = tide_clock_mono_ms() + 300,
+                                       .canceled = canceled};
     struct tide_diag diag = {{0}};
 
-    return source->ask(source->context, &question, &limits,
-                       (struct tide_answer_sink){NULL, ignore_answer}, &diag);
+    return source->request(source->context, &question, &limits,
+                           (struct tide_response_sink){NULL, ignore_answer}, &diag);
 }
 
 /* A leader without a majority may have been replaced, and does not know how old its samples are. */
 static void test_cluster__a_leader_proves_that_it_is_not_behind(void **state)
 {
-    const struct tide_log_place later = {0, UINT64_MAX};
-    const struct tide_freshness bounded = {.consistency = TIDE_BOUNDED, .behind_ms_max = 1};
-    const struct tide_freshness with_token = {
-        .consistency = TIDE_ANY, .after = &later, .after_count = 1};
+    const struct tide_log_position later = {0, UINT64_MAX};
+    const struct tide_read_consistency bounded = {.consistency = TIDE_CONSISTENCY_BOUNDED,
+                                                  .staleness_ms_max = 1};
+    const struct tide_read_consistency with_token = {
+        .consistency = TIDE_CONSISTENCY_ANY, .after = &later, .after_count = 1};
     struct cluster *c = *state;
     const struct tide_ingester *leader;
     uint32_t node;
@@ -264,7 +268,8 @@ static void test_cluster__a_leader_proves_that_it_is_not_behind(void **state)
 static void test_cluster__before_the_first_map_nothing_is_answered(void **state)
 {
     struct cluster *c = *state;
-    const struct tide_question question = {.ask = TIDE_ASK_STATS, .select.tenant = TIDE_SLICE("a")};
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
+                                                 .select.tenant = TIDE_SLICE("a")};
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
     const struct tide_source *source;
     struct tide_ingester *ingester;
@@ -272,8 +277,8 @@ static void test_cluster__before_the_first_map_nothing_is_answered(void **state)
 
     assert_int_equal(tide_ingester_open(&c->members[0].options, &ingester, &diag), TIDE_OK);
     source = tide_ingester_source(ingester);
-    assert_int_equal(source->ask(source->context, &question, &limits,
-                                 (struct tide_answer_sink){NULL, ignore_answer}, &diag),
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){NULL, ignore_answer}, &diag),
                      TIDE_ERR_UNAVAILABLE);
     tide_ingester_close(ingester);
 }
@@ -492,10 +497,10 @@ static bool all_are_told_as_lost(struct cluster *c, void *context)
     tide_arena_reset(c->reports);
     cluster__report__init(&report);
     report.number = ++told->number;
-    report.shards_as = told->known;
+    report.shards_unchanged_since = told->known;
     assert_int_equal(tide_ingester_report(c->members[told->node - 1].ingester, c->reports, &report),
                      TIDE_OK);
-    if (report.shards_as != 0)
+    if (report.shards_unchanged_since != 0)
         return told->lost == CLUSTER_SHARDS;
     told->known = report.number;
     told->lost = 0;
@@ -580,7 +585,7 @@ static void test_cluster__a_node_that_ends_hands_on_what_it_leads(void **state)
         c->shards[i].preferred = 1;
     cluster_map_next(c);
     cluster_wait(c, leads_all, &seat, "all is led where it is preferred");
-    tide_ingester_hand_over(c->members[0].ingester, 3000);
+    tide_ingester_transfer_leadership(c->members[0].ingester, 3000);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
         assert_int_not_equal(cluster_leader(c, shard), 1);
     cluster_close(c, 1);

@@ -168,7 +168,7 @@ static void write_text(struct request *request, const char *text)
     tide_push_add_exemplar(builder, ref, &exemplar);
 }
 
-static bool count_exemplars(void *context, const union tide_answer *answer)
+static bool count_exemplars(void *context, const union tide_source_response *answer)
 {
     (void)answer;
     ++*(size_t *)context;
@@ -218,9 +218,10 @@ static void test_delete__of_a_regular_expression_takes_what_it_matches(void **st
             series++;
         source = tide_ingester_source(store->ingester);
         assert_int_equal(
-            source->ask(source->context,
-                        &(struct tide_question){.ask = TIDE_ASK_EXEMPLARS, .select = select},
-                        &limits, (struct tide_answer_sink){&exemplars, count_exemplars}, &diag),
+            source->request(
+                source->context,
+                &(struct tide_source_request){.kind = TIDE_REQUEST_EXEMPLARS, .select = select},
+                &limits, (struct tide_response_sink){&exemplars, count_exemplars}, &diag),
             TIDE_OK);
         assert_int_equal(series, cases[i].left);
         assert_int_equal(exemplars, cases[i].left);

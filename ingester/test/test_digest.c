@@ -22,7 +22,7 @@ static struct tide_hash128 digest_of(struct store *store, uint32_t shard)
     struct tide_hash128 digest;
     uint64_t marked, index;
 
-    assert_int_equal(tide_ingester_digest_mark(store->ingester, shard, &marked), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(store->ingester, shard, &marked), TIDE_OK);
     assert_int_equal(tide_ingester_digest(store->ingester, shard, &index, &digest), TIDE_OK);
     assert_int_equal(index, marked);
     return digest;

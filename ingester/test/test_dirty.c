@@ -30,7 +30,7 @@ static int setup(void **state)
         w->shards[i]->ingester = w->ingester;
         w->shards[i]->id = i;
     }
-    tide__shard_rests(w->shards[1], true);
+    tide__shard_quiescent(w->shards[1], true);
     *state = w;
     return 0;
 }
@@ -49,9 +49,9 @@ static int teardown(void **state)
 /* Takes a turn. Returns whether shard 0 is due. */
 static bool turn(struct world *w)
 {
-    tide__looks_begin(&w->looks);
-    (void)tide__looks_due(&w->looks, w->ingester, 1);
-    return tide__looks_due(&w->looks, w->ingester, 0);
+    tide__dirty_begin(&w->looks);
+    (void)tide__dirty_check(&w->looks, w->ingester, 1);
+    return tide__dirty_check(&w->looks, w->ingester, 0);
 }
 
 static void test_dirty__a_shard_is_due_until_it_rests(void **state)
@@ -60,10 +60,10 @@ static void test_dirty__a_shard_is_due_until_it_rests(void **state)
 
     for (int i = 0; i < 3; i++)
         assert_true(turn(w));
-    tide__shard_rests(w->shards[0], true);
+    tide__shard_quiescent(w->shards[0], true);
     assert_true(turn(w)); /* It sees the last change before the rest. */
     assert_false(turn(w));
-    tide__shard_rests(w->shards[0], false);
+    tide__shard_quiescent(w->shards[0], false);
     assert_true(turn(w));
     assert_true(turn(w));
 }
@@ -72,11 +72,11 @@ static void test_dirty__a_short_wake_between_two_turns_is_noticed(void **state)
 {
     struct world *w = *state;
 
-    tide__shard_rests(w->shards[0], true);
+    tide__shard_quiescent(w->shards[0], true);
     (void)turn(w);
     assert_false(turn(w));
-    tide__shard_rests(w->shards[0], false);
-    tide__shard_rests(w->shards[0], true);
+    tide__shard_quiescent(w->shards[0], false);
+    tide__shard_quiescent(w->shards[0], true);
     assert_true(turn(w));
     assert_false(turn(w));
 }
@@ -85,14 +85,14 @@ static void test_dirty__other_changes_are_noticed_once(void **state)
 {
     struct world *w = *state;
 
-    tide__shard_rests(w->shards[0], true);
+    tide__shard_quiescent(w->shards[0], true);
     (void)turn(w);
     assert_false(turn(w));
     tide__shard_changed(w->shards[0]);
     assert_true(turn(w));
     assert_false(turn(w));
     /* This does not put a busy shard to rest. */
-    tide__shard_rests(w->shards[0], false);
+    tide__shard_quiescent(w->shards[0], false);
     tide__shard_changed(w->shards[0]);
     assert_true(turn(w));
     assert_true(turn(w));
@@ -102,7 +102,7 @@ static void test_dirty__unfinished_work_makes_a_shard_due_again(void **state)
 {
     struct world *w = *state;
 
-    tide__shard_rests(w->shards[0], true);
+    tide__shard_quiescent(w->shards[0], true);
     (void)turn(w);
     w->looks.seen[0] = 0;
     assert_true(turn(w));
@@ -113,7 +113,7 @@ static void test_dirty__all_shards_are_due_after_a_while(void **state)
 {
     struct world *w = *state;
 
-    tide__shard_rests(w->shards[0], true);
+    tide__shard_quiescent(w->shards[0], true);
     (void)turn(w);
     assert_false(turn(w));
     w->looks.all_ms = 0;

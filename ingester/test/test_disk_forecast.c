@@ -29,7 +29,7 @@ static void add(struct blocks *blocks, const char *tenant, int64_t from_day, int
 
     snprintf(name, sizeof(name), "%s/0/%06d-%d-%u.block", tenant, (int)from_day, (int)days, level);
     entry.name = tide_slice_str(name);
-    assert_int_equal(tide__blocks_add(blocks, &entry), TIDE_OK);
+    assert_int_equal(tide__catalog_add(blocks, &entry), TIDE_OK);
 }
 
 /* A tenant that has written a gigabyte a day. Whole fortnights are merged, and those that are too
@@ -75,7 +75,7 @@ static void test_disk_forecast__fills_as_fast_as_blocks_come(void **state)
 
         assert_days(full_in_days(&blocks, (struct tide_retention){0}, &nothing_seen, 100 * GIB),
                     100);
-        tide__blocks_deinit(&blocks);
+        tide__catalog_deinit(&blocks);
     }
 }
 
@@ -88,12 +88,12 @@ static void test_disk_forecast__never_fills_if_retention_comes_first(void **stat
     /* It ends up with 104 days, since blocks are deleted when all of a fortnight is too old. */
     assert_days(full_in_days(&young, retention, &nothing_seen, 70 * GIB), 70);
     assert_days(full_in_days(&young, retention, &nothing_seen, 78 * GIB), INFINITY);
-    tide__blocks_deinit(&young);
+    tide__catalog_deinit(&young);
     for (int64_t days = 105; days < 160; days++) {
         struct blocks blocks = written(days, 90);
 
         assert_days(full_in_days(&blocks, retention, &nothing_seen, 20 * GIB), INFINITY);
-        tide__blocks_deinit(&blocks);
+        tide__catalog_deinit(&blocks);
     }
 }
 
@@ -105,14 +105,14 @@ static void test_disk_forecast__never_fills_if_the_size_limit_comes_first(void *
     (void)state;
     assert_days(full_in_days(&blocks, retention, &nothing_seen, 19 * GIB), 19);
     assert_days(full_in_days(&blocks, retention, &nothing_seen, 21 * GIB), INFINITY);
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 /* Rows are a tenth of the samples they are made of. */
 static void test_disk_forecast__rows_may_be_kept_for_longer(void **state)
 {
     const struct tide_retention retention = {.time_ms = 90 * DAY_MS,
-                                             .rows_ms = {0, TIDE_ROWS_FOR_EVER}};
+                                             .rows_ms = {0, TIDE_RETENTION_FOREVER}};
     struct blocks blocks = written(400, 90);
 
     (void)state;
@@ -120,7 +120,7 @@ static void test_disk_forecast__rows_may_be_kept_for_longer(void **state)
         add(&blocks, "a", day, 14, 1u << 16, 14 * GIB / 10);
     /* Four gigabytes of samples come before the first are deleted. */
     assert_days(full_in_days(&blocks, retention, &nothing_seen, 20 * GIB), 160);
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 /* The list knows its size, however blocks leave it. */
@@ -133,11 +133,11 @@ static void test_disk_forecast__the_list_adds_up_its_blocks(void **state)
     (void)state;
     assert_true(blocks.bytes == 30 * GIB);
     add(&blocks, "b", 20029, 1, 0, 7 * GIB);
-    tide__blocks_replace(&blocks, TIDE_SLICE("b/0/020029-1-0.block"));
+    tide__catalog_replace(&blocks, TIDE_SLICE("b/0/020029-1-0.block"));
     assert_true(blocks.bytes == 30 * GIB);
-    tide__blocks_expire(&blocks, &rules, &expiry);
+    tide__catalog_expire(&blocks, &rules, &expiry);
     assert_true(blocks.bytes == 10 * GIB);
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 /* Other programs write a gigabyte a day, too. */
@@ -148,12 +148,12 @@ static void test_disk_forecast__others_fill_it_as_well(void **state)
 
     (void)state;
     for (int64_t ms = 0; ms <= 5 * DAY_MS; ms += TIDE_FORECAST_STEP_MS)
-        tide_forecast_look(&others, 1 + ms, 7 * GIB + (uint64_t)ms * GIB / (uint64_t)DAY_MS);
+        tide_forecast_observe(&others, 1 + ms, 7 * GIB + (uint64_t)ms * GIB / (uint64_t)DAY_MS);
     assert_days(full_in_days(&blocks, (struct tide_retention){0}, &others, 100 * GIB), 50);
     /* Others were watched for five days only, so their growth does not count for a year. */
     assert_days(full_in_days(&blocks, (struct tide_retention){0}, &others, 300 * GIB), 300);
     assert_days(full_in_days(&blocks, (struct tide_retention){0}, &others, 0), 0);
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 int main(void)

@@ -141,7 +141,7 @@ static void test_flush__samples_far_apart_share_slices(void **state)
 static void test_flush__large_blocks_end_with_a_fortnight(void **state)
 {
     struct archived *a = *state;
-    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_FORTNIGHT_MS - 1) * TIDE_BLOCK_FORTNIGHT_MS;
+    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
     const int parts = 60, series = 30, samples = 400;
 
     for (int part = 0; part < parts; part++) {
@@ -169,7 +169,7 @@ static void test_flush__large_blocks_end_with_a_fortnight(void **state)
 static void test_flush__blocks_of_short_series_end_with_a_fortnight(void **state)
 {
     struct archived *a = *state;
-    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_FORTNIGHT_MS - 1) * TIDE_BLOCK_FORTNIGHT_MS;
+    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
     const int series = 8000, samples = 100;
 
     for (int first = 0; first < series; first += 100) {
@@ -277,11 +277,11 @@ static void test_flush__samples_that_come_meanwhile_stay(void **state)
     assert_non_null(strstr(read_all(&a->store, "t", "old"), ":1 "));
 
     /* It holds over a checkpoint. */
-    assert_int_equal(tide_ingester_digest_mark(a->store.ingester, 0, &index), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(a->store.ingester, 0, &index), TIDE_OK);
     assert_int_equal(tide_ingester_digest(a->store.ingester, 0, &index, &before), TIDE_OK);
     store_close(&a->store);
     store_open(&a->store);
-    assert_int_equal(tide_ingester_digest_mark(a->store.ingester, 0, &index), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(a->store.ingester, 0, &index), TIDE_OK);
     assert_int_equal(tide_ingester_digest(a->store.ingester, 0, &index, &after), TIDE_OK);
     assert_true(tide_hash128_eq(before, after));
 
@@ -491,10 +491,10 @@ static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state
     assert_int_equal(replace(a, seen, tide_slice_str(old), &with[0], 1), TIDE_OK);
     names.count = 0;
     assert_int_equal(source->select(source->context, &select, NULL, &after, NULL), TIDE_OK);
-    tide__replaced_sweep(a->store.ingester);
+    tide__replaced_gc(a->store.ingester);
     assert_true(has_object(a, old));
     before->ops->free(before);
-    tide__replaced_sweep(a->store.ingester);
+    tide__replaced_gc(a->store.ingester);
     assert_false(has_object(a, old));
     after->ops->free(after);
     /* Nobody reads the next one, so it goes at once. */
@@ -686,11 +686,11 @@ static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
     fill(a, "x", archive_now_ms - 500 * HOUR_MS);
     assert_int_equal(archive_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).samples, 20 * 101 + 180);
-    assert_int_equal(tide_ingester_digest_mark(a->store.ingester, 0, &index), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(a->store.ingester, 0, &index), TIDE_OK);
     assert_int_equal(tide_ingester_digest(a->store.ingester, 0, &index, &before), TIDE_OK);
     store_close(&a->store);
     store_open(&a->store);
-    assert_int_equal(tide_ingester_digest_mark(a->store.ingester, 0, &index), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(a->store.ingester, 0, &index), TIDE_OK);
     assert_int_equal(tide_ingester_digest(a->store.ingester, 0, &index, &after), TIDE_OK);
     assert_true(tide_hash128_eq(before, after));
 }
@@ -710,7 +710,7 @@ static void test_flush__a_store_has_one_owner(void **state)
     other.store.options.objects = a->objects;
     store_open(&other.store);
     fill(&other, "y", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(tide_ingester_archive(other.store.ingester, 0, &diag), TIDE_ERR_EXISTS);
+    assert_int_equal(tide_ingester_flush(other.store.ingester, 0, &diag), TIDE_ERR_EXISTS);
     assert_non_null(strstr(diag.text, a->objects_dir)); /* Which store it is. */
     assert_int_equal(count_blocks(&other).blocks, 0);
     assert_int_not_equal(strlen(read_all(&other.store, "t", "y")), 0);
@@ -891,7 +891,7 @@ static void test_flush__long_deletions_wait_for_a_merge(void **state)
     }
     assert_false(tide__tombstones_accept(&blocks, tombstone.tenant, 1));
     assert_true(tide__tombstones_accept(&blocks, TIDE_SLICE("other"), 1));
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
     tide_arena_free(arena);
 }
 

@@ -20,7 +20,7 @@
 static int waited_s(struct due_wait *wait, uint64_t samples, uint64_t each_s, int seconds)
 {
     for (int i = 1; i <= seconds; i++)
-        if (!tide__due_waits(wait, samples + each_s * (uint64_t)i, START_MS + i * SECOND_MS))
+        if (!tide__flush_waits(wait, samples + each_s * (uint64_t)i, START_MS + i * SECOND_MS))
             return i;
     return 0;
 }
@@ -50,7 +50,7 @@ static void test_flush_policy__samples_that_vanish_change_nothing(void **state)
 
     (void)state;
     while (waited < 60 &&
-           tide__due_waits(&wait, 2000000 - (uint64_t)waited, START_MS + waited * SECOND_MS))
+           tide__flush_waits(&wait, 2000000 - (uint64_t)waited, START_MS + waited * SECOND_MS))
         waited++;
     assert_in_range(waited, 5, 20);
 }
@@ -62,7 +62,7 @@ static void test_flush_policy__the_next_backfill_is_awaited_again(void **state)
     (void)state;
     assert_in_range(waited_s(&wait, 9000000, 0, 60), 5, 20);
     /* They are in blocks now, and others come. */
-    assert_true(tide__due_waits(&wait, 2000000, START_MS + 60 * SECOND_MS));
+    assert_true(tide__flush_waits(&wait, 2000000, START_MS + 60 * SECOND_MS));
 }
 
 static uint32_t used_percent;
@@ -86,7 +86,7 @@ static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
     (void)state;
     store_init(&store);
     store.options.memory_percent = memory_percent;
-    store.options.archive_after_ms = DAY_MS;
+    store.options.flush_delay_ms = DAY_MS;
     store_open(&store);
     store_clock_set(&store, day_ms + 3 * DAY_MS);
     request_init(&request, &store, "t");
@@ -100,12 +100,12 @@ static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
     store_clock_set(&store, day_ms + 5 * DAY_MS);
     shard = tide__shard_use(store.ingester, id);
     used_percent = 10; /* The samples wait for more, and only the clock ends that. */
-    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
+    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MIN);
     assert_true(soon);
     used_percent = 60;
-    assert_int_equal(tide__due_before(shard, &soon, &evicts), day_ms);
+    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), day_ms);
     used_percent = 80;
-    assert_int_equal(tide__due_before(shard, &soon, &evicts), day_ms + 4 * DAY_MS);
+    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), day_ms + 4 * DAY_MS);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -130,7 +130,7 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
     assert_int_equal(out.reject_count, 0);
     shard = tide__shard_use(store->ingester, 0);
     state = tide__shard_state(shard);
-    before_ms = tide__due_ended_before(state, archive_now_ms, bytes_min);
+    before_ms = tide__flush_backfill_cut(state, archive_now_ms, bytes_min);
     tide__state_unref(state);
     tide__shard_release(shard);
     return before_ms;
@@ -139,7 +139,7 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
 static void test_flush_policy__a_backfill_with_churn_leaves_by_fortnights(void **state)
 {
     struct store *store = &((struct archived *)*state)->store;
-    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_FORTNIGHT_MS - 2) * TIDE_BLOCK_FORTNIGHT_MS;
+    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_RANGE_MS - 2) * TIDE_BLOCK_RANGE_MS;
 
     assert_int_equal(ended_after(store, 0, end_ms - 13 * DAY_MS, 1), INT64_MIN);
     assert_int_equal(ended_after(store, 0, end_ms - 6 * DAY_MS, 1), INT64_MIN);
@@ -170,12 +170,12 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
     request_deinit(&request);
     write_one(&store, "t", "x", 0, now_ms, 1);
     shard = tide__shard_use(store.ingester, id);
-    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
+    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MIN);
     used_percent = 85;
-    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MAX);
+    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MAX);
     assert_true(evicts);
     shard->archived_ms = tide_clock_mono_ms() + DAY_MS; /* The last flush is never long ago. */
-    assert_int_equal(tide__due_before(shard, &soon, &evicts), INT64_MIN);
+    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MIN);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -231,16 +231,16 @@ static void test_flush_policy__a_seal_that_is_left_ends(void **state)
     store_open(&store);
     store_clock_set(&store, now_ms);
     shard = tide__shard_use(store.ingester, 0);
-    assert_false(tide__seal_is_left(shard));
+    assert_false(tide__seal_is_abandoned(shard));
     store_seal(&store, 0, INT64_MAX);
-    assert_false(tide__seal_is_left(shard));
+    assert_false(tide__seal_is_abandoned(shard));
     store_clock_set(&store, now_ms + MINUTE_MS);
-    assert_true(tide__seal_is_left(shard));
+    assert_true(tide__seal_is_abandoned(shard));
     store_seal(&store, 0, INT64_MIN);
-    assert_false(tide__seal_is_left(shard));
+    assert_false(tide__seal_is_abandoned(shard));
     /* The time of the last one does not count for the next. */
     store_seal(&store, 0, INT64_MAX);
-    assert_false(tide__seal_is_left(shard));
+    assert_false(tide__seal_is_abandoned(shard));
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -291,10 +291,10 @@ static void test_flush_policy__refused_samples_are_logged_once(void **state)
                      TIDE_OK);
     assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, false), TIDE_ERR_BUSY);
     pthread_mutex_lock(&store.ingester->lock); /* Nobody tells the log the time. */
-    assert_int_equal(tide_ingester_digest_mark(store.ingester, id, &before), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(store.ingester, id, &before), TIDE_OK);
     for (int i = 0; i < 3; i++)
         assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, true), TIDE_ERR_BUSY);
-    assert_int_equal(tide_ingester_digest_mark(store.ingester, id, &after), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(store.ingester, id, &after), TIDE_OK);
     pthread_mutex_unlock(&store.ingester->lock);
     assert_int_equal(after, before + 1);
     /* Others are stored, and these as soon as there is room. */

@@ -86,13 +86,13 @@ static void make(const char *to)
     store_open(&g.store);
     write_samples(&g, "old", OLD_MS);
     for (uint32_t id = 0; id < STORE_SHARDS; id++)
-        assert_int_equal(tide_ingester_archive(g.store.ingester, id, &diag), TIDE_OK);
+        assert_int_equal(tide_ingester_flush(g.store.ingester, id, &diag), TIDE_OK);
     write_samples(&g, "checkpointed", OLD_MS + 100000);
     assert_int_equal(tide_ingester_checkpoint(g.store.ingester, &diag), TIDE_OK);
     write_samples(&g, "logged", OLD_MS + 200000);
     for (uint32_t id = 0; id < STORE_SHARDS; id++)
         assert_int_equal(tide_ingester_delete(g.store.ingester, id, &tombstone, &diag), TIDE_OK);
-    assert_int_equal(tide__store_seen_write(g.store.ingester, 17, &diag), TIDE_OK);
+    assert_int_equal(tide__map_version_write(g.store.ingester, 17, &diag), TIDE_OK);
     run("rm -rf %s && mkdir -p %s", to, to);
     run("cp -r %s/. %s", g.store.dir, to);
     run("rm -rf %s/LOCK %s/log/[BL]*", to, to);
@@ -150,7 +150,7 @@ static void test_golden__a_data_directory_is_read(void **state)
     struct counts counts = {.golden = &g};
     const struct tide_catalog_sink sink = {&counts, count_block, count_tombstone};
     const struct tide_catalog *catalog;
-    struct tide_store_owner owner = {0};
+    struct tide_objects_owner owner = {0};
     struct tide_diag diag = {{0}};
     uint64_t index, version, mark;
 
@@ -166,11 +166,11 @@ static void test_golden__a_data_directory_is_read(void **state)
         assert_int_equal(catalog->list(catalog->context, id, &sink, &index, &diag), TIDE_OK);
     assert_int_equal(counts.samples, 3 * SERIES);
     assert_true(counts.tombstones > 0);
-    assert_int_equal(tide__store_seen_read(g.store.ingester, &version, &diag), TIDE_OK);
+    assert_int_equal(tide__map_version_read(g.store.ingester, &version, &diag), TIDE_OK);
     assert_int_equal(version, 17);
     assert_int_equal(tide_ingester_store_mark(g.store.ingester, &owner.mark, &diag), TIDE_OK);
     owner.identity = tide_ingester_identity_seed(g.store.ingester);
-    assert_int_equal(tide_store_prove(g.objects, &owner, &mark, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_check_owner(g.objects, &owner, &mark, &diag), TIDE_OK);
     golden_deinit(&g);
 }
 

@@ -12,11 +12,11 @@
 
 #include <stdlib.h>
 
-static bool take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale)
+static bool take(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms, bool stale)
 {
     bool taken = false;
 
-    assert_int_equal(tide__merged_take(m, sender, ts_ms, stale, &taken), TIDE_OK);
+    assert_int_equal(tide__ha_series_take(m, sender, ts_ms, stale, &taken), TIDE_OK);
     return taken;
 }
 
@@ -101,18 +101,18 @@ static void check_run(int64_t interval_ms)
 {
     static struct point points[POINTS_MAX], taken[POINTS_MAX];
     const int64_t period_ms = 80 * interval_ms;
-    struct tide__merged m;
+    struct tide__ha_series m;
     size_t count = 0, kept = 0;
 
     /* One at a time has trouble: the first early in each period, the second late. */
     count += scrape(1, interval_ms, period_ms, 20 * interval_ms, 32 * interval_ms, points);
     count += scrape(2, interval_ms, period_ms, 50 * interval_ms, 70 * interval_ms, points + count);
     qsort(points, count, sizeof(points[0]), by_arrival);
-    tide__merged_begin(&m, points[0].sender);
+    tide__ha_series_begin(&m, points[0].sender);
     for (size_t i = 0; i < count; i++)
         if (take(&m, points[i].sender, points[i].ts_ms, false))
             taken[kept++] = points[i];
-    tide__merged_deinit(&m);
+    tide__ha_series_deinit(&m);
     qsort(taken, kept, sizeof(taken[0]), by_time);
     assert_true(kept >= SCRAPES / 2);
     assert_true(taken[0].ts_ms < 2 * interval_ms);
@@ -139,10 +139,10 @@ static void test_ha_dedup__one_in_trouble_leaves_no_trace(void **state)
 
 static void test_ha_dedup__a_marker_ends_the_series_when_all_say_so(void **state)
 {
-    struct tide__merged m;
+    struct tide__ha_series m;
 
     (void)state;
-    tide__merged_begin(&m, 1);
+    tide__ha_series_begin(&m, 1);
     for (int64_t t = 0; t < 100; t += 10) {
         assert_true(take(&m, 1, t, false));
         assert_false(take(&m, 2, t + 5, false));
@@ -158,15 +158,15 @@ static void test_ha_dedup__a_marker_ends_the_series_when_all_say_so(void **state
     assert_false(take(&m, 2, 135, true));
     /* Either may begin again. */
     assert_true(take(&m, 1, 136, false));
-    tide__merged_deinit(&m);
+    tide__ha_series_deinit(&m);
 }
 
 static void test_ha_dedup__a_lone_sender_loses_nothing(void **state)
 {
-    struct tide__merged m;
+    struct tide__ha_series m;
 
     (void)state;
-    tide__merged_begin(&m, 7);
+    tide__ha_series_begin(&m, 7);
     assert_true(take(&m, 7, 1001, false));
     assert_true(take(&m, 7, 1002, false));
     assert_true(take(&m, 7, 900000, false));
@@ -180,7 +180,7 @@ static void test_ha_dedup__a_lone_sender_loses_nothing(void **state)
     /* Another sender changes nothing about that. */
     assert_false(take(&m, 8, 900002, false));
     assert_true(take(&m, 7, 499, false));
-    tide__merged_deinit(&m);
+    tide__ha_series_deinit(&m);
 }
 
 /* The first sender misses four of each ten scrapes. The second one sends all later. */
@@ -188,9 +188,9 @@ static void test_ha_dedup__a_backfill_fills_every_gap(void **state)
 {
     (void)state;
     for (int backwards = 0; backwards < 2; backwards++) {
-        struct tide__merged m;
+        struct tide__ha_series m;
 
-        tide__merged_begin(&m, 1);
+        tide__ha_series_begin(&m, 1);
         for (int64_t i = 0; i < 1006; i++)
             if (i % 10 < 6)
                 assert_true(take(&m, 1, i * 15000, false));
@@ -200,7 +200,7 @@ static void test_ha_dedup__a_backfill_fills_every_gap(void **state)
             /* The last scrape of a gap is too close to the next one of the first sender. */
             assert_int_equal(take(&m, 2, i * 15000 + 4000, false), i % 10 >= 6 && i % 10 < 9);
         }
-        tide__merged_deinit(&m);
+        tide__ha_series_deinit(&m);
     }
 }
 
@@ -212,17 +212,17 @@ static void test_ha_dedup__an_import_of_the_past_loses_nothing(void **state)
     (void)state;
     for (size_t run = 0; run < 6; run++) {
         const int64_t step_ms = steps_ms[run % 3];
-        struct tide__merged m;
+        struct tide__ha_series m;
 
-        tide__merged_begin(&m, 1);
+        tide__ha_series_begin(&m, 1);
         for (int64_t i = 0; i < 20; i++)
             assert_true(take(&m, i < 10 ? 1 : 2, (i < 15 ? i : i + 4) * 15000, false));
         for (int64_t k = 0; k < 1000; k++)
             assert_true(
                 take(&m, 1, -60000 - (run < 3 ? 999 - k : k * 377 % 1000) * step_ms, false));
-        assert_in_range(m.older_count, 1, TIDE__MERGED_GAPS_MAX);
+        assert_in_range(m.older_count, 1, TIDE__HA_SERIES_GAPS_MAX);
         assert_true(take(&m, 1, 16 * 15000, false));
-        tide__merged_deinit(&m);
+        tide__ha_series_deinit(&m);
     }
 }
 
@@ -240,26 +240,26 @@ static void legacy_series(struct tide_buf *out, int64_t gap_from_ms, int64_t gap
     tide_buf_varint(out, last_ms + 2000);
     tide_buf_varint(out, gap_from_ms);
     tide_buf_varint(out, gap_to_ms);
-    for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
+    for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
         tide_buf_uvarint(out, 10000);
 }
 
 static void test_ha_dedup__go_on_from_a_legacy_checkpoint(void **state)
 {
-    struct series_table table = {.type = &tide__merged_type}, again = table;
+    struct series_table table = {.type = &tide__ha_series_type}, again = table;
     struct tide_buf bytes = {0};
 
     (void)state;
     legacy_series(&bytes, 50000, 70000, 100000);
-    legacy_series(&bytes, -TIDE__MERGED_TIME_MS_MAX, 70000, 100000); /* It begins at 70 s. */
+    legacy_series(&bytes, -TIDE__HA_SERIES_TIME_MS_MAX, 70000, 100000); /* It begins at 70 s. */
     legacy_series(&bytes, 70000, 70000, 100000); /* It had samples without a sender. */
-    assert_int_equal(tide__merged_restore_legacy(&table, tide_buf_view(&bytes), 3), TIDE_OK);
+    assert_int_equal(tide__ha_series_restore_legacy(&table, tide_buf_view(&bytes), 3), TIDE_OK);
     /* The next checkpoint must be readable, too. */
     tide_buf_reset(&bytes);
     tide__series_table_write(&table, &bytes);
     assert_int_equal(tide__series_table_restore(&again, tide_buf_view(&bytes), 3), TIDE_OK);
     for (uint32_t ref = 0; ref < 3; ref++) {
-        struct tide__merged *m = tide__series_table_find(&again, ref);
+        struct tide__ha_series *m = tide__series_table_find(&again, ref);
 
         assert_non_null(m);
         assert_false(take(m, 2, 103000, false));
@@ -272,7 +272,7 @@ static void test_ha_dedup__go_on_from_a_legacy_checkpoint(void **state)
     tide__series_table_deinit(&table);
     tide_buf_reset(&bytes);
     legacy_series(&bytes, 70000, 50000, 100000);
-    assert_int_equal(tide__merged_restore_legacy(&table, tide_buf_view(&bytes), 1),
+    assert_int_equal(tide__ha_series_restore_legacy(&table, tide_buf_view(&bytes), 1),
                      TIDE_ERR_CORRUPT);
     tide__series_table_deinit(&table);
     tide__series_table_deinit(&again);
@@ -289,7 +289,7 @@ static void send(struct store *store, const char *replica, int n, int64_t ts_ms,
 
     request_init(&request, store, "t");
     for (size_t i = 0; i < STORE_SHARDS; i++)
-        tide_push_sender(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
+        tide_push_ha_replica(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
     request_sample(&request, "x", n, ts_ms, value);
     request_send(&request, ts_ms, &out);
     assert_int_equal(out.err, TIDE_OK);
@@ -361,7 +361,7 @@ static void test_ha_dedup__rejects_name_the_place_in_the_push(void **state)
     send(store, "a", 1, NOW_MS, 1);
     request_init(&request, store, "t");
     for (size_t i = 0; i < STORE_SHARDS; i++)
-        tide_push_sender(&request.builders[i], TIDE_SLICE("eu"), TIDE_SLICE("b"));
+        tide_push_ha_replica(&request.builders[i], TIDE_SLICE("eu"), TIDE_SLICE("b"));
     request_sample(&request, "x", 1, NOW_MS + 1, 1);
     request_sample(&request, "x", 1, NOW_MS + 2, 1);
     request_sample(&request, "x", 1, NOW_MS + 9000, 1);

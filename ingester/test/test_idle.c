@@ -138,7 +138,7 @@ static void test_idle__deleted_series_free_their_places(void **state)
     assert_int_equal(series_in_heads(&a->store, "t"), 0);
 }
 
-static bool count_answer(void *count, const union tide_answer *answer)
+static bool count_answer(void *count, const union tide_source_response *answer)
 {
     (void)answer;
     (*(size_t *)count)++;
@@ -148,8 +148,8 @@ static bool count_answer(void *count, const union tide_answer *answer)
 static void test_idle__heads_list_no_labels_of_idle_series(void **state)
 {
     struct archived *a = *state;
-    const struct tide_question question = {
-        .ask = TIDE_ASK_LABELS,
+    const struct tide_source_request question = {
+        .kind = TIDE_REQUEST_LABELS,
         .name = TIDE_SLICE("n"),
         .select = {.tenant = TIDE_SLICE("t"), .maxt_ms = INT64_MAX, .present = true}};
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
@@ -159,8 +159,8 @@ static void test_idle__heads_list_no_labels_of_idle_series(void **state)
     fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
     assert_int_equal(write_limited(&a->store, 1, archive_now_ms), TIDE_OK);
     source = tide_ingester_source(a->store.ingester);
-    assert_int_equal(source->ask(source->context, &question, &limits,
-                                 (struct tide_answer_sink){&count, count_answer}, NULL),
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){&count, count_answer}, NULL),
                      TIDE_OK);
     assert_int_equal(count, 1);
 }
@@ -171,7 +171,7 @@ static void deltas_init(struct request *request, struct store *store, const char
 {
     request_init(request, store, tenant);
     for (size_t i = 0; i < STORE_SHARDS; i++)
-        request->builders[i].increments = true;
+        request->builders[i].deltas = true;
 }
 
 static enum tide_err send_delta(struct store *store, int64_t ts_ms, double value)
@@ -240,7 +240,7 @@ static void send_as(struct store *store, const char *replica, int64_t ts_ms)
 
     request_init(&request, store, "t");
     for (size_t i = 0; i < STORE_SHARDS; i++)
-        tide_push_sender(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
+        tide_push_ha_replica(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
     request_sample(&request, "x", 0, ts_ms, replica[0] - 'a' + 1);
     assert_int_equal(send_one(&request), TIDE_OK);
 }

@@ -522,12 +522,12 @@ static void test_ingester__a_clock_that_is_set_back_is_told_at_once(void **state
     store_open(store);
     shard = store->ingester->shards[0];
     /* Returns when this store leads the shard. */
-    assert_int_equal(tide_ingester_digest_mark(store->ingester, 0, &index), TIDE_OK);
+    assert_int_equal(tide_ingester_digest_request(store->ingester, 0, &index), TIDE_OK);
     pthread_mutex_lock(&store->ingester->lock); /* The background thread tells the time, too. */
     for (int round = 0; round < 2; round++) {
-        tide__clock_tell_due(shard, false);
+        tide__clock_propose_due(shard, false);
         /* Waits until it is applied. */
-        (void)!tide_ingester_digest_mark(store->ingester, 0, &index);
+        (void)!tide_ingester_digest_request(store->ingester, 0, &index);
         told_ms[round] = atomic_load(&shard->state->now_ms);
         atomic_store(&shown_ms, NOW_MS);
     }
@@ -732,7 +732,7 @@ static void test_ingester__lower_limits_never_keep_a_store_from_opening(void **s
 
 /* ---- Labels ---- */
 
-static bool print_text(void *context, const union tide_answer *answer)
+static bool print_text(void *context, const union tide_source_response *answer)
 {
     tide_buf_printf(context, "%.*s ", TIDE_SLICE_ARGS(answer->text));
     return true;
@@ -742,26 +742,26 @@ static bool print_text(void *context, const union tide_answer *answer)
 static void check_names(struct store *store, int64_t mint_ms, int64_t maxt_ms, const char *expected)
 {
     const struct tide_source *source = tide_ingester_source(store->ingester);
-    const struct tide_question question = {.ask = TIDE_ASK_LABELS,
-                                           .select = {.tenant = TIDE_SLICE("a"),
-                                                      .mint_ms = mint_ms,
-                                                      .maxt_ms = maxt_ms,
-                                                      .present = true},
-                                           .name = TIDE_SLICE("__name__")};
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS,
+                                                 .select = {.tenant = TIDE_SLICE("a"),
+                                                            .mint_ms = mint_ms,
+                                                            .maxt_ms = maxt_ms,
+                                                            .present = true},
+                                                 .name = TIDE_SLICE("__name__")};
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
     struct tide_diag diag = {{0}};
     struct tide_buf text = {0};
 
-    assert_int_equal(source->ask(source->context, &question, &limits,
-                                 (struct tide_answer_sink){&text, print_text}, &diag),
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){&text, print_text}, &diag),
                      TIDE_OK);
     tide_buf_byte(&text, 0);
     assert_int_equal(tide_buf_ok(&text), TIDE_OK);
     assert_string_equal((const char *)text.ptr, expected);
     assert_int_equal(limits.memory_bytes, 0);
     limits.memory_bytes_max = 1;
-    assert_int_equal(source->ask(source->context, &question, &limits,
-                                 (struct tide_answer_sink){&text, print_text}, &diag),
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){&text, print_text}, &diag),
                      TIDE_ERR_LIMIT);
     assert_int_equal(limits.memory_bytes, 0);
     tide_buf_deinit(&text);
@@ -783,7 +783,7 @@ static void test_ingester__a_label_value_of_many_shards_is_given_once(void **sta
 
 /* ---- Exemplars and metadata ---- */
 
-static bool print_exemplar(void *context, const union tide_answer *answer)
+static bool print_exemplar(void *context, const union tide_source_response *answer)
 {
     const struct tide_exemplar *exemplar = &answer->exemplar.exemplar;
     struct tide_buf *text = context;
@@ -795,7 +795,7 @@ static bool print_exemplar(void *context, const union tide_answer *answer)
     return true;
 }
 
-static bool print_metadata(void *context, const union tide_answer *answer)
+static bool print_metadata(void *context, const union tide_source_response *answer)
 {
     const struct tide_metadata *metadata = &answer->metadata;
 
@@ -810,18 +810,18 @@ static struct tide_buf read_side(struct store *store, int64_t mint_ms)
 {
     const struct tide_source *source = tide_ingester_source(store->ingester);
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
-    struct tide_question question = {
-        .ask = TIDE_ASK_EXEMPLARS,
+    struct tide_source_request question = {
+        .kind = TIDE_REQUEST_EXEMPLARS,
         .select = {.tenant = TIDE_SLICE("a"), .mint_ms = mint_ms, .maxt_ms = INT64_MAX / 4}};
     struct tide_diag diag = {{0}};
     struct tide_buf text = {0};
 
-    assert_int_equal(source->ask(source->context, &question, &limits,
-                                 (struct tide_answer_sink){&text, print_exemplar}, &diag),
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){&text, print_exemplar}, &diag),
                      TIDE_OK);
-    question.ask = TIDE_ASK_METADATA;
-    assert_int_equal(source->ask(source->context, &question, &limits,
-                                 (struct tide_answer_sink){&text, print_metadata}, &diag),
+    question.kind = TIDE_REQUEST_METADATA;
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){&text, print_metadata}, &diag),
                      TIDE_OK);
     tide_buf_byte(&text, 0);
     assert_int_equal(tide_buf_ok(&text), TIDE_OK);

@@ -20,7 +20,7 @@ static void pass(struct shard_time *time, int64_t *real_ms, int minutes, int64_t
 {
     for (int i = 0; i < minutes; i++) {
         *real_ms += MINUTE_MS;
-        tide__time_tell(time, *real_ms + wrong_ms, MINUTE_MS);
+        tide__time_update(time, *real_ms + wrong_ms, MINUTE_MS);
     }
 }
 
@@ -28,7 +28,7 @@ static void begin(struct shard_time *time, int64_t *real_ms)
 {
     *time = TIDE__TIME_NONE;
     *real_ms = START_MS;
-    tide__time_tell(time, *real_ms, 0);
+    tide__time_update(time, *real_ms, 0);
     assert_true(time->now_ms == START_MS);
 }
 
@@ -74,11 +74,11 @@ static void test_log_time__what_nobody_measured_does_not_count(void **state)
     begin(&time, &real_ms);
     pass(&time, &real_ms, 30, YEAR_MS);
     real_ms += 100 * HOUR_MS; /* Nobody was there. */
-    tide__time_tell(&time, real_ms + YEAR_MS, 0);
+    tide__time_update(&time, real_ms + YEAR_MS, 0);
     assert_true(time.now_ms == START_MS + 30 * MINUTE_MS);
     /* One reading that claims a day counts for two minutes. */
     real_ms += 24 * HOUR_MS;
-    tide__time_tell(&time, real_ms + YEAR_MS, 24 * HOUR_MS);
+    tide__time_update(&time, real_ms + YEAR_MS, 24 * HOUR_MS);
     assert_true(time.now_ms == START_MS + 30 * MINUTE_MS + TIDE__TIME_STEP_MS_MAX);
     /* What was held before the gap still counts, and the gap itself after another hour. */
     pass(&time, &real_ms, 29, YEAR_MS);
@@ -113,7 +113,7 @@ static void test_log_time__a_clock_that_stands_still_is_behind(void **state)
     (void)state;
     begin(&time, &real_ms);
     for (int i = 0; i < 10; i++)
-        tide__time_tell(&time, START_MS, MINUTE_MS);
+        tide__time_update(&time, START_MS, MINUTE_MS);
     assert_true(time.now_ms == START_MS);
     assert_true(tide__time_is_behind(&time, START_MS));
 }
@@ -125,7 +125,7 @@ static void test_log_time__a_time_that_was_wrong_is_forgotten_after_a_day(void *
     int64_t real_ms = START_MS;
 
     (void)state;
-    tide__time_tell(&time, real_ms + YEAR_MS, 0);
+    tide__time_update(&time, real_ms + YEAR_MS, 0);
     pass(&time, &real_ms, 24 * 60 - 1, 0);
     assert_true(tide__time_is_behind(&time, real_ms));
     pass(&time, &real_ms, 1, 0);
@@ -153,7 +153,7 @@ static void test_log_time__clocks_at_the_ends_of_their_range_do_no_harm(void **s
     for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
         for (size_t k = 0; k < sizeof(ends) / sizeof(ends[0]); k++)
             for (int n = 0; n < 70; n++)
-                tide__time_tell(&time, ends[i], ends[k]);
+                tide__time_update(&time, ends[i], ends[k]);
         assert_true(time.now_ms > INT64_MIN / 2 && time.now_ms < INT64_MAX / 2);
     }
 }
@@ -181,7 +181,7 @@ static void test_log_time__against_all_readings_of_the_last_hour(void **state)
             passed_ms += step_ms;
             clocks_ms[i] = real_ms + wrong_ms;
             at_ms[i] = passed_ms;
-            tide__time_tell(&time, clocks_ms[i], step_ms);
+            tide__time_update(&time, clocks_ms[i], step_ms);
             assert_true(time.now_ms <= clocks_ms[i]);
             if (time.now_ms <= before_ms + step_ms)
                 continue;
@@ -201,12 +201,12 @@ static void test_log_time__most_clocks_have_to_agree(void **state)
     int64_t alone[] = {START_MS + YEAR_MS};
 
     (void)state;
-    assert_true(tide__time_of_most(three, 3, 3) == START_MS + 5);
-    assert_true(tide__time_of_most(two_ahead, 3, 3) == START_MS + YEAR_MS);
-    assert_true(tide__time_of_most(back, 2, 3) == START_MS - YEAR_MS); /* One is not heard. */
-    assert_true(tide__time_of_most(alone, 1, 3) == INT64_MIN);
-    assert_true(tide__time_of_most(alone, 1, 1) == START_MS + YEAR_MS);
-    assert_true(tide__time_of_most(back, 2, 2) == START_MS - YEAR_MS);
+    assert_true(tide__time_of_quorum(three, 3, 3) == START_MS + 5);
+    assert_true(tide__time_of_quorum(two_ahead, 3, 3) == START_MS + YEAR_MS);
+    assert_true(tide__time_of_quorum(back, 2, 3) == START_MS - YEAR_MS); /* One is not heard. */
+    assert_true(tide__time_of_quorum(alone, 1, 3) == INT64_MIN);
+    assert_true(tide__time_of_quorum(alone, 1, 1) == START_MS + YEAR_MS);
+    assert_true(tide__time_of_quorum(back, 2, 2) == START_MS - YEAR_MS);
 }
 
 static void test_log_time__a_pause_ends_when_an_hour_has_passed(void **state)

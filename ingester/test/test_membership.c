@@ -46,7 +46,7 @@ static void member_add(struct scene *s, uint64_t id, enum tide_raft_role role, u
 
 static struct members_step step(const struct scene *s)
 {
-    return tide__members_step(&s->map, 0, &s->members, s->own, LAST_INDEX);
+    return tide__membership_step(&s->map, 0, &s->members, s->own, LAST_INDEX);
 }
 
 static void expect(const struct scene *s, enum tide_raft_change change, uint64_t replica,

@@ -142,18 +142,18 @@ struct results {
     int values[RESULTS][MOMENTS];
     int64_t first_ms;
     struct archived *a;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
 };
 
 static void open_tier(struct results *r)
 {
-    const struct tide_tier_options options = {.recent = tide_ingester_source(r->a->store.ingester),
-                                              .objects = r->a->objects,
-                                              .identity_seed =
-                                                  tide_ingester_identity_seed(r->a->store.ingester),
-                                              .cache_bytes_max = 1 << 20};
+    const struct tide_storage_options options = {
+        .recent = tide_ingester_source(r->a->store.ingester),
+        .objects = r->a->objects,
+        .identity_seed = tide_ingester_identity_seed(r->a->store.ingester),
+        .cache_bytes_max = 1 << 20};
 
-    assert_int_equal(tide_tier_new(&options, &r->tier), TIDE_OK);
+    assert_int_equal(tide_storage_new(&options, &r->tier), TIDE_OK);
 }
 
 static void write_between(const struct results *r)
@@ -174,10 +174,10 @@ static void write_between(const struct results *r)
 static enum tide_err write_span(struct results *r, int first, int last)
 {
     const struct tide_label label = {TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("x")};
-    const struct tide_push_span span = {.labels = {&label, 1},
-                                        .min_ms = r->first_ms + first * MINUTE_MS,
-                                        .max_ms = r->first_ms + last * MINUTE_MS,
-                                        .step_ms = MINUTE_MS};
+    const struct tide_push_rule_range span = {.labels = {&label, 1},
+                                              .min_ms = r->first_ms + first * MINUTE_MS,
+                                              .max_ms = r->first_ms + last * MINUTE_MS,
+                                              .step_ms = MINUTE_MS};
     int values[RESULTS][MOMENTS];
     struct request request;
     struct outcome out;
@@ -185,7 +185,7 @@ static enum tide_err write_span(struct results *r, int first, int last)
     memcpy(values, r->values, sizeof(values));
     request_init(&request, &r->a->store, "t");
     for (int i = 0; i < (int)STORE_SHARDS; i++)
-        request.builders[i].span = &span;
+        request.builders[i].rule_range = &span;
     for (int n = 0; n < RESULTS; n++)
         for (int m = first; m <= last; m++) {
             values[n][m] = r->values[n][m] == 0 && rand() % 3 == 0 ? 0 : 1 + rand() % 1000;
@@ -202,7 +202,7 @@ static enum tide_err write_span(struct results *r, int first, int last)
 
 static void compare_results(const struct results *r)
 {
-    const struct tide_source source = tide_tier_source(r->tier);
+    const struct tide_source source = tide_storage_source(r->tier);
     struct tide_buf expected = {0};
 
     for (int n = 0; n < RESULTS; n++) {
@@ -235,14 +235,14 @@ static void test_overwrite__a_span_replaces_those_in_blocks(void **state)
         if (rand() % 4 == 0)
             assert_int_equal(archive_all(r.a), TIDE_OK);
         if (step % 20 == 19) { /* From a checkpoint. */
-            tide_tier_free(r.tier);
+            tide_storage_free(r.tier);
             store_close(&r.a->store);
             store_open(&r.a->store);
             open_tier(&r);
         }
         compare_results(&r);
     }
-    tide_tier_free(r.tier);
+    tide_storage_free(r.tier);
 }
 
 /* A reader who looks at all results again and again. */
@@ -294,15 +294,15 @@ static void *watch(void *context)
 /* Gives all results of one series a value. */
 static void write_all(struct results *r, int value)
 {
-    const struct tide_push_span span = {.min_ms = r->first_ms,
-                                        .max_ms = r->first_ms + (MOMENTS - 1) * MINUTE_MS,
-                                        .step_ms = MINUTE_MS};
+    const struct tide_push_rule_range span = {.min_ms = r->first_ms,
+                                              .max_ms = r->first_ms + (MOMENTS - 1) * MINUTE_MS,
+                                              .step_ms = MINUTE_MS};
     struct request request;
     struct outcome out;
 
     request_init(&request, &r->a->store, "t");
     for (int i = 0; i < (int)STORE_SHARDS; i++)
-        request.builders[i].span = &span;
+        request.builders[i].rule_range = &span;
     for (int m = 0; m < MOMENTS; m++)
         request_sample(&request, "x", 1, r->first_ms + m * MINUTE_MS, value);
     request_send(&request, archive_now_ms, &out);
@@ -319,7 +319,7 @@ static void test_overwrite__readers_always_find_one(void **state)
 
     open_tier(&r);
     write_all(&r, 1);
-    watcher = (struct watcher){.source = tide_tier_source(r.tier)};
+    watcher = (struct watcher){.source = tide_storage_source(r.tier)};
     assert_int_equal(pthread_create(&thread, NULL, watch, &watcher), 0);
     for (int round = 0; round < 40; round++) {
         const int before = atomic_load(&watcher.reads);
@@ -333,7 +333,7 @@ static void test_overwrite__readers_always_find_one(void **state)
     atomic_store(&watcher.stop, true);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(atomic_load(&watcher.missing), 0);
-    tide_tier_free(r.tier);
+    tide_storage_free(r.tier);
 }
 
 /* Blocks are being built, and may get old results or new ones. */
@@ -353,7 +353,7 @@ static void test_overwrite__a_span_waits_until_blocks_are_there(void **state)
         store_seal(&r.a->store, shard, INT64_MIN);
     assert_int_equal(write_span(&r, 9, 20), TIDE_OK);
     compare_results(&r);
-    tide_tier_free(r.tier);
+    tide_storage_free(r.tier);
 }
 
 int main(void)

@@ -136,19 +136,19 @@ static void rules_await(struct store *store)
             pause_ms(10);
         pthread_mutex_lock(&store->ingester->lock);
         pthread_mutex_unlock(&store->ingester->lock);
-        assert_int_equal(tide_ingester_digest_mark(store->ingester, i, &index), TIDE_OK);
+        assert_int_equal(tide_ingester_digest_request(store->ingester, i, &index), TIDE_OK);
     }
 }
 
 static void rules_set(struct store *store)
 {
-    assert_int_equal(tide_ingester_rules_set(store->ingester, &store->options), TIDE_OK);
+    assert_int_equal(tide_ingester_settings_set(store->ingester, &store->options), TIDE_OK);
     rules_await(store);
 }
 
 static void test_quotas__a_changed_limit_is_exact_at_once(void **state)
 {
-    struct tide_limits_of own = {.tenant = TIDE_SLICE("a"), .limits = {.series_max = 20}};
+    struct tide_limits_override own = {.tenant = TIDE_SLICE("a"), .limits = {.series_max = 20}};
     struct store *store = *state;
 
     store_open(store);
@@ -240,8 +240,8 @@ static Store__Quota ask(struct divider *d, uint32_t shard, Store__Quotas__Step s
                               .shard = shard,
                               .quotas = &quotas,
                               .n_quotas = 1};
-    assert_int_equal(tide_ingester_quotas(d->store->ingester, &request, arena, &answer, NULL),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_ingester_quotas_update(d->store->ingester, &request, arena, &answer, NULL), TIDE_OK);
     assert_int_equal(answer.count, 1);
     return *answer.list[0]->quotas[0];
 }

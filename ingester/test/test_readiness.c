@@ -23,7 +23,7 @@ static void done(void *context, const struct tide_push_result *result)
 }
 
 /* Pushes bytes that no ingester can read, and returns what the gate says to them. */
-static enum tide_err push(const struct tide_ingester_gate *gate)
+static enum tide_err push(const struct tide_ingester_readiness *gate)
 {
     enum tide_err err = TIDE_OK;
     struct tide_buf bytes = {0};
@@ -33,7 +33,7 @@ static enum tide_err push(const struct tide_ingester_gate *gate)
     return err;
 }
 
-static enum tide_err read(const struct tide_ingester_gate *gate)
+static enum tide_err read(const struct tide_ingester_readiness *gate)
 {
     const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
     struct tide_query_limits limits = {0};
@@ -55,7 +55,7 @@ static void count_change(void *context, int64_t min_ms, int64_t max_ms)
 }
 
 /* Asks which samples have ever changed. */
-static enum tide_err changes(const struct tide_ingester_gate *gate, int *count)
+static enum tide_err changes(const struct tide_ingester_readiness *gate, int *count)
 {
     const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
     struct tide_query_limits limits = {0};
@@ -69,17 +69,17 @@ static enum tide_err changes(const struct tide_ingester_gate *gate, int *count)
 static void test_readiness__lets_through_once_it_is_open(void **state)
 {
     struct store *store = *state;
-    struct tide_ingester_gate gate;
+    struct tide_ingester_readiness gate;
     int count;
 
     store_open(store);
-    tide_ingester_gate_init(&gate, admit);
-    assert_null(tide_ingester_gate_inside(&gate));
+    tide_ingester_readiness_init(&gate, admit);
+    assert_null(tide_ingester_readiness_get(&gate));
     assert_int_equal(push(&gate), TIDE_ERR_NOT_LEADER);
     assert_int_equal(read(&gate), TIDE_ERR_UNAVAILABLE);
     assert_int_equal(changes(&gate, &count), TIDE_ERR_UNAVAILABLE);
 
-    tide_ingester_gate_open(&gate, store->ingester);
+    tide_ingester_readiness_set(&gate, store->ingester);
     admits = TIDE_ERR_UNAVAILABLE;
     assert_int_equal(push(&gate), TIDE_ERR_UNAVAILABLE);
     admits = TIDE_OK;
@@ -88,7 +88,7 @@ static void test_readiness__lets_through_once_it_is_open(void **state)
     assert_int_equal(changes(&gate, &count), TIDE_OK);
     assert_true(count > 0);
 
-    tide_ingester_gate_open(&gate, NULL);
+    tide_ingester_readiness_set(&gate, NULL);
     assert_int_equal(read(&gate), TIDE_ERR_UNAVAILABLE);
 }
 

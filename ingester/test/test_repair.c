@@ -61,7 +61,7 @@ static uint64_t lacking(struct cluster *c, uint32_t node)
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++) {
         const Cluster__ShardReport *report = cluster_report(c, node, shard);
 
-        count += report == NULL ? 0 : report->blocks_lacking;
+        count += report == NULL ? 0 : report->blocks_under_replicated;
     }
     return count;
 }
@@ -187,14 +187,14 @@ static void test_repair__damage_that_a_reader_found_is_repaired(void **state)
     blocks_some(c, 3, path, name);
     blocks_flip(path);
     assert_int_equal(verify(c, 3, name), TIDE_ERR_CORRUPT);
-    tide_ingester_block_doubt(c->members[2].ingester, name);
+    tide_ingester_block_suspect(c->members[2].ingester, name);
     cluster_wait(c, is_sound, &sound, "the block is sound again");
     /* If nobody has a good copy, the damaged one stays. */
     for (uint32_t node = 1; node <= 3; node++) {
         snprintf(path, sizeof(path), "%s/blocks/%s", c->members[node - 1].dir, name);
         blocks_flip(path);
     }
-    tide_ingester_block_doubt(c->members[2].ingester, name);
+    tide_ingester_block_suspect(c->members[2].ingester, name);
     cluster_wait(c, lacks_as_many, &one, "the damage is reported");
     cluster_wait(c, has_lost_one, &one, "it is known that nobody has a good copy");
     assert_int_equal(verify(c, 3, name), TIDE_ERR_CORRUPT);
@@ -268,19 +268,19 @@ static void test_repair__all_are_read_in_a_week(void **state)
         snprintf(name, sizeof(name), "a/0/%u-%u-0-%016x.block", i, i, i);
         assert_int_equal(tide__files_add(&files, tide_slice_str(name), 10, 0), TIDE_OK);
     }
-    tide__keeper_check_plan(&keeper, &files);
+    tide__scrub_plan(&keeper, &files);
     assert_int_equal(keeper.due.count, 0); /* A start alone makes none due. */
     keeper.due_ms -= day_ms;
-    tide__keeper_check_plan(&keeper, &files);
+    tide__scrub_plan(&keeper, &files);
     assert_in_range(keeper.due.count, 800, 1200);
     /* While some are left, no others are added: a slow disk takes longer. */
     keeper.due_ms -= 3 * day_ms;
     keeper.due.count = 1;
-    tide__keeper_check_plan(&keeper, &files);
+    tide__scrub_plan(&keeper, &files);
     assert_int_equal(keeper.due.count, 1);
     keeper.due.count = 0;
     keeper.due_ms -= 100 * day_ms;
-    tide__keeper_check_plan(&keeper, &files);
+    tide__scrub_plan(&keeper, &files);
     assert_int_equal(keeper.due.count, 7000);
     tide__files_clear(&keeper.due);
     tide__files_clear(&files);

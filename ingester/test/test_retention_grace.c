@@ -27,20 +27,20 @@ static void fill(struct archived *a)
 
 static int visible_of(struct archived *a, const char *tenant)
 {
-    const struct tide_tier_options options = {.recent = tide_ingester_source(a->store.ingester),
-                                              .objects = a->objects,
-                                              .identity_seed =
-                                                  tide_ingester_identity_seed(a->store.ingester),
-                                              .cache_bytes_max = 1u << 20};
+    const struct tide_storage_options options = {.recent = tide_ingester_source(a->store.ingester),
+                                                 .objects = a->objects,
+                                                 .identity_seed =
+                                                     tide_ingester_identity_seed(a->store.ingester),
+                                                 .cache_bytes_max = 1u << 20};
     struct tide_source source;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     int count = 0;
 
-    assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
-    source = tide_tier_source(tier);
+    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
+    source = tide_storage_source(tier);
     for (const char *at = read_source(&source, tenant, "x"); (at = strchr(at, ':')) != NULL; at++)
         count++;
-    tide_tier_free(tier);
+    tide_storage_free(tier);
     return count;
 }
 
@@ -236,7 +236,7 @@ test_retention_grace__samples_wait_for_downsampling_until_that_is_turned_off(voi
 
     fill(a);
     a->store.options.downsamples = true;
-    a->store.options.retention.rows_ms[1] = TIDE_ROWS_FOR_EVER;
+    a->store.options.retention.rows_ms[1] = TIDE_RETENTION_FOREVER;
     retention_set(a, DAY_MS);
     assert_int_equal(announced(a), 0);
     store_pass(&a->store, 2 * HOUR_MS);

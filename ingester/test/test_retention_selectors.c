@@ -206,7 +206,7 @@ static void check_samples(const struct model *m, const struct tide_source *sourc
     texts_check(&found, &expected);
 }
 
-static bool take_text(void *context, const union tide_answer *answer)
+static bool take_text(void *context, const union tide_source_response *answer)
 {
     char text[48];
 
@@ -221,8 +221,8 @@ static void check_lists(const struct model *m, const struct tide_source *source,
 {
     static struct texts found, expected, names;
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
-    struct tide_question question = {
-        .ask = TIDE_ASK_LABELS, .select = *select, .name = TIDE_SLICE("__name__")};
+    struct tide_source_request question = {
+        .kind = TIDE_REQUEST_LABELS, .select = *select, .name = TIDE_SLICE("__name__")};
     struct tide_series_set *set;
     char name[NAME_BYTES];
     enum tide_err err;
@@ -247,8 +247,8 @@ static void check_lists(const struct model *m, const struct tide_source *source,
     texts_check(&found, &expected);
     do {
         found.count = 0;
-        err = source->ask(source->context, &question, &limits,
-                          (struct tide_answer_sink){&found, take_text}, NULL);
+        err = source->request(source->context, &question, &limits,
+                              (struct tide_response_sink){&found, take_text}, NULL);
     } while (err == TIDE_ERR_UNAVAILABLE);
     assert_int_equal(err, TIDE_OK);
     texts_check(&found, &names);
@@ -304,19 +304,19 @@ static void test_retention_selectors__no_answer_has_samples_past_their_retention
     m = (struct model){.now_ms = archive_now_ms, .setting = &settings[0]};
     store_clock_set(&a->store, m.now_ms);
     for (int round = 0; round < 60; round++) {
-        const struct tide_tier_options options = {
+        const struct tide_storage_options options = {
             .recent = tide_ingester_source(a->store.ingester),
             .objects = a->objects,
             .identity_seed = tide_ingester_identity_seed(a->store.ingester),
             .cache_bytes_max = 16u << 20};
-        struct tide_tier *tier;
+        struct tide_storage *tier;
         struct tide_source source;
 
         write_some(a, &m, 10);
-        assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
-        source = tide_tier_source(tier);
+        assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
+        source = tide_storage_source(tier);
         check(&m, &source);
-        tide_tier_free(tier);
+        tide_storage_free(tier);
         switch (rand() % 5) {
         case 0:
             assert_int_equal(archive_all(a), TIDE_OK);
@@ -379,13 +379,13 @@ static void test_retention_selectors__results_count_as_old_when_samples_disappea
         write_one(&a->store, "t", "debug_a", n, archive_now_ms - 49 * HOUR_MS, 1);
     store_clock_set(&a->store, archive_now_ms);
     assert_int_equal(archive_all(a), TIDE_OK); /* Else they would move at some time below. */
-    since = tide_moment_end();
+    since = tide_epoch_end();
     selectors_set(a, &setting, 1);
     changed_since(a, since, range);
     assert_int_equal(range[0], archive_now_ms - 100 * HOUR_MS);
     assert_int_equal(range[1], archive_now_ms);
     /* The same again changes nothing. */
-    since = tide_moment_end();
+    since = tide_epoch_end();
     selectors_set(a, &setting, 1);
     changed_since(a, since, range);
     assert_true(range[0] > range[1]);
@@ -411,7 +411,7 @@ test_retention_selectors__results_of_a_tenant_that_has_only_blocks_count_as_old(
     archive_add_block(a, "t", archive_now_ms - 49 * HOUR_MS, archive_now_ms - 48 * HOUR_MS);
     store_clock_set(&a->store, archive_now_ms);
     selectors_set(a, &setting, 1);
-    since = tide_moment_end();
+    since = tide_epoch_end();
     changed_since(a, since, range);
     assert_true(range[0] > range[1]);
     store_clock_set(&a->store, archive_now_ms + 2 * HOUR_MS);

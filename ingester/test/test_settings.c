@@ -35,11 +35,11 @@ static enum tide_err rules_read(const struct tide_buf *bytes, struct shard_rules
 {
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = TIDE_OK;
-    const Store__Rules *message =
-        tide_proto_read(&store__rules__descriptor, tide_buf_view(bytes), arena, &err);
+    const Store__Settings *message =
+        tide_proto_read(&store__settings__descriptor, tide_buf_view(bytes), arena, &err);
 
     if (message != NULL)
-        err = tide__rules_from_message(message, out);
+        err = tide__shard_settings_from_message(message, out);
     tide_arena_free(arena);
     return err;
 }
@@ -50,22 +50,22 @@ static void test_settings__come_back_with_the_sizes_of_a_shard(void **state)
     struct shard_rules back;
 
     (void)state;
-    tide__rules_write(&rules, 4, &bytes);
+    tide__shard_settings_write(&rules, 4, &bytes);
     assert_int_equal(rules_read(&bytes, &back), TIDE_OK);
     assert_int_equal(back.retention.time_ms, 70);
     assert_int_equal(back.retention.bytes_max, 900 / 4);
     assert_int_equal(back.tenants_max, 5);
     assert_int_equal(back.series_max, 6);
     assert_int_equal(back.ahead_max_ms, 8);
-    assert_int_equal(tide__rules_retention(&back, TIDE_SLICE("a")).time_ms, 1000);
-    assert_int_equal(tide__rules_retention(&back, TIDE_SLICE("a")).bytes_max, 0);
-    assert_int_equal(tide__rules_retention(&back, TIDE_SLICE("a!")).bytes_max, 300 / 4);
-    assert_int_equal(tide__rules_retention(&back, TIDE_SLICE("b")).bytes_max, 1);
-    assert_int_equal(tide__rules_retention(&back, TIDE_SLICE("c")).time_ms, 70);
-    assert_int_equal(tide__rules_retention(&back, TIDE_SLICE("")).time_ms, 70);
-    tide__rules_write(&back, 1, &again);
+    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("a")).time_ms, 1000);
+    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("a")).bytes_max, 0);
+    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("a!")).bytes_max, 300 / 4);
+    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("b")).bytes_max, 1);
+    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("c")).time_ms, 70);
+    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("")).time_ms, 70);
+    tide__shard_settings_write(&back, 1, &again);
     assert_true(tide_slice_eq(tide_buf_view(&bytes), tide_buf_view(&again)));
-    tide__rules_deinit(&back);
+    tide__shard_settings_deinit(&back);
     tide_buf_deinit(&bytes);
     tide_buf_deinit(&again);
 }
@@ -87,7 +87,7 @@ static void test_settings__that_cannot_be_are_refused(void **state)
     assert_int_equal(rules_read(&bytes, &back), TIDE_ERR_CORRUPT);
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         bytes.len = 0;
-        tide__rules_write(&wrong[i], 1, &bytes);
+        tide__shard_settings_write(&wrong[i], 1, &bytes);
         assert_int_equal(rules_read(&bytes, &back), TIDE_ERR_CORRUPT);
     }
     tide_buf_deinit(&bytes);
@@ -103,7 +103,7 @@ static void add(struct blocks *blocks, const char *tenant, int n, int64_t max_ms
 
     snprintf(name, sizeof(name), "%s/0/%d", tenant, n);
     entry.name = tide_slice_str(name);
-    assert_int_equal(tide__blocks_add(blocks, &entry), TIDE_OK);
+    assert_int_equal(tide__catalog_add(blocks, &entry), TIDE_OK);
 }
 
 /* Numbers of the tenant's blocks that are there, under 10. */
@@ -116,7 +116,7 @@ static const char *there(const struct blocks *blocks, const char *tenant)
         char name[64];
 
         snprintf(name, sizeof(name), "%s/0/%d", tenant, n);
-        if (tide__blocks_has(blocks, tide_slice_str(name)))
+        if (tide__catalog_has(blocks, tide_slice_str(name)))
             text[count++] = (char)('0' + n);
     }
     text[count] = '\0';
@@ -128,7 +128,7 @@ static void expire(struct blocks *blocks, const struct shard_rules *with, int64_
 {
     const struct expiry expiry = {.now_ms = now_ms, .newest_ms = INT64_MAX};
 
-    tide__blocks_expire(blocks, with, &expiry);
+    tide__catalog_expire(blocks, with, &expiry);
 }
 
 static void test_settings__each_tenant_has_its_own(void **state)
@@ -151,7 +151,7 @@ static void test_settings__each_tenant_has_its_own(void **state)
     assert_string_equal(there(&blocks, "a"), "234");
     assert_string_equal(there(&blocks, "a!"), "234");
     assert_string_equal(there(&blocks, "c"), "");
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 /* Against dropping one after the other. */
@@ -199,7 +199,7 @@ static void test_settings__the_oldest_go_until_the_rest_fits(void **state)
         expected[length] = '\0';
         expire(&blocks, &by_size, INT64_MIN);
         assert_string_equal(there(&blocks, "t"), expected);
-        tide__blocks_deinit(&blocks);
+        tide__catalog_deinit(&blocks);
     }
 }
 
@@ -214,9 +214,9 @@ static void test_settings__a_sample_of_the_future_makes_no_block_an_old_one(void
     for (int n = 0; n < 3; n++)
         add(&blocks, "t", n, 10 * n, 100);
     add(&blocks, "t", 3, 1000000, 100);
-    tide__blocks_expire(&blocks, &by_size, &expiry);
+    tide__catalog_expire(&blocks, &by_size, &expiry);
     assert_string_equal(there(&blocks, "t"), "23");
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 struct told {
@@ -245,11 +245,11 @@ static void test_settings__what_was_removed_is_told_with_the_reason(void **state
     for (int n = 0; n < 10; n++)
         add(&blocks, "t", n, 10 * n, 100);
     add(&blocks, "u", 0, 90, 100);
-    tide__blocks_expire(&blocks, &with, &expiry);
+    tide__catalog_expire(&blocks, &with, &expiry);
     assert_string_equal(there(&blocks, "t"), "89");
     assert_string_equal(told.text,
                         "t age 5 blocks 500 bytes to 40;t size 3 blocks 300 bytes to 70;");
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 static void test_settings__know_when_they_keep_less(void **state)
@@ -259,22 +259,22 @@ static void test_settings__know_when_they_keep_less(void **state)
                                               .retention = {69, 900, {0, 0}}};
 
     (void)state;
-    assert_false(tide__rules_keep_less(&rules, &rules));
+    assert_false(tide__shard_settings_keep_less(&rules, &rules));
     more.retention.time_ms = 0; /* For ever. */
-    assert_false(tide__rules_keep_less(&rules, &more));
-    assert_true(tide__rules_keep_less(&more, &rules));
+    assert_false(tide__shard_settings_keep_less(&rules, &more));
+    assert_true(tide__shard_settings_keep_less(&more, &rules));
     less.retention.bytes_max = 899;
-    assert_true(tide__rules_keep_less(&rules, &less));
+    assert_true(tide__shard_settings_keep_less(&rules, &less));
     less = rules;
     less.retention.rows_ms[1] = 60;
-    assert_true(tide__rules_keep_less(&rules, &less));
+    assert_true(tide__shard_settings_keep_less(&rules, &less));
     less = rules;
     less.tenants = &own; /* It had what all have; the others have less now, too. */
     less.tenant_count = 1;
-    assert_true(tide__rules_keep_less(&rules, &less));
+    assert_true(tide__shard_settings_keep_less(&rules, &less));
     less = rules;
     less.tenant_count = 0; /* Tenant a had 1000. */
-    assert_true(tide__rules_keep_less(&rules, &less));
+    assert_true(tide__shard_settings_keep_less(&rules, &less));
 }
 
 /* ---- Rows in place of samples ---- */
@@ -282,17 +282,17 @@ static void test_settings__know_when_they_keep_less(void **state)
 static void test_settings__know_how_long_rows_are_kept(void **state)
 {
     const struct tide_tenant_retention own = {.tenant = NAME("a"),
-                                              .retention = {0, 5, {0, TIDE_ROWS_FOR_EVER}}};
+                                              .retention = {0, 5, {0, TIDE_RETENTION_FOREVER}}};
     struct shard_rules with = {.retention = {70, 900, {80, 0}}, .tenants = &own, .tenant_count = 1};
     struct tide_buf bytes = {0};
     struct shard_rules back;
 
     (void)state;
-    tide__rules_write(&with, 1, &bytes);
+    tide__shard_settings_write(&with, 1, &bytes);
     assert_int_equal(rules_read(&bytes, &back), TIDE_OK);
     assert_memory_equal(&back.retention, &with.retention, sizeof(with.retention));
     assert_memory_equal(&back.tenants[0].retention, &own.retention, sizeof(own.retention));
-    tide__rules_deinit(&back);
+    tide__shard_settings_deinit(&back);
     tide_buf_deinit(&bytes);
 }
 
@@ -303,14 +303,14 @@ static void add_with_rows(struct blocks *blocks)
         char name[] = {'t', '/', '0', '/', (char)('0' + n), '\0'};
         const struct tide_block_entry entry = {
             .index = n < 3 ? 7 : 8,
-            .level = n % 3 == 0 ? 2 : tide_row_level(tide_row_lengths_ms[n % 3 - 1]),
+            .level = n % 3 == 0 ? 2 : tide_resolution_level(tide_resolutions_ms[n % 3 - 1]),
             .tenant = TIDE_SLICE("t"),
             .name = tide_slice_str(name),
             .min_ms = n < 3 ? 0 : 100,
             .max_ms = n < 3 ? 99 : 199,
             .bytes = n % 3 == 0 ? 100 : 10};
 
-        assert_int_equal(tide__blocks_add(blocks, &entry), TIDE_OK);
+        assert_int_equal(tide__catalog_add(blocks, &entry), TIDE_OK);
     }
 }
 
@@ -323,9 +323,9 @@ static void test_settings__rows_may_outlive_samples(void **state)
     } cases[] = {
         {{50, 0, {0, 0}}, 149, "012345"},
         {{50, 0, {0, 0}}, 150, "345"},
-        {{50, 0, {100, TIDE_ROWS_FOR_EVER}}, 150, "12345"},
-        {{50, 0, {100, TIDE_ROWS_FOR_EVER}}, 250, "245"},
-        {{50, 0, {100, TIDE_ROWS_FOR_EVER}}, 1000, "25"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 150, "12345"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 250, "245"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 1000, "25"},
         {{0, 0, {50, 0}}, 150, "02345"},
         {{0, 0, {50, 50}}, 150, "02345"}, /* Without any they would be made again, for ever. */
         {{0, 239, {0, 0}}, 150, "12345"}, /* Samples go first when there is no room. */
@@ -340,7 +340,7 @@ static void test_settings__rows_may_outlive_samples(void **state)
         add_with_rows(&blocks);
         expire(&blocks, &with, cases[i].now_ms);
         assert_string_equal(there(&blocks, "t"), cases[i].kept);
-        tide__blocks_deinit(&blocks);
+        tide__catalog_deinit(&blocks);
     }
 }
 
@@ -351,12 +351,14 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
         int64_t late_max_ms; /* Of block 6, which has samples and no rows. */
         const char *kept;
     } cases[] = {
-        {{50, 0, {0, TIDE_ROWS_FOR_EVER}}, 300, "256"},
-        {{50, 0, {0, TIDE_ROWS_FOR_EVER}}, 150, "2356"}, /* It must be added to block 3 first. */
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}}, 300, "256"},
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}},
+         150,
+         "2356"}, /* It must be added to block 3 first. */
         {{50, 0, {850, 0}}, 300, "46"},
         {{50, 0, {0, 600}}, 300, ""}, /* Its rows would be too old as well. */
         {{50, 0, {0, 0}}, 300, ""},
-        {{0, 100, {TIDE_ROWS_FOR_EVER, TIDE_ROWS_FOR_EVER}},
+        {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
          -100,
          "123456"}, /* Nor for lack of room. */
     };
@@ -370,7 +372,7 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
         add(&blocks, "t", 6, cases[i].late_max_ms, 100);
         expire(&blocks, &with, 1000);
         assert_string_equal(there(&blocks, "t"), cases[i].kept);
-        tide__blocks_deinit(&blocks);
+        tide__catalog_deinit(&blocks);
     }
 }
 
@@ -383,12 +385,12 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
         {{0, 0, {0, 0}}, {50, 0, {0, 0}}, "012345"},
         {{0, 0, {0, 0}}, {0, 39, {0, 0}}, "012345"},
         {{0, 0, {0, 0}}, {0, 0, {50, 0}}, "012345"},
-        {{0, 0, {0, 0}}, {50, 0, {TIDE_ROWS_FOR_EVER, TIDE_ROWS_FOR_EVER}}, "1245"},
-        {{0, 0, {0, 0}}, {50, 0, {0, TIDE_ROWS_FOR_EVER}}, "25"},
+        {{0, 0, {0, 0}}, {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}}, "1245"},
+        {{0, 0, {0, 0}}, {50, 0, {0, TIDE_RETENTION_FOREVER}}, "25"},
         {{850, 0, {0, 0}}, {50, 0, {0, 0}}, "345"},
         /* These rows are the best that is left. */
-        {{50, 0, {TIDE_ROWS_FOR_EVER, TIDE_ROWS_FOR_EVER}},
-         {50, 0, {0, TIDE_ROWS_FOR_EVER}},
+        {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
+         {50, 0, {0, TIDE_RETENTION_FOREVER}},
          "1245"},
     };
 
@@ -400,11 +402,11 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
 
         add_with_rows(&blocks);
         expire(&blocks, &previous, 1000);
-        tide__blocks_expire(
+        tide__catalog_expire(
             &blocks, &with,
             &(struct expiry){.now_ms = 1000, .newest_ms = 1000, .previous = &previous});
         assert_string_equal(there(&blocks, "t"), cases[i].kept);
-        tide__blocks_deinit(&blocks);
+        tide__catalog_deinit(&blocks);
     }
 }
 
@@ -428,25 +430,25 @@ static void test_settings__rows_leave_room_for_new_samples(void **state)
         snprintf(names[1], sizeof(names[1]), "t/0/%03d", n - 1);
         entry.name = tide_slice_str(names[0]);
         entry.index = (uint64_t)n + 1;
-        assert_int_equal(tide__blocks_add(&blocks, &entry), TIDE_OK);
+        assert_int_equal(tide__catalog_add(&blocks, &entry), TIDE_OK);
         expire(&blocks, &with, 0);
-        if (!tide__blocks_has(&blocks, tide_slice_str(names[1])))
+        if (!tide__catalog_has(&blocks, tide_slice_str(names[1])))
             continue;
         strncat(names[1], "r", 2);
         entry = (struct tide_block_entry){.tenant = entry.tenant,
                                           .name = tide_slice_str(names[1]),
                                           .index = (uint64_t)n,
-                                          .level = tide_row_level(tide_row_lengths_ms[0]),
+                                          .level = tide_resolution_level(tide_resolutions_ms[0]),
                                           .min_ms = INT64_C(10) * (n - 1),
                                           .max_ms = INT64_C(10) * (n - 1) + 9,
                                           .bytes = 33};
-        assert_int_equal(tide__blocks_add(&blocks, &entry), TIDE_OK);
+        assert_int_equal(tide__catalog_add(&blocks, &entry), TIDE_OK);
     }
-    assert_true(tide__blocks_has(&blocks, TIDE_SLICE("t/0/098")));
-    assert_true(tide__blocks_has(&blocks, TIDE_SLICE("t/0/098r")));
-    assert_true(tide__blocks_has(&blocks, TIDE_SLICE("t/0/094r")));
-    assert_false(tide__blocks_has(&blocks, TIDE_SLICE("t/0/000r")));
-    tide__blocks_deinit(&blocks);
+    assert_true(tide__catalog_has(&blocks, TIDE_SLICE("t/0/098")));
+    assert_true(tide__catalog_has(&blocks, TIDE_SLICE("t/0/098r")));
+    assert_true(tide__catalog_has(&blocks, TIDE_SLICE("t/0/094r")));
+    assert_false(tide__catalog_has(&blocks, TIDE_SLICE("t/0/000r")));
+    tide__catalog_deinit(&blocks);
 }
 
 static void test_settings__rows_go_with_samples_that_are_replaced(void **state)
@@ -455,14 +457,14 @@ static void test_settings__rows_go_with_samples_that_are_replaced(void **state)
 
     (void)state;
     add_with_rows(&blocks);
-    tide__blocks_renew(&blocks, TIDE_SLICE("t/0/0"), 20);
-    tide__blocks_replace(&blocks, TIDE_SLICE("t/0/3"));
+    tide__catalog_reindex(&blocks, TIDE_SLICE("t/0/0"), 20);
+    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/3"));
     assert_string_equal(there(&blocks, "t"), "012");
-    tide__blocks_replace(&blocks, TIDE_SLICE("t/0/1"));
+    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/1"));
     assert_string_equal(there(&blocks, "t"), "02");
-    tide__blocks_replace(&blocks, TIDE_SLICE("t/0/0"));
+    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/0"));
     assert_string_equal(there(&blocks, "t"), "");
-    tide__blocks_deinit(&blocks);
+    tide__catalog_deinit(&blocks);
 }
 
 int main(void)

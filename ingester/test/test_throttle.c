@@ -59,7 +59,7 @@ static void setup(struct store *store, bool old)
 {
     answers.count = 0;
     store_init(store);
-    store->options.archive_after_ms = AFTER_MS;
+    store->options.flush_delay_ms = AFTER_MS;
     store_open(store);
     write_at(store, NOW_MS);
     if (old)
@@ -81,7 +81,7 @@ static bool waits(struct store *store, int n, int64_t ts_ms, uint32_t *shard)
     assert_int_equal(tide_push_encode(&request.builders[*shard], TIDE_SLICE("t"), NOW_MS, &bytes),
                      TIDE_OK);
     request_deinit(&request);
-    held = tide__pace_hold(store->ingester, *shard, &bytes, count, NULL);
+    held = tide__throttle_hold(store->ingester, *shard, &bytes, count, NULL);
     assert_int_equal(bytes.len == 0, held);
     tide_buf_deinit(&bytes);
     return held;

@@ -85,14 +85,14 @@ static void test_unreadable__a_shard_stops_before_what_a_newer_version_wrote(voi
     struct store *store = *state;
 
     assert_int_equal(propose(store, 0, TIDE_PUSH_VERSION_LAST + 1, 0), TIDE_ERR_UNAVAILABLE);
-    assert_int_equal(propose(store, 1, TIDE__ITEM_KNOWN, TIDE_PUSH_VERSION_LAST + 1),
+    assert_int_equal(propose(store, 1, TIDE__ITEM_NO_NEW_SERIES, TIDE_PUSH_VERSION_LAST + 1),
                      TIDE_ERR_UNAVAILABLE);
     /* Now, and after each start until there is a newer program. */
     for (int i = 0; i < 2; i++) {
         assert_true(has_stopped(store, 0));
         assert_true(has_stopped(store, 1));
         assert_false(has_stopped(store, 2));
-        assert_int_equal(tide_ingester_stopped(store->ingester), 2);
+        assert_int_equal(tide_ingester_stopped_shards(store->ingester), 2);
         assert_int_equal(missing(store), 3);
         /* After TIDE_ERR_UNAVAILABLE a querier would ask again. */
         assert_int_equal(read_all_shards(store), TIDE_ERR_NEWER);
@@ -112,7 +112,7 @@ static void test_unreadable__all_items_of_this_version_are_known(void **state)
     for (unsigned kind = 0; kind <= TIDE__ITEM_LAST; kind++) {
         const uint8_t item[] = {(uint8_t)kind, 1};
 
-        if (kind <= TIDE_PUSH_VERSION_LAST || kind >= TIDE__ITEM_RULES)
+        if (kind <= TIDE_PUSH_VERSION_LAST || kind >= TIDE__ITEM_SETTINGS)
             assert_true(tide__item_readable(&shard, (struct tide_slice){item, sizeof(item)}));
     }
     for (size_t i = 0; i < sizeof(newer); i++)

@@ -24,7 +24,7 @@
 
 struct tide_admin {
     struct tide_admin_options options;
-    struct tide_documents_home home;
+    struct tide_shard_client client;
     struct tide_querier_admin calls;
     struct tide_cluster_catalog cluster;
     struct tide_catalog catalog;
@@ -56,7 +56,7 @@ static void broadcast_run(void *context, unsigned thread)
     Shard__Request request = b->request;
 
     if (thread > 0)
-        tide_thread_gives_way();
+        tide_thread_lower_priority();
     pthread_mutex_lock(&b->lock);
     while (b->next < b->failed) {
         struct tide_diag diag = {{0}};
@@ -64,13 +64,13 @@ static void broadcast_run(void *context, unsigned thread)
 
         request.shard = b->next++;
         pthread_mutex_unlock(&b->lock);
-        if (request.ask == SHARD__REQUEST__ASK__ARCHIVE &&
+        if (request.ask == SHARD__REQUEST__METHOD__FLUSH &&
             atomic_load_explicit(&b->admin->stop, memory_order_relaxed))
             err = TIDE_ERR_CANCELED;
         else if (tide_clock_mono_ms() >= b->deadline_ms)
             err = TIDE_ERR_TIMEOUT;
         else
-            err = tide__home_ask(&b->admin->home, &request, b->deadline_ms, NULL, NULL, &diag);
+            err = tide_shard_call(&b->admin->client, &request, b->deadline_ms, NULL, NULL, &diag);
         pthread_mutex_lock(&b->lock);
         if (err != TIDE_OK && request.shard < b->failed) {
             b->failed = request.shard;
@@ -82,9 +82,9 @@ static void broadcast_run(void *context, unsigned thread)
 }
 
 /* Asks the same of all shards, `threads` of them at a time. */
-static enum tide_err ask_all(struct tide_admin *admin, Shard__Request__Ask ask,
-                             Store__Tombstone *tombstone, unsigned threads, int64_t deadline_ms,
-                             struct tide_diag *diag)
+static enum tide_err broadcast_all(struct tide_admin *admin, Shard__Request__Method ask,
+                                   Store__Tombstone *tombstone, unsigned threads,
+                                   int64_t deadline_ms, struct tide_diag *diag)
 {
     struct broadcast b = {.admin = admin,
                           .deadline_ms = deadline_ms,
@@ -96,7 +96,7 @@ static enum tide_err ask_all(struct tide_admin *admin, Shard__Request__Ask ask,
     b.request.ask = ask;
     b.request.tombstone = tombstone;
     pthread_mutex_init(&b.lock, NULL);
-    tide_thread_each(threads, broadcast_run, &b);
+    tide_thread_parallel_for(threads, broadcast_run, &b);
     pthread_mutex_destroy(&b.lock);
     return b.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, b.err, "%s", b.diag.text);
 }
@@ -124,11 +124,11 @@ static enum tide_err merge_shard(struct tide_admin *admin, uint32_t shard, uint6
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__MERGE;
+    request.ask = SHARD__REQUEST__METHOD__COMPACT;
     request.shard = shard;
     request.index = *index;
     if (arena != NULL)
-        err = tide__home_ask(&admin->home, &request, deadline_ms, arena, &response, diag);
+        err = tide_shard_call(&admin->client, &request, deadline_ms, arena, &response, diag);
     if (err == TIDE_OK) {
         *index = response->index;
         err = response->merged ? TIDE_OK : TIDE_ERR_BUSY;
@@ -196,7 +196,7 @@ static enum tide_err merge_all(struct tide_admin *admin, int64_t deadline_ms,
                                struct tide_diag *diag)
 {
     return admin->options.ingester != NULL
-               ? tide_compactor_run_all(admin->compactor, deadline_ms, diag)
+               ? tide_compactor_compact_all(admin->compactor, deadline_ms, diag)
                : merge_in_cluster(admin, deadline_ms, diag);
 }
 
@@ -204,7 +204,7 @@ static enum tide_err merge_all(struct tide_admin *admin, int64_t deadline_ms,
 
 static enum tide_err need_store(const struct tide_admin *admin, struct tide_diag *diag)
 {
-    return tide_objects_exist(admin->options.compactor.objects)
+    return tide_objects_is_configured(admin->options.compactor.objects)
                ? TIDE_OK
                : tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                                "there is no store for blocks (blocks.store)");
@@ -217,15 +217,15 @@ static enum tide_err compact_now(struct tide_admin *admin, int64_t deadline_ms,
     enum tide_err err = need_store(admin, diag);
 
     if (err == TIDE_OK)
-        err = ask_all(admin, SHARD__REQUEST__ASK__ARCHIVE, NULL,
-                      threads == 0            ? 1
-                      : threads < FLUSHES_MAX ? threads
-                                              : FLUSHES_MAX,
-                      deadline_ms, diag);
+        err = broadcast_all(admin, SHARD__REQUEST__METHOD__FLUSH, NULL,
+                            threads == 0            ? 1
+                            : threads < FLUSHES_MAX ? threads
+                                                    : FLUSHES_MAX,
+                            deadline_ms, diag);
     return err == TIDE_OK ? merge_all(admin, deadline_ms, diag) : err;
 }
 
-static int64_t compact_if_asked(void *context)
+static int64_t compact_if_requested(void *context)
 {
     struct tide_admin *admin = context;
     struct tide_diag diag = {{0}};
@@ -256,9 +256,10 @@ static enum tide_err delete_series(void *context, const struct tide_tombstone *t
 {
     struct tide_arena *arena = tide_arena_new(0);
     Store__Tombstone *message = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
-    const enum tide_err err = message == NULL ? TIDE_ERR_NO_MEMORY
-                                              : ask_all(context, SHARD__REQUEST__ASK__DELETE,
-                                                        message, 1, deadline_ms, diag);
+    const enum tide_err err =
+        message == NULL
+            ? TIDE_ERR_NO_MEMORY
+            : broadcast_all(context, SHARD__REQUEST__METHOD__DELETE, message, 1, deadline_ms, diag);
 
     tide_arena_free(arena);
     return err;
@@ -273,7 +274,7 @@ static enum tide_err clean_tombstones(void *context, int64_t deadline_ms, struct
 
 /* ---- Life ---- */
 
-static bool rests(void *context)
+static bool on_demand(void *context)
 {
     (void)context;
     return true;
@@ -288,7 +289,7 @@ static enum tide_err compactor_new(struct tide_admin *admin, struct tide_diag *d
     options.catalog = &admin->catalog;
     options.temp_dir = dir;
     if (!admin->options.compacts)
-        options.rests = rests;
+        options.on_demand = on_demand;
     return tide_compactor_new(&options, &admin->compactor, diag);
 }
 
@@ -301,7 +302,7 @@ enum tide_err tide_admin_new(const struct tide_admin_options *options, struct ti
     if (admin == NULL)
         return TIDE_ERR_NO_MEMORY;
     admin->options = *options;
-    admin->home = (struct tide_documents_home){options->ingester, options->view};
+    admin->client = (struct tide_shard_client){options->ingester, options->view};
     admin->calls = (struct tide_querier_admin){.context = admin,
                                                .compact = compact,
                                                .delete_series = delete_series,
@@ -316,7 +317,7 @@ enum tide_err tide_admin_new(const struct tide_admin_options *options, struct ti
     if (err == TIDE_OK && (options->ingester != NULL || options->compacts))
         err = compactor_new(admin, diag);
     if (err == TIDE_OK)
-        err = tide_worker_new(compact_if_asked, admin, 1, &admin->worker);
+        err = tide_worker_new(compact_if_requested, admin, 1, &admin->worker);
     if (err != TIDE_OK) {
         tide_admin_free(admin);
         return err;
@@ -344,7 +345,7 @@ void tide_admin_free(struct tide_admin *admin)
     tide_mem_free(admin);
 }
 
-const struct tide_querier_admin *tide_admin_calls(const struct tide_admin *admin)
+const struct tide_querier_admin *tide_admin_api(const struct tide_admin *admin)
 {
     return &admin->calls;
 }

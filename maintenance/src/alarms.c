@@ -5,13 +5,13 @@
 #include "tide/base/worker.h"
 #include "tide/maintenance/status.h"
 
-#define LOOK_MS 2000
+#define CHECK_MS 2000
 /* The same for a cluster with many shards that is well, because a check then takes milliseconds. */
-#define LOOK_MANY_MS 10000
+#define CHECK_LARGE_MS 10000
 #define MANY 256
 /* An alarm is logged when this many checks in a row have found it, so that a restart causes none.
  */
-#define LOOKS_HELD 3u
+#define CHECKS_PENDING 3u
 /* The alarm for a disk begins this long before it is full. */
 #define FILLING_DISK_MS ((int64_t)30 * 24 * 3600 * 1000)
 
@@ -119,7 +119,7 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
         counts[TIDE_ALARM_FILLING_DISK] +=
             report->disk_full_ms != 0 && (int64_t)report->disk_full_ms < soon_ms;
         counts[TIDE_ALARM_NO_COMPACTOR] += report->no_compactor != 0;
-        counts[TIDE_ALARM_DIFFERING_SETTINGS] += report->settings_differing > 0;
+        counts[TIDE_ALARM_DIFFERING_SETTINGS] += report->settings_mismatched > 0;
     }
     for (size_t i = 0; i < status->known->n_processes; i++)
         counts[TIDE_ALARM_DIFFERING_SETTINGS] += status->known->processes[i]->differing > 0;
@@ -179,13 +179,13 @@ static bool tell(struct tide_alarms *alarms, const uint64_t counts[TIDE_ALARM_CO
         const uint32_t before = alarms->looks[i];
 
         tide_metric_set(gauges[i], (int64_t)counts[i]);
-        alarms->looks[i] = counts[i] == 0 ? 0 : before < LOOKS_HELD ? before + 1 : before;
+        alarms->looks[i] = counts[i] == 0 ? 0 : before < CHECKS_PENDING ? before + 1 : before;
         well = well && counts[i] == 0;
-        if (before < LOOKS_HELD && alarms->looks[i] == LOOKS_HELD)
+        if (before < CHECKS_PENDING && alarms->looks[i] == CHECKS_PENDING)
             tide_log(i < TIDE_ALARM_FILLING_MEMORY ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "cluster",
                      "the cluster needs attention", "alarm=%s count=%llu meaning=%s", about[i].name,
                      (unsigned long long)counts[i], about[i].text);
-        else if (before == LOOKS_HELD && counts[i] == 0)
+        else if (before == CHECKS_PENDING && counts[i] == 0)
             tide_log(TIDE_LOG_INFO, "cluster", "an alarm is over", "alarm=%s", about[i].name);
     }
     return well;
@@ -209,9 +209,9 @@ static int64_t look(void *context)
                sizeof(alarms->looks)); /* Forget the alarms without logging their end, since another
                                           node reports them now. */
     } else {
-        return LOOK_MS;
+        return CHECK_MS;
     }
-    return tell(alarms, counts) && many ? LOOK_MANY_MS : LOOK_MS;
+    return tell(alarms, counts) && many ? CHECK_LARGE_MS : CHECK_MS;
 }
 
 enum tide_err tide_alarms_new(struct tide_control *control, struct tide_alarms **out)

@@ -72,12 +72,12 @@ static void filter_tombstone(void *context, const struct tide_tombstone *tombsto
     const struct filter *filter = context;
 
     /* Retention by selector follows from the settings of the store that gets the samples. */
-    if (!tide_tombstone_stands(tombstone) &&
+    if (!tide_tombstone_is_retention(tombstone) &&
         (filter->tenant.len == 0 || tide_slice_eq(tombstone->tenant, filter->tenant)))
         filter->to.tombstone(filter->to.context, tombstone);
 }
 
-static enum tide_err add_shard(const struct tide_backup *backup, uint32_t shard, bool archives,
+static enum tide_err add_shard(const struct tide_backup *backup, uint32_t shard, bool flushes,
                                const struct filter *filter, struct tide_diag *diag)
 {
     const struct tide_catalog_sink sink = {(void *)(uintptr_t)filter, filter_block,
@@ -90,21 +90,22 @@ static enum tide_err add_shard(const struct tide_backup *backup, uint32_t shard,
 
     shard__request__init(&request);
     request.shard = shard;
-    request.ask = SHARD__REQUEST__ASK__ARCHIVE;
-    if (err == TIDE_OK && archives)
-        err = tide__home_ask(backup->options.home, &request, deadline_ms, NULL, NULL, diag);
-    request.ask = SHARD__REQUEST__ASK__CATALOG;
+    request.ask = SHARD__REQUEST__METHOD__FLUSH;
+    if (err == TIDE_OK && flushes)
+        err = tide_shard_call(backup->options.client, &request, deadline_ms, NULL, NULL, diag);
+    request.ask = SHARD__REQUEST__METHOD__CATALOG;
     if (err == TIDE_OK)
-        err = tide__home_ask(backup->options.home, &request, deadline_ms, arena, &response, diag);
+        err =
+            tide_shard_call(backup->options.client, &request, deadline_ms, arena, &response, diag);
     if (err == TIDE_OK)
-        err = tide_catalog_tell(tide_proto_slice(response->catalog), &sink);
+        err = tide_catalog_decode(tide_proto_slice(response->catalog), &sink);
     tide_arena_free(arena);
     return err;
 }
 
-static void add_rule(void *context, const struct tide_document *document)
+static void add_rule(void *context, const struct tide_kv_entry *document)
 {
-    Store__Document rule = STORE__DOCUMENT__INIT, *rules = &rule;
+    Store__KvEntry rule = STORE__KV_ENTRY__INIT, *rules = &rule;
     Backup__Backup message = BACKUP__BACKUP__INIT;
 
     rule.key = tide_proto_bytes(document->key);
@@ -118,7 +119,7 @@ static void add_rule(void *context, const struct tide_document *document)
 static enum tide_err add_rules(const struct tide_backup *backup, struct tide_slice tenant,
                                struct tide_buf *out, struct tide_diag *diag)
 {
-    const struct tide_documents *documents = backup->options.documents;
+    const struct tide_kv *documents = backup->options.documents;
     struct tide_buf prefix = {0};
     enum tide_err err;
 
@@ -133,9 +134,9 @@ static enum tide_err add_rules(const struct tide_backup *backup, struct tide_sli
     return err;
 }
 
-static void add_rule_state(void *context, const struct tide_document *document)
+static void add_rule_state(void *context, const struct tide_kv_entry *document)
 {
-    Store__Document state = STORE__DOCUMENT__INIT, *states = &state;
+    Store__KvEntry state = STORE__KV_ENTRY__INIT, *states = &state;
     Backup__Backup message = BACKUP__BACKUP__INIT;
 
     state.key = tide_proto_bytes(document->key);
@@ -168,20 +169,20 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     const struct tide_backup *backup = context;
     Backup__Backup message = BACKUP__BACKUP__INIT;
     struct tide_buf body = {0};
-    struct filter filter = {.to = tide_catalog_gather(&body)};
+    struct filter filter = {.to = tide_catalog_encoder(&body)};
     struct tide_diag diag = {""};
     struct tide_slice archive;
-    bool archives = true;
+    bool flushes = true;
     uint32_t first = 0, end = backup->options.shard_count;
     enum tide_err err = shard_param(x, &first, &end, &diag);
 
     if (tide_http_param(x, "archive", &archive))
-        archives = !tide_slice_eq(archive, TIDE_SLICE("false"));
+        flushes = !tide_slice_eq(archive, TIDE_SLICE("false"));
     if (err == TIDE_OK && tide_http_param(x, "tenant", &filter.tenant))
         err = tide_tenant_check("the parameter \"tenant\"", filter.tenant, &diag);
     for (uint32_t i = first; err == TIDE_OK && i < end; i++)
-        err =
-            tide_http_gone(x) ? TIDE_ERR_CANCELED : add_shard(backup, i, archives, &filter, &diag);
+        err = tide_http_disconnected(x) ? TIDE_ERR_CANCELED
+                                        : add_shard(backup, i, flushes, &filter, &diag);
     if (err == TIDE_OK)
         err = add_rules(backup, filter.tenant, &body, &diag);
     message.identity_seed = backup->options.identity_seed;
@@ -196,7 +197,7 @@ static void handle_list(void *context, struct tide_http_exchange *x)
 static void handle_state(void *context, struct tide_http_exchange *x)
 {
     const struct tide_backup_options *options = &((const struct tide_backup *)context)->options;
-    const struct tide_documents *documents = options->documents;
+    const struct tide_kv *documents = options->documents;
     Backup__Backup message = BACKUP__BACKUP__INIT;
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
@@ -331,18 +332,19 @@ static enum tide_err publish(const struct tide_backup *backup, const struct tide
         tide_arena_reset(arena);
         shard__request__init(&request);
         request.shard = entry->shard;
-        request.ask = SHARD__REQUEST__ASK__CATALOG;
-        err = tide__home_ask(backup->options.home, &request, deadline_ms, arena, &response, diag);
+        request.ask = SHARD__REQUEST__METHOD__CATALOG;
+        err =
+            tide_shard_call(backup->options.client, &request, deadline_ms, arena, &response, diag);
         if (err != TIDE_OK)
             break;
         change.seen = response->index;
         change.n_with = 1;
         change.with = tide_block_entries_to_messages(entry, 1, arena);
-        request.ask = SHARD__REQUEST__ASK__REPLACE;
+        request.ask = SHARD__REQUEST__METHOD__REPLACE;
         request.replace = &change;
         err = change.with == NULL ? TIDE_ERR_NO_MEMORY
-                                  : tide__home_ask(backup->options.home, &request, deadline_ms,
-                                                   arena, NULL, i + 1 < TRIES ? NULL : diag);
+                                  : tide_shard_call(backup->options.client, &request, deadline_ms,
+                                                    arena, NULL, i + 1 < TRIES ? NULL : diag);
     }
     tide_arena_free(arena);
     return err;
@@ -360,7 +362,7 @@ static enum tide_err add_block(const struct tide_backup *backup, struct tide_sli
         err = check_block(backup, &info, diag);
     if (err == TIDE_ERR_CORRUPT) /* The sender is at fault, not this store. */
         err = TIDE_ERR_INVALID;
-    if (err == TIDE_OK && tide_level_row_ms(info.level) > 0) {
+    if (err == TIDE_OK && tide_level_resolution_ms(info.level) > 0) {
         if (min_ms == NULL || max_ms == NULL || *min_ms > *max_ms)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "a downsampled block needs the parameters min_ms and max_ms");
@@ -419,14 +421,14 @@ static void handle_add_push(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
-static void take_version(void *context, const struct tide_document *document)
+static void take_version(void *context, const struct tide_kv_entry *document)
 {
     *(uint64_t *)context = document->version;
 }
 
 /* Writes the state of a group. A ruler that evaluates the group reads it when it fails to store its
  * own. replaces: also if the group has a state. */
-static enum tide_err put_rule_state(const struct tide_documents *documents, struct tide_slice key,
+static enum tide_err put_rule_state(const struct tide_kv *documents, struct tide_slice key,
                                     struct tide_slice value, bool replaces, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_ERR_BUSY;
@@ -498,7 +500,7 @@ size_t tide_backup_routes(struct tide_backup *backup,
         {"POST", "/api/v1/admin/restore/push", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          TIDE_PUSH_BYTES_MAX, handle_add_push, backup},
         {"POST", "/api/v1/admin/restore/rule_state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         TIDE_DOCUMENT_VALUE_BYTES_MAX, handle_add_rule_state, backup},
+         TIDE_KV_VALUE_BYTES_MAX, handle_add_rule_state, backup},
     };
     const size_t count = sizeof(all) / sizeof(all[0]);
 

@@ -10,18 +10,19 @@
 #include <stdlib.h>
 
 /* Limit for reading the metadata or the exemplars of a tenant. */
-#define ASK_MS 120000
+#define REQUEST_MS 120000
 /* A push ends when it has this size, so that requests stay small. */
 #define PUSH_BYTES (256u << 10)
 
 static enum tide_err ask(const struct tide_backup_options *options, struct tide_slice tenant,
-                         enum tide_ask what, struct tide_answer_sink sink, struct tide_diag *diag)
+                         enum tide_request_kind what, struct tide_response_sink sink,
+                         struct tide_diag *diag)
 {
-    const struct tide_question question = {
-        .ask = what, .select = {.tenant = tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + ASK_MS};
+    const struct tide_source_request question = {
+        .kind = what, .select = {.tenant = tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + REQUEST_MS};
 
-    return options->source->ask(options->source->context, &question, &limits, sink, diag);
+    return options->source->request(options->source->context, &question, &limits, sink, diag);
 }
 
 /* A push that is being filled. */
@@ -77,7 +78,7 @@ static bool goes_on(struct writing *w)
     return w->err == TIDE_OK;
 }
 
-static bool take_metadata(void *context, const union tide_answer *answer)
+static bool take_metadata(void *context, const union tide_source_response *answer)
 {
     struct writing *w = context;
 
@@ -85,7 +86,7 @@ static bool take_metadata(void *context, const union tide_answer *answer)
     return goes_on(w);
 }
 
-static bool take_exemplar(void *context, const union tide_answer *answer)
+static bool take_exemplar(void *context, const union tide_source_response *answer)
 {
     struct writing *w = context;
     const struct tide_labels series = answer->exemplar.series;
@@ -100,12 +101,12 @@ enum tide_err tide__backup_pushes_write(const struct tide_backup_options *option
                                         struct tide_diag *diag)
 {
     struct writing w = {.tenant = tenant, .identity_seed = options->identity_seed, .out = out};
-    enum tide_err err =
-        ask(options, tenant, TIDE_ASK_METADATA, (struct tide_answer_sink){&w, take_metadata}, diag);
+    enum tide_err err = ask(options, tenant, TIDE_REQUEST_METADATA,
+                            (struct tide_response_sink){&w, take_metadata}, diag);
 
     if (err == TIDE_OK)
-        err = ask(options, tenant, TIDE_ASK_EXEMPLARS, (struct tide_answer_sink){&w, take_exemplar},
-                  diag);
+        err = ask(options, tenant, TIDE_REQUEST_EXEMPLARS,
+                  (struct tide_response_sink){&w, take_exemplar}, diag);
     end_push(&w);
     tide_push_builder_deinit(&w.push.builder);
     return err == TIDE_OK ? w.err : err;
@@ -119,7 +120,7 @@ struct names {
     struct tide_buf list; /* struct tide_slice */
 };
 
-static bool take_name(void *context, const union tide_answer *answer)
+static bool take_name(void *context, const union tide_source_response *answer)
 {
     struct names *names = context;
     const struct tide_slice name = tide_arena_copy(names->arena, answer->metadata.metric);
@@ -136,8 +137,8 @@ static enum tide_err divide_metadata(const struct tide_backup_options *options,
 {
     struct names names = {.arena = arena};
     size_t count;
-    enum tide_err err = ask(options, push->tenant, TIDE_ASK_METADATA,
-                            (struct tide_answer_sink){&names, take_name}, diag);
+    enum tide_err err = ask(options, push->tenant, TIDE_REQUEST_METADATA,
+                            (struct tide_response_sink){&names, take_name}, diag);
 
     if (err == TIDE_OK)
         err = tide_buf_ok(&names.list);
@@ -172,7 +173,7 @@ static enum tide_err divide_exemplars(const struct tide_backup_options *options,
         /* Each series comes once, so the pushes for the shards are no larger than this one. */
         if (i == 0 || ref != push->exemplars[i - 1].ref) {
             if (ref != (TIDE_PUSH_NEW | series_count) ||
-                !tide_push_takes_labels(push->series[series_count].labels))
+                !tide_push_labels_are_valid(push->series[series_count].labels))
                 return tide_diag_err(diag, TIDE_ERR_INVALID, "exemplar %u has an invalid series",
                                      i);
             series = push->series[series_count++].labels;

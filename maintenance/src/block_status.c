@@ -12,7 +12,7 @@
 /* Most tenants that are listed. They are the ones with the largest blocks. */
 #define TENANTS_MAX 100u
 /* After waiting this long for shards that do not answer, the others are not asked any more. */
-#define SILENT_MS 5000
+#define UNREACHABLE_MS 5000
 
 struct sum {
     uint64_t blocks, bytes, samples;
@@ -24,7 +24,7 @@ struct tenant_sum {
     struct sum sum;
 };
 
-struct gathering {
+struct totals {
     struct tide_slice only;     /* This tenant; empty: all. */
     struct tide_arena *arena;   /* For the names of tenants. */
     struct tenant_sum *tenants; /* By rising name. */
@@ -32,11 +32,11 @@ struct gathering {
     size_t last; /* The one that was added to: most blocks follow one of the same tenant. */
     struct sum all;
     uint64_t tombstones;
-    uint32_t silent; /* Shards that did not answer. */
+    uint32_t unreachable; /* Shards that did not answer. */
     enum tide_err err;
 };
 
-static bool is_shown(const struct gathering *g, struct tide_slice tenant)
+static bool is_shown(const struct totals *g, struct tide_slice tenant)
 {
     return g->only.len == 0 || tide_slice_eq(g->only, tenant);
 }
@@ -47,11 +47,11 @@ static void add(struct sum *sum, const struct tide_block_entry *block)
     sum->max_ms = sum->blocks == 0 || block->max_ms > sum->max_ms ? block->max_ms : sum->max_ms;
     sum->blocks++;
     sum->bytes += block->bytes;
-    sum->samples += tide_level_row_ms(block->level) == 0 ? block->samples : 0;
+    sum->samples += tide_level_resolution_ms(block->level) == 0 ? block->samples : 0;
 }
 
 /* Sets last to the tenant, which is made if need be. */
-static enum tide_err tenant_find(struct gathering *g, struct tide_slice name)
+static enum tide_err tenant_find(struct totals *g, struct tide_slice name)
 {
     struct tide_slice copy;
     size_t low = 0, high = g->tenant_count;
@@ -76,9 +76,9 @@ static enum tide_err tenant_find(struct gathering *g, struct tide_slice name)
     return TIDE_OK;
 }
 
-static void see_block(void *context, const struct tide_block_entry *block)
+static void count_block(void *context, const struct tide_block_entry *block)
 {
-    struct gathering *g = context;
+    struct totals *g = context;
 
     if (!is_shown(g, block->tenant))
         return;
@@ -90,16 +90,16 @@ static void see_block(void *context, const struct tide_block_entry *block)
     add(&g->all, block);
 }
 
-static void see_tombstone(void *context, const struct tide_tombstone *tombstone)
+static void count_tombstone(void *context, const struct tide_tombstone *tombstone)
 {
-    struct gathering *g = context;
+    struct totals *g = context;
 
-    g->tombstones += !tide_tombstone_stands(tombstone) && is_shown(g, tombstone->tenant);
+    g->tombstones += !tide_tombstone_is_retention(tombstone) && is_shown(g, tombstone->tenant);
 }
 
-static void gather(struct gathering *g, const struct tide_catalog *catalog)
+static void gather(struct totals *g, const struct tide_catalog *catalog)
 {
-    const struct tide_catalog_sink sink = {g, see_block, see_tombstone};
+    const struct tide_catalog_sink sink = {g, count_block, count_tombstone};
     const uint32_t shards = catalog->shard_count(catalog->context);
     int64_t silent_ms = 0;
 
@@ -108,10 +108,10 @@ static void gather(struct gathering *g, const struct tide_catalog *catalog)
         struct tide_diag diag = {{0}};
         uint64_t index;
 
-        if (silent_ms < SILENT_MS &&
+        if (silent_ms < UNREACHABLE_MS &&
             catalog->list(catalog->context, shard, &sink, &index, &diag) == TIDE_OK)
             continue;
-        g->silent++;
+        g->unreachable++;
         silent_ms += tide_clock_mono_ms() - start_ms;
     }
 }
@@ -129,7 +129,7 @@ static void json_sum(struct tide_json *json, const struct sum *sum)
     }
 }
 
-static int by_falling_bytes(const void *a, const void *b)
+static int by_bytes_descending(const void *a, const void *b)
 {
     const struct tenant_sum *x = a, *y = b;
 
@@ -139,19 +139,19 @@ static int by_falling_bytes(const void *a, const void *b)
 }
 
 /* mergings is NULL if they are not shown. */
-static enum tide_err json_all(struct tide_json *json, struct gathering *g,
-                              const struct tide__mergings *mergings)
+static enum tide_err json_all(struct tide_json *json, struct totals *g,
+                              const struct tide__compactor_statuses *mergings)
 {
     enum tide_err err = TIDE_OK;
 
     tide_json_object_begin(json);
     json_sum(json, &g->all);
     tide_json_field_u64(json, "deletions", g->tombstones);
-    tide_json_field_u64(json, "silentShards", g->silent);
+    tide_json_field_u64(json, "silentShards", g->unreachable);
     tide_json_field_u64(json, "tenantCount", g->tenant_count);
     tide_json_field_array(json, "tenants");
     if (g->tenant_count > 0)
-        qsort(g->tenants, g->tenant_count, sizeof(*g->tenants), by_falling_bytes);
+        qsort(g->tenants, g->tenant_count, sizeof(*g->tenants), by_bytes_descending);
     for (size_t i = 0; i < g->tenant_count && i < TENANTS_MAX; i++) {
         tide_json_object_begin(json);
         tide_json_field_string(json, "tenant", g->tenants[i].name);
@@ -161,7 +161,7 @@ static enum tide_err json_all(struct tide_json *json, struct gathering *g,
     tide_json_array_end(json);
     if (mergings != NULL) {
         tide_json_key_str(json, "compactor");
-        err = tide__mergings_json(mergings, json);
+        err = tide__compactor_statuses_json(mergings, json);
     }
     tide_json_object_end(json);
     return err;
@@ -171,8 +171,8 @@ enum tide_err tide_block_status(const struct tide_catalog *catalog, struct tide_
                                 struct tide_cluster_view *view, struct tide_compactor *compactor,
                                 struct tide_buf *out)
 {
-    struct gathering g = {.only = tenant, .arena = tide_arena_new(0)};
-    struct tide__mergings mergings = {.count = 0};
+    struct totals g = {.only = tenant, .arena = tide_arena_new(0)};
+    struct tide__compactor_statuses mergings = {.count = 0};
     const bool shows_merges = tenant.len == 0; /* They name tenants. */
     struct tide_json json = tide_json(out);
     enum tide_err err;
@@ -182,7 +182,7 @@ enum tide_err tide_block_status(const struct tide_catalog *catalog, struct tide_
     gather(&g, catalog);
     err = g.err;
     if (err == TIDE_OK && shows_merges)
-        err = tide__mergings_gather(&mergings, view, compactor, g.arena);
+        err = tide__compactor_statuses_collect(&mergings, view, compactor, g.arena);
     if (err == TIDE_OK) {
         tide_buf_str(out, "{\"status\":\"success\",\"data\":");
         err = json_all(&json, &g, shows_merges ? &mergings : NULL);

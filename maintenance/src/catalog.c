@@ -31,14 +31,14 @@ static enum tide_err list(void *context, uint32_t shard, const struct tide_catal
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__CATALOG;
+    request.ask = SHARD__REQUEST__METHOD__CATALOG;
     request.shard = shard;
     request.compactor = catalog->compactor;
-    err = tide_shard_ask_leader(catalog->view, &request, INT64_MAX, tide_clock_mono_ms() + LIST_MS,
-                                arena, &response, diag);
+    err = tide_shard_call_leader(catalog->view, &request, INT64_MAX, tide_clock_mono_ms() + LIST_MS,
+                                 arena, &response, diag);
     if (err == TIDE_OK) {
         *index = response->index;
-        err = tide_catalog_tell(tide_proto_slice(response->catalog), sink);
+        err = tide_catalog_decode(tide_proto_slice(response->catalog), sink);
     }
     tide_arena_free(arena);
     /* BUSY is how a leader says that the shard is another compactor's business. */
@@ -55,11 +55,11 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
     enum tide_err err;
 
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__REPLACE;
+    request.ask = SHARD__REQUEST__METHOD__REPLACE;
     request.shard = shard;
     request.replace = (Store__Replace *)(uintptr_t)change;
-    err = tide_shard_ask_leader(catalog->view, &request, INT64_MAX,
-                                tide_clock_mono_ms() + REPLACE_MS, NULL, NULL, diag);
+    err = tide_shard_call_leader(catalog->view, &request, INT64_MAX,
+                                 tide_clock_mono_ms() + REPLACE_MS, NULL, NULL, diag);
     return err == TIDE_OK || err == TIDE_ERR_BUSY ? err : TIDE_ERR_UNAVAILABLE;
 }
 

@@ -12,10 +12,10 @@
 /* Time limit for an answer about quotas. */
 #define QUOTAS_MS 5000
 
-enum tide_err tide_shard_ask(struct tide_cluster_view *view, uint32_t node,
-                             const Shard__Request *request, int64_t timeout_ms,
-                             struct tide_arena *arena, Shard__Response **out,
-                             struct tide_diag *diag)
+enum tide_err tide_shard_call_node(struct tide_cluster_view *view, uint32_t node,
+                                   const Shard__Request *request, int64_t timeout_ms,
+                                   struct tide_arena *arena, Shard__Response **out,
+                                   struct tide_diag *diag)
 {
     struct tide_rpc_channel *channel = tide_cluster_view_channel(view, node);
     struct tide_buf bytes = {0}, response = {0};
@@ -35,7 +35,7 @@ enum tide_err tide_shard_ask(struct tide_cluster_view *view, uint32_t node,
 }
 
 static enum tide_err take_claims(const Shard__Response *response, uint32_t node, size_t count,
-                                 enum tide_block_claim *claims, struct tide_diag *diag)
+                                 enum tide_block_presence *claims, struct tide_diag *diag)
 {
     TIDE_ASSERT(response != NULL);
     if (response->claims.len != count)
@@ -43,14 +43,14 @@ static enum tide_err take_claims(const Shard__Response *response, uint32_t node,
                              response->claims.len, count);
     for (size_t i = 0; i < count; i++)
         claims[i] = response->claims.data[i] <= TIDE_BLOCK_UNLISTED
-                        ? (enum tide_block_claim)response->claims.data[i]
-                        : TIDE_BLOCK_LACKING;
+                        ? (enum tide_block_presence)response->claims.data[i]
+                        : TIDE_BLOCK_MISSING;
     return TIDE_OK;
 }
 
 enum tide_err tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t node, uint32_t shard,
                                      const struct tide_block_file *files, size_t count,
-                                     enum tide_block_claim *claims, struct tide_diag *diag)
+                                     enum tide_block_presence *claims, struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
     Shard__File *list = arena == NULL ? NULL : tide_arena_new_array(arena, count, sizeof(*list));
@@ -61,7 +61,7 @@ enum tide_err tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t no
     enum tide_err err;
 
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__HELD;
+    request.ask = SHARD__REQUEST__METHOD__BLOCKS_STATUS;
     request.shard = shard;
     request.n_files = count;
     request.files = items;
@@ -71,8 +71,9 @@ enum tide_err tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t no
         list[i].bytes = files[i].bytes;
         items[i] = &list[i];
     }
-    err = items == NULL ? TIDE_ERR_NO_MEMORY
-                        : tide_shard_ask(view, node, &request, HELD_MS, arena, &response, diag);
+    err = items == NULL
+              ? TIDE_ERR_NO_MEMORY
+              : tide_shard_call_node(view, node, &request, HELD_MS, arena, &response, diag);
     if (err == TIDE_OK)
         err = take_claims(response, node, count, claims, diag);
     tide_arena_free(arena);
@@ -88,10 +89,10 @@ enum tide_err tide_shard_quotas(struct tide_cluster_view *view, uint32_t node, b
     enum tide_err err;
 
     shard__request__init(&message);
-    message.ask = more ? SHARD__REQUEST__ASK__MORE : SHARD__REQUEST__ASK__QUOTAS;
+    message.ask = more ? SHARD__REQUEST__METHOD__QUOTA_DEMAND : SHARD__REQUEST__METHOD__QUOTAS;
     message.quotas = request->list;
     message.n_quotas = request->count;
-    err = tide_shard_ask(view, node, &message, QUOTAS_MS, arena, &response, diag);
+    err = tide_shard_call_node(view, node, &message, QUOTAS_MS, arena, &response, diag);
     if (err != TIDE_OK)
         return err;
     TIDE_ASSERT(response != NULL);
@@ -109,7 +110,7 @@ static enum tide_err look(struct tide_ingester *ingester, struct tide_cluster_vi
     enum tide_err err;
 
     if (ingester != NULL)
-        return tide_ingester_quotas(ingester, request, arena, answer, diag);
+        return tide_ingester_quotas_update(ingester, request, arena, answer, diag);
     err = node == 0 ? TIDE_ERR_UNAVAILABLE
                     : tide_shard_quotas(view, node, false, request, arena, answer, diag);
     return err == TIDE_OK && answer->count > 0
@@ -131,9 +132,9 @@ static uint32_t count_shards(struct tide_ingester *ingester, struct tide_cluster
     return count;
 }
 
-enum tide_err tide_shards_used(struct tide_ingester *ingester, struct tide_cluster_view *view,
-                               Store__Quota *quota, struct tide_arena *arena, uint64_t *series,
-                               bool *in_force, struct tide_diag *diag)
+enum tide_err tide_shards_quota_used(struct tide_ingester *ingester, struct tide_cluster_view *view,
+                                     Store__Quota *quota, struct tide_arena *arena,
+                                     uint64_t *series, bool *in_force, struct tide_diag *diag)
 {
     const uint32_t shards = count_shards(ingester, view);
     Store__Quotas *messages = tide_arena_new_array(arena, shards + 1, sizeof(*messages));
@@ -174,10 +175,10 @@ enum tide_err tide_shards_used(struct tide_ingester *ingester, struct tide_clust
     return err;
 }
 
-enum tide_err tide_shard_ask_leader(struct tide_cluster_view *view, const Shard__Request *request,
-                                    int64_t patience_ms, int64_t deadline_ms,
-                                    struct tide_arena *arena, Shard__Response **out,
-                                    struct tide_diag *diag)
+enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard__Request *request,
+                                     int64_t retry_for_ms, int64_t deadline_ms,
+                                     struct tide_arena *arena, Shard__Response **out,
+                                     struct tide_diag *diag)
 {
     const struct timespec pause = {0, POLL_MS * 1000000L};
     int64_t waited_ms = 0; /* The time in which a leader works on the request does not count. */
@@ -190,10 +191,10 @@ enum tide_err tide_shard_ask_leader(struct tide_cluster_view *view, const Shard_
 
         cause.text[0] = '\0';
         err = leader == 0 ? tide_diag_err(&cause, TIDE_ERR_NOT_LEADER, "it has no leader")
-                          : tide_shard_ask(view, leader, request, left_ms > 1 ? left_ms : 1, arena,
-                                           out, &cause);
+                          : tide_shard_call_node(view, leader, request, left_ms > 1 ? left_ms : 1,
+                                                 arena, out, &cause);
         if ((err != TIDE_ERR_NOT_LEADER && err != TIDE_ERR_UNAVAILABLE) ||
-            waited_ms >= patience_ms || tide_clock_mono_ms() >= deadline_ms)
+            waited_ms >= retry_for_ms || tide_clock_mono_ms() >= deadline_ms)
             break;
         nanosleep(&pause, NULL);
         waited_ms += POLL_MS;

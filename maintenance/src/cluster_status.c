@@ -30,7 +30,7 @@ const Cluster__ShardReport *tide__report_of(const struct tide_cluster_status *st
 {
     const Cluster__NodeStatus *n = tide__status_node(status, node);
 
-    return n == NULL ? NULL : tide_report_of(n->report, shard);
+    return n == NULL ? NULL : tide_report_find_shard(n->report, shard);
 }
 
 bool tide__node_alive(const struct tide_cluster_status *status, uint32_t node)
@@ -47,7 +47,7 @@ static uint32_t late_members(const struct tide_cluster_status *status, uint32_t 
     uint32_t count = 0;
 
     for (size_t i = 0; report != NULL && i < report->n_members; i++)
-        count += report->members[i]->late &&
+        count += report->members[i]->lagging &&
                  tide__node_alive(status, TIDE_RAFT_NODE_OF(report->members[i]->replica));
     return count;
 }
@@ -77,7 +77,7 @@ struct tide_shard_state tide_shard_state(const struct tide_cluster_status *statu
         if (live && !report->fetching && !report->lost)
             out.voters_live++;
         out.stopped += live && report->stopped;
-        out.lacking += live && report->blocks_lacking > 0;
+        out.lacking += live && report->blocks_under_replicated > 0;
     }
     out.late = late_members(status, out.leader, shard);
     return out;
@@ -93,7 +93,7 @@ static void problem_add(struct tide_diag *problems, uint32_t count, const char *
                  count, what);
 }
 
-bool tide_cluster_is_settled(const struct tide_cluster_status *status, struct tide_diag *diag)
+bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = status->map;
     uint32_t leaderless = 0, few = 0, moving = 0, misled = 0, draining = 0, late = 0, stopped = 0;
@@ -140,8 +140,8 @@ enum tide_err tide_replicas_ready(const struct tide_cluster_map *map, uint32_t n
                              "is not ready: node %u is decommissioned, stop it", node);
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
         const struct tide_cluster_replica *replica =
-            tide_cluster_shard_on(&map->shards[shard], node);
-        const Cluster__ShardReport *r = tide_report_of(report, shard);
+            tide_cluster_shard_replica_on(&map->shards[shard], node);
+        const Cluster__ShardReport *r = tide_report_find_shard(report, shard);
 
         if (replica == NULL || replica->state == TIDE_REPLICA_LEAVING)
             continue;
@@ -156,19 +156,21 @@ enum tide_err tide_replicas_ready(const struct tide_cluster_map *map, uint32_t n
                          wanted);
 }
 
-struct tide__copying tide__copying(const struct tide_cluster_status *status)
+struct tide__store_migration tide__store_migration(const struct tide_cluster_status *status)
 {
     const struct tide_cluster_map *map = status->map;
     const struct tide_slice key = TIDE_SLICE("blocks.store");
-    struct tide__copying out = {.some = map->former_mark != 0,
-                                .from = tide_settings_get(tide_buf_view(&map->former_store), key),
-                                .to = tide_settings_get(tide_buf_view(&map->settings), key),
-                                .failure = ""};
+    struct tide__store_migration out = {
+        .some = map->previous_store_mark != 0,
+        .from = tide_settings_get(tide_buf_view(&map->previous_store), key),
+        .to = tide_settings_get(tide_buf_view(&map->settings), key),
+        .failure = ""};
 
     for (uint32_t shard = 0; shard < map->shard_count && out.some; shard++) {
         const struct tide_shard_state state = tide_shard_state(status, shard);
         const Cluster__ShardReport *report = tide__report_of(status, state.leader, shard);
-        const bool counted = report != NULL && report->former_mark == map->former_mark;
+        const bool counted =
+            report != NULL && report->previous_store_mark == map->previous_store_mark;
 
         out.shards_left += !counted || !report->store_done;
         out.blocks_left += counted ? report->blocks_left : 0;

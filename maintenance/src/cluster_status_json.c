@@ -54,8 +54,8 @@ static void json_replica(const struct tide_cluster_status *status, uint32_t shar
                                 : 0);
         tide_json_field_u64(json, "logBytes", report->log_bytes);
         tide_json_field_u64(json, "diskBytes", report->disk_bytes);
-        tide_json_field_u64(json, "blocksLacking", report->blocks_lacking);
-        tide_json_field_u64(json, "blocksLackingBytes", report->blocks_lacking_bytes);
+        tide_json_field_u64(json, "blocksLacking", report->blocks_under_replicated);
+        tide_json_field_u64(json, "blocksLackingBytes", report->blocks_under_replicated_bytes);
         tide_json_field_bool(json, "fetching", report->fetching);
         tide_json_field_bool(json, "lost", report->lost);
         tide_json_field_bool(json, "stopped", report->stopped);
@@ -96,9 +96,9 @@ static void json_format(const struct tide_cluster_status *status, struct tide_js
     tide_json_object_end(json);
 }
 
-static void json_copying(const struct tide_cluster_status *status, struct tide_json *json)
+static void json_migration(const struct tide_cluster_status *status, struct tide_json *json)
 {
-    const struct tide__copying copying = tide__copying(status);
+    const struct tide__store_migration copying = tide__store_migration(status);
 
     if (!copying.some)
         return;
@@ -161,11 +161,11 @@ void tide_cluster_status_json(const struct tide_cluster_status *status, struct t
     tide_json_field_u64(&json, "version", map->version);
     tide_json_field_u64(&json, "replication", map->replication);
     tide_json_field_u64(&json, "controlLeader", status->known->control_leader);
-    tide_json_field_bool(&json, "settled", tide_cluster_is_settled(status, &why));
+    tide_json_field_bool(&json, "settled", tide_cluster_is_stable(status, &why));
     tide_json_field_str(&json, "matter", why.text);
     json_alarms(status, &json);
     json_format(status, &json);
-    json_copying(status, &json);
+    json_migration(status, &json);
     json_processes(status, &json);
     tide_json_field_array(&json, "nodes");
     for (uint32_t i = 0; i < map->node_count; i++)
@@ -178,8 +178,8 @@ void tide_cluster_status_json(const struct tide_cluster_status *status, struct t
     tide_json_object_end(&json);
 }
 
-enum tide_err tide_cluster_status_answer(struct tide_cluster_view *view, int64_t timeout_ms,
-                                         struct tide_buf *out, struct tide_diag *diag)
+enum tide_err tide_cluster_status_response(struct tide_cluster_view *view, int64_t timeout_ms,
+                                           struct tide_buf *out, struct tide_diag *diag)
 {
     struct tide_cluster_status status = {0};
     enum tide_err err = tide_cluster_status(view, timeout_ms, &status, diag);

@@ -18,13 +18,13 @@ uint32_t tide__node_replicas(const struct tide_cluster_map *map, uint32_t node);
 uint32_t tide__node_leads(const struct tide_cluster_status *status, uint32_t node);
 
 /* How far blocks are copied from the former store of blocks into the new one. */
-struct tide__copying {
+struct tide__store_migration {
     bool some; /* The store is being changed. */
     struct tide_slice from, to;
     uint32_t shards_left;
     uint64_t blocks_left, bytes_left; /* In the shards that have been counted. */
     const char *failure;              /* Why a node cannot copy blocks; "" if all can. */
 };
-struct tide__copying tide__copying(const struct tide_cluster_status *status);
+struct tide__store_migration tide__store_migration(const struct tide_cluster_status *status);
 
 #endif

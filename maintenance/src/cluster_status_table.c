@@ -26,9 +26,10 @@ static void table_replica(const struct tide_cluster_status *status, uint32_t sha
         fprintf(out, " fetching");
     else if (state->commit_index > report->applied_index)
         fprintf(out, " -%llu", (unsigned long long)(state->commit_index - report->applied_index));
-    if (report != NULL && report->blocks_lacking > 0)
-        fprintf(out, " lacks %llu blocks (%llu MiB)", (unsigned long long)report->blocks_lacking,
-                (unsigned long long)report->blocks_lacking_bytes >> 20);
+    if (report != NULL && report->blocks_under_replicated > 0)
+        fprintf(out, " lacks %llu blocks (%llu MiB)",
+                (unsigned long long)report->blocks_under_replicated,
+                (unsigned long long)report->blocks_under_replicated_bytes >> 20);
     fputc(',', out);
 }
 
@@ -77,7 +78,7 @@ static void full_disk(const Cluster__Report *report, FILE *out)
     double lacking = 0;
 
     for (size_t i = 0; i < report->n_shards; i++)
-        lacking += (double)report->shards[i]->blocks_lacking_bytes;
+        lacking += (double)report->shards[i]->blocks_under_replicated_bytes;
     if (report->write_failure[0] != '\0')
         fprintf(out, "node %u answers queries, but takes no writes and no blocks: %s\n",
                 report->node, report->write_failure);
@@ -117,9 +118,9 @@ static void table_nodes(const struct tide_cluster_status *status, FILE *out)
             full_disk(status->known->nodes[i]->report, out);
 }
 
-static void table_copying(const struct tide_cluster_status *status, FILE *out)
+static void table_migration(const struct tide_cluster_status *status, FILE *out)
 {
-    const struct tide__copying copying = tide__copying(status);
+    const struct tide__store_migration copying = tide__store_migration(status);
 
     if (!copying.some)
         return;
@@ -192,10 +193,10 @@ void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *o
             table_replica(status, shard, &wanted->replicas[i], &state, out);
         fputc('\n', out);
     }
-    if (tide_cluster_is_settled(status, &why))
+    if (tide_cluster_is_stable(status, &why))
         fprintf(out, "\nall replicas are there, none is behind, none moves\n");
     else
         fprintf(out, "\n%s\n", why.text);
-    table_copying(status, out);
+    table_migration(status, out);
     table_alarms(status, out);
 }

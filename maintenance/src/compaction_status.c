@@ -8,19 +8,19 @@
 #include <stdlib.h>
 
 /* Time limit for one ingester, and for all that do not answer. */
-#define ASK_MS 1000
-#define SILENT_MS 2000
+#define REQUEST_MS 1000
+#define UNREACHABLE_MS 2000
 
 /* ---- One compactor ---- */
 
-static Shard__Merge *merge_message(const struct tide_compactor_merge *merge,
-                                   struct tide_arena *arena)
+static Shard__Compaction *merge_message(const struct tide_compactor_merge *merge,
+                                        struct tide_arena *arena)
 {
-    Shard__Merge *message = tide_arena_alloc(arena, sizeof(*message));
+    Shard__Compaction *message = tide_arena_alloc(arena, sizeof(*message));
 
     if (message == NULL)
         return NULL;
-    shard__merge__init(message);
+    shard__compaction__init(message);
     message->tenant = (char *)(uintptr_t)merge->tenant;
     message->shard = merge->shard;
     message->blocks = merge->blocks;
@@ -32,14 +32,14 @@ static Shard__Merge *merge_message(const struct tide_compactor_merge *merge,
     return message;
 }
 
-static Shard__MergeFailure *failure_message(const struct tide_compactor_failure *failure,
-                                            struct tide_arena *arena)
+static Shard__CompactionFailure *failure_message(const struct tide_compactor_failure *failure,
+                                                 struct tide_arena *arena)
 {
-    Shard__MergeFailure *message = tide_arena_alloc(arena, sizeof(*message));
+    Shard__CompactionFailure *message = tide_arena_alloc(arena, sizeof(*message));
 
     if (message == NULL)
         return NULL;
-    shard__merge_failure__init(message);
+    shard__compaction_failure__init(message);
     message->at_ms = failure->at_ms;
     message->shard = failure->shard;
     message->tenant = (char *)(uintptr_t)failure->tenant;
@@ -47,21 +47,22 @@ static Shard__MergeFailure *failure_message(const struct tide_compactor_failure 
     return message;
 }
 
-enum tide_err tide__merging_take(struct tide_compactor *compactor, struct tide_arena *arena,
-                                 Shard__Merging **out)
+enum tide_err tide__compactor_status_message(struct tide_compactor *compactor,
+                                             struct tide_arena *arena, Shard__CompactorStatus **out)
 {
     struct tide_compactor_status *status = tide_arena_alloc(arena, sizeof(*status));
-    Shard__Merging *message = tide_arena_alloc(arena, sizeof(*message));
+    Shard__CompactorStatus *message = tide_arena_alloc(arena, sizeof(*message));
 
     if (status == NULL || message == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide_compactor_status(compactor, status);
-    shard__merging__init(message);
+    shard__compactor_status__init(message);
     message->waiting_merges = status->waiting_merges;
     message->waiting_bytes = status->waiting_bytes;
-    message->running = tide_arena_new_array(arena, status->running_count, sizeof(Shard__Merge *));
+    message->running =
+        tide_arena_new_array(arena, status->running_count, sizeof(Shard__Compaction *));
     message->failures =
-        tide_arena_new_array(arena, status->failure_count, sizeof(Shard__MergeFailure *));
+        tide_arena_new_array(arena, status->failure_count, sizeof(Shard__CompactionFailure *));
     if (message->running == NULL || message->failures == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < status->running_count; i++) {
@@ -76,16 +77,16 @@ enum tide_err tide__merging_take(struct tide_compactor *compactor, struct tide_a
             return TIDE_ERR_NO_MEMORY;
         message->n_failures++;
     }
-    *out = status->rests ? NULL : message;
+    *out = status->on_demand ? NULL : message;
     return TIDE_OK;
 }
 
 /* ---- Those of a cluster ---- */
 
-static enum tide_err add(struct tide__mergings *all, Shard__Merging *merging)
+static enum tide_err add(struct tide__compactor_statuses *all, Shard__CompactorStatus *merging)
 {
     enum tide_err err = tide_mem_grow((void **)&all->list, &all->capacity, all->count + 1,
-                                      sizeof(Shard__Merging *));
+                                      sizeof(Shard__CompactorStatus *));
 
     if (err == TIDE_OK)
         all->list[all->count++] = merging;
@@ -93,8 +94,8 @@ static enum tide_err add(struct tide__mergings *all, Shard__Merging *merging)
 }
 
 /* Asks the ingesters of a cluster. Those that do not answer are left out. */
-static enum tide_err ask_ingesters(struct tide__mergings *all, struct tide_cluster_view *view,
-                                   struct tide_arena *arena)
+static enum tide_err collect_ingesters(struct tide__compactor_statuses *all,
+                                       struct tide_cluster_view *view, struct tide_arena *arena)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(view);
     int64_t silent_ms = 0;
@@ -105,12 +106,12 @@ static enum tide_err ask_ingesters(struct tide__mergings *all, struct tide_clust
         Shard__Response *response;
         Shard__Request request;
 
-        if (map->nodes[i].state == TIDE_NODE_REMOVED || silent_ms >= SILENT_MS)
+        if (map->nodes[i].state == TIDE_NODE_REMOVED || silent_ms >= UNREACHABLE_MS)
             continue;
         shard__request__init(&request);
-        request.ask = SHARD__REQUEST__ASK__MERGING;
-        if (tide_shard_ask(view, map->nodes[i].id, &request, ASK_MS, arena, &response, NULL) !=
-            TIDE_OK)
+        request.ask = SHARD__REQUEST__METHOD__COMPACTOR_STATUS;
+        if (tide_shard_call_node(view, map->nodes[i].id, &request, REQUEST_MS, arena, &response,
+                                 NULL) != TIDE_OK)
             silent_ms += tide_clock_mono_ms() - start_ms;
         else if (response->merging != NULL)
             err = add(all, response->merging);
@@ -120,22 +121,24 @@ static enum tide_err ask_ingesters(struct tide__mergings *all, struct tide_clust
     return err;
 }
 
-enum tide_err tide__mergings_gather(struct tide__mergings *all, struct tide_cluster_view *view,
-                                    struct tide_compactor *compactor, struct tide_arena *arena)
+enum tide_err tide__compactor_statuses_collect(struct tide__compactor_statuses *all,
+                                               struct tide_cluster_view *view,
+                                               struct tide_compactor *compactor,
+                                               struct tide_arena *arena)
 {
-    Shard__Merging *own = NULL;
+    Shard__CompactorStatus *own = NULL;
     enum tide_err err = TIDE_OK;
 
     if (compactor != NULL)
-        err = tide__merging_take(compactor, arena, &own);
+        err = tide__compactor_status_message(compactor, arena, &own);
     if (err == TIDE_OK && own != NULL)
         err = add(all, own);
-    return err == TIDE_OK && view != NULL ? ask_ingesters(all, view, arena) : err;
+    return err == TIDE_OK && view != NULL ? collect_ingesters(all, view, arena) : err;
 }
 
 /* ---- As JSON ---- */
 
-static void json_merge(struct tide_json *json, const Shard__Merge *merge)
+static void json_merge(struct tide_json *json, const Shard__Compaction *merge)
 {
     tide_json_object_begin(json);
     tide_json_field_str(json, "tenant", merge->tenant);
@@ -149,7 +152,7 @@ static void json_merge(struct tide_json *json, const Shard__Merge *merge)
     tide_json_object_end(json);
 }
 
-static void json_failure(struct tide_json *json, const Shard__MergeFailure *failure)
+static void json_failure(struct tide_json *json, const Shard__CompactionFailure *failure)
 {
     tide_json_object_begin(json);
     tide_json_field_i64(json, "atMs", failure->at_ms);
@@ -159,23 +162,24 @@ static void json_failure(struct tide_json *json, const Shard__MergeFailure *fail
     tide_json_object_end(json);
 }
 
-static int by_falling_time(const void *a, const void *b)
+static int by_time_descending(const void *a, const void *b)
 {
-    const Shard__MergeFailure *x = *(const Shard__MergeFailure *const *)a;
-    const Shard__MergeFailure *y = *(const Shard__MergeFailure *const *)b;
+    const Shard__CompactionFailure *x = *(const Shard__CompactionFailure *const *)a;
+    const Shard__CompactionFailure *y = *(const Shard__CompactionFailure *const *)b;
 
     return x->at_ms > y->at_ms ? -1 : x->at_ms < y->at_ms;
 }
 
 /* Writes the newest failures of all compactors. */
-static enum tide_err json_failures(const struct tide__mergings *all, struct tide_json *json)
+static enum tide_err json_failures(const struct tide__compactor_statuses *all,
+                                   struct tide_json *json)
 {
-    const Shard__MergeFailure **list;
+    const Shard__CompactionFailure **list;
     size_t count = 0;
 
     for (size_t i = 0; i < all->count; i++)
         count += all->list[i]->n_failures;
-    list = tide_mem_array(count, sizeof(Shard__MergeFailure *));
+    list = tide_mem_array(count, sizeof(Shard__CompactionFailure *));
     if (list == NULL)
         return TIDE_ERR_NO_MEMORY;
     count = 0;
@@ -183,14 +187,15 @@ static enum tide_err json_failures(const struct tide__mergings *all, struct tide
         for (size_t k = 0; k < all->list[i]->n_failures; k++)
             list[count++] = all->list[i]->failures[k];
     if (count > 0)
-        qsort(list, count, sizeof(Shard__MergeFailure *), by_falling_time);
+        qsort(list, count, sizeof(Shard__CompactionFailure *), by_time_descending);
     for (size_t i = 0; i < count && i < TIDE_COMPACTOR_FAILURES_KEPT; i++)
         json_failure(json, list[i]);
     tide_mem_free(list);
     return TIDE_OK;
 }
 
-enum tide_err tide__mergings_json(const struct tide__mergings *all, struct tide_json *json)
+enum tide_err tide__compactor_statuses_json(const struct tide__compactor_statuses *all,
+                                            struct tide_json *json)
 {
     uint64_t merges = 0, bytes = 0;
     enum tide_err err;

@@ -8,22 +8,23 @@
 #include "shard.pb-c.h"
 
 /* The merges of several compactors. */
-struct tide__mergings {
-    Shard__Merging **list; /* Freed with tide_mem_free(); the messages are in an arena. */
+struct tide__compactor_statuses {
+    Shard__CompactorStatus **list; /* Freed with tide_mem_free(); the messages are in an arena. */
     size_t count, capacity;
 };
 
 /* Returns what a compactor does, in arena; NULL if it rests. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__merging_take(struct tide_compactor *compactor,
-                                                   struct tide_arena *arena, Shard__Merging **out);
+TIDE_CHECK_RESULT enum tide_err tide__compactor_status_message(struct tide_compactor *compactor,
+                                                               struct tide_arena *arena,
+                                                               Shard__CompactorStatus **out);
 /* Adds what a compactor of this process and the ingesters of a cluster do. Both may be NULL.
  * Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__mergings_gather(struct tide__mergings *all,
-                                                      struct tide_cluster_view *view,
-                                                      struct tide_compactor *compactor,
-                                                      struct tide_arena *arena);
+TIDE_CHECK_RESULT enum tide_err
+tide__compactor_statuses_collect(struct tide__compactor_statuses *all,
+                                 struct tide_cluster_view *view, struct tide_compactor *compactor,
+                                 struct tide_arena *arena);
 /* Writes them as one object, or null if there is none. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__mergings_json(const struct tide__mergings *all,
-                                                    struct tide_json *json);
+TIDE_CHECK_RESULT enum tide_err
+tide__compactor_statuses_json(const struct tide__compactor_statuses *all, struct tide_json *json);
 
 #endif

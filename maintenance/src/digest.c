@@ -6,12 +6,12 @@
 
 #define POLL_MS 20
 /* Shortest timeout for the answer of a replica, even if another one has used up the time before. */
-#define ANSWER_MS_MIN 1000
+#define RESPONSE_MS_MIN 1000
 
 /* Asks node for the mark's or the digest's index, and the digest; node 0: the leader of the shard.
  */
-static enum tide_err ask(struct tide_cluster_view *view, Shard__Request__Ask what, uint32_t shard,
-                         int64_t deadline_ms, struct tide_replica_digest *out,
+static enum tide_err ask(struct tide_cluster_view *view, Shard__Request__Method what,
+                         uint32_t shard, int64_t deadline_ms, struct tide_replica_digest *out,
                          struct tide_diag *diag)
 {
     const int64_t left_ms = deadline_ms - tide_clock_mono_ms();
@@ -25,11 +25,12 @@ static enum tide_err ask(struct tide_cluster_view *view, Shard__Request__Ask wha
     shard__request__init(&request);
     request.ask = what;
     request.shard = shard;
-    err = out->node == 0 ? tide_shard_ask_leader(view, &request, INT64_MAX, deadline_ms, arena,
-                                                 &response, diag)
-                         : tide_shard_ask(view, out->node, &request,
-                                          left_ms > ANSWER_MS_MIN ? left_ms : ANSWER_MS_MIN, arena,
-                                          &response, diag);
+    err =
+        out->node == 0
+            ? tide_shard_call_leader(view, &request, INT64_MAX, deadline_ms, arena, &response, diag)
+            : tide_shard_call_node(view, out->node, &request,
+                                   left_ms > RESPONSE_MS_MIN ? left_ms : RESPONSE_MS_MIN, arena,
+                                   &response, diag);
     if (err == TIDE_OK) {
         out->index = response->index;
         out->value = (struct tide_hash128){.hi = response->digest_high, .lo = response->digest_low};
@@ -45,7 +46,7 @@ static void read_digest(struct tide_cluster_view *view, uint32_t shard, uint64_t
     const struct timespec pause = {0, POLL_MS * 1000000L};
 
     while (true) {
-        out->err = ask(view, SHARD__REQUEST__ASK__DIGEST, shard, deadline_ms, out, NULL);
+        out->err = ask(view, SHARD__REQUEST__METHOD__DIGEST, shard, deadline_ms, out, NULL);
         if (out->err == TIDE_OK && out->index >= index)
             return;
         if (tide_clock_mono_ms() >= deadline_ms) {
@@ -83,7 +84,7 @@ enum tide_err tide_shard_digests(struct tide_cluster_view *view, uint32_t shard,
                 (struct tide_replica_digest){.node = TIDE_RAFT_NODE_OF(replica->id)};
     }
     tide_cluster_view_release(view, map);
-    err = ask(view, SHARD__REQUEST__ASK__MARK, shard, deadline_ms, &mark, diag);
+    err = ask(view, SHARD__REQUEST__METHOD__DIGEST_REQUEST, shard, deadline_ms, &mark, diag);
     if (err != TIDE_OK)
         return err;
     *same = true;

@@ -7,22 +7,22 @@
 /* Time limit for one request, which includes the wait for a new leader. */
 #define REQUEST_MS 10000
 
-static enum tide_err ask(const struct tide_documents_home *home, const Shard__Request *request,
+static enum tide_err ask(const struct tide_shard_client *client, const Shard__Request *request,
                          struct tide_arena *arena, Shard__Response **out, struct tide_diag *diag)
 {
-    return tide__home_ask(home, request, tide_clock_mono_ms() + REQUEST_MS, arena, out, diag);
+    return tide_shard_call(client, request, tide_clock_mono_ms() + REQUEST_MS, arena, out, diag);
 }
 
-static uint32_t shard_count(const struct tide_documents_home *home)
+static uint32_t shard_count(const struct tide_shard_client *client)
 {
     const struct tide_cluster_map *map;
     uint32_t count;
 
-    if (home->ingester != NULL)
-        return tide_ingester_sink(home->ingester)->shard_count;
-    map = tide_cluster_view_map(home->view);
+    if (client->ingester != NULL)
+        return tide_ingester_sink(client->ingester)->shard_count;
+    map = tide_cluster_view_map(client->view);
     count = map == NULL ? 0 : map->shard_count;
-    tide_cluster_view_release(home->view, map);
+    tide_cluster_view_release(client->view, map);
     return count;
 }
 
@@ -31,22 +31,22 @@ static enum tide_err no_shards(struct tide_diag *diag)
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the cluster map is not known yet");
 }
 
-static enum tide_err change(struct tide_documents_home *home, Store__Put *put, uint64_t *version,
+static enum tide_err change(struct tide_shard_client *client, Store__Put *put, uint64_t *version,
                             struct tide_diag *diag)
 {
-    const uint32_t count = shard_count(home);
+    const uint32_t count = shard_count(client);
     struct tide_arena *arena = tide_arena_new(0);
     Shard__Response *response = NULL;
     Shard__Request request;
     enum tide_err err;
 
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__PUT;
+    request.ask = SHARD__REQUEST__METHOD__KV_PUT;
     request.put = put;
-    request.shard = count == 0 ? 0 : tide_document_shard(tide_proto_slice(put->key), count);
+    request.shard = count == 0 ? 0 : tide_kv_shard(tide_proto_slice(put->key), count);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY
           : count == 0  ? no_shards(diag)
-                        : ask(home, &request, arena, &response, diag);
+                        : ask(client, &request, arena, &response, diag);
     if (response != NULL && version != NULL)
         *version = response->index;
     tide_arena_free(arena);
@@ -78,8 +78,8 @@ static enum tide_err remove_document(void *context, struct tide_slice key, uint6
 }
 
 /* Gives the documents of one shard to the sink, some megabytes at a time. */
-static enum tide_err list_shard(struct tide_documents_home *home, Shard__Request *request,
-                                tide_document_sink sink, void *sink_context, struct tide_diag *diag)
+static enum tide_err list_shard(struct tide_shard_client *client, Shard__Request *request,
+                                tide_kv_sink sink, void *sink_context, struct tide_diag *diag)
 {
     struct tide_buf after = {0};
     size_t count = 0;
@@ -90,11 +90,11 @@ static enum tide_err list_shard(struct tide_documents_home *home, Shard__Request
         Shard__Response *response = NULL;
 
         request->after = tide_proto_bytes(tide_buf_view(&after));
-        err = arena == NULL ? TIDE_ERR_NO_MEMORY : ask(home, request, arena, &response, diag);
+        err = arena == NULL ? TIDE_ERR_NO_MEMORY : ask(client, request, arena, &response, diag);
         count = response != NULL ? response->n_documents : 0;
         for (size_t i = 0; i < count; i++) {
-            const Store__Document *message = response->documents[i];
-            const struct tide_document document = {
+            const Store__KvEntry *message = response->documents[i];
+            const struct tide_kv_entry document = {
                 tide_proto_slice(message->key), tide_proto_slice(message->value), message->version};
 
             sink(sink_context, &document);
@@ -111,11 +111,11 @@ static enum tide_err list_shard(struct tide_documents_home *home, Shard__Request
 
 struct wanted {
     struct tide_slice key;
-    tide_document_sink sink;
+    tide_kv_sink sink;
     void *context;
 };
 
-static void pick(void *context, const struct tide_document *document)
+static void pick(void *context, const struct tide_kv_entry *document)
 {
     const struct wanted *wanted = context;
 
@@ -123,30 +123,30 @@ static void pick(void *context, const struct tide_document *document)
         wanted->sink(wanted->context, document);
 }
 
-static enum tide_err get(void *context, struct tide_slice key, tide_document_sink sink,
+static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink,
                          void *sink_context, struct tide_diag *diag)
 {
-    struct tide_documents_home *home = context;
-    const uint32_t count = shard_count(home);
+    struct tide_shard_client *client = context;
+    const uint32_t count = shard_count(client);
     struct wanted wanted = {key, sink, sink_context};
     Shard__Request request;
 
     if (count == 0)
         return no_shards(diag);
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__DOCUMENTS;
-    request.shard = tide_document_shard(key, count);
+    request.ask = SHARD__REQUEST__METHOD__KV_LIST;
+    request.shard = tide_kv_shard(key, count);
     request.prefix = tide_proto_bytes(key);
-    return list_shard(home, &request, pick, &wanted, diag);
+    return list_shard(client, &request, pick, &wanted, diag);
 }
 
-static enum tide_err list(void *context, struct tide_slice prefix, tide_document_sink sink,
+static enum tide_err list(void *context, struct tide_slice prefix, tide_kv_sink sink,
                           void *sink_context, struct tide_diag *diag)
 {
-    struct tide_documents_home *home = context;
-    const uint32_t count = shard_count(home);
-    const bool is_tagged = tide_document_tag(prefix).len > 0;
-    const uint32_t first = is_tagged && count > 0 ? tide_document_shard(prefix, count) : 0;
+    struct tide_shard_client *client = context;
+    const uint32_t count = shard_count(client);
+    const bool is_tagged = tide_kv_hash_tag(prefix).len > 0;
+    const uint32_t first = is_tagged && count > 0 ? tide_kv_shard(prefix, count) : 0;
     enum tide_err err = count == 0 ? no_shards(diag) : TIDE_OK;
 
     for (uint32_t shard = first; shard < (is_tagged ? first + 1 : count) && err == TIDE_OK;
@@ -154,15 +154,15 @@ static enum tide_err list(void *context, struct tide_slice prefix, tide_document
         Shard__Request request;
 
         shard__request__init(&request);
-        request.ask = SHARD__REQUEST__ASK__DOCUMENTS;
+        request.ask = SHARD__REQUEST__METHOD__KV_LIST;
         request.shard = shard;
         request.prefix = tide_proto_bytes(prefix);
-        err = list_shard(home, &request, sink, sink_context, diag);
+        err = list_shard(client, &request, sink, sink_context, diag);
     }
     return err;
 }
 
-struct tide_documents tide_documents_of(struct tide_documents_home *home)
+struct tide_kv tide_shard_client_kv(struct tide_shard_client *client)
 {
-    return (struct tide_documents){home, put, remove_document, get, list};
+    return (struct tide_kv){client, put, remove_document, get, list};
 }

@@ -10,10 +10,10 @@
  * for a leader, because a process that stops waits for this call.
  *
  * arena, out  *out is set to the response in arena. Both may be NULL if it is not wanted.
- * Errors:     those of tide_shard_answer() and tide_shard_ask_leader(). */
-TIDE_CHECK_RESULT enum tide_err tide__home_ask(const struct tide_documents_home *home,
-                                               const Shard__Request *request, int64_t deadline_ms,
-                                               struct tide_arena *arena, Shard__Response **out,
-                                               struct tide_diag *diag);
+ * Errors:     those of tide_shard_handle() and tide_shard_call_leader(). */
+TIDE_CHECK_RESULT enum tide_err tide_shard_call(const struct tide_shard_client *client,
+                                                const Shard__Request *request, int64_t deadline_ms,
+                                                struct tide_arena *arena, Shard__Response **out,
+                                                struct tide_diag *diag);
 
 #endif

@@ -21,7 +21,7 @@
 
 /* ---- Answers ---- */
 
-static enum tide_err answer_digest(struct tide_ingester *ingester, uint32_t shard,
+static enum tide_err handle_digest(struct tide_ingester *ingester, uint32_t shard,
                                    Shard__Response *response)
 {
     struct tide_hash128 digest;
@@ -34,7 +34,7 @@ static enum tide_err answer_digest(struct tide_ingester *ingester, uint32_t shar
     return TIDE_OK;
 }
 
-static enum tide_err answer_delete(struct tide_ingester *ingester, const Shard__Request *request,
+static enum tide_err handle_delete(struct tide_ingester *ingester, const Shard__Request *request,
                                    struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -52,12 +52,12 @@ static enum tide_err answer_delete(struct tide_ingester *ingester, const Shard__
 }
 
 /* list gets the catalog's bytes, which the response borrows. */
-static enum tide_err answer_catalog(struct tide_ingester *ingester, uint32_t shard,
+static enum tide_err handle_catalog(struct tide_ingester *ingester, uint32_t shard,
                                     struct tide_buf *list, Shard__Response *response,
                                     struct tide_diag *diag)
 {
     const struct tide_catalog *catalog = tide_ingester_catalog(ingester);
-    const struct tide_catalog_sink sink = tide_catalog_gather(list);
+    const struct tide_catalog_sink sink = tide_catalog_encoder(list);
     enum tide_err err = catalog->list(catalog->context, shard, &sink, &response->index, diag);
 
     response->catalog = tide_proto_bytes(tide_buf_view(list));
@@ -65,35 +65,37 @@ static enum tide_err answer_catalog(struct tide_ingester *ingester, uint32_t sha
 }
 
 /* claims gets a byte for each block, which the response borrows. */
-static enum tide_err answer_held(struct tide_ingester *ingester, const Shard__Request *request,
+static enum tide_err handle_held(struct tide_ingester *ingester, const Shard__Request *request,
                                  struct tide_buf *claims, Shard__Response *response,
                                  struct tide_diag *diag)
 {
-    struct tide_block_file files[TIDE_BLOCKS_HELD_MAX];
-    enum tide_block_claim list[TIDE_BLOCKS_HELD_MAX];
+    struct tide_block_file files[TIDE_BLOCKS_STATUS_MAX];
+    enum tide_block_presence list[TIDE_BLOCKS_STATUS_MAX];
     enum tide_err err;
 
-    if (request->n_files > TIDE_BLOCKS_HELD_MAX)
+    if (request->n_files > TIDE_BLOCKS_STATUS_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "a question about %zu blocks",
                              request->n_files);
     for (size_t i = 0; i < request->n_files; i++)
         files[i] = (struct tide_block_file){request->files[i]->name, request->files[i]->bytes};
-    err = tide_ingester_blocks_held(ingester, request->shard, files, request->n_files, list, diag);
+    err =
+        tide_ingester_blocks_status(ingester, request->shard, files, request->n_files, list, diag);
     for (size_t i = 0; err == TIDE_OK && i < request->n_files; i++)
         tide_buf_byte(claims, (uint8_t)list[i]);
     response->claims = tide_proto_bytes(tide_buf_view(claims));
     return err == TIDE_OK ? tide_buf_ok(claims) : err;
 }
 
-static enum tide_err answer_quotas(struct tide_ingester *ingester, const Shard__Request *request,
+static enum tide_err handle_quotas(struct tide_ingester *ingester, const Shard__Request *request,
                                    struct tide_arena *arena, Shard__Response *response,
                                    struct tide_diag *diag)
 {
     const struct tide_quotas quotas = {request->quotas, request->n_quotas};
     struct tide_quotas now = {.count = 0};
-    const enum tide_err err = request->ask == SHARD__REQUEST__ASK__MORE
-                                  ? tide_ingester_quotas_more(ingester, &quotas)
-                                  : tide_ingester_quotas(ingester, &quotas, arena, &now, diag);
+    const enum tide_err err =
+        request->ask == SHARD__REQUEST__METHOD__QUOTA_DEMAND
+            ? tide_ingester_quotas_demand(ingester, &quotas)
+            : tide_ingester_quotas_update(ingester, &quotas, arena, &now, diag);
 
     response->quotas = now.list;
     response->n_quotas = now.count;
@@ -107,36 +109,35 @@ static enum tide_err answer(struct tide_ingester *ingester, const Shard__Request
     const struct tide_catalog *catalog = tide_ingester_catalog(ingester);
 
     switch (request->ask) {
-    case SHARD__REQUEST__ASK__MARK:
-        return tide_ingester_digest_mark(ingester, request->shard, &response->index);
-    case SHARD__REQUEST__ASK__DIGEST:
-        return answer_digest(ingester, request->shard, response);
-    case SHARD__REQUEST__ASK__ARCHIVE:
-        return tide_ingester_archive(ingester, request->shard, diag);
-    case SHARD__REQUEST__ASK__DELETE:
+    case SHARD__REQUEST__METHOD__DIGEST_REQUEST:
+        return tide_ingester_digest_request(ingester, request->shard, &response->index);
+    case SHARD__REQUEST__METHOD__DIGEST:
+        return handle_digest(ingester, request->shard, response);
+    case SHARD__REQUEST__METHOD__FLUSH:
+        return tide_ingester_flush(ingester, request->shard, diag);
+    case SHARD__REQUEST__METHOD__DELETE:
         if (request->tombstone == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a deletion without a tombstone");
-        return answer_delete(ingester, request, diag);
-    case SHARD__REQUEST__ASK__CATALOG:
-        return answer_catalog(ingester, request->shard, list, response, diag);
-    case SHARD__REQUEST__ASK__REPLACE:
+        return handle_delete(ingester, request, diag);
+    case SHARD__REQUEST__METHOD__CATALOG:
+        return handle_catalog(ingester, request->shard, list, response, diag);
+    case SHARD__REQUEST__METHOD__REPLACE:
         if (request->replace == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a replacement without blocks");
         return catalog->replace(catalog->context, request->shard, request->replace, diag);
-    case SHARD__REQUEST__ASK__HELD:
-        return answer_held(ingester, request, list, response, diag);
-    case SHARD__REQUEST__ASK__PUT:
+    case SHARD__REQUEST__METHOD__BLOCKS_STATUS:
+        return handle_held(ingester, request, list, response, diag);
+    case SHARD__REQUEST__METHOD__KV_PUT:
         if (request->put == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a request without its document");
-        return tide_ingester_document_put(ingester, request->shard, request->put, &response->index,
-                                          diag);
-    case SHARD__REQUEST__ASK__DOCUMENTS:
-        return tide_ingester_documents(ingester, request->shard, tide_proto_slice(request->prefix),
-                                       tide_proto_slice(request->after), arena,
-                                       &response->documents, &response->n_documents);
-    case SHARD__REQUEST__ASK__QUOTAS:
-    case SHARD__REQUEST__ASK__MORE:
-        return answer_quotas(ingester, request, arena, response, diag);
+        return tide_ingester_kv_put(ingester, request->shard, request->put, &response->index, diag);
+    case SHARD__REQUEST__METHOD__KV_LIST:
+        return tide_ingester_kv_list(ingester, request->shard, tide_proto_slice(request->prefix),
+                                     tide_proto_slice(request->after), arena, &response->documents,
+                                     &response->n_documents);
+    case SHARD__REQUEST__METHOD__QUOTAS:
+    case SHARD__REQUEST__METHOD__QUOTA_DEMAND:
+        return handle_quotas(ingester, request, arena, response, diag);
     default:
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "this version of Tidemark does not know request %d about a shard",
@@ -144,7 +145,7 @@ static enum tide_err answer(struct tide_ingester *ingester, const Shard__Request
     }
 }
 
-enum tide_err tide_shard_answer(struct tide_ingester *ingester, const Shard__Request *request,
+enum tide_err tide_shard_handle(struct tide_ingester *ingester, const Shard__Request *request,
                                 struct tide_buf *response, struct tide_diag *diag)
 {
     Shard__Response message;
@@ -173,15 +174,15 @@ struct waiting {
 
 struct compactor {
     uint64_t id;
-    int64_t asked_ms;
+    int64_t seen_ms;
 };
 
 struct tide_shard_service {
-    const struct tide_ingester_gate *gate;
+    const struct tide_ingester_readiness *gate;
     int64_t began_ms;
     struct tide_worker *worker;
     struct tide_compactor *_Atomic compactor; /* NULL: none yet. */
-    struct tide__usages *usages;
+    struct tide__usage_totals *usages;
 
     pthread_mutex_t lock; /* Guards what follows. */
     struct compactor compactors[COMPACTORS_MAX];
@@ -200,7 +201,7 @@ static uint64_t weight(uint64_t compactor, uint32_t shard)
  * compactors that have asked lately, it is that of the one with the highest weight (rendezvous
  * hashing). So compactors need not know of each other, and a wrong answer only costs work that is
  * done twice. */
-static bool is_for(struct tide_shard_service *service, uint32_t shard, uint64_t compactor)
+static bool is_assigned_to(struct tide_shard_service *service, uint32_t shard, uint64_t compactor)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     struct compactor *place = &service->compactors[0];
@@ -210,9 +211,9 @@ static bool is_for(struct tide_shard_service *service, uint32_t shard, uint64_t 
     for (size_t i = 0; i < COMPACTORS_MAX; i++) {
         struct compactor *c = &service->compactors[i];
 
-        if (c->id == compactor || (place->id != compactor && c->asked_ms < place->asked_ms))
+        if (c->id == compactor || (place->id != compactor && c->seen_ms < place->seen_ms))
             place = c;
-        if (c->id != 0 && c->id != compactor && now_ms - c->asked_ms < COMPACTOR_MS &&
+        if (c->id != 0 && c->id != compactor && now_ms - c->seen_ms < COMPACTOR_MS &&
             weight(c->id, shard) > weight(compactor, shard))
             highest = false;
     }
@@ -221,7 +222,8 @@ static bool is_for(struct tide_shard_service *service, uint32_t shard, uint64_t 
     return highest;
 }
 
-static enum tide_err answer_merging(struct tide_shard_service *service, struct tide_buf *response)
+static enum tide_err handle_compactor_status(struct tide_shard_service *service,
+                                             struct tide_buf *response)
 {
     struct tide_compactor *compactor = atomic_load(&service->compactor);
     struct tide_arena *arena = tide_arena_new(0);
@@ -230,7 +232,7 @@ static enum tide_err answer_merging(struct tide_shard_service *service, struct t
 
     shard__response__init(&message);
     if (err == TIDE_OK && compactor != NULL)
-        err = tide__merging_take(compactor, arena, &message.merging);
+        err = tide__compactor_status_message(compactor, arena, &message.merging);
     if (err == TIDE_OK) {
         tide_proto_write(&message, response);
         err = tide_buf_ok(response);
@@ -239,8 +241,9 @@ static enum tide_err answer_merging(struct tide_shard_service *service, struct t
     return err;
 }
 
-static enum tide_err answer_merge(struct tide_shard_service *service, const Shard__Request *request,
-                                  struct tide_buf *response, struct tide_diag *diag)
+static enum tide_err handle_compact(struct tide_shard_service *service,
+                                    const Shard__Request *request, struct tide_buf *response,
+                                    struct tide_diag *diag)
 {
     struct tide_compactor *compactor = atomic_load(&service->compactor);
     Shard__Response message;
@@ -261,7 +264,7 @@ static enum tide_err answer_merge(struct tide_shard_service *service, const Shar
 static enum tide_err serve(struct tide_shard_service *service, struct tide_slice bytes,
                            struct tide_buf *response, struct tide_diag *diag)
 {
-    struct tide_ingester *ingester = tide_ingester_gate_inside(service->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(service->gate);
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = TIDE_ERR_NO_MEMORY;
     const Shard__Request *request =
@@ -270,17 +273,18 @@ static enum tide_err serve(struct tide_shard_service *service, struct tide_slice
     if (request != NULL && ingester == NULL)
         err =
             tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the ingester has not opened its shards yet");
-    else if (request != NULL && request->ask == SHARD__REQUEST__ASK__CATALOG &&
-             request->compactor != 0 && !is_for(service, request->shard, request->compactor))
+    else if (request != NULL && request->ask == SHARD__REQUEST__METHOD__CATALOG &&
+             request->compactor != 0 &&
+             !is_assigned_to(service, request->shard, request->compactor))
         err = TIDE_ERR_BUSY;
-    else if (request != NULL && request->ask == SHARD__REQUEST__ASK__MERGE)
-        err = answer_merge(service, request, response, diag);
-    else if (request != NULL && request->ask == SHARD__REQUEST__ASK__MERGING)
-        err = answer_merging(service, response);
-    else if (request != NULL && request->ask == SHARD__REQUEST__ASK__USAGE)
-        err = tide__usages_answer(service->usages, request, arena, response);
+    else if (request != NULL && request->ask == SHARD__REQUEST__METHOD__COMPACT)
+        err = handle_compact(service, request, response, diag);
+    else if (request != NULL && request->ask == SHARD__REQUEST__METHOD__COMPACTOR_STATUS)
+        err = handle_compactor_status(service, response);
+    else if (request != NULL && request->ask == SHARD__REQUEST__METHOD__USAGE)
+        err = tide__usage_totals_handle(service->usages, request, arena, response);
     else if (request != NULL)
-        err = tide_shard_answer(ingester, request, response, diag);
+        err = tide_shard_handle(ingester, request, response, diag);
     tide_arena_free(arena);
     return err;
 }
@@ -332,7 +336,7 @@ static void handle(void *context, struct tide_rpc_call *call, struct tide_buf *r
 }
 
 enum tide_err tide_shard_service_new(struct tide_rpc_server *server,
-                                     const struct tide_ingester_gate *gate,
+                                     const struct tide_ingester_readiness *gate,
                                      struct tide_shard_service **out)
 {
     struct tide_shard_service *service = tide_mem_new(sizeof(*service));
@@ -345,7 +349,7 @@ enum tide_err tide_shard_service_new(struct tide_rpc_server *server,
     service->gate = gate;
     service->began_ms = tide_clock_mono_ms();
     pthread_mutex_init(&service->lock, NULL);
-    err = tide__usages_new(&service->usages);
+    err = tide__usage_totals_new(&service->usages);
     if (err == TIDE_OK)
         err = tide_worker_new(turn, service, THREADS, &service->worker);
     if (err == TIDE_OK)
@@ -363,7 +367,7 @@ void tide_shard_service_free(struct tide_shard_service *service)
     if (service == NULL)
         return;
     tide_worker_free(service->worker);
-    tide__usages_free(service->usages);
+    tide__usage_totals_free(service->usages);
     pthread_mutex_destroy(&service->lock);
     tide_mem_free(service);
 }
@@ -381,8 +385,7 @@ bool tide_shard_service_has_compactor(struct tide_shard_service *service)
 
     pthread_mutex_lock(&service->lock);
     for (size_t i = 0; i < COMPACTORS_MAX; i++)
-        has =
-            has || (service->compactors[i].id != 0 && service->compactors[i].asked_ms >= since_ms);
+        has = has || (service->compactors[i].id != 0 && service->compactors[i].seen_ms >= since_ms);
     pthread_mutex_unlock(&service->lock);
     return has;
 }

@@ -16,22 +16,22 @@
 #define REFUSALS_MAX 64u
 
 /* The last report of a process. */
-struct told {
+struct process_report {
     uint64_t process;
     int64_t at_ms;
     struct tide_arena *arena;
     Shard__Request *request; /* In arena. */
 };
 
-struct tide__usages {
+struct tide__usage_totals {
     pthread_mutex_t lock; /* Guards what follows; taken alone. */
-    struct told list[PROCESSES_MAX];
+    struct process_report list[PROCESSES_MAX];
     uint32_t count;
 };
 
-enum tide_err tide__usages_new(struct tide__usages **out)
+enum tide_err tide__usage_totals_new(struct tide__usage_totals **out)
 {
-    struct tide__usages *usages = tide_mem_new(sizeof(*usages));
+    struct tide__usage_totals *usages = tide_mem_new(sizeof(*usages));
 
     if (usages == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -40,7 +40,7 @@ enum tide_err tide__usages_new(struct tide__usages **out)
     return TIDE_OK;
 }
 
-void tide__usages_free(struct tide__usages *usages)
+void tide__usage_totals_free(struct tide__usage_totals *usages)
 {
     if (usages == NULL)
         return;
@@ -51,9 +51,10 @@ void tide__usages_free(struct tide__usages *usages)
 }
 
 /* Keeps a copy of what a process tells. */
-static enum tide_err note(struct tide__usages *usages, const Shard__Request *request)
+static enum tide_err store_report(struct tide__usage_totals *usages, const Shard__Request *request)
 {
-    struct told told = {.process = request->process, .at_ms = tide_clock_mono_ms()};
+    struct process_report process_report = {.process = request->process,
+                                            .at_ms = tide_clock_mono_ms()};
     struct tide_buf bytes = {0};
     enum tide_err err;
     uint32_t at = 0;
@@ -61,46 +62,47 @@ static enum tide_err note(struct tide__usages *usages, const Shard__Request *req
     tide_proto_write(request, &bytes);
     err = tide_buf_ok(&bytes);
     if (err == TIDE_OK)
-        told.request = tide_proto_read_new(&shard__request__descriptor, tide_buf_view(&bytes),
-                                           &told.arena, &err);
+        process_report.request = tide_proto_read_new(
+            &shard__request__descriptor, tide_buf_view(&bytes), &process_report.arena, &err);
     tide_buf_deinit(&bytes);
     if (err != TIDE_OK) {
-        tide_arena_free(told.arena);
+        tide_arena_free(process_report.arena);
         return err;
     }
     pthread_mutex_lock(&usages->lock);
     for (uint32_t i = 0; i < usages->count;) {
-        if (told.at_ms - usages->list[i].at_ms < FORGET_MS) {
+        if (process_report.at_ms - usages->list[i].at_ms < FORGET_MS) {
             i++;
             continue;
         }
         tide_arena_free(usages->list[i].arena);
         usages->list[i] = usages->list[--usages->count];
     }
-    while (at < usages->count && usages->list[at].process != told.process)
+    while (at < usages->count && usages->list[at].process != process_report.process)
         at++;
     if (at == PROCESSES_MAX)
         at--;
     if (at == usages->count)
-        usages->list[usages->count++] = (struct told){.arena = NULL};
+        usages->list[usages->count++] = (struct process_report){.arena = NULL};
     tide_arena_free(usages->list[at].arena);
-    usages->list[at] = told;
+    usages->list[at] = process_report;
     pthread_mutex_unlock(&usages->lock);
     return TIDE_OK;
 }
 
 /* Returns what a process has told about a tenant, or NULL. */
-static const Shard__Usage *find(const struct told *told, struct tide_slice tenant)
+static const Shard__Usage *find(const struct process_report *process_report,
+                                struct tide_slice tenant)
 {
-    size_t low = 0, high = told->request->n_usage;
+    size_t low = 0, high = process_report->request->n_usage;
 
     while (low < high) {
         const size_t mid = low + (high - low) / 2;
         const int order =
-            tide_slice_cmp(tide_proto_slice(told->request->usage[mid]->tenant), tenant);
+            tide_slice_cmp(tide_proto_slice(process_report->request->usage[mid]->tenant), tenant);
 
         if (order == 0)
-            return told->request->usage[mid];
+            return process_report->request->usage[mid];
         if (order < 0)
             low = mid + 1;
         else
@@ -110,14 +112,15 @@ static const Shard__Usage *find(const struct told *told, struct tide_slice tenan
 }
 
 /* Adds the refusals of a process to those in sum, which has room for REFUSALS_MAX. */
-static enum tide_err add_refusals(const struct told *told, const Shard__Usage *usage,
-                                  struct tide_arena *arena, Shard__Usage *sum)
+static enum tide_err add_refusals(const struct process_report *process_report,
+                                  const Shard__Usage *usage, struct tide_arena *arena,
+                                  Shard__Usage *sum)
 {
-    const uint64_t told_ms = (uint64_t)(tide_clock_mono_ms() - told->at_ms);
+    const uint64_t report_age_ms = (uint64_t)(tide_clock_mono_ms() - process_report->at_ms);
 
     for (size_t i = 0; i < usage->n_refusals; i++) {
         const Shard__Refusals *from = usage->refusals[i];
-        const uint64_t age_ms = from->age_ms + told_ms;
+        const uint64_t age_ms = from->age_ms + report_age_ms;
         Shard__Refusals *to;
         size_t at = 0;
 
@@ -147,7 +150,7 @@ static enum tide_err add_refusals(const struct told *told, const Shard__Usage *u
 }
 
 /* Adds up what all processes have told about a tenant. The name of out is borrowed. */
-static enum tide_err sum_up(const struct tide__usages *usages, struct tide_arena *arena,
+static enum tide_err sum_up(const struct tide__usage_totals *usages, struct tide_arena *arena,
                             Shard__Usage *out)
 {
     const int64_t now_ms = tide_clock_mono_ms();
@@ -157,25 +160,26 @@ static enum tide_err sum_up(const struct tide__usages *usages, struct tide_arena
     if (out->refusals == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (uint32_t i = 0; err == TIDE_OK && i < usages->count; i++) {
-        const struct told *told = &usages->list[i];
-        const Shard__Usage *usage = find(told, tide_proto_slice(out->tenant));
+        const struct process_report *process_report = &usages->list[i];
+        const Shard__Usage *usage = find(process_report, tide_proto_slice(out->tenant));
 
         if (usage == NULL)
             continue;
-        if (now_ms - told->at_ms < VALID_MS) {
+        if (now_ms - process_report->at_ms < VALID_MS) {
             out->samples_per_s += usage->samples_per_s;
             out->bytes_per_s += usage->bytes_per_s;
         }
-        err = add_refusals(told, usage, arena, out);
+        err = add_refusals(process_report, usage, arena, out);
     }
     return err;
 }
 
-enum tide_err tide__usages_answer(struct tide__usages *usages, const Shard__Request *request,
-                                  struct tide_arena *arena, struct tide_buf *response)
+enum tide_err tide__usage_totals_handle(struct tide__usage_totals *usages,
+                                        const Shard__Request *request, struct tide_arena *arena,
+                                        struct tide_buf *response)
 {
     Shard__Response message;
-    enum tide_err err = request->process == 0 ? TIDE_OK : note(usages, request);
+    enum tide_err err = request->process == 0 ? TIDE_OK : store_report(usages, request);
 
     shard__response__init(&message);
     message.usage = tide_arena_new_array(arena, request->n_usage + 1, sizeof(Shard__Usage *));

@@ -6,13 +6,13 @@
 
 #include "shard.pb-c.h"
 
-struct tide__usages;
-TIDE_CHECK_RESULT enum tide_err tide__usages_new(struct tide__usages **out);
-void tide__usages_free(struct tide__usages *usages); /* NULL is allowed. */
+struct tide__usage_totals;
+TIDE_CHECK_RESULT enum tide_err tide__usage_totals_new(struct tide__usage_totals **out);
+void tide__usage_totals_free(struct tide__usage_totals *usages); /* NULL is allowed. */
 /* Answers a request USAGE. Threads: any. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__usages_answer(struct tide__usages *usages,
-                                                    const Shard__Request *request,
-                                                    struct tide_arena *arena,
-                                                    struct tide_buf *response);
+TIDE_CHECK_RESULT enum tide_err tide__usage_totals_handle(struct tide__usage_totals *usages,
+                                                          const Shard__Request *request,
+                                                          struct tide_arena *arena,
+                                                          struct tide_buf *response);
 
 #endif

@@ -71,7 +71,7 @@ static const char *status(struct tide_slice tenant)
 
 static void test_admin__compacts_all_shards(void **state)
 {
-    const struct tide_querier_admin *calls = tide_admin_calls(admin);
+    const struct tide_querier_admin *calls = tide_admin_api(admin);
     struct tide_diag diag = {{0}};
 
     (void)state;
@@ -87,7 +87,7 @@ static void test_admin__compacts_all_shards(void **state)
 
 static void test_admin__deletes_in_all_shards(void **state)
 {
-    const struct tide_querier_admin *calls = tide_admin_calls(admin);
+    const struct tide_querier_admin *calls = tide_admin_api(admin);
     const struct tide_matcher matcher = {
         .op = TIDE_MATCH_EQ, .name = TIDE_SLICE("__name__"), .value = TIDE_SLICE("up")};
     const struct tide_tombstone tombstone = {
@@ -110,7 +110,7 @@ static void test_admin__deletes_in_all_shards(void **state)
 
 static void test_admin__that_stops_merges_no_more(void **state)
 {
-    const struct tide_querier_admin *calls = tide_admin_calls(admin);
+    const struct tide_querier_admin *calls = tide_admin_api(admin);
     const int64_t deadline_ms = tide_clock_mono_ms() + 60000;
     const struct tide_matcher matcher = {
         .op = TIDE_MATCH_EQ, .name = TIDE_SLICE("__name__"), .value = TIDE_SLICE("up")};

@@ -19,7 +19,7 @@
 #define T 1000
 
 static struct store store;
-static struct tide_ingester_gate gate;
+static struct tide_ingester_readiness gate;
 static struct tide_cluster_view *view;
 static struct tide_rpc_server *server;
 static struct tide_shard_service *service;
@@ -32,8 +32,8 @@ static int start(void **state)
     write_one(&store, "team-a", "up", 1, T, 5);
     view = fake_view_new(STORE_SHARDS);
     fake_view_lead_all(view, NODE);
-    tide_ingester_gate_init(&gate, NULL);
-    tide_ingester_gate_open(&gate, store.ingester);
+    tide_ingester_readiness_init(&gate, NULL);
+    tide_ingester_readiness_set(&gate, store.ingester);
     assert_int_equal(tide_rpc_server_new(view->env, &server), TIDE_OK);
     assert_int_equal(tide_shard_service_new(server, &gate, &service), TIDE_OK);
     assert_int_equal(tide_rpc_server_start(server, "127.0.0.1:0", NULL), TIDE_OK);
@@ -51,13 +51,13 @@ static int stop(void **state)
     return 0;
 }
 
-static enum tide_err ask(Shard__Request__Ask what, struct tide_diag *diag)
+static enum tide_err ask(Shard__Request__Method what, struct tide_diag *diag)
 {
     Shard__Request request;
 
     shard__request__init(&request);
     request.ask = what;
-    return tide_shard_ask(view, NODE, &request, 5000, NULL, NULL, diag);
+    return tide_shard_call_node(view, NODE, &request, 5000, NULL, NULL, diag);
 }
 
 static void test_shards__digests_of_replicas_are_compared(void **state)
@@ -89,13 +89,13 @@ static void test_shards__digests_of_replicas_are_compared(void **state)
                      TIDE_ERR_NOT_FOUND);
 }
 
-static void see_tombstone(void *context, const struct tide_tombstone *tombstone)
+static void count_tombstone(void *context, const struct tide_tombstone *tombstone)
 {
     assert_int_equal(tombstone->max_ms, T);
     ++*(uint32_t *)context;
 }
 
-static void see_block(void *context, const struct tide_block_entry *block)
+static void count_block(void *context, const struct tide_block_entry *block)
 {
     (void)context;
     fail_msg("a block of %llu samples", (unsigned long long)block->samples);
@@ -111,18 +111,18 @@ static void test_shards__deletions_reach_the_catalog(void **state)
         .tenant = TIDE_SLICE("team-a"), .max_ms = T, .matchers = &matcher, .matcher_count = 1};
     struct tide_arena *arena = tide_arena_new(0);
     uint32_t seen = 0;
-    const struct tide_catalog_sink sink = {&seen, see_block, see_tombstone};
+    const struct tide_catalog_sink sink = {&seen, count_block, count_tombstone};
     Shard__Request request;
     uint64_t index = 0;
 
     (void)state;
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__DELETE;
+    request.ask = SHARD__REQUEST__METHOD__DELETE;
     request.tombstone = tide_tombstone_to_message(&tombstone, arena);
     assert_string_not_equal(read_all(&store, "team-a", "up"), "");
     for (; request.shard < STORE_SHARDS; request.shard++)
-        assert_int_equal(tide_shard_ask_leader(view, &request, 5000, tide_clock_mono_ms() + 5000,
-                                               NULL, NULL, NULL),
+        assert_int_equal(tide_shard_call_leader(view, &request, 5000, tide_clock_mono_ms() + 5000,
+                                                NULL, NULL, NULL),
                          TIDE_OK);
     assert_string_equal(read_all(&store, "team-a", "up"), "");
     for (uint32_t shard = 0; shard < catalog.shard_count(catalog.context); shard++) {
@@ -138,7 +138,7 @@ static void test_shards__are_shared_out_among_compactors(void **state)
 {
     struct tide_cluster_catalog compactors[] = {{view, 11}, {view, 22}};
     uint32_t seen = 0;
-    const struct tide_catalog_sink sink = {&seen, see_block, see_tombstone};
+    const struct tide_catalog_sink sink = {&seen, count_block, count_tombstone};
     uint64_t index;
 
     (void)state;
@@ -165,15 +165,16 @@ static void test_shards__refuse_what_they_cannot_answer(void **state)
     struct tide_diag diag = {{0}};
 
     (void)state;
-    assert_int_equal(ask((Shard__Request__Ask)99, &diag), TIDE_ERR_UNSUPPORTED);
+    assert_int_equal(ask((Shard__Request__Method)99, &diag), TIDE_ERR_UNSUPPORTED);
     assert_non_null(strstr(diag.text, "request 99"));
-    assert_int_equal(ask(SHARD__REQUEST__ASK__DELETE, NULL), TIDE_ERR_CORRUPT);
-    assert_int_equal(ask(SHARD__REQUEST__ASK__REPLACE, NULL), TIDE_ERR_CORRUPT);
-    assert_int_equal(ask(SHARD__REQUEST__ASK__ARCHIVE, NULL), TIDE_ERR_UNSUPPORTED); /* No store. */
+    assert_int_equal(ask(SHARD__REQUEST__METHOD__DELETE, NULL), TIDE_ERR_CORRUPT);
+    assert_int_equal(ask(SHARD__REQUEST__METHOD__REPLACE, NULL), TIDE_ERR_CORRUPT);
+    assert_int_equal(ask(SHARD__REQUEST__METHOD__FLUSH, NULL),
+                     TIDE_ERR_UNSUPPORTED); /* No store. */
 
-    tide_ingester_gate_open(&gate, NULL);
-    assert_int_equal(ask(SHARD__REQUEST__ASK__DIGEST, NULL), TIDE_ERR_UNAVAILABLE);
-    tide_ingester_gate_open(&gate, store.ingester);
+    tide_ingester_readiness_set(&gate, NULL);
+    assert_int_equal(ask(SHARD__REQUEST__METHOD__DIGEST, NULL), TIDE_ERR_UNAVAILABLE);
+    tide_ingester_readiness_set(&gate, store.ingester);
 }
 
 static void test_shards__without_a_leader_are_not_waited_for_until_the_deadline(void **state)
@@ -184,13 +185,13 @@ static void test_shards__without_a_leader_are_not_waited_for_until_the_deadline(
 
     (void)state;
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__MARK;
+    request.ask = SHARD__REQUEST__METHOD__DIGEST_REQUEST;
     fake_view_lead(view, 0, 0);
-    assert_int_equal(tide_shard_ask_leader(view, &request, 50, deadline_ms, NULL, NULL, &diag),
+    assert_int_equal(tide_shard_call_leader(view, &request, 50, deadline_ms, NULL, NULL, &diag),
                      TIDE_ERR_NOT_LEADER);
     assert_string_equal(diag.text, "shard 0: it has no leader");
     fake_view_lead(view, 0, NODE);
-    assert_int_equal(tide_shard_ask_leader(view, &request, 50, deadline_ms, NULL, NULL, &diag),
+    assert_int_equal(tide_shard_call_leader(view, &request, 50, deadline_ms, NULL, NULL, &diag),
                      TIDE_OK);
 }
 

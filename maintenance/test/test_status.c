@@ -81,7 +81,7 @@ static void test_status__a_whole_cluster_is_settled(void **state)
     struct tide_diag diag = {{0}};
 
     (void)state;
-    assert_true(tide_cluster_is_settled(&status, &diag));
+    assert_true(tide_cluster_is_stable(&status, &diag));
     assert_false(tide_alarms_any(&status));
     assert_int_equal(tide_shard_state(&status, 0).leader, 1);
     assert_int_equal(tide_shard_state(&status, 0).voters_live, 2);
@@ -93,7 +93,7 @@ static void test_status__a_dead_follower_is_a_replica_too_few(void **state)
 
     (void)state;
     node_status[1].alive = false;
-    assert_false(tide_cluster_is_settled(&status, &diag));
+    assert_false(tide_cluster_is_stable(&status, &diag));
     assert_string_equal(diag.text, "1 shards with fewer live replicas than there should be");
     assert_int_equal(alarm_count(TIDE_ALARM_FEW_REPLICAS), 1);
     assert_int_equal(alarm_count(TIDE_ALARM_LOST_MAJORITY), 0);
@@ -106,7 +106,7 @@ static void test_status__of_two_leaders_the_later_one_counts(void **state)
     shard_reports[1].leads = true;
     shard_reports[1].term = 8;
     assert_int_equal(tide_shard_state(&status, 0).leader, 2);
-    assert_false(tide_cluster_is_settled(&status, NULL)); /* Node 1 should lead. */
+    assert_false(tide_cluster_is_stable(&status, NULL)); /* Node 1 should lead. */
 
     shard_reports[0].leads = shard_reports[1].leads = false;
     assert_int_equal(alarm_count(TIDE_ALARM_LOST_MAJORITY), 1);
@@ -170,7 +170,7 @@ static void test_status__the_table_tells_full_disks(void **state)
     reports[0].disk_free_bytes = (uint64_t)25 << 30;
     reports[0].disk_full_ms = 1800000000000;
     reports[0].disk_reserve_bytes = (uint64_t)1 << 30;
-    shard_reports[0].blocks_lacking_bytes = (uint64_t)30 << 30;
+    shard_reports[0].blocks_under_replicated_bytes = (uint64_t)30 << 30;
     reports[1].write_failure = failure;
     tide_cluster_status_table(&status, out);
     fclose(out);
@@ -189,11 +189,11 @@ static void test_status__missing_blocks_of_a_replica_are_shown(void **state)
     FILE *out = open_memstream(&text, &len);
 
     (void)state;
-    shard_reports[1].blocks_lacking = 7;
-    shard_reports[1].blocks_lacking_bytes = 5 << 20;
+    shard_reports[1].blocks_under_replicated = 7;
+    shard_reports[1].blocks_under_replicated_bytes = 5 << 20;
     reports[0].blocks_moved = 3;
     reports[0].blocks_moved_bytes = 2 << 20;
-    assert_false(tide_cluster_is_settled(&status, &diag));
+    assert_false(tide_cluster_is_stable(&status, &diag));
     assert_string_equal(diag.text, "1 replicas that lack blocks");
     tide_cluster_status_table(&status, out);
     fclose(out);
@@ -224,8 +224,8 @@ static void test_status__tells_how_many_blocks_the_new_store_lacks(void **state)
     struct tide_buf json = {0};
 
     (void)state;
-    tide_buf_str(&map.former_store, "blocks.store=/before\n");
-    map.former_mark = shard_reports[0].former_mark = 7;
+    tide_buf_str(&map.previous_store, "blocks.store=/before\n");
+    map.previous_store_mark = shard_reports[0].previous_store_mark = 7;
     shard_reports[0].blocks_left = 12;
     shard_reports[0].bytes_left = 3456;
     tide_cluster_status_json(&status, &json);
@@ -234,7 +234,7 @@ static void test_status__tells_how_many_blocks_the_new_store_lacks(void **state)
                            "\"storeChange\":{\"from\":\"/before\",\"to\":\"s3://bucket\","
                            "\"shardsLeft\":1,\"blocksLeft\":12,\"bytesLeft\":3456,"));
     tide_buf_deinit(&json);
-    tide_buf_deinit(&map.former_store);
+    tide_buf_deinit(&map.previous_store);
 }
 
 static void test_status__json_names_nodes_shards_and_alarms(void **state)

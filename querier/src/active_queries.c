@@ -142,7 +142,7 @@ void tide__active_remove(struct call *call)
         if (call->next != NULL)
             call->next->prev = call->prev;
         pthread_mutex_unlock(&querier->active_lock);
-        tide__costs_add(call);
+        tide__top_queries_add(call);
         end_span(call);
     }
     tide_buf_deinit(&call->about);
@@ -157,7 +157,7 @@ static bool is_of(const struct call *call, struct tide_slice tenant)
  * query. */
 static struct tide_slice id_text(const struct tide_querier *querier, uint64_t id, char out[40])
 {
-    const struct tide_querier_others *others = querier->options.others;
+    const struct tide_querier_peers *others = querier->options.others;
     const int len = others == NULL
                         ? snprintf(out, 40, "%llu", (unsigned long long)id)
                         : snprintf(out, 40, "%llx-%llu", (unsigned long long)others->process,
@@ -256,7 +256,7 @@ void tide__active_write(struct tide_querier *querier, struct tide_http_server *s
             write_running(json, c);
     }
     pthread_mutex_unlock(&querier->active_lock);
-    (void)tide_http_waiting(server, TIDE_HTTP_POOL_QUERY, write_waiting, &look);
+    (void)tide_http_queue_find(server, TIDE_HTTP_POOL_QUERY, write_waiting, &look);
 }
 
 static bool has_id(const struct look *look, uint64_t id)
@@ -295,7 +295,7 @@ static bool is_not_that(void *context, const struct tide_http_exchange *x)
 static bool cancel_waiting(struct look *look, struct tide_http_server *server)
 {
     struct tide_http_exchange *x =
-        tide_http_waiting(server, TIDE_HTTP_POOL_QUERY, is_not_that, look);
+        tide_http_queue_find(server, TIDE_HTTP_POOL_QUERY, is_not_that, look);
 
     if (x == NULL)
         return false;
@@ -314,11 +314,11 @@ static bool is_taken(const struct look *look, struct tide_http_server *server)
     return tide_number_parse_i64((struct tide_slice){look->id.ptr + prefix, look->id.len - prefix},
                                  &id) &&
            id > 0 && has_id(look, (uint64_t)id) &&
-           tide_http_taken(server, TIDE_HTTP_POOL_QUERY, (uint64_t)id, BEGIN_MS_MAX);
+           tide_http_is_running(server, TIDE_HTTP_POOL_QUERY, (uint64_t)id, BEGIN_MS_MAX);
 }
 
 bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
-                         const struct tide_querier_question *question)
+                         const struct tide_querier_list_request *question)
 {
     struct look look = {.querier = querier, .tenant = question->tenant, .id = question->item};
     const struct timespec pause = {.tv_nsec = 1000000};

@@ -16,10 +16,10 @@ static uint64_t own_or(uint64_t own, uint64_t common)
     return own == 0 ? common : own == UINT64_MAX ? 0 : own;
 }
 
-static struct tide_querier_bounds bounds_of(struct tide_querier *querier, struct tide_slice tenant)
+static struct tide_querier_limits bounds_of(struct tide_querier *querier, struct tide_slice tenant)
 {
     const struct tide_tenant_limits own = tide_limits_get(querier->options.tenant_limits, tenant);
-    struct tide_querier_bounds bounds = tide__bounds(querier);
+    struct tide_querier_limits bounds = tide__process_limits(querier);
 
     bounds.memory_bytes_max = own_or(own.query_memory_bytes_max, bounds.memory_bytes_max);
     bounds.samples_max = own_or(own.query_samples_max, bounds.samples_max);
@@ -35,15 +35,16 @@ static void lower(uint64_t *bound, uint64_t other)
         *bound = other;
 }
 
-struct tide_querier_bounds tide__bounds_of(struct tide_querier *querier, struct tide_slice tenants)
+struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querier,
+                                                     struct tide_slice tenants)
 {
     struct tide_slice one = {NULL, 0};
-    struct tide_querier_bounds bounds;
+    struct tide_querier_limits bounds;
 
     (void)tide_tenant_next(&tenants, &one);
     bounds = bounds_of(querier, one);
     while (tide_tenant_next(&tenants, &one)) {
-        const struct tide_querier_bounds other = bounds_of(querier, one);
+        const struct tide_querier_limits other = bounds_of(querier, one);
         uint64_t range_ms = (uint64_t)bounds.range_max_ms, threads = bounds.threads_max;
 
         lower(&bounds.memory_bytes_max, other.memory_bytes_max);
@@ -78,9 +79,10 @@ static const char *key_of(struct call *call, uint64_t bound, uint64_t common, co
     return own_key;
 }
 
-const char *tide__memory_bound_name(struct call *call)
+const char *tide__memory_limit_name(struct call *call)
 {
-    return key_of(call, call->bounds.memory_bytes_max, tide__bounds(call->querier).memory_bytes_max,
+    return key_of(call, call->bounds.memory_bytes_max,
+                  tide__process_limits(call->querier).memory_bytes_max,
                   "limits.tenants.query_memory_bytes_max", "query.memory_bytes_max");
 }
 
@@ -97,9 +99,9 @@ static bool exceeds(const _Atomic uint64_t *used, uint64_t max)
     return max > 0 && atomic_load_explicit(used, memory_order_relaxed) > max;
 }
 
-void tide__bounds_explain(struct call *call)
+void tide__limits_explain(struct call *call)
 {
-    const struct tide_querier_bounds common = tide__bounds(call->querier);
+    const struct tide_querier_limits common = tide__process_limits(call->querier);
     const struct tide_query_limits *limits = &call->limits;
     struct tide_slice tenants = call->tenant, payer;
 
@@ -113,7 +115,7 @@ void tide__bounds_explain(struct call *call)
                             "limits.tenants.query_series_max", "query.series_max"));
     if (call->refused_by != NULL && call->querier->options.tenant_usage != NULL &&
         tide_tenant_next(&tenants, &payer))
-        tide_usage_refuse(call->querier->options.tenant_usage, payer, call->refused_by, 1,
+        tide_usage_reject(call->querier->options.tenant_usage, payer, call->refused_by, 1,
                           call->diag.text, tide_clock_mono_ms());
 }
 
@@ -140,7 +142,7 @@ static int64_t window_of(const struct tide_expr *expr)
     return window_ms;
 }
 
-enum tide_err tide__range_permit(struct call *call, int64_t range_ms)
+enum tide_err tide__range_check(struct call *call, int64_t range_ms)
 {
     char range[64], max[64];
 
@@ -162,7 +164,8 @@ static enum tide_err check_text(struct call *call, struct tide_slice text)
     struct tide_diag pattern = {{0}};
 
     while (tide_tenant_next(&tenants, &tenant)) {
-        if (!tide_limits_block(call->querier->options.tenant_limits, tenant, text, &pattern))
+        if (!tide_limits_is_query_blocked(call->querier->options.tenant_limits, tenant, text,
+                                          &pattern))
             continue;
         call->refused_by = "blocked_queries";
         return tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
@@ -179,11 +182,11 @@ static bool blocks_some(const struct call *call)
     bool some = false;
 
     while (!some && tide_tenant_next(&tenants, &tenant))
-        some = tide_limits_block_some(call->querier->options.tenant_limits, tenant);
+        some = tide_limits_has_blocked_queries(call->querier->options.tenant_limits, tenant);
     return some;
 }
 
-enum tide_err tide__query_permit(struct call *call, const struct tide_engine_params *params)
+enum tide_err tide__query_admit(struct call *call, const struct tide_engine_params *params)
 {
     const struct tide_promql_times times = {params->start_ms,
                                             params->instant ? params->start_ms : params->end_ms,
@@ -203,7 +206,7 @@ enum tide_err tide__query_permit(struct call *call, const struct tide_engine_par
     /* The engine finds the same errors of the query, and explains them. */
     if (tide_promql_parse_within(params->expr, &call->limits, arena, &query, NULL) == TIDE_OK) {
         if (tide_promql_resolve(&query, &times, NULL) == TIDE_OK)
-            err = tide__range_permit(call, longer(span_ms, window_of(query.root)));
+            err = tide__range_check(call, longer(span_ms, window_of(query.root)));
         if (err == TIDE_OK && blocks) {
             /* So blanks and the order of clauses make no difference. */
             tide_promql_print(query.root, &text);

@@ -48,12 +48,12 @@ bool tide__list_add(struct list *list, const void *item)
     return true;
 }
 
-enum tide_err tide__list_ask(struct list *list, const struct tide_question *question,
-                             bool (*take)(void *list, const union tide_answer *answer))
+enum tide_err tide__list_fetch(struct list *list, const struct tide_source_request *question,
+                               bool (*take)(void *list, const union tide_source_response *response))
 {
     const struct tide_source *source = list->call->querier->options.source;
-    enum tide_err err = source->ask(source->context, question, &list->call->limits,
-                                    (struct tide_answer_sink){list, take}, &list->call->diag);
+    enum tide_err err = source->request(source->context, question, &list->call->limits,
+                                        (struct tide_response_sink){list, take}, &list->call->diag);
 
     return err == TIDE_OK ? list->err : err;
 }
@@ -87,9 +87,9 @@ void tide__list_deinit(struct list *list)
 
 /* ---- Lists of texts ---- */
 
-bool tide__take_text(void *context, const union tide_answer *answer)
+bool tide__take_text(void *context, const union tide_source_response *response)
 {
-    const struct tide_slice text = tide__list_text(context, answer->text);
+    const struct tide_slice text = tide__list_text(context, response->text);
 
     return tide__list_add(context, &text);
 }

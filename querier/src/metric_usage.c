@@ -34,7 +34,7 @@ struct use {
 };
 
 struct tide_metric_usage {
-    struct tide_documents documents;
+    struct tide_kv documents;
     struct tide_worker *worker;
     bool has_begun; /* The worker has had a turn. */
 
@@ -151,8 +151,8 @@ static bool note_matcher(struct tide_metric_usage *usage, const struct asking *a
     return noted;
 }
 
-void tide_metric_usage_note(void *context, struct tide_slice tenants,
-                            const struct tide_selector *selector)
+void tide_metric_usage_record(void *context, struct tide_slice tenants,
+                              const struct tide_selector *selector)
 {
     struct tide_metric_usage *usage = context;
     /* If there are several, it is not known which of them have the series that were read. */
@@ -190,7 +190,7 @@ struct found {
     bool failed;
 };
 
-static void take_document(void *context, const struct tide_document *document)
+static void take_document(void *context, const struct tide_kv_entry *document)
 {
     struct found *found = context;
 
@@ -453,8 +453,7 @@ static int64_t write_turn(void *context)
     return WRITE_MS;
 }
 
-enum tide_err tide_metric_usage_new(const struct tide_documents *documents,
-                                    struct tide_metric_usage **out)
+enum tide_err tide_metric_usage_new(const struct tide_kv *documents, struct tide_metric_usage **out)
 {
     struct tide_metric_usage *usage = tide_mem_new(sizeof(*usage));
 

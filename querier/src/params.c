@@ -39,9 +39,9 @@ static enum tide_err parse_duration(struct tide_slice text, int64_t *out_ms)
     return TIDE_OK;
 }
 
-int64_t tide_querier_patience_ms(void *context, const struct tide_http_exchange *x)
+int64_t tide_querier_timeout_ms(void *context, const struct tide_http_exchange *x)
 {
-    const int64_t longest_ms = tide__bounds(context).timeout_ms;
+    const int64_t longest_ms = tide__process_limits(context).timeout_ms;
     struct tide_slice text;
     int64_t timeout_ms;
 

@@ -16,14 +16,14 @@ enum tide_err tide_querier_new(const struct tide_querier_options *options,
     if (querier == NULL)
         return TIDE_ERR_NO_MEMORY;
     querier->options = *options;
-    querier->source = tide_tenants_source(options->source);
+    querier->source = tide_tenant_federation_source(options->source);
     querier->options.source = &querier->source;
     querier->bounds = options->bounds;
     querier->started_ms = tide_clock_wall_ms();
     querier->budget.memory_bytes_max = options->total_memory_bytes_max;
     pthread_mutex_init(&querier->share_lock, NULL);
     tide__active_init(querier);
-    if (tide__costs_init(querier) != TIDE_OK) {
+    if (tide__top_queries_init(querier) != TIDE_OK) {
         tide_querier_free(querier);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -36,21 +36,21 @@ void tide_querier_free(struct tide_querier *querier)
     if (querier == NULL)
         return;
     tide__active_deinit(querier);
-    tide__costs_deinit(querier);
+    tide__top_queries_deinit(querier);
     pthread_mutex_destroy(&querier->share_lock);
     tide_mem_free(querier);
 }
 
-void tide_querier_bounds_set(struct tide_querier *querier, const struct tide_querier_bounds *bounds)
+void tide_querier_limits_set(struct tide_querier *querier, const struct tide_querier_limits *bounds)
 {
     pthread_mutex_lock(&querier->active_lock);
     querier->bounds = *bounds;
     pthread_mutex_unlock(&querier->active_lock);
 }
 
-struct tide_querier_bounds tide__bounds(struct tide_querier *querier)
+struct tide_querier_limits tide__process_limits(struct tide_querier *querier)
 {
-    struct tide_querier_bounds bounds;
+    struct tide_querier_limits bounds;
 
     pthread_mutex_lock(&querier->active_lock);
     bounds = querier->bounds;
@@ -64,7 +64,7 @@ size_t tide_querier_routes(struct tide_querier *querier,
     static const struct {
         const char *methods;
         const char *path;
-        enum tide_http_needs needs;
+        enum tide_http_permission needs;
         enum tide_http_pool pool;
         void (*handler)(void *context, struct tide_http_exchange *x);
     } table[] = {
@@ -74,54 +74,55 @@ size_t tide_querier_routes(struct tide_querier *querier,
         {"GET,POST", "/api/v1/explain", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_explain},
         {"GET,POST", "/api/v1/query_exemplars", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY,
          tide__handle_exemplars},
-        {"GET,POST", "/api/v1/format_query", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_QUERY,
+        {"GET,POST", "/api/v1/format_query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY,
          tide__handle_format},
-        {"GET,POST", "/api/v1/parse_query", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_QUERY,
+        {"GET,POST", "/api/v1/parse_query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY,
          tide__handle_parse},
-        {"POST", "/api/v1/read", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_read},
+        {"POST", "/api/v1/read", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_remote_read},
         {"GET", "/federate", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_federate},
         {"GET,POST", "/api/v1/series", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_series},
         {"GET,POST", "/api/v1/labels", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_labels},
         {"GET", "/api/v1/label/*/values", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY,
          tide__handle_label_values},
         {"GET", "/api/v1/metadata", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_metadata},
-        {"GET", "/version", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN, tide__handle_version},
-        {"GET", "/api/v1/status/buildinfo", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/version", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, tide__handle_version},
+        {"GET", "/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_buildinfo},
-        {"GET", "/api/v1/status/runtimeinfo", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/status/runtimeinfo", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_runtimeinfo},
         {"GET", "/api/v1/status/active_queries", TIDE_HTTP_READ, TIDE_HTTP_POOL_PROBE,
-         tide__handle_active},
+         tide__handle_active_queries},
         {"DELETE,POST", "/api/v1/status/active_queries/*", TIDE_HTTP_READ, TIDE_HTTP_POOL_PROBE,
          tide__handle_cancel},
         {"GET", "/api/v1/status/top_queries", TIDE_HTTP_READ, TIDE_HTTP_POOL_PROBE,
-         tide__handle_costs},
+         tide__handle_top_queries},
         {"GET", "/api/v1/status/unused_metrics", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY,
          tide__handle_unused_metrics},
         {"GET", "/api/v1/status/tsdb", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_tsdb},
         {"GET", "/api/v1/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_rules},
         {"GET", "/api/v1/alerts", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_alerts},
-        {"POST,DELETE", "/api/v1/alerts", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"POST,DELETE", "/api/v1/alerts", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unsupported},
-        {"POST", "/api/v1/upload/block/**", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"POST", "/api/v1/upload/block/**", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unsupported},
-        {"POST", "/api/v1/backfill/**", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"POST", "/api/v1/backfill/**", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unsupported},
         {"GET", "/api/v1/slos", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, tide__handle_slos},
         {"GET", "/api/v1/alertmanagers", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_ADMIN,
          tide__handle_alertmanagers},
-        {"GET", "/api/v1/notifications", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/notifications", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unused},
-        {"GET", "/api/v1/targets", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN, tide__handle_unused},
-        {"GET", "/api/v1/targets/metadata", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/targets", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
+         tide__handle_unused},
+        {"GET", "/api/v1/targets/metadata", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_targets_metadata},
-        {"GET", "/api/v1/scrape_pools", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/scrape_pools", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unused},
-        {"GET", "/api/v1/status/config", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/status/config", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unused},
-        {"GET", "/api/v1/status/walreplay", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/status/walreplay", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_unused},
-        {"GET", "/api/v1/features", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/features", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          tide__handle_features},
         {"POST", "/api/v1/admin/compact", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          tide__handle_compact},

@@ -18,7 +18,7 @@
 
 struct call;
 struct share;
-struct tide_top;
+struct tide_top_k;
 
 struct tide_querier {
     struct tide_querier_options options;
@@ -27,15 +27,15 @@ struct tide_querier {
     struct tide_query_budget budget; /* For all calls together. */
     pthread_mutex_t active_lock;     /* Guards the next two fields, and the links of the list. */
     struct call *active;
-    struct tide_querier_bounds bounds; /* Now in force. */
+    struct tide_querier_limits bounds; /* Now in force. */
 
     pthread_mutex_t
         share_lock; /* Guards the fields below, and the fields of each share except its budget. */
     struct share *shares;
     uint64_t share_count;
 
-    pthread_mutex_t costs_lock; /* Guards the next field. */
-    struct tide_top *costs;     /* See top_queries.c. */
+    pthread_mutex_t top_queries_lock; /* Guards the next field. */
+    struct tide_top_k *top_queries;   /* See top_queries.c. */
 };
 
 /* A shard that could not answer. */
@@ -52,9 +52,9 @@ struct call {
     struct tide_http_slot *slot;
     struct tide_slice tenant;
     struct tide_arena *arena;
-    struct tide_querier_bounds bounds; /* In force when the call began. */
+    struct tide_querier_limits bounds; /* In force when the call began. */
     struct tide_query_limits limits;
-    struct tide_freshness fresh;
+    struct tide_read_consistency read_consistency;
     struct share *share; /* The tenant's. */
     struct tide_diag diag;
     uint64_t arena_charged;
@@ -69,7 +69,7 @@ struct call {
     struct missing_shard *missing; /* tide_mem; each shard once. */
     size_t missing_count;
     size_t missing_capacity;
-    bool missing_untold; /* There was no memory to note another one. */
+    bool missing_overflow; /* There was no memory to note another one. */
 
     /* The entry of a query in the list of running queries: see active_queries.c. */
     uint64_t id; /* 0: not in the list. */
@@ -92,7 +92,7 @@ TIDE_CHECK_RESULT enum tide_err tide__call_begin(struct call *call, struct tide_
 TIDE_CHECK_RESULT enum tide_err tide__query_begin(struct call *call, struct tide_querier *querier,
                                                   struct tide_http_exchange *x);
 /* Returns the bounds of the process that are now in force. Threads: any. */
-struct tide_querier_bounds tide__bounds(struct tide_querier *querier);
+struct tide_querier_limits tide__process_limits(struct tide_querier *querier);
 /* Frees the memory of a call, after its request was answered. */
 void tide__call_finish(struct call *call);
 /* Answers with the error envelope: call->diag, or the error's own text. */
@@ -109,31 +109,32 @@ TIDE_CHECK_RESULT enum tide_err tide__call_grow(struct call *call, void **items,
  * TIDE_ERR_LIMIT. A full arena means this, and not that the machine has no memory. */
 enum tide_err tide__call_over_memory(struct call *call);
 /* If the call was refused memory, adds to call->diag how much it and all other calls hold. */
-void tide__call_add_bill(struct call *call);
+void tide__call_explain_memory(struct call *call);
 
 /* ---- limits.c ---- */
 
 /* Returns the bounds that are now in force for a tenant. For several, as in "a|b", the lowest of
  * theirs apply. Threads: any. */
-struct tide_querier_bounds tide__bounds_of(struct tide_querier *querier, struct tide_slice tenants);
+struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querier,
+                                                     struct tide_slice tenants);
 /* Returns the key of the configuration that has set the limit for memory, which the call has
  * exceeded. */
-const char *tide__memory_bound_name(struct call *call);
+const char *tide__memory_limit_name(struct call *call);
 /* If the call has exceeded its limit on samples or series, adds that limit to call->diag. Notes
  * what a limit of the tenant has refused. */
-void tide__bounds_explain(struct call *call);
+void tide__limits_explain(struct call *call);
 /* Checks the longest time whose samples a call reads. Errors: TIDE_ERR_LIMIT, explained in
  * call->diag. */
-TIDE_CHECK_RESULT enum tide_err tide__range_permit(struct call *call, int64_t range_ms);
+TIDE_CHECK_RESULT enum tide_err tide__range_check(struct call *call, int64_t range_ms);
 /* Checks that, and whether the tenant's configuration refuses the query because of its text. */
-TIDE_CHECK_RESULT enum tide_err tide__query_permit(struct call *call,
-                                                   const struct tide_engine_params *params);
+TIDE_CHECK_RESULT enum tide_err tide__query_admit(struct call *call,
+                                                  const struct tide_engine_params *params);
 
 /* ---- consistency.c ---- */
 
 /* Reads the parameters consistency and token, or their headers, into call->fresh, and points the
  * limits to it. Errors: TIDE_ERR_INVALID, explained in call->diag; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__call_fresh(struct call *call);
+TIDE_CHECK_RESULT enum tide_err tide__call_consistency(struct call *call);
 
 /* ---- retry.c ---- */
 
@@ -143,7 +144,7 @@ TIDE_CHECK_RESULT enum tide_err tide__call_partial(struct call *call);
 /* Returns whether the caller must ask the source for everything again: it failed for a shard that
  * has no leader now, there is time left, and nothing of the answer has been sent. Then this
  * function has waited and reset the counts. If it returns false, *err is the result of the call. */
-bool tide__call_again(struct call *call, enum tide_err *err);
+bool tide__call_retry(struct call *call, enum tide_err *err);
 void tide__missing_forget(struct call *call);
 bool tide__missing_any(const struct call *call);
 /* Writes an array with a warning for each missing shard. */
@@ -151,14 +152,14 @@ void tide__missing_write(struct call *call, struct tide_json *json);
 
 /* ---- top_queries.c ---- */
 
-/* Errors: TIDE_ERR_NO_MEMORY, and tide__costs_deinit() must still be called. */
-TIDE_CHECK_RESULT enum tide_err tide__costs_init(struct tide_querier *querier);
-void tide__costs_deinit(struct tide_querier *querier);
+/* Errors: TIDE_ERR_NO_MEMORY, and tide__top_queries_deinit() must still be called. */
+TIDE_CHECK_RESULT enum tide_err tide__top_queries_init(struct tide_querier *querier);
+void tide__top_queries_deinit(struct tide_querier *querier);
 /* Adds a query that has ended, and logs it if it was slow. */
-void tide__costs_add(const struct call *call);
+void tide__top_queries_add(const struct call *call);
 /* Writes the queries of a tenant that took the most time into the open array. */
-void tide__costs_write(struct tide_querier *querier, struct tide_slice tenant,
-                       struct tide_json *json);
+void tide__top_queries_write(struct tide_querier *querier, struct tide_slice tenant,
+                             struct tide_json *json);
 
 /* ---- query_lists.c ---- */
 
@@ -177,7 +178,7 @@ void tide__active_write(struct tide_querier *querier, struct tide_http_server *s
                         struct tide_slice tenant, struct tide_json *json);
 /* Cancels the query that is asked about. Returns false if its tenant has none with this id. */
 bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
-                         const struct tide_querier_question *question);
+                         const struct tide_querier_list_request *question);
 
 /* ---- tenant_share.c ---- */
 
@@ -219,7 +220,7 @@ TIDE_CHECK_RESULT enum tide_err tide__param_range(struct call *call, bool ordere
 /* ---- response.c ---- */
 
 /* A successful answer, {"status":"success","data": … }. It is streamed once it is large. */
-struct answer {
+struct response {
     struct call *call;
     struct tide_buf buf;
     struct tide_json json; /* Writes the data. */
@@ -227,17 +228,18 @@ struct answer {
     enum tide_err err; /* The client has gone, or there was no memory. The rest is not written. */
 };
 
-void tide__answer_begin(struct answer *answer, struct call *call);
+void tide__response_begin(struct response *response, struct call *call);
 /* Sends what was written if it is enough. Called between items. */
-void tide__answer_flush(struct answer *answer);
+void tide__response_flush(struct response *response);
 /* Ends the answer. Warnings and infos may be NULL with count 0. */
-void tide__answer_end(struct answer *answer, const struct tide_slice *warnings,
-                      size_t warning_count, const struct tide_slice *infos, size_t info_count);
+void tide__response_end(struct response *response, const struct tide_slice *warnings,
+                        size_t warning_count, const struct tide_slice *infos, size_t info_count);
 /* Does a whole call that answers with an object; write writes its fields. */
-void tide__answer_object(struct tide_querier *querier, struct tide_http_exchange *x,
-                         void (*write)(const struct tide_querier *querier, struct tide_json *json));
+void tide__respond_object(struct tide_querier *querier, struct tide_http_exchange *x,
+                          void (*write)(const struct tide_querier *querier,
+                                        struct tide_json *json));
 /* Counts an answer that was not written by the functions above. */
-void tide__answer_count(bool complete);
+void tide__response_count(bool complete);
 /* Writes {"a":"b",…}. */
 void tide__json_labels(struct tide_json *json, struct tide_labels labels);
 
@@ -248,14 +250,14 @@ bool tide__stats_wanted(const struct call *call);
 /* Returns whether the call also asks for the statistics of each step and node. */
 bool tide__stats_all(const struct call *call);
 /* Writes the field "stats" of a query that waited for queue_ns and ran for eval_ns. */
-void tide__write_stats(struct answer *answer, const struct tide_engine_params *params,
+void tide__write_stats(struct response *response, const struct tide_engine_params *params,
                        const struct tide_engine_stats *stats, int64_t queue_ns, int64_t eval_ns);
 
 /* ---- parse_query.c ---- */
 
 /* Writes the tree of a query as a value. `plans` and `stats` are the plans and the costs of its
  * nodes, by id. NULL leaves them out. */
-void tide__write_tree(struct answer *answer, const struct tide_expr *root,
+void tide__write_tree(struct response *response, const struct tide_expr *root,
                       const struct tide_node_plan *plans, const struct tide_node_stats *stats);
 
 /* ---- histogram_json.c ---- */
@@ -281,16 +283,16 @@ struct tide_labels tide__list_labels(struct list *list, struct tide_labels label
 bool tide__list_add(struct list *list, const void *item);
 /* Asks the source. take adds each answer to the list. */
 TIDE_CHECK_RESULT enum tide_err
-tide__list_ask(struct list *list, const struct tide_question *question,
-               bool (*take)(void *list, const union tide_answer *answer));
+tide__list_fetch(struct list *list, const struct tide_source_request *question,
+                 bool (*take)(void *list, const union tide_source_response *response));
 /* Sorts the items. distinct: keeps only one of equal items. */
 void tide__list_sort(struct list *list, int (*compare)(const void *a, const void *b),
                      bool distinct);
 void tide__list_empty(struct list *list); /* Also forgets a failure. */
 void tide__list_deinit(struct list *list);
 
-/* Adds an answer to TIDE_ASK_LABELS to a list of struct tide_slice. */
-bool tide__take_text(void *list, const union tide_answer *answer);
+/* Adds an answer to TIDE_REQUEST_LABELS to a list of struct tide_slice. */
+bool tide__take_text(void *list, const union tide_source_response *response);
 /* Sorts a list of struct tide_slice, keeps each text once, and returns the items. */
 const struct tide_slice *tide__list_sort_texts(struct list *list);
 
@@ -312,7 +314,7 @@ void tide__selection_end(struct selection *selection);
 void tide__handle_query(void *context, struct tide_http_exchange *x);
 void tide__handle_query_range(void *context, struct tide_http_exchange *x);
 void tide__handle_explain(void *context, struct tide_http_exchange *x);
-void tide__handle_read(void *context, struct tide_http_exchange *x);
+void tide__handle_remote_read(void *context, struct tide_http_exchange *x);
 void tide__handle_federate(void *context, struct tide_http_exchange *x);
 void tide__handle_series(void *context, struct tide_http_exchange *x);
 void tide__handle_labels(void *context, struct tide_http_exchange *x);
@@ -324,8 +326,8 @@ void tide__handle_parse(void *context, struct tide_http_exchange *x);
 void tide__handle_buildinfo(void *context, struct tide_http_exchange *x);
 void tide__handle_version(void *context, struct tide_http_exchange *x);
 void tide__handle_runtimeinfo(void *context, struct tide_http_exchange *x);
-void tide__handle_active(void *context, struct tide_http_exchange *x);
-void tide__handle_costs(void *context, struct tide_http_exchange *x);
+void tide__handle_active_queries(void *context, struct tide_http_exchange *x);
+void tide__handle_top_queries(void *context, struct tide_http_exchange *x);
 void tide__handle_cancel(void *context, struct tide_http_exchange *x);
 void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x);
 void tide__handle_tsdb(void *context, struct tide_http_exchange *x);

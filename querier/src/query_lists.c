@@ -18,8 +18,8 @@ void tide__process_write(const struct tide_querier *querier, struct tide_json *j
         tide_json_field_str(json, "process", querier->options.others->address);
 }
 
-void tide_querier_tell(struct tide_querier *querier, struct tide_http_server *server,
-                       const struct tide_querier_question *question, struct tide_buf *out)
+void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
+                       const struct tide_querier_list_request *question, struct tide_buf *out)
 {
     struct tide_json json = tide_json(out);
 
@@ -27,7 +27,7 @@ void tide_querier_tell(struct tide_querier *querier, struct tide_http_server *se
     if (strcmp(question->about, "active_queries") == 0)
         tide__active_write(querier, server, question->tenant, &json);
     else if (strcmp(question->about, "top_queries") == 0)
-        tide__costs_write(querier, question->tenant, &json);
+        tide__top_queries_write(querier, question->tenant, &json);
     else if (strcmp(question->about, "cancel") == 0 &&
              tide__active_cancel(querier, server, question))
         tide_json_string(&json, question->item);
@@ -71,7 +71,8 @@ static bool has_items(const struct tide_querier_lists *lists)
     return false;
 }
 
-void tide_querier_lists_answer(struct tide_http_exchange *x, const struct tide_querier_lists *lists)
+void tide_querier_lists_respond(struct tide_http_exchange *x,
+                                const struct tide_querier_lists *lists)
 {
     const bool cancels = strcmp(lists->about, "cancel") == 0;
     struct tide_buf body = {0};
@@ -100,7 +101,7 @@ void tide_querier_lists_answer(struct tide_http_exchange *x, const struct tide_q
     }
     tide_json_object_end(&json);
     if (tide_buf_ok(&body) == TIDE_OK) {
-        tide__answer_count(true);
+        tide__response_count(true);
         tide_http_respond(x, 200, "application/json", &body);
     } else {
         tide_buf_deinit(&body);
@@ -108,18 +109,18 @@ void tide_querier_lists_answer(struct tide_http_exchange *x, const struct tide_q
     }
 }
 
-static void answer(struct tide_querier *querier, struct tide_http_exchange *x, const char *about,
-                   struct tide_slice item)
+static void response(struct tide_querier *querier, struct tide_http_exchange *x, const char *about,
+                     struct tide_slice item)
 {
-    const struct tide_querier_others *others = querier->options.others;
-    struct tide_querier_question question = {.about = about, .item = item, .may_wait = true};
+    const struct tide_querier_peers *others = querier->options.others;
+    struct tide_querier_list_request question = {.about = about, .item = item, .may_wait = true};
     struct tide_buf own = {0};
     struct tide_diag diag = {{0}};
     struct tide_slice array;
     enum tide_err err = querier->options.tenant(x, &question.tenant, &diag);
 
     if (err == TIDE_OK) {
-        tide_querier_tell(querier, tide_http_server_of(x), &question, &own);
+        tide_querier_list(querier, tide_http_server_of(x), &question, &own);
         err = tide_buf_ok(&own);
     }
     array = tide_buf_view(&own);
@@ -127,25 +128,25 @@ static void answer(struct tide_querier *querier, struct tide_http_exchange *x, c
         tide__respond_error(x, err, diag.text);
     /* If the query was canceled here, the others need not be asked. */
     else if (others != NULL && (item.len == 0 || array.len == 2))
-        others->answer(others->context, x, &question, &own);
+        others->response(others->context, x, &question, &own);
     else
-        tide_querier_lists_answer(
+        tide_querier_lists_respond(
             x, &(struct tide_querier_lists){
                    .about = about, .item = item, .arrays = &array, .array_count = 1});
     tide_buf_deinit(&own);
 }
 
-void tide__handle_active(void *querier, struct tide_http_exchange *x)
+void tide__handle_active_queries(void *querier, struct tide_http_exchange *x)
 {
-    answer(querier, x, "active_queries", (struct tide_slice){NULL, 0});
+    response(querier, x, "active_queries", (struct tide_slice){NULL, 0});
 }
 
-void tide__handle_costs(void *querier, struct tide_http_exchange *x)
+void tide__handle_top_queries(void *querier, struct tide_http_exchange *x)
 {
-    answer(querier, x, "top_queries", (struct tide_slice){NULL, 0});
+    response(querier, x, "top_queries", (struct tide_slice){NULL, 0});
 }
 
 void tide__handle_cancel(void *querier, struct tide_http_exchange *x)
 {
-    answer(querier, x, "cancel", tide_http_path_arg(x));
+    response(querier, x, "cancel", tide_http_path_arg(x));
 }

@@ -7,11 +7,11 @@
 #define JSON_TYPE "application/json"
 #define FLUSH_BYTES (128u << 10)
 
-TIDE_COUNTER(answers_ok, "tide_querier_requests_total", "outcome=\"success\"",
+TIDE_COUNTER(responses_ok, "tide_querier_requests_total", "outcome=\"success\"",
              "API requests by outcome.");
-TIDE_COUNTER(answers_bad, "tide_querier_requests_total", "outcome=\"refused\"",
+TIDE_COUNTER(responses_bad, "tide_querier_requests_total", "outcome=\"refused\"",
              "API requests by outcome.");
-TIDE_COUNTER(answers_failed, "tide_querier_requests_total", "outcome=\"failed\"",
+TIDE_COUNTER(responses_failed, "tide_querier_requests_total", "outcome=\"failed\"",
              "API requests by outcome.");
 
 /* ---- Errors ---- */
@@ -81,7 +81,7 @@ void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const 
     struct tide_buf body = {0};
 
     write_error(&body, kind.type, message[0] != '\0' ? message : tide_err_text(err));
-    tide_metric_add(kind.status < 500 ? &answers_bad : &answers_failed, 1);
+    tide_metric_add(kind.status < 500 ? &responses_bad : &responses_failed, 1);
     if (kind.status == 503)
         tide_http_add_header(x, "Retry-After", "1");
     tide_http_respond(x, kind.status, JSON_TYPE, &body);
@@ -90,7 +90,7 @@ void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const 
 void tide__call_fail(struct call *call, enum tide_err err)
 {
     if (err == TIDE_ERR_LIMIT)
-        tide__bounds_explain(call);
+        tide__limits_explain(call);
     call->failed = true;
     tide__respond_error(call->x, err, call->diag.text);
 }
@@ -100,7 +100,7 @@ enum tide_err tide__call_over_memory(struct call *call)
     enum tide_err err = tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
                                       "the answer needs more memory than a query may use");
 
-    tide__call_add_bill(call);
+    tide__call_explain_memory(call);
     return err;
 }
 
@@ -109,7 +109,7 @@ static double mib(uint64_t bytes)
     return (double)bytes / (1 << 20);
 }
 
-void tide__call_add_bill(struct call *call)
+void tide__call_explain_memory(struct call *call)
 {
     const struct tide_query_limits *limits = &call->limits;
     const struct tide_query_budget *budget = limits->budget;
@@ -125,7 +125,7 @@ void tide__call_add_bill(struct call *call)
                   "%s: it held %.1f MiB of %.1f (%s) and asked for %.1f more; "
                   "queries of this tenant held %.1f MiB of %.1f, and all hold %.1f of %.1f "
                   "(query.total_memory_bytes_max)",
-                  why.text, mib(peak), mib(limits->memory_bytes_max), tide__memory_bound_name(call),
+                  why.text, mib(peak), mib(limits->memory_bytes_max), tide__memory_limit_name(call),
                   mib(asked), mib(own), mib(budget->memory_bytes_max),
                   mib(budget->above->memory_bytes), mib(budget->above->memory_bytes_max));
 }
@@ -163,7 +163,7 @@ enum tide_err tide__call_grow(struct call *call, void **items, size_t *capacity,
 /* ---- The frame of a call ---- */
 
 /* Implements tide_query_limits.stalled: queries that need no block go on meanwhile. */
-static bool make_way(void *context)
+static bool yield_slot(void *context)
 {
     struct call *call = context;
 
@@ -184,19 +184,19 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
                                struct tide_http_exchange *x)
 {
     struct tide_slice rest, payer; /* The first of several tenants. */
-    struct tide_querier_bounds bounds = {0};
+    struct tide_querier_limits bounds = {0};
     int64_t timeout_ms;
     enum tide_err err;
 
     *call = (struct call){.querier = querier, .x = x};
     err = querier->options.tenant(x, &call->tenant, &call->diag);
     if (err == TIDE_OK) {
-        call->bounds = bounds = tide__bounds_of(querier, call->tenant);
+        call->bounds = bounds = tide__tenant_query_limits(querier, call->tenant);
         err = tide__param_duration(call, "timeout", false, bounds.timeout_ms, &timeout_ms);
     }
     if (err == TIDE_OK) {
         call->arena = tide_arena_new(bounds.memory_bytes_max);
-        err = call->arena == NULL ? TIDE_ERR_NO_MEMORY : tide__call_fresh(call);
+        err = call->arena == NULL ? TIDE_ERR_NO_MEMORY : tide__call_consistency(call);
     }
     rest = call->tenant;
     if (err == TIDE_OK && tide_tenant_next(&rest, &payer))
@@ -216,10 +216,10 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
     call->limits.samples_max = bounds.samples_max;
     call->limits.series_max = bounds.series_max;
     call->slot = tide_http_slot();
-    call->limits.stalled = make_way;
+    call->limits.stalled = yield_slot;
     call->limits.stalled_context = call;
-    tide_http_on_gone(x, cancel, call);
-    tide_http_bound_writes(x, call->limits.deadline_mono_ms, &call->limits.canceled);
+    tide_http_on_disconnect(x, cancel, call);
+    tide_http_set_write_deadline(x, call->limits.deadline_mono_ms, &call->limits.canceled);
     return TIDE_OK;
 }
 
@@ -239,100 +239,100 @@ void tide__call_finish(struct call *call)
 
 /* ---- Success ---- */
 
-void tide__answer_begin(struct answer *answer, struct call *call)
+void tide__response_begin(struct response *response, struct call *call)
 {
-    *answer = (struct answer){.call = call};
-    answer->json = tide_json(&answer->buf);
-    tide_json_object_begin(&answer->json);
-    tide_json_field_str(&answer->json, "status", "success");
-    tide_json_key_str(&answer->json, "data");
+    *response = (struct response){.call = call};
+    response->json = tide_json(&response->buf);
+    tide_json_object_begin(&response->json);
+    tide_json_field_str(&response->json, "status", "success");
+    tide_json_key_str(&response->json, "data");
 }
 
 /* Sends all that was written. */
-static void send(struct answer *answer)
+static void send(struct response *response)
 {
-    if (tide_buf_ok(&answer->buf) != TIDE_OK)
-        answer->err = TIDE_ERR_NO_MEMORY;
-    if (answer->err == TIDE_OK && !answer->streaming) {
-        tide_http_begin(answer->call->x, 200, JSON_TYPE);
-        answer->streaming = true;
+    if (tide_buf_ok(&response->buf) != TIDE_OK)
+        response->err = TIDE_ERR_NO_MEMORY;
+    if (response->err == TIDE_OK && !response->streaming) {
+        tide_http_begin(response->call->x, 200, JSON_TYPE);
+        response->streaming = true;
     }
-    if (answer->err == TIDE_OK)
-        answer->err = tide_http_write(answer->call->x, tide_buf_view(&answer->buf));
-    answer->buf.len = 0;
+    if (response->err == TIDE_OK)
+        response->err = tide_http_write(response->call->x, tide_buf_view(&response->buf));
+    response->buf.len = 0;
 }
 
-void tide__answer_flush(struct answer *answer)
+void tide__response_flush(struct response *response)
 {
-    if (answer->buf.len < FLUSH_BYTES)
+    if (response->buf.len < FLUSH_BYTES)
         return;
-    if (answer->streaming && answer->err == TIDE_OK &&
-        atomic_load_explicit(&answer->call->limits.canceled, memory_order_relaxed))
-        answer->err = TIDE_ERR_CANCELED;
-    send(answer);
+    if (response->streaming && response->err == TIDE_OK &&
+        atomic_load_explicit(&response->call->limits.canceled, memory_order_relaxed))
+        response->err = TIDE_ERR_CANCELED;
+    send(response);
 }
 
-static void write_notes(struct answer *answer, const char *key, const struct tide_slice *notes,
-                        size_t count, bool missing)
+static void write_annotations(struct response *response, const char *key,
+                              const struct tide_slice *notes, size_t count, bool missing)
 {
     if (count == 0 && !missing)
         return;
-    tide_json_field_array(&answer->json, key);
+    tide_json_field_array(&response->json, key);
     for (size_t i = 0; i < count; i++)
-        tide_json_string(&answer->json, notes[i]);
+        tide_json_string(&response->json, notes[i]);
     if (missing)
-        tide__missing_write(answer->call, &answer->json);
-    tide_json_array_end(&answer->json);
+        tide__missing_write(response->call, &response->json);
+    tide_json_array_end(&response->json);
 }
 
-void tide__answer_end(struct answer *answer, const struct tide_slice *warnings,
-                      size_t warning_count, const struct tide_slice *infos, size_t info_count)
+void tide__response_end(struct response *response, const struct tide_slice *warnings,
+                        size_t warning_count, const struct tide_slice *infos, size_t info_count)
 {
-    struct call *call = answer->call;
+    struct call *call = response->call;
     bool is_long;
 
-    write_notes(answer, "warnings", warnings, warning_count, tide__missing_any(call));
-    write_notes(answer, "infos", infos, info_count, false);
-    tide_json_object_end(&answer->json);
+    write_annotations(response, "warnings", warnings, warning_count, tide__missing_any(call));
+    write_annotations(response, "infos", infos, info_count, false);
+    tide_json_object_end(&response->json);
     /* A long answer counts until its client has received it. */
-    is_long = !answer->streaming && answer->err == TIDE_OK && !answer->buf.failed &&
-              answer->buf.len >= FLUSH_BYTES;
-    if (is_long && tide_query_charge(&call->limits, (int64_t)answer->buf.len) != TIDE_OK) {
-        tide_buf_deinit(&answer->buf);
+    is_long = !response->streaming && response->err == TIDE_OK && !response->buf.failed &&
+              response->buf.len >= FLUSH_BYTES;
+    if (is_long && tide_query_charge(&call->limits, (int64_t)response->buf.len) != TIDE_OK) {
+        tide_buf_deinit(&response->buf);
         tide__call_fail(call, tide__call_over_memory(call));
-    } else if (is_long || answer->streaming) {
-        send(answer);
-        tide_metric_add(answer->err == TIDE_OK ? &answers_ok : &answers_failed, 1);
-        tide_http_end(call->x, answer->err == TIDE_OK);
-        tide_buf_deinit(&answer->buf);
-    } else if (tide_buf_ok(&answer->buf) != TIDE_OK) {
-        tide_buf_deinit(&answer->buf);
+    } else if (is_long || response->streaming) {
+        send(response);
+        tide_metric_add(response->err == TIDE_OK ? &responses_ok : &responses_failed, 1);
+        tide_http_end(call->x, response->err == TIDE_OK);
+        tide_buf_deinit(&response->buf);
+    } else if (tide_buf_ok(&response->buf) != TIDE_OK) {
+        tide_buf_deinit(&response->buf);
         tide__respond_error(call->x, TIDE_ERR_NO_MEMORY, "");
     } else {
-        tide_metric_add(&answers_ok, 1);
-        tide_http_respond(call->x, 200, JSON_TYPE, &answer->buf);
+        tide_metric_add(&responses_ok, 1);
+        tide_http_respond(call->x, 200, JSON_TYPE, &response->buf);
     }
 }
 
-void tide__answer_object(struct tide_querier *querier, struct tide_http_exchange *x,
-                         void (*write)(const struct tide_querier *querier, struct tide_json *json))
+void tide__respond_object(struct tide_querier *querier, struct tide_http_exchange *x,
+                          void (*write)(const struct tide_querier *querier, struct tide_json *json))
 {
     struct call call;
-    struct answer answer;
+    struct response response;
 
     if (tide__call_begin(&call, querier, x) != TIDE_OK)
         return;
-    tide__answer_begin(&answer, &call);
-    tide_json_object_begin(&answer.json);
-    write(querier, &answer.json);
-    tide_json_object_end(&answer.json);
-    tide__answer_end(&answer, NULL, 0, NULL, 0);
+    tide__response_begin(&response, &call);
+    tide_json_object_begin(&response.json);
+    write(querier, &response.json);
+    tide_json_object_end(&response.json);
+    tide__response_end(&response, NULL, 0, NULL, 0);
     tide__call_finish(&call);
 }
 
-void tide__answer_count(bool complete)
+void tide__response_count(bool complete)
 {
-    tide_metric_add(complete ? &answers_ok : &answers_failed, 1);
+    tide_metric_add(complete ? &responses_ok : &responses_failed, 1);
 }
 
 void tide__json_labels(struct tide_json *json, struct tide_labels labels)

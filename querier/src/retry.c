@@ -16,9 +16,9 @@
 /* During a pause, the call is checked this often for cancellation. */
 #define LOOK_MS 10
 
-TIDE_COUNTER(again, "tide_querier_evaluated_again_total", "",
+TIDE_COUNTER(again, "tide_querier_query_retries_total", "",
              "Times a query was evaluated anew, because a shard could not answer.");
-TIDE_COUNTER(partial, "tide_querier_partial_answers_total", "",
+TIDE_COUNTER(partial, "tide_querier_partial_responses_total", "",
              "Answers that say which shards are missing in them.");
 
 /* ---- Again ---- */
@@ -51,7 +51,7 @@ static void forget(struct call *call)
     tide__missing_forget(call);
 }
 
-bool tide__call_again(struct call *call, enum tide_err *err)
+bool tide__call_retry(struct call *call, enum tide_err *err)
 {
     enum tide_err waited;
 
@@ -95,7 +95,7 @@ static void note_missing(void *context, uint32_t shard, enum tide_err why, const
         if (detail != NULL && detail[0] != '\0')
             tide_diag_set(&found->detail, "%s", detail);
     } else if (found == NULL) {
-        call->missing_untold = true;
+        call->missing_overflow = true;
     }
     pthread_mutex_unlock(&call->missing_lock);
 }
@@ -114,7 +114,7 @@ enum tide_err tide__call_partial(struct call *call)
 void tide__missing_forget(struct call *call)
 {
     call->missing_count = 0;
-    call->missing_untold = false;
+    call->missing_overflow = false;
 }
 
 static int compare(const void *a, const void *b)
@@ -126,7 +126,7 @@ static int compare(const void *a, const void *b)
 
 bool tide__missing_any(const struct call *call)
 {
-    return call->missing_count > 0 || call->missing_untold;
+    return call->missing_count > 0 || call->missing_overflow;
 }
 
 void tide__missing_write(struct call *call, struct tide_json *json)
@@ -146,7 +146,7 @@ void tide__missing_write(struct call *call, struct tide_json *json)
                         m->detail.text[0] != '\0' ? m->detail.text : tide_err_text(m->why));
         tide_json_string(json, tide_buf_view(&text));
     }
-    if (call->missing_untold)
+    if (call->missing_overflow)
         tide_json_str(json, "partial response: more shards did not answer");
     tide_buf_deinit(&text);
 }

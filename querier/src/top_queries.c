@@ -7,7 +7,7 @@
 
 /* Queries that are remembered, of all tenants together. With their texts they take at most 4 MiB.
  */
-#define COSTS_MAX 256
+#define TOP_QUERIES_MAX 256
 
 struct cost {
     uint64_t count;
@@ -19,17 +19,17 @@ struct cost {
     size_t path_len; /* The key is the path of the call, and after it the query. */
 };
 
-enum tide_err tide__costs_init(struct tide_querier *querier)
+enum tide_err tide__top_queries_init(struct tide_querier *querier)
 {
-    pthread_mutex_init(&querier->costs_lock, NULL);
-    querier->costs = tide_top_new(COSTS_MAX, sizeof(struct cost));
-    return querier->costs == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    pthread_mutex_init(&querier->top_queries_lock, NULL);
+    querier->top_queries = tide_top_k_new(TOP_QUERIES_MAX, sizeof(struct cost));
+    return querier->top_queries == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-void tide__costs_deinit(struct tide_querier *querier)
+void tide__top_queries_deinit(struct tide_querier *querier)
 {
-    tide_top_free(querier->costs);
-    pthread_mutex_destroy(&querier->costs_lock);
+    tide_top_k_free(querier->top_queries);
+    pthread_mutex_destroy(&querier->top_queries_lock);
 }
 
 static void log_slow(const struct call *call, int64_t ns, uint64_t samples, uint64_t peak)
@@ -48,7 +48,7 @@ static void log_slow(const struct call *call, int64_t ns, uint64_t samples, uint
              TIDE_SLICE_ARGS(query));
 }
 
-void tide__costs_add(const struct call *call)
+void tide__top_queries_add(const struct call *call)
 {
     const struct tide_slice about = tide_buf_view(&call->about);
     const struct tide_slice tenant = {about.ptr, call->about_tenant};
@@ -61,8 +61,8 @@ void tide__costs_add(const struct call *call)
     struct cost *cost;
 
     log_slow(call, ns, samples, peak);
-    pthread_mutex_lock(&querier->costs_lock);
-    cost = tide_top_add(querier->costs, tenant, key, (double)ns);
+    pthread_mutex_lock(&querier->top_queries_lock);
+    cost = tide_top_k_add(querier->top_queries, tenant, key, (double)ns);
     if (cost != NULL) { /* Without memory this query is missing in the list. */
         cost->count++;
         cost->samples += samples;
@@ -74,7 +74,7 @@ void tide__costs_add(const struct call *call)
         cost->last_wall_ms = call->begun_wall_ms;
         cost->path_len = call->about_path - call->about_tenant;
     }
-    pthread_mutex_unlock(&querier->costs_lock);
+    pthread_mutex_unlock(&querier->top_queries_lock);
 }
 
 static void write_cost(const struct tide_querier *querier, struct tide_json *json,
@@ -97,15 +97,15 @@ static void write_cost(const struct tide_querier *querier, struct tide_json *jso
     tide_json_object_end(json);
 }
 
-void tide__costs_write(struct tide_querier *querier, struct tide_slice tenant,
-                       struct tide_json *json)
+void tide__top_queries_write(struct tide_querier *querier, struct tide_slice tenant,
+                             struct tide_json *json)
 {
     struct tide_slice owner, key;
     const struct cost *cost;
 
-    pthread_mutex_lock(&querier->costs_lock);
-    for (size_t n = 0; (cost = tide_top_at(querier->costs, n, &owner, &key)) != NULL; n++)
+    pthread_mutex_lock(&querier->top_queries_lock);
+    for (size_t n = 0; (cost = tide_top_k_at(querier->top_queries, n, &owner, &key)) != NULL; n++)
         if (tide_slice_eq(owner, tenant) && tide__list_has_room(json))
             write_cost(querier, json, key, cost);
-    pthread_mutex_unlock(&querier->costs_lock);
+    pthread_mutex_unlock(&querier->top_queries_lock);
 }

@@ -162,26 +162,27 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
 }
 
 /* From the last series to the first, each with all its labels: the caller sorts and merges. */
-static void answer_for(const struct memory_source *memory, const struct tide_question *question,
-                       size_t i, struct tide_answer_sink sink)
+static void answer_for(const struct memory_source *memory,
+                       const struct tide_source_request *question, size_t i,
+                       struct tide_response_sink sink)
 {
     const struct tide_labels labels = labels_of(&memory->series[i]);
 
-    if (question->ask == TIDE_ASK_LABELS && !selected(&question->select, &memory->series[i]))
+    if (question->kind == TIDE_REQUEST_LABELS && !selected(&question->select, &memory->series[i]))
         return;
     for (size_t k = 0; k < labels.count; k++) {
         const struct tide_label *pair = &labels.pairs[k];
         const bool named = tide_slice_eq(pair->name, question->name);
 
-        if (question->ask == TIDE_ASK_PAIRS && (named || question->name.len == 0))
-            sink.take(sink.context, &(union tide_answer){.pair = {*pair, 1}});
-        if (question->ask == TIDE_ASK_LABELS && (named || question->name.len == 0))
-            tide_answer_text(&sink, named ? pair->value : pair->name);
+        if (question->kind == TIDE_REQUEST_PAIRS && (named || question->name.len == 0))
+            sink.take(sink.context, &(union tide_source_response){.pair = {*pair, 1}});
+        if (question->kind == TIDE_REQUEST_LABELS && (named || question->name.len == 0))
+            tide_response_text(&sink, named ? pair->value : pair->name);
     }
 }
 
-static enum tide_err source_ask(void *context, const struct tide_question *question,
-                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err source_ask(void *context, const struct tide_source_request *question,
+                                struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
     struct memory_source *memory = context;
@@ -193,17 +194,18 @@ static enum tide_err source_ask(void *context, const struct tide_question *quest
         return err;
     for (size_t i = memory->series_count; i-- > 0;)
         answer_for(memory, question, i, sink);
-    if (question->ask == TIDE_ASK_STATS)
-        sink.take(sink.context, &(union tide_answer){.stats = stats});
-    for (size_t i = memory->metadata_count; i-- > 0 && question->ask == TIDE_ASK_METADATA;)
+    if (question->kind == TIDE_REQUEST_STATS)
+        sink.take(sink.context, &(union tide_source_response){.stats = stats});
+    for (size_t i = memory->metadata_count; i-- > 0 && question->kind == TIDE_REQUEST_METADATA;)
         if (question->name.len == 0 || tide_slice_eq(question->name, memory->metadata[i].metric))
-            sink.take(sink.context, &(union tide_answer){.metadata = memory->metadata[i]});
-    for (size_t i = 0; i < memory->exemplar_count && question->ask == TIDE_ASK_EXEMPLARS; i++) {
+            sink.take(sink.context, &(union tide_source_response){.metadata = memory->metadata[i]});
+    for (size_t i = 0; i < memory->exemplar_count && question->kind == TIDE_REQUEST_EXEMPLARS;
+         i++) {
         const struct tide_labels series = labels_of(&memory->series[0]);
 
         if (tide_matchers_match(question->select.matchers, question->select.matcher_count, series))
             sink.take(sink.context,
-                      &(union tide_answer){.exemplar = {series, memory->exemplars[i]}});
+                      &(union tide_source_response){.exemplar = {series, memory->exemplars[i]}});
     }
     return TIDE_OK;
 }
@@ -214,7 +216,7 @@ void memory_source_init(struct memory_source *memory, const struct memory_series
     *memory = (struct memory_source){
         .series = series,
         .series_count = series_count,
-        .source = {.context = memory, .select = source_select, .ask = source_ask}};
+        .source = {.context = memory, .select = source_select, .request = source_ask}};
     pthread_mutex_init(&memory->lock, NULL);
 }
 
@@ -263,8 +265,8 @@ void service_start(struct service *service, struct memory_source *memory,
     if (options.bounds.memory_bytes_max == 0)
         options.bounds.memory_bytes_max = 16 << 20;
     assert_int_equal(tide_querier_new(&options, &service->querier), TIDE_OK);
-    http.patience_ms = tide_querier_patience_ms;
-    http.patience_context = service->querier;
+    http.queue_timeout_ms = tide_querier_timeout_ms;
+    http.queue_timeout_context = service->querier;
     http.route_count = tide_querier_routes(service->querier, routes);
     if (tide_http_server_start(&http, &service->server, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
@@ -321,10 +323,11 @@ static void meet(struct memory_source *memory)
 
 int service_get(struct service *service, const char *path)
 {
-    return service_ask(service, "GET", NULL, path);
+    return service_request(service, "GET", NULL, path);
 }
 
-int service_ask(struct service *service, const char *method, const char *tenant, const char *path)
+int service_request(struct service *service, const char *method, const char *tenant,
+                    const char *path)
 {
     int fd = client_connect(service->port);
     struct tide_buf text = {0};

@@ -128,20 +128,22 @@ static void cancels(const char *query_path, const char *call, const char *method
     assert_non_null(strstr(service.body, "\"query\":\"x\""));
 
     /* Not for others to see or to end. */
-    assert_int_equal(service_ask(&service, "GET", "other", "/api/v1/status/active_queries"), 200);
+    assert_int_equal(service_request(&service, "GET", "other", "/api/v1/status/active_queries"),
+                     200);
     assert_string_equal(service.body, "{\"status\":\"success\",\"data\":[]}");
-    assert_int_equal(service_ask(&service, method, "other", path), 404);
-    assert_int_equal(service_ask(&service, method, NULL, "/api/v1/status/active_queries/99999"),
+    assert_int_equal(service_request(&service, method, "other", path), 404);
+    assert_int_equal(service_request(&service, method, NULL, "/api/v1/status/active_queries/99999"),
                      404);
-    assert_int_equal(service_ask(&service, method, NULL, "/api/v1/status/active_queries/a"), 404);
+    assert_int_equal(service_request(&service, method, NULL, "/api/v1/status/active_queries/a"),
+                     404);
 
-    assert_int_equal(service_ask(&service, method, NULL, path), 200);
+    assert_int_equal(service_request(&service, method, NULL, path), 200);
     pthread_join(thread, NULL);
     assert_int_equal(asker.status, 503);
     assert_non_null(strstr(asker.service.body, "\"errorType\":\"canceled\""));
     free(asker.service.body);
     wait_until_idle();
-    assert_int_equal(service_ask(&service, method, NULL, path), 404);
+    assert_int_equal(service_request(&service, method, NULL, path), 404);
 }
 
 static void test_active_queries__are_listed_and_canceled(void **state)
@@ -180,20 +182,21 @@ static void test_waiting_queries__are_listed_and_canceled(void **state)
     }
     assert_true(second > first);
     assert_non_null(strstr(service.body, "\"query\":\"waits\",\"state\":\"waiting\""));
-    assert_int_equal(service_ask(&service, "GET", "other", "/api/v1/status/active_queries"), 200);
+    assert_int_equal(service_request(&service, "GET", "other", "/api/v1/status/active_queries"),
+                     200);
     assert_string_equal(service.body, "{\"status\":\"success\",\"data\":[]}");
 
     snprintf(path, sizeof(path), "/api/v1/status/active_queries/%lu", second);
-    assert_int_equal(service_ask(&service, "DELETE", "other", path), 404);
-    assert_int_equal(service_ask(&service, "DELETE", NULL, path), 200);
+    assert_int_equal(service_request(&service, "DELETE", "other", path), 404);
+    assert_int_equal(service_request(&service, "DELETE", NULL, path), 200);
     pthread_join(threads[1], NULL);
     assert_int_equal(waiting.status, 503);
     assert_non_null(strstr(waiting.service.body, "\"errorType\":\"canceled\""));
     assert_non_null(strstr(waiting.service.body, "while it waited"));
-    assert_int_equal(service_ask(&service, "DELETE", NULL, path), 404);
+    assert_int_equal(service_request(&service, "DELETE", NULL, path), 404);
 
     snprintf(path, sizeof(path), "/api/v1/status/active_queries/%lu", first);
-    assert_int_equal(service_ask(&service, "DELETE", NULL, path), 200);
+    assert_int_equal(service_request(&service, "DELETE", NULL, path), 200);
     pthread_join(threads[0], NULL);
     assert_int_equal(running.status, 503);
     free(running.service.body);
@@ -235,9 +238,11 @@ static void test_beginning_queries__are_canceled(void **state)
     assert_int_equal(pthread_create(&thread, NULL, ask, &asker), 0);
     while (stage != TAKEN)
         nanosleep(&pause, NULL);
-    assert_true(tide_http_taken(service.server, TIDE_HTTP_POOL_QUERY, 1, 3600000));
-    assert_false(tide_http_taken(service.server, TIDE_HTTP_POOL_QUERY, 1, 0)); /* Not just now. */
-    assert_int_equal(service_ask(&service, "DELETE", NULL, "/api/v1/status/active_queries/1"), 200);
+    assert_true(tide_http_is_running(service.server, TIDE_HTTP_POOL_QUERY, 1, 3600000));
+    assert_false(
+        tide_http_is_running(service.server, TIDE_HTTP_POOL_QUERY, 1, 0)); /* Not just now. */
+    assert_int_equal(service_request(&service, "DELETE", NULL, "/api/v1/status/active_queries/1"),
+                     200);
     pthread_join(thread, NULL);
     assert_int_equal(asker.status, 503);
     assert_non_null(strstr(asker.service.body, "\"errorType\":\"canceled\""));
@@ -258,7 +263,7 @@ static void test_waiting_queries__end_at_their_timeout(void **state)
     snprintf(path, sizeof(path), "/api/v1/status/active_queries/%lu", wait_for_query());
     service_expect_part(&service, "/api/v1/query?query=1&timeout=200ms", 503, "while it waited");
     service_expect_part(&service, "/api/v1/query?query=1&timeout=0.2", 503, "while it waited");
-    assert_int_equal(service_ask(&service, "DELETE", NULL, path), 200);
+    assert_int_equal(service_request(&service, "DELETE", NULL, path), 200);
     pthread_join(thread, NULL);
     free(running.service.body);
     wait_until_idle();

@@ -41,11 +41,11 @@ static enum tide_err put(void *context, struct tide_slice key, struct tide_slice
     return tide_buf_ok(&w->value);
 }
 
-static enum tide_err get(void *context, struct tide_slice key, tide_document_sink sink,
+static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink,
                          void *sink_context, struct tide_diag *diag)
 {
     struct world *w = context;
-    const struct tide_document document = {key, tide_buf_view(&w->value), w->version};
+    const struct tide_kv_entry document = {key, tide_buf_view(&w->value), w->version};
 
     (void)diag;
     if (w->version > 0)
@@ -55,7 +55,7 @@ static enum tide_err get(void *context, struct tide_slice key, tide_document_sin
 
 static struct tide_metric_usage *begin(struct world *w)
 {
-    const struct tide_documents documents = {.context = w, .put = put, .get = get};
+    const struct tide_kv documents = {.context = w, .put = put, .get = get};
     struct tide_metric_usage *usage;
 
     assert_int_equal(tide_metric_usage_new(&documents, &usage), TIDE_OK);
@@ -69,7 +69,7 @@ static void ask_tenants(struct tide_metric_usage *usage, const char *tenants, co
 
     assert_int_equal(tide_promql_parse_selector(tide_slice_str(selector), arena, &query, NULL),
                      TIDE_OK);
-    tide_metric_usage_note(usage, tide_slice_str(tenants), &query.root->u.selector);
+    tide_metric_usage_record(usage, tide_slice_str(tenants), &query.root->u.selector);
     tide_promql_release(&query);
     tide_arena_free(arena);
 }

@@ -16,27 +16,27 @@ static const struct memory_series series[] = {{pairs, 1, times_ms, values, 1}};
 static struct memory_source memory;
 static struct service service;
 /* The answers of the other processes. */
-static struct tide_querier_lists others_told;
+static struct tide_querier_lists peer_responses;
 
-static void answer(void *context, struct tide_http_exchange *x,
-                   const struct tide_querier_question *question, struct tide_buf *own)
+static void response(void *context, struct tide_http_exchange *x,
+                     const struct tide_querier_list_request *question, struct tide_buf *own)
 {
     struct tide_slice arrays[4] = {tide_buf_view(own)};
-    struct tide_querier_lists lists = others_told;
+    struct tide_querier_lists lists = peer_responses;
 
     (void)context;
-    for (size_t i = 0; i < others_told.array_count; i++)
-        arrays[i + 1] = others_told.arrays[i];
+    for (size_t i = 0; i < peer_responses.array_count; i++)
+        arrays[i + 1] = peer_responses.arrays[i];
     lists.about = question->about;
     lists.item = question->item;
     lists.arrays = arrays;
     lists.array_count++;
-    tide_querier_lists_answer(x, &lists);
+    tide_querier_lists_respond(x, &lists);
     tide_buf_deinit(own);
 }
 
-static const struct tide_querier_others others = {
-    .process = 0xab, .address = "q1:9009", .answer = answer};
+static const struct tide_querier_peers others = {
+    .process = 0xab, .address = "q1:9009", .response = response};
 
 static int setup(void **state)
 {
@@ -60,15 +60,15 @@ static void test_query_lists__joins_the_lists_of_all_processes(void **state)
     const char *const silent[] = {"q7:9009"};
 
     (void)state;
-    others_told = (struct tide_querier_lists){.arrays = arrays, .array_count = 3};
+    peer_responses = (struct tide_querier_lists){.arrays = arrays, .array_count = 3};
     service_expect(&service, "/api/v1/status/active_queries", 200,
                    "{\"status\":\"success\",\"data\":[{\"a\":1},{\"a\":2},{\"a\":3}]}");
-    others_told = (struct tide_querier_lists){.silent = silent, .silent_count = 1};
+    peer_responses = (struct tide_querier_lists){.silent = silent, .silent_count = 1};
     service_expect(
         &service, "/api/v1/status/active_queries", 200,
         "{\"status\":\"success\",\"data\":[],\"warnings\":[\"q7:9009 does not answer, so its "
         "part is missing\"]}");
-    others_told = (struct tide_querier_lists){.failure = "no \"way\""};
+    peer_responses = (struct tide_querier_lists){.failure = "no \"way\""};
     assert_int_equal(service_get(&service, "/api/v1/query?query=x&time=1"), 200);
     /* The only query thread has finished that call when it answers this one. */
     assert_int_equal(service_get(&service, "/api/v1/labels"), 200);
@@ -84,13 +84,13 @@ static void test_query_lists__a_query_may_be_canceled_elsewhere(void **state)
     const char *const silent[] = {"q7:9009"};
 
     (void)state;
-    others_told = (struct tide_querier_lists){.arrays = &found, .array_count = 1};
-    assert_int_equal(service_ask(&service, "DELETE", NULL, path), 200);
+    peer_responses = (struct tide_querier_lists){.arrays = &found, .array_count = 1};
+    assert_int_equal(service_request(&service, "DELETE", NULL, path), 200);
     assert_string_equal(service.body, "{\"status\":\"success\",\"data\":{\"id\":\"cd-7\"}}");
-    others_told = (struct tide_querier_lists){.array_count = 0};
-    assert_int_equal(service_ask(&service, "DELETE", NULL, path), 404);
-    others_told = (struct tide_querier_lists){.silent = silent, .silent_count = 1};
-    assert_int_equal(service_ask(&service, "DELETE", NULL, path), 503);
+    peer_responses = (struct tide_querier_lists){.array_count = 0};
+    assert_int_equal(service_request(&service, "DELETE", NULL, path), 404);
+    peer_responses = (struct tide_querier_lists){.silent = silent, .silent_count = 1};
+    assert_int_equal(service_request(&service, "DELETE", NULL, path), 503);
 }
 
 int main(void)

@@ -121,7 +121,7 @@ static void *cancel(void *context)
     }
     (void)snprintf(path, sizeof(path), "/api/v1/status/active_queries/%lu",
                    strtoul(id + 6, NULL, 10));
-    service_ask(with, "DELETE", NULL, path);
+    service_request(with, "DELETE", NULL, path);
     return NULL;
 }
 

@@ -15,7 +15,7 @@
 static bool asks_for_parts(struct tide_engine *engine, struct memory_source *memory,
                            struct tide_slice tenant)
 {
-    const struct tide_source source = tide_tenants_source(&memory->source);
+    const struct tide_source source = tide_tenant_federation_source(&memory->source);
     const struct tide_engine_params params = {
         .expr = TIDE_SLICE("sum(x)"), .tenant = tenant, .instant = true, .start_ms = 1000};
     struct tide_engine_result *result;
@@ -31,7 +31,7 @@ static bool asks_for_parts(struct tide_engine *engine, struct memory_source *mem
 /* An older ingester does not evaluate parts for several tenants. It still does so for others. */
 static void test_tenants__together_do_not_change_other_queries(void **state)
 {
-    const struct tide_engine_options options = {.threads = 1, .has_parts = true};
+    const struct tide_engine_options options = {.threads = 1, .uses_pushdown = true};
     struct memory_source memory;
     struct tide_engine *engine;
 

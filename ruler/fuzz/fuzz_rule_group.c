@@ -25,7 +25,7 @@ static enum tide_err read_group(struct tide_slice text, struct tide__rule_file *
     return err;
 }
 
-static void run_templates(const struct tide__text *texts, size_t count,
+static void run_templates(const struct tide__named_text *texts, size_t count,
                           const struct tide_template_data *data)
 {
     for (size_t i = 0; i < count; i++) {

@@ -146,14 +146,14 @@ bool tide__alerts_differ(const struct tide__alerts *alerts, const struct tide__a
 }
 
 static bool is_due_to_fire(const struct tide__alert *alert, const struct tide__rule *rule,
-                           int64_t moment_ns)
+                           int64_t eval_time_ns)
 {
     return alert->state == TIDE__ALERT_PENDING &&
-           moment_ns - alert->active_ns >= rule->for_ms * 1000000;
+           eval_time_ns - alert->active_ns >= rule->for_ms * 1000000;
 }
 
 bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct tide__alerts *found,
-                               const struct tide__rule *rule, int64_t moment_ns)
+                               const struct tide__rule *rule, int64_t eval_time_ns)
 {
     size_t at = 0;
 
@@ -163,7 +163,7 @@ bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct t
         if (alert->state == TIDE__ALERT_INACTIVE)
             continue;
         if (at == found->count || !tide_labels_eq(found->list[at].labels, alert->labels) ||
-            is_due_to_fire(alert, rule, moment_ns))
+            is_due_to_fire(alert, rule, eval_time_ns))
             return true;
         at++;
     }
@@ -171,7 +171,7 @@ bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct t
 }
 
 /* Puts a found alert into the list. One that was resolved begins anew. */
-static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t moment_ns)
+static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t eval_time_ns)
 {
     const size_t at = find(alerts, found->labels);
     struct tide__alert *old = &alerts->list[at];
@@ -180,11 +180,11 @@ static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t
         memmove(old + 1, old, (alerts->count - at) * sizeof(*old));
         alerts->count++;
         found->state = TIDE__ALERT_PENDING;
-        found->active_ns = moment_ns;
+        found->active_ns = eval_time_ns;
     } else {
         if (old->state == TIDE__ALERT_INACTIVE) {
             found->state = TIDE__ALERT_PENDING;
-            found->active_ns = moment_ns;
+            found->active_ns = eval_time_ns;
         } else {
             found->state = old->state;
             found->active_ns = old->active_ns;
@@ -198,25 +198,25 @@ static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t
 }
 
 /* Moves an alert on that the evaluation does not have. Returns false if it can be forgotten. */
-static bool miss(struct tide__alert *alert, const struct tide__rule *rule, int64_t moment_ns)
+static bool miss(struct tide__alert *alert, const struct tide__rule *rule, int64_t eval_time_ns)
 {
     if (alert->state == TIDE__ALERT_FIRING && rule->keep_firing_ms > 0) {
         if (alert->keep_since_ns == 0)
-            alert->keep_since_ns = moment_ns;
-        if (moment_ns - alert->keep_since_ns < rule->keep_firing_ms * 1000000)
+            alert->keep_since_ns = eval_time_ns;
+        if (eval_time_ns - alert->keep_since_ns < rule->keep_firing_ms * 1000000)
             return true;
     }
     if (alert->state == TIDE__ALERT_PENDING)
         return false;
     if (alert->state == TIDE__ALERT_INACTIVE)
-        return moment_ns - alert->resolved_ns <= RESOLVED_KEPT_NS;
+        return eval_time_ns - alert->resolved_ns <= RESOLVED_KEPT_NS;
     alert->state = TIDE__ALERT_INACTIVE;
-    alert->resolved_ns = moment_ns;
+    alert->resolved_ns = eval_time_ns;
     return true;
 }
 
 enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts *found,
-                                const struct tide__rule *rule, int64_t moment_ns, uint32_t limit)
+                                const struct tide__rule *rule, int64_t eval_time_ns, uint32_t limit)
 {
     size_t kept = 0, active = 0;
     enum tide_err err = make_room(alerts, alerts->count + found->count);
@@ -226,18 +226,18 @@ enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts
     for (size_t i = 0; i < alerts->count; i++)
         alerts->list[i].found = false;
     for (size_t i = 0; i < found->count; i++)
-        take(alerts, &found->list[i], moment_ns);
+        take(alerts, &found->list[i], eval_time_ns);
     found->count = 0; /* Their memory belongs to the other list now. */
     for (size_t i = 0; i < alerts->count; i++) {
         struct tide__alert *alert = &alerts->list[i];
 
-        if (!alert->found && !miss(alert, rule, moment_ns)) {
+        if (!alert->found && !miss(alert, rule, eval_time_ns)) {
             alert_deinit(alert);
             continue;
         }
-        if (is_due_to_fire(alert, rule, moment_ns)) {
+        if (is_due_to_fire(alert, rule, eval_time_ns)) {
             alert->state = TIDE__ALERT_FIRING;
-            alert->fired_ns = moment_ns;
+            alert->fired_ns = eval_time_ns;
         }
         active += alert->state != TIDE__ALERT_INACTIVE;
         alerts->list[kept++] = *alert;
@@ -264,36 +264,36 @@ void tide__alerts_forget_resolved(struct tide__alerts *alerts)
     shorten(alerts, kept);
 }
 
-bool tide__alert_due(struct tide__alert *alert, int64_t moment_ns, int64_t now_ns,
-                     int64_t resend_ns, int64_t interval_ns)
+bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, int64_t now_ns,
+                               int64_t resend_ns, int64_t interval_ns)
 {
     const int64_t longer_ns = resend_ns > interval_ns ? resend_ns : interval_ns;
 
     if (alert->state == TIDE__ALERT_PENDING ||
-        (alert->resolved_ns <= alert->sent_ns && alert->sent_ns + resend_ns >= moment_ns))
+        (alert->resolved_ns <= alert->sent_ns && alert->sent_ns + resend_ns >= eval_time_ns))
         return false;
-    alert->sent_ns = moment_ns;
+    alert->sent_ns = eval_time_ns;
     /* Two evaluations or requests may fail before it counts as resolved. A moment that is made up
      * is long ago. */
-    alert->valid_ns = (now_ns - moment_ns > longer_ns ? now_ns : moment_ns) + 4 * longer_ns;
+    alert->valid_ns = (now_ns - eval_time_ns > longer_ns ? now_ns : eval_time_ns) + 4 * longer_ns;
     return true;
 }
 
-static void bring_back(int64_t *ns, int64_t now_ns)
+static void clamp_time(int64_t *ns, int64_t now_ns)
 {
     if (*ns > now_ns)
         *ns = now_ns;
 }
 
-void tide__alerts_clock(struct tide__alerts *alerts, int64_t now_ns)
+void tide__alerts_clamp_times(struct tide__alerts *alerts, int64_t now_ns)
 {
     for (size_t i = 0; i < alerts->count; i++) {
         struct tide__alert *alert = &alerts->list[i];
 
-        bring_back(&alert->active_ns, now_ns);
-        bring_back(&alert->fired_ns, now_ns);
-        bring_back(&alert->resolved_ns, now_ns);
-        bring_back(&alert->keep_since_ns, now_ns);
+        clamp_time(&alert->active_ns, now_ns);
+        clamp_time(&alert->fired_ns, now_ns);
+        clamp_time(&alert->resolved_ns, now_ns);
+        clamp_time(&alert->keep_since_ns, now_ns);
         if (alert->sent_ns > now_ns)
             alert->sent_ns = 0;
     }

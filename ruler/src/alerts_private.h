@@ -41,28 +41,28 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_found(struct tide__alerts *found,
                                                    struct tide_labels annotations, double value);
 /* Returns whether these are other alerts than the last evaluation found. */
 bool tide__alerts_differ(const struct tide__alerts *alerts, const struct tide__alerts *found);
-/* Returns whether an alert would begin, fire or end if these were found at `moment_ns`. */
+/* Returns whether an alert would begin, fire or end if these were found at `eval_time_ns`. */
 bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct tide__alerts *found,
-                               const struct tide__rule *rule, int64_t moment_ns);
+                               const struct tide__rule *rule, int64_t eval_time_ns);
 /* Copies a list to an empty one. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__alerts_copy(const struct tide__alerts *from,
                                                   struct tide__alerts *to);
-/* Takes over the alerts that an evaluation at `moment_ns` has found, and moves all others on. Fails
- * and changes nothing with TIDE_ERR_NO_MEMORY.
+/* Takes over the alerts that an evaluation at `eval_time_ns` has found, and moves all others on.
+ * Fails and changes nothing with TIDE_ERR_NO_MEMORY.
  *
  * limit  Most pending and firing alerts; 0: none. Beyond it, all alerts are forgotten, and
  *        TIDE_ERR_LIMIT is returned. */
 TIDE_CHECK_RESULT enum tide_err tide__alerts_step(struct tide__alerts *alerts,
                                                   struct tide__alerts *found,
-                                                  const struct tide__rule *rule, int64_t moment_ns,
-                                                  uint32_t limit);
+                                                  const struct tide__rule *rule,
+                                                  int64_t eval_time_ns, uint32_t limit);
 /* Forgets resolved alerts of which Alertmanagers have been told. */
 void tide__alerts_forget_resolved(struct tide__alerts *alerts);
 /* Returns whether Alertmanagers must hear of the alert now, and notes that they do. */
-bool tide__alert_due(struct tide__alert *alert, int64_t moment_ns, int64_t now_ns,
-                     int64_t resend_ns, int64_t interval_ns);
+bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, int64_t now_ns,
+                               int64_t resend_ns, int64_t interval_ns);
 /* Corrects times that are after now, because a wall clock was ahead for a while. */
-void tide__alerts_clock(struct tide__alerts *alerts, int64_t now_ns);
+void tide__alerts_clamp_times(struct tide__alerts *alerts, int64_t now_ns);
 
 /* Convert alerts to messages in `arena`, and back. */
 TIDE_CHECK_RESULT enum tide_err tide__alerts_write(const struct tide__alerts *alerts,

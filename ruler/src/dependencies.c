@@ -49,8 +49,8 @@ bool tide__rule_reads(const struct tide__rule *rule, uint64_t metric)
     return false;
 }
 
-bool tide__rule_sees(const struct tide__rule *rule, const struct tide__rule_reads *reads,
-                     const struct tide_late_samples *late, int64_t data_ms)
+bool tide__rule_depends_on_late(const struct tide__rule *rule, const struct tide__rule_deps *reads,
+                                const struct tide_late_samples *late, int64_t data_ms)
 {
     return tide__rule_reads(rule, late->metric) &&
            (!reads->is_steady || (late->max_ms >= data_ms - reads->needs.before_ms &&
@@ -58,7 +58,7 @@ bool tide__rule_sees(const struct tide__rule *rule, const struct tide__rule_read
 }
 
 static enum tide_err find_needs(const struct tide__rule *rule, int64_t lookback_ms,
-                                struct tide__rule_reads *out)
+                                struct tide__rule_deps *out)
 {
     const struct tide_promql_times times = {0, 0, 0};
     struct tide_arena *texts = tide_arena_new(0);
@@ -69,7 +69,7 @@ static enum tide_err find_needs(const struct tide__rule *rule, int64_t lookback_
     /* Durations may depend on the step of a query, which one moment does not have. */
     if (err == TIDE_OK)
         out->is_steady = tide_promql_resolve(&query, &times, NULL) == TIDE_OK &&
-                         tide_promql_needs(query.root, lookback_ms, &out->needs) &&
+                         tide_promql_sample_range(query.root, lookback_ms, &out->needs) &&
                          !has(rule, "step()") && !has(rule, "range()");
     if (query.root != NULL)
         tide_promql_release(&query);
@@ -130,7 +130,7 @@ static struct result *list_results(const struct tide__group *group, size_t *coun
 static bool has_queries(const struct tide__rule *rule)
 {
     for (size_t i = 0; i < rule->label_count + rule->annotation_count; i++) {
-        const struct tide__text *text =
+        const struct tide__named_text *text =
             i < rule->label_count ? &rule->labels[i] : &rule->annotations[i - rule->label_count];
 
         if (text->t != NULL && tide_slice_find(text->text, TIDE_SLICE("query")) != SIZE_MAX)
@@ -141,7 +141,7 @@ static bool has_queries(const struct tide__rule *rule)
 
 /* Finds out which results of its group a rule reads. */
 static void find_results(const struct tide__rule *rule, size_t i, const struct result *results,
-                         size_t count, struct tide__rule_reads *out)
+                         size_t count, struct tide__rule_deps *out)
 {
     out->reads_back = rule->any_metric;
     out->reads_before = rule->any_metric || has_queries(rule);
@@ -151,11 +151,11 @@ static void find_results(const struct tide__rule *rule, size_t i, const struct r
             *(results[k].rule < i ? &out->reads_before : &out->reads_back) = true;
 }
 
-enum tide_err tide__reads_new(const struct tide__group *group, int64_t lookback_ms,
-                              struct tide__reads **out)
+enum tide_err tide__group_deps_new(const struct tide__group *group, int64_t lookback_ms,
+                                   struct tide__group_deps **out)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide__reads *reads =
+    struct tide__group_deps *reads =
         arena == NULL ? NULL : tide_arena_new_array(arena, 1, sizeof(*reads));
     size_t count;
     struct result *results = list_results(group, &count);
@@ -184,7 +184,7 @@ enum tide_err tide__reads_new(const struct tide__group *group, int64_t lookback_
     return TIDE_OK;
 }
 
-void tide__reads_free(struct tide__reads *reads)
+void tide__group_deps_free(struct tide__group_deps *reads)
 {
     if (reads != NULL)
         tide_arena_free(reads->arena);
@@ -198,7 +198,7 @@ struct reader {
     const struct tide__group *group; /* Only compared: it may be gone. */
 };
 
-struct tide__readers {
+struct tide__dependents {
     atomic_uint uses;
     struct reader *list; /* By rising metric. */
     size_t count;
@@ -216,10 +216,10 @@ static int compare_readers(const void *a, const void *b)
     return (x->metric > y->metric) - (x->metric < y->metric);
 }
 
-enum tide_err tide__readers_new(struct tide__group *const *groups, size_t count,
-                                struct tide__readers **out)
+enum tide_err tide__dependents_new(struct tide__group *const *groups, size_t count,
+                                   struct tide__dependents **out)
 {
-    struct tide__readers *made = tide_mem_new(sizeof(*made));
+    struct tide__dependents *made = tide_mem_new(sizeof(*made));
     size_t capacity = 0;
     enum tide_err err = made == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -239,7 +239,7 @@ enum tide_err tide__readers_new(struct tide__group *const *groups, size_t count,
     if (made != NULL)
         atomic_init(&made->uses, 1);
     if (err != TIDE_OK) {
-        tide__readers_unref(made);
+        tide__dependents_unref(made);
         return err;
     }
     if (made->count > 0)
@@ -248,14 +248,14 @@ enum tide_err tide__readers_new(struct tide__group *const *groups, size_t count,
     return TIDE_OK;
 }
 
-struct tide__readers *tide__readers_ref(struct tide__readers *readers)
+struct tide__dependents *tide__dependents_ref(struct tide__dependents *readers)
 {
     /* Relaxed: the caller has a reference, so nobody frees them meanwhile. */
     atomic_fetch_add_explicit(&readers->uses, 1, memory_order_relaxed);
     return readers;
 }
 
-void tide__readers_unref(struct tide__readers *readers)
+void tide__dependents_unref(struct tide__dependents *readers)
 {
     /* acq_rel: the last user frees them after the others have finished. */
     if (readers == NULL || atomic_fetch_sub_explicit(&readers->uses, 1, memory_order_acq_rel) > 1)
@@ -264,8 +264,8 @@ void tide__readers_unref(struct tide__readers *readers)
     tide_mem_free(readers);
 }
 
-bool tide__has_readers(const struct tide__readers *readers, uint64_t metric,
-                       const struct tide__group *group)
+bool tide__has_dependents(const struct tide__dependents *readers, uint64_t metric,
+                          const struct tide__group *group)
 {
     size_t first = 0, end = readers == NULL ? 0 : readers->count;
 
@@ -286,10 +286,10 @@ bool tide__has_readers(const struct tide__readers *readers, uint64_t metric,
 
 /* ---- The results of the moment before ---- */
 
-struct earlier_set {
+struct masked_set {
     struct tide_series_set base;
     struct tide_series_set *all;
-    struct tide__earlier earlier;
+    struct tide__masked_source masked;
 };
 
 /* Returns whether a series has the name and the labels that a rule gives its results. */
@@ -308,25 +308,25 @@ static bool is_result(struct tide_labels labels, const struct tide__rule *rule)
     return true;
 }
 
-static enum tide_err earlier_labels(struct tide_series_set *base, size_t i,
-                                    struct tide_arena *arena, struct tide_labels *out)
+static enum tide_err masked_labels(struct tide_series_set *base, size_t i, struct tide_arena *arena,
+                                   struct tide_labels *out)
 {
-    struct tide_series_set *all = ((struct earlier_set *)base)->all;
+    struct tide_series_set *all = ((struct masked_set *)base)->all;
 
     return all->ops->labels(all, i, arena, out);
 }
 
-static enum tide_err earlier_label_values(struct tide_series_set *base, size_t first, size_t count,
-                                          struct tide_slice name, struct tide_slice *out)
+static enum tide_err masked_label_values(struct tide_series_set *base, size_t first, size_t count,
+                                         struct tide_slice name, struct tide_slice *out)
 {
-    return tide_series_label_values(((struct earlier_set *)base)->all, first, count, name, out);
+    return tide_series_label_values(((struct masked_set *)base)->all, first, count, name, out);
 }
 
-static enum tide_err earlier_read(struct tide_series_set *base, size_t first, size_t count,
-                                  int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+static enum tide_err masked_read(struct tide_series_set *base, size_t first, size_t count,
+                                 int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
-    const struct earlier_set *set = (const struct earlier_set *)base;
-    const struct tide__earlier *e = &set->earlier;
+    const struct masked_set *set = (const struct masked_set *)base;
+    const struct tide__masked_source *e = &set->masked;
     enum tide_err err;
 
     batch->ends = NULL; /* The sample before one that is hidden is needed, too. */
@@ -348,45 +348,45 @@ static enum tide_err earlier_read(struct tide_series_set *base, size_t first, si
     return err;
 }
 
-static void earlier_free(struct tide_series_set *base)
+static void masked_free(struct tide_series_set *base)
 {
-    struct earlier_set *set = (struct earlier_set *)base;
+    struct masked_set *set = (struct masked_set *)base;
 
     set->all->ops->free(set->all);
     tide_mem_free(set);
 }
 
-static const struct tide_series_set_ops earlier_ops = {.labels = earlier_labels,
-                                                       .label_values = earlier_label_values,
-                                                       .read = earlier_read,
-                                                       .free = earlier_free};
+static const struct tide_series_set_ops masked_ops = {.labels = masked_labels,
+                                                      .label_values = masked_label_values,
+                                                      .read = masked_read,
+                                                      .free = masked_free};
 
-static enum tide_err earlier_select(void *context, const struct tide_select *select,
-                                    struct tide_query_limits *limits, struct tide_series_set **out,
-                                    struct tide_diag *diag)
+static enum tide_err masked_select(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag)
 {
-    const struct tide__earlier *earlier = context;
-    struct earlier_set *set = tide_mem_new(sizeof(*set));
+    const struct tide__masked_source *masked = context;
+    struct masked_set *set = tide_mem_new(sizeof(*set));
     enum tide_err err;
 
     if (set == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = earlier->all->select(earlier->all->context, select, limits, &set->all, diag);
+    err = masked->all->select(masked->all->context, select, limits, &set->all, diag);
     if (err != TIDE_OK) {
         tide_mem_free(set);
         return err;
     }
-    set->base = (struct tide_series_set){&earlier_ops, set->all->count};
-    set->earlier = *earlier;
+    set->base = (struct tide_series_set){&masked_ops, set->all->count};
+    set->masked = *masked;
     *out = &set->base;
     return TIDE_OK;
 }
 
 /* The engine then evaluates everything itself. TIDE_ERR_UNSUPPORTED would keep it from asking for
  * parts of all other queries, too. */
-static enum tide_err earlier_ask(void *context, const struct tide_question *question,
-                                 struct tide_query_limits *limits, struct tide_answer_sink sink,
-                                 struct tide_diag *diag)
+static enum tide_err masked_request(void *context, const struct tide_source_request *question,
+                                    struct tide_query_limits *limits,
+                                    struct tide_response_sink sink, struct tide_diag *diag)
 {
     (void)context;
     (void)question;
@@ -396,11 +396,11 @@ static enum tide_err earlier_ask(void *context, const struct tide_question *ques
     return TIDE_ERR_TOO_LARGE;
 }
 
-void tide__earlier_init(struct tide__earlier *earlier, const struct tide_source *all,
-                        const struct tide__group *group, size_t rule, int64_t time_ms)
+void tide__masked_source_init(struct tide__masked_source *masked, const struct tide_source *all,
+                              const struct tide__group *group, size_t rule, int64_t time_ms)
 {
-    *earlier = (struct tide__earlier){
-        .source = {.context = earlier, .select = earlier_select, .ask = earlier_ask},
+    *masked = (struct tide__masked_source){
+        .source = {.context = masked, .select = masked_select, .request = masked_request},
         .all = all,
         .group = group,
         .rule = rule,

@@ -21,11 +21,11 @@ static inline uint64_t tide__rule_metric(const struct tide__rule *rule)
     return tide_late_metric(rule->alerts ? TIDE_SLICE("ALERTS") : rule->name);
 }
 
-struct tide__rule_reads {
+struct tide__rule_deps {
     /* The value at a time depends on the samples around it, as `needs` says. If not, it also
      * depends on fixed times, or on the start of the query. */
     bool is_steady;
-    struct tide_promql_needs needs;
+    struct tide_promql_sample_range needs;
     /* It may read results of its own, or of later rules in the group. At each moment it gets those
      * of the moment before. */
     bool reads_back;
@@ -33,43 +33,44 @@ struct tide__rule_reads {
 };
 
 /* Returns whether a rule may read some of these samples when it is evaluated for this time. */
-bool tide__rule_sees(const struct tide__rule *rule, const struct tide__rule_reads *reads,
-                     const struct tide_late_samples *late, int64_t data_ms);
+bool tide__rule_depends_on_late(const struct tide__rule *rule, const struct tide__rule_deps *reads,
+                                const struct tide_late_samples *late, int64_t data_ms);
 
-struct tide__reads {
+struct tide__group_deps {
     struct tide_arena *arena;
     int64_t lookback_ms;
-    struct tide__rule_reads *rules; /* One for each rule of the group. */
-    bool reads_back;                /* One of the recording rules does. */
+    struct tide__rule_deps *rules; /* One for each rule of the group. */
+    bool reads_back;               /* One of the recording rules does. */
 };
 
 /* Finds out what the rules of a group read. The caller frees *out. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__reads_new(const struct tide__group *group,
-                                                int64_t lookback_ms, struct tide__reads **out);
-void tide__reads_free(struct tide__reads *reads); /* NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide__group_deps_new(const struct tide__group *group,
+                                                     int64_t lookback_ms,
+                                                     struct tide__group_deps **out);
+void tide__group_deps_free(struct tide__group_deps *reads); /* NULL is allowed. */
 
 /* The metrics that recording rules of all groups read by name. Evaluations that began before the
  * rules were changed go on with the old ones. */
-struct tide__readers;
-/* The caller calls tide__readers_unref(). Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__readers_new(struct tide__group *const *groups, size_t count,
-                                                  struct tide__readers **out);
-struct tide__readers *tide__readers_ref(struct tide__readers *readers);
-void tide__readers_unref(struct tide__readers *readers); /* NULL is allowed. */
+struct tide__dependents;
+/* The caller calls tide__dependents_unref(). Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__dependents_new(struct tide__group *const *groups,
+                                                     size_t count, struct tide__dependents **out);
+struct tide__dependents *tide__dependents_ref(struct tide__dependents *readers);
+void tide__dependents_unref(struct tide__dependents *readers); /* NULL is allowed. */
 /* Returns whether recording rules of another group read the metric. readers may be NULL. */
-bool tide__has_readers(const struct tide__readers *readers, uint64_t metric,
-                       const struct tide__group *group);
+bool tide__has_dependents(const struct tide__dependents *readers, uint64_t metric,
+                          const struct tide__group *group);
 
 /* A source without the results that a rule and later ones of its group have for one moment. They
  * are there if the moment is evaluated again. */
-struct tide__earlier {
+struct tide__masked_source {
     struct tide_source source; /* For queries. */
     const struct tide_source *all;
     const struct tide__group *group;
     size_t rule; /* Index in the group. */
     int64_t time_ms;
 };
-void tide__earlier_init(struct tide__earlier *earlier, const struct tide_source *all,
-                        const struct tide__group *group, size_t rule, int64_t time_ms);
+void tide__masked_source_init(struct tide__masked_source *masked, const struct tide_source *all,
+                              const struct tide__group *group, size_t rule, int64_t time_ms);
 
 #endif

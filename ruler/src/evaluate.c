@@ -37,20 +37,20 @@ TIDE_COUNTER(refused_samples, "tide_ruler_refused_samples_total", "",
 
 /* One evaluation of a rule. */
 struct evaluation {
-    const struct tide__environment *env;
+    const struct tide__eval_context *env;
     const struct tide__group *group;
     const struct tide__rule *rule;
     struct tide__rule_state *state;
-    int64_t moment_ns;
+    int64_t eval_time_ns;
     int64_t data_ms; /* The time whose data is read, and that results get. */
-    const struct tide__reads *reads;
-    bool repeats;                 /* Results of the first try may be stored already. */
-    struct tide__earlier earlier; /* If the rule reads back. */
+    const struct tide__group_deps *reads;
+    bool repeats;                      /* Results of the first try may be stored already. */
+    struct tide__masked_source masked; /* If the rule reads back. */
     /* Results that are not stored yet: those of rules that no later rule has read. */
     struct tide__rule_state **waiting;
     size_t waiting_count;
     size_t waiting_series;
-    struct tide__answers answers; /* To queries of the rule's templates. */
+    struct tide__template_queries queries; /* To queries of the rule's templates. */
     size_t label_bytes;      /* The rule has added this much to the labels of all its alerts, */
     size_t annotation_bytes; /* and this much to their annotations. */
     bool drops_annotations;  /* There is no room for more. */
@@ -76,27 +76,27 @@ void tide__rule_group_state_deinit(struct tide__group_state *state)
         tide__outputs_deinit(&state->rules[i].outputs);
         tide__charge_lower(&state->rules[i].charge, 0);
     }
-    tide__reads_free(state->reads);
+    tide__group_deps_free(state->reads);
     tide_mem_free(state->rules);
     state->reads = NULL;
     state->rules = NULL;
 }
 
-enum tide_err tide__rule_group_reads(struct tide__group_state *state,
-                                     const struct tide__environment *env)
+enum tide_err tide__rule_group_find_deps(struct tide__group_state *state,
+                                         const struct tide__eval_context *env)
 {
     const int64_t lookback_ms = tide_engine_lookback_ms(env->engine);
 
     if (state->reads != NULL && state->reads->lookback_ms == lookback_ms)
         return TIDE_OK;
-    tide__reads_free(state->reads);
+    tide__group_deps_free(state->reads);
     state->reads = NULL;
-    return tide__reads_new(state->group, lookback_ms, &state->reads);
+    return tide__group_deps_new(state->group, lookback_ms, &state->reads);
 }
 
 /* ---- Limits ---- */
 
-int64_t tide__rule_deadline(const struct tide__environment *env)
+int64_t tide__rule_deadline(const struct tide__eval_context *env)
 {
     const int64_t own_ms = tide_clock_mono_ms() + env->timeout_ms;
 
@@ -171,7 +171,7 @@ static bool has_to_share(const struct tide_query_limits *limits)
            refused <= limits->memory_bytes_max - most;
 }
 
-enum tide_err tide__rule_query(const struct tide__environment *env,
+enum tide_err tide__rule_query(const struct tide__eval_context *env,
                                const struct tide_engine_params *params,
                                const struct tide_source *source, struct tide_query_limits *limits,
                                struct tide_engine_result **out, struct tide_diag *diag)
@@ -219,7 +219,7 @@ static enum tide_err record(struct evaluation *e, struct tide_labels labels, dou
     tide_arena_reset(e->arena);
     if (!tide__rule_labels(e->rule, labels, e->arena, &labels))
         return TIDE_ERR_NO_MEMORY;
-    if (!tide_push_takes_labels(labels))
+    if (!tide_push_labels_are_valid(labels))
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
                              "a result has more than 1024 labels, or one that is longer than 65535 "
                              "bytes or not UTF-8");
@@ -253,7 +253,7 @@ static enum tide_err record_all(struct evaluation *e, const struct tide_engine_r
 
 /* Returns the text of a label or an annotation. An error becomes part of the text, so that the
  * alert is sent all the same. TIDE_ERR_TIMEOUT is returned besides such a text. */
-static enum tide_err expand(const struct evaluation *e, const struct tide__text *text,
+static enum tide_err expand(const struct evaluation *e, const struct tide__named_text *text,
                             const struct tide_template_data *data, struct tide_slice *out)
 {
     struct tide_buf made = {0};
@@ -314,7 +314,7 @@ static enum tide_err expand_labels(struct evaluation *e, const struct tide_templ
                : fail_quota(e);
 }
 
-static enum tide_err expand_annotation(struct evaluation *e, const struct tide__text *text,
+static enum tide_err expand_annotation(struct evaluation *e, const struct tide__named_text *text,
                                        const struct tide_template_data *data,
                                        struct tide_label *out)
 {
@@ -342,11 +342,11 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
                                       .external_labels = e->env->external_labels,
                                       .external_url = e->env->external_url,
                                       .value = value,
-                                      .now_ms = e->moment_ns / 1000000,
-                                      .query = tide__answers_query,
-                                      .context = &e->answers,
+                                      .now_ms = e->eval_time_ns / 1000000,
+                                      .query = tide__template_query,
+                                      .context = &e->queries,
                                       .canceled = &e->env->whole->canceled,
-                                      .deadline_mono_ms = e->answers.env->deadline_mono_ms};
+                                      .deadline_mono_ms = e->queries.env->deadline_mono_ms};
     const struct tide__rule *rule = e->rule;
     struct tide__label_edit edit;
     struct tide_label *notes;
@@ -357,7 +357,7 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
     notes = tide_arena_new_array(e->arena, rule->annotation_count + 1, sizeof(*notes));
     if (notes == NULL || !tide__labels_edit(data.labels, rule->label_count + 1, e->arena, &edit))
         return TIDE_ERR_NO_MEMORY;
-    err = tide__answers_histogram(series, e->arena, &data.histogram);
+    err = tide__template_histogram_of(series, e->arena, &data.histogram);
     if (err == TIDE_OK)
         err = expand_labels(e, &data, &edit);
     for (size_t i = 0; i < rule->annotation_count && err == TIDE_OK; i++)
@@ -394,7 +394,7 @@ static enum tide_err show_alerts(const struct evaluation *e)
         tide_arena_reset(e->arena);
         if (!tide__alert_series(e->rule, alert, for_state, e->arena, &labels))
             return TIDE_ERR_NO_MEMORY;
-        if (!tide_push_takes_labels(labels)) /* Alertmanagers hear of the alert all the same. */
+        if (!tide_push_labels_are_valid(labels)) /* Alertmanagers hear of the alert all the same. */
             continue;
         err = tide__outputs_add(&e->state->outputs, &e->env->store, e->group->tenant, labels,
                                 for_state ? (double)active_s : 1, NULL);
@@ -417,7 +417,7 @@ static enum tide_err check_held(const struct evaluation *e, const struct tide__a
 {
     *held = false;
     if (e->env->holds_alerts == NULL ||
-        !tide__alerts_would_change(&e->state->alerts, found, e->rule, e->moment_ns))
+        !tide__alerts_would_change(&e->state->alerts, found, e->rule, e->eval_time_ns))
         return TIDE_OK;
     return e->env->holds_alerts(e->env->holds_context, e->env, (size_t)(e->rule - e->group->rules),
                                 e->data_ms, held);
@@ -425,7 +425,7 @@ static enum tide_err check_held(const struct evaluation *e, const struct tide__a
 
 static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_result *result)
 {
-    struct tide__environment of_templates = *e->env;
+    struct tide__eval_context of_templates = *e->env;
     double scalar = result->scalar;
     bool held = false;
     struct tide__alerts found = {0};
@@ -435,17 +435,18 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
     e->drops_annotations = false;
     of_templates.deadline_mono_ms = tide__rule_deadline(e->env);
     /* These queries read the data of the moment, without the group's offset, as in Prometheus. */
-    e->answers = (struct tide__answers){
+    e->queries = (struct tide__template_queries){
         .env = &of_templates,
         .tenant = e->group->tenant,
-        .time_ms = e->moment_ns / 1000000,
-        .arena = result->series_count > 1 ? tide_arena_new(TIDE__ANSWERS_BYTES_MAX) : NULL};
+        .time_ms = e->eval_time_ns / 1000000,
+        .arena =
+            result->series_count > 1 ? tide_arena_new(TIDE__TEMPLATE_RESULTS_BYTES_MAX) : NULL};
     if (result->kind == TIDE_RESULT_SCALAR)
         err = find_alert(e, &(struct tide_result_series){.values = &scalar}, &found);
     for (size_t i = 0; i < result->series_count && err == TIDE_OK; i++)
         err = find_alert(e, &result->series[i], &found);
-    tide_arena_free(e->answers.arena);
-    e->answers = (struct tide__answers){.env = NULL};
+    tide_arena_free(e->queries.arena);
+    e->queries = (struct tide__template_queries){.env = NULL};
     if (err == TIDE_OK)
         err = check_held(e, &found, &held);
     if (err == TIDE_OK && held) {
@@ -453,11 +454,12 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
         err = limit_alerts(e);
         return err == TIDE_OK ? show_alerts(e) : err;
     }
-    if (err == TIDE_OK && e->env->has_moved != NULL &&
+    if (err == TIDE_OK && e->env->has_new_samples != NULL &&
         tide__alerts_differ(&e->state->alerts, &found))
         err = keep_alerts(e->state);
     if (err == TIDE_OK)
-        err = tide__alerts_step(&e->state->alerts, &found, e->rule, e->moment_ns, e->group->limit);
+        err =
+            tide__alerts_step(&e->state->alerts, &found, e->rule, e->eval_time_ns, e->group->limit);
     tide__alerts_deinit(&found);
     if (err == TIDE_ERR_LIMIT)
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION, "exceeded limit of %u alerts",
@@ -480,9 +482,9 @@ static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **
     const size_t rule = (size_t)(e->rule - e->group->rules);
     enum tide_err err;
 
-    tide__earlier_init(&e->earlier, e->env->source, e->group, rule, e->data_ms);
+    tide__masked_source_init(&e->masked, e->env->source, e->group, rule, e->data_ms);
     err = tide__rule_query(e->env, &params,
-                           e->reads->rules[rule].reads_back ? &e->earlier.source : e->env->source,
+                           e->reads->rules[rule].reads_back ? &e->masked.source : e->env->source,
                            limits, result, e->diag);
     if (err != TIDE_OK)
         return err;
@@ -491,11 +493,11 @@ static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **
     tide__outputs_begin(&e->state->outputs);
     e->state->outputs.are_announced =
         e->repeats || (e->data_ms > tide_clock_wall_ms() - ANNOUNCED_MS &&
-                       tide__has_readers(e->env->readers, tide__rule_metric(e->rule), e->group));
+                       tide__has_dependents(e->env->readers, tide__rule_metric(e->rule), e->group));
     return e->rule->alerts ? alert_all(e, *result) : record_all(e, *result);
 }
 
-bool tide__rule_error_passes(enum tide_err err)
+bool tide__rule_error_is_transient(enum tide_err err)
 {
     return err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_CANCELED ||
            err == TIDE_ERR_BUSY || err == TIDE_ERR_MEMORY_SHORT || err == TIDE_ERR_SERIES_SCARCE ||
@@ -518,10 +520,10 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
     for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++) {
         struct tide__rule_state *rule = e->waiting[i];
 
-        rule->stored_ns = e->moment_ns;
+        rule->stored_ns = e->eval_time_ns;
         /* The store may have refused them for the results of the previous expression. */
         if (refused > 0 && e->data_ms <= rule->edited_ms)
-            tide__spans_add(&rule->foreign, e->data_ms, e->data_ms + 1);
+            tide__time_ranges_add(&rule->foreign, e->data_ms, e->data_ms + 1);
     }
     e->waiting_count = e->waiting_series = 0;
     tide_mem_free(list);
@@ -557,7 +559,7 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     err = evaluate(e, &result, &limits);
     /* After an error, the rule still has what it had before. */
     tide__charge_lower(&e->state->charge, err == TIDE_OK ? e->bytes : charged_bytes);
-    if (tide__rule_error_passes(err))
+    if (tide__rule_error_is_transient(err))
         stored =
             tide_diag_err(diag, err, "%s", why.text[0] != '\0' ? why.text : tide_err_text(err));
     if (err == TIDE_OK) {
@@ -628,14 +630,14 @@ static void end_try(struct tide__group_state *state, bool takes_back)
 }
 
 /* Returns whether what has been done since start_ns can be done again before the deadline. */
-static bool has_time(const struct tide__environment *env, int64_t start_ns)
+static bool has_time(const struct tide__eval_context *env, int64_t start_ns)
 {
     return env->deadline_mono_ms == 0 ||
            2 * tide_clock_mono_ms() - start_ns / 1000000 < env->deadline_mono_ms;
 }
 
 enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
-                                        const struct tide__environment *env, int64_t moment_ns,
+                                        const struct tide__eval_context *env, int64_t eval_time_ns,
                                         struct tide_diag *diag)
 {
     const struct tide__group *group = state->group;
@@ -643,14 +645,14 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
     struct evaluation e = {
         .env = env,
         .group = group,
-        .moment_ns = moment_ns,
-        .data_ms = (moment_ns - group->offset_ms * 1000000) / 1000000,
+        .eval_time_ns = eval_time_ns,
+        .data_ms = (eval_time_ns - group->offset_ms * 1000000) / 1000000,
         .waiting = tide_mem_array(group->rule_count + 1, sizeof(struct tide__rule_state *)),
         .arena = tide_arena_new(0)};
     enum tide_err err = e.arena == NULL || e.waiting == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     if (err == TIDE_OK)
-        err = tide__rule_group_reads(state, env);
+        err = tide__rule_group_find_deps(state, env);
     if (err != TIDE_OK) {
         tide_mem_free(e.waiting);
         tide_arena_free(e.arena);
@@ -658,9 +660,9 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
     }
     e.reads = state->reads;
     err = evaluate_rules(&e, state, diag);
-    for (int tries = 1;
-         tries < TRIES_MAX && err == TIDE_OK && have_alerts_changed(state) &&
-         has_time(env, start_ns) && env->has_moved(env->has_moved_context, env, e.data_ms);
+    for (int tries = 1; tries < TRIES_MAX && err == TIDE_OK && have_alerts_changed(state) &&
+                        has_time(env, start_ns) &&
+                        env->has_new_samples(env->has_new_samples_context, env, e.data_ms);
          tries++) {
         end_try(state, true);
         e.repeats = true;
@@ -679,15 +681,15 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
         return err;
     for (size_t i = 0; i < group->rule_count; i++)
         if (!group->rules[i].alerts && state->rules[i].outputs.is_partial)
-            tide__spans_add(&state->rules[i].wrong, e.data_ms, e.data_ms + 1);
-    state->moment_ns = moment_ns;
+            tide__time_ranges_add(&state->rules[i].outdated, e.data_ms, e.data_ms + 1);
+    state->eval_time_ns = eval_time_ns;
     state->evaluated_ns = tide_clock_wall_ms() * 1000000;
     state->took_ns = (uint64_t)(tide_clock_mono_ns() - start_ns);
     return TIDE_OK;
 }
 
-void tide__rule_group_tell(struct tide__group_state *state, const struct tide__environment *env,
-                           int64_t moment_ns, tide__tell_alert tell, void *context)
+void tide__rule_group_notify(struct tide__group_state *state, const struct tide__eval_context *env,
+                             int64_t eval_time_ns, tide__notify_func notify, void *context)
 {
     const struct tide__group *group = state->group;
     const int64_t now_ns = tide_clock_wall_ms() * 1000000;
@@ -698,16 +700,16 @@ void tide__rule_group_tell(struct tide__group_state *state, const struct tide__e
         if (state->rules[i].error[0] != '\0')
             continue; /* Its alerts are not known to be still there. */
         for (size_t k = 0; k < alerts->count; k++)
-            if (tide__alert_due(&alerts->list[k], moment_ns, now_ns, env->resend_ms * 1000000,
-                                group->interval_ms * 1000000))
-                tell(context, &group->rules[i], &alerts->list[k]);
+            if (tide__alert_needs_sending(&alerts->list[k], eval_time_ns, now_ns,
+                                          env->resend_ms * 1000000, group->interval_ms * 1000000))
+                notify(context, &group->rules[i], &alerts->list[k]);
     }
 }
 
-void tide__rule_group_untell(struct tide__group_state *state, int64_t moment_ns)
+void tide__rule_group_undo_notify(struct tide__group_state *state, int64_t eval_time_ns)
 {
     for (size_t i = 0; i < state->group->rule_count; i++)
         for (size_t k = 0; k < state->rules[i].alerts.count; k++)
-            if (state->rules[i].alerts.list[k].sent_ns == moment_ns)
+            if (state->rules[i].alerts.list[k].sent_ns == eval_time_ns)
                 state->rules[i].alerts.list[k].sent_ns = 0;
 }

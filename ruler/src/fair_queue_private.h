@@ -8,60 +8,64 @@
 
 #include "tide/base/hash.h"
 
-struct tide__turns {
+struct tide__rule_queue {
     uint64_t used_ns[256]; /* For each bucket. */
     uint64_t clock_ns;     /* Where the last group began, on the scale of used_ns. */
     uint32_t busy[256];    /* Threads that each bucket has now, */
     uint32_t busy_all;     /* and all of them. */
 };
 
-static inline uint8_t tide__turns_bucket(struct tide_slice tenant)
+static inline uint8_t tide__rule_queue_bucket(struct tide_slice tenant)
 {
     return (uint8_t)tide_hash64(tenant, 0);
 }
 
 /* Returns where a group of the bucket would begin. The lowest one is next. */
-static inline uint64_t tide__turns_start(const struct tide__turns *turns, uint8_t bucket)
+static inline uint64_t tide__rule_queue_start(const struct tide__rule_queue *fair_queue,
+                                              uint8_t bucket)
 {
-    return turns->used_ns[bucket] > turns->clock_ns ? turns->used_ns[bucket] : turns->clock_ns;
+    return fair_queue->used_ns[bucket] > fair_queue->clock_ns ? fair_queue->used_ns[bucket]
+                                                              : fair_queue->clock_ns;
 }
 
-static inline void tide__turns_begin(struct tide__turns *turns, uint8_t bucket)
+static inline void tide__rule_queue_begin(struct tide__rule_queue *fair_queue, uint8_t bucket)
 {
-    turns->clock_ns = turns->used_ns[bucket] = tide__turns_start(turns, bucket);
-    turns->busy[bucket]++;
-    turns->busy_all++;
+    fair_queue->clock_ns = fair_queue->used_ns[bucket] = tide__rule_queue_start(fair_queue, bucket);
+    fair_queue->busy[bucket]++;
+    fair_queue->busy_all++;
 }
 
-static inline void tide__turns_end(struct tide__turns *turns, uint8_t bucket, uint64_t took_ns)
+static inline void tide__rule_queue_end(struct tide__rule_queue *fair_queue, uint8_t bucket,
+                                        uint64_t took_ns)
 {
-    turns->used_ns[bucket] += took_ns;
-    turns->busy[bucket]--;
-    turns->busy_all--;
+    fair_queue->used_ns[bucket] += took_ns;
+    fair_queue->busy[bucket]--;
+    fair_queue->busy_all--;
 }
 
 /* A group of rules that needs a thread. */
-struct tide__need {
+struct tide__queue_item {
     int64_t due_ns;
     uint8_t bucket;
-    bool repairs; /* It only computes old results again. */
+    bool recomputes; /* It only computes old results again. */
 };
 
 /* Returns whether a group goes before another one: by the time when they are due, but among groups
  * that are due already, tenants take turns, and each of them has its rules evaluated before old
  * results are computed again. Otherwise repairs of many groups would delay all evaluations, whose
  * results would then come late and need more repairs. */
-static inline bool tide__turns_before(const struct tide__turns *turns, struct tide__need a,
-                                      struct tide__need b, int64_t now_ns)
+static inline bool tide__rule_queue_before(const struct tide__rule_queue *fair_queue,
+                                           struct tide__queue_item a, struct tide__queue_item b,
+                                           int64_t now_ns)
 {
-    const uint64_t a_start = tide__turns_start(turns, a.bucket);
-    const uint64_t b_start = tide__turns_start(turns, b.bucket);
+    const uint64_t a_start = tide__rule_queue_start(fair_queue, a.bucket);
+    const uint64_t b_start = tide__rule_queue_start(fair_queue, b.bucket);
 
     if (a.due_ns <= now_ns && b.due_ns <= now_ns) {
         if (a_start != b_start)
             return a_start < b_start;
-        if (a.repairs != b.repairs)
-            return b.repairs;
+        if (a.recomputes != b.recomputes)
+            return b.recomputes;
     }
     return a.due_ns < b.due_ns;
 }

@@ -13,10 +13,10 @@
 #include <stdatomic.h>
 
 /* Everything that evaluations need. Borrowed; the texts never change. */
-struct tide__environment {
+struct tide__eval_context {
     struct tide_engine *engine;
     const struct tide_source *source;
-    struct tide__store store;
+    struct tide__appender store;
     struct tide_labels external_labels;
     struct tide_slice external_url;
     int64_t timeout_ms;        /* For one query, and for all templates of a rule. */
@@ -28,17 +28,17 @@ struct tide__environment {
      * they are tried again. */
     bool waits_for_memory;
     int64_t resend_ms;
-    int64_t repair_ms;                     /* How far back results are computed again; 0: never. */
+    int64_t backfill_window_ms;            /* How far back results are computed again; 0: never. */
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
-    const struct tide__readers *readers;
+    const struct tide__dependents *readers;
     /* Returns whether samples that the group reads came since its evaluation began, or since the
      * last call. NULL: this is not known. */
-    bool (*has_moved)(void *context, const struct tide__environment *env, int64_t data_ms);
-    void *has_moved_context;
+    bool (*has_new_samples)(void *context, const struct tide__eval_context *env, int64_t data_ms);
+    void *has_new_samples_context;
     /* Gets whether the alerts of the group's rule i must stay as they are for this time, because
      * senders have not caught up after an outage. NULL: they never must. Errors: those of
-     * tide__rule_error_passes(), after which the moment is evaluated again. */
-    enum tide_err (*holds_alerts)(void *context, const struct tide__environment *env, size_t i,
+     * tide__rule_error_is_transient(), after which the moment is evaluated again. */
+    enum tide_err (*holds_alerts)(void *context, const struct tide__eval_context *env, size_t i,
                                   int64_t data_ms, bool *holds);
     void *holds_context;
 };
@@ -57,9 +57,9 @@ struct tide__rule_state {
     int64_t stored_ns; /* The last moment whose results were stored; 0: none. */
     bool is_known;     /* The document has the rule. */
     /* For recording rules: times of data whose results have to be computed again. */
-    struct tide__spans wrong;
+    struct tide__time_ranges outdated;
     /* Times for which others have stored results, or may have. There, results are only added. */
-    struct tide__spans foreign;
+    struct tide__time_ranges foreign;
     int64_t since_ms; /* Results before this time are not those of this expression; 0: not set. */
     /* This expression came into force when data of this time was due; 0: not in this run. It may
      * make up earlier moments, for which the previous one has stored results that its state lacks.
@@ -77,7 +77,7 @@ struct tide__outage {
 };
 
 /* What repairs have done. */
-struct tide__repair_counts {
+struct tide__recompute_counts {
     uint64_t written; /* Results that were sent to the store, */
     uint64_t refused; /* and samples that it has refused for good. */
     uint64_t failed;  /* Evaluations of a rule at one moment that failed. */
@@ -86,15 +86,15 @@ struct tide__repair_counts {
 struct tide__group_state {
     const struct tide__group *group;
     struct tide__rule_state *rules; /* One for each rule. */
-    int64_t moment_ns;              /* The last moment that was evaluated; 0: none. */
+    int64_t eval_time_ns;           /* The last moment that was evaluated; 0: none. */
     int64_t evaluated_ns;           /* Wall clock; 0: never. */
     uint64_t took_ns;
-    uint64_t version;          /* The version of its document. */
-    bool recalled;             /* The outputs of the rules are those of the last moment. */
-    struct tide__reads *reads; /* NULL: not known yet. */
-    uint8_t repair_halvings;   /* How often fewer moments were computed again at once, for lack of
-                                  time. */
-    struct tide__repair_counts repaired;
+    uint64_t version;               /* The version of its document. */
+    bool series_restored;           /* The outputs of the rules are those of the last moment. */
+    struct tide__group_deps *reads; /* NULL: not known yet. */
+    uint8_t recompute_halvings; /* How often fewer moments were computed again at once, for lack of
+                                time. */
+    struct tide__recompute_counts recomputed;
     uint64_t owner;     /* The ruler that wrote the document from which the state was read. */
     uint64_t late_seen; /* Late samples of that ruler's watch that the group has heard of. */
     bool is_retired;    /* The group was removed after its last moment. */
@@ -102,36 +102,36 @@ struct tide__group_state {
 };
 
 /* Receives alerts of a rule that Alertmanagers must hear of. */
-typedef void (*tide__tell_alert)(void *context, const struct tide__rule *rule,
-                                 const struct tide__alert *alert);
+typedef void (*tide__notify_func)(void *context, const struct tide__rule *rule,
+                                  const struct tide__alert *alert);
 
 /* Makes the state of a group that was never evaluated. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_state_init(struct tide__group_state *state,
                                                             const struct tide__group *group);
 void tide__rule_group_state_deinit(struct tide__group_state *state);
 /* Makes state->reads fit the lookback of the engine. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_group_reads(struct tide__group_state *state,
-                                                       const struct tide__environment *env);
+TIDE_CHECK_RESULT enum tide_err tide__rule_group_find_deps(struct tide__group_state *state,
+                                                           const struct tide__eval_context *env);
 
 /* Evaluates all rules of the group at a moment, and stores their results. A rule that fails keeps
  * its error, and the others go on. Errors, after which the same moment is evaluated again: results
  * could not be stored. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
-                                                          const struct tide__environment *env,
-                                                          int64_t moment_ns,
+                                                          const struct tide__eval_context *env,
+                                                          int64_t eval_time_ns,
                                                           struct tide_diag *diag);
 /* Calls tell for each alert that is due at the moment, and notes that it was told. */
-void tide__rule_group_tell(struct tide__group_state *state, const struct tide__environment *env,
-                           int64_t moment_ns, tide__tell_alert tell, void *context);
-/* Makes those alerts due again that tide__rule_group_tell() gave for this moment. */
-void tide__rule_group_untell(struct tide__group_state *state, int64_t moment_ns);
+void tide__rule_group_notify(struct tide__group_state *state, const struct tide__eval_context *env,
+                             int64_t eval_time_ns, tide__notify_func notify, void *context);
+/* Makes those alerts due again that tide__rule_group_notify() gave for this moment. */
+void tide__rule_group_undo_notify(struct tide__group_state *state, int64_t eval_time_ns);
 
 /* Returns when a query, or the templates of a rule, must end if they begin now. */
-int64_t tide__rule_deadline(const struct tide__environment *env);
+int64_t tide__rule_deadline(const struct tide__eval_context *env);
 /* Evaluates an expression for rules. Parameters and errors are those of tide_engine_query(); on
  * TIDE_OK the caller ends the query. TIDE_ERR_CANCELED: the ruler stops. */
 TIDE_CHECK_RESULT enum tide_err
-tide__rule_query(const struct tide__environment *env, const struct tide_engine_params *params,
+tide__rule_query(const struct tide__eval_context *env, const struct tide_engine_params *params,
                  const struct tide_source *source, struct tide_query_limits *limits,
                  struct tide_engine_result **out, struct tide_diag *diag);
 /* Frees the result, which may be NULL, and gives back the memory that is still charged: that of
@@ -139,39 +139,40 @@ tide__rule_query(const struct tide__environment *env, const struct tide_engine_p
 void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_result *result);
 /* Returns whether an evaluation that failed with this error may succeed soon, because a part of the
  * cluster is away. */
-bool tide__rule_error_passes(enum tide_err err);
+bool tide__rule_error_is_transient(enum tide_err err);
 
 /* ---- recompute.c ---- */
 
 /* Notes which results are wrong because samples came late, and which alerts lacked them. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_late(struct tide__group_state *state,
-                                                      const struct tide__environment *env,
+                                                      const struct tide__eval_context *env,
                                                       const struct tide_late_samples *late,
                                                       size_t count);
 /* Returns whether results have to be computed again. */
-bool tide__rule_group_is_wrong(const struct tide__group_state *state);
+bool tide__rule_group_is_outdated(const struct tide__group_state *state);
 /* Computes some of them, the newest first, and adds or replaces those that were wrong. Never
  * removes a result. Never touches alerts, because people have been told of them.
  *
  * until_ms  A time of tide_clock_mono_ms(). The call ends then, except that it computes at least
  *           one moment of a rule.
  * Errors, after which to try again later: those of the source and of pushes. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_group_repair(struct tide__group_state *state,
-                                                        const struct tide__environment *env,
-                                                        int64_t until_ms, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__rule_group_recompute(struct tide__group_state *state,
+                                                           const struct tide__eval_context *env,
+                                                           int64_t until_ms,
+                                                           struct tide_diag *diag);
 
 /* ---- restore_series.c ---- */
 
 /* Finds the series that the rules wrote at the last moment, when another ruler or an earlier
  * process evaluated the group. Errors: those of the source. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_group_recall(struct tide__group_state *state,
-                                                        const struct tide__environment *env,
-                                                        struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+tide__rule_group_restore_series(struct tide__group_state *state,
+                                const struct tide__eval_context *env, struct tide_diag *diag);
 /* Returns whether it is known that a series with the name and the labels of this rule was written
  * by it. Otherwise nothing is recalled, since a staleness marker of one rule could come before a
  * value of the other. */
-bool tide__writes_alone(const struct tide__group *group, size_t i);
+bool tide__rule_is_sole_writer(const struct tide__group *group, size_t i);
 
 /* Returns whether sample i of a series is a staleness marker. */
 static inline bool tide__sample_is_marker(const struct tide_series_samples *s, size_t i)
@@ -192,7 +193,7 @@ struct tide__written {
 /* Selects them. The caller closes *written, also after an error. Errors: those of the source. */
 TIDE_CHECK_RESULT enum tide_err
 tide__written_open(struct tide__written *written, const struct tide__group *group,
-                   const struct tide__rule *rule, const struct tide__environment *env,
+                   const struct tide__rule *rule, const struct tide__eval_context *env,
                    int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag);
 void tide__written_close(struct tide__written *written);
 

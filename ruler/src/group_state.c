@@ -52,17 +52,17 @@ struct tide_slice tide__rule_message_name(const Ruler__Rule *message)
     return tide_get_bytes(&key);
 }
 
-static bool write_spans(const struct tide__spans *spans, struct tide_arena *arena,
-                        Ruler__Span ***out, size_t *count)
+static bool write_ranges(const struct tide__time_ranges *spans, struct tide_arena *arena,
+                         Ruler__TimeRange ***out, size_t *count)
 {
-    Ruler__Span *list = tide_arena_new_array(arena, TIDE__SPANS_MAX, sizeof(*list));
+    Ruler__TimeRange *list = tide_arena_new_array(arena, TIDE__TIME_RANGES_MAX, sizeof(*list));
 
-    *out = tide_arena_new_array(arena, TIDE__SPANS_MAX, sizeof(Ruler__Span *));
+    *out = tide_arena_new_array(arena, TIDE__TIME_RANGES_MAX, sizeof(Ruler__TimeRange *));
     if (list == NULL || *out == NULL)
         return false;
     *count = spans->count;
     for (size_t i = 0; i < spans->count; i++) {
-        ruler__span__init(&list[i]);
+        ruler__time_range__init(&list[i]);
         list[i].from_ms = spans->list[i].from_ms;
         list[i].to_ms = spans->list[i].to_ms;
         (*out)[i] = &list[i];
@@ -70,10 +70,10 @@ static bool write_spans(const struct tide__spans *spans, struct tide_arena *aren
     return true;
 }
 
-static void read_spans(Ruler__Span *const *from, size_t count, struct tide__spans *out)
+static void read_ranges(Ruler__TimeRange *const *from, size_t count, struct tide__time_ranges *out)
 {
     for (size_t i = 0; i < count; i++)
-        tide__spans_add(out, from[i]->from_ms, from[i]->to_ms);
+        tide__time_ranges_add(out, from[i]->from_ms, from[i]->to_ms);
 }
 
 static enum tide_err write_rule(const struct tide__rule *rule, const struct tide__rule_state *state,
@@ -96,8 +96,8 @@ static enum tide_err write_rule(const struct tide__rule *rule, const struct tide
     out->expr_hash = tide_hash64(rule->expr, 0);
     out->since_ms = state->since_ms;
     out->names = tide_proto_bytes(tide_buf_view(&state->outputs.names));
-    if (!write_spans(&state->wrong, arena, &out->wrong, &out->n_wrong) ||
-        !write_spans(&state->foreign, arena, &out->foreign, &out->n_foreign))
+    if (!write_ranges(&state->outdated, arena, &out->outdated, &out->n_outdated) ||
+        !write_ranges(&state->foreign, arena, &out->foreign, &out->n_foreign))
         return TIDE_ERR_NO_MEMORY;
     return tide__alerts_write(&state->alerts, annotations, arena, &out->alerts, &out->n_alerts);
 }
@@ -119,7 +119,7 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     message.tenant = tide_proto_bytes(group->tenant);
     message.file = tide_proto_bytes(group->file);
     message.name = tide_proto_bytes(group->name);
-    message.moment_ns = state->moment_ns;
+    message.eval_time_ns = state->eval_time_ns;
     message.evaluated_ns = state->evaluated_ns;
     message.took_ns = state->took_ns;
     message.owner = owner;
@@ -171,15 +171,15 @@ enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
     /* Otherwise the stored results are history, which is never computed again. */
     if (continues(state->group, group) && tide__rule_has_expr(&state->group->rules[i], message)) {
         rule->since_ms = message->since_ms;
-        read_spans(message->wrong, message->n_wrong, &rule->wrong);
-        read_spans(message->foreign, message->n_foreign, &rule->foreign);
+        read_ranges(message->outdated, message->n_outdated, &rule->outdated);
+        read_ranges(message->foreign, message->n_foreign, &rule->foreign);
     }
     return tide__alerts_read(&rule->alerts, message->alerts, message->n_alerts);
 }
 
 void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group *message)
 {
-    state->moment_ns = message->moment_ns;
+    state->eval_time_ns = message->eval_time_ns;
     state->evaluated_ns = message->evaluated_ns;
     state->took_ns = message->took_ns;
     state->owner = message->owner;

@@ -71,7 +71,8 @@ void tide__names_add(struct tide_buf *names, struct tide_labels labels)
             tide_buf_bytes(names, labels.pairs[i].name);
 }
 
-const struct tide_label *tide__names_lack(const struct tide_buf *names, struct tide_labels stored)
+const struct tide_label *tide__names_find_unknown(const struct tide_buf *names,
+                                                  struct tide_labels stored)
 {
     for (size_t i = 0; i < stored.count && tide__names_complete(names); i++)
         if (!has_name(names, stored.pairs[i].name))

@@ -34,6 +34,7 @@ bool tide__rule_labels(const struct tide__rule *rule, struct tide_labels from,
 bool tide__names_complete(const struct tide_buf *names);
 void tide__names_add(struct tide_buf *names, struct tide_labels labels);
 /* Returns a label of a stored series that no result has had, or NULL if there is none. */
-const struct tide_label *tide__names_lack(const struct tide_buf *names, struct tide_labels stored);
+const struct tide_label *tide__names_find_unknown(const struct tide_buf *names,
+                                                  struct tide_labels stored);
 
 #endif

@@ -93,7 +93,7 @@ static bool has_orphans(const struct tide__rule_set *set, struct tide_slice docu
     return has;
 }
 
-static void take_document(void *context, const struct tide_document *document)
+static void take_kv_entry(void *context, const struct tide_kv_entry *document)
 {
     const struct tide_ruler *ruler = context;
     struct tide__orphans *orphans = ruler->orphans;
@@ -127,7 +127,7 @@ static int compare_orphans(const void *a, const void *b)
 
 static void list_locked(struct tide_ruler *ruler, struct tide_diag *diag)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     struct tide__orphans *orphans = ruler->orphans;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
@@ -137,7 +137,7 @@ static void list_locked(struct tide_ruler *ruler, struct tide_diag *diag)
     orphans->err = TIDE_OK;
     tide__ruler_read_begin(ruler);
     if (orphans->arena != NULL)
-        err = documents->list(documents->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_document,
+        err = documents->list(documents->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_kv_entry,
                               ruler, diag);
     tide__ruler_read_end(ruler);
     if (err != TIDE_OK)
@@ -159,7 +159,8 @@ static int fit_of(const struct tide__group_state *state, size_t i, const struct 
         !tide__rule_has_key(&group->rules[i], orphan->rule) || !is_recent(orphan->group))
         return 0;
     /* The rule has a state, but that is outdated if its file had another name in between. */
-    if (state->rules[i].is_known && (!same_expr || orphan->group->moment_ns <= state->moment_ns))
+    if (state->rules[i].is_known &&
+        (!same_expr || orphan->group->eval_time_ns <= state->eval_time_ns))
         return 0;
     return 2 * same_expr + tide_slice_eq(tide_proto_slice(orphan->group->name), group->name);
 }
@@ -180,8 +181,8 @@ static const struct orphan *find_locked(const struct tide__orphans *orphans,
     for (; at != NULL && at < orphans->list + orphans->count && at->name == key.name; at++) {
         const int fit = fit_of(state, i, at);
 
-        if (fit > best_fit ||
-            (best != NULL && fit == best_fit && at->group->moment_ns > best->group->moment_ns)) {
+        if (fit > best_fit || (best != NULL && fit == best_fit &&
+                               at->group->eval_time_ns > best->group->eval_time_ns)) {
             best = at;
             best_fit = fit;
         }
@@ -216,10 +217,10 @@ enum tide_err tide__orphans_adopt(struct tide_ruler *ruler, struct tide__group_s
         if (orphan == NULL)
             continue;
         err = tide__rule_state_read(state, i, orphan->group, orphan->rule);
-        if (newest == NULL || orphan->group->moment_ns > newest->moment_ns)
+        if (newest == NULL || orphan->group->eval_time_ns > newest->eval_time_ns)
             newest = orphan->group;
     }
-    if (newest != NULL && newest->moment_ns > state->moment_ns)
+    if (newest != NULL && newest->eval_time_ns > state->eval_time_ns)
         tide__rule_group_resume(state, newest);
     *adopted = newest != NULL;
     pthread_mutex_unlock(&orphans->lock);

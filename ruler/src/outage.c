@@ -16,7 +16,7 @@
 /* How much later than its interval a sample may be, on a busy machine. */
 #define JITTER_MS 2000
 
-TIDE_COUNTER(held_evaluations, "tide_ruler_rule_evaluations_held_total", "",
+TIDE_COUNTER(held_evaluations, "tide_ruler_rule_evaluations_suppressed_total", "",
              "Evaluations that did not change alerts, because senders had not caught up after an "
              "outage.");
 
@@ -24,7 +24,7 @@ void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_
                        int64_t now_ms)
 {
     struct tide__outage *outage = &state->outage;
-    const int64_t last_ms = state->moment_ns / 1000000;
+    const int64_t last_ms = state->eval_time_ns / 1000000;
 
     /* Series that still lag behind since the last outage would otherwise count as ended. */
     if (start_ms > last_ms)
@@ -66,7 +66,7 @@ static bool series_lags(const struct tide_series_samples *s, const struct tide__
 }
 
 struct check {
-    const struct tide__environment *env;
+    const struct tide__eval_context *env;
     const struct tide__group_state *state;
     int64_t data_ms;
     bool lags;
@@ -74,7 +74,7 @@ struct check {
 
 static enum tide_err check_selector(struct check *check, const struct tide_selector *selector)
 {
-    const struct tide__environment *env = check->env;
+    const struct tide__eval_context *env = check->env;
     const struct tide__outage *outage = &check->state->outage;
     const struct tide_select select = {.tenant = check->state->group->tenant,
                                        .matchers = selector->matchers,
@@ -189,7 +189,7 @@ static enum tide_err find_inputs(struct tide_ruler *ruler, struct tide_arena *ar
 }
 
 enum tide_err tide__outage_holds(struct tide_ruler *ruler, struct tide__group_state *state,
-                                 const struct tide__environment *env, size_t i, int64_t data_ms,
+                                 const struct tide__eval_context *env, size_t i, int64_t data_ms,
                                  bool *holds)
 {
     const int64_t grace_ms = ruler->settings->grace_ms;
@@ -212,7 +212,7 @@ enum tide_err tide__outage_holds(struct tide_ruler *ruler, struct tide__group_st
         delay_ms = inputs.list[k].delay_ms > delay_ms ? inputs.list[k].delay_ms : delay_ms;
     }
     tide_arena_free(arena);
-    if (tide__rule_error_passes(err))
+    if (tide__rule_error_is_transient(err))
         return err;
     if (err != TIDE_OK || check.lags)
         rule->caught_up_ms = 0;

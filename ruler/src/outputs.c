@@ -75,7 +75,7 @@ static enum tide_err make_room(struct tide__outputs *outputs)
 }
 
 /* Returns the series with these labels, which is added if it is new. */
-static enum tide_err find(struct tide__outputs *outputs, const struct tide__store *store,
+static enum tide_err find(struct tide__outputs *outputs, const struct tide__appender *store,
                           struct tide_slice tenant, struct tide_labels labels,
                           struct tide__output **out)
 {
@@ -106,7 +106,7 @@ static enum tide_err find(struct tide__outputs *outputs, const struct tide__stor
     return TIDE_OK;
 }
 
-enum tide_err tide__outputs_add(struct tide__outputs *outputs, const struct tide__store *store,
+enum tide_err tide__outputs_add(struct tide__outputs *outputs, const struct tide__appender *store,
                                 struct tide_slice tenant, struct tide_labels labels, double value,
                                 const struct tide_histogram *histogram)
 {
@@ -126,8 +126,9 @@ enum tide_err tide__outputs_add(struct tide__outputs *outputs, const struct tide
     return TIDE_OK;
 }
 
-enum tide_err tide__outputs_remember(struct tide__outputs *outputs, const struct tide__store *store,
-                                     struct tide_slice tenant, struct tide_labels labels)
+enum tide_err tide__outputs_remember(struct tide__outputs *outputs,
+                                     const struct tide__appender *store, struct tide_slice tenant,
+                                     struct tide_labels labels)
 {
     struct tide__output *output;
     enum tide_err err = find(outputs, store, tenant, labels, &output);
@@ -180,7 +181,7 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
             output->ref = TIDE_PUSH_NEW;
             output->written = false;
         } else if (result->rejects[i].why != TIDE_ERR_EXISTS) { /* EXISTS: it is stored. */
-            output->waits = tide__push_has_to_wait(result->rejects[i].why);
+            output->waits = tide__push_error_is_transient(result->rejects[i].why);
             (*writing->refused)++;
         }
     }
@@ -273,7 +274,7 @@ static bool are_announced(struct tide__outputs *const *list, size_t count)
 
 /* Sends what is not written yet, once. */
 static enum tide_err write_once(struct tide__outputs *const *list, size_t count,
-                                const struct tide__store *store, struct tide_slice tenant,
+                                const struct tide__appender *store, struct tide_slice tenant,
                                 int64_t ts_ms, uint64_t *refused)
 {
     const uint32_t shard_count = store->sink->shard_count;
@@ -376,7 +377,7 @@ static void add_markers(struct tide__outputs *outputs, bool stale)
 }
 
 enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t count,
-                                  const struct tide__store *store, struct tide_slice tenant,
+                                  const struct tide__appender *store, struct tide_slice tenant,
                                   int64_t ts_ms, bool stale, uint64_t *refused,
                                   struct tide_diag *diag)
 {

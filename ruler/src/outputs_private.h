@@ -31,7 +31,7 @@ void tide__outputs_begin(struct tide__outputs *outputs);
  * histogram  NULL: the value is a float. Borrowed until tide__outputs_write().
  * Errors: TIDE_ERR_EXISTS, the evaluation has this series already; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__outputs_add(struct tide__outputs *outputs,
-                                                  const struct tide__store *store,
+                                                  const struct tide__appender *store,
                                                   struct tide_slice tenant,
                                                   struct tide_labels labels, double value,
                                                   const struct tide_histogram *histogram);
@@ -39,7 +39,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outputs_add(struct tide__outputs *outputs,
 void tide__outputs_abort(struct tide__outputs *outputs);
 /* Notes a series that was written earlier, by the ruler before this one. */
 TIDE_CHECK_RESULT enum tide_err tide__outputs_remember(struct tide__outputs *outputs,
-                                                       const struct tide__store *store,
+                                                       const struct tide__appender *store,
                                                        struct tide_slice tenant,
                                                        struct tide_labels labels);
 /* Writes all values of the evaluations of `count` rules with the time ts_ms, and staleness markers
@@ -50,7 +50,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outputs_remember(struct tide__outputs *out
  * refused Grows by the number of samples that the store refuses for good.
  * Errors: those of pushes, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t count,
-                                                    const struct tide__store *store,
+                                                    const struct tide__appender *store,
                                                     struct tide_slice tenant, int64_t ts_ms,
                                                     bool stale, uint64_t *refused,
                                                     struct tide_diag *diag);

@@ -11,7 +11,7 @@ struct sending {
     pthread_cond_t done;
     size_t pending;
     enum tide_err err;
-    tide__take_push take;
+    tide__push_done take;
     void *context;
 };
 
@@ -35,9 +35,9 @@ static void pushed(void *context, const struct tide_push_result *result)
     pthread_mutex_unlock(&sending->lock);
 }
 
-static enum tide_err send_all(const struct tide__store *store, struct tide_slice tenant, bool late,
-                              struct tide_push_builder *builders, struct sending *sending,
-                              struct sent *sent)
+static enum tide_err send_all(const struct tide__appender *store, struct tide_slice tenant,
+                              bool late, struct tide_push_builder *builders,
+                              struct sending *sending, struct sent *sent)
 {
     const int64_t now_ms = tide_clock_wall_ms();
     enum tide_err err = TIDE_OK;
@@ -69,8 +69,8 @@ static enum tide_err send_all(const struct tide__store *store, struct tide_slice
     return err != TIDE_OK ? err : sending->err;
 }
 
-enum tide_err tide__push_all(const struct tide__store *store, struct tide_slice tenant, bool late,
-                             struct tide_push_builder *builders, tide__take_push take,
+enum tide_err tide__push_all(const struct tide__appender *store, struct tide_slice tenant,
+                             bool late, struct tide_push_builder *builders, tide__push_done take,
                              void *context)
 {
     struct sending sending = {.err = TIDE_OK, .take = take, .context = context};

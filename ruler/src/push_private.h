@@ -5,26 +5,26 @@
 #include "tide/model/push.h"
 
 /* The store to which rules write. */
-struct tide__store {
+struct tide__appender {
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
 };
 
 /* Receives the answer of a shard that has applied its push. Not called twice at a time. */
-typedef void (*tide__take_push)(void *context, uint32_t shard,
+typedef void (*tide__push_done)(void *context, uint32_t shard,
                                 const struct tide_push_result *result);
 
 /* Sends what the builders have, one for each shard, and waits for all answers.
  * late    The results replace earlier ones, and rules that have missed them are evaluated again.
  * Errors: those of pushes. Then some may be stored. */
-TIDE_CHECK_RESULT enum tide_err tide__push_all(const struct tide__store *store,
+TIDE_CHECK_RESULT enum tide_err tide__push_all(const struct tide__appender *store,
                                                struct tide_slice tenant, bool late,
                                                struct tide_push_builder *builders,
-                                               tide__take_push take, void *context);
+                                               tide__push_done take, void *context);
 
 /* Returns whether the store may take a sample later that it refuses for this reason: new series
  * sometimes have to wait. */
-static inline bool tide__push_has_to_wait(enum tide_err why)
+static inline bool tide__push_error_is_transient(enum tide_err why)
 {
     return why == TIDE_ERR_MEMORY_SHORT || why == TIDE_ERR_SERIES_SCARCE;
 }

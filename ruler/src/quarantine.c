@@ -45,7 +45,7 @@ struct record {
     uint32_t count;   /* Unfinished evaluations of the group as it is now. */
 };
 
-static void take_record(void *context, const struct tide_document *document)
+static void take_record(void *context, const struct tide_kv_entry *document)
 {
     struct record *record = context;
     struct tide_arena *arena;
@@ -63,7 +63,7 @@ static void take_record(void *context, const struct tide_document *document)
 static enum tide_err read_record(const struct tide_ruler *ruler, const char *note,
                                  struct record *out)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
 
     *out = (struct record){.text_hash = strtoull(note + KEY_DIGITS, NULL, 16)};
     (void)snprintf(out->key, KEY_BYTES, KEY_PREFIX "%.*s", KEY_DIGITS, note);
@@ -74,7 +74,7 @@ static enum tide_err read_record(const struct tide_ruler *ruler, const char *not
 static enum tide_err write_record(const struct tide_ruler *ruler, const struct record *record,
                                   uint32_t count)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     Ruler__Unfinished message = RULER__UNFINISHED__INIT;
     struct tide_buf value = {0};
     uint64_t version;
@@ -195,7 +195,7 @@ enum tide__admission tide__quarantine_begin(struct tide_ruler *ruler, struct tid
 enum tide_err tide__quarantine_forget(const struct tide_ruler *ruler,
                                       const struct tide__group *group)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     char note[TIDE__CRASH_NOTE_BYTES + 1];
     struct record record;
     enum tide_err err;

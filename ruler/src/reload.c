@@ -11,7 +11,7 @@
 /* The state of a group that no file has any more is removed after this time. */
 #define FORGET_NS (86400000 * NS_MS)
 
-TIDE_GAUGE(reload_successful, "tide_ruler_last_reload_successful", "",
+TIDE_GAUGE(reload_successful, "tide_ruler_config_last_reload_successful", "",
            "1 if the rule files were good when they were last read, else 0.");
 
 void tide__runs_free(struct tide__run **runs, size_t count)
@@ -35,7 +35,7 @@ static enum tide_err run_new(struct tide_ruler *ruler, const struct tide__group 
     *out = run;
     if (run == NULL)
         return TIDE_ERR_NO_MEMORY;
-    run->bucket = tide__turns_bucket(group->tenant);
+    run->bucket = tide__rule_queue_bucket(group->tenant);
     if (group->is_managed) {
         run->quota = tide__quota_ref(&ruler->quotas, group->tenant,
                                      ruler->options.tenant_memory_bytes_max, &ruler->budget);
@@ -107,7 +107,7 @@ static void pause_runs(struct tide_ruler *ruler)
     pthread_mutex_unlock(&ruler->lock);
 }
 
-static void go_on(struct tide_ruler *ruler)
+static void resume_runs(struct tide_ruler *ruler)
 {
     pthread_mutex_lock(&ruler->lock);
     ruler->paused = false;
@@ -116,7 +116,7 @@ static void go_on(struct tide_ruler *ruler)
         ruler->runs[i]->held = false;
         atomic_store(&ruler->runs[i]->limits.canceled, atomic_load(&ruler->stop));
     }
-    tide__ruler_share(ruler);
+    tide__ruler_assign_groups(ruler);
     pthread_cond_broadcast(&ruler->idle);
     pthread_mutex_unlock(&ruler->lock);
     tide_worker_wake(ruler->worker);
@@ -147,7 +147,7 @@ static bool has_rule(const struct tide__rule_set *set, const struct tide__group 
 static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
 {
     const struct tide__group *group = run->state.group;
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     struct tide_diag diag = {{0}};
     char key[TIDE__STATE_KEY_BYTES];
 
@@ -176,12 +176,12 @@ static enum tide_err end_series(const struct tide_ruler *ruler, struct tide__gro
     for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++) {
         struct tide__outputs *outputs = &state->rules[i].outputs;
         const int64_t stored_ns = state->rules[i].stored_ns;
-        const int64_t last_ns = stored_ns > state->moment_ns ? stored_ns : state->moment_ns;
+        const int64_t last_ns = stored_ns > state->eval_time_ns ? stored_ns : state->eval_time_ns;
 
         if (atomic_load(&ruler->stop) || has_rule(&ruler->set, group, &group->rules[i]))
             continue;
-        if (!state->recalled) /* The group has not been evaluated since it was loaded. */
-            err = tide__rule_group_recall(state, &ruler->environment, NULL);
+        if (!state->series_restored) /* The group has not been evaluated since it was loaded. */
+            err = tide__rule_group_restore_series(state, &ruler->environment, NULL);
         tide__outputs_begin(outputs);
         if (err == TIDE_OK)
             err = tide__outputs_write(&outputs, 1, &ruler->environment.store, group->tenant,
@@ -210,7 +210,7 @@ struct forgetting {
 };
 
 /* Notes a document whose group no file has had for a day. */
-static void note_forgotten(void *context, const struct tide_document *document)
+static void note_forgotten(void *context, const struct tide_kv_entry *document)
 {
     struct forgetting *f = context;
     const int64_t since_ns = tide_clock_wall_ms() * NS_MS - FORGET_NS;
@@ -231,7 +231,7 @@ static void note_forgotten(void *context, const struct tide_document *document)
 
 static void forget_states(struct tide_ruler *ruler)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     struct forgetting f = {.ruler = ruler};
     struct tide_reader r;
     enum tide_err err = documents->list(documents->context, TIDE_SLICE(TIDE__STATES_PREFIX),
@@ -257,19 +257,19 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
     ruler->environment.external_labels = settings->external_labels;
     ruler->environment.external_url = settings->external_url;
     ruler->environment.resend_ms = settings->resend_ms;
-    ruler->environment.repair_ms = settings->repair_ms;
-    if (tide__discovery_use(ruler->discovery, settings) != TIDE_OK)
+    ruler->environment.backfill_window_ms = settings->backfill_window_ms;
+    if (tide__discovery_apply_config(ruler->discovery, settings) != TIDE_OK)
         tide_log(TIDE_LOG_ERROR, "ruler", "out of memory: not all Alertmanagers hear of alerts",
                  NULL);
 }
 
 /* Puts a new set and its runs into force, and gives back the old ones. */
 static void swap_rules(struct tide_ruler *ruler, struct tide__rule_set *set,
-                       struct tide__run ***runs, struct tide__readers **readers)
+                       struct tide__run ***runs, struct tide__dependents **readers)
 {
     const struct tide__rule_set old_set = ruler->set;
     struct tide__run **old_runs = ruler->runs;
-    struct tide__readers *old_readers = ruler->readers;
+    struct tide__dependents *old_readers = ruler->readers;
 
     pthread_mutex_lock(&ruler->lock);
     leave_out_kept(old_runs, old_set.group_count);
@@ -289,7 +289,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
     const bool has_rules = files != NULL || managed != NULL;
     struct tide__rule_set set = {0};
     struct tide__run **runs = NULL;
-    struct tide__readers *readers = NULL;
+    struct tide__dependents *readers = NULL;
     bool is_same = false;
     enum tide_err err = TIDE_OK;
 
@@ -301,7 +301,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
     if (err == TIDE_OK)
         is_same = files == NULL && settings == NULL && tide__rule_set_same(&set, &ruler->set);
     if (err == TIDE_OK && has_rules && !is_same)
-        err = tide__readers_new(set.groups, set.group_count, &readers);
+        err = tide__dependents_new(set.groups, set.group_count, &readers);
     if (err == TIDE_OK && has_rules && !is_same)
         err = make_runs(ruler, &set, settings == NULL, &runs);
     if (err == TIDE_OK && !is_same) {
@@ -315,7 +315,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
         }
         if (settings != NULL)
             apply_settings(ruler, settings);
-        go_on(ruler);
+        resume_runs(ruler);
         if (ruler->options.report_rules != NULL)
             ruler->options.report_rules(ruler->options.context, ruler->set.group_count > 0);
         if (ruler->options.evaluates)
@@ -324,7 +324,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
             forget_states(ruler);
         tide__runs_free(runs, set.group_count);
     }
-    tide__readers_unref(readers);
+    tide__dependents_unref(readers);
     tide__rule_set_deinit(&set);
     pthread_mutex_unlock(&ruler->apply_lock);
     return err;
@@ -340,10 +340,10 @@ static enum tide_err check_size(const Ruler__Files *files, struct tide_diag *dia
     tide_proto_write(files, &bytes);
     len = bytes.failed ? SIZE_MAX : bytes.len;
     tide_buf_deinit(&bytes);
-    if (len > TIDE_DOCUMENT_VALUE_BYTES_MAX)
+    if (len > TIDE_KV_VALUE_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
                              "the rule files have more than the %u bytes that a cluster accepts",
-                             TIDE_DOCUMENT_VALUE_BYTES_MAX);
+                             TIDE_KV_VALUE_BYTES_MAX);
     return TIDE_OK;
 }
 
@@ -353,7 +353,7 @@ enum tide_err tide_ruler_reload(struct tide_ruler *ruler, struct tide_ruler_sett
     struct tide_arena *arena = tide_arena_new(0);
     /* Only rulers publish files. Other processes may have the configuration without the files. */
     const bool is_follower =
-        ruler->follower != NULL && (!settings->given || !ruler->options.evaluates);
+        ruler->sharding != NULL && (!settings->given || !ruler->options.evaluates);
     Ruler__Files files;
     enum tide_err err =
         arena == NULL ? TIDE_ERR_NO_MEMORY : tide__rule_files_gather(settings, arena, &files, diag);
@@ -362,15 +362,15 @@ enum tide_err tide_ruler_reload(struct tide_ruler *ruler, struct tide_ruler_sett
         files.n_files = 0;
         err = TIDE_OK;
     }
-    if (err == TIDE_OK && ruler->follower != NULL)
+    if (err == TIDE_OK && ruler->sharding != NULL)
         err = check_size(&files, diag);
     /* A follower shows its own files only until it has those of the cluster. */
     if (err == TIDE_OK)
         err = tide__ruler_apply(ruler, is_follower && ruler->runs != NULL ? NULL : &files, NULL,
                                 settings, diag);
-    if (err == TIDE_OK && ruler->follower != NULL)
-        tide__follower_publish(ruler->follower, is_follower ? NULL : &files);
-    tide__managed_read_again(ruler->managed);
+    if (err == TIDE_OK && ruler->sharding != NULL)
+        tide__sharding_publish(ruler->sharding, is_follower ? NULL : &files);
+    tide__managed_resync(ruler->managed);
     tide_metric_set(&reload_successful, err == TIDE_OK);
     tide_arena_free(arena);
     return err;

@@ -31,7 +31,7 @@ bool tide__alert_series(const struct tide__rule *rule, const struct tide__alert 
 /* Remembers those series of a set that have a sample at this time, and that the rule has written.
  */
 static enum tide_err remember_set(const struct tide__group *group, struct tide__rule_state *state,
-                                  const struct tide__environment *env, struct tide_series_set *set,
+                                  const struct tide__eval_context *env, struct tide_series_set *set,
                                   int64_t time_ms, struct tide_arena *arena)
 {
     enum tide_err err = TIDE_OK;
@@ -49,7 +49,7 @@ static enum tide_err remember_set(const struct tide__group *group, struct tide__
                 continue;
             tide_arena_reset(arena);
             err = set->ops->labels(set, first + i, arena, &labels);
-            if (err == TIDE_OK && tide__names_lack(&state->outputs.names, labels) == NULL)
+            if (err == TIDE_OK && tide__names_find_unknown(&state->outputs.names, labels) == NULL)
                 err = tide__outputs_remember(&state->outputs, &env->store, group->tenant, labels);
         }
         tide_batch_end(&batch);
@@ -58,7 +58,7 @@ static enum tide_err remember_set(const struct tide__group *group, struct tide__
     return err;
 }
 
-static bool is_template(const struct tide__text *label)
+static bool is_template(const struct tide__named_text *label)
 {
     return tide_slice_find(label->text, TIDE_SLICE("{{")) != SIZE_MAX;
 }
@@ -92,8 +92,9 @@ static enum tide_err make_matchers(const struct tide__rule *rule, struct tide_ar
 }
 
 enum tide_err tide__written_open(struct tide__written *written, const struct tide__group *group,
-                                 const struct tide__rule *rule, const struct tide__environment *env,
-                                 int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
+                                 const struct tide__rule *rule,
+                                 const struct tide__eval_context *env, int64_t mint_ms,
+                                 int64_t maxt_ms, struct tide_diag *diag)
 {
     struct tide_select select = {
         .tenant = group->tenant, .mint_ms = mint_ms, .maxt_ms = maxt_ms, .any_order = true};
@@ -123,10 +124,10 @@ void tide__written_close(struct tide__written *written)
     tide_arena_free(written->arena);
 }
 
-static enum tide_err recall_rule(const struct tide__group *group, const struct tide__rule *rule,
-                                 struct tide__rule_state *state,
-                                 const struct tide__environment *env, struct tide_arena *arena,
-                                 struct tide_diag *diag)
+static enum tide_err restore_rule(const struct tide__group *group, const struct tide__rule *rule,
+                                  struct tide__rule_state *state,
+                                  const struct tide__eval_context *env, struct tide_arena *arena,
+                                  struct tide_diag *diag)
 {
     const int64_t time_ms = (state->stored_ns - group->offset_ms * 1000000) / 1000000;
     struct tide__written written;
@@ -156,7 +157,7 @@ static bool may_share(const struct tide__rule *a, const struct tide__rule *b)
     return true;
 }
 
-bool tide__writes_alone(const struct tide__group *group, size_t i)
+bool tide__rule_is_sole_writer(const struct tide__group *group, size_t i)
 {
     for (size_t k = 0; k < group->rule_count; k++)
         if (k != i && may_share(&group->rules[k], &group->rules[i]))
@@ -164,17 +165,18 @@ bool tide__writes_alone(const struct tide__group *group, size_t i)
     return true;
 }
 
-enum tide_err tide__rule_group_recall(struct tide__group_state *state,
-                                      const struct tide__environment *env, struct tide_diag *diag)
+enum tide_err tide__rule_group_restore_series(struct tide__group_state *state,
+                                              const struct tide__eval_context *env,
+                                              struct tide_diag *diag)
 {
     const struct tide__group *group = state->group;
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++)
-        if (state->rules[i].stored_ns != 0 && tide__writes_alone(group, i))
-            err = recall_rule(group, &group->rules[i], &state->rules[i], env, arena, diag);
+        if (state->rules[i].stored_ns != 0 && tide__rule_is_sole_writer(group, i))
+            err = restore_rule(group, &group->rules[i], &state->rules[i], env, arena, diag);
     tide_arena_free(arena);
-    state->recalled = err == TIDE_OK;
+    state->series_restored = err == TIDE_OK;
     return err;
 }

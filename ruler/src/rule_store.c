@@ -26,7 +26,7 @@
 /* After a change, the next one waits for this long, since all groups pause for a moment. */
 #define REST_MS 1000
 /* The process that made a change may have died before it told the others. */
-#define READ_AGAIN_MS 300000
+#define RESYNC_MS 300000
 /* A document is written at most this often if other clients write it at the same time. */
 #define TRIES 5
 
@@ -62,7 +62,7 @@ static void write_key(struct tide_slice tenant, struct tide_slice file, struct t
                     (unsigned long long)hash.lo);
 }
 
-static void take_version(void *context, const struct tide_document *document)
+static void take_version(void *context, const struct tide_kv_entry *document)
 {
     *(uint64_t *)context = document->version;
 }
@@ -70,7 +70,7 @@ static void take_version(void *context, const struct tide_document *document)
 /* Tells all processes that groups have changed. */
 static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *diag)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     const struct tide_slice key = TIDE_SLICE(CHANGES_KEY);
     uint64_t version = 0;
     enum tide_err err = documents->get(documents->context, key, take_version, &version, diag);
@@ -86,7 +86,7 @@ static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *dia
 static enum tide_err replace(const struct tide_ruler *ruler, struct tide_slice key,
                              const struct tide_slice *value, struct tide_diag *diag)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     enum tide_err err = TIDE_ERR_BUSY;
 
     for (int i = 0; i < TRIES && err == TIDE_ERR_BUSY; i++) {
@@ -112,7 +112,7 @@ struct listing {
     enum tide_err err;
 };
 
-static void take_group(void *context, const struct tide_document *document)
+static void take_group(void *context, const struct tide_kv_entry *document)
 {
     struct listing *listing = context;
     const struct tide_slice value = tide_arena_copy(listing->arena, document->value);
@@ -154,7 +154,7 @@ static int compare_groups(const void *a, const void *b)
 static enum tide_err list_groups(const struct tide_ruler *ruler, struct tide_slice prefix,
                                  struct listing *listing, struct tide_diag *diag)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     enum tide_err err = documents->list(documents->context, prefix, take_group, listing, diag);
 
     if (err == TIDE_OK)
@@ -350,10 +350,10 @@ static enum tide_err apply(struct tide__managed *managed)
 static int64_t turn(void *context)
 {
     struct tide__managed *managed = context;
-    const struct tide_documents *documents = managed->ruler->options.documents;
+    const struct tide_kv *documents = managed->ruler->options.documents;
     const int64_t wait_ms = managed->ruler->options.is_shared ? PERIOD_MS : TIDE_WORKER_IDLE;
     const int64_t passed_ms = tide_clock_mono_ms() - managed->applied_ms;
-    bool read_again = passed_ms >= READ_AGAIN_MS;
+    bool read_again = passed_ms >= RESYNC_MS;
     uint64_t version = 0;
     enum tide_err err;
 
@@ -403,7 +403,7 @@ void tide__managed_free(struct tide__managed *managed)
     tide_mem_free(managed);
 }
 
-void tide__managed_read_again(struct tide__managed *managed)
+void tide__managed_resync(struct tide__managed *managed)
 {
     if (managed == NULL)
         return;

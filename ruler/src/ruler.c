@@ -19,20 +19,20 @@
 #define WRITE_OUTAGE_LAG_MS 2000
 /* A group leaves moments out after so many slow evaluations in a row. A few may have waited for a
  * new leader of a shard. */
-#define SLOW_MOST 10u
+#define SLOW_MAX 10u
 /* Most bytes of stored states that the managed groups of a tenant have in a ruler, */
 #define TENANT_BYTES_MAX ((uint64_t)64 << 20)
 /* and the size of those that always have room: there are at most 2000. */
 #define SMALL_BYTES_MAX ((size_t)16 << 10)
 /* Usually, old results are corrected only while no evaluation is due. But once in this time, a
- * repair comes first for a while (REPAIR_MS_MAX). Otherwise a ruler that is always busy would never
- * correct a result. */
-#define REPAIRS_EVERY_MS 4000
+ * repair comes first for a while (RECOMPUTE_MS_MAX). Otherwise a ruler that is always busy would
+ * never correct a result. */
+#define RECOMPUTE_EVERY_MS 4000
 /* After so many failures in a row, Alertmanagers hear of alerts that could not be stored. */
-#define FAILURES_MOST 3u
+#define FAILURES_MAX 3u
 /* If other rules use the memory for queries, a group is tried again this many times, which takes
  * about ten seconds. */
-#define MEMORY_FAILURES_MOST 20u
+#define MEMORY_FAILURES_MAX 20u
 /* An evaluation of a managed group may take as long as this many queries. So the other rules are
  * still evaluated if one of them times out. */
 #define GROUP_TIMEOUTS 2
@@ -66,7 +66,7 @@ struct loading {
     enum tide_err err;
 };
 
-static void take_document(void *context, const struct tide_document *document)
+static void take_kv_entry(void *context, const struct tide_kv_entry *document)
 {
     struct loading *loading = context;
 
@@ -76,7 +76,7 @@ static void take_document(void *context, const struct tide_document *document)
 }
 
 /* Begins anew in place of a state that cannot be read, or the group would never be evaluated. */
-static enum tide_err begin_anew(struct tide__run *run)
+static enum tide_err reset_state(struct tide__run *run)
 {
     const struct tide__group *group = run->state.group;
     const uint64_t version = run->state.version;
@@ -102,26 +102,26 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     enum tide_err err;
 
     /* An evaluation must come first, because it tells the shards which data was read. */
-    run->repairs = false;
+    run->recomputes = false;
     tide__rule_group_state_deinit(&run->state);
     err = tide__rule_group_state_init(&run->state, group);
     if (err != TIDE_OK)
         return err;
     tide__state_key(group, key);
     err = ruler->options.documents->get(ruler->options.documents->context, tide_slice_str(key),
-                                        take_document, &loading, diag);
+                                        take_kv_entry, &loading, diag);
     if (err == TIDE_OK)
         err = loading.err;
     if (err == TIDE_OK && !group->is_managed)
         err = tide__orphans_adopt(ruler, &run->state, &adopted, diag);
     if (err == TIDE_ERR_CORRUPT)
-        err = begin_anew(run);
+        err = reset_state(run);
     if (err != TIDE_OK)
         return err;
-    if (run->state.moment_ns == 0 || run->state.is_retired) {
+    if (run->state.eval_time_ns == 0 || run->state.is_retired) {
         /* A new group begins with the next moment, and so does one that was removed for a while. */
-        run->state.recalled = run->state.moment_ns == 0;
-        run->state.moment_ns = tide__rule_group_moment(group, tide_clock_wall_ms() * NS_MS);
+        run->state.series_restored = run->state.eval_time_ns == 0;
+        run->state.eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
         run->state.is_retired = false;
     } else if (run->state.owner != ruler->id) {
         tide__outage_note(&run->state, ruler->settings->grace_ms, INT64_MAX, tide_clock_wall_ms());
@@ -130,7 +130,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     for (size_t i = 0; i < group->rule_count; i++)
         for (size_t k = 0; k < run->state.rules[i].alerts.count; k++)
             run->state.rules[i].alerts.list[k].sent_ns = 0;
-    err = tide__run_watch(ruler, run);
+    err = tide__run_track_arrivals(ruler, run);
     if (err == TIDE_OK && adopted) /* The API shows the alerts of the stored state. */
         err = tide__run_save(ruler, run, diag);
     run->loaded = err == TIDE_OK;
@@ -138,19 +138,19 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
 }
 
 /* Goes on from now if the last moment is ahead of the clock, which was wrong then or is so now. */
-static void follow_clock(struct tide__run *run, int64_t now_ns)
+static void adjust_to_clock(struct tide__run *run, int64_t now_ns)
 {
     const struct tide__group *group = run->state.group;
 
-    if (run->state.moment_ns <= now_ns + group->interval_ms * NS_MS)
+    if (run->state.eval_time_ns <= now_ns + group->interval_ms * NS_MS)
         return;
     tide_log(TIDE_LOG_WARN, "ruler", "the clock is behind the last evaluation: going on from now",
              "file=%.*s group=%.*s", TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name));
-    run->state.moment_ns = tide__rule_group_moment(group, now_ns);
-    run->state.recalled = true;
+    run->state.eval_time_ns = tide__rule_group_eval_time(group, now_ns);
+    run->state.series_restored = true;
     run->state.outage = (struct tide__outage){0};
     for (size_t i = 0; i < group->rule_count; i++)
-        tide__alerts_clock(&run->state.rules[i].alerts, now_ns);
+        tide__alerts_clamp_times(&run->state.rules[i].alerts, now_ns);
 }
 
 bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, size_t bytes)
@@ -158,7 +158,7 @@ bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, siz
     const struct tide__group *group = run->state.group;
     uint64_t sum = bytes;
 
-    if (bytes > TIDE_DOCUMENT_VALUE_BYTES_MAX)
+    if (bytes > TIDE_KV_VALUE_BYTES_MAX)
         return false;
     if (!group->is_managed || bytes <= SMALL_BYTES_MAX)
         return true;
@@ -177,7 +177,7 @@ bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, siz
 enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
                              struct tide_diag *diag)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     struct tide_buf bytes = {0};
     char key[TIDE__STATE_KEY_BYTES];
     enum tide_err err = tide__rule_group_write(&run->state, ruler->id, true, &bytes);
@@ -211,39 +211,42 @@ enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
 /* ---- One moment of one group ---- */
 
 /* Alerts that Alertmanagers hear of once the state is stored. */
-struct news {
+struct notifications {
     const struct tide_ruler_settings *settings;
     struct tide_slice tenant;
     struct tide_buf texts;
-    struct tide_buf items; /* struct news_item */
+    struct tide_buf items; /* struct notification */
 };
-struct news_item {
-    const struct tide__manager_config *config; /* As for tide__notifier_add(). */
+struct notification {
+    const struct tide__alertmanager_config *config; /* As for tide__notifier_add(). */
     struct tide_hash128 key;
     size_t start, len;
 };
 
-static void add_news_for(struct news *news, const struct tide__manager_config *config,
-                         const struct tide__rule *rule, const struct tide__alert *alert)
+static void add_notification_for(struct notifications *notifications,
+                                 const struct tide__alertmanager_config *config,
+                                 const struct tide__rule *rule, const struct tide__alert *alert)
 {
-    struct news_item item = {.config = config, .start = news->texts.len};
+    struct notification item = {.config = config, .start = notifications->texts.len};
 
-    if (!tide__alert_write(news->settings, config, news->tenant, rule, alert, &news->texts,
-                           &item.key))
+    if (!tide__alert_write(notifications->settings, config, notifications->tenant, rule, alert,
+                           &notifications->texts, &item.key))
         return;
-    item.len = news->texts.len - item.start;
-    tide_buf_add(&news->items, &item, sizeof(item));
+    item.len = notifications->texts.len - item.start;
+    tide_buf_add(&notifications->items, &item, sizeof(item));
 }
 
-static void add_news(void *context, const struct tide__rule *rule, const struct tide__alert *alert)
+static void add_notification(void *context, const struct tide__rule *rule,
+                             const struct tide__alert *alert)
 {
-    struct news *news = context;
-    const struct tide__manager_configs *managers = &news->settings->managers;
+    struct notifications *notifications = context;
+    const struct tide__alertmanager_configs *alertmanagers =
+        &notifications->settings->alertmanagers;
 
-    add_news_for(news, NULL, rule, alert);
-    for (size_t i = 0; i < managers->count; i++)
-        if (managers->list[i].alert_relabel != NULL)
-            add_news_for(news, &managers->list[i], rule, alert);
+    add_notification_for(notifications, NULL, rule, alert);
+    for (size_t i = 0; i < alertmanagers->count; i++)
+        if (alertmanagers->list[i].alert_relabel != NULL)
+            add_notification_for(notifications, &alertmanagers->list[i], rule, alert);
 }
 
 /* Returns what identifies a group for the notifier. */
@@ -255,40 +258,42 @@ static uint64_t group_id(const struct tide__group *group)
     return tide_hash64(tide_slice_str(key), 0);
 }
 
-static void send_news(const struct tide_ruler *ruler, const struct tide__group *group,
-                      struct news *news)
+static void send_notifications(const struct tide_ruler *ruler, const struct tide__group *group,
+                               struct notifications *notifications)
 {
-    const struct news_item *items = (const struct news_item *)(const void *)news->items.ptr;
+    const struct notification *items =
+        (const struct notification *)(const void *)notifications->items.ptr;
     const struct tide__alert_origin origin = {group_id(group), group->is_managed,
-                                              tide__turns_bucket(group->tenant)};
+                                              tide__rule_queue_bucket(group->tenant)};
 
-    if (news->texts.failed || news->items.failed)
+    if (notifications->texts.failed || notifications->items.failed)
         return; /* They are sent again after the resend delay. */
-    for (size_t i = 0; i < news->items.len / sizeof(*items); i++)
-        tide__notifier_add(ruler->notifier, items[i].config, origin, items[i].key,
-                           (struct tide_slice){news->texts.ptr + items[i].start, items[i].len});
+    for (size_t i = 0; i < notifications->items.len / sizeof(*items); i++)
+        tide__notifier_add(
+            ruler->notifier, items[i].config, origin, items[i].key,
+            (struct tide_slice){notifications->texts.ptr + items[i].start, items[i].len});
 }
 
 /* Returns the moment after the last one that was evaluated. */
-static int64_t next_moment(const struct tide__group_state *state, int64_t now_ns)
+static int64_t next_eval_time(const struct tide__group_state *state, int64_t now_ns)
 {
     const struct tide__group *group = state->group;
     const int64_t interval_ns = group->interval_ms * NS_MS;
-    int64_t moment_ns = tide__rule_group_moment(group, state->moment_ns + interval_ns);
+    int64_t eval_time_ns = tide__rule_group_eval_time(group, state->eval_time_ns + interval_ns);
 
-    if (now_ns - moment_ns > TIDE__CATCH_UP_NS) {
-        const int64_t first_ns = tide__rule_group_moment(group, now_ns - TIDE__CATCH_UP_NS);
+    if (now_ns - eval_time_ns > TIDE__CATCH_UP_NS) {
+        const int64_t first_ns = tide__rule_group_eval_time(group, now_ns - TIDE__CATCH_UP_NS);
 
-        tide_metric_add(&missed_evaluations, (first_ns - moment_ns) / interval_ns);
-        moment_ns = first_ns;
+        tide_metric_add(&missed_evaluations, (first_ns - eval_time_ns) / interval_ns);
+        eval_time_ns = first_ns;
     }
-    return moment_ns > state->moment_ns ? moment_ns : moment_ns + interval_ns;
+    return eval_time_ns > state->eval_time_ns ? eval_time_ns : eval_time_ns + interval_ns;
 }
 
-struct tide__environment tide__quota_environment(const struct tide_ruler *ruler,
-                                                 struct tide__quota *quota)
+struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *ruler,
+                                                   struct tide__quota *quota)
 {
-    struct tide__environment env = ruler->environment;
+    struct tide__eval_context env = ruler->environment;
 
     if (quota != NULL) {
         env.quota = quota;
@@ -298,14 +303,14 @@ struct tide__environment tide__quota_environment(const struct tide_ruler *ruler,
     return env;
 }
 
-struct tide__environment tide__run_environment(const struct tide_ruler *ruler,
-                                               const struct tide__run *run)
+struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
+                                                 const struct tide__run *run)
 {
-    struct tide__environment env = tide__quota_environment(ruler, run->quota);
+    struct tide__eval_context env = tide__quota_eval_context(ruler, run->quota);
 
     env.whole = &run->limits;
     env.readers = run->readers;
-    env.waits_for_memory = run->failures < MEMORY_FAILURES_MOST;
+    env.waits_for_memory = run->failures < MEMORY_FAILURES_MAX;
     return env;
 }
 
@@ -314,7 +319,7 @@ struct holding {
     struct tide__group_state *state;
 };
 
-static enum tide_err holds_alerts(void *context, const struct tide__environment *env, size_t i,
+static enum tide_err holds_alerts(void *context, const struct tide__eval_context *env, size_t i,
                                   int64_t data_ms, bool *holds)
 {
     const struct holding *holding = context;
@@ -325,39 +330,40 @@ static enum tide_err holds_alerts(void *context, const struct tide__environment 
 /* Evaluates the group, stores its state, and tells Alertmanagers, in this order: so nobody hears of
  * an alert that the next ruler does not know. Only if nothing can be stored for a while, they hear
  * of it all the same: it may be about the reason. */
-static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, int64_t moment_ns,
+static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
                               struct tide_diag *diag)
 {
-    struct tide__environment env = tide__run_environment(ruler, run);
+    struct tide__eval_context env = tide__run_eval_context(ruler, run);
     struct holding holding = {ruler, &run->state};
-    struct news news = {.settings = ruler->settings, .tenant = run->state.group->tenant};
+    struct notifications notifications = {.settings = ruler->settings,
+                                          .tenant = run->state.group->tenant};
     enum tide_err err = TIDE_OK;
     bool tells;
 
-    env.has_moved = tide__run_has_moved;
-    env.has_moved_context = run;
+    env.has_new_samples = tide__run_has_new_samples;
+    env.has_new_samples_context = run;
     env.holds_alerts = holds_alerts;
     env.holds_context = &holding;
     if (run->state.group->is_managed)
         env.deadline_mono_ms = tide_clock_mono_ms() + GROUP_TIMEOUTS * env.timeout_ms;
-    if (!run->state.recalled)
-        err = tide__rule_group_recall(&run->state, &env, diag);
+    if (!run->state.series_restored)
+        err = tide__rule_group_restore_series(&run->state, &env, diag);
     if (err == TIDE_OK)
-        err = tide__rule_group_evaluate(&run->state, &env, moment_ns, diag);
+        err = tide__rule_group_evaluate(&run->state, &env, eval_time_ns, diag);
     tide__quarantine_end(ruler, run);
-    tells = err == TIDE_OK || (err != TIDE_ERR_CANCELED && run->failures >= FAILURES_MOST);
+    tells = err == TIDE_OK || (err != TIDE_ERR_CANCELED && run->failures >= FAILURES_MAX);
     if (tells)
-        tide__rule_group_tell(&run->state, &env, moment_ns, add_news, &news);
+        tide__rule_group_notify(&run->state, &env, eval_time_ns, add_notification, &notifications);
     if (err == TIDE_OK)
         err = tide__run_save(ruler, run, diag);
     if (err == TIDE_ERR_BUSY)
         run->loaded = false; /* The document says where to go on. */
-    if (err == TIDE_OK || (tells && err != TIDE_ERR_BUSY && run->failures >= FAILURES_MOST))
-        send_news(ruler, run->state.group, &news);
+    if (err == TIDE_OK || (tells && err != TIDE_ERR_BUSY && run->failures >= FAILURES_MAX))
+        send_notifications(ruler, run->state.group, &notifications);
     else if (tells)
-        tide__rule_group_untell(&run->state, moment_ns);
-    tide_buf_deinit(&news.texts);
-    tide_buf_deinit(&news.items);
+        tide__rule_group_undo_notify(&run->state, eval_time_ns);
+    tide_buf_deinit(&notifications.texts);
+    tide_buf_deinit(&notifications.items);
     return err;
 }
 
@@ -371,28 +377,28 @@ static void note_failure(struct tide__run *run, enum tide_err err, const struct 
                  diag->text[0] != '\0' ? diag->text : tide_err_text(err));
 }
 
-void tide__run_keep_up(struct tide__run *run, int64_t now_ns)
+void tide__run_skip_missed(struct tide__run *run, int64_t now_ns)
 {
     const struct tide__group *group = run->state.group;
     const int64_t interval_ns = group->interval_ms * NS_MS;
-    const int64_t last_ns = tide__rule_group_moment(group, now_ns) - interval_ns;
+    const int64_t last_ns = tide__rule_group_eval_time(group, now_ns) - interval_ns;
     const int64_t took_ns =
         run->failures == 0 ? (int64_t)run->state.took_ns : tide_clock_mono_ns() - run->tried_ns;
 
     run->slow = took_ns <= interval_ns ? 0 : run->slow + 1;
-    if (run->slow < SLOW_MOST || last_ns <= run->state.moment_ns)
+    if (run->slow < SLOW_MAX || last_ns <= run->state.eval_time_ns)
         return;
-    tide_metric_add(&missed_evaluations, (last_ns - run->state.moment_ns) / interval_ns);
-    run->state.moment_ns = last_ns;
+    tide_metric_add(&missed_evaluations, (last_ns - run->state.eval_time_ns) / interval_ns);
+    run->state.eval_time_ns = last_ns;
 }
 
 /* Returns how long a run must wait for senders after a start, in milliseconds. A new group need
  * not. */
 static int64_t wait_for_senders(const struct tide_ruler *ruler, const struct tide__run *run)
 {
-    const int64_t left_ms = ruler->started_ms + TIDE__SENDERS_MS - tide_clock_mono_ms();
+    const int64_t left_ms = ruler->started_ms + TIDE__STARTUP_DELAY_MS - tide_clock_mono_ms();
 
-    return !run->state.recalled && left_ms > 0 ? left_ms : 0;
+    return !run->state.series_restored && left_ms > 0 ? left_ms : 0;
 }
 
 /* Computes old results again until the next moment, once other evaluations have gone first. */
@@ -401,9 +407,9 @@ static void use_pause(const struct tide_ruler *ruler, struct tide__run *run, int
     const bool was_known = run->next_ns > now_ns;
 
     run->next_ns = run->due_ns;
-    if (run->repairs && was_known)
-        tide__run_repair(ruler, run, (run->next_ns - now_ns) / NS_MS);
-    if (run->repairs)
+    if (run->recomputes && was_known)
+        tide__run_recompute(ruler, run, (run->next_ns - now_ns) / NS_MS);
+    if (run->recomputes)
         run->due_ns = now_ns;
 }
 
@@ -455,14 +461,14 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
 {
     const int64_t interval_ns = run->state.group->interval_ms * NS_MS;
     struct tide_diag diag = {{0}};
-    int64_t moment_ns = 0, late_ns = 0;
+    int64_t eval_time_ns = 0, late_ns = 0;
     enum tide_err err = run->loaded ? TIDE_OK : load(ruler, run, &diag);
     const int64_t now_ns = tide_clock_wall_ms() * NS_MS; /* Loading may take long. */
 
     if (err == TIDE_OK) {
-        follow_clock(run, now_ns);
-        moment_ns = next_moment(&run->state, now_ns);
-        run->due_ns = tide__run_due_ns(ruler, run, moment_ns, now_ns);
+        adjust_to_clock(run, now_ns);
+        eval_time_ns = next_eval_time(&run->state, now_ns);
+        run->due_ns = tide__run_due_ns(ruler, run, eval_time_ns, now_ns);
         late_ns = now_ns - run->due_ns;
         if (run->due_ns < now_ns + wait_for_senders(ruler, run) * NS_MS)
             run->due_ns = now_ns + wait_for_senders(ruler, run) * NS_MS;
@@ -476,14 +482,14 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             tide__outage_note(&run->state, ruler->settings->grace_ms, INT64_MAX, now_ns / NS_MS);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();
-        if (run->repairs_first && run->repairs)
-            tide__run_repair(ruler, run, REPAIRS_EVERY_MS);
-        err = tide__run_begin(ruler, run, moment_ns);
+        if (run->recomputes_first && run->recomputes)
+            tide__run_recompute(ruler, run, RECOMPUTE_EVERY_MS);
+        err = tide__run_begin(ruler, run, eval_time_ns);
     }
     if (err == TIDE_OK && !is_admitted(ruler, run, now_ns))
         return;
     if (err == TIDE_OK)
-        err = evaluate(ruler, run, moment_ns, &diag);
+        err = evaluate(ruler, run, eval_time_ns, &diag);
     if (err != TIDE_OK) {
         note_failure(run, err, &diag);
         run->repeats = run->loaded;
@@ -493,9 +499,9 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
     run->repeats = false;
     tide_metric_add(&group_evaluations, 1);
     tide_metric_add(&late_evaluations, late_ns > interval_ns);
-    tide__run_keep_up(run, tide_clock_wall_ms() * NS_MS - (run->due_ns - moment_ns));
+    tide__run_skip_missed(run, tide_clock_wall_ms() * NS_MS - (run->due_ns - eval_time_ns));
     run->failures = 0;
-    run->repairs = tide__rule_group_is_wrong(&run->state);
+    run->recomputes = tide__rule_group_is_outdated(&run->state);
     run->due_ns = now_ns;
 }
 
@@ -529,7 +535,7 @@ static void begin_regular_locked(struct tide_ruler *ruler, int64_t start_ns)
     tide_worker_wake(ruler->spares);
 }
 
-/* Works on the run that is next. Returns as a tide_worker_turn does. */
+/* Works on the run that is next. Returns as a tide_worker_fn does. */
 static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
 {
     const int64_t now_ns = tide_clock_wall_ms() * NS_MS;
@@ -539,8 +545,8 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     bool owned;
 
     pthread_mutex_lock(&ruler->lock);
-    ruler->repairs_hurry = start_ns / NS_MS >= ruler->repairs_ms;
-    next = tide__run_choose(ruler, now_ns, &due_ns);
+    ruler->recompute_is_urgent = start_ns / NS_MS >= ruler->recompute_due_ms;
+    next = tide__scheduler_next(ruler, now_ns, &due_ns);
     if (next == NULL || atomic_load(&ruler->stop)) {
         const bool waits = due_ns != INT64_MAX && !atomic_load(&ruler->stop);
 
@@ -549,15 +555,15 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     }
     next->busy = true;
     owned = next->owned;
-    next->repairs_first = ruler->repairs_hurry && next->repairs;
-    if (next->repairs_first)
-        ruler->repairs_ms = start_ns / NS_MS + REPAIRS_EVERY_MS;
+    next->recomputes_first = ruler->recompute_is_urgent && next->recomputes;
+    if (next->recomputes_first)
+        ruler->recompute_due_ms = start_ns / NS_MS + RECOMPUTE_EVERY_MS;
     /* The others have to know when the rest is due. Any evaluation may turn out to be long, which
      * must not delay other tenants. */
     if (ruler->is_mixed || tide__run_may_take_long(next))
         tide_worker_wake(ruler->worker);
-    next->readers = tide__readers_ref(ruler->readers);
-    tide__turns_begin(&ruler->turns, next->bucket);
+    next->readers = tide__dependents_ref(ruler->readers);
+    tide__rule_queue_begin(&ruler->fair_queue, next->bucket);
     if (is_spare)
         tide_worker_wake(ruler->spares); /* It may have been the only one that was awake. */
     else
@@ -571,14 +577,15 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
 
     pthread_mutex_lock(&ruler->lock);
     tide__run_done(ruler, next);
-    tide__readers_unref(next->readers);
-    tide__turns_end(&ruler->turns, next->bucket, (uint64_t)(tide_clock_mono_ns() - start_ns));
+    tide__dependents_unref(next->readers);
+    tide__rule_queue_end(&ruler->fair_queue, next->bucket,
+                         (uint64_t)(tide_clock_mono_ns() - start_ns));
     if (is_spare)
         tide_worker_wake(ruler->worker); /* Groups may have had to wait for this one. */
     else
         ruler->busy_regular--;
     if (owned && !next->owned)
-        tide__run_lose(next);
+        tide__run_disown(next);
     pthread_cond_broadcast(&ruler->idle);
     pthread_mutex_unlock(&ruler->lock);
     return 0;
@@ -652,32 +659,32 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     pthread_mutex_init(&ruler->lock, NULL);
     pthread_cond_init(&ruler->idle, NULL);
     ruler->environment =
-        (struct tide__environment){.engine = options->engine,
-                                   .source = options->source,
-                                   .store = {options->sink, options->identity_seed},
-                                   .timeout_ms = options->query_timeout_ms,
-                                   .memory_bytes_max = options->query_memory_bytes_max,
-                                   .budget = &ruler->budget};
+        (struct tide__eval_context){.engine = options->engine,
+                                    .source = options->source,
+                                    .store = {options->sink, options->identity_seed},
+                                    .timeout_ms = options->query_timeout_ms,
+                                    .memory_bytes_max = options->query_memory_bytes_max,
+                                    .budget = &ruler->budget};
     tide__quarantine_open(ruler);
     err = tide_random_bytes(&ruler->id, sizeof(ruler->id), diag);
     if (err == TIDE_OK)
         err = tide__notifier_new(&ruler->notifier);
     if (err == TIDE_OK)
-        err = tide__watches_new(&ruler->watches);
+        err = tide__arrival_trackers_new(&ruler->trackers);
     if (err == TIDE_OK)
         err = tide__orphans_new(&ruler->orphans);
     if (err == TIDE_OK)
         err = tide__discovery_new(ruler->notifier, &ruler->discovery);
     if (err == TIDE_OK && options->is_shared)
-        err = tide__follower_new(ruler, &ruler->follower);
+        err = tide__sharding_new(ruler, &ruler->sharding);
     if (err == TIDE_OK)
         err = tide_ruler_reload(ruler, settings, diag);
     if (err == TIDE_OK && options->evaluates)
         err = tide_worker_new(spare_turn, ruler, TIDE__SPARE_THREADS, &ruler->spares);
     if (err == TIDE_OK)
         err = tide_worker_new(turn, ruler, options->threads, &ruler->worker);
-    if (err == TIDE_OK && ruler->follower != NULL)
-        err = tide__follower_start(ruler->follower);
+    if (err == TIDE_OK && ruler->sharding != NULL)
+        err = tide__sharding_start(ruler->sharding);
     if (err == TIDE_OK)
         err = tide__managed_new(ruler, &ruler->managed);
     if (err != TIDE_OK) {
@@ -704,7 +711,7 @@ void tide_ruler_stop(struct tide_ruler *ruler)
     tide__managed_stop(ruler->managed);
     tide_worker_stop(ruler->worker);
     tide_worker_stop(ruler->spares);
-    tide__follower_stop(ruler->follower);
+    tide__sharding_stop(ruler->sharding);
 }
 
 void tide_ruler_free(struct tide_ruler *ruler)
@@ -714,14 +721,14 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide_ruler_stop(ruler);
     tide_worker_free(ruler->worker);
     tide_worker_free(ruler->spares);
-    tide__follower_free(ruler->follower);
+    tide__sharding_free(ruler->sharding);
     tide__managed_free(ruler->managed);
     tide__discovery_free(ruler->discovery);
     tide__notifier_free(ruler->notifier);
     tide__runs_free(ruler->runs, ruler->set.group_count);
     tide__rule_set_deinit(&ruler->set);
-    tide__readers_unref(ruler->readers);
-    tide__watches_free(ruler->watches);
+    tide__dependents_unref(ruler->readers);
+    tide__arrival_trackers_free(ruler->trackers);
     tide__orphans_free(ruler->orphans);
     tide_ruler_settings_free(ruler->settings);
     pthread_cond_destroy(&ruler->idle);

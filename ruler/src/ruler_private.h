@@ -60,22 +60,23 @@ struct tide__run {
     bool repeats;
     bool is_unsaved;               /* Its state is too large to be stored. */
     _Atomic uint64_t stored_bytes; /* Size of its document. Relaxed: it orders nothing. */
-    bool hands_over;           /* It has another owner, but its alerts are still sent from here. */
-    struct tide__watch *watch; /* Tells how its data arrives. NULL: the state is not loaded. */
-    uint64_t moved_seen;       /* Late samples that the current evaluation knows. */
+    bool hands_over; /* It has another owner, but its alerts are still sent from here. */
+    struct tide__arrival_tracker
+        *tracker;              /* Tells how its data arrives. NULL: the state is not loaded. */
+    uint64_t new_samples_seen; /* Late samples that the current evaluation knows. */
     /* From this time on, data was read although the shards did not note late samples; 0: none was.
      */
-    int64_t unwatched_ms;
-    bool repairs;       /* Old results are computed again until the next moment is due. */
-    bool repairs_first; /* Old results come first for a while, although a moment is due. */
-    bool is_trimmed;    /* Nothing older than the data has to be computed again. */
+    int64_t untracked_ms;
+    bool recomputes;       /* Old results are computed again until the next moment is due. */
+    bool recomputes_first; /* Old results come first for a while, although a moment is due. */
+    bool is_trimmed;       /* Nothing older than the data has to be computed again. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
     struct tide__quarantine quarantine;
-    struct tide_query_limits limits; /* Canceling these ends its evaluation. */
-    struct tide__readers *readers;   /* While it is busy: those of the rules when it began. */
-    bool kept;                       /* It goes on while the rules are changed. */
-    bool held;                       /* It is not evaluated until the rules have been changed. */
+    struct tide_query_limits limits;  /* Canceling these ends its evaluation. */
+    struct tide__dependents *readers; /* While it is busy: those of the rules when it began. */
+    bool kept;                        /* It goes on while the rules are changed. */
+    bool held;                        /* It is not evaluated until the rules have been changed. */
 };
 
 struct tide_ruler {
@@ -83,11 +84,11 @@ struct tide_ruler {
     struct tide_querier_rules calls;
     struct tide__notifier *notifier;
     struct tide__discovery *discovery;
-    struct tide__watches *watches;
+    struct tide__arrival_trackers *trackers;
     struct tide_worker *worker;
     struct tide_worker *spares;
     struct tide__crash crash;
-    struct tide__follower *follower; /* NULL: there is no other ruler. */
+    struct tide__sharding *sharding; /* NULL: there is no other ruler. */
     struct tide__managed *managed;
     struct tide__orphans *orphans;
     struct tide_query_limits backfills; /* Canceling these ends all calls that backfill. */
@@ -106,34 +107,35 @@ struct tide_ruler {
     pthread_cond_t idle;  /* No run is busy. */
     struct tide_ruler_settings *settings;
     struct tide__rule_set set;
-    struct tide__environment environment;
+    struct tide__eval_context environment;
     struct tide__run **runs; /* One for each group of the set, in its order. */
-    struct tide__readers *readers;
-    struct tide__turns turns;
-    uint32_t busy_regular; /* Busy threads that are not spare ones. */
-    int64_t begun_ns;      /* Monotonic clock: when one of them last began a turn. */
-    bool spares_are_awake; /* They look for work every second. */
-    int64_t chosen_ns;     /* Wall clock: when a thread looked for work last. */
-    int64_t repairs_ms; /* Monotonic clock: from then on, a repair is as urgent as an evaluation. */
-    bool repairs_hurry; /* repairs_ms has passed. */
-    bool is_mixed;      /* The groups are of several tenants. */
-    size_t reader_count; /* Calls that read the set. */
-    bool paused;         /* The set is being changed. */
-    uint64_t peers[256]; /* Other rulers of the cluster that are alive. */
+    struct tide__dependents *readers;
+    struct tide__rule_queue fair_queue;
+    uint32_t busy_regular;    /* Busy threads that are not spare ones. */
+    int64_t begun_ns;         /* Monotonic clock: when one of them last began a turn. */
+    bool spares_are_awake;    /* They look for work every second. */
+    int64_t chosen_ns;        /* Wall clock: when a thread looked for work last. */
+    int64_t recompute_due_ms; /* Monotonic clock: from then on, a repair is as urgent as an
+                                 evaluation. */
+    bool recompute_is_urgent; /* recompute_due_ms has passed. */
+    bool is_mixed;            /* The groups are of several tenants. */
+    size_t reader_count;      /* Calls that read the set. */
+    bool paused;              /* The set is being changed. */
+    uint64_t peers[256];      /* Other rulers of the cluster that are alive. */
     size_t peer_count;
 };
 
 /* Returns the environment of the ruler within a tenant's quota, which may be NULL. */
-struct tide__environment tide__quota_environment(const struct tide_ruler *ruler,
-                                                 struct tide__quota *quota);
+struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *ruler,
+                                                   struct tide__quota *quota);
 /* Returns the environment of the ruler, with limits by which this run can be ended. */
-struct tide__environment tide__run_environment(const struct tide_ruler *ruler,
-                                               const struct tide__run *run);
+struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
+                                                 const struct tide__run *run);
 
 /* Call this after a moment. Leaves moments out if the rules always take longer than their interval,
  * with all failures, such as those for lack of memory. Otherwise they would fall behind more and
  * more. */
-void tide__run_keep_up(struct tide__run *run, int64_t now_ns);
+void tide__run_skip_missed(struct tide__run *run, int64_t now_ns);
 
 /* Returns whether there is room for a document of this size. Large states of the groups that
  * clients of one tenant manage may take a quarter of the room that a shard has for those of all. */
@@ -152,7 +154,7 @@ void tide__ruler_read_end(struct tide_ruler *ruler);
 
 /* After a start, moments that were missed wait for this long, since senders bring what they have
  * kept meanwhile. */
-#define TIDE__SENDERS_MS 5000
+#define TIDE__STARTUP_DELAY_MS 5000
 
 /* An evaluation that takes longer than this is a long one. */
 #define TIDE__LONG_NS INT64_C(1000000000)
@@ -162,7 +164,7 @@ void tide__ruler_read_end(struct tide_ruler *ruler);
 
 /* Returns the run that is next, or NULL if none is due. Then *due_ns is when to look again, or
  * INT64_MAX. */
-struct tide__run *tide__run_choose(struct tide_ruler *ruler, int64_t now_ns, int64_t *due_ns);
+struct tide__run *tide__scheduler_next(struct tide_ruler *ruler, int64_t now_ns, int64_t *due_ns);
 bool tide__run_may_take_long(const struct tide__run *run);
 /* Call this when a run is not busy any more. */
 void tide__run_done(struct tide_ruler *ruler, struct tide__run *run);
@@ -185,19 +187,19 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
 
 /* Call this when the state of a group has been loaded. Finds its watch, and notes from when
  * on the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__run_watch(const struct tide_ruler *ruler,
-                                                struct tide__run *run);
+TIDE_CHECK_RESULT enum tide_err tide__run_track_arrivals(const struct tide_ruler *ruler,
+                                                         struct tide__run *run);
 /* Returns when to evaluate a moment: once its data has arrived, as far as that is known. */
 int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run *run,
-                         int64_t moment_ns, int64_t now_ns);
+                         int64_t eval_time_ns, int64_t now_ns);
 /* Call this before a moment is evaluated. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__run_begin(const struct tide_ruler *ruler,
-                                                struct tide__run *run, int64_t moment_ns);
-/* Implements tide__environment.has_moved for a run. */
-bool tide__run_has_moved(void *run, const struct tide__environment *env, int64_t time_ms);
+                                                struct tide__run *run, int64_t eval_time_ns);
+/* Implements tide__eval_context.has_new_samples for a run. */
+bool tide__run_has_new_samples(void *run, const struct tide__eval_context *env, int64_t time_ms);
 /* Computes some old results again, for about a second, but not longer than pause_ms.
  * Sets run->repairs. */
-void tide__run_repair(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms);
+void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms);
 
 /* ---- orphans.c: rules whose file or group was renamed ---- */
 
@@ -220,10 +222,10 @@ TIDE_CHECK_RESULT enum tide_err tide__orphans_adopt(struct tide_ruler *ruler,
  * since start_ms if that is earlier. */
 void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t start_ms,
                        int64_t now_ms);
-/* Implements tide__environment.holds_alerts. */
+/* Implements tide__eval_context.holds_alerts. */
 TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
                                                    struct tide__group_state *state,
-                                                   const struct tide__environment *env, size_t i,
+                                                   const struct tide__eval_context *env, size_t i,
                                                    int64_t data_ms, bool *holds);
 
 /* ---- api.c: fills the past of recording rules on request ---- */
@@ -235,8 +237,8 @@ void tide__backfill_step(void *context, struct tide_http_exchange *x);
 /* ---- config.c ---- */
 
 /* Answers with an error in plain text. */
-void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
-                        const struct tide_diag *diag);
+void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
+                              const struct tide_diag *diag);
 
 /* ---- quarantine.c: groups whose evaluation has ended or stalled a ruler ---- */
 
@@ -262,23 +264,23 @@ TIDE_CHECK_RESULT enum tide_err tide__quarantine_forget(const struct tide_ruler 
 
 /* ---- sharding.c: rulers of a cluster share the groups ---- */
 
-struct tide__follower;
+struct tide__sharding;
 
-TIDE_CHECK_RESULT enum tide_err tide__follower_new(struct tide_ruler *ruler,
-                                                   struct tide__follower **out);
-TIDE_CHECK_RESULT enum tide_err tide__follower_start(struct tide__follower *follower);
+TIDE_CHECK_RESULT enum tide_err tide__sharding_new(struct tide_ruler *ruler,
+                                                   struct tide__sharding **out);
+TIDE_CHECK_RESULT enum tide_err tide__sharding_start(struct tide__sharding *sharding);
 /* Also tells the other rulers that this one has gone. NULL is allowed, as below. */
-void tide__follower_stop(struct tide__follower *follower);
-void tide__follower_free(struct tide__follower *follower);
+void tide__sharding_stop(struct tide__sharding *sharding);
+void tide__sharding_free(struct tide__sharding *sharding);
 /* Makes these files those of the cluster. NULL: this process goes by the files of others. */
-void tide__follower_publish(struct tide__follower *follower, const Ruler__Files *files);
+void tide__sharding_publish(struct tide__sharding *sharding, const Ruler__Files *files);
 /* Sets which runs this ruler owns. Nothing may be running, or the caller holds the lock. */
-void tide__ruler_share(struct tide_ruler *ruler);
+void tide__ruler_assign_groups(struct tide_ruler *ruler);
 /* Notes how many other rulers are alive, while there are rules. now_ms is by the monotonic clock.
  */
-void tide__ruler_count(struct tide_ruler *ruler, size_t others, int64_t now_ms);
+void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t now_ms);
 /* Call this with the lock if another ruler owns a run that is not busy any more. */
-void tide__run_lose(struct tide__run *run);
+void tide__run_disown(struct tide__run *run);
 
 /* ---- rule_store.c: groups that clients manage over HTTP ---- */
 
@@ -291,7 +293,7 @@ TIDE_CHECK_RESULT enum tide_err tide__managed_new(struct tide_ruler *ruler,
 void tide__managed_stop(struct tide__managed *managed);
 void tide__managed_free(struct tide__managed *managed);
 /* Makes the thread read all groups again, because their defaults may have changed. */
-void tide__managed_read_again(struct tide__managed *managed);
+void tide__managed_resync(struct tide__managed *managed);
 
 /* Stores a group, in place of one with the same name. text is YAML from a client. Errors with diag:
  * TIDE_ERR_INVALID, which names the place of the mistake, or the limit; those of documents. */
@@ -320,7 +322,7 @@ struct tide_querier_rules tide__ruler_calls(struct tide_ruler *ruler);
  * config  Its alert_relabel_configs are applied, too. May be NULL.
  * key     Identifies the alert by tenant and labels. */
 bool tide__alert_write(const struct tide_ruler_settings *settings,
-                       const struct tide__manager_config *config, struct tide_slice tenant,
+                       const struct tide__alertmanager_config *config, struct tide_slice tenant,
                        const struct tide__rule *rule, const struct tide__alert *alert,
                        struct tide_buf *out, struct tide_hash128 *key);
 

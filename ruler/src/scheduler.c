@@ -12,17 +12,17 @@ static int64_t due_of(const struct tide__run *run, int64_t now_ns)
 {
     const int64_t interval_ns = run->state.group->interval_ms * NS_MS;
 
-    return run->due_ns >
-                   now_ns + 2 * interval_ns + (TIDE__SENDERS_MS + TIDE__WATCH_WAIT_MS_MAX) * NS_MS
+    return run->due_ns > now_ns + 2 * interval_ns +
+                             (TIDE__STARTUP_DELAY_MS + TIDE__ARRIVALS_WAIT_MS_MAX) * NS_MS
                ? now_ns
                : run->due_ns;
 }
 
-static struct tide__need need_of(const struct tide_ruler *ruler, const struct tide__run *run,
-                                 int64_t now_ns)
+static struct tide__queue_item item_of(const struct tide_ruler *ruler, const struct tide__run *run,
+                                       int64_t now_ns)
 {
-    return (struct tide__need){due_of(run, now_ns), run->bucket,
-                               run->next_ns > now_ns && !ruler->repairs_hurry};
+    return (struct tide__queue_item){due_of(run, now_ns), run->bucket,
+                                     run->next_ns > now_ns && !ruler->recompute_is_urgent};
 }
 
 static bool has_taken_long(const struct tide__run *run)
@@ -41,9 +41,9 @@ bool tide__run_may_take_long(const struct tide__run *run)
  * be slow, so quick ones go on however many of those there are. */
 static bool has_to_wait(const struct tide_ruler *ruler, const struct tide__run *run)
 {
-    const uint32_t busy = ruler->turns.busy_all, threads = ruler->options.threads;
+    const uint32_t busy = ruler->fair_queue.busy_all, threads = ruler->options.threads;
 
-    return (busy + 1 >= threads && ruler->turns.busy[run->bucket] > 0) ||
+    return (busy + 1 >= threads && ruler->fair_queue.busy[run->bucket] > 0) ||
            (busy >= threads + TIDE__SPARE_THREADS / 2 && has_taken_long(run));
 }
 
@@ -65,14 +65,15 @@ static int64_t look_at(const struct tide_ruler *ruler, size_t first, int64_t now
             continue;
         *due_ns = run_ns < *due_ns ? run_ns : *due_ns;
         if (run_ns <= now_ns &&
-            (*next == NULL || tide__turns_before(&ruler->turns, need_of(ruler, run, now_ns),
-                                                 need_of(ruler, *next, now_ns), now_ns)))
+            (*next == NULL ||
+             tide__rule_queue_before(&ruler->fair_queue, item_of(ruler, run, now_ns),
+                                     item_of(ruler, *next, now_ns), now_ns)))
             *next = run;
     }
     return first_ns;
 }
 
-struct tide__run *tide__run_choose(struct tide_ruler *ruler, int64_t now_ns, int64_t *due_ns)
+struct tide__run *tide__scheduler_next(struct tide_ruler *ruler, int64_t now_ns, int64_t *due_ns)
 {
     const bool is_back = now_ns < ruler->chosen_ns; /* The clock was set back. */
     struct tide__run *next = NULL;

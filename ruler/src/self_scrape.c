@@ -16,15 +16,15 @@
 /* No metric has more labels, with those that are added here. */
 #define LABELS_MAX 32u
 
-TIDE_COUNTER(rounds_stored, "tide_own_metrics_rounds_total", "outcome=\"stored\"",
+TIDE_COUNTER(rounds_stored, "tide_self_scrapes_total", "outcome=\"stored\"",
              "How often the process has stored its own metrics.");
-TIDE_COUNTER(rounds_failed, "tide_own_metrics_rounds_total", "outcome=\"failed\"",
+TIDE_COUNTER(rounds_failed, "tide_self_scrapes_total", "outcome=\"failed\"",
              "How often the process has stored its own metrics.");
-TIDE_COUNTER(rounds_skipped, "tide_own_metrics_rounds_total", "outcome=\"skipped\"",
+TIDE_COUNTER(rounds_skipped, "tide_self_scrapes_total", "outcome=\"skipped\"",
              "How often the process has stored its own metrics.");
 
-struct tide_own_metrics {
-    struct tide_own_metrics_options options;
+struct tide_self_scrape {
+    struct tide_self_scrape_options options;
     char instance[300];
     _Atomic bool ending; /* Set once, before the worker is woken. */
 
@@ -38,7 +38,7 @@ struct tide_own_metrics {
 };
 
 /* Adds one sample, with the labels of a scrape. */
-static enum tide_err add_sample(struct tide_own_metrics *own, const struct tide__store *store,
+static enum tide_err add_sample(struct tide_self_scrape *own, const struct tide__appender *store,
                                 struct tide_slice series, uint64_t bits, struct tide_arena *arena)
 {
     struct tide_label pairs[LABELS_MAX];
@@ -52,13 +52,13 @@ static enum tide_err add_sample(struct tide_own_metrics *own, const struct tide_
         return err;
     pairs[count++] = (struct tide_label){TIDE_SLICE("job"), TIDE_SLICE("tidemark")};
     pairs[count++] = (struct tide_label){TIDE_SLICE("instance"), tide_slice_str(own->instance)};
-    if (tide_lines_settle(pairs, &count, &tide_write_limits_default) != NULL)
+    if (tide_text_series_validate(pairs, &count, &tide_write_limits_default) != NULL)
         return TIDE_ERR_INVALID;
-    return tide__outputs_add(&own->outputs, store, TIDE_SLICE(TIDE_TENANT_OWN),
+    return tide__outputs_add(&own->outputs, store, TIDE_SLICE(TIDE_TENANT_INTERNAL),
                              (struct tide_labels){pairs, count}, tide_value(bits), NULL);
 }
 
-static enum tide_err add_all(struct tide_own_metrics *own, const struct tide__store *store)
+static enum tide_err add_all(struct tide_self_scrape *own, const struct tide__appender *store)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf text = {0};
@@ -85,9 +85,9 @@ static enum tide_err add_all(struct tide_own_metrics *own, const struct tide__st
 }
 
 /* Stores all metrics, or staleness markers if the process ends. */
-static enum tide_err store_all(struct tide_own_metrics *own, struct tide_diag *diag)
+static enum tide_err store_all(struct tide_self_scrape *own, struct tide_diag *diag)
 {
-    const struct tide__store store = {own->options.sink, own->options.identity_seed};
+    const struct tide__appender store = {own->options.sink, own->options.identity_seed};
     struct tide__outputs *const list = &own->outputs;
     uint64_t refused = 0;
     enum tide_err err = TIDE_OK;
@@ -99,8 +99,8 @@ static enum tide_err store_all(struct tide_own_metrics *own, struct tide_diag *d
         tide__outputs_abort(&own->outputs);
         return err;
     }
-    err = tide__outputs_write(&list, 1, &store, TIDE_SLICE(TIDE_TENANT_OWN), tide_clock_wall_ms(),
-                              true, &refused, diag);
+    err = tide__outputs_write(&list, 1, &store, TIDE_SLICE(TIDE_TENANT_INTERNAL),
+                              tide_clock_wall_ms(), true, &refused, diag);
     if (err == TIDE_OK && refused > 0)
         err = tide_diag_err(diag, TIDE_ERR_LIMIT, "the shards refuse %llu of the samples",
                             (unsigned long long)refused);
@@ -108,7 +108,7 @@ static enum tide_err store_all(struct tide_own_metrics *own, struct tide_diag *d
 }
 
 /* Counts a round, and logs the first of several that fail. */
-static void note(struct tide_own_metrics *own, enum tide_err err, const struct tide_diag *diag)
+static void note(struct tide_self_scrape *own, enum tide_err err, const struct tide_diag *diag)
 {
     const bool failing = err != TIDE_OK;
 
@@ -121,7 +121,7 @@ static void note(struct tide_own_metrics *own, enum tide_err err, const struct t
 
 static int64_t turn(void *context)
 {
-    struct tide_own_metrics *own = context;
+    struct tide_self_scrape *own = context;
     struct tide_diag diag = {{0}};
     int64_t now_ms;
 
@@ -140,10 +140,10 @@ static int64_t turn(void *context)
     return own->due_ms - now_ms;
 }
 
-enum tide_err tide_own_metrics_new(const struct tide_own_metrics_options *options,
-                                   struct tide_own_metrics **out)
+enum tide_err tide_self_scrape_new(const struct tide_self_scrape_options *options,
+                                   struct tide_self_scrape **out)
 {
-    struct tide_own_metrics *own = tide_mem_new(sizeof(*own));
+    struct tide_self_scrape *own = tide_mem_new(sizeof(*own));
     enum tide_err err;
 
     if (own == NULL)
@@ -152,7 +152,7 @@ enum tide_err tide_own_metrics_new(const struct tide_own_metrics_options *option
     own->options.instance = NULL;
     snprintf(own->instance, sizeof(own->instance), "%s", options->instance);
     own->due_ms = tide_clock_mono_ms();
-    tide_metrics_register("tide_own_metrics_");
+    tide_metrics_register("tide_self_scrapes");
     err = tide_worker_new(turn, own, 1, &own->worker);
     if (err != TIDE_OK) {
         tide_mem_free(own);
@@ -162,7 +162,7 @@ enum tide_err tide_own_metrics_new(const struct tide_own_metrics_options *option
     return TIDE_OK;
 }
 
-void tide_own_metrics_end(struct tide_own_metrics *own)
+void tide_self_scrape_end(struct tide_self_scrape *own)
 {
     if (own == NULL)
         return;
@@ -170,7 +170,7 @@ void tide_own_metrics_end(struct tide_own_metrics *own)
     tide_worker_wake(own->worker);
 }
 
-void tide_own_metrics_free(struct tide_own_metrics *own)
+void tide_self_scrape_free(struct tide_self_scrape *own)
 {
     if (own == NULL)
         return;

@@ -14,7 +14,7 @@
 #define INTERVAL_MS_DEFAULT 60000
 #define RESEND_MS_DEFAULT 60000
 #define WAIT_MS_DEFAULT 10000
-#define REPAIR_MS_DEFAULT 86400000
+#define BACKFILL_WINDOW_MS_DEFAULT 86400000
 #define GRACE_MS_DEFAULT 300000
 #define CONFIG_FILE_BYTES_MAX (1u << 20)
 #define RULE_FILE_BYTES_MAX ((size_t)64 << 20)
@@ -23,9 +23,9 @@
 
 struct section {
     struct tide_slice tenant, external_url;
-    struct tide_yaml_texts rule_files, slo_files;
+    struct tide_yaml_strings rule_files, slo_files;
     const yaml_node_t *alertmanagers, *relabel;
-    int64_t interval_ms, offset_ms, resend_ms, wait_ms, repair_ms, grace_ms;
+    int64_t interval_ms, offset_ms, resend_ms, wait_ms, backfill_window_ms, grace_ms;
     struct tide_labels external_labels;
 };
 
@@ -42,25 +42,25 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
                                   struct tide_ruler_settings *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"tenant", tide_yaml_text, offsetof(struct section, tenant)},
-        {"rule_files", tide_yaml_patterns, offsetof(struct section, rule_files)},
-        {"slo_files", tide_yaml_patterns, offsetof(struct section, slo_files)},
+        {"tenant", tide_yaml_string, offsetof(struct section, tenant)},
+        {"rule_files", tide_yaml_globs, offsetof(struct section, rule_files)},
+        {"slo_files", tide_yaml_globs, offsetof(struct section, slo_files)},
         {"alertmanagers", tide_yaml_node, offsetof(struct section, alertmanagers)},
         {"alert_relabel_configs", tide_yaml_node, offsetof(struct section, relabel)},
         {"evaluation_interval", tide__yaml_duration, offsetof(struct section, interval_ms)},
         {"query_offset", tide__yaml_duration, offsetof(struct section, offset_ms)},
         {"resend_delay", tide__yaml_duration, offsetof(struct section, resend_ms)},
         {"wait_max", tide__yaml_duration, offsetof(struct section, wait_ms)},
-        {"repair_past", tide__yaml_duration, offsetof(struct section, repair_ms)},
+        {"repair_past", tide__yaml_duration, offsetof(struct section, backfill_window_ms)},
         {"outage_grace_period", tide__yaml_duration, offsetof(struct section, grace_ms)},
-        {"external_url", tide_yaml_text, offsetof(struct section, external_url)},
+        {"external_url", tide_yaml_string, offsetof(struct section, external_url)},
         {"external_labels", tide__yaml_labels, offsetof(struct section, external_labels)},
     };
     struct section from = {.interval_ms = INTERVAL_MS_DEFAULT,
                            .resend_ms = RESEND_MS_DEFAULT,
                            .wait_ms = WAIT_MS_DEFAULT,
                            .grace_ms = GRACE_MS_DEFAULT,
-                           .repair_ms = REPAIR_MS_DEFAULT};
+                           .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT};
     struct tide_diag why = {{0}};
     enum tide_err err = TIDE_OK;
 
@@ -69,14 +69,14 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
         err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
     if (err == TIDE_OK && from.interval_ms <= 0)
         return tide_yaml_fail(yaml, node, "evaluation_interval must be above 0");
-    if (err == TIDE_OK && from.wait_ms > TIDE__WATCH_WAIT_MS_MAX)
+    if (err == TIDE_OK && from.wait_ms > TIDE__ARRIVALS_WAIT_MS_MAX)
         return tide_yaml_fail(yaml, node, "wait_max must be at most 30s");
     out->rule_files = from.rule_files.list;
     out->rule_file_count = from.rule_files.count;
     out->slo_files = from.slo_files.list;
     out->slo_file_count = from.slo_files.count;
     if (err == TIDE_OK)
-        err = tide__manager_configs_read(yaml, from.alertmanagers, &out->managers);
+        err = tide__alertmanager_configs_read(yaml, from.alertmanagers, &out->alertmanagers);
     if (err == TIDE_OK)
         err = tide__yaml_relabel(yaml, from.relabel, &out->relabel);
     out->external_labels = from.external_labels;
@@ -87,7 +87,7 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
     out->offset_ms = from.offset_ms;
     out->resend_ms = from.resend_ms;
     out->wait_ms = from.wait_ms;
-    out->repair_ms = from.repair_ms;
+    out->backfill_window_ms = from.backfill_window_ms;
     out->grace_ms = from.grace_ms;
     out->external_url = without_slash(from.external_url);
     return err;
@@ -152,7 +152,7 @@ void tide_ruler_settings_free(struct tide_ruler_settings *settings)
     /* acq_rel: the last user frees them after the others have finished. */
     if (settings == NULL || atomic_fetch_sub_explicit(&settings->uses, 1, memory_order_acq_rel) > 1)
         return;
-    tide__manager_configs_deinit(&settings->managers);
+    tide__alertmanager_configs_deinit(&settings->alertmanagers);
     tide_relabel_free(settings->relabel);
     tide_arena_free(settings->arena);
     tide_mem_free(settings);

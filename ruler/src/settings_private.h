@@ -18,13 +18,13 @@ struct tide_ruler_settings {
     size_t rule_file_count;
     struct tide_slice *slo_files; /* The same for files of objectives. */
     size_t slo_file_count;
-    struct tide__manager_configs managers;
+    struct tide__alertmanager_configs alertmanagers;
     int64_t interval_ms;
     int64_t offset_ms;
     int64_t resend_ms;
-    int64_t wait_ms;   /* Longest time to wait for samples; up to TIDE__WATCH_WAIT_MS_MAX. */
-    int64_t repair_ms; /* How far back results are computed again; 0: never. */
-    int64_t grace_ms;  /* Longest time that alerts wait for senders after an outage. */
+    int64_t wait_ms; /* Longest time to wait for samples; up to TIDE__ARRIVALS_WAIT_MS_MAX. */
+    int64_t backfill_window_ms; /* How far back results are computed again; 0: never. */
+    int64_t grace_ms;           /* Longest time that alerts wait for senders after an outage. */
     struct tide_labels external_labels;
     struct tide_slice external_url; /* Without a slash at its end. */
     struct tide_relabel *relabel;   /* For alerts; NULL: none. */

@@ -32,7 +32,7 @@ struct member {
     bool listed;
 };
 
-struct tide__follower {
+struct tide__sharding {
     struct tide_ruler *ruler;
     struct tide_worker *worker;
 
@@ -62,14 +62,14 @@ static uint64_t weight(uint64_t member, const struct tide__group *group)
     return tide_hash64(tide_slice_str(key), member);
 }
 
-void tide__run_lose(struct tide__run *run)
+void tide__run_disown(struct tide__run *run)
 {
     run->loaded = false;
     run->hands_over = true;
     run->due_ns = 0;
 }
 
-void tide__ruler_share(struct tide_ruler *ruler)
+void tide__ruler_assign_groups(struct tide_ruler *ruler)
 {
     ruler->is_mixed = false;
     for (size_t i = 0; i < ruler->set.group_count; i++) {
@@ -80,14 +80,14 @@ void tide__ruler_share(struct tide_ruler *ruler)
         for (size_t m = 0; m < ruler->peer_count && owned; m++)
             owned = weight(ruler->peers[m], ruler->set.groups[i]) < own;
         if (!owned && run->loaded && !run->busy)
-            tide__run_lose(run);
+            tide__run_disown(run);
         run->owned = owned;
         ruler->is_mixed = ruler->is_mixed || run->bucket != ruler->runs[0]->bucket;
     }
     tide__runs_changed(ruler);
 }
 
-void tide__ruler_count(struct tide_ruler *ruler, size_t others, int64_t now_ms)
+void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t now_ms)
 {
     bool is_missing;
 
@@ -104,33 +104,33 @@ void tide__ruler_count(struct tide_ruler *ruler, size_t others, int64_t now_ms)
 }
 
 /* Tells the ruler which others there are. */
-static void share_with(struct tide_ruler *ruler, const struct tide__follower *follower)
+static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sharding)
 {
     uint64_t peers[MEMBERS_MAX];
     const int64_t since_ms = tide_clock_mono_ms() - GONE_MS;
     size_t count = 0;
 
-    for (size_t i = 0; i < follower->member_count; i++)
-        if (follower->members[i].id != ruler->id && follower->members[i].renewed_ms >= since_ms)
-            peers[count++] = follower->members[i].id;
+    for (size_t i = 0; i < sharding->member_count; i++)
+        if (sharding->members[i].id != ruler->id && sharding->members[i].renewed_ms >= since_ms)
+            peers[count++] = sharding->members[i].id;
     pthread_mutex_lock(&ruler->lock);
     if (count != ruler->peer_count || memcmp(peers, ruler->peers, count * sizeof(*peers)) != 0) {
         memcpy(ruler->peers, peers, count * sizeof(*peers));
         ruler->peer_count = count;
-        if (!ruler->paused) /* Else go_on() does it. */
-            tide__ruler_share(ruler);
+        if (!ruler->paused) /* Else resume_runs() does it. */
+            tide__ruler_assign_groups(ruler);
         tide_log(TIDE_LOG_INFO, "ruler", "groups of rules are shared", "rulers=%zu", count + 1);
     }
     pthread_mutex_unlock(&ruler->lock);
-    tide__ruler_count(ruler, count, tide_clock_mono_ms());
+    tide__ruler_set_peer_count(ruler, count, tide_clock_mono_ms());
     tide_worker_wake(ruler->worker);
 }
 
 /* ---- Members ---- */
 
-static void see_member(void *context, const struct tide_document *document)
+static void see_member(void *context, const struct tide_kv_entry *document)
 {
-    struct tide__follower *follower = context;
+    struct tide__sharding *sharding = context;
     const char *digits = (const char *)document->key.ptr + strlen(MEMBERS_PREFIX);
     struct member *member = NULL;
     uint64_t id = 0;
@@ -139,13 +139,13 @@ static void see_member(void *context, const struct tide_document *document)
         return;
     for (size_t i = 0; i < 16; i++)
         id = id << 4 | (uint64_t)(digits[i] <= '9' ? digits[i] - '0' : digits[i] - 'a' + 10);
-    for (size_t i = 0; i < follower->member_count && member == NULL; i++)
-        if (follower->members[i].id == id)
-            member = &follower->members[i];
+    for (size_t i = 0; i < sharding->member_count && member == NULL; i++)
+        if (sharding->members[i].id == id)
+            member = &sharding->members[i];
     if (member == NULL) {
-        if (follower->member_count == MEMBERS_MAX)
+        if (sharding->member_count == MEMBERS_MAX)
             return;
-        member = &follower->members[follower->member_count++];
+        member = &sharding->members[sharding->member_count++];
         *member = (struct member){.id = id};
     }
     if (member->version != document->version)
@@ -156,14 +156,14 @@ static void see_member(void *context, const struct tide_document *document)
 
 /* Removes members whose documents are gone, and the documents of those that have been gone for
  * long. */
-static void clean_members(struct tide__follower *follower)
+static void clean_members(struct tide__sharding *sharding)
 {
-    const struct tide_documents *documents = follower->ruler->options.documents;
+    const struct tide_kv *documents = sharding->ruler->options.documents;
     const int64_t since_ms = tide_clock_mono_ms() - FORGET_MS;
     size_t kept = 0;
 
-    for (size_t i = 0; i < follower->member_count; i++) {
-        struct member *member = &follower->members[i];
+    for (size_t i = 0; i < sharding->member_count; i++) {
+        struct member *member = &sharding->members[i];
         char key[64];
 
         if (!member->listed)
@@ -174,46 +174,46 @@ static void clean_members(struct tide__follower *follower)
             (void)!documents->remove(documents->context, tide_slice_str(key), member->version,
                                      NULL);
         }
-        follower->members[kept++] = *member;
+        sharding->members[kept++] = *member;
     }
-    follower->member_count = kept;
+    sharding->member_count = kept;
 }
 
-static enum tide_err renew(struct tide__follower *follower)
+static enum tide_err renew(struct tide__sharding *sharding)
 {
-    const struct tide_documents *documents = follower->ruler->options.documents;
+    const struct tide_kv *documents = sharding->ruler->options.documents;
     char key[64];
     enum tide_err err;
 
-    if (!follower->ruler->options.evaluates)
+    if (!sharding->ruler->options.evaluates)
         return TIDE_OK;
-    own_key(follower->ruler, key);
+    own_key(sharding->ruler, key);
     err = documents->put(documents->context, tide_slice_str(key), (struct tide_slice){0},
-                         follower->own_version, &follower->own_version, NULL);
+                         sharding->own_version, &sharding->own_version, NULL);
     if (err != TIDE_ERR_BUSY)
         return err;
     /* An earlier attempt succeeded without an answer, or the document was removed. */
-    follower->own_version = 0;
-    for (size_t i = 0; i < follower->member_count; i++)
-        if (follower->members[i].id == follower->ruler->id)
-            follower->own_version = follower->members[i].version;
+    sharding->own_version = 0;
+    for (size_t i = 0; i < sharding->member_count; i++)
+        if (sharding->members[i].id == sharding->ruler->id)
+            sharding->own_version = sharding->members[i].version;
     return TIDE_OK;
 }
 
-static enum tide_err follow_members(struct tide__follower *follower)
+static enum tide_err sync_members(struct tide__sharding *sharding)
 {
-    const struct tide_documents *documents = follower->ruler->options.documents;
-    enum tide_err err = renew(follower);
+    const struct tide_kv *documents = sharding->ruler->options.documents;
+    enum tide_err err = renew(sharding);
 
-    for (size_t i = 0; i < follower->member_count; i++)
-        follower->members[i].listed = false;
+    for (size_t i = 0; i < sharding->member_count; i++)
+        sharding->members[i].listed = false;
     if (err == TIDE_OK)
-        err = documents->list(documents->context, TIDE_SLICE(MEMBERS_PREFIX), see_member, follower,
+        err = documents->list(documents->context, TIDE_SLICE(MEMBERS_PREFIX), see_member, sharding,
                               NULL);
     if (err != TIDE_OK)
         return err; /* Nobody is gone because this process hears nothing. */
-    clean_members(follower);
-    share_with(follower->ruler, follower);
+    clean_members(sharding);
+    share_with(sharding->ruler, sharding);
     return TIDE_OK;
 }
 
@@ -224,7 +224,7 @@ struct current {
     uint64_t version;
 };
 
-static void take_files(void *context, const struct tide_document *document)
+static void take_files(void *context, const struct tide_kv_entry *document)
 {
     struct current *current = context;
 
@@ -234,36 +234,36 @@ static void take_files(void *context, const struct tide_document *document)
 }
 
 /* Writes the files that this process wants, unless the cluster has them already. */
-static enum tide_err publish(struct tide__follower *follower, struct current *current)
+static enum tide_err publish(struct tide__sharding *sharding, struct current *current)
 {
-    const struct tide_documents *documents = follower->ruler->options.documents;
+    const struct tide_kv *documents = sharding->ruler->options.documents;
     enum tide_err err = TIDE_OK;
 
-    pthread_mutex_lock(&follower->lock);
-    if (follower->publishes &&
+    pthread_mutex_lock(&sharding->lock);
+    if (sharding->publishes &&
         (current->version == 0 ||
-         !tide_slice_eq(tide_buf_view(&follower->wanted), tide_buf_view(&current->bytes)))) {
+         !tide_slice_eq(tide_buf_view(&sharding->wanted), tide_buf_view(&current->bytes)))) {
         struct tide_buf copy = {0};
 
-        tide_buf_slice(&copy, tide_buf_view(&follower->wanted));
-        pthread_mutex_unlock(&follower->lock);
+        tide_buf_slice(&copy, tide_buf_view(&sharding->wanted));
+        pthread_mutex_unlock(&sharding->lock);
         err = tide_buf_ok(&copy);
         if (err == TIDE_OK)
             err = documents->put(documents->context, TIDE_SLICE(FILES_KEY), tide_buf_view(&copy),
                                  current->version, &current->version, NULL);
         tide_buf_deinit(&current->bytes);
         current->bytes = copy;
-        pthread_mutex_lock(&follower->lock);
+        pthread_mutex_lock(&sharding->lock);
     }
-    if (err == TIDE_OK && follower->publishes) {
-        follower->publishes = false;
-        follower->files_version = current->version; /* They are in force here already. */
+    if (err == TIDE_OK && sharding->publishes) {
+        sharding->publishes = false;
+        sharding->files_version = current->version; /* They are in force here already. */
     }
-    pthread_mutex_unlock(&follower->lock);
+    pthread_mutex_unlock(&sharding->lock);
     return err;
 }
 
-static void apply_files(struct tide__follower *follower, const struct current *current)
+static void apply_files(struct tide__sharding *sharding, const struct current *current)
 {
     struct tide_diag diag = {{0}};
     struct tide_arena *arena;
@@ -272,26 +272,26 @@ static void apply_files(struct tide__follower *follower, const struct current *c
                                                     tide_buf_view(&current->bytes), &arena, &err);
 
     if (files != NULL)
-        err = tide__ruler_apply(follower->ruler, files, NULL, NULL, &diag);
+        err = tide__ruler_apply(sharding->ruler, files, NULL, NULL, &diag);
     tide_arena_free(arena);
     if (err != TIDE_OK)
         tide_log(TIDE_LOG_ERROR, "ruler", "cannot use the rules of the cluster: the old ones stay",
                  "error=%s", diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-    follower->files_version = current->version;
-    tide__managed_read_again(follower->ruler->managed); /* The defaults may differ. */
+    sharding->files_version = current->version;
+    tide__managed_resync(sharding->ruler->managed); /* The defaults may differ. */
 }
 
-static void follow_files(struct tide__follower *follower)
+static void sync_files(struct tide__sharding *sharding)
 {
-    const struct tide_documents *documents = follower->ruler->options.documents;
+    const struct tide_kv *documents = sharding->ruler->options.documents;
     struct current current = {.version = 0};
     enum tide_err err =
         documents->get(documents->context, TIDE_SLICE(FILES_KEY), take_files, &current, NULL);
 
     if (err == TIDE_OK)
-        err = publish(follower, &current);
-    if (err == TIDE_OK && current.version != 0 && current.version != follower->files_version)
-        apply_files(follower, &current);
+        err = publish(sharding, &current);
+    if (err == TIDE_OK && current.version != 0 && current.version != sharding->files_version)
+        apply_files(sharding, &current);
     tide_buf_deinit(&current.bytes);
 }
 
@@ -309,70 +309,70 @@ static bool has_rules(struct tide_ruler *ruler)
 
 static int64_t turn(void *context)
 {
-    struct tide__follower *follower = context;
+    struct tide__sharding *sharding = context;
 
-    if (tide_worker_stopping(follower->worker))
+    if (tide_worker_stopping(sharding->worker))
         return TIDE_WORKER_IDLE;
-    if (!has_rules(follower->ruler)) {
-        follower->ruler->missing_ms = 0; /* Rulers without rules do not report. */
-        follow_files(follower);
-        return has_rules(follower->ruler) ? 0 : IDLE_MS;
+    if (!has_rules(sharding->ruler)) {
+        sharding->ruler->missing_ms = 0; /* Rulers without rules do not report. */
+        sync_files(sharding);
+        return has_rules(sharding->ruler) ? 0 : IDLE_MS;
     }
-    if (follow_members(follower) == TIDE_OK)
-        follow_files(follower);
+    if (sync_members(sharding) == TIDE_OK)
+        sync_files(sharding);
     return PERIOD_MS;
 }
 
-enum tide_err tide__follower_new(struct tide_ruler *ruler, struct tide__follower **out)
+enum tide_err tide__sharding_new(struct tide_ruler *ruler, struct tide__sharding **out)
 {
-    struct tide__follower *follower = tide_mem_new(sizeof(*follower));
+    struct tide__sharding *sharding = tide_mem_new(sizeof(*sharding));
 
-    if (follower == NULL)
+    if (sharding == NULL)
         return TIDE_ERR_NO_MEMORY;
-    follower->ruler = ruler;
-    pthread_mutex_init(&follower->lock, NULL);
-    *out = follower;
+    sharding->ruler = ruler;
+    pthread_mutex_init(&sharding->lock, NULL);
+    *out = sharding;
     return TIDE_OK;
 }
 
-enum tide_err tide__follower_start(struct tide__follower *follower)
+enum tide_err tide__sharding_start(struct tide__sharding *sharding)
 {
-    return tide_worker_new(turn, follower, 1, &follower->worker);
+    return tide_worker_new(turn, sharding, 1, &sharding->worker);
 }
 
-void tide__follower_publish(struct tide__follower *follower, const Ruler__Files *files)
+void tide__sharding_publish(struct tide__sharding *sharding, const Ruler__Files *files)
 {
-    pthread_mutex_lock(&follower->lock);
-    tide_buf_reset(&follower->wanted);
+    pthread_mutex_lock(&sharding->lock);
+    tide_buf_reset(&sharding->wanted);
     if (files != NULL)
-        tide_proto_write(files, &follower->wanted);
-    follower->publishes = files != NULL && tide_buf_ok(&follower->wanted) == TIDE_OK;
-    pthread_mutex_unlock(&follower->lock);
-    tide_worker_wake(follower->worker);
+        tide_proto_write(files, &sharding->wanted);
+    sharding->publishes = files != NULL && tide_buf_ok(&sharding->wanted) == TIDE_OK;
+    pthread_mutex_unlock(&sharding->lock);
+    tide_worker_wake(sharding->worker);
 }
 
-void tide__follower_stop(struct tide__follower *follower)
+void tide__sharding_stop(struct tide__sharding *sharding)
 {
-    const struct tide_documents *documents;
+    const struct tide_kv *documents;
     char key[64];
 
-    if (follower == NULL || follower->worker == NULL)
+    if (sharding == NULL || sharding->worker == NULL)
         return;
-    documents = follower->ruler->options.documents;
-    tide_worker_free(follower->worker);
-    follower->worker = NULL;
-    own_key(follower->ruler, key);
-    if (follower->own_version != 0)
-        (void)!documents->remove(documents->context, tide_slice_str(key), follower->own_version,
+    documents = sharding->ruler->options.documents;
+    tide_worker_free(sharding->worker);
+    sharding->worker = NULL;
+    own_key(sharding->ruler, key);
+    if (sharding->own_version != 0)
+        (void)!documents->remove(documents->context, tide_slice_str(key), sharding->own_version,
                                  NULL);
 }
 
-void tide__follower_free(struct tide__follower *follower)
+void tide__sharding_free(struct tide__sharding *sharding)
 {
-    if (follower == NULL)
+    if (sharding == NULL)
         return;
-    tide__follower_stop(follower);
-    tide_buf_deinit(&follower->wanted);
-    pthread_mutex_destroy(&follower->lock);
-    tide_mem_free(follower);
+    tide__sharding_stop(sharding);
+    tide_buf_deinit(&sharding->wanted);
+    pthread_mutex_destroy(&sharding->lock);
+    tide_mem_free(sharding);
 }

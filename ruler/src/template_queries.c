@@ -4,18 +4,18 @@
 
 /* Results with more samples are not kept, nor are more results than this. */
 #define SAMPLES_MAX 1000u
-#define ANSWERS_MAX 64u
+#define RESULTS_MAX 64u
 
-struct tide__answer {
-    struct tide__answer *next;
+struct tide__template_result {
+    struct tide__template_result *next;
     struct tide_slice expr;
     const struct tide_template_sample *samples;
     size_t count;
 };
 
-enum tide_err tide__answers_histogram(const struct tide_result_series *series,
-                                      struct tide_arena *arena,
-                                      const struct tide_template_histogram **out)
+enum tide_err tide__template_histogram_of(const struct tide_result_series *series,
+                                          struct tide_arena *arena,
+                                          const struct tide_template_histogram **out)
 {
     const struct tide_histogram *h = series->histograms == NULL ? NULL : series->histograms[0];
     struct tide_template_histogram *made;
@@ -48,7 +48,7 @@ static enum tide_err copy_samples(const struct tide_engine_result *result, struc
         samples[i].value = result->series[i].values[0];
         err = tide_labels_copy(arena, result->series[i].labels, &samples[i].labels);
         if (err == TIDE_OK)
-            err = tide__answers_histogram(&result->series[i], arena, &samples[i].histogram);
+            err = tide__template_histogram_of(&result->series[i], arena, &samples[i].histogram);
     }
     *out = samples;
     *count = is_scalar ? 1 : result->series_count;
@@ -56,50 +56,50 @@ static enum tide_err copy_samples(const struct tide_engine_result *result, struc
 }
 
 /* Keeps a result whose samples are in the arena of the answers. */
-static enum tide_err keep(struct tide__answers *answers, struct tide_slice expr,
+static enum tide_err keep(struct tide__template_queries *queries, struct tide_slice expr,
                           const struct tide_template_sample *samples, size_t count)
 {
-    struct tide__answer *answer = tide_arena_new_array(answers->arena, 1, sizeof(*answer));
+    struct tide__template_result *answer = tide_arena_new_array(queries->arena, 1, sizeof(*answer));
 
     if (answer == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *answer = (struct tide__answer){answers->first, tide_arena_copy(answers->arena, expr), samples,
-                                    count};
+    *answer = (struct tide__template_result){queries->first, tide_arena_copy(queries->arena, expr),
+                                             samples, count};
     if (answer->expr.ptr == NULL)
         return TIDE_ERR_NO_MEMORY;
-    answers->first = answer;
-    answers->count++;
+    queries->first = answer;
+    queries->count++;
     return TIDE_OK;
 }
 
-enum tide_err tide__answers_query(void *context, struct tide_slice expr, struct tide_arena *arena,
-                                  const struct tide_template_sample **out, size_t *count,
-                                  struct tide_diag *diag)
+enum tide_err tide__template_query(void *context, struct tide_slice expr, struct tide_arena *arena,
+                                   const struct tide_template_sample **out, size_t *count,
+                                   struct tide_diag *diag)
 {
-    struct tide__answers *answers = context;
+    struct tide__template_queries *queries = context;
     struct tide_query_limits limits = {0};
     const struct tide_engine_params params = {
-        .expr = expr, .tenant = answers->tenant, .instant = true, .start_ms = answers->time_ms};
+        .expr = expr, .tenant = queries->tenant, .instant = true, .start_ms = queries->time_ms};
     struct tide_engine_result *result = NULL;
     enum tide_err err;
 
-    for (const struct tide__answer *a = answers->first; a != NULL; a = a->next)
+    for (const struct tide__template_result *a = queries->first; a != NULL; a = a->next)
         if (tide_slice_eq(a->expr, expr)) {
             *out = a->samples;
             *count = a->count;
             return TIDE_OK;
         }
-    err = tide__rule_query(answers->env, &params, answers->env->source, &limits, &result, diag);
+    err = tide__rule_query(queries->env, &params, queries->env->source, &limits, &result, diag);
     if (err == TIDE_OK && result->kind != TIDE_RESULT_SCALAR && result->kind != TIDE_RESULT_VECTOR)
         err = tide_diag_err(diag, TIDE_ERR_EXECUTION, "query result is not a vector or scalar");
     if (err == TIDE_OK) {
-        const bool keeps = answers->arena != NULL && answers->count < ANSWERS_MAX &&
+        const bool keeps = queries->arena != NULL && queries->count < RESULTS_MAX &&
                            result->series_count <= SAMPLES_MAX &&
-                           tide_arena_bytes(answers->arena) < TIDE__ANSWERS_BYTES_MAX / 4;
+                           tide_arena_bytes(queries->arena) < TIDE__TEMPLATE_RESULTS_BYTES_MAX / 4;
 
-        err = copy_samples(result, keeps ? answers->arena : arena, out, count);
+        err = copy_samples(result, keeps ? queries->arena : arena, out, count);
         if (err == TIDE_OK && keeps)
-            err = keep(answers, expr, *out, *count);
+            err = keep(queries, expr, *out, *count);
     }
     tide__rule_query_end(&limits, result);
     return err;

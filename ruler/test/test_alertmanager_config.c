@@ -13,14 +13,14 @@
 
 /* ---- Configuration ---- */
 
-static void check(const char *manager, const char *says)
+static void check(const char *alertmanager, const char *says)
 {
     struct tide_buf text = {0};
     struct tide_ruler_settings *settings = NULL;
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    tide_buf_printf(&text, "ruler:\n  alertmanagers:\n  - %s\n", manager);
+    tide_buf_printf(&text, "ruler:\n  alertmanagers:\n  - %s\n", alertmanager);
     err = tide_ruler_settings_read(tide_buf_view(&text), &settings, &diag);
     tide_buf_deinit(&text);
     if (says == NULL) {
@@ -82,7 +82,7 @@ static const char addresses[] = HEADER QUESTION("\x1c")
 static enum tide_err read_answer(const char *bytes, size_t len, const char *type,
                                  struct tide_arena *arena, struct tide__target_groups *out)
 {
-    const struct tide__lookup lookup = {.type = tide_slice_str(type), .port = 9094};
+    const struct tide__sd_config lookup = {.type = tide_slice_str(type), .port = 9094};
 
     return tide__dns_read((struct tide_slice){(const uint8_t *)bytes, len}, TIDE_SLICE("am.x"),
                           &lookup, arena, out, NULL);

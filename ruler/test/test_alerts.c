@@ -16,7 +16,7 @@
 
 /* Evaluates a rule at a moment. `names` are the values of the label "id", one character each. */
 static enum tide_err step(struct tide__alerts *alerts, const struct tide__rule *rule,
-                          int64_t moment_ns, const char *names, uint32_t limit)
+                          int64_t eval_time_ns, const char *names, uint32_t limit)
 {
     struct tide__alerts found = {0};
     enum tide_err err = TIDE_OK;
@@ -28,7 +28,7 @@ static enum tide_err step(struct tide__alerts *alerts, const struct tide__rule *
                                  (double)i);
     }
     if (err == TIDE_OK)
-        err = tide__alerts_step(alerts, &found, rule, moment_ns, limit);
+        err = tide__alerts_step(alerts, &found, rule, eval_time_ns, limit);
     tide__alerts_deinit(&found);
     return err;
 }
@@ -107,26 +107,28 @@ static void test_limit_and_doubles(void **state)
     tide__alerts_deinit(&alerts);
 }
 
-static void test_who_is_told_when(void **state)
+static void test_alerts_are_sent_when_due(void **state)
 {
     const struct tide__rule rule = {.alerts = true, .for_ms = 5000};
     struct tide__alerts alerts = {0};
 
     (void)state;
     assert_int_equal(step(&alerts, &rule, 100 * S, "a", 0), TIDE_OK);
-    assert_false(tide__alert_due(&alerts.list[0], 100 * S, 100 * S, 60 * S, 5 * S)); /* Pending. */
+    assert_false(
+        tide__alert_needs_sending(&alerts.list[0], 100 * S, 100 * S, 60 * S, 5 * S)); /* Pending. */
     assert_int_equal(step(&alerts, &rule, 105 * S, "a", 0), TIDE_OK);
-    assert_true(tide__alert_due(&alerts.list[0], 105 * S, 105 * S, 60 * S, 5 * S));
+    assert_true(tide__alert_needs_sending(&alerts.list[0], 105 * S, 105 * S, 60 * S, 5 * S));
     assert_int_equal(alerts.list[0].valid_ns, 345 * S);
-    assert_false(tide__alert_due(&alerts.list[0], 165 * S, 165 * S, 60 * S, 5 * S));
-    assert_true(tide__alert_due(&alerts.list[0], 166 * S, 170 * S, 60 * S, 5 * S));
+    assert_false(tide__alert_needs_sending(&alerts.list[0], 165 * S, 165 * S, 60 * S, 5 * S));
+    assert_true(tide__alert_needs_sending(&alerts.list[0], 166 * S, 170 * S, 60 * S, 5 * S));
     assert_int_equal(alerts.list[0].valid_ns, 406 * S);
-    assert_true(tide__alert_due(&alerts.list[0], 227 * S, 400 * S, 60 * S, 5 * S)); /* Made up. */
+    assert_true(
+        tide__alert_needs_sending(&alerts.list[0], 227 * S, 400 * S, 60 * S, 5 * S)); /* Made up. */
     assert_int_equal(alerts.list[0].valid_ns, 640 * S);
     assert_int_equal(step(&alerts, &rule, 230 * S, "", 0), TIDE_OK);
-    assert_true(tide__alert_due(&alerts.list[0], 230 * S, 230 * S, 60 * S,
-                                5 * S)); /* At once: it has ended. */
-    assert_false(tide__alert_due(&alerts.list[0], 235 * S, 235 * S, 60 * S, 5 * S));
+    assert_true(tide__alert_needs_sending(&alerts.list[0], 230 * S, 230 * S, 60 * S,
+                                          5 * S)); /* At once: it has ended. */
+    assert_false(tide__alert_needs_sending(&alerts.list[0], 235 * S, 235 * S, 60 * S, 5 * S));
     /* Reminders end after a quarter of an hour. */
     assert_int_equal(step(&alerts, &rule, (230 + 900) * S, "", 0), TIDE_OK);
     assert_int_equal(alerts.count, 1);
@@ -164,7 +166,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_for_and_end),       cmocka_unit_test(test_keeps_firing),
-        cmocka_unit_test(test_limit_and_doubles), cmocka_unit_test(test_who_is_told_when),
+        cmocka_unit_test(test_limit_and_doubles), cmocka_unit_test(test_alerts_are_sent_when_due),
         cmocka_unit_test(test_messages),
     };
 

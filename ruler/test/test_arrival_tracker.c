@@ -10,8 +10,8 @@
 
 #include "tide/base/clock.h"
 
-static enum tide_err ask(void *context, const struct tide_question *question,
-                         struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err ask(void *context, const struct tide_source_request *question,
+                         struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
     (void)question;
@@ -25,21 +25,21 @@ static enum tide_err ask(void *context, const struct tide_question *question,
 static void test_arrival_tracker__silent_shards_delay_one_group_only(void **state)
 {
     int questions = 0;
-    const struct tide_source source = {.context = &questions, .ask = ask};
+    const struct tide_source source = {.context = &questions, .request = ask};
     const int64_t now_ms = tide_clock_wall_ms();
-    struct tide__watches *watches;
-    struct tide__watch *watch;
+    struct tide__arrival_trackers *trackers;
+    struct tide__arrival_tracker *tracker;
 
     (void)state;
-    assert_int_equal(tide__watches_new(&watches), TIDE_OK);
-    watch = tide__watch_of(watches, TIDE_SLICE("t"));
-    assert_int_equal(tide__watch_begin(watch, &source, now_ms, 0, NULL), TIDE_ERR_TIMEOUT);
+    assert_int_equal(tide__arrival_trackers_new(&trackers), TIDE_OK);
+    tracker = tide__arrival_tracker_of(trackers, TIDE_SLICE("t"));
+    assert_int_equal(tide__arrivals_begin(tracker, &source, now_ms, 0, NULL), TIDE_ERR_TIMEOUT);
     for (int i = 1; i < 100; i++) {
-        assert_int_equal(tide__watch_pause_ms(watch, now_ms + i), 0);
-        assert_int_not_equal(tide__watch_begin(watch, &source, now_ms + i, 0, NULL), TIDE_OK);
+        assert_int_equal(tide__arrivals_pause_ms(tracker, now_ms + i), 0);
+        assert_int_not_equal(tide__arrivals_begin(tracker, &source, now_ms + i, 0, NULL), TIDE_OK);
     }
     assert_int_equal(questions, 1);
-    tide__watches_free(watches);
+    tide__arrival_trackers_free(trackers);
 }
 
 int main(void)

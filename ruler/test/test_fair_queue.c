@@ -12,19 +12,20 @@
  * which must never wait for two of them. */
 static void test_fair_queue__a_quick_tenant_does_not_wait_for_a_slow_one(void **state)
 {
-    const uint8_t slow = tide__turns_bucket(TIDE_SLICE("slow"));
-    const uint8_t quick = tide__turns_bucket(TIDE_SLICE("quick"));
-    struct tide__turns turns = {.clock_ns = 0};
+    const uint8_t slow = tide__rule_queue_bucket(TIDE_SLICE("slow"));
+    const uint8_t quick = tide__rule_queue_bucket(TIDE_SLICE("quick"));
+    struct tide__rule_queue fair_queue = {.clock_ns = 0};
     int waits = 0, served = 0;
 
     (void)state;
     assert_int_not_equal(slow, quick);
     for (int i = 0; i < 1000; i++) {
         const bool due = waits > 0 || i % 7 == 0;
-        const bool goes = due && tide__turns_start(&turns, quick) < tide__turns_start(&turns, slow);
+        const bool goes = due && tide__rule_queue_start(&fair_queue, quick) <
+                                     tide__rule_queue_start(&fair_queue, slow);
 
-        tide__turns_begin(&turns, goes ? quick : slow);
-        tide__turns_end(&turns, goes ? quick : slow, goes ? 1000 : 1000000000);
+        tide__rule_queue_begin(&fair_queue, goes ? quick : slow);
+        tide__rule_queue_end(&fair_queue, goes ? quick : slow, goes ? 1000 : 1000000000);
         served += goes;
         waits = due && !goes ? waits + 1 : 0;
         assert_in_range(waits, 0, 1);
@@ -35,16 +36,16 @@ static void test_fair_queue__a_quick_tenant_does_not_wait_for_a_slow_one(void **
 /* A tenant that comes later gets half of the time, not all that the other one has had before. */
 static void test_fair_queue__a_new_tenant_gets_its_share_only(void **state)
 {
-    struct tide__turns turns = {.clock_ns = 0};
+    struct tide__rule_queue fair_queue = {.clock_ns = 0};
     int counts[2] = {0};
 
     (void)state;
     for (int i = 0; i < 300; i++) {
-        const uint8_t next =
-            i >= 100 && tide__turns_start(&turns, 1) < tide__turns_start(&turns, 0);
+        const uint8_t next = i >= 100 && tide__rule_queue_start(&fair_queue, 1) <
+                                             tide__rule_queue_start(&fair_queue, 0);
 
-        tide__turns_begin(&turns, next);
-        tide__turns_end(&turns, next, 1000);
+        tide__rule_queue_begin(&fair_queue, next);
+        tide__rule_queue_end(&fair_queue, next, 1000);
         counts[next] += i >= 100;
     }
     assert_in_range(counts[0], 99, 101);
@@ -54,15 +55,16 @@ static void test_fair_queue__a_new_tenant_gets_its_share_only(void **state)
 /* Of one tenant, whose groups are all due. */
 static void test_fair_queue__evaluations_go_before_repairs(void **state)
 {
-    const struct tide__turns turns = {.clock_ns = 0};
-    const struct tide__need repair = {.due_ns = 10, .repairs = true};
-    const struct tide__need evaluation = {.due_ns = 20}, later = {.due_ns = 30};
+    const struct tide__rule_queue fair_queue = {.clock_ns = 0};
+    const struct tide__queue_item recompute = {.due_ns = 10, .recomputes = true};
+    const struct tide__queue_item evaluation = {.due_ns = 20}, later = {.due_ns = 30};
 
     (void)state;
-    assert_true(tide__turns_before(&turns, evaluation, repair, 25));
-    assert_false(tide__turns_before(&turns, repair, evaluation, 25));
-    assert_true(tide__turns_before(&turns, repair, later, 25)); /* It is not due yet. */
-    assert_true(tide__turns_before(&turns, evaluation, later, 40));
+    assert_true(tide__rule_queue_before(&fair_queue, evaluation, recompute, 25));
+    assert_false(tide__rule_queue_before(&fair_queue, recompute, evaluation, 25));
+    assert_true(
+        tide__rule_queue_before(&fair_queue, recompute, later, 25)); /* It is not due yet. */
+    assert_true(tide__rule_queue_before(&fair_queue, evaluation, later, 40));
 }
 
 int main(void)

@@ -26,7 +26,7 @@ struct world {
     struct tide_ruler_settings settings;
     struct tide_ruler ruler;
     struct tide__run run;
-    int64_t moment_ns;
+    int64_t eval_time_ns;
     uint64_t place;
     int64_t coming_ms; /* A sample of `m` that comes before the next question. 0: none. */
     uint64_t delays;
@@ -38,22 +38,22 @@ struct world {
     bool is_away;    /* Questions get no answer. */
 };
 
-static enum tide_err ask(void *context, const struct tide_question *question,
-                         struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err ask(void *context, const struct tide_source_request *question,
+                         struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
     struct world *w = context;
     const struct tide_late_samples late = {tide_late_metric(TIDE_SLICE("m")), w->coming_ms,
                                            w->coming_ms, true};
-    const union tide_answer answer = {.arrivals = {.memory = 1,
-                                                   .place = ++w->place,
-                                                   .delays = w->delays,
-                                                   .late = &late,
-                                                   .late_count = w->coming_ms != 0}};
+    const union tide_source_response answer = {.arrivals = {.memory = 1,
+                                                            .place = ++w->place,
+                                                            .delays = w->delays,
+                                                            .late = &late,
+                                                            .late_count = w->coming_ms != 0}};
 
     (void)limits;
     (void)diag;
-    assert_int_equal(question->ask, TIDE_ASK_ARRIVALS);
+    assert_int_equal(question->kind, TIDE_REQUEST_ARRIVALS);
     if (w->is_away)
         return TIDE_ERR_UNAVAILABLE;
     if (w->coming_ms != 0)
@@ -98,28 +98,28 @@ static int setup(void **state)
                    " {alert: N, expr: 'count_over_time(n[10s])'}, {record: r, expr: m}]}]");
 
     w = (struct world){.data = support_source_new()};
-    w.source = (struct tide_source){.context = &w, .select = select_series, .ask = ask};
+    w.source = (struct tide_source){.context = &w, .select = select_series, .request = ask};
     w.sink = (struct tide_push_sink){.context = &w, .shard_count = 1, .push = push};
     w.settings.wait_ms = 10000;
     w.ruler.settings = &w.settings;
     w.ruler.id = 1;
     pthread_mutex_init(&w.ruler.lock, NULL);
     pthread_cond_init(&w.ruler.idle, NULL);
-    w.ruler.environment = (struct tide__environment){.source = &w.source,
-                                                     .store = {&w.sink, 1},
-                                                     .timeout_ms = 60000,
-                                                     .budget = &w.budget,
-                                                     .whole = &w.whole,
-                                                     .has_moved = tide__run_has_moved,
-                                                     .has_moved_context = &w.run};
+    w.ruler.environment = (struct tide__eval_context){.source = &w.source,
+                                                      .store = {&w.sink, 1},
+                                                      .timeout_ms = 60000,
+                                                      .budget = &w.budget,
+                                                      .whole = &w.whole,
+                                                      .has_new_samples = tide__run_has_new_samples,
+                                                      .has_new_samples_context = &w.run};
     assert_int_equal(
         tide_engine_new(&(struct tide_engine_options){.threads = 1}, &w.ruler.environment.engine),
         TIDE_OK);
     assert_int_equal(tide__rule_file_read(text, &defaults, &w.file, NULL), TIDE_OK);
     assert_int_equal(tide__rule_group_state_init(&w.run.state, w.file.groups), TIDE_OK);
-    assert_int_equal(tide__watches_new(&w.ruler.watches), TIDE_OK);
-    w.run.watch = tide__watch_of(w.ruler.watches, TIDE_SLICE("t"));
-    w.moment_ns = tide__rule_group_moment(w.file.groups, tide_clock_wall_ms() * 1000000);
+    assert_int_equal(tide__arrival_trackers_new(&w.ruler.trackers), TIDE_OK);
+    w.run.tracker = tide__arrival_tracker_of(w.ruler.trackers, TIDE_SLICE("t"));
+    w.eval_time_ns = tide__rule_group_eval_time(w.file.groups, tide_clock_wall_ms() * 1000000);
     *state = &w;
     return 0;
 }
@@ -130,7 +130,7 @@ static int teardown(void **state)
 
     tide__rule_group_state_deinit(&w->run.state);
     tide__rule_file_deinit(&w->file);
-    tide__watches_free(w->ruler.watches);
+    tide__arrival_trackers_free(w->ruler.trackers);
     tide__rule_set_deinit(&w->ruler.set);
     pthread_mutex_destroy(&w->ruler.lock);
     pthread_cond_destroy(&w->ruler.idle);
@@ -139,11 +139,12 @@ static int teardown(void **state)
     return 0;
 }
 
-static void evaluate(struct world *w, int64_t moment_ns)
+static void evaluate(struct world *w, int64_t eval_time_ns)
 {
-    assert_int_equal(tide__run_begin(&w->ruler, &w->run, moment_ns), TIDE_OK);
+    assert_int_equal(tide__run_begin(&w->ruler, &w->run, eval_time_ns), TIDE_OK);
     assert_int_equal(
-        tide__rule_group_evaluate(&w->run.state, &w->ruler.environment, moment_ns, NULL), TIDE_OK);
+        tide__rule_group_evaluate(&w->run.state, &w->ruler.environment, eval_time_ns, NULL),
+        TIDE_OK);
 }
 
 /* Without the sample that comes during the evaluation, the alert would end, and begin anew later.
@@ -151,16 +152,16 @@ static void evaluate(struct world *w, int64_t moment_ns)
 static void test_late_samples__alerts_change_with_data_of_one_instant(void **state)
 {
     struct world *w = *state;
-    const int64_t before_ns = w->moment_ns - INTERVAL_MS * 1000000;
+    const int64_t before_ns = w->eval_time_ns - INTERVAL_MS * 1000000;
     const struct tide__alerts *alerts = &w->run.state.rules[0].alerts;
 
     support_series_append(support_source_series(w->data, "m"), before_ns / 1000000, 1);
     evaluate(w, before_ns);
     assert_int_equal(alerts->count, 1);
-    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->moment_ns), TIDE_OK);
-    w->coming_ms = w->moment_ns / 1000000;
+    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->eval_time_ns), TIDE_OK);
+    w->coming_ms = w->eval_time_ns / 1000000;
     assert_int_equal(
-        tide__rule_group_evaluate(&w->run.state, &w->ruler.environment, w->moment_ns, NULL),
+        tide__rule_group_evaluate(&w->run.state, &w->ruler.environment, w->eval_time_ns, NULL),
         TIDE_OK);
     assert_int_equal(w->coming_ms, 0);
     assert_int_equal(alerts->count, 1);
@@ -181,7 +182,7 @@ static bool is_incomplete(const struct world *w, size_t rule)
 static void test_late_samples__alerts_say_that_samples_come_too_late(void **state)
 {
     struct world *w = *state;
-    const int64_t before_ns = w->moment_ns - INTERVAL_MS * 1000000;
+    const int64_t before_ns = w->eval_time_ns - INTERVAL_MS * 1000000;
     const int64_t before_ms = before_ns / 1000000;
 
     support_series_append(support_source_series(w->data, "m"), before_ms - 1000, 1);
@@ -190,10 +191,10 @@ static void test_late_samples__alerts_say_that_samples_come_too_late(void **stat
     assert_false(is_incomplete(w, 0));
     w->delays = (uint64_t)1 << 40;
     w->coming_ms = before_ms;
-    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->moment_ns), TIDE_OK);
-    support_series_append(support_source_series(w->data, "m"), w->moment_ns / 1000000, 1);
-    support_series_append(support_source_series(w->data, "n"), w->moment_ns / 1000000, 1);
-    evaluate(w, w->moment_ns);
+    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->eval_time_ns), TIDE_OK);
+    support_series_append(support_source_series(w->data, "m"), w->eval_time_ns / 1000000, 1);
+    support_series_append(support_source_series(w->data, "n"), w->eval_time_ns / 1000000, 1);
+    evaluate(w, w->eval_time_ns);
     assert_true(is_incomplete(w, 0));
     assert_false(is_incomplete(w, 1));
 }
@@ -204,9 +205,9 @@ static void test_late_samples__a_ruler_asks_as_soon_as_it_takes_a_group_over(voi
 {
     struct world *w = *state;
 
-    w->run.state.moment_ns = w->moment_ns;
+    w->run.state.eval_time_ns = w->eval_time_ns;
     w->run.state.owner = w->ruler.id + 1;
-    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
+    assert_int_equal(tide__run_track_arrivals(&w->ruler, &w->run), TIDE_OK);
     assert_int_equal(w->place, 1);
 }
 
@@ -214,17 +215,17 @@ static void test_late_samples__a_ruler_asks_as_soon_as_it_takes_a_group_over(voi
 static void test_late_samples__an_edited_rule_leaves_results_that_it_finds_alone(void **state)
 {
     struct world *w = *state;
-    const int64_t interval_ns = INTERVAL_MS * 1000000, free_ns = w->moment_ns - interval_ns;
-    const struct tide__spans *foreign = &w->run.state.rules[2].foreign;
+    const int64_t interval_ns = INTERVAL_MS * 1000000, free_ns = w->eval_time_ns - interval_ns;
+    const struct tide__time_ranges *foreign = &w->run.state.rules[2].foreign;
 
     support_series_append(support_source_series(w->data, "m"), free_ns / 1000000, 1);
-    w->run.state.moment_ns = free_ns - interval_ns;
-    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
+    w->run.state.eval_time_ns = free_ns - interval_ns;
+    assert_int_equal(tide__run_track_arrivals(&w->ruler, &w->run), TIDE_OK);
     evaluate(w, free_ns);
     w->has_result = true;
-    evaluate(w, w->moment_ns);
+    evaluate(w, w->eval_time_ns);
     assert_int_equal(foreign->count, 1);
-    assert_int_equal(foreign->list[0].from_ms, w->moment_ns / 1000000);
+    assert_int_equal(foreign->list[0].from_ms, w->eval_time_ns / 1000000);
 }
 
 /* An hour is imported while a ruler dies. The next one has heard of these samples for groups of its
@@ -232,18 +233,19 @@ static void test_late_samples__an_edited_rule_leaves_results_that_it_finds_alone
 static void test_late_samples__the_next_ruler_knows_of_old_samples(void **state)
 {
     struct world *w = *state;
-    const int64_t last_ms = w->moment_ns / 1000000, old_ms = last_ms - 3600000;
-    const struct tide__spans *wrong = &w->run.state.rules[2].wrong;
+    const int64_t last_ms = w->eval_time_ns / 1000000, old_ms = last_ms - 3600000;
+    const struct tide__time_ranges *outdated = &w->run.state.rules[2].outdated;
 
-    w->ruler.environment.repair_ms = 7200000;
+    w->ruler.environment.backfill_window_ms = 7200000;
     w->coming_ms = old_ms;
-    assert_int_equal(tide__watch_begin(w->run.watch, &w->source, last_ms, 1000, NULL), TIDE_OK);
-    w->run.state.moment_ns = w->moment_ns;
-    w->run.state.rules[2].since_ms = old_ms - INTERVAL_MS;
-    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
-    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->moment_ns + INTERVAL_MS * 1000000),
+    assert_int_equal(tide__arrivals_begin(w->run.tracker, &w->source, last_ms, 1000, NULL),
                      TIDE_OK);
-    assert_int_equal(wrong->list[0].from_ms, old_ms);
+    w->run.state.eval_time_ns = w->eval_time_ns;
+    w->run.state.rules[2].since_ms = old_ms - INTERVAL_MS;
+    assert_int_equal(tide__run_track_arrivals(&w->ruler, &w->run), TIDE_OK);
+    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->eval_time_ns + INTERVAL_MS * 1000000),
+                     TIDE_OK);
+    assert_int_equal(outdated->list[0].from_ms, old_ms);
 }
 
 static void test_late_samples__only_a_new_objective_gets_a_past(void **state)
@@ -251,15 +253,15 @@ static void test_late_samples__only_a_new_objective_gets_a_past(void **state)
     struct world *w = *state;
     struct tide__rule_state *rule = &w->run.state.rules[2];
 
-    w->ruler.environment.repair_ms = 7200000;
-    w->run.state.moment_ns = w->moment_ns;
+    w->ruler.environment.backfill_window_ms = 7200000;
+    w->run.state.eval_time_ns = w->eval_time_ns;
     for (int i = 0; i < 3; i++) {
         w->file.groups[0].is_slo = i > 0;
         *rule = (struct tide__rule_state){.is_known = i == 1};
-        assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
-        assert_int_equal(tide__rule_group_is_wrong(&w->run.state), i == 2);
+        assert_int_equal(tide__run_track_arrivals(&w->ruler, &w->run), TIDE_OK);
+        assert_int_equal(tide__rule_group_is_outdated(&w->run.state), i == 2);
     }
-    assert_int_equal(rule->foreign.list[0].from_ms, w->moment_ns / 1000000 + 1 - 7200000);
+    assert_int_equal(rule->foreign.list[0].from_ms, w->eval_time_ns / 1000000 + 1 - 7200000);
 }
 
 /* Stores the state, and loads it as a reload does, with this expression for `r`. */
@@ -272,7 +274,7 @@ static void reload(struct world *w, const char *expr)
     w->file.groups[0].rules[2].expr = tide_slice_str(expr);
     assert_int_equal(tide__rule_group_state_init(&w->run.state, w->file.groups), TIDE_OK);
     assert_int_equal(tide__rule_group_read(&w->run.state, tide_buf_view(&document)), TIDE_OK);
-    assert_int_equal(tide__run_watch(&w->ruler, &w->run), TIDE_OK);
+    assert_int_equal(tide__run_track_arrivals(&w->ruler, &w->run), TIDE_OK);
     tide_buf_deinit(&document);
 }
 
@@ -281,33 +283,33 @@ static void test_late_samples__an_edit_ends_the_corrections_of_old_results(void 
     struct world *w = *state;
     const int64_t interval_ns = INTERVAL_MS * 1000000;
 
-    w->ruler.environment.repair_ms = 7200000;
-    w->run.state.moment_ns = w->moment_ns - 2 * interval_ns;
+    w->ruler.environment.backfill_window_ms = 7200000;
+    w->run.state.eval_time_ns = w->eval_time_ns - 2 * interval_ns;
     reload(w, "m");
-    evaluate(w, w->moment_ns - interval_ns);
-    w->coming_ms = w->moment_ns / 1000000 - 2 * INTERVAL_MS;
-    evaluate(w, w->moment_ns);
+    evaluate(w, w->eval_time_ns - interval_ns);
+    w->coming_ms = w->eval_time_ns / 1000000 - 2 * INTERVAL_MS;
+    evaluate(w, w->eval_time_ns);
     reload(w, "m");
-    assert_true(tide__rule_group_is_wrong(&w->run.state));
+    assert_true(tide__rule_group_is_outdated(&w->run.state));
     reload(w, "2 * m");
-    w->coming_ms = w->moment_ns / 1000000;
-    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->moment_ns + interval_ns), TIDE_OK);
+    w->coming_ms = w->eval_time_ns / 1000000;
+    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->eval_time_ns + interval_ns), TIDE_OK);
     assert_int_equal(w->coming_ms, 0);
-    assert_false(tide__rule_group_is_wrong(&w->run.state));
+    assert_false(tide__rule_group_is_outdated(&w->run.state));
 }
 
 /* Samples that came late for them have not been noted. */
 static void test_late_samples__moments_that_shards_did_not_watch_are_checked(void **state)
 {
     struct world *w = *state;
-    const struct tide__spans *wrong = &w->run.state.rules[2].wrong;
+    const struct tide__time_ranges *outdated = &w->run.state.rules[2].outdated;
 
     w->is_away = true;
-    evaluate(w, w->moment_ns - INTERVAL_MS * 1000000);
+    evaluate(w, w->eval_time_ns - INTERVAL_MS * 1000000);
     w->is_away = false;
-    evaluate(w, w->moment_ns);
-    assert_int_equal(wrong->count, 1);
-    assert_int_equal(wrong->list[0].from_ms, w->moment_ns / 1000000 - INTERVAL_MS);
+    evaluate(w, w->eval_time_ns);
+    assert_int_equal(outdated->count, 1);
+    assert_int_equal(outdated->list[0].from_ms, w->eval_time_ns / 1000000 - INTERVAL_MS);
 }
 
 /* ---- Outages ---- */
@@ -315,7 +317,7 @@ static void test_late_samples__moments_that_shards_did_not_watch_are_checked(voi
 #define OUTAGE 100 /* Its length in intervals. */
 #define GRACE 30
 
-static enum tide_err holds_alerts(void *context, const struct tide__environment *env, size_t i,
+static enum tide_err holds_alerts(void *context, const struct tide__eval_context *env, size_t i,
                                   int64_t data_ms, bool *holds)
 {
     struct world *w = context;
@@ -324,9 +326,9 @@ static enum tide_err holds_alerts(void *context, const struct tide__environment 
 }
 
 /* Returns the time of a moment. The outage begins after moment 0. */
-static int64_t time_of(const struct world *w, int moment)
+static int64_t time_of(const struct world *w, int step)
 {
-    return w->moment_ns / 1000000 + moment * INTERVAL_MS;
+    return w->eval_time_ns / 1000000 + step * INTERVAL_MS;
 }
 
 static void send_samples(struct world *w, const char *series, int first, int last, double value)
@@ -336,15 +338,15 @@ static void send_samples(struct world *w, const char *series, int first, int las
 }
 
 /* Evaluates the moments up to this one. Returns the state of the first alert of rule 0. */
-static enum tide__alert_state evaluate_until(struct world *w, int moment)
+static enum tide__alert_state evaluate_until(struct world *w, int step)
 {
     const struct tide__alerts *alerts = &w->run.state.rules[0].alerts;
 
-    while (w->run.state.moment_ns / 1000000 < time_of(w, moment))
-        assert_int_equal(tide__rule_group_evaluate(&w->run.state, &w->ruler.environment,
-                                                   w->run.state.moment_ns + INTERVAL_MS * 1000000,
-                                                   NULL),
-                         TIDE_OK);
+    while (w->run.state.eval_time_ns / 1000000 < time_of(w, step))
+        assert_int_equal(
+            tide__rule_group_evaluate(&w->run.state, &w->ruler.environment,
+                                      w->run.state.eval_time_ns + INTERVAL_MS * 1000000, NULL),
+            TIDE_OK);
     return alerts->count == 0 ? TIDE__ALERT_INACTIVE : alerts->list[0].state;
 }
 
@@ -367,7 +369,7 @@ static void begin_outage(struct world *w, const char *text)
     w->settings.grace_ms = GRACE * INTERVAL_MS;
     w->ruler.environment.holds_alerts = holds_alerts;
     w->ruler.environment.holds_context = w;
-    w->run.state.moment_ns = time_of(w, -1) * 1000000;
+    w->run.state.eval_time_ns = time_of(w, -1) * 1000000;
     (void)evaluate_until(w, 0);
     tide__outage_note(&w->run.state, w->settings.grace_ms, INT64_MAX, time_of(w, OUTAGE));
 }
@@ -422,10 +424,10 @@ static void test_evaluate__no_query_keeps_memory(void **state)
     struct world *w = *state;
 
     w->left_bytes = 1000;
-    evaluate(w, w->moment_ns - INTERVAL_MS * 1000000);
+    evaluate(w, w->eval_time_ns - INTERVAL_MS * 1000000);
     assert_int_equal(w->budget.memory_bytes, 0);
     w->fails = true;
-    evaluate(w, w->moment_ns);
+    evaluate(w, w->eval_time_ns);
     assert_int_equal(w->budget.memory_bytes, 0);
 }
 
@@ -434,25 +436,25 @@ static void test_evaluate__no_query_keeps_memory(void **state)
 static void test_evaluate__a_rule_waits_for_the_memory_of_others(void **state)
 {
     struct world *w = *state;
-    struct tide__environment *env = &w->ruler.environment;
+    struct tide__eval_context *env = &w->ruler.environment;
     const struct tide__rule_state *rule = &w->run.state.rules[2];
 
     w->left_bytes = 60 << 20;
     env->memory_bytes_max = w->budget.memory_bytes_max = 100 << 20;
     w->budget.memory_bytes = 50 << 20;
     env->waits_for_memory = true;
-    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->moment_ns), TIDE_OK);
-    assert_int_equal(tide__rule_group_evaluate(&w->run.state, env, w->moment_ns, NULL),
+    assert_int_equal(tide__run_begin(&w->ruler, &w->run, w->eval_time_ns), TIDE_OK);
+    assert_int_equal(tide__rule_group_evaluate(&w->run.state, env, w->eval_time_ns, NULL),
                      TIDE_ERR_MEMORY_SHORT);
     env->waits_for_memory = false;
-    evaluate(w, w->moment_ns);
+    evaluate(w, w->eval_time_ns);
     assert_string_not_equal(rule->error, "");
     env->waits_for_memory = true;
     w->budget.memory_bytes = 0;
-    evaluate(w, w->moment_ns + INTERVAL_MS * 1000000);
+    evaluate(w, w->eval_time_ns + INTERVAL_MS * 1000000);
     assert_string_equal(rule->error, "");
     w->left_bytes = 110 << 20; /* More than a rule may use at all. */
-    evaluate(w, w->moment_ns + 2 * INTERVAL_MS * 1000000);
+    evaluate(w, w->eval_time_ns + 2 * INTERVAL_MS * 1000000);
     assert_string_not_equal(rule->error, "");
 }
 
@@ -460,17 +462,17 @@ static void test_evaluate__a_rule_waits_for_the_memory_of_others(void **state)
 static void test_late_samples__groups_that_always_wait_leave_moments_out(void **state)
 {
     struct world *w = *state;
-    const int64_t now_ns = w->moment_ns + 100 * INTERVAL_MS * 1000000;
+    const int64_t now_ns = w->eval_time_ns + 100 * INTERVAL_MS * 1000000;
 
     w->run.state.took_ns = 1000000;
     w->run.failures = 20;
     w->run.tried_ns = tide_clock_mono_ns() - 2 * INTERVAL_MS * 1000000;
-    w->run.state.moment_ns = w->moment_ns;
-    tide__run_keep_up(&w->run, now_ns);
-    assert_int_equal(w->run.state.moment_ns, w->moment_ns);
+    w->run.state.eval_time_ns = w->eval_time_ns;
+    tide__run_skip_missed(&w->run, now_ns);
+    assert_int_equal(w->run.state.eval_time_ns, w->eval_time_ns);
     for (int i = 0; i < 20; i++)
-        tide__run_keep_up(&w->run, now_ns);
-    assert_int_equal(w->run.state.moment_ns, now_ns - INTERVAL_MS * 1000000);
+        tide__run_skip_missed(&w->run, now_ns);
+    assert_int_equal(w->run.state.eval_time_ns, now_ns - INTERVAL_MS * 1000000);
 }
 
 int main(void)

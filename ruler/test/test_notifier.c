@@ -64,7 +64,7 @@ struct sending {
 
 static struct sending begin(struct support_server *server)
 {
-    struct tide__manager_target target;
+    struct tide__alertmanager_target target;
     struct sending s;
     char text[100];
 
@@ -73,7 +73,8 @@ static struct sending begin(struct support_server *server)
                    server->port);
     assert_int_equal(tide_ruler_settings_read(tide_slice_str(text), &s.settings, NULL), TIDE_OK);
     (void)snprintf(text, sizeof(text), "http://127.0.0.1:%u/", server->port);
-    target = (struct tide__manager_target){text, s.settings, &s.settings->managers.list[0]};
+    target =
+        (struct tide__alertmanager_target){text, s.settings, &s.settings->alertmanagers.list[0]};
     assert_int_equal(tide__notifier_new(&s.notifier), TIDE_OK);
     assert_int_equal(tide__notifier_set(s.notifier, &target, 1), TIDE_OK);
     return s;

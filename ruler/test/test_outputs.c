@@ -41,7 +41,7 @@ static void store_series(int series, int label_bytes)
     const struct tide_slice tenant = TIDE_SLICE("t");
     size_t stored = 0;
     const struct tide_push_sink sink = {.context = &stored, .shard_count = 1, .push = push};
-    const struct tide__store store = {&sink, 1};
+    const struct tide__appender store = {&sink, 1};
     uint64_t refused = 0;
 
     tide__outputs_begin(&outputs);

@@ -14,7 +14,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
 
-#define MOMENTS 100
+#define STEPS 100
 #define INTERVAL_MS INT64_C(10000)
 
 /* A store that notes what it is sent. */
@@ -36,28 +36,28 @@ static void take_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
 {
     struct store *store = context;
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_push_reject rejects[2 * MOMENTS];
+    struct tide_push_reject rejects[2 * STEPS];
     struct tide_push_result result = {.err = TIDE_OK, .rejects = rejects};
     struct tide_push push;
 
     (void)shard;
     assert_int_equal(tide_push_decode(tide_buf_view(bytes), arena, &push), TIDE_OK);
     for (uint32_t i = 0; i < push.series_count; i++) /* A shard would refuse the whole push. */
-        assert_true(tide_push_takes_labels(push.series[i].labels));
-    if (push.span != NULL) {
-        assert_true(tide_slice_eq(push.span->labels.pairs[0].value, TIDE_SLICE("r")));
-        store->lacking = push.span->labels.count - 1;
-        for (size_t i = 1; i < push.span->labels.count; i++)
-            assert_int_equal(push.span->labels.pairs[i].value.len, 0);
-        assert_int_equal(push.span->step_ms, INTERVAL_MS);
-        store->first_ms = push.span->min_ms;
-        store->last_ms = push.span->max_ms;
+        assert_true(tide_push_labels_are_valid(push.series[i].labels));
+    if (push.rule_range != NULL) {
+        assert_true(tide_slice_eq(push.rule_range->labels.pairs[0].value, TIDE_SLICE("r")));
+        store->lacking = push.rule_range->labels.count - 1;
+        for (size_t i = 1; i < push.rule_range->labels.count; i++)
+            assert_int_equal(push.rule_range->labels.pairs[i].value.len, 0);
+        assert_int_equal(push.rule_range->step_ms, INTERVAL_MS);
+        store->first_ms = push.rule_range->min_ms;
+        store->last_ms = push.rule_range->max_ms;
         store->spans++;
         store->span_samples += push.sample_count;
         for (uint32_t i = 0; i < push.sample_count; i++)
             store->span_sum += tide_value(push.bits[i]);
     }
-    for (uint32_t i = 0; i < push.sample_count && push.span == NULL; i++) {
+    for (uint32_t i = 0; i < push.sample_count && push.rule_range == NULL; i++) {
         if (store->why != TIDE_OK)
             rejects[result.reject_count++] = (struct tide_push_reject){i, store->why};
         else
@@ -83,7 +83,7 @@ struct world {
     struct tide_query_limits whole;
     struct tide_query_budget budget;
     int64_t bytes_per_ms; /* Memory of queries, by the length of their range. */
-    struct tide__environment env;
+    struct tide__eval_context env;
 };
 
 static enum tide_err select_series(void *context, const struct tide_select *select,
@@ -98,14 +98,14 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     return err == TIDE_OK ? data->select(data->context, select, limits, out, diag) : err;
 }
 
-static enum tide_err ask(void *context, const struct tide_question *question,
-                         struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err ask(void *context, const struct tide_source_request *question,
+                         struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
     (void)limits;
     (void)sink;
     (void)diag;
-    ((struct world *)context)->parts_asked += question->ask == TIDE_ASK_PARTS;
+    ((struct world *)context)->parts_asked += question->kind == TIDE_REQUEST_PUSHDOWN;
     return TIDE_ERR_TOO_LARGE; /* The engine evaluates the query itself. */
 }
 
@@ -124,31 +124,32 @@ static int set_up(void **state, int64_t age_ms, double m)
     int64_t last_ms;
 
     w = (struct world){.data = support_source_new()};
-    w.source = (struct tide_source){.context = &w, .select = select_series, .ask = ask};
+    w.source = (struct tide_source){.context = &w, .select = select_series, .request = ask};
     assert_int_equal(
-        tide_engine_new(&(struct tide_engine_options){.threads = 1, .has_parts = true}, &w.engine),
+        tide_engine_new(&(struct tide_engine_options){.threads = 1, .uses_pushdown = true},
+                        &w.engine),
         TIDE_OK);
     w.store.sink =
         (struct tide_push_sink){.context = &w.store, .shard_count = 1, .push = take_push};
-    w.env = (struct tide__environment){.engine = w.engine,
-                                       .source = &w.source,
-                                       .store = {&w.store.sink, 1},
-                                       .timeout_ms = 60000,
-                                       .repair_ms = 3600000,
-                                       .whole = &w.whole};
+    w.env = (struct tide__eval_context){.engine = w.engine,
+                                        .source = &w.source,
+                                        .store = {&w.store.sink, 1},
+                                        .timeout_ms = 60000,
+                                        .backfill_window_ms = 3600000,
+                                        .whole = &w.whole};
     assert_int_equal(tide__rule_file_read(text, &defaults, &w.file, NULL), TIDE_OK);
     assert_int_equal(tide__rule_group_state_init(&w.state, w.file.groups), TIDE_OK);
-    w.state.moment_ns =
-        tide__rule_group_moment(w.file.groups, (tide_clock_wall_ms() - age_ms) * 1000000);
-    last_ms = w.state.moment_ns / 1000000;
+    w.state.eval_time_ns =
+        tide__rule_group_eval_time(w.file.groups, (tide_clock_wall_ms() - age_ms) * 1000000);
+    last_ms = w.state.eval_time_ns / 1000000;
     series = m == 0 ? NULL : support_source_series(w.data, "m");
-    for (int64_t i = MOMENTS; i > 0 && series != NULL; i--)
+    for (int64_t i = STEPS; i > 0 && series != NULL; i--)
         support_series_append(series, last_ms - (i - 1) * INTERVAL_MS, m);
     series = support_source_series(w.data, "r");
-    for (int64_t i = MOMENTS; i > 0; i--)
+    for (int64_t i = STEPS; i > 0; i--)
         support_series_append(series, last_ms - (i - 1) * INTERVAL_MS, 1);
     tide__names_add(&w.state.rules[0].outputs.names, (struct tide_labels){&metric, 1});
-    late = (struct tide_late_samples){0, last_ms - (MOMENTS - 1) * INTERVAL_MS, last_ms, false};
+    late = (struct tide_late_samples){0, last_ms - (STEPS - 1) * INTERVAL_MS, last_ms, false};
     assert_int_equal(tide__rule_group_late(&w.state, &w.env, &late, 1), TIDE_OK);
     *state = &w;
     return 0;
@@ -187,14 +188,14 @@ static int teardown(void **state)
 
 /* Repairs until nothing is wrong, with this much time for each call. Returns the number of calls.
  */
-static int repair_all(struct world *w, int64_t pause_ms)
+static int recompute_all(struct world *w, int64_t pause_ms)
 {
     int calls = 0;
 
-    for (; tide__rule_group_is_wrong(&w->state); calls++) {
+    for (; tide__rule_group_is_outdated(&w->state); calls++) {
         assert_in_range(calls, 0, 1000);
         assert_int_equal(
-            tide__rule_group_repair(&w->state, &w->env, tide_clock_mono_ms() + pause_ms, NULL),
+            tide__rule_group_recompute(&w->state, &w->env, tide_clock_mono_ms() + pause_ms, NULL),
             TIDE_OK);
     }
     return calls;
@@ -216,8 +217,8 @@ static void test_recompute__corrects_results(void **state)
 {
     struct world *w = *state;
 
-    assert_int_equal(repair_all(w, 60000), 1);
-    assert_int_equal(w->store.set, MOMENTS);
+    assert_int_equal(recompute_all(w, 60000), 1);
+    assert_int_equal(w->store.set, STEPS);
 }
 
 /* Other rules use half of the memory all the time. */
@@ -229,9 +230,9 @@ static void test_recompute__needs_less_memory_for_fewer_moments(void **state)
     w->env.waits_for_memory = true;
     w->env.memory_bytes_max = w->budget.memory_bytes_max = 100 << 20;
     w->budget.memory_bytes = 50 << 20;
-    w->bytes_per_ms = (60 << 20) / (MOMENTS * INTERVAL_MS);
-    repair_all(w, 60000);
-    assert_int_equal(w->store.set, MOMENTS);
+    w->bytes_per_ms = (60 << 20) / (STEPS * INTERVAL_MS);
+    recompute_all(w, 60000);
+    assert_int_equal(w->store.set, STEPS);
 }
 
 /* These results may be in blocks, where the higher one of two values counts. */
@@ -241,24 +242,24 @@ static void test_recompute__raises_old_results(void **state)
 
     w->store.has_blocks = true;
     tide_format_set(TIDE_FORMAT_SPANS);
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     tide_format_set(1);
-    assert_int_equal(w->store.set, MOMENTS);
+    assert_int_equal(w->store.set, STEPS);
     assert_int_equal(w->store.spans, 0);
 }
 
 static void test_recompute__lowers_results_in_blocks(void **state)
 {
     struct world *w = *state;
-    const int64_t last_ms = w->state.moment_ns / 1000000;
+    const int64_t last_ms = w->state.eval_time_ns / 1000000;
 
     w->store.has_blocks = true;
     tide_format_set(TIDE_FORMAT_SPANS);
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     tide_format_set(1);
     assert_int_equal(w->store.spans, 1);
-    assert_int_equal(w->store.span_samples, MOMENTS);
-    assert_int_equal(w->store.first_ms, last_ms - (MOMENTS - 1) * INTERVAL_MS);
+    assert_int_equal(w->store.span_samples, STEPS);
+    assert_int_equal(w->store.first_ms, last_ms - (STEPS - 1) * INTERVAL_MS);
     assert_int_equal(w->store.last_ms, last_ms);
     assert_int_equal(w->store.lacking, 0);
 }
@@ -269,15 +270,15 @@ static void test_recompute__results_of_prometheus_stay(void **state)
 {
     struct world *w = *state;
     struct support_series *series = support_source_series(w->data, "r{cluster=\"a\"}");
-    const int64_t last_ms = w->state.moment_ns / 1000000;
+    const int64_t last_ms = w->state.eval_time_ns / 1000000;
 
-    for (int64_t i = MOMENTS; i > 0; i--)
+    for (int64_t i = STEPS; i > 0; i--)
         support_series_append(series, last_ms - (i - 1) * INTERVAL_MS, 1);
     w->store.has_blocks = true;
     tide_format_set(TIDE_FORMAT_SPANS);
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     tide_format_set(1);
-    assert_int_equal(w->store.span_samples, MOMENTS);
+    assert_int_equal(w->store.span_samples, STEPS);
     assert_int_equal(w->store.lacking, 1);
 }
 
@@ -286,7 +287,7 @@ static void test_recompute__results_outlive_their_input(void **state)
 {
     struct world *w = *state;
 
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     assert_int_equal(w->store.set, 0);
 }
 
@@ -296,16 +297,16 @@ static void test_recompute__a_tombstone_hides_no_result_that_stays(void **state)
     struct world *w = *state;
     struct support_series *series = support_source_series(w->data, "r{job=\"gone\"}");
     const struct tide_label job = {TIDE_SLICE("job"), TIDE_SLICE("gone")};
-    const int64_t last_ms = w->state.moment_ns / 1000000;
+    const int64_t last_ms = w->state.eval_time_ns / 1000000;
 
     for (int64_t i = 10; i > 0; i--)
         support_series_append(series, last_ms - i * INTERVAL_MS, 7);
     tide__names_add(&w->state.rules[0].outputs.names, (struct tide_labels){&job, 1});
     w->store.has_blocks = true;
     tide_format_set(TIDE_FORMAT_SPANS);
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     tide_format_set(1);
-    assert_int_equal(w->store.span_samples, MOMENTS + 10);
+    assert_int_equal(w->store.span_samples, STEPS + 10);
     assert_int_equal(w->store.span_sum, 10 * 7);
 }
 
@@ -315,16 +316,16 @@ static void test_recompute__labels_may_be_impossible(void **state)
     struct world *w = *state;
 
     w->file.groups[0].rules[0].query = TIDE_SLICE("label_replace(m, \"a\", \"\\xff\", \"\", \"\")");
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     assert_int_equal(w->store.set, 0);
-    assert_int_equal(w->state.repaired.failed, MOMENTS);
+    assert_int_equal(w->state.recomputed.failed, STEPS);
 }
 
 static void come_late(struct world *w, const char *metric)
 {
-    const int64_t last_ms = w->state.moment_ns / 1000000;
+    const int64_t last_ms = w->state.eval_time_ns / 1000000;
     const struct tide_late_samples late = {tide_late_metric(tide_slice_str(metric)),
-                                           last_ms - (MOMENTS - 1) * INTERVAL_MS, last_ms, true};
+                                           last_ms - (STEPS - 1) * INTERVAL_MS, last_ms, true};
 
     assert_int_equal(tide__rule_group_late(&w->state, &w->env, &late, 1), TIDE_OK);
 }
@@ -334,11 +335,11 @@ static void test_recompute__results_of_another_expression_stay(void **state)
 {
     struct world *w = *state;
 
-    w->state.rules[0].wrong.count = 0;
-    w->state.rules[0].since_ms = w->state.moment_ns / 1000000 - 10 * INTERVAL_MS + 1;
+    w->state.rules[0].outdated.count = 0;
+    w->state.rules[0].since_ms = w->state.eval_time_ns / 1000000 - 10 * INTERVAL_MS + 1;
     restart(w);
     come_late(w, "m");
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     assert_int_equal(w->store.set, 10);
 }
 
@@ -351,7 +352,7 @@ static void test_recompute__imported_results_stay(void **state)
     for (int i = 0; i < 2; i++) {
         restart(w);
         come_late(w, "m");
-        repair_all(w, 60000);
+        recompute_all(w, 60000);
         assert_int_equal(w->store.set, 0);
     }
 }
@@ -361,14 +362,14 @@ static void test_recompute__a_backfill_only_fills_gaps(void **state)
 {
     struct world *w = *state;
     struct support_series *series = support_source_series(w->data, "r");
-    const int64_t first_ms = w->state.moment_ns / 1000000 - (MOMENTS - 1) * INTERVAL_MS;
+    const int64_t first_ms = w->state.eval_time_ns / 1000000 - (STEPS - 1) * INTERVAL_MS;
 
     series->count = 0;
-    for (int64_t i = 0; i < MOMENTS; i += 3)
+    for (int64_t i = 0; i < STEPS; i += 3)
         if (i <= 30 || i >= 60)
             support_series_append(series, first_ms + i * INTERVAL_MS + 1, 1);
-    w->state.rules[0].foreign = w->state.rules[0].wrong;
-    repair_all(w, 60000);
+    w->state.rules[0].foreign = w->state.rules[0].outdated;
+    recompute_all(w, 60000);
     assert_int_equal(w->store.set, 59 - 32 + 1);
     assert_int_equal(w->store.markers, 0);
 }
@@ -380,7 +381,7 @@ static void test_recompute__waits_for_older_programs(void **state)
 
     w->store.has_blocks = true;
     tide_format_set(TIDE_FORMAT_SPANS - 1);
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     tide_format_set(1);
     assert_int_equal(w->store.spans, 0);
 }
@@ -392,9 +393,9 @@ static void test_recompute__keeps_results_that_it_cannot_compute(void **state)
     struct world *w = *state;
 
     w->env.timeout_ms = -1000;
-    repair_all(w, 60000);
+    recompute_all(w, 60000);
     assert_int_equal(w->store.set, 0);
-    assert_int_equal(w->state.repaired.failed, MOMENTS);
+    assert_int_equal(w->state.recomputed.failed, STEPS);
 }
 
 /* Without any time it goes on in small steps, so that evaluations do not wait for it. */
@@ -402,30 +403,30 @@ static void test_recompute__ends_in_time_and_goes_on_later(void **state)
 {
     struct world *w = *state;
 
-    assert_in_range(repair_all(w, -1), MOMENTS, 2 * MOMENTS);
-    assert_int_equal(w->store.set, MOMENTS);
+    assert_in_range(recompute_all(w, -1), STEPS, 2 * STEPS);
+    assert_int_equal(w->store.set, STEPS);
 }
 
 /* New series have to wait while memory is short. Then their results are added later. */
 static void test_recompute__adds_results_that_had_to_wait(void **state)
 {
     struct world *w = *state;
-    const int64_t next_ns = w->state.moment_ns + INTERVAL_MS * 1000000;
+    const int64_t next_ns = w->state.eval_time_ns + INTERVAL_MS * 1000000;
 
     w->store.why = TIDE_ERR_MEMORY_SHORT;
     assert_int_equal(
-        tide__rule_group_repair(&w->state, &w->env, tide_clock_mono_ms() + 60000, NULL),
+        tide__rule_group_recompute(&w->state, &w->env, tide_clock_mono_ms() + 60000, NULL),
         TIDE_ERR_MEMORY_SHORT);
-    assert_true(tide__rule_group_is_wrong(&w->state));
+    assert_true(tide__rule_group_is_outdated(&w->state));
     w->store.why = TIDE_OK;
-    repair_all(w, 60000);
-    assert_int_equal(w->store.set, MOMENTS);
+    recompute_all(w, 60000);
+    assert_int_equal(w->store.set, STEPS);
 
     w->store.why = TIDE_ERR_SERIES_SCARCE;
     assert_int_equal(tide__rule_group_evaluate(&w->state, &w->env, next_ns, NULL), TIDE_OK);
     w->store.why = TIDE_OK;
-    assert_int_equal(repair_all(w, 60000), 1);
-    assert_int_equal(w->store.set, MOMENTS + 1);
+    assert_int_equal(recompute_all(w, 60000), 1);
+    assert_int_equal(w->store.set, STEPS + 1);
 }
 
 /* There is no use in trying again. */
@@ -434,11 +435,11 @@ static void test_recompute__leaves_results_that_are_refused_for_good(void **stat
     struct world *w = *state;
 
     w->store.why = TIDE_ERR_SERIES_LIMIT;
-    assert_int_equal(repair_all(w, 60000), 1);
+    assert_int_equal(recompute_all(w, 60000), 1);
     assert_int_equal(tide__rule_group_evaluate(&w->state, &w->env,
-                                               w->state.moment_ns + INTERVAL_MS * 1000000, NULL),
+                                               w->state.eval_time_ns + INTERVAL_MS * 1000000, NULL),
                      TIDE_OK);
-    assert_false(tide__rule_group_is_wrong(&w->state));
+    assert_false(tide__rule_group_is_outdated(&w->state));
 }
 
 /* Single moments are computed without the help of others. All other queries still get it. */
@@ -450,7 +451,7 @@ static void test_recompute__other_queries_still_have_parts(void **state)
     struct tide_query_limits limits = {0};
     struct tide_engine_result *result;
 
-    repair_all(w, -1);
+    recompute_all(w, -1);
     w->parts_asked = 0;
     assert_int_equal(tide__rule_query(&w->env, &params, w->env.source, &limits, &result, NULL),
                      TIDE_OK);
@@ -464,37 +465,37 @@ static void test_recompute__series_of_other_groups_go_on(void **state)
     struct world *w = *state;
     struct support_series *series = support_source_series(w->data, "r{job=\"a\"}");
     const struct tide_label job = {TIDE_SLICE("job"), TIDE_SLICE("b")};
-    const int64_t last_ms = w->state.moment_ns / 1000000;
+    const int64_t last_ms = w->state.eval_time_ns / 1000000;
 
-    for (int64_t i = 2 * MOMENTS; i > 0; i--)
+    for (int64_t i = 2 * STEPS; i > 0; i--)
         support_series_append(series, last_ms - i * INTERVAL_MS + 1000, 1);
     tide__names_add(&w->state.rules[0].outputs.names, (struct tide_labels){&job, 1});
-    repair_all(w, 60000);
-    assert_int_equal(w->store.set, MOMENTS);
+    recompute_all(w, 60000);
+    assert_int_equal(w->store.set, STEPS);
     assert_int_equal(w->store.markers, 0);
 }
 
 /* After a restart, the series that have a sample of the last moment are looked up. Those that the
  * rule no longer has end, but not those that a Prometheus with the same rule has sent. */
-static void test_recall__series_of_prometheus_go_on(void **state)
+static void test_restore_series__series_of_prometheus_go_on(void **state)
 {
     static const char *const stored[] = {
         "r{job=\"a\"}", "r{job=\"b\"}", "r{cluster=\"c\",job=\"a\"}", "r{cluster=\"c\",job=\"b\"}"};
     struct world *w = *state;
-    const int64_t last_ms = w->state.moment_ns / 1000000;
+    const int64_t last_ms = w->state.eval_time_ns / 1000000;
     const int64_t interval_ns = INTERVAL_MS * 1000000;
 
     support_series_append(support_source_series(w->data, "m{job=\"a\"}"), last_ms, 1);
     assert_int_equal(
-        tide__rule_group_evaluate(&w->state, &w->env, w->state.moment_ns + interval_ns, NULL),
+        tide__rule_group_evaluate(&w->state, &w->env, w->state.eval_time_ns + interval_ns, NULL),
         TIDE_OK);
     for (size_t i = 0; i < sizeof(stored) / sizeof(stored[0]); i++)
         support_series_append(support_source_series(w->data, stored[i]), last_ms + INTERVAL_MS, 1);
     restart(w);
-    assert_int_equal(tide__rule_group_recall(&w->state, &w->env, NULL), TIDE_OK);
+    assert_int_equal(tide__rule_group_restore_series(&w->state, &w->env, NULL), TIDE_OK);
     assert_int_equal(w->store.markers, 0);
     assert_int_equal(
-        tide__rule_group_evaluate(&w->state, &w->env, w->state.moment_ns + interval_ns, NULL),
+        tide__rule_group_evaluate(&w->state, &w->env, w->state.eval_time_ns + interval_ns, NULL),
         TIDE_OK);
     assert_int_equal(w->store.markers, 1);
 }
@@ -534,7 +535,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_recompute__series_of_other_groups_go_on, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_recall__series_of_prometheus_go_on, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_restore_series__series_of_prometheus_go_on, setup,
+                                        teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -248,16 +248,16 @@ static void test_labels_of_a_group_are_parsed_once(void **state)
 }
 
 /* The moments of a group in a running Prometheus 3.5. */
-static void test_moments_are_those_of_prometheus(void **state)
+static void test_eval_times_match_prometheus(void **state)
 {
     const struct tide__group group = {
         .file = TIDE_SLICE("r.yml"), .name = TIDE_SLICE("g"), .interval_ms = 1000};
     const int64_t seen_ns = INT64_C(1798067382184147877);
 
     (void)state;
-    assert_int_equal(tide__rule_group_moment(&group, seen_ns), seen_ns);
-    assert_int_equal(tide__rule_group_moment(&group, seen_ns + 999999999), seen_ns);
-    assert_int_equal(tide__rule_group_moment(&group, seen_ns - 1), seen_ns - 1000000000);
+    assert_int_equal(tide__rule_group_eval_time(&group, seen_ns), seen_ns);
+    assert_int_equal(tide__rule_group_eval_time(&group, seen_ns + 999999999), seen_ns);
+    assert_int_equal(tide__rule_group_eval_time(&group, seen_ns - 1), seen_ns - 1000000000);
 }
 
 static void test_survives_each_failed_allocation(void **state)
@@ -289,7 +289,7 @@ int main(void)
         cmocka_unit_test(test_parsed_expressions_are_not_kept),
         cmocka_unit_test(test_managed_groups_are_bounded),
         cmocka_unit_test(test_labels_of_a_group_are_parsed_once),
-        cmocka_unit_test(test_moments_are_those_of_prometheus),
+        cmocka_unit_test(test_eval_times_match_prometheus),
         cmocka_unit_test(test_survives_each_failed_allocation),
     };
 

@@ -90,7 +90,7 @@ static enum tide_err remove_document(void *context, struct tide_slice key, uint6
     return is_current ? TIDE_OK : TIDE_ERR_BUSY;
 }
 
-static enum tide_err list(void *context, struct tide_slice prefix, tide_document_sink sink,
+static enum tide_err list(void *context, struct tide_slice prefix, tide_kv_sink sink,
                           void *sink_context, struct tide_diag *diag)
 {
     struct world *w = context;
@@ -99,7 +99,7 @@ static enum tide_err list(void *context, struct tide_slice prefix, tide_document
     pthread_mutex_lock(&w->lock);
     for (size_t i = 0; i < w->document_count; i++) {
         const struct document *d = &w->documents[i];
-        const struct tide_document document = {tide_buf_view(&d->key), tide_buf_view(&d->value),
+        const struct tide_kv_entry document = {tide_buf_view(&d->key), tide_buf_view(&d->value),
                                                d->version};
 
         if (d->version != 0 && tide_slice_starts(document.key, prefix))
@@ -110,7 +110,7 @@ static enum tide_err list(void *context, struct tide_slice prefix, tide_document
 }
 
 /* No key of these tests begins with another one. */
-static enum tide_err get(void *context, struct tide_slice key, tide_document_sink sink,
+static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink,
                          void *sink_context, struct tide_diag *diag)
 {
     return list(context, key, sink, sink_context, diag);
@@ -142,8 +142,8 @@ static enum tide_err query(void *context, const struct tide_select *select,
     return w->data->source.select(w->data->source.context, select, limits, out, diag);
 }
 
-static enum tide_err ask(void *context, const struct tide_question *question,
-                         struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err ask(void *context, const struct tide_source_request *question,
+                         struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
     (void)context;
@@ -198,9 +198,9 @@ static int wait_for(struct world *w, const int *count, int least)
 static void run(struct world *w, const char *text,
                 void (*test)(struct world *w, struct tide_ruler *ruler))
 {
-    const struct tide_source source = {.context = w, .select = query, .ask = ask};
+    const struct tide_source source = {.context = w, .select = query, .request = ask};
     const struct tide_push_sink sink = {.shard_count = 1, .push = push};
-    const struct tide_documents documents = {
+    const struct tide_kv documents = {
         .context = w, .put = put, .remove = remove_document, .get = get, .list = list};
     struct tide_ruler_options options = {.source = &source,
                                          .sink = &sink,
@@ -360,7 +360,7 @@ static void test_ruler__tells_of_alerts_when_a_shard_is_back(void **state)
 static enum tide__admission start(struct world *w, const struct tide__group *group,
                                   int64_t waited_ms, bool ends)
 {
-    const struct tide_documents documents = {
+    const struct tide_kv documents = {
         .context = w, .put = put, .remove = remove_document, .get = get};
     struct tide_ruler ruler = {.options = {.documents = &documents}};
     struct tide__rule_state rule = {.error = ""};
@@ -403,7 +403,7 @@ static void test_ruler__a_group_that_ends_rulers_is_quarantined(void **state)
 static void test_ruler__a_group_that_has_crashed_is_quarantined_at_once(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
-    const struct tide_documents documents = {
+    const struct tide_kv documents = {
         .context = &w, .put = put, .remove = remove_document, .get = get};
     struct tide_ruler ruler = {.options = {.documents = &documents}};
     struct tide__group group = {.name = TIDE_SLICE("g"), .rule_count = 1, .text_hash = UINT64_MAX};
@@ -429,7 +429,7 @@ static void test_ruler__a_group_that_has_crashed_is_quarantined_at_once(void **s
 /* A tenant with five groups, and another one with a single group. */
 static void test_ruler__states_of_a_tenant_leave_room_for_others(void **state)
 {
-    const size_t large = TIDE_DOCUMENT_VALUE_BYTES_MAX;
+    const size_t large = TIDE_KV_VALUE_BYTES_MAX;
     struct tide__group groups[6], *list[6];
     struct tide__run runs[6], *run_list[6];
     struct tide_ruler ruler = {.lock = PTHREAD_MUTEX_INITIALIZER,
@@ -461,7 +461,7 @@ static void test_ruler__states_of_a_tenant_leave_room_for_others(void **state)
 static void test_ruler__shows_alerts_without_the_states_of_others(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
-    const struct tide_documents documents = {.context = &w, .put = put, .list = list};
+    const struct tide_kv documents = {.context = &w, .put = put, .list = list};
     struct tide__group group = {.tenant = TIDE_SLICE("a"), .name = TIDE_SLICE("g")};
     struct tide__group other = {.tenant = TIDE_SLICE("b"), .name = TIDE_SLICE("g")};
     struct tide__group *groups[] = {&group, &other};
@@ -503,7 +503,7 @@ static bool shows(struct tide_ruler *ruler, const char *text)
 static void test_ruler__shows_that_no_ruler_is_running(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
-    const struct tide_documents documents = {.context = &w, .put = put, .list = list};
+    const struct tide_kv documents = {.context = &w, .put = put, .list = list};
     struct tide__rule rule = {.name = TIDE_SLICE("r"), .expr = TIDE_SLICE("m")};
     struct tide__group group = {
         .tenant = TIDE_SLICE("a"), .name = TIDE_SLICE("g"), .rules = &rule, .rule_count = 1};
@@ -514,13 +514,13 @@ static void test_ruler__shows_that_no_ruler_is_running(void **state)
                                .set = {.groups = groups, .group_count = 1}};
 
     (void)state;
-    tide__ruler_count(&ruler, 1, 1000);
-    tide__ruler_count(&ruler, 0, 100000);
-    tide__ruler_count(&ruler, 0, 110000);
+    tide__ruler_set_peer_count(&ruler, 1, 1000);
+    tide__ruler_set_peer_count(&ruler, 0, 100000);
+    tide__ruler_set_peer_count(&ruler, 0, 110000);
     assert_true(shows(&ruler, "\"health\":\"unknown\""));
-    tide__ruler_count(&ruler, 0, 130000);
+    tide__ruler_set_peer_count(&ruler, 0, 130000);
     assert_true(shows(&ruler, "no process with the role ruler"));
-    tide__ruler_count(&ruler, 1, 131000);
+    tide__ruler_set_peer_count(&ruler, 1, 131000);
     assert_true(shows(&ruler, "\"health\":\"unknown\""));
 }
 

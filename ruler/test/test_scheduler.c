@@ -73,7 +73,7 @@ static void test_scheduler__finds_the_first_run_that_is_due(void **state)
         int64_t due_ns;
 
         change_something(&w, now_ns);
-        next = tide__run_choose(&w.ruler, now_ns, &due_ns);
+        next = tide__scheduler_next(&w.ruler, now_ns, &due_ns);
         if (next != NULL) {
             assert_int_equal(next->due_ns, first_due(&w));
             assert_true(next->due_ns <= now_ns && next->owned && !next->busy);
@@ -104,10 +104,10 @@ static void test_scheduler__evaluations_go_before_repairs(void **state)
     }
     w.runs[1].next_ns = now_ns + 30 * NS_S; /* It only has old results to compute. */
     tide__runs_changed(&w.ruler);
-    assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
-    w.ruler.repairs_hurry = true;
+    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[0]);
+    w.ruler.recompute_is_urgent = true;
     tide__runs_changed(&w.ruler);
-    assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[1]);
+    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[1]);
 }
 
 /* Groups that have been quick so far may become slow together. */
@@ -124,10 +124,10 @@ static void test_scheduler__the_last_thread_is_for_other_tenants(void **state)
     w.list[0] = &w.runs[0];
     w.runs[0] = (struct tide__run){
         .state = {.group = &w.group, .evaluated_ns = 1}, .bucket = 7, .owned = true};
-    tide__turns_begin(&w.ruler.turns, 7);
-    assert_null(tide__run_choose(&w.ruler, now_ns, &due_ns));
+    tide__rule_queue_begin(&w.ruler.fair_queue, 7);
+    assert_null(tide__scheduler_next(&w.ruler, now_ns, &due_ns));
     w.runs[0].bucket = 8;
-    assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
+    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[0]);
 }
 
 static void test_scheduler__some_spare_threads_are_for_quick_groups(void **state)
@@ -144,12 +144,12 @@ static void test_scheduler__some_spare_threads_are_for_quick_groups(void **state
     w.runs[0] = (struct tide__run){
         .state = {.group = &w.group, .took_ns = 5 * NS_S}, .bucket = 100, .owned = true};
     for (uint8_t bucket = 0; bucket < 2 + TIDE__SPARE_THREADS / 2; bucket++) {
-        assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
-        tide__turns_begin(&w.ruler.turns, bucket);
+        assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[0]);
+        tide__rule_queue_begin(&w.ruler.fair_queue, bucket);
     }
-    assert_null(tide__run_choose(&w.ruler, now_ns, &due_ns));
+    assert_null(tide__scheduler_next(&w.ruler, now_ns, &due_ns));
     w.runs[0].state.took_ns = NS_S / 10;
-    assert_ptr_equal(tide__run_choose(&w.ruler, now_ns, &due_ns), &w.runs[0]);
+    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[0]);
 }
 
 int main(void)

@@ -16,7 +16,7 @@ struct shard {
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t changed;
     uint32_t pushes, samples, markers; /* In the last push. Markers are also samples. */
-    bool answers;
+    bool queries;
 };
 
 static void push(void *context, uint32_t number, struct tide_buf *bytes, tide_push_done done,
@@ -30,7 +30,7 @@ static void push(void *context, uint32_t number, struct tide_buf *bytes, tide_pu
 
     (void)number;
     assert_int_equal(tide_push_decode(tide_buf_view(bytes), arena, &push), TIDE_OK);
-    assert_true(tide_slice_eq(push.tenant, TIDE_SLICE(TIDE_TENANT_OWN)));
+    assert_true(tide_slice_eq(push.tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)));
     refs = tide_arena_new_array(arena, push.series_count + 1, sizeof(*refs));
     assert_non_null(refs);
     for (uint32_t i = 0; i < push.series_count; i++)
@@ -44,7 +44,7 @@ static void push(void *context, uint32_t number, struct tide_buf *bytes, tide_pu
     for (uint32_t i = 0; i < push.sample_count; i++)
         shard->markers += push.bits[i] == TIDE_STALE_BITS;
     pthread_cond_broadcast(&shard->changed);
-    while (!shard->answers && shard->pushes == 2)
+    while (!shard->queries && shard->pushes == 2)
         pthread_cond_wait(&shard->changed, &shard->lock);
     pthread_mutex_unlock(&shard->lock);
     done(done_context, &result);
@@ -64,27 +64,27 @@ static void test_self_scrape__sends_one_push_at_a_time_and_ends_with_markers(voi
     struct shard shard = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
     const struct tide_push_sink sink = {.context = &shard, .shard_count = 1, .push = push};
     bool has_room = true;
-    const struct tide_own_metrics_options options = {.sink = &sink,
+    const struct tide_self_scrape_options options = {.sink = &sink,
                                                      .interval_ms = 1,
                                                      .instance = "a:9009",
                                                      .has_room = answer,
                                                      .context = &has_room};
-    struct tide_own_metrics *own;
+    struct tide_self_scrape *own;
 
     (void)state;
-    assert_int_equal(tide_own_metrics_new(&options, &own), TIDE_OK);
+    assert_int_equal(tide_self_scrape_new(&options, &own), TIDE_OK);
     pthread_mutex_lock(&shard.lock);
     while (shard.pushes < 2)
         pthread_cond_wait(&shard.changed, &shard.lock);
     assert_true(shard.samples > 10); /* process_* and others. */
     assert_int_equal(shard.markers, 0);
     pthread_mutex_unlock(&shard.lock);
-    tide_own_metrics_end(own);
+    tide_self_scrape_end(own);
     pthread_mutex_lock(&shard.lock);
-    shard.answers = true;
+    shard.queries = true;
     pthread_cond_broadcast(&shard.changed);
     pthread_mutex_unlock(&shard.lock);
-    tide_own_metrics_free(own);
+    tide_self_scrape_free(own);
     assert_int_equal(shard.pushes, 3);
     assert_true(shard.samples > 10);
     assert_int_equal(shard.markers, shard.samples);
@@ -95,16 +95,16 @@ static void test_self_scrape__gives_way_while_room_is_short(void **state)
     struct shard shard = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
     const struct tide_push_sink sink = {.context = &shard, .shard_count = 1, .push = push};
     bool has_room = false;
-    const struct tide_own_metrics_options options = {.sink = &sink,
+    const struct tide_self_scrape_options options = {.sink = &sink,
                                                      .interval_ms = 1,
                                                      .instance = "a:9009",
                                                      .has_room = answer,
                                                      .context = &has_room};
-    struct tide_own_metrics *own;
+    struct tide_self_scrape *own;
 
     (void)state;
-    assert_int_equal(tide_own_metrics_new(&options, &own), TIDE_OK);
-    tide_own_metrics_free(own); /* The first turn has been taken. */
+    assert_int_equal(tide_self_scrape_new(&options, &own), TIDE_OK);
+    tide_self_scrape_free(own); /* The first turn has been taken. */
     assert_int_equal(shard.pushes, 0);
 }
 

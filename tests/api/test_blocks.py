@@ -169,8 +169,8 @@ class Blocks(unittest.TestCase):
             os.utime(path, (time.time() - 7200,) * 2)
         with Tidemark(config="blocks:\n  store: %s\n" % store) as other:
             fill(other, self.old, 3)
-            wait_until(lambda: other.metrics()["tide_ingester_store_foreign"] == 1)
-            self.assertEqual(other.metrics()["tide_ingester_store_foreign"], 1)
+            wait_until(lambda: other.metrics()["tide_ingester_object_store_foreign"] == 1)
+            self.assertEqual(other.metrics()["tide_ingester_object_store_foreign"], 1)
             response = other.request("POST", "/api/v1/admin/compact?wait=true")
             self.assertEqual(response.status, 422, response)
             self.assertIn(store.encode(), response.body)

@@ -257,7 +257,7 @@ class Deltas(unittest.TestCase):
         self.tide.launch()
         self.tide.wait_for("/-/ready")
         self.export_changes(NOW - 3, 5)  # The same, much later.
-        self.assertGreaterEqual(self.tide.metrics()["tide_ingester_increments_repeated_total"], 2)
+        self.assertGreaterEqual(self.tide.metrics()["tide_ingester_delta_points_deduplicated_total"], 2)
         self.export_changes(NOW - 1, 1)
         (series,) = self.tide.query("changes_total[1m]", NOW)
         self.assertEqual([value for _, value in series["values"]], ["5", "7", "8"])
@@ -275,7 +275,7 @@ class Deltas(unittest.TestCase):
         self.assertIn("out of order", message)
         (series,) = self.tide.query("ordered_total[1m]", NOW)
         self.assertEqual([value for _, value in series["values"]], ["1", "2", "3", "4"])
-        self.assertEqual(self.tide.metrics()['tide_distributor_faults_total{fault="out_of_order"}'], 1)
+        self.assertEqual(self.tide.metrics()['tide_distributor_client_errors_total{fault="out_of_order"}'], 1)
 
     def test_a_sum_begins_anew(self):
         """After a stale marker, and before a histogram has too many buckets."""

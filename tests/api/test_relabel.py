@@ -47,7 +47,7 @@ class Relabel(unittest.TestCase):
             self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
             self.write(1, "team", now_ms)
             self.assertIn((("__name__", "old_1"), ("drop", "yes"), ("pod", "a")), self.names("team"))
-            self.assertEqual(self.tide.metrics()["tide_config_keys_awaiting_restart"], 0)
+            self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
 
             with open(self.tide.config_path, "w", encoding="utf-8") as f:
                 f.write(config([], [{"regex": "("}]))
@@ -106,9 +106,9 @@ class Relabel(unittest.TestCase):
             self.assertEqual(found(), {(("cluster", "eu"),): ["0"] * 6, **alone})
             self.assertEqual(found("apart"), {key + (("cluster", "eu"),): values for key, values in alone.items()})
             metrics = self.tide.metrics()
-            self.assertEqual(metrics['tide_ingester_sender_samples_total{cluster="eu", replica="a", tenant="anonymous"}'], 6)
-            self.assertEqual(metrics['tide_ingester_sender_samples_total{cluster="eu", replica="b", tenant="anonymous"}'], 0)
-            self.assertEqual(metrics["tide_ingester_sender_samples_left_out_total"], 6)
+            self.assertEqual(metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="a", tenant="anonymous"}'], 6)
+            self.assertEqual(metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="b", tenant="anonymous"}'], 0)
+            self.assertEqual(metrics["tide_ingester_ha_deduplicated_samples_total"], 6)
 
     def test_check_config_shows_the_result(self):
         with Tidemark(config=config(RULES, OWN)) as tide:

@@ -41,10 +41,10 @@ class Reload(unittest.TestCase):
         self.assertNotIn("label_value_bytes_max", self.tide.log())
         self.assertEqual(self.write_value_of(9), 400)
         self.assertEqual(self.write_value_of(8), 204)
-        self.assertGreaterEqual(self.tide.metrics()["tide_config_keys_awaiting_restart"], 2)
+        self.assertGreaterEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 2)
         self.configure(GOOD % (8, 100))
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
-        self.assertEqual(self.tide.metrics()["tide_config_keys_awaiting_restart"], 0)
+        self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
 
     def test_retention_and_limits_are_applied(self):
         old = v1_series({"__name__": "old"}, [(self.at - 5 * 3600 * 1000, 1.0)])
@@ -57,7 +57,7 @@ class Reload(unittest.TestCase):
             time.sleep(0.05)
         self.assertEqual(self.tide.write(old).status, 400)  # The retention has nothing to delete, so it applies at once.
         self.assertEqual(self.tide.write(old, tenant="team").status, 204)
-        self.assertEqual(self.tide.metrics()["tide_config_keys_awaiting_restart"], 0)
+        self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
 
     def test_a_tenant_has_its_own_limits(self):
         series = v1_series({"__name__": "x", "a": "v" * 9}, [(self.at, 1.0)])
@@ -67,7 +67,7 @@ class Reload(unittest.TestCase):
         self.assertEqual(self.tide.write(series, tenant="team").status, 204)
         reply = self.tide.write(v1_series({"__name__": "x", "a": "v"}, [(self.at, 1.0)]), tenant="small")
         self.assertEqual((reply.status, b"labels" in reply.body), (400, True), reply.body)
-        self.assertEqual(self.tide.metrics()["tide_config_keys_awaiting_restart"], 0)
+        self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
 
     def test_a_store_that_cannot_be_written_is_named_with_the_cause(self):
         unwritable = "/proc/self/fdinfo"  # It can be listed, but not even root can create a file in it.
@@ -97,7 +97,7 @@ class Reload(unittest.TestCase):
         self.configure(GOOD % (4096, 100) + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
                        % server.port)
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
-        self.assertEqual(self.tide.metrics()["tide_config_keys_awaiting_restart"], 0)
+        self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
         self.assertEqual(total(), "50")
         until_copied()
         shutil.rmtree(folder)

@@ -25,7 +25,7 @@ class Reuse(Reusing, unittest.TestCase):
             self.compare_answers()
             metrics = tide.metrics()
         # The cache was in use. How much it saves is tested in signals/metrics/promql/test/test_incremental_eval.c, without so many changes.
-        self.assertGreater(metrics["tide_promql_cache_steps_reused_total"], 10000)
+        self.assertGreater(metrics["tide_promql_cache_hit_steps_total"], 10000)
         self.assertGreater(metrics["tide_promql_cache_bytes"], 0)
 
     def test_the_cache_can_be_off(self):

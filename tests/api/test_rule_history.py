@@ -188,7 +188,7 @@ class History(unittest.TestCase):
         self.evaluated(after=back - 20)
         self.assertEqual(self.alerts(), alerts)
         self.assertEqual(self.stored("at")[imported], 7)  # Moments that are made up replace nothing.
-        self.assertGreater(self.tide.metrics()["tide_ruler_rule_evaluations_held_total"], 0)
+        self.assertGreater(self.tide.metrics()["tide_ruler_rule_evaluations_suppressed_total"], 0)
         self.write("up", range(back, back + 300), 1)
         self.write("full", range(back, back + 300), 0)
         clock.move(415)

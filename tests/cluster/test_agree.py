@@ -108,18 +108,18 @@ class Agree(unittest.TestCase):
 
     def test_3_a_file_with_another_retention_deletes_nothing(self):
         ingester = self.cluster.ingesters[0]
-        self.assertEqual(ingester.metrics()["tide_cluster_settings_differing"], 0)
+        self.assertEqual(ingester.metrics()["tide_cluster_settings_mismatched"], 0)
         self.assertEqual(ingester.stop(), 0)
         ingester.args += ["--retention", "2h"]
         ingester.launch().wait_for("/-/ready")
-        self.assertEqual(ingester.metrics()["tide_cluster_settings_differing"], 1)
+        self.assertEqual(ingester.metrics()["tide_cluster_settings_mismatched"], 1)
         ingester.wait_for_log("retention is 2h here and 30d in the cluster")
         # The same applies if the file is changed and read again.
         self.add_to_file(self.distributor, "retention: 3h\n")
         self.assertEqual(self.distributor.request("POST", "/-/reload").status, 200)
         self.distributor.wait_for_log("retention is 3h here and 30d in the cluster")
         self.distributor.wait_for_log("tidemark cluster set")
-        self.assertEqual(self.distributor.metrics()["tide_config_keys_awaiting_restart"], 0)
+        self.assertEqual(self.distributor.metrics()["tide_config_keys_pending_restart"], 0)
         self.cluster.wait_settled()
         wait_until(lambda: self.alarms().get("differing_settings") == 2, "status counts both")
         self.write("new", 0)
@@ -153,7 +153,7 @@ class Agree(unittest.TestCase):
         wait_until(lambda: "full_disk" in self.alarms(), "status tells a full disk")
         for node in lost:
             node.kill()
-        wait_until(lambda: left.metrics()["tide_cluster_silent_nodes"] == 2, "the metrics tell")
+        wait_until(lambda: left.metrics()["tide_cluster_unreachable_nodes"] == 2, "the metrics tell")
         wait_until(lambda: left.metrics()['tide_cluster_alarm{alarm="lost_majority"}'] == 2, "an alarm")
         wait_until(lambda: self.querier.metrics()["tide_cluster_leaderless_shards"] == 2, "the querier notices")
         code, text = self.cluster.cli("status", check=False)

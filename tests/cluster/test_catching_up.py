@@ -34,7 +34,7 @@ class Fetches(UnderLoad):
                 faults.kill_leader_in_fetch(self.cluster, self.rng)
 
         self.under_load(happen)
-        fetched = sum(node.metrics()["tide_remote_fetch_received_bytes_total"] for node in self.cluster.ingesters)
+        fetched = sum(node.metrics()["tide_file_transfer_received_bytes_total"] for node in self.cluster.ingesters)
         print("%d bytes of checkpoints were fetched, counted since the last restarts" % fetched)
         self.assertGreater(fetched, 0)
 

@@ -101,7 +101,7 @@ class Consistency(unittest.TestCase):
             return reply.json()["data"]["result"]
 
         def wins():
-            return self.querier.metrics()["tide_remote_read_second_wins_total"]
+            return self.querier.metrics()["tide_shardrpc_reads_hedged_won_total"]
 
         results, before, deadline = [], wins(), time.monotonic() + TIMEOUT_S
         while wins() == before:
@@ -120,7 +120,7 @@ class Consistency(unittest.TestCase):
             self.assertEqual((reply.status, reply.json()["errorType"]), (400, "bad_data"), reply)
 
     def reads_open(self):
-        return sum(node.metrics()["tide_remote_reads_open"] for node in self.cluster.ingesters)
+        return sum(node.metrics()["tide_shardrpc_reads_in_flight"] for node in self.cluster.ingesters)
 
     def wait_reads(self, wanted):
         """Waits until ingesters work for a query, or no longer do."""

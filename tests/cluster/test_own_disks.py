@@ -130,7 +130,7 @@ class OwnDisks(unittest.TestCase):
         before = sum(len(self.differing(node, good)) for node in damaged)
         self.assertEqual(before, 2 * len(self.listed(good)))
         self.expect_all()
-        self.assertGreater(sum(node.metrics()["tide_remote_blocks_damaged_total"] for node in readers), 0)
+        self.assertGreater(sum(node.metrics()["tide_peerstore_corrupted_reads_total"] for node in readers), 0)
 
         def found(node):
             return set(re.findall(r"is damaged, copying it again from another node.* block=(\S+)", node.log()))

@@ -126,7 +126,7 @@ class Pairs(unittest.TestCase):
         """Waits until both have sent samples that are newer than `since`, and returns the time of the newest."""
         def taken():
             return {line.split('replica="')[1][0] for line in self.tide.get("/metrics").body.decode().splitlines()
-                    if line.startswith("tide_ingester_sender_samples_total{")}
+                    if line.startswith("tide_ingester_ha_replica_samples_total{")}
         self.wait_for("both scrape", lambda: all(newest(p.port) > since for p in self.pair))
         self.wait_for("both write", lambda: len(taken()) == 2)
         self.wait_for("samples arrive", lambda: newest(self.tide.port) > since)

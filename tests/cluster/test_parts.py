@@ -106,10 +106,10 @@ class Parts(unittest.TestCase):
         return length
 
     def test_results_are_those_of_one_process(self):
-        before = sum(node.metrics()["tide_remote_read_batches_served_total"] for node in self.cluster.ingesters)
+        before = sum(node.metrics()["tide_shardrpc_read_batches_served_total"] for node in self.cluster.ingesters)
         for query in PARTS:
             self.ask(query)
-        after = sum(node.metrics()["tide_remote_read_batches_served_total"] for node in self.cluster.ingesters)
+        after = sum(node.metrics()["tide_shardrpc_read_batches_served_total"] for node in self.cluster.ingesters)
         self.assertEqual(after, before, "samples were sent")
         for query in OTHERS:
             self.ask(query)
@@ -122,22 +122,22 @@ class Parts(unittest.TestCase):
         for node in (self.alone, self.cluster.distributors[0]):
             self.assertEqual(node.write(body, tenant="churn").status, 204)
         times = {"start": first, "end": first + 300 * pods - 60, "step": 60, "lookback_delta": 30}
-        sent = sum(node.metrics()["tide_remote_read_batches_served_total"] for node in self.cluster.ingesters)
+        sent = sum(node.metrics()["tide_shardrpc_read_batches_served_total"] for node in self.cluster.ingesters)
         for query in ("sum(used / limit)", "sum by (pod) (used) / 2"):
             for node in (self.alone, self.querier):
-                before = node.metrics()["tide_promql_intervals_total"]
+                before = node.metrics()["tide_promql_split_intervals_total"]
                 data = node.get("/api/v1/query_range", tenant="churn", query=query, **times).json()["data"]
                 points = sorted((at, float(value)) for series in data["result"] for at, value in series["values"])
                 self.assertEqual(len(points), 5 * pods, query)
                 for step, point in enumerate(points):
                     self.assertEqual(point, (first + 60 * step, step // 5 / 2), query)
-                self.assertGreater(node.metrics()["tide_promql_intervals_total"], before, query)
-        self.assertEqual(sum(node.metrics()["tide_remote_read_batches_served_total"] for node in self.cluster.ingesters), sent)
+                self.assertGreater(node.metrics()["tide_promql_split_intervals_total"], before, query)
+        self.assertEqual(sum(node.metrics()["tide_shardrpc_read_batches_served_total"] for node in self.cluster.ingesters), sent)
 
     def test_sums_take_few_bytes(self):
-        before = self.querier.metrics()["tide_promql_parts_bytes_total"]
+        before = self.querier.metrics()["tide_promql_pushdown_received_bytes_total"]
         self.ask(PARTS[0])
-        got = self.querier.metrics()["tide_promql_parts_bytes_total"] - before
+        got = self.querier.metrics()["tide_promql_pushdown_received_bytes_total"] - before
         self.assertGreater(got, 0)
         # From each ingester, 61 steps and one more for each job, with an exact sum for each.
         self.assertLess(got, 3 * (JOBS * 62 * 20 + 4096))
@@ -168,12 +168,12 @@ class Parts(unittest.TestCase):
         for query in ("sum by (__tenant_id__, job) (rate(requests_total[5m]))", "avg(load{__tenant_id__!=\"b\"})", "topk(3, load)",
                       "load{job=\"1\",__tenant_id__=\"b\"}"):
             params = {"query": query, "start": end - 2400, "end": end, "step": 40}
-            before = self.querier.metrics()["tide_promql_parts_total"]
+            before = self.querier.metrics()["tide_promql_pushdowns_total"]
             want, got = (node.get("/api/v1/query_range", tenant=TENANTS, **params) for node in (self.alone, self.querier))
             self.assertEqual((want.status, got.status), (200, 200), (want, got))
             self.assertIn(b'"result":[{', want.body, query)
             self.assertEqual(got.body, want.body, query)
-            self.assertGreater(self.querier.metrics()["tide_promql_parts_total"], before, query)
+            self.assertGreater(self.querier.metrics()["tide_promql_pushdowns_total"], before, query)
             want, got = (node.get("/api/v1/explain", tenant=TENANTS, **params).json()["data"] for node in (self.alone, self.querier))
             self.assertGreater(want["seriesMax"], 0)
             self.assertEqual(got["seriesMax"], want["seriesMax"], query)
@@ -204,7 +204,7 @@ class Parts(unittest.TestCase):
             client.join()
         self.assertEqual(replies[0].status, 503, replies[0])
         before = self.ingesters_tell("process_cpu_seconds_total")
-        while any(self.ingesters_tell("tide_remote_reads_open")):
+        while any(self.ingesters_tell("tide_shardrpc_reads_in_flight")):
             self.assertLess(self.work_since(before)[1], 3)
 
     def test_the_loss_of_ingesters_changes_no_result(self):

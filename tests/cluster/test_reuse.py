@@ -18,7 +18,7 @@ class Reuse(Reusing, unittest.TestCase):
         with Cluster(distributors=1, queriers=1, shards=SHARDS) as self.cluster:
             self.begin(self.cluster.distributors[0], self.cluster.queriers[0], rounds=40)
             self.compare_answers()
-            reused = sum(node.metrics()["tide_promql_cache_steps_reused_total"] for node in self.cluster.ingesters)
+            reused = sum(node.metrics()["tide_promql_cache_hit_steps_total"] for node in self.cluster.ingesters)
             print("%d steps used again" % reused)
         self.assertGreater(reused, 2000)  # By all together: one that leads no shard has none.
 

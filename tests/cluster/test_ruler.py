@@ -71,7 +71,7 @@ class Ruler(unittest.TestCase):
         self.assertEqual(distributor.write(v1_series({"__name__": "full"}, [(t * 1000, 1.0) for t in range(now - 60, now, 10)])).status, 204)
         distributor.kill()
         wait_until(alerts)
-        wait_until(lambda: ruler.metrics()["tide_ruler_rule_evaluations_held_total"] > 0 or not alerts())
+        wait_until(lambda: ruler.metrics()["tide_ruler_rule_evaluations_suppressed_total"] > 0 or not alerts())
         self.assertEqual([alert["state"] for alert in alerts()], ["firing"])
 
     def run_with(self, cluster, manager):

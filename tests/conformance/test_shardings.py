@@ -46,7 +46,7 @@ class Shardings(unittest.TestCase):
                 for name, answer in answers.items():
                     self.assertEqual(answer, want, "%s, seed %d: %s" % (name, seed, params))
                 with_result += want[0] == 200 and b'"result":[{' in want[1]
-            in_parts = cluster.queriers[0].metrics()["tide_promql_parts_total"]
+            in_parts = cluster.queriers[0].metrics()["tide_promql_pushdowns_total"]
         self.assertGreater(with_result, count // 4)
         self.assertGreater(in_parts, count // 2)
 

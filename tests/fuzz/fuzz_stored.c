@@ -182,8 +182,8 @@ static enum tide_err select_parts(void *context, const struct tide_select *selec
     const struct stored *world = context;
     const struct tide_merge_options options = {
         .tenant = TENANT, .identity_seed = IDENTITY_SEED, .limits = limits};
-    struct tide_merge_part parts[2] = {{.index = UINT64_MAX, .shard = UINT32_MAX},
-                                       {.index = UINT64_MAX, .shard = UINT32_MAX}};
+    struct tide_merge_input parts[2] = {{.index = UINT64_MAX, .shard = UINT32_MAX},
+                                        {.index = UINT64_MAX, .shard = UINT32_MAX}};
     enum tide_err err = tide_block_select(world->older, select, limits, &parts[0].set);
 
     (void)diag;

@@ -20,10 +20,10 @@ class AffectedTests(unittest.TestCase):
         self.assertEqual((set(selected) - names, set(left_out) & names), (set(), set()))
 
     def test_a_source_affects_what_links_it(self):
-        self.expect("signals/metrics/chunk/src/encode.c", ["chunk/test_chunk", "head/test_head", "api/test_write", "helm/chart"], ["base/test_file", "sim/rules"])
+        self.expect("signals/metrics/chunk/src/encode.c", ["chunk/test_chunk", "head/test_head", "api/test_write", "helm/chart"], ["base/test_file", "sim/patches"])
 
     def test_a_header_affects_what_includes_it(self):
-        self.expect("libcommon/raft/src/group/libraft_patches_private.h", ["sim/rules", "ingester/test_checkpoint", "api/test_write"], ["chunk/test_chunk"])
+        self.expect("libcommon/raft/src/group/libraft_patches_private.h", ["sim/patches", "ingester/test_checkpoint", "api/test_write"], ["chunk/test_chunk"])
 
     def test_a_test_affects_only_itself(self):
         self.assertEqual(affected_tests.affected(BUILD, [ROOT / "signals/metrics/head/test/test_head.c"]), ["head/test_head"])

@@ -83,7 +83,7 @@ bool sim_pop(struct sim *sim, struct sim_event *out)
     }
 }
 
-void sim_say(struct sim *sim, const struct sim_replica *replica, const char *format, ...)
+void sim_trace(struct sim *sim, const struct sim_replica *replica, const char *format, ...)
 {
     va_list args;
 
@@ -102,7 +102,7 @@ void sim_say(struct sim *sim, const struct sim_replica *replica, const char *for
 void sim_unsafe(struct sim *sim, const struct sim_replica *replica, const char *what)
 {
     sim->unsafe |= SIM_UNSAFE;
-    sim_say(sim, replica, "UNSAFE: %s", what);
+    sim_trace(sim, replica, "UNSAFE: %s", what);
 }
 
 void sim_options_of_seed(uint64_t seed, struct sim_options *out)
@@ -113,7 +113,7 @@ void sim_options_of_seed(uint64_t seed, struct sim_options *out)
         .voters = seed % 3 == 2 ? 5 : 3,
         .groups = groups[seed / 3 % 8],
         .voters_min = seed % 4 == 3 ? 1 : 2,
-        .rules = TIDE__RULES_ALL,
+        .patches = TIDE__PATCHES_ALL,
         .reorder = seed % 2 == 1,
         .members = seed / 2 % 3 != 0,
         .disk_errors = seed / 4 % 3 != 0,
@@ -149,7 +149,7 @@ static void start(struct sim *sim, uint64_t seed)
     sim_push(sim, 1000, SIM_LOAD, 0, 0, 0, NULL, NULL);
     if (sim->options.members)
         sim_push(sim, 2000, SIM_MEMBERS, 0, 0, 0, NULL, NULL);
-    else if (sim->options.rests)
+    else if (sim->options.quiescent)
         sim_push(sim, sim->options.heal_ms + 17000, SIM_LAST_FAULT, 0, 0, 0, NULL, NULL);
 }
 
@@ -157,7 +157,7 @@ static void tick(struct sim *sim, const struct sim_event *event)
 {
     if (sim->nodes[event->node].epoch != event->epoch)
         return;
-    sim_rests(sim, event->node);
+    sim_quiescence_update(sim, event->node);
     for (uint32_t group = 0; group < sim->options.groups; group++) {
         struct sim_replica *replica = &sim->replicas[event->node][group];
 
@@ -168,7 +168,7 @@ static void tick(struct sim *sim, const struct sim_event *event)
             (void)tide__group_work(replica->core, sim->now_ms);
         sim_check_leader(replica);
     }
-    sim_pulses_send(sim, event->node);
+    sim_heartbeats_send(sim, event->node);
     sim_push(sim, sim->now_ms + 20, SIM_TICK, event->node, 0, event->epoch, NULL, NULL);
 }
 
@@ -178,9 +178,9 @@ bool sim_is_halted(const struct sim *sim, uint32_t node)
 }
 
 /* Puts an event off until its node goes on, if the node is halted. */
-static bool put_off(struct sim *sim, const struct sim_event *event)
+static bool postpone(struct sim *sim, const struct sim_event *event)
 {
-    const bool arrives = event->kind == SIM_MESSAGE || event->kind == SIM_PULSE;
+    const bool arrives = event->kind == SIM_MESSAGE || event->kind == SIM_HEARTBEAT;
     const uint32_t node = arrives ? (uint32_t)event->message->message.to - 1 : event->node;
 
     if (event->kind == SIM_FAULT || event->kind == SIM_LOAD || event->kind == SIM_MEMBERS ||
@@ -231,7 +231,7 @@ static void fetched(struct sim *sim, const struct sim_event *event)
 
 static void fsynced(struct sim *sim, const struct sim_event *event)
 {
-    if (sim->nodes[event->node].log_life != event->epoch)
+    if (sim->nodes[event->node].log_generation != event->epoch)
         return;
     if (sim->options.disk_errors && !sim->healed && sim_random(sim, 3000) == 0) {
         if (sim_random(sim, 2) == 0)
@@ -245,7 +245,7 @@ static void fsynced(struct sim *sim, const struct sim_event *event)
 
 static void handle(struct sim *sim, struct sim_event *event)
 {
-    bool same_life = sim->nodes[event->node].log_life == event->epoch;
+    bool same_life = sim->nodes[event->node].log_generation == event->epoch;
 
     switch (event->kind) {
     case SIM_TICK:
@@ -277,8 +277,8 @@ static void handle(struct sim *sim, struct sim_event *event)
         if (same_life)
             sim_log_opened(sim, event->node);
         break;
-    case SIM_PULSE:
-        sim_pulse(sim, event);
+    case SIM_HEARTBEAT:
+        sim_heartbeat(sim, event);
         break;
     case SIM_LAST_FAULT:
         sim_last_fault(sim, event);
@@ -299,7 +299,7 @@ static void finish(struct sim *sim)
     for (uint32_t number = 0; number < sim->node_count; number++) {
         sim_net_lose(&sim->nodes[number]);
         sim_disk_lose(sim, number);
-        tide__pulses_deinit(&sim->nodes[number].pulses);
+        tide__heartbeats_deinit(&sim->nodes[number].heartbeats);
         for (uint32_t group = 0; group < sim->options.groups; group++) {
             struct sim_replica *replica = &sim->replicas[number][group];
             struct sim_store *store = &replica->store;
@@ -332,7 +332,7 @@ unsigned sim_run(uint64_t seed, const struct sim_options *options)
         sim->now_ms = event.time_ms;
         if (!sim->healed && sim->now_ms > options->heal_ms)
             sim_heal(sim);
-        if (!put_off(sim, &event))
+        if (!postpone(sim, &event))
             handle(sim, &event);
     }
     result = sim_check_end(sim);
@@ -351,7 +351,7 @@ unsigned sim_run(uint64_t seed, const struct sim_options *options)
             (unsigned long long)sim->changes, (unsigned long long)sim->transfers,
             (unsigned long long)sim->loads, (unsigned long long)sim->reads,
             (unsigned long long)sim->reads_asked, (unsigned long long)sim->polls_proven,
-            (unsigned long long)sim->polls_asked, (unsigned long long)sim->rests,
+            (unsigned long long)sim->polls_asked, (unsigned long long)sim->quiescent,
             result == 0 ? " well" : "", (result & SIM_UNSAFE) != 0 ? " UNSAFE" : "",
             (result & SIM_LOST) != 0 ? " LOST" : "", (result & SIM_STUCK) != 0 ? " STUCK" : "",
             (result & SIM_WEDGED) != 0 ? " WEDGED" : "", (result & SIM_STALE) != 0 ? " STALE" : "");

@@ -20,12 +20,12 @@ struct sim_options {
     uint32_t voters; /* Nodes 1 … voters start as voters of every group. */
     uint32_t groups;
     uint32_t voters_min; /* Membership changes leave at least this many. */
-    unsigned rules;
+    unsigned patches;
     bool reorder; /* Late and duplicated messages; else links keep the order. */
     bool members; /* Membership changes, among all SIM_NODES_MAX nodes. */
     bool disk_errors;
-    bool stalls; /* Applications that take nothing for a while. */
-    bool rests;  /* Nobody writes for some seconds now and then, so groups rest. */
+    bool stalls;    /* Applications that take nothing for a while. */
+    bool quiescent; /* Nobody writes for some seconds now and then, so groups rest. */
     uint64_t heal_ms;
     uint64_t end_ms;
     bool verbose;
@@ -67,7 +67,7 @@ struct sim_replica {
     bool dead;
     uint64_t stalled_until_ms; /* Its application takes nothing before. */
 
-    struct tide__resting resting;
+    struct tide__quiescence quiescence;
     uint64_t *values; /* The application: commands applied, in order. */
     size_t value_count, value_capacity;
     uint64_t applied;
@@ -81,7 +81,7 @@ struct sim_read {
 /* A question to all replicas of a group, each of which answers at another time. */
 struct sim_poll {
     uint64_t acked_index; /* The last one acknowledged when it was asked. */
-    struct tide_raft_vote votes[SIM_NODES_MAX];
+    struct tide_raft_read_vote votes[SIM_NODES_MAX];
     uint64_t applied[SIM_NODES_MAX]; /* The state in each answer. */
     size_t count;
 };
@@ -89,7 +89,7 @@ struct sim_poll {
 struct sim_held {
     struct tide__message message; /* Owns references to its payloads and snapshot. */
     uint32_t group;
-    uint64_t gate;
+    uint64_t after_seq;
     uint64_t
         commits[SIM_GROUPS_MAX]; /* In a pulse: what the sender has committed where it leads. */
     struct sim_held *next;
@@ -97,15 +97,15 @@ struct sim_held {
 
 struct sim_node {
     bool alive;
-    bool broken;       /* Its log is being opened again. */
-    uint64_t epoch;    /* Number of the process. It increases with each crash. */
-    uint64_t log_life; /* Up by one when the log breaks. */
+    bool broken;             /* Its log is being opened again. */
+    uint64_t epoch;          /* Number of the process. It increases with each crash. */
+    uint64_t log_generation; /* Up by one when the log breaks. */
     struct tide__op *queue, **queue_end, *flight;
     uint64_t seq, durable_seq;
     struct sim_held *held, **held_end;
     uint32_t fsync_ms_max;
     uint64_t halted_until_ms; /* It gets no CPU time before. */
-    struct tide__pulses pulses;
+    struct tide__heartbeats heartbeats;
 };
 
 enum sim_event_kind {
@@ -118,7 +118,7 @@ enum sim_event_kind {
     SIM_MEMBERS,
     SIM_REOPEN,
     SIM_LOG_OPENED,
-    SIM_PULSE,
+    SIM_HEARTBEAT,
     SIM_LAST_FAULT,
 };
 
@@ -171,7 +171,7 @@ struct sim {
     unsigned unsafe;
 
     uint64_t elections, crashes, installs, reopens, changes, transfers, log_failures, acks, loads;
-    uint64_t reads_asked, reads, votes_asked, polls_asked, polls_proven, stalls, rests;
+    uint64_t reads_asked, reads, votes_asked, polls_asked, polls_proven, stalls, quiescent;
 };
 
 uint64_t sim_random(struct sim *sim, uint64_t below);
@@ -180,7 +180,7 @@ void sim_push(struct sim *sim, uint64_t time_ms, enum sim_event_kind kind, uint3
               uint32_t group, uint64_t epoch, struct sim_held *message,
               struct tide__snapshot *snapshot);
 bool sim_pop(struct sim *sim, struct sim_event *out);
-void sim_say(struct sim *sim, const struct sim_replica *replica, const char *format, ...)
+void sim_trace(struct sim *sim, const struct sim_replica *replica, const char *format, ...)
     TIDE_PRINTF(3, 4);
 void sim_unsafe(struct sim *sim, const struct sim_replica *replica, const char *what);
 void *sim_grow(void *array, size_t *capacity, size_t count, size_t item_bytes);
@@ -195,7 +195,7 @@ const struct tide__entry *sim_store_entry(const struct sim_store *store, uint64_
 bool sim_disk_holds(const struct sim_node *node, const struct sim_replica *replica);
 
 /* sim_net.c */
-void sim_send(struct sim_replica *replica, const struct tide__message *message, uint64_t gate);
+void sim_send(struct sim_replica *replica, const struct tide__message *message, uint64_t after_seq);
 void sim_net_flush(struct sim *sim, uint32_t node);
 void sim_net_lose(struct sim_node *node);
 void sim_deliver(struct sim *sim, struct sim_event *event);
@@ -216,10 +216,10 @@ void sim_vote(struct sim *sim, uint32_t group);
 /* sim_quiescence.c */
 uint64_t sim_heard(void *context, uint64_t replica);
 /* Notes which groups of a node rest. Must be called before it ticks. */
-void sim_rests(struct sim *sim, uint32_t node);
-void sim_pulses_send(struct sim *sim, uint32_t node);
-void sim_pulse(struct sim *sim, const struct sim_event *event);
-void sim_pulses_lose(struct sim *sim, uint32_t node);
+void sim_quiescence_update(struct sim *sim, uint32_t node);
+void sim_heartbeats_send(struct sim *sim, uint32_t node);
+void sim_heartbeat(struct sim *sim, const struct sim_event *event);
+void sim_heartbeats_lose(struct sim *sim, uint32_t node);
 /* Returns whether nobody writes now. */
 bool sim_is_quiet(const struct sim *sim);
 /* Kills the leader of groups that rest, looks whether they have another one some seconds later, and

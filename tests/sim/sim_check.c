@@ -28,10 +28,10 @@ void sim_check_applied(struct sim_replica *replica, uint64_t index, const struct
         *canon = (struct sim_canon){entry->term, value};
         sim->canon_commands[group] += value != 0;
     } else if (canon->term != entry->term || canon->value != value) {
-        sim_say(sim, replica, "index %llu: term %llu value %llu, elsewhere term %llu value %llu",
-                (unsigned long long)index, (unsigned long long)entry->term,
-                (unsigned long long)value, (unsigned long long)canon->term,
-                (unsigned long long)canon->value);
+        sim_trace(sim, replica, "index %llu: term %llu value %llu, elsewhere term %llu value %llu",
+                  (unsigned long long)index, (unsigned long long)entry->term,
+                  (unsigned long long)value, (unsigned long long)canon->term,
+                  (unsigned long long)canon->value);
         sim_unsafe(sim, replica, "two replicas applied different entries at one index");
     }
     if (value != 0 && value <= sim->command_count) {
@@ -59,8 +59,8 @@ void sim_check_read(struct sim_replica *replica, struct sim_read *read, enum tid
         sim->reads++;
         if (replica->applied < read->acked_index) {
             sim->unsafe |= SIM_STALE;
-            sim_say(sim, replica, "STALE: a read sees index %llu, acknowledged was %llu",
-                    (unsigned long long)replica->applied, (unsigned long long)read->acked_index);
+            sim_trace(sim, replica, "STALE: a read sees index %llu, acknowledged was %llu",
+                      (unsigned long long)replica->applied, (unsigned long long)read->acked_index);
         }
     }
     tide_mem_free(read);
@@ -73,14 +73,14 @@ void sim_check_poll(struct sim *sim, uint32_t group)
 
     sim->polls_asked++;
     for (size_t i = 0; i < poll->count; i++) {
-        if (!tide_raft_votes_prove(poll->votes, poll->count, &poll->votes[i]))
+        if (!tide_raft_read_votes_confirm_leader(poll->votes, poll->count, &poll->votes[i]))
             continue;
         sim->polls_proven++;
         if (poll->applied[i] < poll->acked_index) {
             sim->unsafe |= SIM_STALE;
-            sim_say(sim, &sim->replicas[poll->votes[i].replica - 1][group],
-                    "STALE: an answer proven by votes has index %llu, acknowledged was %llu",
-                    (unsigned long long)poll->applied[i], (unsigned long long)poll->acked_index);
+            sim_trace(sim, &sim->replicas[poll->votes[i].replica - 1][group],
+                      "STALE: an answer proven by votes has index %llu, acknowledged was %llu",
+                      (unsigned long long)poll->applied[i], (unsigned long long)poll->acked_index);
         }
     }
 }
@@ -122,7 +122,7 @@ void sim_check_leader(struct sim_replica *replica)
                                    status.term + 1, sizeof(uint64_t));
     if (sim->leaders[group][status.term] == 0) {
         sim->elections++;
-        sim_say(sim, replica, "leads term %llu", (unsigned long long)status.term);
+        sim_trace(sim, replica, "leads term %llu", (unsigned long long)status.term);
     } else if (sim->leaders[group][status.term] != replica->node + 1) {
         sim_unsafe(sim, replica, "two leaders in one term");
     }
@@ -195,7 +195,7 @@ static unsigned check_members(struct sim *sim, const struct sim_replica *leader)
 
     tide__group_status(leader->core, &status);
     if (leader->value_count + LAG_MAX < sim->canon_commands[leader->group]) {
-        sim_say(sim, leader, "leads, and is behind at the end");
+        sim_trace(sim, leader, "leads, and is behind at the end");
         result |= SIM_STUCK;
     }
     tide__group_members(leader->core, &members);
@@ -204,20 +204,20 @@ static unsigned check_members(struct sim *sim, const struct sim_replica *leader)
 
         if (members.list[i].role != TIDE__ROLE_SPARE &&
             replica->value_count + LAG_MAX < leader->value_count) {
-            sim_say(sim, replica, "is behind at the end: %zu of %zu", replica->value_count,
-                    leader->value_count);
+            sim_trace(sim, replica, "is behind at the end: %zu of %zu", replica->value_count,
+                      leader->value_count);
             result |= SIM_STUCK;
         }
     }
     if (status.uncommitted_conf_index != 0 &&
         status.uncommitted_conf_index + LAG_MAX < status.applied_index) {
-        sim_say(sim, leader, "a membership change hangs");
+        sim_trace(sim, leader, "a membership change hangs");
         result |= SIM_WEDGED;
     }
     return result;
 }
 
-static void say_states(struct sim *sim, uint32_t group)
+static void trace_states(struct sim *sim, uint32_t group)
 {
     for (uint32_t node = 0; node < sim->node_count; node++) {
         const struct sim_replica *replica = &sim->replicas[node][group];
@@ -226,7 +226,7 @@ static void say_states(struct sim *sim, uint32_t group)
         struct tide_buf text = {0};
 
         if (replica->core == NULL) {
-            sim_say(sim, replica, "closed");
+            sim_trace(sim, replica, "closed");
             continue;
         }
         tide__group_status(replica->core, &status);
@@ -234,15 +234,16 @@ static void say_states(struct sim *sim, uint32_t group)
         for (uint32_t i = 0; i < members.count; i++)
             tide_buf_printf(&text, " %llu%c", (unsigned long long)members.list[i].id,
                             "svx"[members.list[i].role]);
-        sim_say(sim, replica,
-                "state %d term %llu leader %llu last %llu stored %llu commit %llu applied %llu "
-                "snapshot %llu uncommitted %llu installing %d dead %d members%.*s",
-                (int)status.state, (unsigned long long)status.term,
-                (unsigned long long)status.leader, (unsigned long long)status.last_index,
-                (unsigned long long)status.stored_index, (unsigned long long)status.commit_index,
-                (unsigned long long)status.applied_index, (unsigned long long)status.snapshot_index,
-                (unsigned long long)status.uncommitted_conf_index, status.installing, status.dead,
-                TIDE_SLICE_ARGS(tide_buf_view(&text)));
+        sim_trace(sim, replica,
+                  "state %d term %llu leader %llu last %llu stored %llu commit %llu applied %llu "
+                  "snapshot %llu uncommitted %llu installing %d dead %d members%.*s",
+                  (int)status.state, (unsigned long long)status.term,
+                  (unsigned long long)status.leader, (unsigned long long)status.last_index,
+                  (unsigned long long)status.stored_index, (unsigned long long)status.commit_index,
+                  (unsigned long long)status.applied_index,
+                  (unsigned long long)status.snapshot_index,
+                  (unsigned long long)status.uncommitted_conf_index, status.installing, status.dead,
+                  TIDE_SLICE_ARGS(tide_buf_view(&text)));
         tide_buf_deinit(&text);
     }
 }
@@ -258,7 +259,7 @@ static unsigned check_acked(struct sim *sim, const struct sim_replica *leader)
         kept[leader->values[i] - 1] = 1;
     for (size_t i = 0; i < sim->command_count; i++) {
         if (sim->commands[i].group == leader->group && sim->commands[i].acked && !kept[i]) {
-            sim_say(sim, leader, "command %zu was acknowledged and is gone", i + 1);
+            sim_trace(sim, leader, "command %zu was acknowledged and is gone", i + 1);
             result = SIM_LOST;
         }
     }
@@ -275,15 +276,15 @@ unsigned sim_check_end(struct sim *sim)
 
         check_log_matching(sim, group);
         if (leader == NULL) {
-            sim_say(sim, NULL, "no leader of group %u at the end", group + 1);
-            say_states(sim, group);
+            sim_trace(sim, NULL, "no leader of group %u at the end", group + 1);
+            trace_states(sim, group);
             result |= SIM_STUCK;
         } else {
             result |= check_acked(sim, leader) | check_members(sim, leader);
         }
     }
-    if (sim->options.rests && !sim->options.members && sim->rests == 0) {
-        sim_say(sim, NULL, "no group has ever rested");
+    if (sim->options.quiescent && !sim->options.members && sim->quiescent == 0) {
+        sim_trace(sim, NULL, "no group has ever rested");
         result |= SIM_STUCK;
     }
     return result | sim->unsafe;

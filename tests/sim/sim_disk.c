@@ -88,7 +88,7 @@ void sim_disk_kick(struct sim *sim, uint32_t number)
     node->queue = NULL;
     node->queue_end = &node->queue;
     sim_push(sim, sim->now_ms + 1 + sim_random(sim, node->fsync_ms_max), SIM_FSYNC, number, 0,
-             node->log_life, NULL, NULL);
+             node->log_generation, NULL, NULL);
 }
 
 static void ops_free(struct tide__op *op)

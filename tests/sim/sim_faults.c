@@ -18,7 +18,7 @@ void sim_fault(struct sim *sim)
 
     if (sim->healed)
         return;
-    switch (sim_random(sim, sim->options.rests ? 11 : 9)) {
+    switch (sim_random(sim, sim->options.quiescent ? 11 : 9)) {
     case 0:
     case 1:
         sim->cut[a][b] = a != b;
@@ -95,7 +95,7 @@ static void members_step(struct sim *sim, struct sim_replica *replica)
             return;
         }
     } else if (sim_random(sim, 2) == 0 ||
-               (id == replica->node + 1 && (sim->options.rules & 16) != 0)) {
+               (id == replica->node + 1 && (sim->options.patches & 16) != 0)) {
         err = tide__group_transfer(replica->core, sim_random(sim, 3) == 0 ? 0 : id, sim->now_ms);
         sim->transfers += err == TIDE_OK;
         return;
@@ -124,6 +124,6 @@ void sim_members(struct sim *sim)
                 members_step(sim, replica);
         }
     }
-    sim_push(sim, sim->now_ms + 100 + sim_random(sim, sim->options.rests ? 12000 : 600),
+    sim_push(sim, sim->now_ms + 100 + sim_random(sim, sim->options.quiescent ? 12000 : 600),
              SIM_MEMBERS, 0, 0, 0, NULL, NULL);
 }

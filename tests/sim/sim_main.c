@@ -26,16 +26,16 @@
 
 struct arguments {
     uint64_t first, count, find;
-    long rules, voters, groups, voters_min, reorder, members, disk_errors, stalls,
-        rests; /* -1: the seed's. */
+    long patches, voters, groups, voters_min, reorder, members, disk_errors, stalls,
+        quiescent; /* -1: the seed's. */
     bool verbose;
 };
 
 static void options_make(const struct arguments *arguments, uint64_t seed, struct sim_options *out)
 {
     sim_options_of_seed(seed, out);
-    if (arguments->rules >= 0)
-        out->rules = (unsigned)arguments->rules;
+    if (arguments->patches >= 0)
+        out->patches = (unsigned)arguments->patches;
     if (arguments->voters >= 0)
         out->voters = (uint32_t)arguments->voters;
     if (arguments->groups >= 0)
@@ -50,8 +50,8 @@ static void options_make(const struct arguments *arguments, uint64_t seed, struc
         out->disk_errors = arguments->disk_errors != 0;
     if (arguments->stalls >= 0)
         out->stalls = arguments->stalls != 0;
-    if (arguments->rests >= 0)
-        out->rests = arguments->rests != 0;
+    if (arguments->quiescent >= 0)
+        out->quiescent = arguments->quiescent != 0;
     out->verbose = arguments->verbose;
 }
 
@@ -88,15 +88,11 @@ static bool argument_take(struct arguments *arguments, const char *name, const c
         const char *name;
         long *out;
     } numbers[] = {
-        {"--rules", &arguments->rules},
-        {"--voters", &arguments->voters},
-        {"--groups", &arguments->groups},
-        {"--voters-min", &arguments->voters_min},
-        {"--reorder", &arguments->reorder},
-        {"--members", &arguments->members},
-        {"--disk-errors", &arguments->disk_errors},
-        {"--stalls", &arguments->stalls},
-        {"--rests", &arguments->rests},
+        {"--patches", &arguments->patches},         {"--voters", &arguments->voters},
+        {"--groups", &arguments->groups},           {"--voters-min", &arguments->voters_min},
+        {"--reorder", &arguments->reorder},         {"--members", &arguments->members},
+        {"--disk-errors", &arguments->disk_errors}, {"--stalls", &arguments->stalls},
+        {"--quiesce", &arguments->quiescent},
     };
     char *end;
     long number = strtol(value, &end, 0);
@@ -132,7 +128,7 @@ int main(int argc, char **argv)
 {
     struct arguments arguments = {.first = 1,
                                   .count = 100,
-                                  .rules = -1,
+                                  .patches = -1,
                                   .voters = -1,
                                   .groups = -1,
                                   .voters_min = -1,
@@ -140,7 +136,7 @@ int main(int argc, char **argv)
                                   .members = -1,
                                   .disk_errors = -1,
                                   .stalls = -1,
-                                  .rests = -1};
+                                  .quiescent = -1};
     uint64_t unwell = 0, count;
 
     for (int i = 1; i < argc; i++) {

@@ -33,14 +33,14 @@ static struct tide__payload *flatten(const struct tide__payload *payload)
 
 /* Shares payloads that are whole already. */
 static struct sim_held *held_copy(const struct tide__message *message, uint32_t group,
-                                  uint64_t gate)
+                                  uint64_t after_seq)
 {
     struct sim_held *held = tide_mem_new(sizeof(*held));
 
     TIDE_ASSERT(held != NULL);
     held->message = *message;
     held->group = group;
-    held->gate = gate;
+    held->after_seq = after_seq;
     if (message->snapshot != NULL)
         tide__snapshot_ref(message->snapshot);
     held->message.entries = NULL;
@@ -77,7 +77,7 @@ static void transmit(struct sim *sim, uint32_t from, struct sim_held *held)
     sim_push(sim, at, SIM_MESSAGE, from, held->group, 0, held, NULL);
 }
 
-void sim_send(struct sim_replica *replica, const struct tide__message *message, uint64_t gate)
+void sim_send(struct sim_replica *replica, const struct tide__message *message, uint64_t after_seq)
 {
     struct sim *sim = replica->sim;
     struct sim_node *node = &sim->nodes[replica->node];
@@ -85,8 +85,8 @@ void sim_send(struct sim_replica *replica, const struct tide__message *message, 
 
     if (message->to == 0 || message->to > sim->node_count || message->to == replica->node + 1)
         return;
-    held = held_copy(message, replica->group, gate);
-    if (gate <= node->durable_seq && node->held == NULL) {
+    held = held_copy(message, replica->group, after_seq);
+    if (after_seq <= node->durable_seq && node->held == NULL) {
         transmit(sim, replica->node, held);
         return;
     }
@@ -104,7 +104,7 @@ void sim_net_flush(struct sim *sim, uint32_t number)
     while (*at != NULL) {
         struct sim_held *held = *at;
 
-        if (held->gate > node->durable_seq) {
+        if (held->after_seq > node->durable_seq) {
             at = &held->next;
             continue;
         }

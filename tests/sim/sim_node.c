@@ -25,9 +25,9 @@ static void hook_persist(void *context, struct tide__op *op)
     sim_disk_kick(replica->sim, replica->node);
 }
 
-static void hook_send(void *context, const struct tide__message *message, uint64_t gate)
+static void hook_send(void *context, const struct tide__message *message, uint64_t after_seq)
 {
-    sim_send(context, message, gate);
+    sim_send(context, message, after_seq);
 }
 
 static enum tide_err hook_load(void *context, uint64_t index, struct tide__entry *out)
@@ -160,7 +160,7 @@ void sim_vote(struct sim *sim, uint32_t group)
         if (poll->votes[i].replica == replica->node + 1)
             return;
     poll->votes[poll->count].replica = replica->node + 1;
-    tide__group_vote(replica->core, &poll->votes[poll->count]);
+    tide__group_read_vote(replica->core, &poll->votes[poll->count]);
     poll->applied[poll->count++] = replica->applied;
 }
 
@@ -173,7 +173,7 @@ static void hook_dead(void *context, enum tide_err err, const char *reason)
 {
     struct sim_replica *replica = context;
 
-    sim_say(replica->sim, replica, "dead: %s (%s)", reason, tide_err_name(err));
+    sim_trace(replica->sim, replica, "dead: %s (%s)", reason, tide_err_name(err));
     if (strstr(reason, "shut") != NULL)
         sim_unsafe(replica->sim, replica, "an entry conflicts with a committed one");
     replica->dead = true;
@@ -199,7 +199,7 @@ static void replica_open(struct sim_replica *replica, bool keeps_state)
                   .dead = hook_dead},
         .id = replica->group + 1,
         .replica = replica->node + 1,
-        .rules = sim->options.rules,
+        .patches = sim->options.patches,
         .seed = (unsigned)sim_random(sim, 1u << 30),
         .epoch = ++replica->epoch,
         .apply_bytes_max = APPLY_BYTES_MAX,
@@ -228,7 +228,7 @@ static void replica_open(struct sim_replica *replica, bool keeps_state)
                            sim->now_ms, &replica->core, &diag);
     tide__stored_deinit(&stored);
     if (err != TIDE_OK) {
-        sim_say(sim, replica, "cannot be opened: %s", diag.text);
+        sim_trace(sim, replica, "cannot be opened: %s", diag.text);
         sim_unsafe(sim, replica, "a replica cannot be opened");
     }
 }
@@ -252,7 +252,7 @@ void sim_boot(struct sim *sim, uint32_t number)
 static void close_all(struct sim *sim, uint32_t number)
 {
     sim_net_lose(&sim->nodes[number]);
-    sim_pulses_lose(sim, number);
+    sim_heartbeats_lose(sim, number);
     for (uint32_t group = 0; group < sim->options.groups; group++) {
         struct sim_replica *replica = &sim->replicas[number][group];
 
@@ -271,7 +271,7 @@ void sim_crash(struct sim *sim, uint32_t number)
     node->alive = false;
     node->broken = false;
     node->epoch++;
-    node->log_life++;
+    node->log_generation++;
     close_all(sim, number);
 }
 
@@ -284,10 +284,10 @@ void sim_log_fails(struct sim *sim, uint32_t number)
     sim->log_failures++;
     sim_disk_lose(sim, number);
     node->broken = true;
-    node->log_life++;
+    node->log_generation++;
     close_all(sim, number);
-    sim_push(sim, sim->now_ms + LOG_REOPEN_MS, SIM_LOG_OPENED, number, 0, node->log_life, NULL,
-             NULL);
+    sim_push(sim, sim->now_ms + LOG_REOPEN_MS, SIM_LOG_OPENED, number, 0, node->log_generation,
+             NULL, NULL);
 }
 
 void sim_log_opened(struct sim *sim, uint32_t number)
@@ -312,7 +312,7 @@ void sim_reopen_later(struct sim_replica *replica)
         return;
     replica->reopening = true;
     sim_push(sim, sim->now_ms + REOPEN_MS, SIM_REOPEN, replica->node, replica->group,
-             sim->nodes[replica->node].log_life, NULL, NULL);
+             sim->nodes[replica->node].log_generation, NULL, NULL);
 }
 
 /* Closes the group, and opens it again once nothing of it is on its way to the disk. */
@@ -327,7 +327,7 @@ void sim_reopen(struct sim_replica *replica)
     }
     if (sim_disk_holds(&sim->nodes[replica->node], replica)) {
         sim_push(sim, sim->now_ms + 20, SIM_REOPEN, replica->node, replica->group,
-                 sim->nodes[replica->node].log_life, NULL, NULL);
+                 sim->nodes[replica->node].log_generation, NULL, NULL);
         return;
     }
     sim->reopens++;

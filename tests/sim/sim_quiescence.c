@@ -15,51 +15,53 @@
 
 bool sim_is_quiet(const struct sim *sim)
 {
-    return sim->options.rests && sim->now_ms % PERIOD_MS >= BUSY_MS;
+    return sim->options.quiescent && sim->now_ms % PERIOD_MS >= BUSY_MS;
 }
 
 uint64_t sim_heard(void *context, uint64_t replica)
 {
     const struct sim_replica *self = context;
 
-    return tide__pulses_heard(&self->sim->nodes[self->node].pulses, replica);
+    return tide__heartbeats_last_contact(&self->sim->nodes[self->node].heartbeats, replica);
 }
 
-void sim_rests(struct sim *sim, uint32_t node)
+void sim_quiescence_update(struct sim *sim, uint32_t node)
 {
     for (uint32_t group = 0; group < sim->options.groups; group++) {
         struct sim_replica *replica = &sim->replicas[node][group];
 
-        if (tide__pulses_update(&sim->nodes[node].pulses, group, replica->core, &replica->resting,
-                                sim->now_ms) &&
-            replica->resting.key != 0)
-            sim->rests++;
+        if (tide__heartbeats_update(&sim->nodes[node].heartbeats, group, replica->core,
+                                    &replica->quiescence, sim->now_ms) &&
+            replica->quiescence.key != 0)
+            sim->quiescent++;
     }
 }
 
-void sim_pulses_lose(struct sim *sim, uint32_t node)
+void sim_heartbeats_lose(struct sim *sim, uint32_t node)
 {
     for (uint32_t group = 0; group < sim->options.groups; group++)
-        (void)tide__pulses_update(&sim->nodes[node].pulses, group, NULL,
-                                  &sim->replicas[node][group].resting, sim->now_ms);
+        (void)tide__heartbeats_update(&sim->nodes[node].heartbeats, group, NULL,
+                                      &sim->replicas[node][group].quiescence, sim->now_ms);
 }
 
-void sim_pulses_send(struct sim *sim, uint32_t node)
+void sim_heartbeats_send(struct sim *sim, uint32_t node)
 {
-    const struct tide__pulses *pulses = &sim->nodes[node].pulses;
+    const struct tide__heartbeats *heartbeats = &sim->nodes[node].heartbeats;
     uint64_t each_ms;
 
-    sim_rests(sim, node);
-    each_ms = tide__pulses_are_still(pulses, sim->now_ms, 10 * BEAT_MS) ? 2 * BEAT_MS : BEAT_MS;
-    for (size_t i = 0; sim->now_ms % each_ms < 20 && i < pulses->count; i++) {
-        struct sim_held *pulse;
+    sim_quiescence_update(sim, node);
+    each_ms =
+        tide__heartbeats_are_stable(heartbeats, sim->now_ms, 10 * BEAT_MS) ? 2 * BEAT_MS : BEAT_MS;
+    for (size_t i = 0; sim->now_ms % each_ms < 20 && i < heartbeats->count; i++) {
+        struct sim_held *heartbeat;
 
-        if (pulses->list[i].count == 0 || sim_random(sim, 1000) < sim->drop_per_mille)
+        if (heartbeats->list[i].count == 0 || sim_random(sim, 1000) < sim->drop_per_mille)
             continue;
-        pulse = tide_mem_new(sizeof(*pulse));
-        TIDE_ASSERT(pulse != NULL);
-        pulse->message = (struct tide__message){
-            .type = TIDE__PULSE, .to = pulses->list[i].node, .round = pulses->list[i].digest};
+        heartbeat = tide_mem_new(sizeof(*heartbeat));
+        TIDE_ASSERT(heartbeat != NULL);
+        heartbeat->message = (struct tide__message){.type = TIDE__COALESCED_HEARTBEAT,
+                                                    .to = heartbeats->list[i].node,
+                                                    .round = heartbeats->list[i].digest};
         for (uint32_t group = 0; group < sim->options.groups; group++) {
             const struct sim_replica *replica = &sim->replicas[node][group];
             struct tide__group_status status;
@@ -68,43 +70,45 @@ void sim_pulses_send(struct sim *sim, uint32_t node)
                 continue;
             tide__group_status(replica->core, &status);
             if (status.state == TIDE__LEADER)
-                pulse->commits[group] = status.commit_index;
+                heartbeat->commits[group] = status.commit_index;
         }
-        sim_push(sim, sim->now_ms + 1 + sim_random(sim, DELAY_MS_MAX), SIM_PULSE, node, 0, 0, pulse,
-                 NULL);
+        sim_push(sim, sim->now_ms + 1 + sim_random(sim, DELAY_MS_MAX), SIM_HEARTBEAT, node, 0, 0,
+                 heartbeat, NULL);
     }
 }
 
 /* Followers that rest must have all that their leaders had committed when they sent the same
  * digest. */
-static void check_complete(struct sim *sim, uint32_t from, const struct sim_held *pulse)
+static void check_complete(struct sim *sim, uint32_t from, const struct sim_held *heartbeat)
 {
-    const uint32_t to = (uint32_t)pulse->message.to - 1;
+    const uint32_t to = (uint32_t)heartbeat->message.to - 1;
 
     for (uint32_t group = 0; group < sim->options.groups; group++) {
         const struct sim_replica *replica = &sim->replicas[to][group];
 
-        if (replica->resting.key != 0 && !replica->resting.leads &&
-            replica->resting.nodes[0] == from + 1 && replica->applied < pulse->commits[group]) {
+        if (replica->quiescence.key != 0 && !replica->quiescence.leads &&
+            replica->quiescence.nodes[0] == from + 1 &&
+            replica->applied < heartbeat->commits[group]) {
             sim->unsafe |= SIM_STALE;
-            sim_say(sim, replica, "STALE: it rests with index %llu, its leader had committed %llu",
-                    (unsigned long long)replica->applied,
-                    (unsigned long long)pulse->commits[group]);
+            sim_trace(sim, replica,
+                      "STALE: it rests with index %llu, its leader had committed %llu",
+                      (unsigned long long)replica->applied,
+                      (unsigned long long)heartbeat->commits[group]);
         }
     }
 }
 
-void sim_pulse(struct sim *sim, const struct sim_event *event)
+void sim_heartbeat(struct sim *sim, const struct sim_event *event)
 {
     const uint32_t to = (uint32_t)event->message->message.to - 1;
     struct sim_node *node = &sim->nodes[to];
-    const struct tide__pulse *known;
+    const struct tide__heartbeat *known;
 
     if (node->alive && !sim->cut[event->node][to]) {
-        sim_rests(sim, to);
-        tide__pulses_take(&node->pulses, event->node + 1, event->message->message.round,
-                          sim->now_ms, sim->now_ms > node->halted_until_ms);
-        known = tide__pulse_of(&node->pulses, event->node + 1);
+        sim_quiescence_update(sim, to);
+        tide__heartbeats_receive(&node->heartbeats, event->node + 1, event->message->message.round,
+                                 sim->now_ms, sim->now_ms > node->halted_until_ms);
+        known = tide__heartbeats_find(&node->heartbeats, event->node + 1);
         if (known != NULL && known->complete_ms == sim->now_ms)
             check_complete(sim, event->node, event->message);
     }
@@ -125,7 +129,7 @@ void sim_last_fault(struct sim *sim, const struct sim_event *event)
     for (uint32_t group = 0; group < sim->options.groups; group++)
         if (sim_leader(sim, group) == NULL) {
             sim->unsafe |= SIM_STUCK;
-            sim_say(sim, NULL, "no other leader of group %u after a crash", group + 1);
+            sim_trace(sim, NULL, "no other leader of group %u after a crash", group + 1);
         }
     sim_boot(sim, event->node);
 }

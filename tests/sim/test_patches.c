@@ -54,12 +54,12 @@ static void hook_persist(void *context, struct tide__op *op)
     lab->ops_end = &op->next;
 }
 
-static void hook_send(void *context, const struct tide__message *message, uint64_t gate)
+static void hook_send(void *context, const struct tide__message *message, uint64_t after_seq)
 {
     struct lab *lab = ((struct lab_replica *)context)->lab;
     struct lab_mail *mail;
 
-    (void)gate; /* All is durable at once. */
+    (void)after_seq; /* All is durable at once. */
     if (message->to < 1 || message->to > REPLICAS_MAX || !lab->link[message->from][message->to])
         return;
     mail = tide_mem_new(sizeof(*mail));
@@ -137,7 +137,7 @@ static struct lab *lab_new(void)
     return lab;
 }
 
-static void lab_open(struct lab *lab, uint64_t id, unsigned rules,
+static void lab_open(struct lab *lab, uint64_t id, unsigned patches,
                      const struct tide__stored *stored, const struct tide__members *bootstrap)
 {
     static const struct tide__stored nothing = {.first = 1};
@@ -154,7 +154,7 @@ static void lab_open(struct lab *lab, uint64_t id, unsigned rules,
                   .dead = hook_dead},
         .id = 1,
         .replica = id,
-        .rules = rules,
+        .patches = patches,
         .seed = (unsigned)(77 + id),
         .epoch = 1,
         .apply_bytes_max = 1 << 20,
@@ -305,7 +305,7 @@ static void craft(struct tide__stored *out, uint64_t term, uint64_t last, uint32
 /* Four voters; the first leader promotes a fifth where only that one hears it, the second one
  * removes the first where only one voter hears it, then the first comes back: two majorities
  * without a common member (Ongaro, 2015). */
-static bool own_term_script(unsigned rules)
+static bool own_term_script(unsigned patches)
 {
     struct lab *lab = lab_new();
     struct tide__members members;
@@ -314,7 +314,7 @@ static bool own_term_script(unsigned rules)
 
     members_of(&members, 4);
     for (uint64_t id = 1; id <= 5; id++) {
-        lab_open(lab, id, rules, NULL, id < 5 ? &members : NULL);
+        lab_open(lab, id, patches, NULL, id < 5 ? &members : NULL);
         raft_set_pre_vote(&lab->replicas[id].core->raft, false);
     }
     lab_links(lab, "12345");
@@ -342,23 +342,23 @@ static bool own_term_script(unsigned rules)
     lab_elect(lab, 1);
     lab_heartbeats(lab, 1);
     unsafe = lab->unsafe;
-    if ((rules & TIDE__RULE_OWN_TERM) != 0)
+    if ((patches & TIDE__PATCH_OWN_TERM) != 0)
         assert_int_equal(status_of(lab, 2).uncommitted_conf_index, 0);
     (void)removed;
     lab_free(lab);
     return unsafe;
 }
 
-static void test_rule_own_term__keeps_two_majorities_from_disagreeing(void **state)
+static void test_patch_own_term__keeps_two_majorities_from_disagreeing(void **state)
 {
     (void)state;
-    assert_true(own_term_script(TIDE__RULES_ALL & ~TIDE__RULE_OWN_TERM));
-    assert_false(own_term_script(TIDE__RULES_ALL));
+    assert_true(own_term_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_OWN_TERM));
+    assert_false(own_term_script(TIDE__PATCHES_ALL));
 }
 
 /* A change that comes behind a command, and is overwritten by the next leader. Returns the members
  * that the follower sees then. */
-static uint32_t split_script(unsigned rules)
+static uint32_t split_script(unsigned patches)
 {
     struct lab *lab = lab_new();
     struct tide__payload *conf = conf_payload(5);
@@ -379,7 +379,7 @@ static uint32_t split_script(unsigned rules)
     uint32_t count;
 
     members_of(&members, 3);
-    lab_open(lab, 3, rules, NULL, &members);
+    lab_open(lab, 3, patches, NULL, &members);
     lab_pump(lab);
     tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
     lab_pump(lab);
@@ -401,18 +401,18 @@ static uint32_t split_script(unsigned rules)
     return count;
 }
 
-static void test_rule_split__undoes_a_change_that_is_overwritten(void **state)
+static void test_patch_split__undoes_a_change_that_is_overwritten(void **state)
 {
     (void)state;
-    assert_int_equal(split_script(TIDE__RULES_ALL & ~TIDE__RULE_SPLIT), 5);
-    assert_int_equal(split_script(TIDE__RULES_ALL), 3);
+    assert_int_equal(split_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_SPLIT), 5);
+    assert_int_equal(split_script(TIDE__PATCHES_ALL), 3);
 }
 
 /* Six voters. A follower has a change of the first leader that was never committed. It already has
  * the term of the second leader when it asks the members of that change. Then the second leader's
  * own change replaces it at the same index. The majorities of the two need not overlap, so later
  * writes may be unknown to all that were asked. Returns the result of the read. */
-static enum tide_err read_script(unsigned rules)
+static enum tide_err read_script(unsigned patches)
 {
     struct lab *lab = lab_new();
     struct tide__payload *confs[] = {conf_payload(5), conf_payload(4)};
@@ -422,7 +422,7 @@ static enum tide_err read_script(unsigned rules)
     enum tide_err err;
 
     members_of(&members, 6);
-    lab_open(lab, 3, rules, NULL, &members);
+    lab_open(lab, 3, patches, NULL, &members);
     lab_pump(lab);
     for (uint64_t leader = 1; leader <= 2; leader++) {
         const uint64_t term = leader + 1;
@@ -443,7 +443,7 @@ static enum tide_err read_script(unsigned rules)
             lab->read_err = TIDE_ERR_BUSY;
             tide__group_read(lab->replicas[3].core, &read, lab->now_ms);
             for (uint64_t from = 4; from <= 5; from++) {
-                const struct tide__message answer = {.type = TIDE__READ_ANSWER,
+                const struct tide__message answer = {.type = TIDE__READ_RESPONSE,
                                                      .from = from,
                                                      .to = 3,
                                                      .term = 1,
@@ -470,15 +470,15 @@ static enum tide_err read_script(unsigned rules)
     return err;
 }
 
-static void test_rule_read_members__notices_a_change_that_replaces_another(void **state)
+static void test_patch_read_members__notices_a_change_that_replaces_another(void **state)
 {
     (void)state;
-    assert_int_equal(read_script(TIDE__RULES_ALL & ~TIDE__RULE_READ_MEMBERS), TIDE_OK);
-    assert_int_equal(read_script(TIDE__RULES_ALL), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(read_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_READ_MEMBERS), TIDE_OK);
+    assert_int_equal(read_script(TIDE__PATCHES_ALL), TIDE_ERR_UNAVAILABLE);
 }
 
 /* Three voters. The longer a log is, the lower is the term of its node. */
-static int pre_vote_script(unsigned rules)
+static int pre_vote_script(unsigned patches)
 {
     static const struct {
         uint64_t term, last;
@@ -490,7 +490,7 @@ static int pre_vote_script(unsigned rules)
         struct tide__stored stored;
 
         craft(&stored, states[id].term, states[id].last, 3);
-        lab_open(lab, id, rules, &stored, NULL);
+        lab_open(lab, id, patches, &stored, NULL);
         tide__stored_deinit(&stored);
     }
     lab_links(lab, "123");
@@ -500,16 +500,16 @@ static int pre_vote_script(unsigned rules)
     return leader;
 }
 
-static void test_rule_pre_vote__lets_three_that_disagree_elect(void **state)
+static void test_patch_pre_vote__lets_three_that_disagree_elect(void **state)
 {
     (void)state;
-    assert_int_equal(pre_vote_script(TIDE__RULES_ALL & ~TIDE__RULE_PRE_VOTE), 0);
-    assert_int_not_equal(pre_vote_script(TIDE__RULES_ALL), 0);
+    assert_int_equal(pre_vote_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_PRE_VOTE), 0);
+    assert_int_not_equal(pre_vote_script(TIDE__PATCHES_ALL), 0);
 }
 
 /* The third of three voters was told to take over, then removed without hearing of it. Returns how
  * many elections the other two need in a minute. */
-static unsigned retry_script(unsigned rules)
+static unsigned retry_script(unsigned patches)
 {
     struct lab *lab = lab_new();
     struct tide__stored stored;
@@ -519,11 +519,11 @@ static unsigned retry_script(unsigned rules)
 
     for (uint64_t id = 1; id <= 2; id++) {
         craft(&stored, 1, 20, 2);
-        lab_open(lab, id, rules, &stored, NULL);
+        lab_open(lab, id, patches, &stored, NULL);
         tide__stored_deinit(&stored);
     }
     craft(&stored, 1, 5, 3);
-    lab_open(lab, 3, rules, &stored, NULL);
+    lab_open(lab, 3, patches, &stored, NULL);
     tide__stored_deinit(&stored);
     lab_links(lab, "123");
     /* It knows the first as its leader, who tells it. */
@@ -536,11 +536,11 @@ static unsigned retry_script(unsigned rules)
     return elections;
 }
 
-static void test_rule_retry__lets_a_removed_server_disturb_only_once(void **state)
+static void test_patch_retry__lets_a_removed_server_disturb_only_once(void **state)
 {
     (void)state;
-    assert_true(retry_script(TIDE__RULES_ALL & ~TIDE__RULE_RETRY) > 5);
-    assert_true(retry_script(TIDE__RULES_ALL) <= 3);
+    assert_true(retry_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_RETRY) > 5);
+    assert_true(retry_script(TIDE__PATCHES_ALL) <= 3);
 }
 
 /* Leaves ones on the stack, where the functions that are called next have their variables. */
@@ -554,7 +554,7 @@ static void muddy_stack(void)
 
 /* A leader sends a snapshot, and leads again in a later term before the follower gets it. Returns
  * the last entry that the follower says it has. */
-static uint64_t old_leader_script(unsigned rules)
+static uint64_t old_leader_script(unsigned patches)
 {
     static void (*volatile const muddy)(void) = muddy_stack; /* Cannot be inlined. */
     struct lab *lab = lab_new();
@@ -570,7 +570,7 @@ static uint64_t old_leader_script(unsigned rules)
 
     message.snapshot = tide__snapshot_new(50, 5, 1, conf->parts[0], TIDE_SLICE("state"));
     craft(&stored, 6, 5, 3);
-    lab_open(lab, 3, rules, &stored, NULL);
+    lab_open(lab, 3, patches, &stored, NULL);
     tide__stored_deinit(&stored);
     lab_links(lab, "13");
     muddy();
@@ -586,20 +586,20 @@ static uint64_t old_leader_script(unsigned rules)
     return index;
 }
 
-static void test_rule_old_leader__promises_no_entries(void **state)
+static void test_patch_old_leader__promises_no_entries(void **state)
 {
     (void)state;
     /* Without the rule, the number depends on the compiler. */
-    print_message("without the rule: %llu\n",
-                  (unsigned long long)old_leader_script(TIDE__RULES_ALL & ~TIDE__RULE_OLD_LEADER));
-    assert_int_equal(old_leader_script(TIDE__RULES_ALL), 0);
+    print_message("without the rule: %llu\n", (unsigned long long)old_leader_script(
+                                                  TIDE__PATCHES_ALL & ~TIDE__PATCH_OLD_LEADER));
+    assert_int_equal(old_leader_script(TIDE__PATCHES_ALL), 0);
 }
 
 enum stuck { RESTORED, RESTORED_BEFORE_WRITE, REFUSED_LATE };
 
 /* Three voters have the same log. Then the third one comes back with an older copy of it, or one of
  * its refusals arrives late. Returns how many entries it lacks after a minute. */
-static uint64_t stuck_script(unsigned rules, enum stuck why)
+static uint64_t stuck_script(unsigned patches, enum stuck why)
 {
     struct lab *lab = lab_new();
     struct tide__payload *command = tide__payload_copy(TIDE_SLICE("\1x"));
@@ -609,7 +609,7 @@ static uint64_t stuck_script(unsigned rules, enum stuck why)
 
     for (uint64_t id = 1; id <= 3; id++) {
         craft(&stored, 1, 20, 3);
-        lab_open(lab, id, rules, &stored, NULL);
+        lab_open(lab, id, patches, &stored, NULL);
         tide__stored_deinit(&stored);
     }
     lab_links(lab, "123");
@@ -628,7 +628,7 @@ static uint64_t stuck_script(unsigned rules, enum stuck why)
     } else {
         tide__group_close(lab->replicas[3].core);
         craft(&stored, 1, 10, 3);
-        lab_open(lab, 3, rules, &stored, NULL);
+        lab_open(lab, 3, patches, &stored, NULL);
         tide__stored_deinit(&stored);
     }
     if (why == RESTORED)
@@ -643,12 +643,13 @@ static uint64_t stuck_script(unsigned rules, enum stuck why)
     return lag;
 }
 
-static void test_rule_stuck__brings_all_members_up_to_date(void **state)
+static void test_patch_stuck__brings_all_members_up_to_date(void **state)
 {
     (void)state;
     for (int why = RESTORED; why <= REFUSED_LATE; why++) {
-        assert_int_not_equal(stuck_script(TIDE__RULES_ALL & ~TIDE__RULE_STUCK, (enum stuck)why), 0);
-        assert_int_equal(stuck_script(TIDE__RULES_ALL, (enum stuck)why), 0);
+        assert_int_not_equal(stuck_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_STUCK, (enum stuck)why),
+                             0);
+        assert_int_equal(stuck_script(TIDE__PATCHES_ALL, (enum stuck)why), 0);
     }
 }
 
@@ -666,7 +667,7 @@ static bool commits_at_once(struct lab *lab, int id)
 
 /* Writes come so often that no heartbeats are needed, then they pause. Tries all moments and
  * lengths of the pause. Returns how many writes had to wait. */
-static unsigned heartbeat_script(unsigned rules)
+static unsigned heartbeat_script(unsigned patches)
 {
     unsigned late = 0;
 
@@ -677,7 +678,7 @@ static unsigned heartbeat_script(unsigned rules)
 
             members_of(&members, 3);
             for (uint64_t id = 1; id <= 3; id++)
-                lab_open(lab, id, rules, NULL, &members);
+                lab_open(lab, id, patches, NULL, &members);
             lab_links(lab, "123");
             lab_elect(lab, 1);
             lab_heartbeats(lab, 1);
@@ -693,24 +694,24 @@ static unsigned heartbeat_script(unsigned rules)
     return late;
 }
 
-static void test_rule_heartbeat__lets_no_write_wait_after_a_pause(void **state)
+static void test_patch_heartbeat__lets_no_write_wait_after_a_pause(void **state)
 {
     (void)state;
-    assert_int_not_equal(heartbeat_script(TIDE__RULES_ALL & ~TIDE__RULE_HEARTBEAT), 0);
-    assert_int_equal(heartbeat_script(TIDE__RULES_ALL), 0);
+    assert_int_not_equal(heartbeat_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_HEARTBEAT), 0);
+    assert_int_equal(heartbeat_script(TIDE__PATCHES_ALL), 0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rule_own_term__keeps_two_majorities_from_disagreeing),
-        cmocka_unit_test(test_rule_split__undoes_a_change_that_is_overwritten),
-        cmocka_unit_test(test_rule_read_members__notices_a_change_that_replaces_another),
-        cmocka_unit_test(test_rule_pre_vote__lets_three_that_disagree_elect),
-        cmocka_unit_test(test_rule_retry__lets_a_removed_server_disturb_only_once),
-        cmocka_unit_test(test_rule_old_leader__promises_no_entries),
-        cmocka_unit_test(test_rule_stuck__brings_all_members_up_to_date),
-        cmocka_unit_test(test_rule_heartbeat__lets_no_write_wait_after_a_pause),
+        cmocka_unit_test(test_patch_own_term__keeps_two_majorities_from_disagreeing),
+        cmocka_unit_test(test_patch_split__undoes_a_change_that_is_overwritten),
+        cmocka_unit_test(test_patch_read_members__notices_a_change_that_replaces_another),
+        cmocka_unit_test(test_patch_pre_vote__lets_three_that_disagree_elect),
+        cmocka_unit_test(test_patch_retry__lets_a_removed_server_disturb_only_once),
+        cmocka_unit_test(test_patch_old_leader__promises_no_entries),
+        cmocka_unit_test(test_patch_stuck__brings_all_members_up_to_date),
+        cmocka_unit_test(test_patch_heartbeat__lets_no_write_wait_after_a_pause),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

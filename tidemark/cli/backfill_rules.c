@@ -153,8 +153,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct backfill *b,
 {
     const struct option_row rows[] = {
         {"--url", OPTION_TEXT, &b->client.url},
-        {"--from", OPTION_MOMENT, &b->from_ms},
-        {"--to", OPTION_MOMENT, &b->to_ms},
+        {"--from", OPTION_TIMESTAMP, &b->from_ms},
+        {"--to", OPTION_TIMESTAMP, &b->to_ms},
         {"--tenant", OPTION_TEXT, &b->client.tenant},
         {"--file", OPTION_TEXT, &b->file},
         {"--group", OPTION_TEXT, &b->group},

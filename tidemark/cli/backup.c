@@ -138,7 +138,7 @@ static void drop_rows(Backup__Backup *list)
     for (size_t i = 0; i < list->n_blocks; i++) {
         Store__BlockEntry *block = list->blocks[i];
 
-        if (tide_level_row_ms(block->level) == 0)
+        if (tide_level_resolution_ms(block->level) == 0)
             samples = block;
         else if (samples != NULL && samples->index == block->index &&
                  samples->shard == block->shard &&

@@ -59,7 +59,7 @@ enum tide_err backup_place_open(const struct backup_place_options *options,
                                 struct backup_place *place, struct tide_diag *diag)
 {
     const struct tide_objects_options store = {
-        .url = options->url, .path_style = options->path_style, .unproven = true};
+        .url = options->url, .path_style = options->path_style, .skip_check = true};
     bool is_owned = false;
     enum tide_err err;
 

@@ -143,7 +143,7 @@ static void print_text(const char *path, const struct tide_block *block)
 {
     const struct tide_block_info *info = tide_block_info(block);
     const uint64_t pages = info->sample_bytes;
-    const int64_t row_ms = tide_level_row_ms(info->level);
+    const int64_t resolution_ms = tide_level_resolution_ms(info->level);
     char from[40], to[40], slice[64];
 
     slice[tide_duration_format(info->slice_ms, slice)] = '\0';
@@ -151,11 +151,11 @@ static void print_text(const char *path, const struct tide_block *block)
     printf("  tenant      %s\n  shard       %" PRIu32 "\n  level       %" PRIu32 "\n", info->tenant,
            info->shard, info->level);
     printf("  times       %s to %s\n", time_text(info->min_ms, from), time_text(info->max_ms, to));
-    if (row_ms > 0)
+    if (resolution_ms > 0)
         printf("  rows        of %" PRId64
                " minutes in place of samples, in lanes that stand at later "
                "times than theirs\n",
-               row_ms / 60000);
+               resolution_ms / 60000);
     printf("  series      %" PRIu64 "\n", info->series);
     printf("  samples     %" PRIu64 ", of them %" PRIu64 " histograms\n", info->samples,
            info->histograms);
@@ -222,8 +222,8 @@ static enum tide_err print_json(const char *path, struct tide_block *block, bool
     tide_json_field_str(&json, "tenant", info->tenant);
     pair_u64(&json, "shard", info->shard);
     pair_u64(&json, "level", info->level);
-    if (tide_level_row_ms(info->level) > 0)
-        pair_i64(&json, "rowMs", tide_level_row_ms(info->level));
+    if (tide_level_resolution_ms(info->level) > 0)
+        pair_i64(&json, "rowMs", tide_level_resolution_ms(info->level));
     pair_i64(&json, "minTimeMs", info->min_ms);
     pair_i64(&json, "maxTimeMs", info->max_ms);
     pair_u64(&json, "series", info->series);

@@ -36,8 +36,9 @@ int slo_cli(int argc, char **argv);
 
 /* Prints what the relabelling rules make of a series such as x{a="b"}: its new labels, or
  * "dropped". tenant may be NULL. Errors, with diag: TIDE_ERR_INVALID, series is no label set. */
-TIDE_CHECK_RESULT enum tide_err relabel_show(const struct tide_sieve *sieve, const char *series,
-                                             const char *tenant, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err relabel_show(const struct tide_tenant_relabel *tenant_relabel,
+                                             const char *series, const char *tenant,
+                                             struct tide_diag *diag);
 /* Checks the rules with the data of a running Tidemark or Prometheus, and prints what is wrong.
  * Errors with diag: those of tide_ruler_lint(); TIDE_ERR_UNAVAILABLE, it does not answer. */
 TIDE_CHECK_RESULT enum tide_err lint_rules(const struct tide_ruler_settings *settings,

@@ -134,7 +134,7 @@ static int run_status(struct cli *cli)
         struct tide_cluster_status status = {0};
         struct tide_diag diag = {{0}};
         const enum tide_err err = tide_cluster_status(cli->view, ASK_MS, &status, &diag);
-        const bool settled = err == TIDE_OK && tide_cluster_is_settled(&status, NULL);
+        const bool settled = err == TIDE_OK && tide_cluster_is_stable(&status, NULL);
 
         if (settled || !cli->wait || tide_clock_mono_ms() >= deadline_ms) {
             bool good;
@@ -155,8 +155,8 @@ static int run_status(struct cli *cli)
 /* ---- Orders ---- */
 
 /* Returns whether the cluster's state shows that the order has been carried out. */
-static bool carried_out(const struct tide_cluster_order *order,
-                        const struct tide_cluster_status *status)
+static bool is_command_done(const struct tide_cluster_command *order,
+                            const struct tide_cluster_status *status)
 {
     const struct tide_cluster_map *map = status->map;
     const struct tide_cluster_node *node = tide_cluster_map_node(map, order->node);
@@ -167,12 +167,12 @@ static bool carried_out(const struct tide_cluster_order *order,
         return node != NULL && node->state == TIDE_NODE_DRAINED;
     case TIDE_CLUSTER_ACTIVATE:
         return node != NULL && node->state == TIDE_NODE_ACTIVE &&
-               tide_cluster_is_settled(status, NULL);
+               tide_cluster_is_stable(status, NULL);
     case TIDE_CLUSTER_DECOMMISSION:
         return node == NULL || node->state == TIDE_NODE_REMOVED;
     case TIDE_CLUSTER_MOVE:
-        replica = tide_cluster_shard_on(&map->shards[order->shard], order->to_node);
-        return tide_cluster_shard_on(&map->shards[order->shard], order->node) == NULL &&
+        replica = tide_cluster_shard_replica_on(&map->shards[order->shard], order->to_node);
+        return tide_cluster_shard_replica_on(&map->shards[order->shard], order->node) == NULL &&
                replica != NULL && replica->state == TIDE_REPLICA_VOTER;
     case TIDE_CLUSTER_LEAD:
         return tide_shard_state(status, order->shard).leader == order->node;
@@ -183,7 +183,7 @@ static bool carried_out(const struct tide_cluster_order *order,
     return false;
 }
 
-static int wait_for_order(struct cli *cli, const struct tide_cluster_order *order)
+static int wait_for_command(struct cli *cli, const struct tide_cluster_command *order)
 {
     const int64_t deadline_ms = tide_clock_mono_ms() + cli->timeout_ms;
 
@@ -192,7 +192,7 @@ static int wait_for_order(struct cli *cli, const struct tide_cluster_order *orde
         bool done = false;
 
         if (tide_cluster_status(cli->view, ASK_MS, &status, NULL) == TIDE_OK) {
-            done = order->shard < status.map->shard_count && carried_out(order, &status);
+            done = order->shard < status.map->shard_count && is_command_done(order, &status);
             tide_cluster_status_deinit(&status);
         }
         if (done)
@@ -205,38 +205,38 @@ static int wait_for_order(struct cli *cli, const struct tide_cluster_order *orde
     }
 }
 
-static int run_order(struct cli *cli, const struct tide_cluster_order *order)
+static int run_command(struct cli *cli, const struct tide_cluster_command *order)
 {
     struct tide_diag diag = {{0}};
-    const enum tide_err err = tide_cluster_order(cli->view, order, ASK_MS, &diag);
+    const enum tide_err err = tide_cluster_command(cli->view, order, ASK_MS, &diag);
 
     if (err != TIDE_OK)
         return failure(err, &diag);
-    return cli->wait ? wait_for_order(cli, order) : EXIT_DONE;
+    return cli->wait ? wait_for_command(cli, order) : EXIT_DONE;
 }
 
-static int run_node_order(struct cli *cli, enum tide_cluster_admin what)
+static int run_node_command(struct cli *cli, enum tide_cluster_command_type what)
 {
-    struct tide_cluster_order order = {.what = what, .force = cli->force};
+    struct tide_cluster_command order = {.what = what, .force = cli->force};
 
     if (cli->arg_count != 1 || !node_arg(cli, 0, &order.node))
         return options_failure("cluster", "name one node by its number or address");
-    return run_order(cli, &order);
+    return run_command(cli, &order);
 }
 
 static int run_drain(struct cli *cli)
 {
-    return run_node_order(cli, TIDE_CLUSTER_DRAIN);
+    return run_node_command(cli, TIDE_CLUSTER_DRAIN);
 }
 
 static int run_activate(struct cli *cli)
 {
-    return run_node_order(cli, TIDE_CLUSTER_ACTIVATE);
+    return run_node_command(cli, TIDE_CLUSTER_ACTIVATE);
 }
 
 static int run_decommission(struct cli *cli)
 {
-    return run_node_order(cli, TIDE_CLUSTER_DECOMMISSION);
+    return run_node_command(cli, TIDE_CLUSTER_DECOMMISSION);
 }
 
 static int run_recover(struct cli *cli)
@@ -256,21 +256,21 @@ static int run_recover(struct cli *cli)
 
 static int run_move(struct cli *cli)
 {
-    struct tide_cluster_order order = {.what = TIDE_CLUSTER_MOVE};
+    struct tide_cluster_command order = {.what = TIDE_CLUSTER_MOVE};
 
     if (cli->arg_count != 3 || !number_arg(cli, 0, &order.shard) ||
         !node_arg(cli, 1, &order.node) || !node_arg(cli, 2, &order.to_node))
         return options_failure("cluster", "move takes the number of a shard and two nodes");
-    return run_order(cli, &order);
+    return run_command(cli, &order);
 }
 
 static int run_lead(struct cli *cli)
 {
-    struct tide_cluster_order order = {.what = TIDE_CLUSTER_LEAD};
+    struct tide_cluster_command order = {.what = TIDE_CLUSTER_LEAD};
 
     if (cli->arg_count != 2 || !number_arg(cli, 0, &order.shard) || !node_arg(cli, 1, &order.node))
         return options_failure("cluster", "lead takes the number of a shard and a node");
-    return run_order(cli, &order);
+    return run_command(cli, &order);
 }
 
 static int run_set(struct cli *cli)

@@ -39,10 +39,10 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
 static enum tide_err decommission(struct tide_cluster_view *view, uint32_t node,
                                   struct tide_diag *diag)
 {
-    const struct tide_cluster_order order = {
+    const struct tide_cluster_command order = {
         .what = TIDE_CLUSTER_DECOMMISSION, .node = node, .force = true};
 
-    return tide_cluster_order(view, &order, ORDER_MS, diag);
+    return tide_cluster_command(view, &order, ORDER_MS, diag);
 }
 
 /* The lost nodes are decommissioned before any shard continues without them. If they came back

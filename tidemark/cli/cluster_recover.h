@@ -9,7 +9,7 @@
 /* Prints which shards have lost their majority with these nodes, and what continuing means. If acts
  * is set, decommissions the lost nodes, and continues the shards with the most advanced replicas
  * that are left. If some shards fail, the others continue, and the call may be repeated. Errors
- * with diag: those of tide_recovery_plan(), tide_recovery_run() and tide_cluster_order();
+ * with diag: those of tide_recovery_plan(), tide_recovery_run() and tide_cluster_command();
  * TIDE_ERR_INVALID, no shard has lost its majority; TIDE_ERR_UNAVAILABLE, some shards failed. */
 TIDE_CHECK_RESULT enum tide_err cluster_recover(struct tide_cluster_view *view,
                                                 const uint32_t *lost, uint32_t lost_count,

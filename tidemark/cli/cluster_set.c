@@ -15,7 +15,7 @@ static int by_text(const void *a, const void *b)
     return tide_slice_cmp(x->key, y->key);
 }
 
-static enum tide_err take_argument(const char *text, struct tide_cluster_order *order,
+static enum tide_err take_argument(const char *text, struct tide_cluster_command *order,
                                    struct tide_setting *out, struct tide_diag *diag)
 {
     const struct tide_slice all = tide_slice_str(text);
@@ -39,7 +39,7 @@ static enum tide_err take_argument(const char *text, struct tide_cluster_order *
 }
 
 /* Reads the arguments into the order. lines must have room for all of them. */
-static enum tide_err take_arguments(char **args, int arg_count, struct tide_cluster_order *order,
+static enum tide_err take_arguments(char **args, int arg_count, struct tide_cluster_command *order,
                                     struct tide_setting *lines, struct tide_buf *changes,
                                     struct tide_diag *diag)
 {
@@ -60,7 +60,7 @@ static enum tide_err take_arguments(char **args, int arg_count, struct tide_clus
     if (tide_buf_ok(changes) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     order->settings = tide_buf_view(changes);
-    return tide_settings_sound(order->settings)
+    return tide_settings_valid(order->settings)
                ? TIDE_OK
                : tide_diag_err(diag, TIDE_ERR_INVALID,
                                "a key is there twice, or has odd characters");
@@ -87,7 +87,7 @@ static void print_all(const struct tide_cluster_map *map)
 
 static void print_changes(const struct tide_cluster_map *before,
                           const struct tide_cluster_map *after,
-                          const struct tide_cluster_order *order)
+                          const struct tide_cluster_command *order)
 {
     struct tide_slice rest = order->settings;
     struct tide_setting setting;
@@ -100,11 +100,11 @@ static void print_changes(const struct tide_cluster_map *before,
 }
 
 static enum tide_err change(struct tide_cluster_view *view, const struct tide_cluster_map *before,
-                            const struct tide_cluster_order *order, int64_t timeout_ms,
+                            const struct tide_cluster_command *order, int64_t timeout_ms,
                             struct tide_diag *diag)
 {
     struct tide_cluster_status after;
-    enum tide_err err = tide_cluster_order(view, order, timeout_ms, diag);
+    enum tide_err err = tide_cluster_command(view, order, timeout_ms, diag);
 
     if (err == TIDE_OK)
         err = tide_cluster_status(view, timeout_ms, &after, diag);
@@ -118,7 +118,7 @@ static enum tide_err change(struct tide_cluster_view *view, const struct tide_cl
 enum tide_err cluster_set(struct tide_cluster_view *view, char **args, int arg_count, bool force,
                           int64_t timeout_ms, struct tide_diag *diag)
 {
-    struct tide_cluster_order order = {.what = TIDE_CLUSTER_SET, .force = force};
+    struct tide_cluster_command order = {.what = TIDE_CLUSTER_SET, .force = force};
     struct tide_cluster_status before;
     struct tide_buf changes = {0};
     struct tide_setting *lines;

@@ -98,7 +98,7 @@ static enum tide_err take_bytes(void *context, struct tide_slice bytes, struct t
 {
     struct export *export = context;
     size_t done = 0, taken = 0;
-    struct tide_read_part part;
+    struct tide_read_frame_content part;
     enum tide_err err;
 
     tide_buf_slice(&export->stream, bytes);
@@ -280,8 +280,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
     struct option_texts matches = {.count = 0};
     const struct option_row rows[] = {
         {"--url", OPTION_TEXT, &flags->client.url},
-        {"--from", OPTION_MOMENT, &flags->from_ms},
-        {"--to", OPTION_MOMENT, &flags->to_ms},
+        {"--from", OPTION_TIMESTAMP, &flags->from_ms},
+        {"--to", OPTION_TIMESTAMP, &flags->to_ms},
         {"--tenant", OPTION_TEXT, &flags->client.tenant},
         {"--match", OPTION_TEXTS, &matches},
         {"--timeout", OPTION_TIME, &flags->client.retry_for_ms},

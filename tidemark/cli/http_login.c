@@ -25,7 +25,7 @@ struct sections {
 
 #define KEY(structure, member)                                                                     \
     {                                                                                              \
-#member, tide_yaml_text, offsetof(struct structure, member)                                \
+#member, tide_yaml_string, offsetof(struct structure, member)                              \
     }
 
 /* Returns a path as the process can open it: relative ones begin in the folder of the file that

@@ -135,8 +135,8 @@ static enum tide_err add_histograms(struct import *import, struct tide_labels la
 
 /* ---- Blocks ---- */
 
-static void tell_progress(struct import *import, uint64_t before,
-                          const struct tide_tsdb_folder *folder)
+static void report_progress(struct import *import, uint64_t before,
+                            const struct tide_tsdb_folder *folder)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
@@ -259,7 +259,7 @@ static enum tide_err import_block(struct import *import, const struct tide_tsdb_
         if (err != TIDE_OK)
             break;
         err = import_series(import, reader, labels, diag);
-        tell_progress(import, before, folder);
+        report_progress(import, before, folder);
     }
     if (err == TIDE_END) {
         deleted = tide_tsdb_deleted_samples(reader);

@@ -112,7 +112,7 @@ enum tide_err lint_rules(const struct tide_ruler_settings *settings, const char 
                                                 .body = HTTP_BODY_FORM,
                                                 .retry_for_ms = QUERY_TRIED_MS};
     struct store store = {.client = NULL};
-    const struct tide_lint_store calls = {&store, query};
+    const struct tide_lint_source calls = {&store, query};
     struct tide_buf report = {0};
     enum tide_err err;
 

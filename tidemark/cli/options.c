@@ -37,7 +37,7 @@ static bool parse_size(const char *text, double max, double *out)
 }
 
 /* A number above 1 is refused, because it is more likely a percentage without its sign. */
-static bool parse_share(struct tide_slice text, double *out)
+static bool parse_fraction(struct tide_slice text, double *out)
 {
     const bool percent = tide_slice_ends(text, TIDE_SLICE("%"));
 
@@ -90,10 +90,10 @@ static bool read_value(const struct option_row *row, const char *value)
     case OPTION_DURATION:
         return tide_duration_parse_months(text, &whole) && whole > 0 &&
                (*(int64_t *)row->to = whole) > 0;
-    case OPTION_MOMENT:
+    case OPTION_TIMESTAMP:
         return tide_time_parse(text, row->to);
-    case OPTION_SHARE:
-        return parse_share(text, row->to);
+    case OPTION_FRACTION:
+        return parse_fraction(text, row->to);
     case OPTION_NUMBER:
         return tide_number_parse(text, row->to) && *(double *)row->to >= 0 &&
                isfinite(*(double *)row->to);
@@ -113,9 +113,9 @@ static const char *example(enum option_kind kind)
     case OPTION_TIME:
     case OPTION_DURATION:
         return "a duration, such as 30s or 10m";
-    case OPTION_MOMENT:
+    case OPTION_TIMESTAMP:
         return "a time, such as 2026-01-31T00:00:00Z";
-    case OPTION_SHARE:
+    case OPTION_FRACTION:
         return "a share, such as 2% or 0.02";
     case OPTION_NUMBER:
         return "a number from 0";

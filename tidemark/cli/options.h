@@ -14,17 +14,17 @@ struct option_texts {
 };
 
 enum option_kind {
-    OPTION_FLAG,     /* bool */
-    OPTION_TEXT,     /* const char * */
-    OPTION_TEXTS,    /* struct option_texts */
-    OPTION_COUNT,    /* uint32_t from 1, such as 2000, 100k or 2M */
-    OPTION_SEED,     /* uint64_t */
-    OPTION_BYTES,    /* uint64_t, such as 1500000, 800MB or 2GiB */
-    OPTION_TIME,     /* int64_t in milliseconds, not negative, such as 15s */
-    OPTION_DURATION, /* The same, from 1 ms. */
-    OPTION_MOMENT,   /* int64_t in milliseconds since 1970, such as 2026-01-31T00:00:00Z */
-    OPTION_SHARE,    /* double: 0 to 1, or any percentage, such as 2% */
-    OPTION_NUMBER    /* double, not negative */
+    OPTION_FLAG,      /* bool */
+    OPTION_TEXT,      /* const char * */
+    OPTION_TEXTS,     /* struct option_texts */
+    OPTION_COUNT,     /* uint32_t from 1, such as 2000, 100k or 2M */
+    OPTION_SEED,      /* uint64_t */
+    OPTION_BYTES,     /* uint64_t, such as 1500000, 800MB or 2GiB */
+    OPTION_TIME,      /* int64_t in milliseconds, not negative, such as 15s */
+    OPTION_DURATION,  /* The same, from 1 ms. */
+    OPTION_TIMESTAMP, /* int64_t in milliseconds since 1970, such as 2026-01-31T00:00:00Z */
+    OPTION_FRACTION,  /* double: 0 to 1, or any percentage, such as 2% */
+    OPTION_NUMBER     /* double, not negative */
 };
 
 struct option_row {

@@ -4,11 +4,11 @@
 
 #include <stdio.h>
 
-enum tide_err relabel_show(const struct tide_sieve *sieve, const char *series, const char *tenant,
-                           struct tide_diag *diag)
+enum tide_err relabel_show(const struct tide_tenant_relabel *tenant_relabel, const char *series,
+                           const char *tenant, struct tide_diag *diag)
 {
-    const struct tide_sieve_lists lists =
-        tide_sieve_find(sieve, tide_slice_str(tenant != NULL ? tenant : "anonymous"));
+    const struct tide_tenant_relabel_rules lists = tide_tenant_relabel_find(
+        tenant_relabel, tide_slice_str(tenant != NULL ? tenant : "anonymous"));
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_diag cause = {{0}};
     struct tide_buf text = {0};
@@ -21,7 +21,7 @@ enum tide_err relabel_show(const struct tide_sieve *sieve, const char *series, c
         tide_arena_free(arena);
         return tide_diag_err(diag, err, "--relabel: %s", cause.text);
     }
-    err = tide_sieve_apply(&lists, labels, arena, &labels);
+    err = tide_tenant_relabel_apply(&lists, labels, arena, &labels);
     if (err == TIDE_OK)
         tide_labels_print(labels, &text);
     if (err == TIDE_OK)

@@ -366,7 +366,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
     const struct option_row rows[] = {
         {"--from", OPTION_TEXT, &flags->place.url},
         {"--url", OPTION_TEXT, &flags->client.url},
-        {"--at", OPTION_MOMENT, &flags->at_ms},
+        {"--at", OPTION_TIMESTAMP, &flags->at_ms},
         {"--tenant", OPTION_TEXT, &flags->tenant},
         {"--as", OPTION_TEXT, &flags->as},
         {"--list", OPTION_FLAG, &flags->lists},

@@ -56,8 +56,8 @@ struct sender {
 struct group {
     const struct tide_block_entry *blocks;
     size_t count;
-    int64_t row_ms;   /* 0: samples. */
-    int64_t slice_ms; /* Slice length of the largest block. */
+    int64_t resolution_ms; /* 0: samples. */
+    int64_t slice_ms;      /* Slice length of the largest block. */
     int64_t min_ms, max_ms;
     struct tide_slice tenant; /* The tenant that gets the series. */
     struct tide_tombstone *tombstones;
@@ -84,7 +84,7 @@ static int by_group(const void *a, const void *b)
     int order = tide_slice_cmp(x->tenant, y->tenant);
 
     if (order == 0)
-        order = compare(tide_level_row_ms(x->level), tide_level_row_ms(y->level));
+        order = compare(tide_level_resolution_ms(x->level), tide_level_resolution_ms(y->level));
     if (order == 0)
         order = compare(fortnight_of(x->min_ms), fortnight_of(y->min_ms));
     return order != 0 ? order : compare(fortnight_of(x->max_ms), fortnight_of(y->max_ms));
@@ -111,12 +111,13 @@ static enum tide_err add_tombstones(const struct restore *restore, struct group 
             !tide_slice_eq(t->tenant, block->tenant))
             continue;
         err = tide_mem_grow((void **)&group->tombstones, &group->tombstone_capacity,
-                            group->tombstone_count + TIDE_LANES, sizeof(struct tide_tombstone));
-        if (err == TIDE_OK && group->row_ms == 0)
+                            group->tombstone_count + TIDE_DOWNSAMPLE_AGGREGATES,
+                            sizeof(struct tide_tombstone));
+        if (err == TIDE_OK && group->resolution_ms == 0)
             group->tombstones[group->tombstone_count++] = *t;
         else if (err == TIDE_OK)
             group->tombstone_count +=
-                tide_rows_tombstones(block, t, &group->tombstones[group->tombstone_count]);
+                tide_downsampled_tombstones(block, t, &group->tombstones[group->tombstone_count]);
     }
     return err;
 }
@@ -175,7 +176,7 @@ static enum tide_err part_begin(struct sender *sender, const struct group *group
     const struct tide_block_builder_options options = {
         .tenant = group->tenant,
         .shard = shard,
-        .level = group->row_ms > 0 ? tide_row_level(group->row_ms) : 0,
+        .level = group->resolution_ms > 0 ? tide_resolution_level(group->resolution_ms) : 0,
         .slice_ms = group->slice_ms,
         .identity_seed = sender->restore->identity_seed,
         .memory_bytes_max = PART_MEMORY_BYTES};
@@ -308,7 +309,7 @@ static bool group_take(struct restore *restore, struct group *group)
     pthread_mutex_unlock(&restore->lock);
     if (group->count == 0)
         return false;
-    group->row_ms = tide_level_row_ms(first->level);
+    group->resolution_ms = tide_level_resolution_ms(first->level);
     group->tenant = restore->as == NULL ? first->tenant : tide_slice_str(restore->as);
     return true;
 }

@@ -60,7 +60,7 @@ static bool is_new_to_store(const struct restore *restore, struct tide_slice ten
 
 /* A state that cannot be read is left out: the ruler would not use it either. */
 static enum tide_err restore_rule_state(const struct restore *restore, struct http_client *client,
-                                        const Store__Document *state, struct tide_diag *diag)
+                                        const Store__KvEntry *state, struct tide_diag *diag)
 {
     const struct tide_slice value = tide_proto_slice(state->value);
     struct tide_arena *arena;

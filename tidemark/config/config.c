@@ -158,7 +158,7 @@ static enum tide_err settle_own_numbers(const struct config_file *file, struct c
     c->memory_bytes_max = tide_memory_limit("") / 100 * 85;
     err = settle_numbers(own_numbers, sizeof(own_numbers) / sizeof(own_numbers[0]), file, c, diag);
     if (err == TIDE_OK && row != NULL && strcmp(row, "auto") == 0)
-        c->query_row_max_ms = tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1];
+        c->query_row_max_ms = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
     else if (err == TIDE_OK)
         err = config_settle_duration("query.max_source_resolution", row, "0s", 0,
                                      &c->query_row_max_ms, diag);
@@ -340,16 +340,16 @@ static enum tide_err write_common(const struct config_file *file, const struct c
 
     if (flags->retention != NULL)
         given.retention = (char *)(uintptr_t)flags->retention; /* Only read. */
-    err = config_common_write(&given, false, &c->common_given, diag);
+    err = config_common_write(&given, false, &c->cluster_settings_given, diag);
     if (file->shards != NULL)
-        tide_buf_printf(&c->common_given, "shards=%u\n", c->shards);
+        tide_buf_printf(&c->cluster_settings_given, "shards=%u\n", c->shards);
     if (file->cluster != NULL && file->cluster->replication != NULL)
-        tide_buf_printf(&c->common_given, "cluster.replication=%u\n", c->replication);
-    return err == TIDE_OK ? config_common_write(&given, true, &c->common, diag) : err;
+        tide_buf_printf(&c->cluster_settings_given, "cluster.replication=%u\n", c->replication);
+    return err == TIDE_OK ? config_common_write(&given, true, &c->cluster_settings, diag) : err;
 }
 
-enum tide_err config_go_by(const struct config *own, struct tide_slice settings, struct config *out,
-                           struct tide_diag *diag)
+enum tide_err config_with_settings(const struct config *own, struct tide_slice settings,
+                                   struct config *out, struct tide_diag *diag)
 {
     static const struct config_flags no_flags;
     struct config_file file = {0};
@@ -361,7 +361,7 @@ enum tide_err config_go_by(const struct config *own, struct tide_slice settings,
     /* The caller frees the file. */
     config.file = NULL;
     config.seeds_memory = NULL;
-    config.sieve = NULL;
+    config.tenant_relabel = NULL;
     config.tenants = NULL;
     config.tenant_count = 0;
     config.selectors = (struct tide_selectors){.list = NULL};
@@ -370,7 +370,7 @@ enum tide_err config_go_by(const struct config *own, struct tide_slice settings,
     config.limits = (struct tide_limits_table){.count = 0};
     config.blocks_folder = NULL;
     config.blocks_store = NULL;
-    config.common = config.common_given = (struct tide_buf){0};
+    config.cluster_settings = config.cluster_settings_given = (struct tide_buf){0};
     config.common_memory = tide_arena_new(0);
     err = config.common_memory == NULL
               ? TIDE_ERR_NO_MEMORY
@@ -384,8 +384,8 @@ enum tide_err config_go_by(const struct config *own, struct tide_slice settings,
     return err;
 }
 
-enum tide_err config_common_settle(struct tide_slice settings, struct tide_buf *out,
-                                   struct tide_diag *diag)
+enum tide_err config_settings_normalize(struct tide_slice settings, struct tide_buf *out,
+                                        struct tide_diag *diag)
 {
     static const struct config nothing = {.in_cluster = true, .data_dir = ""};
     struct tide_arena *arena = tide_arena_new(0);
@@ -395,7 +395,7 @@ enum tide_err config_common_settle(struct tide_slice settings, struct tide_buf *
         arena == NULL ? TIDE_ERR_NO_MEMORY : config_common_read(settings, true, arena, &file, diag);
 
     if (err == TIDE_OK)
-        err = config_go_by(&nothing, settings, &config, diag);
+        err = config_with_settings(&nothing, settings, &config, diag);
     if (err == TIDE_OK) {
         err = config_common_write(&file, true, out, diag);
         config_deinit(&config);
@@ -405,15 +405,16 @@ enum tide_err config_common_settle(struct tide_slice settings, struct tide_buf *
 }
 
 /* Returns what is done to the labels of one tenant's series, or of everybody's. */
-static struct tide_sieve_tenant sieve_tenant(const char *name,
-                                             const struct tide_relabel_rule *rules, unsigned count,
-                                             const struct config_file_ha *ha)
+static struct tide_tenant_relabel_config sieve_tenant(const char *name,
+                                                      const struct tide_relabel_rule *rules,
+                                                      unsigned count,
+                                                      const struct config_file_ha *ha)
 {
-    return (struct tide_sieve_tenant){.name = name,
-                                      .rules = rules,
-                                      .count = count,
-                                      .replica_label = ha->replica_label,
-                                      .cluster_label = ha->cluster_label};
+    return (struct tide_tenant_relabel_config){.name = name,
+                                               .rules = rules,
+                                               .count = count,
+                                               .replica_label = ha->replica_label,
+                                               .cluster_label = ha->cluster_label};
 }
 
 /* A cluster label alone would do nothing. */
@@ -434,9 +435,10 @@ static enum tide_err settle_sieve(const struct config_file *file, struct config 
                                   struct tide_diag *diag)
 {
     const struct config_file_limits *limits = &file->limits;
-    const struct tide_sieve_tenant all = sieve_tenant(NULL, file->write_relabel_configs,
-                                                      file->write_relabel_configs_count, &file->ha);
-    struct tide_sieve_tenant *tenants = tide_mem_array(limits->tenants_count, sizeof(*tenants));
+    const struct tide_tenant_relabel_config all = sieve_tenant(
+        NULL, file->write_relabel_configs, file->write_relabel_configs_count, &file->ha);
+    struct tide_tenant_relabel_config *tenants =
+        tide_mem_array(limits->tenants_count, sizeof(*tenants));
     struct tide_diag cause = {{0}};
     enum tide_err err = tenants == NULL ? TIDE_ERR_NO_MEMORY : check_ha(&file->ha, "", diag);
 
@@ -450,7 +452,8 @@ static enum tide_err settle_sieve(const struct config_file *file, struct config 
                                   tenant->write_relabel_configs_count, &tenant->ha);
     }
     if (err == TIDE_OK) {
-        err = tide_sieve_new(&all, tenants, limits->tenants_count, &c->sieve, &cause);
+        err = tide_tenant_relabel_new(&all, tenants, limits->tenants_count, &c->tenant_relabel,
+                                      &cause);
         if (err != TIDE_OK)
             err = tide_diag_err(diag, err, "write_relabel_configs: %s", cause.text);
     }
@@ -502,8 +505,8 @@ void config_deinit(struct config *config)
     config->seeds_memory = NULL;
     tide_mem_free(config->join_tokens);
     config->join_tokens = NULL;
-    tide_sieve_unref(config->sieve);
-    config->sieve = NULL;
+    tide_tenant_relabel_unref(config->tenant_relabel);
+    config->tenant_relabel = NULL;
     tide_mem_free(config->tenants);
     config->tenants = NULL;
     config_selectors_free(config->selectors_memory);
@@ -514,8 +517,8 @@ void config_deinit(struct config *config)
     config->limits.tenants = NULL;
     tide_mem_free(config->blocks_folder);
     config->blocks_folder = NULL;
-    tide_buf_deinit(&config->common_given);
-    tide_buf_deinit(&config->common);
+    tide_buf_deinit(&config->cluster_settings_given);
+    tide_buf_deinit(&config->cluster_settings);
     tide_arena_free(config->common_memory);
     config->common_memory = NULL;
 }

@@ -299,7 +299,8 @@ struct config {
     int64_t http_drain_ms;
     uint64_t write_body_bytes_max, write_decoded_bytes_max, write_in_flight_bytes_max;
     uint32_t labels_per_series_max, label_name_bytes_max, label_value_bytes_max;
-    struct tide_sieve *sieve;      /* Changes labels of written series; NULL: it does nothing. */
+    struct tide_tenant_relabel
+        *tenant_relabel;           /* Changes labels of written series; NULL: it does nothing. */
     struct tide_otlp_options otlp; /* Borrows from the file. */
     const char *otlp_grpc_listen;  /* NULL: no gRPC. */
     int64_t query_timeout_ms, query_lookback_ms, query_row_max_ms, query_slow_ms;
@@ -336,8 +337,8 @@ struct config {
     char *join_tokens;          /* One in a line, for tide_rpc_options. NULL: none. A secret. */
     /* The settings that a cluster shares (tide/cluster/settings.h), from the file and the flags:
      * only those given there, with shards and cluster.replication; and all, with defaults. */
-    struct tide_buf common_given, common;
-    struct tide_arena *common_memory; /* Owns the texts of config_go_by(); or NULL. */
+    struct tide_buf cluster_settings_given, cluster_settings;
+    struct tide_arena *common_memory; /* Owns the texts of config_with_settings(); or NULL. */
 };
 
 /* Reads flags->config_path when it is set, puts the flags over it, fills in defaults and checks
@@ -361,10 +362,11 @@ bool config_is_common(const char *key);
 /* Returns own with the cluster's settings in place of its own. out borrows from own; the caller
  * calls config_deinit(). Errors with diag: TIDE_ERR_INVALID: a key or value is wrong;
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err config_go_by(const struct config *own, struct tide_slice settings,
-                                             struct config *out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err config_with_settings(const struct config *own,
+                                                     struct tide_slice settings, struct config *out,
+                                                     struct tide_diag *diag);
 /* Checks settings and appends them in their usual form. Errors as above. */
-TIDE_CHECK_RESULT enum tide_err config_common_settle(struct tide_slice settings,
-                                                     struct tide_buf *out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+config_settings_normalize(struct tide_slice settings, struct tide_buf *out, struct tide_diag *diag);
 
 #endif

@@ -51,19 +51,19 @@ static enum tide_err settle(const char *key_prefix, const struct config_file_ten
 
 /* Returns what holds for a tenant unless the file says more. Nobody else writes to the tenant with
  * the metrics of Tidemark itself, and without some of them alerts would be silent. */
-static struct tide_limits_of usual(struct tide_slice tenant, const struct config *config)
+static struct tide_limits_override usual(struct tide_slice tenant, const struct config *config)
 {
-    struct tide_limits_of of = {
+    struct tide_limits_override of = {
         .tenant = tenant, .limits = config->limits.others, .blocked = config->limits.blocked};
 
-    if (tide_slice_eq(tenant, TIDE_SLICE(TIDE_TENANT_OWN)))
+    if (tide_slice_eq(tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
         of.limits.series_max = of.limits.series_per_metric_max = 0;
     return of;
 }
 
 static int by_name(const void *a, const void *b)
 {
-    const struct tide_limits_of *x = a, *y = b;
+    const struct tide_limits_override *x = a, *y = b;
 
     return tide_slice_cmp(x->tenant, y->tenant);
 }
@@ -71,8 +71,9 @@ static int by_name(const void *a, const void *b)
 enum tide_err config_settle_limits(const struct config_file_limits *file, struct config *out,
                                    struct tide_diag *diag)
 {
-    const struct tide_slice own = TIDE_SLICE(TIDE_TENANT_OWN);
-    struct tide_limits_of *tenants = tide_mem_array(file->tenants_count + 1, sizeof(*tenants));
+    const struct tide_slice own = TIDE_SLICE(TIDE_TENANT_INTERNAL);
+    struct tide_limits_override *tenants =
+        tide_mem_array(file->tenants_count + 1, sizeof(*tenants));
     size_t count = file->tenants_count;
     bool has_own = false;
     enum tide_err err = tenants == NULL ? TIDE_ERR_NO_MEMORY

@@ -83,7 +83,7 @@ TIDE_CHECK_RESULT enum tide_err config_settle_limits(const struct config_file_li
 TIDE_CHECK_RESULT enum tide_err config_settle_query_limits(const char *key_prefix,
                                                            const struct config_file_tenant *file,
                                                            struct config *config,
-                                                           struct tide_limits_of *out,
+                                                           struct tide_limits_override *out,
                                                            struct tide_diag *diag);
 /* Settles patterns of refused queries. config owns the memory. *out stays if there are none. */
 TIDE_CHECK_RESULT enum tide_err

@@ -35,7 +35,7 @@ static enum tide_err settle_count(const char *key_prefix, const char *name, cons
 
 enum tide_err config_settle_query_limits(const char *key_prefix,
                                          const struct config_file_tenant *file,
-                                         struct config *config, struct tide_limits_of *out,
+                                         struct config *config, struct tide_limits_override *out,
                                          struct tide_diag *diag)
 {
     struct tide_tenant_limits *limits = &out->limits;

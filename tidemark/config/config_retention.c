@@ -18,16 +18,16 @@
 /* The texts in the file. NULL: not given. */
 struct given {
     const char *time, *bytes;
-    const char *rows[TIDE_ROW_LENGTHS];
+    const char *rows[TIDE_RESOLUTIONS];
 };
 
 static enum tide_err settle_rows(const char *key_prefix, const struct given *given,
                                  struct tide_retention *out, struct tide_diag *diag)
 {
-    static const char *const names[TIDE_ROW_LENGTHS] = {"5m", "1h"};
+    static const char *const names[TIDE_RESOLUTIONS] = {"5m", "1h"};
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < TIDE_ROW_LENGTHS; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < TIDE_RESOLUTIONS; i++) {
         char key[64];
 
         if (given->rows[i] != NULL) {
@@ -35,7 +35,7 @@ static enum tide_err settle_rows(const char *key_prefix, const struct given *giv
                      key_prefix[0] == '\0' ? "blocks." : key_prefix, names[i]);
             err = config_settle_retention_time(key, given->rows[i], &out->rows_ms[i], diag);
             if (err == TIDE_OK && out->rows_ms[i] == 0)
-                out->rows_ms[i] = TIDE_ROWS_FOR_EVER;
+                out->rows_ms[i] = TIDE_RETENTION_FOREVER;
         }
         if (err != TIDE_OK || out->time_ms == 0 || out->time_ms >= SAMPLES_MS_MIN ||
             out->rows_ms[i] <= out->time_ms)
@@ -86,7 +86,7 @@ static enum tide_err settle_own_tenant(struct config *out, struct tide_diag *dia
     const bool keeps_less = out->retention.time_ms > 0 && out->retention.time_ms < OWN_MS;
     const struct given given = {.time = keeps_less ? NULL : OWN_RETENTION};
 
-    own->tenant = TIDE_SLICE(TIDE_TENANT_OWN);
+    own->tenant = TIDE_SLICE(TIDE_TENANT_INTERNAL);
     for (size_t i = 0; i < out->tenant_count; i++)
         if (tide_slice_eq(out->tenants[i].tenant, own->tenant))
             return TIDE_OK;

@@ -128,7 +128,7 @@ static enum tide_err add_others(struct config_selectors *memory, struct parsed *
 static enum tide_err check_rows(const char *key, const struct tide_retention *retention,
                                 int64_t time_ms, struct tide_diag *diag)
 {
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
         if (retention->rows_ms[i] > time_ms)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "%s: some series are kept for longer than the others, and "

@@ -131,7 +131,7 @@ struct tide_rpc_options config_rpc(const struct config *config)
 
     return (struct tide_rpc_options){
         .tls = {config->tls.ca, config->tls.cert, config->tls.key, config->tls.server_name},
-        .direct_port = (uint16_t)config->stream_port,
+        .tcp_port = (uint16_t)config->stream_port,
         .tokens = config->join_tokens,
         .admits = names->ingester_count > 0 ? admits : NULL,
         .admits_context = (void *)(uintptr_t)names};

@@ -31,20 +31,20 @@
 
 struct node {
     const struct config *config;
-    struct common *common;
+    struct cluster_settings *cluster_settings;
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
-    struct tide_remote_blocks *blocks;
+    struct tide_peerstore *blocks;
     struct tide_identity identity;
     struct tide_control *control;
     struct tide_rpc_server *server;
-    struct tide_remote_peers *peers;
-    struct tide_remote_fetch_server *fetch;
-    struct tide_remote_push_server *push;
-    struct tide_remote_read_server *read;
+    struct tide_raft_rpc *peers;
+    struct tide_fetch_server *fetch;
+    struct tide_push_server *push;
+    struct tide_read_server *read;
     struct tide_shard_service *shard_service;
-    struct tide_ingester_gate gate;
-    struct evaluator *evaluator;
+    struct tide_ingester_readiness gate;
+    struct pushdown *pushdown;
     bool control_started;
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
@@ -56,16 +56,17 @@ struct node {
 static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Report *out)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
     const enum tide_err err =
         ingester == NULL ? TIDE_ERR_UNAVAILABLE : tide_ingester_report(ingester, arena, out);
 
     if (err != TIDE_OK)
         return err;
-    out->settings_differing = common_differing(self->common);
-    out->no_compactor = tide_objects_exist(common_objects(self->common)) &&
-                        !tide_objects_own(common_objects(self->common)) &&
-                        tide_shard_service_lacks_compactor(self->shard_service);
+    out->settings_mismatched = cluster_settings_mismatches(self->cluster_settings);
+    out->no_compactor =
+        tide_objects_is_configured(cluster_settings_objects(self->cluster_settings)) &&
+        !tide_objects_is_peerstore(cluster_settings_objects(self->cluster_settings)) &&
+        tide_shard_service_lacks_compactor(self->shard_service);
     return TIDE_OK;
 }
 
@@ -73,7 +74,7 @@ static void led(void *context, uint32_t shard, uint64_t term, bool leads)
 {
     struct node *self = context;
 
-    tide_control_led(self->control, shard, term, leads);
+    tide_control_set_leadership(self->control, shard, term, leads);
 }
 
 static bool clock_of(void *context, uint32_t node, int64_t *clock_ms)
@@ -81,7 +82,7 @@ static bool clock_of(void *context, uint32_t node, int64_t *clock_ms)
     struct node *self = context;
 
     if (node != self->identity.node)
-        return tide_remote_peers_clock(self->peers, node, clock_ms);
+        return tide_raft_rpc_clock(self->peers, node, clock_ms);
     *clock_ms = tide_clock_wall_ms();
     return true;
 }
@@ -97,13 +98,13 @@ static enum tide_err fetch(void *context, uint32_t node, uint32_t shard, const c
 {
     struct node *self = context;
 
-    return tide_remote_fetch(self->view, node, shard, name, path,
-                             is_block(name) ? self->config->copy_bytes_per_s : 0, stop, diag);
+    return tide_fetch(self->view, node, shard, name, path,
+                      is_block(name) ? self->config->copy_bytes_per_s : 0, stop, diag);
 }
 
-static enum tide_err blocks_held(void *context, uint32_t node, uint32_t shard,
-                                 const struct tide_block_file *files, size_t count,
-                                 enum tide_block_claim *claims, struct tide_diag *diag)
+static enum tide_err blocks_status(void *context, uint32_t node, uint32_t shard,
+                                   const struct tide_block_file *files, size_t count,
+                                   enum tide_block_presence *claims, struct tide_diag *diag)
 {
     struct node *self = context;
 
@@ -129,10 +130,10 @@ static enum tide_err quotas(void *context, uint32_t node, bool more,
 static void block_doubt(void *context, const char *name)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
 
     if (ingester != NULL)
-        tide_ingester_block_doubt(ingester, name);
+        tide_ingester_block_suspect(ingester, name);
 }
 
 /* Opens a checkpoint or a block for another node. Only names of blocks have a '/'. */
@@ -140,10 +141,10 @@ static enum tide_err open_file(void *context, uint32_t shard, const char *name, 
                                uint64_t *size)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
 
     if (is_block(name))
-        return tide_remote_blocks_open(self->blocks, name, fd, size);
+        return tide_peerstore_open(self->blocks, name, fd, size);
     return ingester == NULL ? TIDE_ERR_UNAVAILABLE
                             : tide_ingester_checkpoint_file(ingester, shard, name, fd, size);
 }
@@ -151,7 +152,7 @@ static enum tide_err open_file(void *context, uint32_t shard, const char *name, 
 static void receive(void *context, uint32_t from, struct tide_buf *frame)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
 
     if (ingester == NULL)
         tide_buf_deinit(frame); /* Raft sends again what matters. */
@@ -165,7 +166,7 @@ static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark
                                 struct tide_diag *diag)
 {
     struct node *self = context;
-    const struct tide_cluster_order order = {.what = TIDE_CLUSTER_MARK, .mark = proposed};
+    const struct tide_cluster_command order = {.what = TIDE_CLUSTER_MARK, .mark = proposed};
     const int64_t deadline_ms = tide_clock_mono_ms() + MARK_MS;
     enum tide_err err = TIDE_OK;
 
@@ -177,7 +178,7 @@ static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark
         tide_cluster_view_release(self->view, map);
         if (*mark != 0 || proposed == 0)
             return TIDE_OK;
-        err = tide_cluster_order(self->view, &order, MARK_MS, diag);
+        err = tide_cluster_command(self->view, &order, MARK_MS, diag);
         if (err != TIDE_OK)
             return err;
         if (tide_clock_mono_ms() >= deadline_ms)
@@ -187,18 +188,19 @@ static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark
     }
 }
 
-/* Implements tide_control_options.settle. */
+/* Implements tide_control_options.validate_settings. */
 static enum tide_err settle(void *context, const struct tide_cluster_map *map,
-                            const struct tide_cluster_order *order, struct tide_cluster_map *next,
+                            const struct tide_cluster_command *order, struct tide_cluster_map *next,
                             struct tide_diag *diag)
 {
     const struct node *self = context;
     struct tide_buf settled = {0};
-    const enum tide_err err = config_common_settle(tide_buf_view(&next->settings), &settled, diag);
+    const enum tide_err err =
+        config_settings_normalize(tide_buf_view(&next->settings), &settled, diag);
 
     tide_buf_deinit(&next->settings);
     next->settings = settled;
-    return err == TIDE_OK ? store_change(self->config, map, order->force, next, diag) : err;
+    return err == TIDE_OK ? store_migration_plan(self->config, map, order->force, next, diag) : err;
 }
 
 /* Implements tide_ingester_cluster.answered. */
@@ -206,7 +208,7 @@ static void answered(void *context)
 {
     const struct node *self = context;
 
-    tide_remote_push_server_flush(self->push);
+    tide_push_server_flush(self->push);
 }
 
 /* ---- Opening ---- */
@@ -224,8 +226,8 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
         .seed_count = c->seed_count,
         .shard_count = c->shards,
         .replication = c->replication,
-        .settings = tide_buf_view(&c->common),
-        .settle = settle,
+        .settings = tide_buf_view(&c->cluster_settings),
+        .validate_settings = settle,
         .placement = {.moves_max = c->moves_max, .node_moves_max = c->node_moves_max},
         .dead_after_ms = c->dead_after_ms,
         .report = report,
@@ -234,10 +236,10 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
     return tide_control_new(&options, &self->control, diag);
 }
 
-static void tell_votes(void *context, struct tide_raft_vote_sink sink)
+static void tell_votes(void *context, struct tide_raft_read_vote_sink sink)
 {
     const struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_gate_inside(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
 
     if (ingester != NULL)
         tide_ingester_votes(ingester, sink);
@@ -246,7 +248,7 @@ static void tell_votes(void *context, struct tide_raft_vote_sink sink)
 static enum tide_err serve(struct node *self, struct tide_diag *diag)
 {
     /* A query of years may take seconds. Short ones share the processors with it. */
-    const struct tide_remote_read_options read = {.source = evaluator_source(self->evaluator),
+    const struct tide_read_server_options read = {.source = pushdown_source(self->pushdown),
                                                   .votes = tell_votes,
                                                   .votes_context = self,
                                                   .threads = 4 * self->config->query_threads};
@@ -258,18 +260,18 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
     server = self->server;
     err = tide_control_register(self->control, server);
     if (err == TIDE_OK)
-        err = tide_remote_peers_serve(server, self->peers);
+        err = tide_raft_rpc_serve(server, self->peers);
     if (err == TIDE_OK)
-        err = tide_remote_fetch_serve(server, open_file, self, &self->fetch);
+        err = tide_fetch_serve(server, open_file, self, &self->fetch);
     /* An ingester that copies blocks faster than by default expects the same of the others. */
-    if (err == TIDE_OK && self->config->copy_bytes_per_s > TIDE_REMOTE_FETCH_RATE)
-        tide_remote_fetch_rate(self->fetch, self->config->copy_bytes_per_s);
+    if (err == TIDE_OK && self->config->copy_bytes_per_s > TIDE_FETCH_BYTES_PER_S_DEFAULT)
+        tide_fetch_server_rate_set(self->fetch, self->config->copy_bytes_per_s);
     if (err == TIDE_OK)
-        err = tide_remote_blocks_serve(self->blocks, server);
+        err = tide_peerstore_serve(self->blocks, server);
     if (err == TIDE_OK)
-        err = tide_remote_push_serve(server, self->view, &self->gate.sink, &self->push);
+        err = tide_push_serve(server, self->view, &self->gate.sink, &self->push);
     if (err == TIDE_OK)
-        err = tide_remote_read_serve(server, &read, &self->read);
+        err = tide_read_serve(server, &read, &self->read);
     if (err == TIDE_OK)
         err = tide_shard_service_new(server, &self->gate, &self->shard_service);
     if (err == TIDE_OK)
@@ -283,11 +285,11 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     const struct tide_ingester_cluster cluster = {
         .node = self->identity.node,
         .identity_seed = self->identity.seed,
-        .transport = tide_remote_peers_transport(self->peers, self->identity.node),
+        .transport = tide_raft_rpc_transport(self->peers, self->identity.node),
         .context = self,
         .fetch = fetch,
-        .own_blocks = tide_remote_blocks_folder(self->blocks),
-        .blocks_held = blocks_held,
+        .own_blocks = tide_peerstore_local(self->blocks),
+        .blocks_status = blocks_status,
         .clock_of = clock_of,
         .store_mark = store_mark,
         .leader = leader,
@@ -298,12 +300,13 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     struct config config;
     enum tide_err err;
 
-    tide_remote_blocks_node_set(self->blocks, self->identity.node);
-    tide_remote_blocks_doubt_set(self->blocks, block_doubt, self);
-    common_follow(self->common, map);
-    err = common_config(self->common, &config, diag);
+    tide_peerstore_node_set(self->blocks, self->identity.node);
+    tide_peerstore_suspect_handler_set(self->blocks, block_doubt, self);
+    cluster_settings_apply_map(self->cluster_settings, map);
+    err = cluster_settings_config(self->cluster_settings, &config, diag);
     if (err == TIDE_OK) {
-        options = process_ingester_options(&config, common_objects(self->common));
+        options =
+            process_ingester_options(&config, cluster_settings_objects(self->cluster_settings));
         options.cluster = &cluster;
         options.shard_count = map->shard_count;
         err = tide_ingester_open(&options, &self->ingester, diag);
@@ -312,8 +315,8 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     tide_cluster_view_release(self->view, map);
     if (err != TIDE_OK)
         return err;
-    common_ingester_set(self->common, self->ingester);
-    tide_ingester_gate_open(&self->gate, self->ingester);
+    cluster_settings_ingester_set(self->cluster_settings, self->ingester);
+    tide_ingester_readiness_set(&self->gate, self->ingester);
     node_map_changed(self);
     err = tide_control_start(self->control, tide_ingester_raft(self->ingester), diag);
     self->control_started = err == TIDE_OK;
@@ -322,11 +325,11 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
 
 /* Implements tide_compactor_options.rests. Ingesters that keep the blocks merge them, too, unless
  * there are processes for that. */
-static bool rests(void *context)
+static bool on_demand(void *context)
 {
     const struct node *self = context;
 
-    return !tide_objects_own(common_objects(self->common)) ||
+    return !tide_objects_is_peerstore(cluster_settings_objects(self->cluster_settings)) ||
            tide_shard_service_has_compactor(self->shard_service);
 }
 
@@ -334,25 +337,25 @@ static bool rests(void *context)
 static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
 {
     struct tide_compactor_options options =
-        process_compactor_options(self->config, self->common, self->identity.seed);
+        process_compactor_options(self->config, self->cluster_settings, self->identity.seed);
     char dir[4096];
     enum tide_err err;
 
     snprintf(dir, sizeof(dir), "%s/merge-led", self->config->data_dir);
     options.catalog = tide_ingester_catalog(self->ingester);
     options.temp_dir = dir;
-    options.rests = rests;
-    options.rests_context = self;
+    options.on_demand = on_demand;
+    options.on_demand_context = self;
     err = tide_compactor_new(&options, &self->compactor, diag);
     if (err == TIDE_OK)
         tide_shard_service_compactor_set(self->shard_service, self->compactor);
     return err;
 }
 
-enum tide_err node_open(const struct config *config, struct common *common,
+enum tide_err node_open(const struct config *config, struct cluster_settings *cluster_settings,
                         struct tide_rpc_env *env, struct tide_cluster_view *view,
-                        struct tide_remote_blocks *blocks, const _Atomic bool *stop,
-                        struct node **out, struct tide_diag *diag)
+                        struct tide_peerstore *blocks, const _Atomic bool *stop, struct node **out,
+                        struct tide_diag *diag)
 {
     struct node *self = tide_mem_new(sizeof(*self));
     enum tide_err err;
@@ -360,16 +363,16 @@ enum tide_err node_open(const struct config *config, struct common *common,
     if (self == NULL)
         return TIDE_ERR_NO_MEMORY;
     self->config = config;
-    self->common = common;
+    self->cluster_settings = cluster_settings;
     self->env = env;
     self->view = view;
     self->blocks = blocks;
-    tide_ingester_gate_init(&self->gate, memory_admit);
+    tide_ingester_readiness_init(&self->gate, memory_admit);
     err = make_control(self, diag);
     if (err == TIDE_OK)
-        err = evaluator_open(config, common, &self->gate.source, &self->evaluator);
+        err = pushdown_open(config, cluster_settings, &self->gate.source, &self->pushdown);
     if (err == TIDE_OK)
-        err = tide_remote_peers_new(env, view, receive, self, &self->peers);
+        err = tide_raft_rpc_new(env, view, receive, self, &self->peers);
     if (err == TIDE_OK)
         err = serve(self, diag);
     if (err == TIDE_OK)
@@ -396,35 +399,35 @@ void node_close(struct node *self)
     if (self->compactor != NULL)
         tide_compactor_stop(self->compactor);
     if (self->ingester != NULL)
-        tide_ingester_hand_over(self->ingester, HAND_OVER_MS);
+        tide_ingester_transfer_leadership(self->ingester, HAND_OVER_MS);
     tide_rpc_server_stop(self->server, SERVER_GRACE_MS);
     if (self->control_started)
         tide_control_stop(self->control);
     tide_shard_service_free(self->shard_service);
     tide_compactor_free(self->compactor);
-    tide_remote_read_server_free(self->read);
-    evaluator_close(self->evaluator);
-    tide_remote_fetch_server_free(self->fetch);
-    tide_ingester_gate_open(&self->gate, NULL);
-    common_ingester_set(self->common, NULL);
-    tide_remote_blocks_doubt_set(self->blocks, NULL, NULL);
+    tide_read_server_free(self->read);
+    pushdown_close(self->pushdown);
+    tide_fetch_server_free(self->fetch);
+    tide_ingester_readiness_set(&self->gate, NULL);
+    cluster_settings_ingester_set(self->cluster_settings, NULL);
+    tide_peerstore_suspect_handler_set(self->blocks, NULL, NULL);
     tide_ingester_close(self->ingester);
-    tide_remote_push_server_free(self->push); /* The ingester used it to the end. */
-    tide_remote_peers_free(self->peers);
+    tide_push_server_free(self->push); /* The ingester used it to the end. */
+    tide_raft_rpc_free(self->peers);
     tide_control_free(self->control);
     tide_mem_free(self);
 }
 
 /* ---- Afterwards ---- */
 
-const struct tide_ingester_gate *node_gate(const struct node *self)
+const struct tide_ingester_readiness *node_gate(const struct node *self)
 {
     return &self->gate;
 }
 
 const struct tide_source *node_source(const struct node *self)
 {
-    return evaluator_source(self->evaluator);
+    return pushdown_source(self->pushdown);
 }
 
 const struct tide_identity *node_identity(const struct node *self)

@@ -10,22 +10,22 @@
 #include "tide/object/object.h"
 
 struct node;
-struct tide_remote_blocks;
+struct tide_peerstore;
 
 /* Starts the RPC server, joins the cluster and opens the shards. Blocks; returns TIDE_ERR_CANCELED
  * once *stop is set. env, view and blocks are borrowed until close. Errors with diag. */
-TIDE_CHECK_RESULT enum tide_err node_open(const struct config *config, struct common *common,
+TIDE_CHECK_RESULT enum tide_err node_open(const struct config *config,
+                                          struct cluster_settings *cluster_settings,
                                           struct tide_rpc_env *env, struct tide_cluster_view *view,
-                                          struct tide_remote_blocks *blocks,
-                                          const _Atomic bool *stop, struct node **out,
-                                          struct tide_diag *diag);
+                                          struct tide_peerstore *blocks, const _Atomic bool *stop,
+                                          struct node **out, struct tide_diag *diag);
 /* Hands the shards that it leads to other nodes, then stops. node_map_changed() must not be called
  * any more. NULL is allowed. */
 void node_close(struct node *self);
 
 /* Return the gate of its shards, and the source that also evaluates parts of queries. A distributor
  * or querier of the same process uses them without RPC. */
-const struct tide_ingester_gate *node_gate(const struct node *self);
+const struct tide_ingester_readiness *node_gate(const struct node *self);
 const struct tide_source *node_source(const struct node *self);
 const struct tide_identity *node_identity(const struct node *self);
 /* Applies the new map of the view. Threads: any. */

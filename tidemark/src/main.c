@@ -167,13 +167,13 @@ static int check_config(int argc, char **argv)
     if (err == TIDE_OK) {
         err = check_rules(flags.config_path, check.store, &rule_count, &faults, &diag);
         if (err == TIDE_OK && config.web_config_file != NULL)
-            err = tide_access_check(config.web_config_file, &diag);
+            err = tide_auth_check(config.web_config_file, &diag);
         if (err != TIDE_OK)
             config_deinit(&config);
     }
     if (err == TIDE_OK) {
         if (check.series != NULL)
-            err = relabel_show(config.sieve, check.series, check.tenant, &diag);
+            err = relabel_show(config.tenant_relabel, check.series, check.tenant, &diag);
         else if (faults == 0)
             printf("%s is good: %zu rule%s found\n", flags.config_path, rule_count,
                    rule_count == 1 ? "" : "s");

@@ -21,22 +21,23 @@
 
 struct member {
     const struct config *config;
-    struct common *common;
+    struct cluster_settings *cluster_settings;
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
-    struct tide_remote_blocks *blocks;
+    struct tide_peerstore *blocks;
     struct node *node;    /* NULL: the process is no ingester. */
     pthread_mutex_t lock; /* Held while node changes or gets a new map, and until view is set. */
     bool open;            /* Under the lock. */
     uint64_t identity_seed;
     uint32_t shard_count;
-    struct tide_remote_sink *sink;
-    struct tide_remote_source *source;
+    struct tide_push_client *sink;
+    struct tide_cluster_source *source;
 };
 
-void member_differing_tell(struct member *member)
+void member_report_mismatches(struct member *member)
 {
-    tide_cluster_view_differing(member->view, common_differing(member->common));
+    tide_cluster_view_set_mismatched_settings(
+        member->view, cluster_settings_mismatches(member->cluster_settings));
 }
 
 /* Stops the process if the cluster has begun a format level that this program does not support,
@@ -63,9 +64,9 @@ static void changed(void *context)
     end_if_excluded(member);
     map = tide_cluster_view_map(member->view);
     if (map != NULL)
-        common_follow(member->common, map);
+        cluster_settings_apply_map(member->cluster_settings, map);
     tide_cluster_view_release(member->view, map);
-    member_differing_tell(member);
+    member_report_mismatches(member);
     if (member->node != NULL)
         node_map_changed(member->node);
     pthread_mutex_unlock(&member->lock);
@@ -125,17 +126,17 @@ static enum tide_err open_blocks(struct member *member, struct tide_diag *diag)
 {
     const struct config *c = member->config;
     char folder[4096];
-    const struct tide_remote_blocks_options options = {
+    const struct tide_peerstore_options options = {
         .view = member->view,
         .folder = (c->roles & CONFIG_ROLE_INGESTER) != 0 ? folder : NULL,
         .disk_free_bytes_min = c->disk_free_bytes_min};
     enum tide_err err;
 
     snprintf(folder, sizeof(folder), "%s/blocks", c->data_dir);
-    err = tide_remote_blocks_new(&options, &member->blocks, diag);
+    err = tide_peerstore_new(&options, &member->blocks, diag);
     if (err == TIDE_OK)
-        tide_objects_pair_cluster(common_objects(member->common),
-                                  tide_remote_blocks_store(member->blocks));
+        tide_objects_migration_set_peerstore(cluster_settings_objects(member->cluster_settings),
+                                             tide_peerstore_objects(member->blocks));
     return err;
 }
 
@@ -149,8 +150,8 @@ static enum tide_err open_node(struct member *member, const _Atomic bool *stop,
                                struct tide_diag *diag)
 {
     struct node *node;
-    enum tide_err err = node_open(member->config, member->common, member->env, member->view,
-                                  member->blocks, stop, &node, diag);
+    enum tide_err err = node_open(member->config, member->cluster_settings, member->env,
+                                  member->view, member->blocks, stop, &node, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -188,7 +189,8 @@ static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
     map = tide_cluster_view_map(member->view);
     member->identity_seed = map->identity_seed;
     member->shard_count = map->shard_count;
-    common_follow(member->common, map); /* This must come before the first use of blocks. */
+    cluster_settings_apply_map(member->cluster_settings,
+                               map); /* This must come before the first use of blocks. */
     tide_cluster_view_release(member->view, map);
     return TIDE_OK;
 }
@@ -196,14 +198,14 @@ static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
 static enum tide_err open_remote(struct member *member)
 {
     const struct node *node = member->node;
-    const struct tide_ingester_gate *gate = node != NULL ? node_gate(node) : NULL;
+    const struct tide_ingester_readiness *gate = node != NULL ? node_gate(node) : NULL;
     const uint32_t number = node != NULL ? node_identity(node)->node : 0;
-    const struct tide_remote_sink_options sink = {
+    const struct tide_push_client_options sink = {
         .view = member->view, .local = gate != NULL ? &gate->sink : NULL, .local_node = number};
-    const struct tide_remote_source_options source = {.view = member->view,
-                                                      .local =
-                                                          node != NULL ? node_source(node) : NULL,
-                                                      .local_node = number};
+    const struct tide_cluster_source_options source = {.view = member->view,
+                                                       .local =
+                                                           node != NULL ? node_source(node) : NULL,
+                                                       .local_node = number};
     enum tide_err err = TIDE_OK;
 
     /* Queriers backfill rules, and restore metadata and exemplars. Each process may write its own
@@ -211,13 +213,13 @@ static enum tide_err open_remote(struct member *member)
     if ((member->config->roles &
          (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER)) != 0 ||
         member->config->metrics_interval_ms > 0)
-        err = tide_remote_sink_new(&sink, &member->sink);
+        err = tide_push_client_new(&sink, &member->sink);
     if (err == TIDE_OK && (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
-        err = tide_remote_source_new(&source, &member->source);
+        err = tide_cluster_source_new(&source, &member->source);
     return err;
 }
 
-enum tide_err member_open(const struct config *config, struct common *common,
+enum tide_err member_open(const struct config *config, struct cluster_settings *cluster_settings,
                           const _Atomic bool *stop, struct member **out, struct tide_diag *diag)
 {
     struct member *member = tide_mem_new(sizeof(*member));
@@ -226,7 +228,7 @@ enum tide_err member_open(const struct config *config, struct common *common,
     if (member == NULL)
         return TIDE_ERR_NO_MEMORY;
     member->config = config;
-    member->common = common;
+    member->cluster_settings = cluster_settings;
     pthread_mutex_init(&member->lock, NULL);
     err = open_view(member, diag);
     if (err == TIDE_OK)
@@ -252,18 +254,18 @@ enum tide_err member_open(const struct config *config, struct common *common,
 void member_end_writes(struct member *member)
 {
     if (member != NULL && member->sink != NULL)
-        tide_remote_sink_end(member->sink, END_MS);
+        tide_push_client_shutdown(member->sink, END_MS);
 }
 
 void member_close(struct member *member)
 {
     if (member == NULL)
         return;
-    tide_remote_source_free(member->source);
-    tide_remote_sink_free(member->sink);
+    tide_cluster_source_free(member->source);
+    tide_push_client_free(member->sink);
     node_close(node_set(member, NULL));
-    tide_objects_pair_cluster(common_objects(member->common), NULL);
-    tide_remote_blocks_free(member->blocks);
+    tide_objects_migration_set_peerstore(cluster_settings_objects(member->cluster_settings), NULL);
+    tide_peerstore_free(member->blocks);
     tide_cluster_view_free(member->view);
     tide_rpc_env_free(member->env);
     pthread_mutex_destroy(&member->lock);
@@ -274,12 +276,12 @@ void member_close(struct member *member)
 
 const struct tide_push_sink *member_sink(const struct member *member)
 {
-    return member->sink != NULL ? tide_remote_sink(member->sink) : NULL;
+    return member->sink != NULL ? tide_push_client_sink(member->sink) : NULL;
 }
 
 const struct tide_source *member_source(const struct member *member)
 {
-    return member->source != NULL ? tide_remote_source(member->source) : NULL;
+    return member->source != NULL ? tide_cluster_source(member->source) : NULL;
 }
 
 struct tide_cluster_view *member_view(const struct member *member)

@@ -14,11 +14,12 @@ struct member;
 
 /* Opens the member. Waits until there is a map and, for an ingester, until it has joined the
  * cluster and opened its shards. Returns TIDE_ERR_CANCELED once *stop is set. Errors with diag. */
-TIDE_CHECK_RESULT enum tide_err member_open(const struct config *config, struct common *common,
+TIDE_CHECK_RESULT enum tide_err member_open(const struct config *config,
+                                            struct cluster_settings *cluster_settings,
                                             const _Atomic bool *stop, struct member **out,
                                             struct tide_diag *diag);
 /* Tells the cluster how many settings differ here, after the configuration was read again. */
-void member_differing_tell(struct member *member);
+void member_report_mismatches(struct member *member);
 /* Writes where people find a listener: HOST:PORT, with the machine's name in place of "all
  * addresses". */
 void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTES]);

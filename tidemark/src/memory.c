@@ -104,7 +104,7 @@ static bool is_over(struct tide_memory_use usage)
  * gone into blocks. Near the limit, memory is returned at once. Otherwise writes would be refused
  * for memory that nobody uses. */
 #ifdef TIDE_JEMALLOC
-static void give_back_later(void)
+static void purge_with_decay(void)
 {
     bool on = true;
 
@@ -113,7 +113,7 @@ static void give_back_later(void)
                  "the allocator has no threads");
 }
 
-static void give_back_now(void)
+static void purge_now(void)
 {
     (void)mallctl("arena." TEXT_OF(MALLCTL_ARENAS_ALL) ".purge", NULL, NULL, NULL, 0);
 }
@@ -136,11 +136,11 @@ static void make_arenas(void)
     }
 }
 #else
-static void give_back_later(void)
+static void purge_with_decay(void)
 {
 }
 
-static void give_back_now(void)
+static void purge_now(void)
 {
 }
 
@@ -158,7 +158,7 @@ static void relieve(void)
     (void)pthread_mutex_unlock(&watch.relief_lock);
 }
 
-void memory_relief_add(void (*function)(void *context), void *context)
+void memory_reclaimer_add(void (*function)(void *context), void *context)
 {
     size_t i = 0;
 
@@ -172,7 +172,7 @@ void memory_relief_add(void (*function)(void *context), void *context)
     (void)pthread_mutex_unlock(&watch.relief_lock);
 }
 
-void memory_relief_remove(const void *context)
+void memory_reclaimer_remove(const void *context)
 {
     (void)pthread_mutex_lock(&watch.relief_lock);
     for (size_t i = 0; i < RELIEFS_MAX; i++)
@@ -181,7 +181,7 @@ void memory_relief_remove(const void *context)
     (void)pthread_mutex_unlock(&watch.relief_lock);
 }
 
-static int64_t watch_turn(void *context)
+static int64_t watch_tick(void *context)
 {
     struct tide_memory_use usage = look();
 
@@ -189,13 +189,13 @@ static int64_t watch_turn(void *context)
     if (usage_percent(usage) >= NEAR_PERCENT && ++watch.turns >= GIVE_BACK_TURNS) {
         if (usage_percent(usage) >= RELIEF_PERCENT)
             relieve();
-        give_back_now();
+        purge_now();
         usage = look();
         watch.turns = 0;
     }
     atomic_store_explicit(&watch.resident, usage.resident, memory_order_relaxed);
     atomic_store_explicit(&watch.address, usage.address, memory_order_relaxed);
-    tide_mem_short_set(usage.resident > watch.system_max);
+    tide_mem_pressure_set(usage.resident > watch.system_max);
     if (is_over(usage) != watch.over) {
         watch.over = !watch.over;
         tide_log(watch.over ? TIDE_LOG_WARN : TIDE_LOG_INFO, "memory",
@@ -268,9 +268,9 @@ enum tide_err memory_watch_start(uint64_t bytes_max)
     watch.address_max = tide_address_space_limit();
     memory_limit_set(bytes_max);
     make_arenas();
-    give_back_later();
-    tide_mem_insist_cxx();
-    if (tide_worker_new(watch_turn, NULL, 1, &watch.worker) != TIDE_OK)
+    purge_with_decay();
+    tide_mem_nofail_cxx();
+    if (tide_worker_new(watch_tick, NULL, 1, &watch.worker) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     tide_metrics_collector_add(collect, NULL);
     return TIDE_OK;
@@ -294,7 +294,7 @@ uint32_t memory_percent(void)
     return usage_percent(last_seen());
 }
 
-uint64_t memory_room(void)
+uint64_t memory_available(void)
 {
     const uint64_t resident = atomic_load_explicit(&watch.resident, memory_order_relaxed);
 
@@ -305,7 +305,7 @@ enum tide_err memory_admit(struct tide_diag *diag)
 {
     const struct tide_memory_use usage = last_seen();
 
-    if (!tide_mem_suffices())
+    if (!tide_mem_is_available())
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "memory: the system gives no more");
     if (usage.address > watch.address_max - watch.address_max / ADDRESS_SPARE)
         return tide_diag_err(

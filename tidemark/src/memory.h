@@ -19,15 +19,15 @@ void memory_watch_stop(void);
 void memory_limit_set(uint64_t bytes_max);
 /* Has a function called every second while memory is nearly full. It frees caches. At most four can
  * be set; further ones are not called. Threads: any. */
-void memory_relief_add(void (*relieve)(void *context), void *context);
+void memory_reclaimer_add(void (*relieve)(void *context), void *context);
 /* Ends that. No call with this context is in progress when it returns. NULL is allowed. */
-void memory_relief_remove(const void *context);
+void memory_reclaimer_remove(const void *context);
 /* Returns TIDE_ERR_UNAVAILABLE, and the reason, while more memory is in use than the bound allows.
  * Cheap. */
 enum tide_err memory_admit(struct tide_diag *diag);
 /* Returns the memory in use, in percent of the bound. Cheap. */
 uint32_t memory_percent(void);
 /* Returns the bytes up to the bound that are not in use. Cheap. */
-uint64_t memory_room(void);
+uint64_t memory_available(void);
 
 #endif

@@ -33,55 +33,56 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
                                           .checkpoint_log_bytes = config->checkpoint_log_bytes,
                                           .disk_free_bytes_min = config->disk_free_bytes_min,
                                           .format_after_ms = config->format_after_ms,
-                                          /* One more for TIDE_TENANT_OWN. */
+                                          /* One more for TIDE_TENANT_INTERNAL. */
                                           .tenants_max = config->tenants_max + 1,
                                           .ahead_max_ms = config->ahead_max_ms,
                                           .limits = config->limits,
                                           .exemplars_max = config->exemplars_per_tenant_max,
                                           .objects = objects,
-                                          .archive_after_ms = config->blocks_after_ms,
+                                          .flush_delay_ms = config->blocks_after_ms,
                                           .copy_bytes_per_s = config->copy_bytes_per_s,
                                           .memory_percent = memory_percent,
-                                          .memory_room = memory_room};
+                                          .memory_room = memory_available};
 }
 
 struct tide_compactor_options process_compactor_options(const struct config *config,
-                                                        struct common *common,
+                                                        struct cluster_settings *cluster_settings,
                                                         uint64_t identity_seed)
 {
-    return (struct tide_compactor_options){.objects = common_objects(common),
+    return (struct tide_compactor_options){.objects = cluster_settings_objects(cluster_settings),
                                            .identity_seed = identity_seed,
                                            .threads = config->blocks_compaction_concurrency,
                                            .bytes_per_s = config->blocks_merge_bytes_per_s,
                                            .memory_bytes_max =
                                                config->memory_bytes_max / MERGE_MEMORY_PART,
-                                           .downsamples = common_downsamples,
-                                           .tenant_bytes_max = common_tenant_bytes_max,
-                                           .context = common};
+                                           .downsamples = cluster_settings_downsamples,
+                                           .tenant_bytes_max = cluster_settings_tenant_bytes_max,
+                                           .context = cluster_settings};
 }
 
-struct tide_tier_options process_tier_options(const struct config *config, struct common *common)
+struct tide_storage_options process_source_options(const struct config *config,
+                                                   struct cluster_settings *cluster_settings)
 {
     const uint32_t both = CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER;
     const uint64_t share = config->in_cluster && (config->roles & both) == both ? 2 : 1;
 
-    return (struct tide_tier_options){.objects = common_objects(common),
-                                      .cache_bytes_max = config->blocks_cache_bytes_max / share};
+    return (struct tide_storage_options){.objects = cluster_settings_objects(cluster_settings),
+                                         .cache_bytes_max = config->blocks_cache_bytes_max / share};
 }
 
-static enum tide_err open_alone(struct process *process, struct tide_diag *diag)
+static enum tide_err open_standalone(struct process *process, struct tide_diag *diag)
 {
-    struct tide_ingester_options options =
-        process_ingester_options(process->config, common_objects(process->common));
+    struct tide_ingester_options options = process_ingester_options(
+        process->config, cluster_settings_objects(process->cluster_settings));
     enum tide_err err;
 
-    options.store_copied = common_store_copied;
-    options.store_context = process->common;
+    options.store_copied = cluster_settings_store_migrated;
+    options.store_context = process->cluster_settings;
     err = tide_ingester_open(&options, &process->ingester, diag);
 
     if (err != TIDE_OK)
         return err;
-    common_ingester_set(process->common, process->ingester);
+    cluster_settings_ingester_set(process->cluster_settings, process->ingester);
     process->sink = tide_ingester_sink(process->ingester);
     process->source = tide_ingester_source(process->ingester);
     process->identity_seed = tide_ingester_identity_seed(process->ingester);
@@ -91,8 +92,8 @@ static enum tide_err open_alone(struct process *process, struct tide_diag *diag)
 
 static enum tide_err open_member(struct process *process, struct tide_diag *diag)
 {
-    enum tide_err err =
-        member_open(process->config, process->common, process->stop, &process->member, diag);
+    enum tide_err err = member_open(process->config, process->cluster_settings, process->stop,
+                                    &process->member, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -138,9 +139,9 @@ enum tide_err process_open_store(struct process *process, struct tide_diag *diag
     if (err == TIDE_OK)
         err = try_store(c, diag);
     if (err == TIDE_OK)
-        err = common_new(c, &process->common);
+        err = cluster_settings_new(c, &process->cluster_settings);
     if (err == TIDE_OK)
-        err = c->in_cluster ? open_member(process, diag) : open_alone(process, diag);
+        err = c->in_cluster ? open_member(process, diag) : open_standalone(process, diag);
     return err;
 }
 
@@ -168,11 +169,11 @@ struct tide_write_limits process_write_limits(const struct config *config)
     return limits;
 }
 
-struct tide_querier_bounds process_query_bounds(const struct config *config)
+struct tide_querier_limits process_query_limits(const struct config *config)
 {
-    return (struct tide_querier_bounds){.timeout_ms = config->query_timeout_ms,
+    return (struct tide_querier_limits){.timeout_ms = config->query_timeout_ms,
                                         .lookback_ms = config->query_lookback_ms,
-                                        .row_max_ms = config->query_row_max_ms,
+                                        .resolution_max_ms = config->query_row_max_ms,
                                         .memory_bytes_max = config->query_memory_bytes_max,
                                         .samples_max = config->query_samples_max,
                                         .series_max = config->query_series_max,
@@ -185,9 +186,9 @@ static enum tide_err make_distributor(struct process *process)
         .sink = process->sink,
         .identity_seed = process->identity_seed,
         .limits = process_write_limits(process->config),
-        .tenant_limits = common_limits(process->common),
+        .tenant_limits = cluster_settings_limits(process->cluster_settings),
         .usage = process->tenant_usage,
-        .sieve = process->config->sieve,
+        .tenant_relabel = process->config->tenant_relabel,
         .cache_series_max = CACHE_SERIES_MAX,
         .admit = admit,
         .admit_context = process,
@@ -200,27 +201,28 @@ static enum tide_err make_distributor(struct process *process)
  * block fail. */
 static enum tide_err make_tier(struct process *process)
 {
-    struct tide_tier_options options = process_tier_options(process->config, process->common);
+    struct tide_storage_options options =
+        process_source_options(process->config, process->cluster_settings);
     enum tide_err err;
 
     options.recent = process->source;
     options.identity_seed = process->identity_seed;
-    err = tide_tier_new(&options, &process->tier);
+    err = tide_storage_new(&options, &process->tier);
     if (err != TIDE_OK)
         return err;
-    process->tier_source = tide_tier_source(process->tier);
+    process->tier_source = tide_storage_source(process->tier);
     process->source = &process->tier_source;
     return TIDE_OK;
 }
 
 /* Implements tide_compactor_options.rests for the role of a compactor: an ingester that keeps
  * blocks itself merges those that it leads, without asking others for them. */
-static bool leaves_merging(void *context)
+static bool skips_compaction(void *context)
 {
     const struct process *process = context;
 
     return process->member != NULL && (process->config->roles & CONFIG_ROLE_INGESTER) != 0 &&
-           tide_objects_own(common_objects(process->common));
+           tide_objects_is_peerstore(cluster_settings_objects(process->cluster_settings));
 }
 
 static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
@@ -231,24 +233,25 @@ static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
         .view = process->member == NULL ? NULL : member_view(process->member),
         .compacts = (c->roles & CONFIG_ROLE_COMPACTOR) != 0,
         .data_dir = c->data_dir,
-        .compactor = process_compactor_options(c, process->common, process->identity_seed)};
+        .compactor =
+            process_compactor_options(c, process->cluster_settings, process->identity_seed)};
 
-    options.compactor.rests = leaves_merging;
-    options.compactor.rests_context = process;
+    options.compactor.on_demand = skips_compaction;
+    options.compactor.on_demand_context = process;
     return tide_admin_new(&options, &process->admin, diag);
 }
 
-void process_forget_results(void *context)
+void process_drop_results_cache(void *context)
 {
-    tide_engine_forget(context);
+    tide_engine_cache_clear(context);
 }
 
 /* Makes what queriers and rulers keep in the logs of the shards. */
-static enum tide_err make_documents(struct process *process)
+static enum tide_err make_kv(struct process *process)
 {
-    process->documents_home = (struct tide_documents_home){
+    process->kv_client = (struct tide_shard_client){
         process->ingester, process->member == NULL ? NULL : member_view(process->member)};
-    process->documents = tide_documents_of(&process->documents_home);
+    process->documents = tide_shard_client_kv(&process->kv_client);
     return tide_metric_usage_new(&process->documents, &process->usage);
 }
 
@@ -257,16 +260,16 @@ static enum tide_err make_engine(struct process *process)
     const struct config *c = process->config;
     const struct tide_engine_options options = {.threads = c->query_threads,
                                                 .lookback_ms = c->query_lookback_ms,
-                                                .has_parts = c->in_cluster,
+                                                .uses_pushdown = c->in_cluster,
                                                 .cache_bytes_max = c->query_cache_bytes_max,
-                                                .selects = tide_metric_usage_note,
+                                                .selects = tide_metric_usage_record,
                                                 .selects_context = process->usage,
                                                 .use_start_timestamps =
                                                     c->query_use_start_timestamps};
     enum tide_err err = tide_engine_new(&options, &process->engine);
 
     if (err == TIDE_OK)
-        memory_relief_add(process_forget_results, process->engine);
+        memory_reclaimer_add(process_drop_results_cache, process->engine);
     return err;
 }
 
@@ -278,33 +281,34 @@ static enum tide_err make_querier(struct process *process)
         .source = process->source,
         .tenant = tide_tenants_of,
         .tokens = {process->identity_seed, process->shard_count},
-        .bounds = process_query_bounds(c),
-        .tenant_limits = common_limits(process->common),
+        .bounds = process_query_limits(c),
+        .tenant_limits = cluster_settings_limits(process->cluster_settings),
         .tenant_usage = process->tenant_usage,
         .total_memory_bytes_max = c->query_total_memory_bytes_max,
         .version = TIDE_VERSION,
         .revision = build_revision,
         .build_date = build_date,
-        .admin = process->admin == NULL ? NULL : tide_admin_calls(process->admin),
+        .admin = process->admin == NULL ? NULL : tide_admin_api(process->admin),
         .rules = process->ruler == NULL ? NULL : tide_ruler_calls(process->ruler),
         .usage = process->usage,
-        .others = process_others(process)};
+        .others = process_peers(process)};
 
     return tide_querier_new(&options, &process->querier);
 }
 
 static enum tide_err make_backup(struct process *process)
 {
-    const struct tide_backup_options options = {.home = &process->documents_home,
-                                                .documents = &process->documents,
-                                                .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
-                                                .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
-                                                .source = process->source,
-                                                .sink = process->sink,
-                                                .objects = common_objects(process->common),
-                                                .identity_seed = process->identity_seed,
-                                                .shard_count = process->shard_count,
-                                                .data_dir = process->config->data_dir};
+    const struct tide_backup_options options = {
+        .client = &process->kv_client,
+        .documents = &process->documents,
+        .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
+        .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
+        .source = process->source,
+        .sink = process->sink,
+        .objects = cluster_settings_objects(process->cluster_settings),
+        .identity_seed = process->identity_seed,
+        .shard_count = process->shard_count,
+        .data_dir = process->config->data_dir};
 
     return tide_backup_new(&options, &process->backup);
 }
@@ -315,7 +319,7 @@ static enum tide_err make_reader(struct process *process, struct tide_diag *diag
     enum tide_err err = make_tier(process);
 
     if (err == TIDE_OK)
-        err = make_documents(process);
+        err = make_kv(process);
     if (err == TIDE_OK)
         err = make_engine(process);
     return err == TIDE_OK ? process_make_ruler(process, diag) : err;
@@ -352,7 +356,7 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
     if (err != TIDE_OK)
         /* Queries are answered; what is not ready is writing. */
         tide_diag_set(diag, "answers queries but refuses writes: %s", tide_err_text(err));
-    stopped = err == TIDE_OK ? tide_ingester_stopped(process->ingester) : 0;
+    stopped = err == TIDE_OK ? tide_ingester_stopped_shards(process->ingester) : 0;
     if (stopped > 0)
         return tide_diag_err(diag, TIDE_ERR_NEWER,
                              "is not ready: the logs of %u shards need a newer version of Tidemark",
@@ -364,5 +368,5 @@ enum tide_err process_open_access(struct process *process, struct tide_diag *dia
 {
     const char *path = process->config->web_config_file;
 
-    return path == NULL ? TIDE_OK : tide_access_open(path, &process->access, diag);
+    return path == NULL ? TIDE_OK : tide_auth_open(path, &process->auth, diag);
 }

@@ -26,13 +26,14 @@ struct process {
     pthread_mutex_t reload_lock;      /* One reload at a time. */
     const _Atomic bool *stop;         /* Set by the first signal. */
     int lock;                         /* File descriptor of the data directory's lock; -1: none. */
-    struct common *common; /* The settings that a cluster shares, and the store of blocks. */
+    struct cluster_settings
+        *cluster_settings; /* The settings that a cluster shares, and the store of blocks. */
     struct member *member; /* NULL: there is no cluster. */
     struct tide_ingester *ingester; /* Only without a cluster; else the member has it. */
     /* The distributor writes to sink, and the querier reads from source. */
     const struct tide_push_sink *sink;
     const struct tide_source *source; /* Heads; heads and blocks once tier is there. */
-    struct tide_tier *tier;           /* NULL without the role of a querier. */
+    struct tide_storage *tier;        /* NULL without the role of a querier. */
     struct tide_source tier_source;
     struct tide_admin *admin; /* NULL without a role that needs it. */
     uint64_t identity_seed;
@@ -42,35 +43,36 @@ struct process {
     struct tide_worker *tenant_usage_worker; /* NULL: there is no cluster. */
     struct tide_distributor *distributor;    /* NULL without the role, as the next two. */
     struct tide_engine *engine;
-    struct tide_querier_others others; /* Its context is the process. */
+    struct tide_querier_peers others; /* Its context is the process. */
     struct tide_querier *querier;
-    struct tide_documents_home documents_home; /* These three for queriers and rulers. */
-    struct tide_documents documents;
+    struct tide_shard_client kv_client; /* These three for queriers and rulers. */
+    struct tide_kv documents;
     struct tide_metric_usage *usage;
     struct tide_ruler *ruler;   /* NULL: this process has no rules. */
     struct tide_backup *backup; /* NULL without the role of a querier. */
-    struct tide_access *access; /* NULL: connections are plain, and there are no users. */
+    struct tide_auth *auth;     /* NULL: connections are plain, and there are no users. */
     struct tide_http_server *server;
-    struct tide_own_metrics *own_metrics; /* NULL: they are not stored. */
+    struct tide_self_scrape *own_metrics; /* NULL: they are not stored. */
     bool memory_watched;
 };
 
 /* Return the bounds of writes and of queries in a configuration. */
 struct tide_write_limits process_write_limits(const struct config *config);
-struct tide_querier_bounds process_query_bounds(const struct config *config);
+struct tide_querier_limits process_query_limits(const struct config *config);
 /* Returns the options of an ingester, with or without a cluster. */
 struct tide_ingester_options process_ingester_options(const struct config *config,
                                                       struct tide_objects *objects);
 /* Returns what is the same for all compactors of the process. */
 struct tide_compactor_options process_compactor_options(const struct config *config,
-                                                        struct common *common,
+                                                        struct cluster_settings *cluster_settings,
                                                         uint64_t identity_seed);
 /* Returns the options of a source over heads and blocks, without its heads. Queriers and ingesters
  * have one each; if a process has both roles, they share the memory for blocks. */
-struct tide_tier_options process_tier_options(const struct config *config, struct common *common);
-/* Frees the results that an engine keeps for later queries. For memory_relief_add(); the context is
- * the engine. */
-void process_forget_results(void *engine);
+struct tide_storage_options process_source_options(const struct config *config,
+                                                   struct cluster_settings *cluster_settings);
+/* Frees the results that an engine keeps for later queries. For memory_reclaimer_add(); the context
+ * is the engine. */
+void process_drop_results_cache(void *engine);
 /* Opens the data directory and, by role, the shards or the cluster. Errors with diag;
  * TIDE_ERR_CANCELED: the process has been told to stop. */
 TIDE_CHECK_RESULT enum tide_err process_open_store(struct process *process, struct tide_diag *diag);
@@ -112,13 +114,13 @@ TIDE_CHECK_RESULT enum tide_err process_limits_show(const struct process *proces
 
 /* Returns the functions with which the querier asks the other processes; NULL: there is no cluster.
  */
-const struct tide_querier_others *process_others(struct process *process);
+const struct tide_querier_peers *process_peers(struct process *process);
 /* Answers a request for the senders of a tenant. context is the process. */
-void process_handle_senders(void *context, struct tide_http_exchange *x);
-/* Answers questions of other processes from now on, until process_lists_stop(). The HTTP server
- * must run in between. */
-void process_lists_start(struct process *process);
-void process_lists_stop(struct process *process);
+void process_handle_ha_status(void *context, struct tide_http_exchange *x);
+/* Answers questions of other processes from now on, until process_status_fanout_stop(). The HTTP
+ * server must run in between. */
+void process_status_fanout_start(struct process *process);
+void process_status_fanout_stop(struct process *process);
 
 /* ---- routes.c ---- */
 

@@ -6,58 +6,58 @@
 #include "tide/model/tenant_federation.h"
 #include "tide/promql/pushdown.h"
 
-struct evaluator {
-    struct tide_tier *tier;
+struct pushdown {
+    struct tide_storage *tier;
     struct tide_source samples; /* The samples of one tenant. */
     struct tide_source tenants;
     struct tide_engine *engine;
-    struct tide_parts *parts;
+    struct tide_pushdown *parts;
 };
 
-enum tide_err evaluator_open(const struct config *config, struct common *common,
-                             const struct tide_source *heads, struct evaluator **out)
+enum tide_err pushdown_open(const struct config *config, struct cluster_settings *cluster_settings,
+                            const struct tide_source *heads, struct pushdown **out)
 {
     const struct tide_engine_options engine = {.threads = config->query_threads,
                                                .cache_bytes_max = config->query_cache_bytes_max};
-    struct tide_tier_options tier = process_tier_options(config, common);
-    struct tide_parts_options parts = {.others = heads};
-    struct evaluator *evaluator = tide_mem_new(sizeof(*evaluator));
+    struct tide_storage_options tier = process_source_options(config, cluster_settings);
+    struct tide_pushdown_options parts = {.others = heads};
+    struct pushdown *pushdown = tide_mem_new(sizeof(*pushdown));
     enum tide_err err;
 
-    if (evaluator == NULL)
+    if (pushdown == NULL)
         return TIDE_ERR_NO_MEMORY;
     tier.recent = heads; /* Its sets know the order of series, so the tier needs no seed. */
-    err = tide_tier_new(&tier, &evaluator->tier);
+    err = tide_storage_new(&tier, &pushdown->tier);
     if (err == TIDE_OK)
-        err = tide_engine_new(&engine, &evaluator->engine);
+        err = tide_engine_new(&engine, &pushdown->engine);
     if (err == TIDE_OK) {
-        memory_relief_add(process_forget_results, evaluator->engine);
-        evaluator->samples = tide_tier_source(evaluator->tier);
-        parts.engine = evaluator->engine;
-        evaluator->tenants = tide_tenants_source(&evaluator->samples);
-        parts.samples = &evaluator->tenants;
-        err = tide_parts_new(&parts, &evaluator->parts);
+        memory_reclaimer_add(process_drop_results_cache, pushdown->engine);
+        pushdown->samples = tide_storage_source(pushdown->tier);
+        parts.engine = pushdown->engine;
+        pushdown->tenants = tide_tenant_federation_source(&pushdown->samples);
+        parts.samples = &pushdown->tenants;
+        err = tide_pushdown_new(&parts, &pushdown->parts);
     }
     if (err != TIDE_OK) {
-        evaluator_close(evaluator);
+        pushdown_close(pushdown);
         return err;
     }
-    *out = evaluator;
+    *out = pushdown;
     return TIDE_OK;
 }
 
-void evaluator_close(struct evaluator *evaluator)
+void pushdown_close(struct pushdown *pushdown)
 {
-    if (evaluator == NULL)
+    if (pushdown == NULL)
         return;
-    tide_parts_free(evaluator->parts);
-    memory_relief_remove(evaluator->engine);
-    tide_engine_free(evaluator->engine);
-    tide_tier_free(evaluator->tier);
-    tide_mem_free(evaluator);
+    tide_pushdown_free(pushdown->parts);
+    memory_reclaimer_remove(pushdown->engine);
+    tide_engine_free(pushdown->engine);
+    tide_storage_free(pushdown->tier);
+    tide_mem_free(pushdown);
 }
 
-const struct tide_source *evaluator_source(const struct evaluator *evaluator)
+const struct tide_source *pushdown_source(const struct pushdown *pushdown)
 {
-    return tide_parts_source(evaluator->parts);
+    return tide_pushdown_source(pushdown->parts);
 }

@@ -8,13 +8,14 @@
 
 #include "tide/model/source.h"
 
-struct evaluator;
+struct pushdown;
 /* heads: borrowed until close. */
-TIDE_CHECK_RESULT enum tide_err evaluator_open(const struct config *config, struct common *common,
-                                               const struct tide_source *heads,
-                                               struct evaluator **out);
-void evaluator_close(struct evaluator *evaluator); /* NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err pushdown_open(const struct config *config,
+                                              struct cluster_settings *cluster_settings,
+                                              const struct tide_source *heads,
+                                              struct pushdown **out);
+void pushdown_close(struct pushdown *pushdown); /* NULL is allowed. */
 /* Returns a source that answers questions for parts, and passes everything else to the heads. */
-const struct tide_source *evaluator_source(const struct evaluator *evaluator);
+const struct tide_source *pushdown_source(const struct pushdown *pushdown);
 
 #endif

@@ -10,7 +10,7 @@ TIDE_GAUGE(reload_successful, "tide_config_last_reload_successful", "",
            "1 if the configuration was good when it was last read, else 0.");
 TIDE_GAUGE(reload_time, "tide_config_last_reload_success_timestamp_seconds", "",
            "When a valid configuration was last read, in seconds since 1970.");
-TIDE_GAUGE(restart_keys, "tide_config_keys_awaiting_restart", "",
+TIDE_GAUGE(restart_keys, "tide_config_keys_pending_restart", "",
            "Keys of the configuration file that have changed and are only applied by a restart.");
 
 /* Keys that apply() applies. */
@@ -33,7 +33,7 @@ static const char *const live_keys[] = {
     "query.slow",
     "storage.memory_bytes_max",
 };
-/* Keys that common_reload() applies if there is no cluster. */
+/* Keys that cluster_settings_reload() applies if there is no cluster. */
 static const char *const alone_keys[] = {
     "retention",
     "retention_bytes",
@@ -68,19 +68,19 @@ void process_reload_metrics_register(void)
 static void apply(struct process *process, const struct config *config)
 {
     const struct tide_write_limits write = process_write_limits(config);
-    const struct tide_querier_bounds query = process_query_bounds(config);
+    const struct tide_querier_limits query = process_query_limits(config);
 
     tide_log_setup((enum tide_log_level)config->log_level,
                    (enum tide_log_format)config->log_format);
     memory_limit_set(config->memory_bytes_max);
     if (process->distributor != NULL) {
         tide_distributor_limits_set(process->distributor, &write);
-        tide_distributor_sieve_set(process->distributor, config->sieve);
+        tide_distributor_relabel_set(process->distributor, config->tenant_relabel);
     }
     if (process->engine != NULL)
         tide_engine_set_lookback(process->engine, config->query_lookback_ms);
     if (process->querier != NULL)
-        tide_querier_bounds_set(process->querier, &query);
+        tide_querier_limits_set(process->querier, &query);
 }
 
 struct waiting_keys {
@@ -97,7 +97,8 @@ static bool is_among(const char *key, const char *const *keys, size_t count)
     return false;
 }
 
-/* In a cluster the keys that it shares wait for no restart: common_reload() tells which differ. */
+/* In a cluster the keys that it shares wait for no restart: cluster_settings_reload() tells which
+ * differ. */
 static void note_changed(void *context, const char *key)
 {
     struct waiting_keys *keys = context;
@@ -133,17 +134,17 @@ enum tide_err process_reload(struct process *process, struct tide_diag *diag)
     err = config_load(process->flags, &config, diag);
     if (err == TIDE_OK) {
         err = process_reload_rules(process, diag);
-        if (err == TIDE_OK && process->access != NULL)
-            err = tide_access_reload(process->access, diag);
+        if (err == TIDE_OK && process->auth != NULL)
+            err = tide_auth_reload(process->auth, diag);
         if (err != TIDE_OK)
             config_deinit(&config);
     }
     if (err == TIDE_OK) {
         apply(process, &config);
         report(process, &config);
-        err = common_reload(process->common, &config);
+        err = cluster_settings_reload(process->cluster_settings, &config);
         if (process->member != NULL)
-            member_differing_tell(process->member);
+            member_report_mismatches(process->member);
     }
     tide_metric_set(&reload_successful, err == TIDE_OK);
     if (err == TIDE_OK) {

@@ -140,7 +140,7 @@ static void handle_routes(void *context, struct tide_http_exchange *x)
     tide_json_object_begin(&json);
     tide_json_field_str(&json, "status", "success");
     tide_json_key_str(&json, "data");
-    tide_http_routes_show(x, &json);
+    tide_http_routes_write(x, &json);
     tide_json_object_end(&json);
     respond_json(x, tide_buf_ok(&body), &diag, &body);
 }
@@ -156,8 +156,8 @@ static void handle_cluster(void *context, struct tide_http_exchange *x)
         tide_buf_str(&body, "{\"status\":\"success\",\"data\":null}");
         err = tide_buf_ok(&body);
     } else {
-        err = tide_cluster_status_answer(member_view(process->member), STATUS_TIMEOUT_MS, &body,
-                                         &diag);
+        err = tide_cluster_status_response(member_view(process->member), STATUS_TIMEOUT_MS, &body,
+                                           &diag);
     }
     respond_json(x, err, &diag, &body);
 }
@@ -172,7 +172,7 @@ static void answer_blocks(const struct process *process, struct tide_slice tenan
     const struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    if (!tide_objects_exist(common_objects(process->common))) {
+    if (!tide_objects_is_configured(cluster_settings_objects(process->cluster_settings))) {
         tide_buf_str(&body, "{\"status\":\"success\",\"data\":null}");
         err = tide_buf_ok(&body);
     } else {
@@ -290,9 +290,9 @@ static void handle_web(void *context, struct tide_http_exchange *x)
 static size_t add_admin_routes(struct process *process, struct tide_http_route *routes)
 {
     const struct tide_http_route admin[] = {
-        {"GET,HEAD", "/-/healthy", TIDE_HTTP_FOR_ALL, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+        {"GET,HEAD", "/-/healthy", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
          handle_healthy, NULL},
-        {"GET,HEAD", "/-/ready", TIDE_HTTP_FOR_ALL, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+        {"GET,HEAD", "/-/ready", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
          handle_ready, process},
         {"POST,PUT", "/-/reload", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          handle_reload, process},
@@ -301,14 +301,14 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
         /* These wait for other nodes, so they do not share threads with the health checks. */
         {"GET", "/api/v1/status/cluster", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_QUERY,
          IGNORED_BYTES_MAX, handle_cluster, process},
-        {"GET", "/api/v1/status/routes", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/status/routes", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          IGNORED_BYTES_MAX, handle_routes, NULL},
         {"GET", "/api/v1/status/blocks", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_blocks, process},
         {"GET", "/api/v1/status/limits", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
          handle_limits, process},
         {"GET", "/api/v1/status/senders", TIDE_HTTP_READ, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
-         process_handle_senders, process},
+         process_handle_ha_status, process},
         {"GET", "/api/v1/admin/blocks", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          IGNORED_BYTES_MAX, handle_blocks_of_all, process},
     };
@@ -321,11 +321,11 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
 static size_t add_pages(struct process *process, struct tide_http_route *routes)
 {
     const struct tide_http_route graph[] = {
-        {"GET,HEAD", "/graph", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+        {"GET,HEAD", "/graph", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          handle_graph, NULL},
-        {"GET,HEAD", "/query", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+        {"GET,HEAD", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          handle_graph, NULL},
-        {"GET", "/api/v1/status/flags", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN,
+        {"GET", "/api/v1/status/flags", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          IGNORED_BYTES_MAX, handle_flags, process},
     };
     /* The last one is there only if it is configured. */
@@ -334,7 +334,7 @@ static size_t add_pages(struct process *process, struct tide_http_route *routes)
     memcpy(routes, graph, count * sizeof(graph[0]));
     for (const struct tide_web_file *file = tide_web_files; file->path != NULL; file++)
         routes[count++] = (struct tide_http_route){
-            "GET,HEAD",        file->path, TIDE_HTTP_FOR_USERS,    TIDE_HTTP_POOL_ADMIN,
+            "GET,HEAD",        file->path, TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
             IGNORED_BYTES_MAX, handle_web, (void *)(uintptr_t)file};
     return count;
 }
@@ -365,11 +365,11 @@ static size_t add_write_routes(struct process *process, struct tide_http_route *
          tide_distributor_influx, process->distributor},
         {"POST", "/api/v2/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
          tide_distributor_influx, process->distributor},
-        {"GET", "/ping", TIDE_HTTP_FOR_ALL, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+        {"GET", "/ping", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
          handle_influx_ping, NULL},
-        {"GET", "/health", TIDE_HTTP_FOR_ALL, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+        {"GET", "/health", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
          handle_influx_health, process},
-        {"POST", "/query", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+        {"POST", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          handle_influx_query, NULL},
     };
     const size_t count = sizeof(write) / sizeof(write[0]);
@@ -414,7 +414,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         .request_timeout_s = c->http_request_timeout_s,
         .bodies_bytes_max = c->write_in_flight_bytes_max,
         .admin = (enum tide_http_admin)c->http_admin,
-        .access = process->access,
+        .auth = process->auth,
         .tenant_required = c->http_tenant_required,
         .origins = c->http_cors_origins,
         .not_found = others == NULL ? NULL : not_found.text,
@@ -432,8 +432,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
             process->distributor};
     if (process->querier != NULL) {
         count += tide_querier_routes(process->querier, &routes[count]);
-        options.patience_ms = tide_querier_patience_ms;
-        options.patience_context = process->querier;
+        options.queue_timeout_ms = tide_querier_timeout_ms;
+        options.queue_timeout_context = process->querier;
         options.concurrent_max = tide_querier_concurrent_max;
         options.concurrent_context = process->querier;
     }

@@ -8,7 +8,7 @@
 
 static void report_rules(void *member, bool has_rules)
 {
-    tide_cluster_view_has_rules(member_view(member), has_rules);
+    tide_cluster_view_set_has_rules(member_view(member), has_rules);
 }
 
 static bool write_outage(void *member, int64_t *start_ms, int64_t *end_ms)
@@ -20,7 +20,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
 {
     const struct config *c = process->config;
     const bool is_shared = process->member != NULL;
-    const bool has_tls = process->access != NULL && tide_access_has_tls(process->access);
+    const bool has_tls = process->auth != NULL && tide_auth_has_tls(process->auth);
     char address[TIDE_CLUSTER_ADDRESS_BYTES], crash_path[4200];
     struct tide_ruler_settings *settings = NULL;
     struct tide_ruler_options options = {

@@ -56,7 +56,7 @@ static int await_stop_signal(void)
     return signal_number;
 }
 
-static void pass_over_repeats(void)
+static void ignore_repeated_signals(void)
 {
     const struct timespec pause = {0, REPEAT_MS * 1000000L}, none = {0, 0};
     sigset_t stops;
@@ -98,7 +98,7 @@ static void *signals_main(void *context)
 {
     int signal_number;
 
-    tide_mem_thread_ready();
+    tide_mem_thread_init();
     signal_number = await_stop_signal();
     tide_log(TIDE_LOG_INFO, "tidemark", "draining", "signal=%d", signal_number);
     pthread_mutex_lock(&signals.lock);
@@ -106,7 +106,7 @@ static void *signals_main(void *context)
     pthread_cond_signal(&signals.came);
     pthread_mutex_unlock(&signals.lock);
 
-    pass_over_repeats();
+    ignore_repeated_signals();
     await_start();
     signal_number = await_stop_signal();
     tide_log(TIDE_LOG_WARN, "tidemark", "second signal, exiting immediately", "signal=%d",
@@ -154,7 +154,7 @@ static void serve_signals(struct process *process)
 
 /* Waits until load balancers have seen at /-/ready that this process stops, before the port closes.
  */
-static void let_senders_leave(int64_t ms)
+static void wait_shutdown_delay(int64_t ms)
 {
     const struct timespec pause = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
 
@@ -169,7 +169,7 @@ struct grace {
 };
 
 /* Cancels what waits for the store of blocks when the grace is over. */
-static int64_t grace_turn(void *context)
+static int64_t grace_tick(void *context)
 {
     const struct grace *grace = context;
     const int64_t left_ms = grace->end_ms - tide_clock_mono_ms();
@@ -184,10 +184,11 @@ static int64_t grace_turn(void *context)
  */
 static void stop_server(struct process *process)
 {
-    struct grace grace = {common_objects(process->common), tide_clock_mono_ms() + DRAIN_MS};
+    struct grace grace = {cluster_settings_objects(process->cluster_settings),
+                          tide_clock_mono_ms() + DRAIN_MS};
     struct tide_worker *worker;
 
-    (void)!tide_worker_new(grace_turn, &grace, 1, &worker);
+    (void)!tide_worker_new(grace_tick, &grace, 1, &worker);
     tide_http_server_stop(process->server, DRAIN_MS);
     tide_worker_free(worker);
 }
@@ -197,28 +198,28 @@ static void stop_all(struct process *process)
     tide_ruler_stop(process->ruler);
     tide_admin_stop(process->admin);
     if (process->server != NULL) {
-        process_lists_stop(process);
+        process_status_fanout_stop(process);
         stop_server(process);
     }
     member_end_writes(process->member);
-    tide_own_metrics_free(process->own_metrics);
-    tide_access_close(process->access);
-    if (process->common !=
+    tide_self_scrape_free(process->own_metrics);
+    tide_auth_close(process->auth);
+    if (process->cluster_settings !=
         NULL) /* Calls that wait for an unreachable store would delay the stop. */
-        tide_objects_cancel(common_objects(process->common));
+        tide_objects_cancel(cluster_settings_objects(process->cluster_settings));
     tide_querier_free(process->querier);
     tide_backup_free(process->backup);
-    memory_relief_remove(process->engine);
+    memory_reclaimer_remove(process->engine);
     tide_ruler_free(process->ruler);
     tide_engine_free(process->engine);
     tide_metric_usage_free(process->usage);
     tide_admin_free(process->admin);
-    tide_tier_free(process->tier);
+    tide_storage_free(process->tier);
     tide_distributor_free(process->distributor);
     process_usage_stop(process);
     member_close(process->member);
     tide_ingester_close(process->ingester);
-    common_free(process->common);
+    cluster_settings_free(process->cluster_settings);
     tide_tracing_stop();
     if (process->memory_watched)
         memory_watch_stop();
@@ -255,7 +256,7 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
     if (err == TIDE_OK)
         err = process_start_server(&process, diag);
     if (err == TIDE_OK) {
-        process_lists_start(&process);
+        process_status_fanout_start(&process);
         err = process_start_telemetry(&process);
     }
     atomic_store(&signals.started, true);
@@ -264,11 +265,11 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
         tide_log(TIDE_LOG_INFO, "tidemark", "ready", "version=%s data_dir=%s listen=%s port=%u",
                  TIDE_VERSION, config->data_dir, config->http_listen,
                  tide_http_server_port(process.server));
-        notify("READY=1");
+        systemd_notify("READY=1");
         serve_signals(&process);
-        notify("STOPPING=1");
-        tide_own_metrics_end(process.own_metrics); /* Others of a cluster may soon stop, too. */
-        let_senders_leave(config->http_drain_ms);
+        systemd_notify("STOPPING=1");
+        tide_self_scrape_end(process.own_metrics); /* Others of a cluster may soon stop, too. */
+        wait_shutdown_delay(config->http_drain_ms);
         /* It stopped itself. The exit status tells a supervisor that this was a failure. */
         if (process.member != NULL && tide_cluster_view_excluded(member_view(process.member), diag))
             err = TIDE_ERR_NEWER;

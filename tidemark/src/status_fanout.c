@@ -5,7 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/cluster/broadcast.h"
 
-_Static_assert(TIDE_QUERIER_LIST_BYTES_MAX <= TIDE_CLUSTER_ANSWER_BYTES_MAX,
+_Static_assert(TIDE_QUERIER_LIST_BYTES_MAX <= TIDE_CLUSTER_RESPONSE_BYTES_MAX,
                "answers are too long");
 
 #define SENDERS "senders"
@@ -19,7 +19,7 @@ struct request {
 };
 
 static void answer(void *context, enum tide_err err, const struct tide_diag *diag,
-                   const struct tide_cluster_answers *answers)
+                   const struct tide_cluster_responses *answers)
 {
     struct request *request = context;
     struct tide_slice *arrays = tide_mem_array(answers->text_count + 1, sizeof(*arrays));
@@ -37,41 +37,42 @@ static void answer(void *context, enum tide_err err, const struct tide_diag *dia
     } else {
         lists.failure = tide_err_text(TIDE_ERR_NO_MEMORY);
     }
-    tide_querier_lists_answer(request->x, &lists);
+    tide_querier_lists_respond(request->x, &lists);
     tide_mem_free(arrays);
     tide_buf_deinit(&request->item);
     tide_buf_deinit(&request->own);
     tide_mem_free(request);
 }
 
-/* Implements tide_querier_others.answer. Without a cluster there are no others. */
-static void ask_others(void *context, struct tide_http_exchange *x,
-                       const struct tide_querier_question *question, struct tide_buf *own)
+/* Implements tide_querier_peers.answer. Without a cluster there are no others. */
+static void request_from_peers(void *context, struct tide_http_exchange *x,
+                               const struct tide_querier_list_request *question,
+                               struct tide_buf *own)
 {
     const struct process *process = context;
     const bool about_senders = strcmp(question->about, SENDERS) == 0;
-    const struct tide_cluster_question asked = {.role = about_senders ? "distributor" : "querier",
-                                                .about = question->about,
-                                                .tenant = question->tenant,
-                                                .item = question->item};
+    const struct tide_cluster_request asked = {.role = about_senders ? "distributor" : "querier",
+                                               .about = question->about,
+                                               .tenant = question->tenant,
+                                               .item = question->item};
     struct request *request = process->member == NULL ? NULL : tide_mem_new(sizeof(*request));
 
     if (request == NULL) {
         const struct tide_slice array = tide_buf_view(own);
         const char *failure = process->member == NULL ? NULL : tide_err_text(TIDE_ERR_NO_MEMORY);
 
-        tide_querier_lists_answer(x, &(struct tide_querier_lists){.about = question->about,
-                                                                  .item = question->item,
-                                                                  .arrays = &array,
-                                                                  .array_count = 1,
-                                                                  .failure = failure});
+        tide_querier_lists_respond(x, &(struct tide_querier_lists){.about = question->about,
+                                                                   .item = question->item,
+                                                                   .arrays = &array,
+                                                                   .array_count = 1,
+                                                                   .failure = failure});
         tide_buf_deinit(own);
         return;
     }
     *request = (struct request){.x = x, .about = question->about, .own = *own};
     *own = (struct tide_buf){0};
     tide_buf_slice(&request->item, question->item);
-    tide_cluster_ask(member_view(process->member), &asked, answer, request);
+    tide_cluster_broadcast(member_view(process->member), &asked, answer, request);
 }
 
 static void write_senders(const struct process *process, struct tide_slice tenant,
@@ -80,13 +81,13 @@ static void write_senders(const struct process *process, struct tide_slice tenan
     struct tide_json json = tide_json(out);
 
     if (process->distributor != NULL)
-        tide_distributor_senders_show(process->distributor, tenant, &json);
+        tide_distributor_senders_write_json(process->distributor, tenant, &json);
 }
 
-void process_handle_senders(void *context, struct tide_http_exchange *x)
+void process_handle_ha_status(void *context, struct tide_http_exchange *x)
 {
     struct process *process = context;
-    struct tide_querier_question question = {.about = SENDERS};
+    struct tide_querier_list_request question = {.about = SENDERS};
     struct tide_buf own = {0};
     struct tide_diag diag = {{0}};
     const char *content_type;
@@ -103,43 +104,43 @@ void process_handle_senders(void *context, struct tide_http_exchange *x)
                                 &content_type);
         tide_http_respond(x, tide_err_http_status(err), content_type, &own);
     } else {
-        ask_others(process, x, &question, &own);
+        request_from_peers(process, x, &question, &own);
     }
 }
 
 /* Answers a question of another process, in a thread that receives messages. */
-static void tell(void *context, const struct tide_cluster_question *asked, struct tide_buf *out)
+static void tell(void *context, const struct tide_cluster_request *asked, struct tide_buf *out)
 {
     const struct process *process = context;
-    const struct tide_querier_question question = {
+    const struct tide_querier_list_request question = {
         .about = asked->about, .tenant = asked->tenant, .item = asked->item};
 
     if (strcmp(asked->about, SENDERS) == 0)
         write_senders(process, asked->tenant, out);
     else if (process->querier != NULL)
-        tide_querier_tell(process->querier, process->server, &question, out);
+        tide_querier_list(process->querier, process->server, &question, out);
 }
 
-const struct tide_querier_others *process_others(struct process *process)
+const struct tide_querier_peers *process_peers(struct process *process)
 {
     if (process->member == NULL)
         return NULL;
-    process->others = (struct tide_querier_others){
+    process->others = (struct tide_querier_peers){
         .context = process,
         .process = tide_cluster_view_process_id(member_view(process->member)),
         .address = tide_cluster_view_process_address(member_view(process->member)),
-        .answer = ask_others};
+        .response = request_from_peers};
     return &process->others;
 }
 
-void process_lists_start(struct process *process)
+void process_status_fanout_start(struct process *process)
 {
     if (process->member != NULL)
-        tide_cluster_answer_with(member_view(process->member), tell, process);
+        tide_cluster_set_request_handler(member_view(process->member), tell, process);
 }
 
-void process_lists_stop(struct process *process)
+void process_status_fanout_stop(struct process *process)
 {
     if (process->member != NULL)
-        tide_cluster_answer_with(member_view(process->member), NULL, NULL);
+        tide_cluster_set_request_handler(member_view(process->member), NULL, NULL);
 }

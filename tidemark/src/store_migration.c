@@ -30,11 +30,11 @@ static struct tide_slice store_of(struct tide_slice settings)
 
 /* Checks that the folder for blocks of a cluster's own store is not another store, such as the old
  * one: ingesters remove blocks from it that others have. */
-static enum tide_err check_folder(const struct config *own, const struct tide_store_owner *owner,
+static enum tide_err check_folder(const struct config *own, const struct tide_objects_owner *owner,
                                   struct tide_diag *diag)
 {
     char path[4200];
-    const struct tide_objects_options options = {.url = path, .unproven = true};
+    const struct tide_objects_options options = {.url = path, .skip_check = true};
     struct tide_objects *objects;
     uint64_t found;
     enum tide_err err;
@@ -43,7 +43,7 @@ static enum tide_err check_folder(const struct config *own, const struct tide_st
     err = tide_objects_open(&options, &objects, diag);
     if (err != TIDE_OK)
         return err;
-    err = tide_store_prove(objects, owner, &found, NULL);
+    err = tide_objects_check_owner(objects, owner, &found, NULL);
     tide_objects_close(objects);
     return err == TIDE_ERR_NOT_FOUND
                ? TIDE_OK
@@ -54,27 +54,28 @@ static enum tide_err check_folder(const struct config *own, const struct tide_st
 }
 
 enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
-                            const struct tide_store_owner *owner, struct tide_diag *diag)
+                            const struct tide_objects_owner *owner, struct tide_diag *diag)
 {
-    const struct tide_store_owner anybody = {.identity = owner->identity};
+    const struct tide_objects_owner anybody = {.identity = owner->identity};
     struct tide_objects_options options;
     struct tide_objects *objects = NULL;
     struct tide_diag cause = {{0}};
     struct config config;
     uint64_t found;
     char path[4200];
-    enum tide_err err = config_go_by(own, settings, &config, diag);
+    enum tide_err err = config_with_settings(own, settings, &config, diag);
 
     if (err != TIDE_OK)
         return err;
     options = config_store(&config);
     options.deadline_ms = REQUEST_MS;
-    err = tide_objects_late(&objects);
+    err = tide_objects_lazy(&objects);
     if (err == TIDE_OK)
-        err = tide_objects_late_set(objects, &options);
+        err = tide_objects_lazy_set(objects, &options);
     if (err == TIDE_OK)
-        err = tide_objects_own(objects) ? check_folder(own, &anybody, &cause)
-                                        : tide_store_prove(objects, &anybody, &found, &cause);
+        err = tide_objects_is_peerstore(objects)
+                  ? check_folder(own, &anybody, &cause)
+                  : tide_objects_check_owner(objects, &anybody, &found, &cause);
     /* Without blocks, the store need not be available yet. */
     if (err == TIDE_ERR_NOT_FOUND || (err != TIDE_ERR_EXISTS && owner->mark == 0)) {
         err = TIDE_OK;
@@ -82,7 +83,7 @@ enum tide_err store_prepare(const struct config *own, struct tide_slice settings
     }
     if (err == TIDE_OK && owner->mark != 0) {
         snprintf(path, sizeof(path), "%s/archive/new-mark", own->data_dir);
-        err = tide_store_mark(objects, owner, path, &cause);
+        err = tide_objects_claim(objects, owner, path, &cause);
     }
     tide_objects_close(objects);
     config_deinit(&config);
@@ -97,17 +98,17 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
                            struct tide_slice wanted, struct tide_cluster_map *next,
                            struct tide_diag *diag)
 {
-    const struct tide_slice former = tide_buf_view(&map->former_store);
+    const struct tide_slice former = tide_buf_view(&map->previous_store);
 
     /* Going back is possible at any time, since all blocks are in one of the two. */
-    if (map->former_mark != 0 && !tide_slice_eq(wanted, former))
+    if (map->previous_store_mark != 0 && !tide_slice_eq(wanted, former))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "blocks.store: blocks are still being copied from %.*s: wait until "
                              "that is complete, or go back to it first",
                              TIDE_SLICE_ARGS(store_of(former)));
-    next->former_store.len = 0;
-    tide_buf_slice(&next->former_store, now);
-    next->former_mark = map->store_mark;
+    next->previous_store.len = 0;
+    tide_buf_slice(&next->previous_store, now);
+    next->previous_store_mark = map->store_mark;
     /* The former store lacks the new mark, unless both addresses lead to the same store. */
     next->store_mark = 0;
     while (next->store_mark == 0) {
@@ -117,11 +118,12 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
         if (err != TIDE_OK)
             return err;
     }
-    return tide_buf_ok(&next->former_store);
+    return tide_buf_ok(&next->previous_store);
 }
 
-enum tide_err store_change(const struct config *own, const struct tide_cluster_map *map, bool force,
-                           struct tide_cluster_map *next, struct tide_diag *diag)
+enum tide_err store_migration_plan(const struct config *own, const struct tide_cluster_map *map,
+                                   bool force, struct tide_cluster_map *next,
+                                   struct tide_diag *diag)
 {
     const struct tide_slice store = store_of(tide_buf_view(&next->settings));
     const bool copied = map->store_mark != 0 && !force; /* A store without a mark has no blocks. */
@@ -139,7 +141,7 @@ enum tide_err store_change(const struct config *own, const struct tide_cluster_m
         else if (copied)
             err = leave(map, tide_buf_view(&now), tide_buf_view(&wanted), next, diag);
         if (err == TIDE_OK && store.len > 0) {
-            const struct tide_store_owner owner = {next->identity_seed, next->store_mark};
+            const struct tide_objects_owner owner = {next->identity_seed, next->store_mark};
 
             /* After other errors the order would be tried again. */
             if (store_prepare(own, tide_buf_view(&next->settings), &owner, diag) != TIDE_OK)

@@ -15,15 +15,16 @@
  * have the keys of the store. Errors with diag: TIDE_ERR_INVALID, there are blocks and no new store
  * for them, the last change is not complete, or the new store cannot be used or belongs to another
  * Tidemark. Blocks for some seconds if the store does not answer. */
-TIDE_CHECK_RESULT enum tide_err store_change(const struct config *own,
-                                             const struct tide_cluster_map *map, bool force,
-                                             struct tide_cluster_map *next, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct config *own,
+                                                     const struct tide_cluster_map *map, bool force,
+                                                     struct tide_cluster_map *next,
+                                                     struct tide_diag *diag);
 /* Checks that the store in settings does not belong to another Tidemark, and puts the owner's mark
  * there, unless that is 0: then the store need not be available. own may have the keys of the
  * store. Errors with diag: TIDE_ERR_EXISTS, the store belongs to another Tidemark; errors of the
  * store. Blocks for some seconds if the store does not answer. */
 TIDE_CHECK_RESULT enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
-                                              const struct tide_store_owner *owner,
+                                              const struct tide_objects_owner *owner,
                                               struct tide_diag *diag);
 
 #endif

@@ -12,10 +12,10 @@
 #define FORMER "former."
 #define FILE_BYTES_MAX 65536u
 
-void store_places_deinit(struct store_places *places)
+void store_locations_deinit(struct store_locations *locations)
 {
-    tide_buf_deinit(&places->store);
-    tide_buf_deinit(&places->former);
+    tide_buf_deinit(&locations->store);
+    tide_buf_deinit(&locations->former);
 }
 
 /* ---- The file ---- */
@@ -25,10 +25,10 @@ static void path_of(const char *data_dir, char path[4200])
     snprintf(path, 4200, "%s/blocks-store", data_dir);
 }
 
-static enum tide_err save(const char *data_dir, const struct store_places *places,
+static enum tide_err save(const char *data_dir, const struct store_locations *locations,
                           struct tide_diag *diag)
 {
-    struct tide_slice former = tide_buf_view(&places->former);
+    struct tide_slice former = tide_buf_view(&locations->former);
     struct tide_setting setting;
     struct tide_buf text = {0};
     char path[4200];
@@ -36,7 +36,7 @@ static enum tide_err save(const char *data_dir, const struct store_places *place
 
     path_of(data_dir, path);
     tide_buf_str(&text, HEADER);
-    tide_buf_slice(&text, tide_buf_view(&places->store));
+    tide_buf_slice(&text, tide_buf_view(&locations->store));
     while (tide_settings_next(&former, &setting))
         tide_buf_printf(&text, FORMER "%.*s=%.*s\n", TIDE_SLICE_ARGS(setting.key),
                         TIDE_SLICE_ARGS(setting.value));
@@ -64,7 +64,7 @@ static struct tide_slice checked(struct tide_slice text)
 }
 
 /* Reads the file. *out stays empty if there is none. */
-static enum tide_err load(const char *data_dir, struct store_places *out, struct tide_diag *diag)
+static enum tide_err load(const char *data_dir, struct store_locations *out, struct tide_diag *diag)
 {
     const struct tide_slice prefix = TIDE_SLICE(FORMER);
     struct tide_buf text = {0};
@@ -119,21 +119,21 @@ static bool same(const struct tide_buf *a, const struct tide_buf *b)
     return tide_slice_eq(tide_buf_view(a), tide_buf_view(b));
 }
 
-enum tide_err store_alone_choose(const struct config *config, uint64_t identity, uint64_t mark,
-                                 struct store_places *out, struct tide_diag *diag)
+enum tide_err store_standalone_select(const struct config *config, uint64_t identity, uint64_t mark,
+                                      struct store_locations *out, struct tide_diag *diag)
 {
-    const struct tide_store_owner owner = {identity, mark};
+    const struct tide_objects_owner owner = {identity, mark};
     struct tide_buf wanted = {0}, unused = {0};
     bool changes;
     enum tide_err err;
 
-    *out = (struct store_places){{0}, {0}};
+    *out = (struct store_locations){{0}, {0}};
     settings_of(config, &wanted);
     err = tide_buf_ok(&wanted);
     if (err == TIDE_OK)
         err = load(config->data_dir, out, diag);
     if (mark == 0) /* The store was never used, or was given up. */
-        store_places_deinit(out);
+        store_locations_deinit(out);
     changes = err == TIDE_OK && wanted.len > 0 && !same(&wanted, &out->store);
     if (changes && out->store.len > 0) {
         if (out->former.len > 0 && !same(&wanted, &out->former))
@@ -160,9 +160,9 @@ enum tide_err store_alone_choose(const struct config *config, uint64_t identity,
     return err;
 }
 
-enum tide_err store_alone_copied(const char *data_dir, struct store_places *places,
-                                 struct tide_diag *diag)
+enum tide_err store_standalone_migrated(const char *data_dir, struct store_locations *locations,
+                                        struct tide_diag *diag)
 {
-    tide_buf_deinit(&places->former);
-    return save(data_dir, places, diag);
+    tide_buf_deinit(&locations->former);
+    return save(data_dir, locations, diag);
 }

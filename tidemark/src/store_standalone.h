@@ -7,22 +7,24 @@
 
 #include "tide/base/slice.h"
 
-/* Both are settings for config_go_by(). */
-struct store_places {
+/* Both are settings for config_with_settings(). */
+struct store_locations {
     struct tide_buf store;  /* Empty: there is no store. */
     struct tide_buf former; /* Blocks are being copied from there. Empty: there is no former one. */
 };
-void store_places_deinit(struct store_places *places);
+void store_locations_deinit(struct store_locations *locations);
 
 /* Chooses the stores that config asks for, and remembers them. identity and mark are those of the
  * store in use; mark is 0 if there is none. If the store of config cannot be used, this returns an
  * error with diag, and *out has the stores that were used before. The caller frees *out in any
  * case. Blocks for some seconds if a new store does not answer. */
-TIDE_CHECK_RESULT enum tide_err store_alone_choose(const struct config *config, uint64_t identity,
-                                                   uint64_t mark, struct store_places *out,
-                                                   struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct config *config,
+                                                        uint64_t identity, uint64_t mark,
+                                                        struct store_locations *out,
+                                                        struct tide_diag *diag);
 /* Forgets the former store. */
-TIDE_CHECK_RESULT enum tide_err
-store_alone_copied(const char *data_dir, struct store_places *places, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err store_standalone_migrated(const char *data_dir,
+                                                          struct store_locations *locations,
+                                                          struct tide_diag *diag);
 
 #endif

@@ -42,7 +42,7 @@ enum tide_err process_start_telemetry(struct process *process)
 {
     const struct config *c = process->config;
     char instance[300];
-    const struct tide_own_metrics_options metrics = {.sink = process->sink,
+    const struct tide_self_scrape_options metrics = {.sink = process->sink,
                                                      .identity_seed = process->identity_seed,
                                                      .interval_ms = c->metrics_interval_ms,
                                                      .instance = instance,
@@ -58,6 +58,6 @@ enum tide_err process_start_telemetry(struct process *process)
     if (c->tracing_endpoint != NULL)
         err = tide_tracing_start(&tracing);
     if (err == TIDE_OK && c->metrics_interval_ms > 0)
-        err = tide_own_metrics_new(&metrics, &process->own_metrics);
+        err = tide_self_scrape_new(&metrics, &process->own_metrics);
     return err;
 }

@@ -70,12 +70,12 @@ static uint64_t limit_at(const struct tide_tenant_limits *of, size_t i)
 struct gathered {
     struct tide_arena *arena;
     int64_t now_ms;
-    Shard__Usage **list; /* With room for TIDE_USAGE_TOLD_MAX. */
+    Shard__Usage **list; /* With room for TIDE_USAGE_LISTED_MAX. */
     size_t count;
     bool failed; /* There was no memory. */
 };
 
-static Shard__Refusals *refusals_message(const struct gathered *g, const struct tide_refusals *r)
+static Shard__Refusals *refusals_message(const struct gathered *g, const struct tide_rejections *r)
 {
     Shard__Refusals *out = tide_arena_alloc(g->arena, sizeof(*out));
 
@@ -89,12 +89,12 @@ static Shard__Refusals *refusals_message(const struct gathered *g, const struct 
     return out->text == NULL ? NULL : out;
 }
 
-static void gather(void *context, const struct tide_usage_of *of)
+static void gather(void *context, const struct tide_tenant_usage *of)
 {
     struct gathered *g = context;
     Shard__Usage *out;
 
-    if (g->failed || g->count == TIDE_USAGE_TOLD_MAX)
+    if (g->failed || g->count == TIDE_USAGE_LISTED_MAX)
         return;
     out = tide_arena_alloc(g->arena, sizeof(*out));
     g->failed = out == NULL;
@@ -126,10 +126,10 @@ static enum tide_err gather_all(const struct process *process, struct tide_slice
                                 struct tide_arena *arena, struct gathered *out)
 {
     *out = (struct gathered){.arena = arena, .now_ms = tide_clock_mono_ms()};
-    out->list = tide_arena_new_array(arena, TIDE_USAGE_TOLD_MAX, sizeof(Shard__Usage *));
+    out->list = tide_arena_new_array(arena, TIDE_USAGE_LISTED_MAX, sizeof(Shard__Usage *));
     if (out->list == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide_usage_tell(process->tenant_usage, tenant, out->now_ms, gather, out);
+    tide_usage_list(process->tenant_usage, tenant, out->now_ms, gather, out);
     if (out->count > 1)
         qsort(out->list, out->count, sizeof(Shard__Usage *), by_tenant);
     return out->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -143,12 +143,12 @@ static enum tide_err ask(const struct process *process, uint64_t id, Shard__Usag
     Shard__Request request;
 
     shard__request__init(&request);
-    request.ask = SHARD__REQUEST__ASK__USAGE;
+    request.ask = SHARD__REQUEST__METHOD__USAGE;
     request.process = id;
     request.usage = list;
     request.n_usage = count;
-    return tide_shard_ask_leader(member_view(process->member), &request, 0,
-                                 tide_clock_mono_ms() + ANSWER_MS, arena, out, diag);
+    return tide_shard_call_leader(member_view(process->member), &request, 0,
+                                  tide_clock_mono_ms() + ANSWER_MS, arena, out, diag);
 }
 
 /* ---- The thread ---- */
@@ -202,11 +202,11 @@ struct printing {
     struct tide_buf *out;
 };
 
-static void print_limits(void *context, const struct tide_usage_of *of)
+static void print_limits(void *context, const struct tide_tenant_usage *of)
 {
     const struct printing *p = context;
     const struct tide_tenant_limits own =
-        tide_limits_get(common_limits(p->process->common), of->tenant);
+        tide_limits_get(cluster_settings_limits(p->process->cluster_settings), of->tenant);
 
     for (size_t i = 0; i < LIMIT_COUNT; i++)
         if (limit_at(&own, i) != 0)
@@ -214,16 +214,17 @@ static void print_limits(void *context, const struct tide_usage_of *of)
                          (double)limit_at(&own, i));
 }
 
-static void print_used(void *context, const struct tide_usage_of *of)
+static void print_used(void *context, const struct tide_tenant_usage *of)
 {
     const struct printing *p = context;
 
-    if (tide_limits_get(common_limits(p->process->common), of->tenant).samples_per_s_max != 0)
-        print_sample(p->out, "tide_tenant_used", of->tenant, "samples_per_s_max",
+    if (tide_limits_get(cluster_settings_limits(p->process->cluster_settings), of->tenant)
+            .samples_per_s_max != 0)
+        print_sample(p->out, "tide_tenant_limit_usage", of->tenant, "samples_per_s_max",
                      of->samples_per_s);
 }
 
-static void print_refused(void *context, const struct tide_usage_of *of)
+static void print_refused(void *context, const struct tide_tenant_usage *of)
 {
     const struct printing *p = context;
 
@@ -240,7 +241,7 @@ static void collect(void *context, struct tide_buf *out)
     } families[] = {
         {"tide_tenant_limit", "gauge", "Limits of the tenants that are active in this process.",
          print_limits},
-        {"tide_tenant_used", "gauge", "What tenants use of their limits in this process.",
+        {"tide_tenant_limit_usage", "gauge", "What tenants use of their limits in this process.",
          print_used},
         {"tide_tenant_refused_total", "counter",
          "Samples and requests that this process refused because of a limit of their tenant.",
@@ -250,7 +251,7 @@ static void collect(void *context, struct tide_buf *out)
 
     for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++) {
         tide_metrics_family(out, families[i].name, families[i].type, families[i].help);
-        tide_usage_tell(process->tenant_usage, all, tide_clock_mono_ms(), families[i].print,
+        tide_usage_list(process->tenant_usage, all, tide_clock_mono_ms(), families[i].print,
                         &(struct printing){process, out});
     }
 }
@@ -268,9 +269,9 @@ static enum tide_err count_series(const struct process *process, struct tide_sli
     store__quota__init(&quota);
     quota.tenant = tide_proto_bytes(tenant);
     quota.series_max = max;
-    return tide_shards_used(process->ingester,
-                            process->member == NULL ? NULL : member_view(process->member), &quota,
-                            arena, series, in_force, diag);
+    return tide_shards_quota_used(process->ingester,
+                                  process->member == NULL ? NULL : member_view(process->member),
+                                  &quota, arena, series, in_force, diag);
 }
 
 /* Gets what a tenant uses in all processes. */
@@ -315,7 +316,8 @@ static void show_refusals(const Shard__Usage *usage, const char *limit, struct t
 enum tide_err process_limits_show(const struct process *process, struct tide_slice tenant,
                                   struct tide_json *json, struct tide_diag *diag)
 {
-    const struct tide_tenant_limits own = tide_limits_get(common_limits(process->common), tenant);
+    const struct tide_tenant_limits own =
+        tide_limits_get(cluster_settings_limits(process->cluster_settings), tenant);
     struct tide_arena *arena = tide_arena_new(0);
     Shard__Usage usage;
     uint64_t series = 0;

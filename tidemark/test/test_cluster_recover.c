@@ -50,9 +50,9 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
                                           : TIDE_OK;
 }
 
-enum tide_err tide_cluster_order(struct tide_cluster_view *view,
-                                 const struct tide_cluster_order *order, int64_t timeout_ms,
-                                 struct tide_diag *diag)
+enum tide_err tide_cluster_command(struct tide_cluster_view *view,
+                                   const struct tide_cluster_command *order, int64_t timeout_ms,
+                                   struct tide_diag *diag)
 {
     (void)view, (void)timeout_ms, (void)diag;
     assert_int_equal(order->what, TIDE_CLUSTER_DECOMMISSION);

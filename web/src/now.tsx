@@ -13,8 +13,8 @@ const POINTS = 90; /* Three minutes. */
 const HISTORY = [
   ["Samples stored per second", 'sum(rate(tide_distributor_samples_total{outcome="stored"}[5m]))'],
   ["Queries per second", "sum(rate(tide_querier_requests_total[5m]))"],
-  ["99 % of the writes are faster", "histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_seconds_bucket[5m])))"],
-  ["99 % of the queries are faster", "histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_seconds_bucket[5m])))"],
+  ["99 % of the writes are faster", "histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_duration_seconds_bucket[5m])))"],
+  ["99 % of the queries are faster", "histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))"],
 ] as const;
 
 interface Active {

@@ -130,7 +130,7 @@ static enum tide_err add_sample(struct tide_recording *r, struct tide_arena *are
 
     if (err != TIDE_OK)
         return err;
-    *why = tide_lines_settle(pairs, &count, &tide_write_limits_default);
+    *why = tide_text_series_validate(pairs, &count, &tide_write_limits_default);
     if (*why != NULL)
         return TIDE_ERR_INVALID;
     count = drop_own(pairs, count);

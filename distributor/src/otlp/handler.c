@@ -67,7 +67,7 @@ static void refuse(struct tide__otlp_stage *otlp, struct tide_slice metric, uint
     outcome->points_refused += count;
     outcome->samples_refused += count;
     outcome->series_refused++;
-    outcome->faults.counts[TIDE__FAULT_LABELS_INVALID] += count;
+    outcome->client_errors.counts[TIDE__CLIENT_ERROR_LABELS_INVALID] += count;
     tide_diag_set(&outcome->diag, "metric %.*s: %s",
                   TIDE_SLICE_ARGS(tide_slice_cut_utf8(metric, 100)), why);
 }
@@ -85,8 +85,8 @@ static void refuse_labels(struct tide__otlp_stage *otlp, const struct tide_otlp_
     struct tide__write_outcome *outcome = otlp->s->outcome;
 
     if (sample->point == UINT32_MAX) {
-        outcome->faults.counts[TIDE__FAULT_LABELS_INVALID]++;
-        tide_diag_set(&outcome->faults.first, "target_info: %s", diag->text);
+        outcome->client_errors.counts[TIDE__CLIENT_ERROR_LABELS_INVALID]++;
+        tide_diag_set(&outcome->client_errors.first, "target_info: %s", diag->text);
     } else if (sample->point !=
                otlp->last_refused) { /* The samples of a point follow each other. */
         refuse(otlp, sample->series.metric.name, 1, diag->text);
@@ -203,7 +203,7 @@ static enum tide_err stage_sample(struct tide__otlp_stage *otlp,
     uint32_t shard, ref;
     enum tide_err err;
 
-    s->first_stage = sample->is_increment ? s->options.shard_count : 0;
+    s->first_stage = sample->is_delta ? s->options.shard_count : 0;
     err = locate(otlp, sample, &shard, &ref);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
@@ -414,16 +414,17 @@ static void add_retry_header(void *caller, int status)
         tide_http_add_header(caller, "Retry-After", "1");
 }
 
-static const char *answer_protobuf(void *caller, int status, const char *text,
-                                   const struct tide__write_outcome *outcome, struct tide_buf *body)
+static const char *respond_protobuf(void *caller, int status, const char *text,
+                                    const struct tide__write_outcome *outcome,
+                                    struct tide_buf *body)
 {
     add_retry_header(caller, status);
     write_protobuf(status, text, outcome->points_refused, body);
     return "application/x-protobuf";
 }
 
-static const char *answer_json(void *caller, int status, const char *text,
-                               const struct tide__write_outcome *outcome, struct tide_buf *body)
+static const char *respond_json(void *caller, int status, const char *text,
+                                const struct tide__write_outcome *outcome, struct tide_buf *body)
 {
     add_retry_header(caller, status);
     write_json(status, text, outcome->points_refused, body);
@@ -431,8 +432,8 @@ static const char *answer_json(void *caller, int status, const char *text,
 }
 
 /* For gRPC an error is a plain text. */
-static const char *answer_grpc(void *caller, int status, const char *text,
-                               const struct tide__write_outcome *outcome, struct tide_buf *body)
+static const char *respond_grpc(void *caller, int status, const char *text,
+                                const struct tide__write_outcome *outcome, struct tide_buf *body)
 {
     (void)caller;
     if (status == 200)
@@ -442,21 +443,21 @@ static const char *answer_grpc(void *caller, int status, const char *text,
     return "application/grpc";
 }
 
-const struct tide__door tide__otlp = {.stage = stage_body,
-                                      .print = print_point,
-                                      .answer = answer_protobuf,
-                                      .status_ok = 200,
-                                      .may_store_part = true};
-static const struct tide__door grpc_door = {.stage = stage_body,
-                                            .print = print_point,
-                                            .answer = answer_grpc,
-                                            .status_ok = 200,
-                                            .may_store_part = true};
-const struct tide__door tide__otlp_json = {.stage = stage_json,
-                                           .print = print_json,
-                                           .answer = answer_json,
-                                           .status_ok = 200,
-                                           .may_store_part = true};
+const struct tide__protocol tide__otlp = {.stage = stage_body,
+                                          .print = print_point,
+                                          .respond = respond_protobuf,
+                                          .status_ok = 200,
+                                          .may_store_part = true};
+static const struct tide__protocol grpc_protocol = {.stage = stage_body,
+                                                    .print = print_point,
+                                                    .respond = respond_grpc,
+                                                    .status_ok = 200,
+                                                    .may_store_part = true};
+const struct tide__protocol tide__otlp_json = {.stage = stage_json,
+                                               .print = print_json,
+                                               .respond = respond_json,
+                                               .status_ok = 200,
+                                               .may_store_part = true};
 
 /* ---- Requests ---- */
 
@@ -466,15 +467,15 @@ static bool is_type(struct tide_slice name, const char *known)
 }
 
 /* Gets the door for a Content-Type. Parameters such as a charset are ignored. */
-static enum tide_err choose_door(struct tide_slice type, struct tide__write_body *body,
-                                 struct tide_diag *diag)
+static enum tide_err choose_protocol(struct tide_slice type, struct tide__write_body *body,
+                                     struct tide_diag *diag)
 {
     const size_t end = tide_slice_find(type, TIDE_SLICE(";"));
     const struct tide_slice name =
         tide_slice_trim((struct tide_slice){type.ptr, end == SIZE_MAX ? type.len : end});
 
     body->is_text = is_type(name, "application/json");
-    body->door = body->is_text ? &tide__otlp_json : &tide__otlp;
+    body->protocol = body->is_text ? &tide__otlp_json : &tide__otlp;
     if (body->is_text || is_type(name, "application/x-protobuf"))
         return TIDE_OK;
     return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
@@ -494,7 +495,7 @@ static void take(void *context, struct tide_http_exchange *x, struct tide__write
     if (err == TIDE_OK)
         err = tide_tenant_of(x, &body->tenant, diag);
     if (err == TIDE_OK)
-        err = tide__refuse_extra_label(x, diag);
+        err = tide__reject_extra_label(x, diag);
     if (err == TIDE_OK && encoding.len > 0)
         err = tide__negotiate_encoding(encoding, &body->encoding, diag);
     tide__write(context, &caller, body, err, diag);
@@ -504,14 +505,14 @@ void tide_distributor_otlp(void *context, struct tide_http_exchange *x)
 {
     struct tide__write_body body = {0};
     struct tide_diag diag = {{0}};
-    const enum tide_err err = choose_door(tide_http_header(x, "Content-Type"), &body, &diag);
+    const enum tide_err err = choose_protocol(tide_http_header(x, "Content-Type"), &body, &diag);
 
     take(context, x, &body, tide_http_header(x, "Content-Encoding"), err, &diag);
 }
 
 void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x)
 {
-    struct tide__write_body body = {.door = &grpc_door};
+    struct tide__write_body body = {.protocol = &grpc_protocol};
     struct tide_diag diag = {{0}};
 
     take(context, x, &body, tide_http_grpc_encoding(x), TIDE_OK, &diag);

@@ -354,7 +354,7 @@ static enum tide_err put_nested(struct writer *w, const struct field *field, con
         return err;
     if (err != TIDE_OK && field->type == POINT) {
         w->out->len = start;
-        tide_buf_uvarint(w->out, TIDE__OTLP_FIELD_FAULT << 3 | 2);
+        tide_buf_uvarint(w->out, TIDE__OTLP_FIELD_ERROR << 3 | 2);
         tide_buf_bytes(w->out, tide_slice_str(w->fault.text));
     }
     end_length(w->out, start);

@@ -6,7 +6,7 @@
 
 /* The only field of a data point whose JSON has an invalid value. It holds the reason, as text. No
  * message can declare this number: protobuf reserves it for implementations. */
-#define TIDE__OTLP_FIELD_FAULT 19000u
+#define TIDE__OTLP_FIELD_ERROR 19000u
 
 /* Returns the value of a hexadecimal digit, or -1. */
 static inline int tide__otlp_hex_digit(char c)

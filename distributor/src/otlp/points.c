@@ -192,7 +192,7 @@ static bool read_point(struct tide_otlp_reader *r, struct tide_wire *m, enum met
         } else if (tag == exemplars) {
             p->has_exemplars = true;
             ok = tide_wire_bytes(m, &ignored);
-        } else if (tag == TIDE_WIRE_TAG(TIDE__OTLP_FIELD_FAULT, TIDE_WIRE_BYTES)) {
+        } else if (tag == TIDE_WIRE_TAG(TIDE__OTLP_FIELD_ERROR, TIDE_WIRE_BYTES)) {
             ok = tide_wire_bytes(m, &p->fault);
         } else if (kind == GAUGE || kind == SUM) {
             ok = number_field(m, tag, p);
@@ -387,7 +387,7 @@ static struct tide_otlp_sample sample_of(const struct tide_otlp_reader *r,
                    .attributes = attributes,
                    .attributes_field = layouts[data->kind].attributes},
         .point = r->points - 1,
-        .is_increment = data->is_increment,
+        .is_delta = data->is_delta,
         .ts_ms = (int64_t)(p->time_ns / NS_PER_MS),
         .bits = (p->flags & NO_RECORDED_VALUE) != 0 ? TIDE_STALE_BITS : p->value};
 
@@ -438,7 +438,7 @@ enum tide_err tide__otlp_point(struct tide_otlp_reader *r, const struct metric_d
     if (refuse_incomplete(r, data, &p))
         return TIDE_OK;
     sample = sample_of(r, data, &p);
-    if (data->is_increment && !isfinite(tide_value(data->kind == SUM ? p.value : p.sum))) {
+    if (data->is_delta && !isfinite(tide_value(data->kind == SUM ? p.value : p.sum))) {
         r->sink->refused(r->sink->context, &data->metric, 1,
                          "a data point with delta temporality is not a finite number");
         return TIDE_OK;

@@ -139,8 +139,8 @@ static bool read_data_header(struct tide_wire *m, struct data_header *header)
 }
 
 /* Decides what the metric is for Prometheus. Returns NULL, or why it is refused. */
-static const char *settle_metric(const struct tide_otlp_reader *r, const struct data_header *header,
-                                 struct metric_data *data)
+static const char *validate_metric(const struct tide_otlp_reader *r,
+                                   const struct data_header *header, struct metric_data *data)
 {
     struct tide_otlp_metric *metric = &data->metric;
 
@@ -159,8 +159,8 @@ static const char *settle_metric(const struct tide_otlp_reader *r, const struct 
     if (r->options->delta == TIDE_OTLP_DELTA_REFUSE)
         return "delta temporality is not accepted: have the sender make it cumulative, or set "
                "otlp.delta";
-    data->is_increment = r->options->delta == TIDE_OTLP_DELTA_CUMULATIVE;
-    if (!data->is_increment)
+    data->is_delta = r->options->delta == TIDE_OTLP_DELTA_CUMULATIVE;
+    if (!data->is_delta)
         metric->kind = TIDE_KIND_UNKNOWN;
     return NULL;
 }
@@ -209,7 +209,7 @@ static enum tide_err read_metric(struct tide_otlp_reader *r, struct tide_slice r
         return malformed(m.why, diag);
     if (header.point_count == 0)
         return TIDE_OK;
-    fault = settle_metric(r, &header, &data);
+    fault = validate_metric(r, &header, &data);
     if (fault != NULL) {
         r->points += header.point_count;
         r->sink->refused(r->sink->context, &data.metric, header.point_count, fault);

@@ -13,18 +13,19 @@
 /* Counts what was done to the labels of a series so that it can be stored. */
 static void note_repairs(struct tide__stager *s, const struct tide_write_item *item)
 {
-    const unsigned repairs = tide_write_repairs(s->scanner);
+    const unsigned repairs = tide_write_corrections(s->scanner);
     const bool sorted = (repairs & TIDE_WRITE_LABELS_SORTED) != 0;
     struct tide_buf text = {0};
 
     if (sorted)
-        s->outcome->faults.counts[TIDE__FAULT_LABELS_UNSORTED]++;
-    if ((repairs & TIDE_WRITE_EMPTY_LEFT_OUT) != 0)
-        s->outcome->faults.counts[TIDE__FAULT_LABEL_EMPTY]++;
-    if (s->outcome->faults.first.text[0] != '\0')
+        s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_LABELS_UNSORTED]++;
+    if ((repairs & TIDE_WRITE_EMPTY_DROPPED) != 0)
+        s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_LABEL_EMPTY]++;
+    if (s->outcome->client_errors.first.text[0] != '\0')
         return;
     tide_write_series_print(s->scanner, item, &text);
-    tide_diag_set(&s->outcome->faults.first, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)),
+    tide_diag_set(&s->outcome->client_errors.first, "%.*s: %s",
+                  TIDE_SLICE_ARGS(tide_buf_view(&text)),
                   sorted ? "its labels are not sorted by name" : "a label has an empty value");
     tide_buf_deinit(&text);
 }
@@ -51,7 +52,7 @@ static enum tide_err locate(struct tide__stager *s, const struct tide_write_item
     err = tide_write_labels(s->scanner, item, &labels, diag);
     if (err != TIDE_OK)
         return err;
-    if (tide_write_repairs(s->scanner) != 0)
+    if (tide_write_corrections(s->scanner) != 0)
         note_repairs(s, item);
     identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
     if (!on_wire) {
@@ -71,12 +72,12 @@ static bool labels_matter(const struct tide__stager *s, const struct tide_write_
 
 static struct tide_diag *labels_diag(struct tide__stager *s, const struct tide_write_item *item)
 {
-    return labels_matter(s, item) ? &s->outcome->diag : &s->outcome->faults.first;
+    return labels_matter(s, item) ? &s->outcome->diag : &s->outcome->client_errors.first;
 }
 
 static void refuse_series(struct tide__stager *s, const struct tide_write_item *item)
 {
-    s->outcome->faults.counts[TIDE__FAULT_LABELS_INVALID]++;
+    s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_LABELS_INVALID]++;
     if (!labels_matter(s, item))
         return;
     s->outcome->series_refused++;
@@ -89,7 +90,7 @@ static void refuse_histogram(struct tide__stager *s, const struct tide_write_ite
 {
     struct tide_buf text = {0};
 
-    s->outcome->faults.counts[TIDE__FAULT_HISTOGRAM_INVALID]++;
+    s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_HISTOGRAM_INVALID]++;
     s->outcome->series_refused++;
     s->outcome->samples_refused++;
     if (s->outcome->diag.text[0] != '\0')
@@ -140,11 +141,12 @@ static enum tide_err stage_exemplar(struct tide__stager *s, const struct tide_wr
     const size_t before = stage->builder.exemplars.len;
     struct tide_exemplar exemplar;
     enum tide_err err =
-        tide_write_exemplar(s->scanner, item, k, &exemplar, &s->outcome->faults.first);
+        tide_write_exemplar(s->scanner, item, k, &exemplar, &s->outcome->client_errors.first);
 
     if (err == TIDE_ERR_TOO_LARGE || err == TIDE_ERR_INVALID || err == TIDE_ERR_CORRUPT) {
-        s->outcome->faults.counts[err == TIDE_ERR_TOO_LARGE ? TIDE__FAULT_EXEMPLAR_TOO_LONG
-                                                            : TIDE__FAULT_EXEMPLAR_INVALID]++;
+        s->outcome->client_errors
+            .counts[err == TIDE_ERR_TOO_LARGE ? TIDE__CLIENT_ERROR_EXEMPLAR_TOO_LONG
+                                              : TIDE__CLIENT_ERROR_EXEMPLAR_INVALID]++;
         /* A malformed record is reported in the answer, as any other malformed record is. */
         if (err == TIDE_ERR_CORRUPT)
             (void)!tide_write_exemplar(s->scanner, item, k, &exemplar, &s->outcome->diag);
@@ -161,17 +163,17 @@ static enum tide_err stage_exemplar(struct tide__stager *s, const struct tide_wr
 static void name_sender(struct tide__stager *s, const struct tide_write_item *item,
                         struct tide__shard_stage *stage)
 {
-    const size_t before = stage->builder.senders.len;
+    const size_t before = stage->builder.ha_replicas.len;
     struct tide_slice replica = tide_write_label(s->scanner, item, s->rules.replica_label);
     struct tide_slice cluster = tide_write_label(s->scanner, item, s->rules.cluster_label);
 
-    if (!tide_sieve_is_shared(&s->rules, replica, cluster))
+    if (!tide_tenant_relabel_is_ha(&s->rules, replica, cluster))
         replica = cluster = (struct tide_slice){NULL, 0};
     /* These labels are not stored, or need not be, so nothing else has checked their length. */
-    tide_push_sender(&stage->builder,
-                     tide_slice_cut_utf8(cluster, s->stored_limits.label_value_bytes_max),
-                     tide_slice_cut_utf8(replica, s->stored_limits.label_value_bytes_max));
-    s->staged_bytes += stage->builder.senders.len - before;
+    tide_push_ha_replica(&stage->builder,
+                         tide_slice_cut_utf8(cluster, s->stored_limits.label_value_bytes_max),
+                         tide_slice_cut_utf8(replica, s->stored_limits.label_value_bytes_max));
+    s->staged_bytes += stage->builder.ha_replicas.len - before;
 }
 
 /* Stages the samples, exemplars and histograms of a series that has some. */
@@ -269,10 +271,10 @@ static enum tide_err stage_metadata(struct tide__stager *s, const struct tide_wr
 
 static void drop_metadata(struct tide__stager *s, const struct tide_write_item *item)
 {
-    s->outcome->faults.counts[TIDE__FAULT_METADATA_INVALID]++;
-    tide_diag_set(&s->outcome->faults.first, "%s %u: %s",
+    s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_METADATA_INVALID]++;
+    tide_diag_set(&s->outcome->client_errors.first, "%s %u: %s",
                   item->kind == TIDE_WRITE_SERIES ? "series" : "metadata record", item->index,
-                  item->metadata_fault);
+                  item->metadata_error);
 }
 
 /* Refuses a series that refers to a symbol which the body does not have, as Prometheus does: its
@@ -281,14 +283,14 @@ static void refuse_unknown_symbol(struct tide__stager *s, const struct tide_writ
 {
     struct tide_buf text = {0};
 
-    s->outcome->faults.counts[TIDE__FAULT_METADATA_INVALID]++;
+    s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_METADATA_INVALID]++;
     s->outcome->series_refused++;
     s->outcome->samples_refused += item->sample_count + item->histogram_count;
     if (s->outcome->diag.text[0] != '\0')
         return; /* The answer names only the first. */
     tide_write_series_print(s->scanner, item, &text);
     tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)),
-                  item->metadata_fault);
+                  item->metadata_error);
     tide_buf_deinit(&text);
 }
 
@@ -310,7 +312,7 @@ static enum tide_err stage_item(struct tide__stager *s, const struct tide_write_
         key = tide_hash_local(item->wire_labels, wire_seed);
     if (item->kind == TIDE_WRITE_SERIES)
         err = stage_series(s, item, key);
-    if (item->metadata_fault != NULL)
+    if (item->metadata_error != NULL)
         drop_metadata(s, item);
     else if (err == TIDE_OK && item->has_metadata)
         err = stage_metadata(s, item);
@@ -428,8 +430,8 @@ static void add_count_header(struct tide_http_exchange *x, const char *name, uin
 }
 
 /* Answers with a plain text message, as Prometheus does on this path. */
-static const char *write_answer(void *caller, int status, const char *text,
-                                const struct tide__write_outcome *outcome, struct tide_buf *body)
+static const char *write_response(void *caller, int status, const char *text,
+                                  const struct tide__write_outcome *outcome, struct tide_buf *body)
 {
     if (status >= 500 || status == 429)
         tide_http_add_header(caller, "Retry-After", "1");
@@ -446,18 +448,18 @@ static const char *write_answer(void *caller, int status, const char *text,
     return "text/plain; charset=utf-8";
 }
 
-const struct tide__door tide__remote_write = {
-    .stage = stage_body, .print = print_series, .answer = write_answer, .status_ok = 204};
+const struct tide__protocol tide__remote_write = {
+    .stage = stage_body, .print = print_series, .respond = write_response, .status_ok = 204};
 
 void tide_distributor_write(void *context, struct tide_http_exchange *x)
 {
     const struct tide__write_caller caller = tide__http_caller(x);
-    struct tide__write_body body = {.door = &tide__remote_write, .bytes = tide_http_body(x)};
+    struct tide__write_body body = {.protocol = &tide__remote_write, .bytes = tide_http_body(x)};
     struct tide_diag diag = {{0}};
     enum tide_err err = tide_tenant_of(x, &body.tenant, &diag);
 
     if (err == TIDE_OK)
-        err = tide__refuse_extra_label(x, &diag);
+        err = tide__reject_extra_label(x, &diag);
     if (err == TIDE_OK)
         err = tide__negotiate_type(tide_http_header(x, "Content-Type"), &body.version, &diag);
     if (err == TIDE_OK)

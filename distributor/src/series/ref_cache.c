@@ -215,7 +215,7 @@ static void grow_locked(struct tide_ref_cache *cache)
         replace_locked(cache, SLOTS_MIN, KEEP_NONE);
 }
 
-bool tide__ref_cache_settle(struct tide_ref_cache *cache)
+bool tide__ref_cache_reclaim(struct tide_ref_cache *cache)
 {
     struct table *table;
     bool settled;
@@ -228,7 +228,7 @@ bool tide__ref_cache_settle(struct tide_ref_cache *cache)
     return settled;
 }
 
-void tide__ref_cache_forget(struct tide_ref_cache *cache)
+void tide__ref_cache_evict_unused(struct tide_ref_cache *cache)
 {
     struct table *table;
     size_t used = 0, slot_count = SLOTS_MIN;

@@ -37,9 +37,9 @@ void tide__ref_cache_put(struct tide_ref_cache *cache, struct tide_hash128 key, 
                          uint32_t ref);
 /* Removes the series that were neither put nor looked up since the last call, if there are many. So
  * the table does not keep every series that there ever was. */
-void tide__ref_cache_forget(struct tide_ref_cache *cache);
+void tide__ref_cache_evict_unused(struct tide_ref_cache *cache);
 /* Frees older tables. Returns false if readers still use one. */
-bool tide__ref_cache_settle(struct tide_ref_cache *cache);
+bool tide__ref_cache_reclaim(struct tide_ref_cache *cache);
 size_t tide__ref_cache_bytes(struct tide_ref_cache *cache);
 size_t tide__ref_cache_count(struct tide_ref_cache *cache);
 

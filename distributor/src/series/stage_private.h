@@ -12,12 +12,12 @@
 #include "tide/tenant/limits.h"
 #include "tide/tracing/trace.h"
 
-struct tide__lines_head;
+struct tide__lines_params;
 struct tide__stager;
 struct tide__write_outcome;
 
 /* A kind of request: how its body is read, and how it is answered. */
-struct tide__door {
+struct tide__protocol {
     /* Stages a decompressed body: see tide__stage(). */
     enum tide_err (*stage)(struct tide__stager *s, struct tide_slice body);
     /* Appends the name of a series, for messages. Returns false if the body does not have it. */
@@ -25,26 +25,26 @@ struct tide__door {
                   struct tide_buf *out);
     /* Adds the headers of an answer and writes its body. Returns its content type.
      * text  What was refused and why; or NULL. */
-    const char *(*answer)(void *caller, int status, const char *text,
-                          const struct tide__write_outcome *outcome, struct tide_buf *body);
+    const char *(*respond)(void *caller, int status, const char *text,
+                           const struct tide__write_outcome *outcome, struct tide_buf *body);
     int status_ok;       /* The HTTP status if all was stored. */
     bool may_store_part; /* It is also the status if some samples were refused for good. */
     /* Another value for the millisecond of a sample replaces it, instead of being refused. */
     bool last_write_wins;
 };
-extern const struct tide__door tide__remote_write;
-extern const struct tide__door tide__otlp;
-extern const struct tide__door tide__otlp_json;
+extern const struct tide__protocol tide__remote_write;
+extern const struct tide__protocol tide__otlp;
+extern const struct tide__protocol tide__otlp_json;
 
 /* The body of one request. Slices are borrowed. */
 struct tide__write_body {
-    const struct tide__door *door;
+    const struct tide__protocol *protocol;
     struct tide_slice tenant;
     struct tide_slice bytes;         /* Compressed as encoding says. */
     enum tide_write_version version; /* Only for remote_write. */
     enum tide_write_encoding encoding;
-    bool is_text;                         /* The body is not a protobuf message. */
-    const struct tide__lines_head *lines; /* Only for lines of text. */
+    bool is_text;                           /* The body is not a protobuf message. */
+    const struct tide__lines_params *lines; /* Only for lines of text. */
     bool with_labels; /* Sends the labels of all series, also of those whose reference is known. */
     bool replaces;    /* Its samples replace stored ones with the same time. */
 };
@@ -63,7 +63,7 @@ struct tide__write_outcome {
     uint64_t samples_dropped;
     uint64_t histograms_dropped;
     uint64_t exemplars_dropped;
-    struct tide__faults faults;
+    struct tide__client_errors client_errors;
     struct tide_diag diag; /* The first bad series, or the reason why the request was refused. */
 };
 
@@ -108,8 +108,9 @@ struct tide__stage_options {
     uint64_t identity_seed;
     uint32_t shard_count;
     struct tide_write_limits limits;
-    struct tide_limits *tenant_limits;    /* Borrowed; NULL: all tenants have those above. */
-    struct tide_sieve *sieve;             /* Relabelling rules, or NULL. Copied as a reference. */
+    struct tide_limits *tenant_limits; /* Borrowed; NULL: all tenants have those above. */
+    struct tide_tenant_relabel
+        *tenant_relabel;                  /* Relabelling rules, or NULL. Copied as a reference. */
     const struct tide_otlp_options *otlp; /* Borrowed; NULL: the defaults. */
 };
 
@@ -122,7 +123,8 @@ void tide__stagers_limits_set(struct tide__stagers *stagers,
 
 /* Does the same for relabelling rules. What the cache knows of series that they concern is not used
  * again. sieve may be NULL. */
-void tide__stagers_sieve_set(struct tide__stagers *stagers, struct tide_sieve *sieve);
+void tide__stagers_relabel_set(struct tide__stagers *stagers,
+                               struct tide_tenant_relabel *tenant_relabel);
 
 /* Stages a whole body. Bad series are counted in outcome and left out; the others are staged.
  *

@@ -36,7 +36,7 @@ static void stager_free(struct tide__stager *s)
     tide_buf_deinit(&s->decoded);
     tide__ref_cache_free(s->added);
     tide_arena_free(s->relabelled);
-    tide_sieve_unref(s->options.sieve);
+    tide_tenant_relabel_unref(s->options.tenant_relabel);
     tide_write_scanner_free(s->scanner);
     tide__otlp_stage_free(s->otlp);
     tide_mem_free(s);
@@ -57,7 +57,7 @@ static struct tide__stager *stager_take(struct tide__stagers *all)
     if (s != NULL)
         all->idle = s->next;
     if (s == NULL || s->limits_version != version)
-        tide_sieve_ref(options.sieve);
+        tide_tenant_relabel_ref(options.tenant_relabel);
     pthread_mutex_unlock(&all->lock);
     if (s != NULL && s->limits_version == version)
         return s;
@@ -65,7 +65,7 @@ static struct tide__stager *stager_take(struct tide__stagers *all)
 
     s = tide_mem_new(sizeof(*s));
     if (s == NULL) {
-        tide_sieve_unref(options.sieve);
+        tide_tenant_relabel_unref(options.tenant_relabel);
         return NULL;
     }
     s->options = options;
@@ -76,7 +76,7 @@ static struct tide__stager *stager_take(struct tide__stagers *all)
     s->stage_count = options.shard_count * (adds_up ? 2 : 1);
     s->stages = tide_mem_array(s->stage_count, sizeof(*s->stages));
     for (uint32_t i = options.shard_count; s->stages != NULL && i < s->stage_count; i++)
-        s->stages[i].builder.increments = true;
+        s->stages[i].builder.deltas = true;
     if (s->stages == NULL || tide_write_scanner_new(&s->limits, &s->scanner) != TIDE_OK) {
         stager_free(s);
         return NULL;
@@ -124,7 +124,7 @@ enum tide_err tide__stagers_new(const struct tide__stage_options *options,
     if (all == NULL)
         return TIDE_ERR_NO_MEMORY;
     all->options = *options;
-    tide_sieve_ref(options->sieve);
+    tide_tenant_relabel_ref(options->tenant_relabel);
     pthread_mutex_init(&all->lock, NULL);
     *out = all;
     return TIDE_OK;
@@ -140,7 +140,7 @@ void tide__stagers_free(struct tide__stagers *all)
         all->idle = s->next;
         stager_free(s);
     }
-    tide_sieve_unref(all->options.sieve);
+    tide_tenant_relabel_unref(all->options.tenant_relabel);
     pthread_mutex_destroy(&all->lock);
     tide_mem_free(all);
 }
@@ -153,16 +153,17 @@ void tide__stagers_limits_set(struct tide__stagers *all, const struct tide_write
     pthread_mutex_unlock(&all->lock);
 }
 
-void tide__stagers_sieve_set(struct tide__stagers *all, struct tide_sieve *sieve)
+void tide__stagers_relabel_set(struct tide__stagers *all,
+                               struct tide_tenant_relabel *tenant_relabel)
 {
-    struct tide_sieve *before;
+    struct tide_tenant_relabel *before;
 
     pthread_mutex_lock(&all->lock);
-    before = all->options.sieve;
-    all->options.sieve = tide_sieve_ref(sieve);
+    before = all->options.tenant_relabel;
+    all->options.tenant_relabel = tide_tenant_relabel_ref(tenant_relabel);
     all->limits_version++;
     pthread_mutex_unlock(&all->lock);
-    tide_sieve_unref(before);
+    tide_tenant_relabel_unref(before);
 }
 
 /* ---- Relabelling ---- */
@@ -178,9 +179,9 @@ static void rules_begin(struct tide__stager *s)
 {
     uint32_t version[2] = {s->limits_version, 0};
 
-    s->rules = tide_sieve_find(s->options.sieve, s->body->tenant);
+    s->rules = tide_tenant_relabel_find(s->options.tenant_relabel, s->body->tenant);
     /* Other doors do not name their senders, and older programs cannot read who they are. */
-    if (s->body->door != &tide__remote_write || tide_format() < TIDE_FORMAT_SENDERS)
+    if (s->body->protocol != &tide__remote_write || tide_format() < TIDE_FORMAT_SENDERS)
         s->rules.replica_label.len = 0;
     version[1] = s->rules.replica_label.len > 0;
     s->key_salt = changes_labels(s)
@@ -256,7 +257,7 @@ static enum tide_err relabel(struct tide__stager *s, struct tide_labels *labels,
     if (s->relabelled == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide_arena_reset(s->relabelled);
-    err = tide_sieve_apply(&s->rules, before, s->relabelled, labels);
+    err = tide_tenant_relabel_apply(&s->rules, before, s->relabelled, labels);
     if (err == TIDE_ERR_TOO_LARGE)
         return refuse_relabelled(before, "makes labels that are too long or too many", diag);
     if (err != TIDE_OK)
@@ -334,10 +335,10 @@ bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t ts_m
 {
     if (start_ms == 0)
         return false;
-    if (start_ms <= ts_ms && !tide_is_row_count(start_ms))
+    if (start_ms <= ts_ms && !tide_downsample_is_count(start_ms))
         return true;
-    s->outcome->faults.counts[TIDE__FAULT_START_INVALID]++;
-    tide_diag_set(&s->outcome->faults.first,
+    s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_START_INVALID]++;
+    tide_diag_set(&s->outcome->client_errors.first,
                   "series %u: the start timestamp of a sample is after the sample, or out of range",
                   index);
     return false;
@@ -470,7 +471,7 @@ enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__writ
     limits_begin(s);
     err = body_open(s, body, &outcome->diag);
     if (err == TIDE_OK)
-        err = body->door->stage(s, tide_buf_view(&s->decoded));
+        err = body->protocol->stage(s, tide_buf_view(&s->decoded));
     if (err == TIDE_OK)
         err = make_pushes(s, out);
     stager_give(stagers, s);
@@ -488,7 +489,7 @@ void tide__stage_print(struct tide__stagers *stagers, const struct tide__write_b
         limits_begin(s);
     }
     if (s == NULL || body_open(s, body, NULL) != TIDE_OK ||
-        !body->door->print(s, tide_buf_view(&s->decoded), index, out))
+        !body->protocol->print(s, tide_buf_view(&s->decoded), index, out))
         tide_buf_printf(out, "series %u", index);
     if (s != NULL)
         stager_give(stagers, s);

@@ -49,8 +49,8 @@ struct tide__stager {
     /* Seeds the keys that series have in the cache. It differs for each version of the tenant's
      * relabelling rules, and so does key_salt. */
     uint64_t wire_seed;
-    uint64_t key_salt;             /* 0 if the tenant has no rules. */
-    struct tide_sieve_lists rules; /* Relabelling rules of the tenant. */
+    uint64_t key_salt;                      /* 0 if the tenant has no rules. */
+    struct tide_tenant_relabel_rules rules; /* Relabelling rules of the tenant. */
     struct tide_arena *relabelled; /* The labels that rules have made, of one series at a time. */
     struct tide_slice new_metric;  /* The metric name that rules gave the series added last. */
     struct tide_ref_cache *added;  /* Series of this request that were new. NULL: none yet. */

@@ -38,7 +38,7 @@ static enum tide_err read_exemplar(struct tide__lines *lines,
                                    const struct tide_exposition_item *item, int64_t ts_ms,
                                    struct tide_arena *arena, struct tide_exemplar *out, bool *has)
 {
-    uint64_t *faults = lines->s->outcome->faults.counts;
+    uint64_t *client_errors = lines->s->outcome->client_errors.counts;
     struct tide_label *pairs;
     const char *why = NULL;
     size_t count;
@@ -51,19 +51,19 @@ static enum tide_err read_exemplar(struct tide__lines *lines,
     err =
         tide_exposition_labels(item->exemplar, arena, pairs, EXEMPLAR_CHARACTERS_MAX, &count, &why);
     if (err == TIDE_OK)
-        why = tide_lines_tidy(pairs, &count, &lines->s->limits);
+        why = tide_text_labels_validate(pairs, &count, &lines->s->limits);
     if (err != TIDE_OK && err != TIDE_ERR_INVALID)
         return err;
     *has = false;
     if (why != NULL) {
-        faults[TIDE__FAULT_EXEMPLAR_INVALID]++;
+        client_errors[TIDE__CLIENT_ERROR_EXEMPLAR_INVALID]++;
         return TIDE_OK;
     }
     *out = (struct tide_exemplar){.labels = {pairs, count},
                                   .ts_ms = item->exemplar_has_time ? item->exemplar_ts_ms : ts_ms,
                                   .bits = item->exemplar_bits};
     *has = characters(out->labels) <= EXEMPLAR_CHARACTERS_MAX;
-    faults[TIDE__FAULT_EXEMPLAR_TOO_LONG] += !*has;
+    client_errors[TIDE__CLIENT_ERROR_EXEMPLAR_TOO_LONG] += !*has;
     return TIDE_OK;
 }
 
@@ -90,7 +90,7 @@ static enum tide_err add_metadata(struct tide__lines *lines, struct tide_metadat
 {
     if (metadata.metric.len > METADATA_BYTES_MAX || !tide_slice_is_utf8(metadata.metric) ||
         !tide_slice_is_utf8(metadata.help) || !tide_slice_is_utf8(metadata.unit)) {
-        lines->s->outcome->faults.counts[TIDE__FAULT_METADATA_INVALID]++;
+        lines->s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_METADATA_INVALID]++;
         return TIDE_OK;
     }
     metadata.help = tide_slice_cut_utf8(metadata.help, METADATA_BYTES_MAX);
@@ -109,7 +109,7 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
     while (err == TIDE_OK) {
         err = tide_exposition_next(&in, &item, &why);
         if (err == TIDE_ERR_INVALID) {
-            tide__lines_refuse(lines, in.line, 1, why);
+            tide__lines_reject(lines, in.line, 1, why);
             err = TIDE_OK;
         } else if (err == TIDE_OK) {
             err = item.is_metadata ? add_metadata(lines, item.metadata)
@@ -122,7 +122,7 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
 }
 
 /* Replaces protobuf messages in s->decoded by the same metrics as text. diag may be NULL. */
-static enum tide_err settle_text(struct tide__stager *s, struct tide_diag *diag)
+static enum tide_err validate_text(struct tide__stager *s, struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     const char *why = NULL;
@@ -130,7 +130,8 @@ static enum tide_err settle_text(struct tide__stager *s, struct tide_diag *diag)
 
     if (!s->body->lines->is_families)
         return TIDE_OK;
-    err = tide_families_print(tide_buf_view(&s->decoded), s->limits.decoded_bytes_max, &text, &why);
+    err = tide_metric_families_print(tide_buf_view(&s->decoded), s->limits.decoded_bytes_max, &text,
+                                     &why);
     if (err == TIDE_OK) {
         const struct tide_buf messages = s->decoded;
 
@@ -146,7 +147,7 @@ static enum tide_err settle_text(struct tide__stager *s, struct tide_diag *diag)
 static enum tide_err stage(struct tide__stager *s, struct tide_slice body)
 {
     struct tide__lines lines = {.s = s, .labels = read_labels};
-    enum tide_err err = settle_text(s, &s->outcome->diag);
+    enum tide_err err = validate_text(s, &s->outcome->diag);
 
     (void)body; /* It is in s->decoded. */
     return err == TIDE_OK ? tide__lines_stage(&lines, tide_buf_view(&s->decoded), read_body) : err;
@@ -157,14 +158,14 @@ static bool print(struct tide__stager *s, struct tide_slice body, uint32_t index
                   struct tide_buf *out)
 {
     (void)body;
-    return settle_text(s, NULL) == TIDE_OK &&
+    return validate_text(s, NULL) == TIDE_OK &&
            tide__lines_print(s, tide_buf_view(&s->decoded), index, out);
 }
 
-static const char *write_answer(void *caller, int status, const char *text,
-                                const struct tide__write_outcome *outcome, struct tide_buf *body)
+static const char *write_response(void *caller, int status, const char *text,
+                                  const struct tide__write_outcome *outcome, struct tide_buf *body)
 {
-    const struct tide__lines_head *head = caller;
+    const struct tide__lines_params *head = caller;
 
     (void)outcome;
     if (status >= 500 || status == 429)
@@ -176,11 +177,11 @@ static const char *write_answer(void *caller, int status, const char *text,
     return "text/plain; charset=utf-8";
 }
 
-static const struct tide__door import_door = {
-    .stage = stage, .print = print, .answer = write_answer, .status_ok = 204};
+static const struct tide__protocol import_protocol = {
+    .stage = stage, .print = print, .respond = write_response, .status_ok = 204};
 /* Clients of a Pushgateway take no other status for success. */
-static const struct tide__door push_door = {
-    .stage = stage, .print = print, .answer = write_answer, .status_ok = 200};
+static const struct tide__protocol push_protocol = {
+    .stage = stage, .print = print, .respond = write_response, .status_ok = 200};
 
 /* Stages nothing for a DELETE: pushed samples are not repeated, so no series has to be ended. */
 static enum tide_err stage_nothing(struct tide__stager *s, struct tide_slice body)
@@ -190,14 +191,14 @@ static enum tide_err stage_nothing(struct tide__stager *s, struct tide_slice bod
     return TIDE_OK;
 }
 
-static const struct tide__door delete_door = {
-    .stage = stage_nothing, .print = print, .answer = write_answer, .status_ok = 202};
+static const struct tide__protocol delete_protocol = {
+    .stage = stage_nothing, .print = print, .respond = write_response, .status_ok = 202};
 
 /* ---- Heads ---- */
 
 /* Finds out whether the body has text, or protobuf messages as clients of a Pushgateway may send
  * them. */
-static enum tide_err check_type(struct tide__lines_head *head, struct tide_diag *diag)
+static enum tide_err check_type(struct tide__lines_params *head, struct tide_diag *diag)
 {
     const struct tide_slice type = tide_http_header(head->x, "Content-Type");
 
@@ -259,7 +260,7 @@ static struct tide_slice cut_segment(struct tide_slice *rest)
 
 /* Reads labels from the path, as a Pushgateway does: job/NAME/LABEL/VALUE…, where a value after
  * LABEL@base64 is encoded. */
-static enum tide_err read_group(struct tide__lines_head *head, struct tide_diag *diag)
+static enum tide_err read_group(struct tide__lines_params *head, struct tide_diag *diag)
 {
     const struct tide_slice coded = TIDE_SLICE("@base64");
     struct tide_slice rest = tide_http_path_arg(head->x);
@@ -292,12 +293,12 @@ static enum tide_err read_group(struct tide__lines_head *head, struct tide_diag 
 
 void tide_distributor_import(void *context, struct tide_http_exchange *x)
 {
-    tide__lines_take(context, x, &import_door, check_type);
+    tide__lines_handle(context, x, &import_protocol, check_type);
 }
 
 void tide_distributor_push(void *context, struct tide_http_exchange *x)
 {
     const bool is_delete = tide_slice_eq(tide_http_method(x), TIDE_SLICE("DELETE"));
 
-    tide__lines_take(context, x, is_delete ? &delete_door : &push_door, read_group);
+    tide__lines_handle(context, x, is_delete ? &delete_protocol : &push_protocol, read_group);
 }

@@ -53,11 +53,11 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
     while (err == TIDE_OK) {
         err = tide_influx_next(&in, &why);
         if (err == TIDE_OK && in.invalid_count > 0)
-            tide__lines_refuse(lines, in.line, (uint32_t)in.invalid_count, why);
+            tide__lines_reject(lines, in.line, (uint32_t)in.invalid_count, why);
         if (err == TIDE_OK)
             err = add_point(lines, &in);
         else if (err == TIDE_ERR_INVALID) {
-            tide__lines_refuse(lines, in.line, 1, why);
+            tide__lines_reject(lines, in.line, 1, why);
             err = TIDE_OK;
         }
     }
@@ -74,10 +74,10 @@ static enum tide_err stage(struct tide__stager *s, struct tide_slice body)
 
 /* Writes an error as both versions of InfluxDB do. Telegraf sends a request again unless the error
  * says that it was written in part, so an answer that asks for that must not say it. */
-static const char *write_answer(void *caller, int status, const char *text,
-                                const struct tide__write_outcome *outcome, struct tide_buf *body)
+static const char *write_response(void *caller, int status, const char *text,
+                                  const struct tide__write_outcome *outcome, struct tide_buf *body)
 {
-    const struct tide__lines_head *head = caller;
+    const struct tide__lines_params *head = caller;
     struct tide_json json = tide_json(body);
     struct tide_buf message = {0};
 
@@ -97,14 +97,14 @@ static const char *write_answer(void *caller, int status, const char *text,
     return "application/json";
 }
 
-static const struct tide__door influx_door = {.stage = stage,
-                                              .print = tide__lines_print,
-                                              .answer = write_answer,
-                                              .status_ok = 204,
-                                              .last_write_wins = true};
+static const struct tide__protocol influx_protocol = {.stage = stage,
+                                                      .print = tide__lines_print,
+                                                      .respond = write_response,
+                                                      .status_ok = 204,
+                                                      .last_write_wins = true};
 
 /* Reads the unit of timestamps and the name of the database, which becomes the label db. */
-static enum tide_err read_head(struct tide__lines_head *head, struct tide_diag *diag)
+static enum tide_err read_head(struct tide__lines_params *head, struct tide_diag *diag)
 {
     static const struct {
         const char *name;
@@ -136,5 +136,5 @@ static enum tide_err read_head(struct tide__lines_head *head, struct tide_diag *
 
 void tide_distributor_influx(void *context, struct tide_http_exchange *x)
 {
-    tide__lines_take(context, x, &influx_door, read_head);
+    tide__lines_handle(context, x, &influx_protocol, read_head);
 }

@@ -41,12 +41,12 @@ bool tide__lines_print(struct tide__stager *s, struct tide_slice body, uint32_t 
     return true;
 }
 
-void tide__lines_refuse(struct tide__lines *lines, uint32_t line, uint32_t samples, const char *why)
+void tide__lines_reject(struct tide__lines *lines, uint32_t line, uint32_t samples, const char *why)
 {
     struct tide__write_outcome *outcome = lines->s->outcome;
     struct tide_buf name = {0};
 
-    outcome->faults.counts[TIDE__FAULT_LINE_INVALID]++;
+    outcome->client_errors.counts[TIDE__CLIENT_ERROR_LINE_INVALID]++;
     outcome->series_refused++;
     outcome->samples_refused += samples;
     if (outcome->diag.text[0] != '\0')
@@ -59,8 +59,8 @@ void tide__lines_refuse(struct tide__lines *lines, uint32_t line, uint32_t sampl
 /* ---- Series ---- */
 
 /* Adds the labels of the head to those of a series. pairs has room for them. */
-static void add_head_labels(const struct tide__lines_head *head, struct tide_label *pairs,
-                            size_t *count)
+static void add_request_labels(const struct tide__lines_params *head, struct tide_label *pairs,
+                               size_t *count)
 {
     const size_t sent = *count;
 
@@ -95,8 +95,8 @@ static enum tide_err locate(struct tide__lines *lines, const struct tide__line_s
     tide_arena_reset(lines->arena);
     err = lines->labels(lines, sample->series, &count, &why);
     if (err == TIDE_OK) {
-        add_head_labels(lines->head, pairs, &count);
-        why = tide_lines_settle(pairs, &count, &s->limits);
+        add_request_labels(lines->head, pairs, &count);
+        why = tide_text_series_validate(pairs, &count, &s->limits);
     }
     if (err == TIDE_OK && why == NULL) {
         const struct tide_labels labels = {pairs, count};
@@ -112,7 +112,7 @@ static enum tide_err locate(struct tide__lines *lines, const struct tide__line_s
     if (err != TIDE_ERR_INVALID)
         return err;
     lines->refused_line = sample->line;
-    tide__lines_refuse(lines, sample->line, 1, why);
+    tide__lines_reject(lines, sample->line, 1, why);
     return TIDE_END;
 }
 
@@ -185,7 +185,7 @@ enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line
 /* Returns a seed that differs for requests whose heads give other labels. */
 static uint64_t seed_of(const struct tide__lines *lines)
 {
-    const struct tide__lines_head *head = lines->head;
+    const struct tide__lines_params *head = lines->head;
     uint64_t seed = tide_hash64(lines->s->body->tenant, lines->s->wire_seed + 1);
 
     for (size_t i = 0; i < head->label_count; i++)
@@ -206,7 +206,7 @@ enum tide_err tide__lines_stage(struct tide__lines *lines, struct tide_slice bod
         tide_mem_array(lines->pairs_max + TIDE__REQUEST_LABELS_MAX + 1, sizeof(*lines->pairs));
     lines->arena = tide_arena_new(0);
     err = lines->pairs == NULL || lines->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    if (err == TIDE_OK && lines->s->body->door->last_write_wins)
+    if (err == TIDE_OK && lines->s->body->protocol->last_write_wins)
         err = tide__ref_cache_new(lines->s->limits.samples_max, &lines->staged_indexes);
     if (err == TIDE_OK) {
         tide__ref_cache_begin(lines->s->options.cache);
@@ -222,7 +222,7 @@ enum tide_err tide__lines_stage(struct tide__lines *lines, struct tide_slice bod
 
 /* ---- Heads ---- */
 
-enum tide_err tide__lines_label(struct tide__lines_head *head, struct tide_slice name,
+enum tide_err tide__lines_label(struct tide__lines_params *head, struct tide_slice name,
                                 struct tide_slice value, struct tide_diag *diag)
 {
     for (size_t i = 0; i < head->label_count; i++)
@@ -239,7 +239,7 @@ enum tide_err tide__lines_label(struct tide__lines_head *head, struct tide_slice
 }
 
 /* Reads the parameters extra_label, each with NAME=VALUE. */
-static enum tide_err read_extra_labels(struct tide__lines_head *head, struct tide_diag *diag)
+static enum tide_err read_extra_labels(struct tide__lines_params *head, struct tide_diag *diag)
 {
     struct tide_slice text;
     enum tide_err err = TIDE_OK;
@@ -261,7 +261,7 @@ static enum tide_err read_extra_labels(struct tide__lines_head *head, struct tid
 /* Answers, and frees the head. */
 static void respond(void *context, int status, const char *content_type, struct tide_buf *body)
 {
-    struct tide__lines_head *head = context;
+    struct tide__lines_params *head = context;
     struct tide_http_exchange *x = head->x;
 
     tide_arena_free(head->arena);
@@ -270,15 +270,15 @@ static void respond(void *context, int status, const char *content_type, struct 
 
 static void add_token(void *context, const char *token)
 {
-    const struct tide__lines_head *head = context;
+    const struct tide__lines_params *head = context;
 
     tide_http_add_header(head->x, TIDE__TOKEN_HEADER, token);
 }
 
-static struct tide__lines_head *head_new(struct tide_http_exchange *x)
+static struct tide__lines_params *params_new(struct tide_http_exchange *x)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide__lines_head *head =
+    struct tide__lines_params *head =
         arena == NULL ? NULL : tide_arena_new_array(arena, 1, sizeof(*head));
 
     if (head == NULL) {
@@ -291,15 +291,15 @@ static struct tide__lines_head *head_new(struct tide_http_exchange *x)
     return head;
 }
 
-void tide__lines_take(struct tide_distributor *distributor, struct tide_http_exchange *x,
-                      const struct tide__door *door,
-                      enum tide_err (*head_read)(struct tide__lines_head *head,
-                                                 struct tide_diag *diag))
+void tide__lines_handle(struct tide_distributor *distributor, struct tide_http_exchange *x,
+                        const struct tide__protocol *protocol,
+                        enum tide_err (*head_read)(struct tide__lines_params *head,
+                                                   struct tide_diag *diag))
 {
     const struct tide_slice encoding = tide_http_header(x, "Content-Encoding");
     struct tide__write_caller caller = tide__http_caller(x);
-    struct tide__lines_head *head = head_new(x);
-    struct tide__write_body body = {.door = door,
+    struct tide__lines_params *head = params_new(x);
+    struct tide__write_body body = {.protocol = protocol,
                                     .bytes = tide_http_body(x),
                                     .encoding = TIDE_ENCODING_IDENTITY,
                                     .is_text = true,

@@ -10,7 +10,7 @@
 #define TIDE__REQUEST_LABELS_MAX 32u
 
 /* Headers and parameters that apply to all lines of a request. Lives until the answer. */
-struct tide__lines_head {
+struct tide__lines_params {
     struct tide_http_exchange *x;
     struct tide_arena *arena;                           /* Holds this structure, too. */
     struct tide_label labels[TIDE__REQUEST_LABELS_MAX]; /* Replace labels of the lines. */
@@ -24,7 +24,7 @@ struct tide__lines_head {
 /* A request whose lines are being staged. */
 struct tide__lines {
     struct tide__stager *s;
-    const struct tide__lines_head *head;
+    const struct tide__lines_params *head;
     uint64_t seed;            /* For the keys of series. It differs for other labels of the head. */
     struct tide_arena *arena; /* Texts of the labels of one series. */
     struct tide_label *pairs; /* These labels, with room for those of the head. */
@@ -56,13 +56,13 @@ TIDE_CHECK_RESULT enum tide_err tide__lines_add(struct tide__lines *lines,
                                                 const struct tide__line_sample *sample);
 /* Counts and explains a line that cannot be stored.
  * samples  How many are lost by it, as far as is known. */
-void tide__lines_refuse(struct tide__lines *lines, uint32_t line, uint32_t samples,
+void tide__lines_reject(struct tide__lines *lines, uint32_t line, uint32_t samples,
                         const char *why);
 /* Prepares lines, calls read() for the body, and frees what lines needed. */
 TIDE_CHECK_RESULT enum tide_err tide__lines_stage(struct tide__lines *lines, struct tide_slice body,
                                                   enum tide_err (*read)(struct tide__lines *lines,
                                                                         struct tide_slice body));
-/* Implements tide__door.print: names a line by its number and its first bytes. */
+/* Implements tide__protocol.print: names a line by its number and its first bytes. */
 bool tide__lines_print(struct tide__stager *s, struct tide_slice body, uint32_t index,
                        struct tide_buf *out);
 
@@ -70,12 +70,12 @@ bool tide__lines_print(struct tide__stager *s, struct tide_slice body, uint32_t 
 
 /* Reads tenant, compression and the parameters extra_label of a request, and takes it with
  * tide__write() after head_read() has read the rest. */
-void tide__lines_take(struct tide_distributor *distributor, struct tide_http_exchange *x,
-                      const struct tide__door *door,
-                      enum tide_err (*head_read)(struct tide__lines_head *head,
-                                                 struct tide_diag *diag));
+void tide__lines_handle(struct tide_distributor *distributor, struct tide_http_exchange *x,
+                        const struct tide__protocol *protocol,
+                        enum tide_err (*head_read)(struct tide__lines_params *head,
+                                                   struct tide_diag *diag));
 /* Adds a label for all series. Copies nothing. Errors, with diag: TIDE_ERR_INVALID. */
-TIDE_CHECK_RESULT enum tide_err tide__lines_label(struct tide__lines_head *head,
+TIDE_CHECK_RESULT enum tide_err tide__lines_label(struct tide__lines_params *head,
                                                   struct tide_slice name, struct tide_slice value,
                                                   struct tide_diag *diag);
 

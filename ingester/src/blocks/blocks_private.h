@@ -22,7 +22,6 @@ struct candidates {
 
 /* Removes those of the objects that belong to the shard and that its log does not name. Returns how
  * many of the shard's blocks the store lacks, if the list is whole. */
-uint64_t tide__sweep_shard(struct tide_ingester *ingester, uint32_t shard,
-                           const struct candidates *c);
+uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c);
 
 #endif

@@ -25,17 +25,17 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
 
     if (err != TIDE_OK)
         return err;
-    standing = tide__standing_use(ingester);
+    standing = tide__selector_retention_use(ingester);
     for (size_t i = 0; i < cover.count; i++) {
         pthread_rwlock_rdlock(&cover.states[i]->tenants_lock);
-        tide__blocks_tell(&cover.states[i]->blocks, (struct tide_slice){NULL, 0}, INT64_MIN,
-                          INT64_MAX, sink);
-        tide__standing_tell(standing, cover.states[i], (struct tide_slice){NULL, 0}, INT64_MIN,
-                            sink);
+        tide__catalog_list(&cover.states[i]->blocks, (struct tide_slice){NULL, 0}, INT64_MIN,
+                           INT64_MAX, sink);
+        tide__selector_retention_list(standing, cover.states[i], (struct tide_slice){NULL, 0},
+                                      INT64_MIN, sink);
         *index = cover.states[i]->blocks.last + 1;
         pthread_rwlock_unlock(&cover.states[i]->tenants_lock);
     }
-    tide__standing_unref(standing);
+    tide__selector_retention_unref(standing);
     tide__cover_release(&cover);
     return TIDE_OK;
 }
@@ -55,7 +55,8 @@ static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_i
         return err;
     pthread_rwlock_rdlock(&cover.states[0]->tenants_lock);
     for (size_t i = 0; i < change->n_names; i++)
-        all = all && tide__blocks_has(&cover.states[0]->blocks, tide_proto_slice(change->names[i]));
+        all =
+            all && tide__catalog_has(&cover.states[0]->blocks, tide_proto_slice(change->names[i]));
     pthread_rwlock_unlock(&cover.states[0]->tenants_lock);
     tide__cover_release(&cover);
     return all ? TIDE_ERR_BUSY : TIDE_OK;
@@ -78,7 +79,7 @@ static enum tide_err check_new(struct tide_ingester *ingester, uint32_t shard_id
         if (err != TIDE_OK)
             return tide_diag_err(diag, err, "new block %zu has an impossible name or times", i);
         snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(entry.name));
-        err = tide_objects_get(tide_objects_newest(objects), name, &blob, diag);
+        err = tide_objects_get(tide_objects_current(objects), name, &blob, diag);
         if (err == TIDE_OK)
             tide_blob_close(&blob);
     }
@@ -109,14 +110,14 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
     tide__shard_release(shard);
     tide__replaced_add(context, &replaced);
     if (err == TIDE_OK) /* Now, so that the next merge has their space. */
-        tide__replaced_sweep(context);
+        tide__replaced_gc(context);
     if (err == TIDE_ERR_NOT_LEADER)
         err = TIDE_ERR_UNAVAILABLE;
     return err == TIDE_OK ? TIDE_OK
                           : tide_diag_err(diag, err, "shard %u: %s", shard_id, tide_err_text(err));
 }
 
-struct tide_catalog tide__catalog(struct tide_ingester *ingester)
+struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester)
 {
     return (struct tide_catalog){.context = ingester,
                                  .shard_count = catalog_shard_count,

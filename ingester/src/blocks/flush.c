@@ -26,15 +26,15 @@
  */
 #define REQUESTS_MAX 4u
 
-TIDE_COUNTER(failures, "tide_ingester_archive_failures_total", "",
+TIDE_COUNTER(failures, "tide_ingester_flush_failures_total", "",
              "Failed attempts to move old samples into blocks. The samples stay in memory until "
              "the next attempt.");
-TIDE_GAUGE(foreign, "tide_ingester_store_foreign", "",
+TIDE_GAUGE(foreign, "tide_ingester_object_store_foreign", "",
            "1 if the store of blocks belongs to another Tidemark. Then it is not used.");
-TIDE_GAUGE(unusable, "tide_ingester_store_unusable", "",
+TIDE_GAUGE(unusable, "tide_ingester_object_store_unavailable", "",
            "1 if the store of blocks cannot be reached, lacks its mark or belongs to another "
            "Tidemark. Then samples stay in memory.");
-TIDE_HISTOGRAM_SECONDS(archive_seconds, "tide_ingester_archive_seconds", "",
+TIDE_HISTOGRAM_SECONDS(archive_seconds, "tide_ingester_flush_duration_seconds", "",
                        "How long it took to move the old samples of a shard into blocks.");
 
 struct archive {
@@ -86,7 +86,7 @@ static enum tide_err prove_store(struct archive *archive, struct tide_diag *diag
     enum tide_err err;
 
     pthread_mutex_lock(&archive->store_lock);
-    err = tide__owner_check(archive->ingester, &cause);
+    err = tide__ownership_check(archive->ingester, &cause);
     archive->look_ms = tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS);
     if (err != TIDE_ERR_CANCELED)
         tell_store(archive, err, &cause);
@@ -178,10 +178,10 @@ static enum tide_err archive_due(struct archive *archive)
     const uint32_t count = ingester->shard_count, first = archive->next;
     enum tide_err err = TIDE_OK;
 
-    tide__looks_begin(&archive->looks);
+    tide__dirty_begin(&archive->looks);
     for (uint32_t i = 0; i < count && err == TIDE_OK; i++) {
         const uint32_t id = (first + i) % count;
-        struct shard *shard = tide__looks_use(&archive->looks, ingester, id);
+        struct shard *shard = tide__dirty_use(&archive->looks, ingester, id);
         struct tide_diag cause = {{0}};
         int64_t cut_ms = INT64_MIN;
         bool soon, evicts = false;
@@ -192,9 +192,9 @@ static enum tide_err archive_due(struct archive *archive)
         soon = tide__shard_proposes(shard);
         if (soon && !atomic_load_explicit(&archive->stop, memory_order_relaxed) &&
             tide_raft_node_health(ingester->node) == TIDE_OK) {
-            if (tide__seal_is_left(shard))
+            if (tide__seal_is_abandoned(shard))
                 end_seal(shard);
-            cut_ms = tide__due_before(shard, &soon, &evicts);
+            cut_ms = tide__flush_cut(shard, &soon, &evicts);
         }
         /* Look at this shard again in the next turn, even if it rests. */
         if (soon && !tide__shard_is_empty(shard))
@@ -222,7 +222,7 @@ static void sweep(struct archive *archive)
     const enum tide_err err = prove_store(archive, &diag);
 
     if (err == TIDE_OK)
-        tide__sweep(archive->ingester, &archive->stop);
+        tide__gc(archive->ingester, &archive->stop);
     else if (err != TIDE_ERR_EXISTS && err != TIDE_ERR_CANCELED)
         tide_log(TIDE_LOG_WARN, "ingester", "cannot remove unused objects from the store",
                  "error=%s", diag.text);
@@ -232,7 +232,7 @@ static void look_locked(struct archive *archive)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (!tide_objects_exist(archive->objects))
+    if (!tide_objects_is_configured(archive->objects))
         return;
     if (now_ms >= archive->retry_ms) {
         if (archive_due(archive) == TIDE_OK) {
@@ -244,7 +244,7 @@ static void look_locked(struct archive *archive)
             archive->retry_ms = tide_clock_mono_ms() + archive->pause_ms;
         }
     }
-    tide__replaced_sweep(archive->ingester);
+    tide__replaced_gc(archive->ingester);
     if (now_ms >= archive->sweep_ms) {
         archive->sweep_ms = now_ms + SWEEP_MS;
         sweep(archive);
@@ -259,7 +259,7 @@ static int64_t turn(void *context)
 
     /* Writes come first. But with a lower priority than queries, memory could fill up faster than
      * samples leave it. */
-    tide_thread_gives_way();
+    tide_thread_lower_priority();
     pthread_rwlock_wrlock(&archive->lock);
     look_locked(archive);
     pthread_rwlock_unlock(&archive->lock);
@@ -279,7 +279,7 @@ static void remove_unfinished(const char *path)
         closedir(dir);
 }
 
-enum tide_err tide__archive_start(struct tide_ingester *ingester, struct tide_diag *diag)
+enum tide_err tide__flusher_start(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     struct archive *archive;
     enum tide_err err;
@@ -309,7 +309,7 @@ enum tide_err tide__archive_start(struct tide_ingester *ingester, struct tide_di
     return err;
 }
 
-void tide__archive_stop(struct tide_ingester *ingester)
+void tide__flusher_stop(struct tide_ingester *ingester)
 {
     struct archive *archive = ingester->archive;
 
@@ -334,7 +334,7 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
 {
     struct shard *shard;
 
-    if (ingester->archive == NULL || !tide_objects_exist(ingester->options.objects)) {
+    if (ingester->archive == NULL || !tide_objects_is_configured(ingester->options.objects)) {
         tide_diag_set(diag, "there is no store of blocks (blocks.store)");
         return TIDE_ERR_UNSUPPORTED;
     }
@@ -349,8 +349,8 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
     return TIDE_ERR_NOT_LEADER;
 }
 
-enum tide_err tide_ingester_archive(struct tide_ingester *ingester, uint32_t id,
-                                    struct tide_diag *diag)
+enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
+                                  struct tide_diag *diag)
 {
     struct shard *shard;
     enum tide_err err = use_led(ingester, id, &shard, diag);

@@ -92,7 +92,7 @@ static int64_t partition_begin(int64_t time_ms)
 /* Returns the time before which samples are old enough for blocks. */
 static int64_t old_before(const struct shard *shard, int64_t now_ms)
 {
-    return partition_begin(now_ms - shard->ingester->options.archive_after_ms);
+    return partition_begin(now_ms - shard->ingester->options.flush_delay_ms);
 }
 
 /* Returns whether old samples should be archived now. since_ms: time since that was done last. */
@@ -150,7 +150,7 @@ static int64_t ended_before(struct tide_head *head, int64_t old_ms, uint64_t byt
 
     for (size_t i = 0; i < count; i++)
         newest_ms = extents[i].last_ms > newest_ms ? extents[i].last_ms : newest_ms;
-    before_ms = newest_ms - newest_ms % TIDE_BLOCK_FORTNIGHT_MS;
+    before_ms = newest_ms - newest_ms % TIDE_BLOCK_RANGE_MS;
     for (size_t i = 0; i < count; i++) {
         const struct tide_head_extent *e = &extents[i];
 
@@ -161,7 +161,7 @@ static int64_t ended_before(struct tide_head *head, int64_t old_ms, uint64_t byt
                                                                                      : INT64_MIN;
 }
 
-int64_t tide__due_ended_before(struct shard_state *state, int64_t old_ms, uint64_t bytes_min)
+int64_t tide__flush_backfill_cut(struct shard_state *state, int64_t old_ms, uint64_t bytes_min)
 {
     int64_t before_ms = INT64_MIN;
 
@@ -197,7 +197,7 @@ static uint64_t count_full(struct shard_state *state, int64_t before_ms, int64_t
  * incomplete, and stays in memory. Returns old_ms if most samples would stay. */
 static int64_t settled_before(struct shard_state *state, int64_t old_ms)
 {
-    const int64_t lengths_ms[] = {TIDE_BLOCK_FORTNIGHT_MS, DAY_MS,
+    const int64_t lengths_ms[] = {TIDE_BLOCK_RANGE_MS, DAY_MS,
                                   tide_head_options_default.partition_ms};
     int64_t last_ms = INT64_MIN, ignored_ms = INT64_MIN;
     const uint64_t all = count_full(state, old_ms, &last_ms);
@@ -211,7 +211,7 @@ static int64_t settled_before(struct shard_state *state, int64_t old_ms)
     return old_ms;
 }
 
-bool tide__due_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms)
+bool tide__flush_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms)
 {
     const uint64_t change =
         wait->samples > samples ? wait->samples - samples : samples - wait->samples;
@@ -242,11 +242,11 @@ static int64_t due_before(struct shard *shard, struct shard_state *state, bool *
     if (is_due(&held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
         *soon = true;
         if (used >= SHORT_PERCENT ||
-            !tide__due_waits(&shard->due_wait, held.samples, tide_clock_mono_ms()))
+            !tide__flush_waits(&shard->due_wait, held.samples, tide_clock_mono_ms()))
             return old_ms;
         if (used >= WAIT_PERCENT || are_many(shard, state, held.series))
             return settled_before(state, old_ms);
-        return tide__due_ended_before(state, old_ms, bytes_due(shard));
+        return tide__flush_backfill_cut(state, old_ms, bytes_due(shard));
     }
     if (used < SHORT_PERCENT)
         return INT64_MIN;
@@ -262,7 +262,7 @@ static int64_t due_before(struct shard *shard, struct shard_state *state, bool *
                : INT64_MAX;
 }
 
-bool tide__seal_is_left(struct shard *shard)
+bool tide__seal_is_abandoned(struct shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
@@ -277,19 +277,20 @@ bool tide__seal_is_left(struct shard *shard)
     return sealed && now_ms - shard->sealed_ms >= LEFT_MS;
 }
 
-bool tide__due_are_many(struct shard *shard)
+bool tide__flush_is_near(struct shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     struct tide_objects *objects = shard->ingester->options.objects;
-    const bool many = objects != NULL && tide_objects_exist(objects) && now_ms != INT64_MIN &&
+    const bool many = objects != NULL && tide_objects_is_configured(objects) &&
+                      now_ms != INT64_MIN &&
                       held_before(state, old_before(shard, now_ms)).samples >= SAMPLES_DUE / 10;
 
     tide__state_unref(state);
     return many;
 }
 
-int64_t tide__due_before(struct shard *shard, bool *soon, bool *evicts)
+int64_t tide__flush_cut(struct shard *shard, bool *soon, bool *evicts)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t cut_ms = due_before(shard, state, soon, evicts);

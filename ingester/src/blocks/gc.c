@@ -13,7 +13,7 @@
 /* Limit for the blocks that are looked up one by one if a listing lacks them: they may be newer
  * than the listing. */
 #define DOUBTS_MAX 100u
-TIDE_COUNTER(swept, "tide_ingester_objects_removed_total", "",
+TIDE_COUNTER(swept, "tide_ingester_gc_deleted_objects_total", "",
              "Objects that were removed because no shard needs them any more.");
 
 TIDE_GAUGE(missing, "tide_ingester_blocks_missing", "",
@@ -77,7 +77,7 @@ static bool is_named(struct shard_state *state, const char *name)
     bool named;
 
     pthread_rwlock_rdlock(&state->tenants_lock);
-    named = tide__blocks_has(&state->blocks, tide_slice_str(name));
+    named = tide__catalog_has(&state->blocks, tide_slice_str(name));
     pthread_rwlock_unlock(&state->tenants_lock);
     return named;
 }
@@ -95,7 +95,7 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
     if (doubts.names == NULL)
         return 0;
     pthread_rwlock_rdlock(&state->tenants_lock);
-    tide__blocks_tell(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
     pthread_rwlock_unlock(&state->tenants_lock);
     for (size_t i = 0; i < doubts.count; i++) {
         struct tide_blob blob;
@@ -121,8 +121,7 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
 /* After the store was listed, this node proves that it leads the shard. So it knows all blocks that
  * were published by then. Ages also count by the time of the log, so that a clock that is wrong for
  * a moment makes no object old. */
-uint64_t tide__sweep_shard(struct tide_ingester *ingester, uint32_t shard,
-                           const struct candidates *c)
+uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c)
 {
     const struct tide_select select = {.shards = &shard, .shard_count = 1};
     struct cover cover;
@@ -154,7 +153,7 @@ uint64_t tide__sweep_shard(struct tide_ingester *ingester, uint32_t shard,
 
 /* ---- The whole store ---- */
 
-void tide__sweep(struct tide_ingester *ingester, const _Atomic bool *stop)
+void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
 {
     struct candidates c = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS, .whole = true};
     struct tide_diag diag = {{0}};
@@ -173,7 +172,7 @@ void tide__sweep(struct tide_ingester *ingester, const _Atomic bool *stop)
         if (shard != NULL)
             tide__shard_release(shard);
         if (ours && !atomic_load_explicit(stop, memory_order_relaxed))
-            lacks += tide__sweep_shard(ingester, i, &c);
+            lacks += tide__gc_shard(ingester, i, &c);
     }
     if (c.whole) {
         tide_metric_set(&missing, (int64_t)lacks);

@@ -122,7 +122,7 @@ void tide__replaced_find(struct shard *shard, const Store__Replace *change, stru
     state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&state->tenants_lock);
     for (size_t i = 0; i < change->n_names; i++)
-        tide__blocks_tell_replaced(&state->blocks, tide_proto_slice(change->names[i]), &sink);
+        tide__catalog_list_replaced(&state->blocks, tide_proto_slice(change->names[i]), &sink);
     pthread_rwlock_unlock(&state->tenants_lock);
     tide__state_unref(state);
 }
@@ -226,7 +226,7 @@ static void remove_all(struct tide_ingester *ingester, struct candidates *due)
         for (size_t i = 0; i < due->count && !some; i++)
             some = due->list[i].shard == shard;
         if (some)
-            (void)tide__sweep_shard(ingester, shard, due);
+            (void)tide__gc_shard(ingester, shard, due);
     }
 }
 
@@ -243,7 +243,7 @@ static void remember(struct replaced *replaced, const struct candidates *removed
     pthread_mutex_unlock(&replaced->lock);
 }
 
-void tide__replaced_sweep(struct tide_ingester *ingester)
+void tide__replaced_gc(struct tide_ingester *ingester)
 {
     struct replaced *replaced = ingester->replaced;
     struct candidates due = {.count = 0}, again = {.again = true};
@@ -259,7 +259,7 @@ void tide__replaced_sweep(struct tide_ingester *ingester)
     take_due(ingester, led_bytes(ingester) / REPLACED_PART, &due, &again);
     remove_all(ingester, &due);
     remove_all(ingester, &again);
-    if (tide_objects_own(ingester->options.objects))
+    if (tide_objects_is_peerstore(ingester->options.objects))
         remember(replaced, &due);
     tide_mem_free(due.list);
     tide_mem_free(again.list);

@@ -23,15 +23,15 @@
 #define BYTES_PER_S (UINT64_C(64) << 20)
 #define PIECE_BYTES (UINT64_C(4) << 20)
 
-TIDE_GAUGE(blocks_left, "tide_ingester_former_store_blocks", "",
+TIDE_GAUGE(blocks_left, "tide_ingester_store_migration_pending_blocks", "",
            "Blocks that must still be copied from the former store, of the shards that this node "
            "leads.");
-TIDE_GAUGE(bytes_left, "tide_ingester_former_store_bytes", "",
+TIDE_GAUGE(bytes_left, "tide_ingester_store_migration_pending_bytes", "",
            "Size of the blocks that must still be copied from the former store, of the shards that "
            "this node leads.");
-TIDE_COUNTER(copied_bytes, "tide_ingester_former_store_copied_bytes_total", "",
+TIDE_COUNTER(copied_bytes, "tide_ingester_store_migration_copied_bytes_total", "",
              "Bytes of blocks that were copied from the former store into the new one.");
-TIDE_COUNTER(failures, "tide_ingester_former_store_failures_total", "",
+TIDE_COUNTER(failures, "tide_ingester_store_migration_failures_total", "",
              "Blocks that could not be copied from the former store. They are tried again.");
 
 struct copier {
@@ -121,20 +121,20 @@ static void see_named(void *context, const struct tide_block_entry *block)
 /* Sets held[i] if most replicas of the shard have the file on their disks. One copy is not enough
  * to do without the former store. */
 static void ask_held(const struct copier *copier, uint32_t id, const struct tide_block_file *files,
-                     size_t count, bool held[TIDE_BLOCKS_HELD_MAX])
+                     size_t count, bool held[TIDE_BLOCKS_STATUS_MAX])
 {
     const struct tide_ingester_cluster *cluster = &copier->ingester->replicas->cluster;
     const struct tide_cluster_shard *shard = &copier->map->shards[id];
-    enum tide_block_claim claims[TIDE_BLOCKS_HELD_MAX];
-    uint32_t copies[TIDE_BLOCKS_HELD_MAX] = {0};
+    enum tide_block_presence claims[TIDE_BLOCKS_STATUS_MAX];
+    uint32_t copies[TIDE_BLOCKS_STATUS_MAX] = {0};
 
     for (uint32_t r = 0; r < shard->replica_count; r++) {
         if (shard->replicas[r].state == TIDE_REPLICA_LEAVING ||
-            cluster->blocks_held(cluster->context, TIDE_RAFT_NODE_OF(shard->replicas[r].id), id,
-                                 files, count, claims, NULL) != TIDE_OK)
+            cluster->blocks_status(cluster->context, TIDE_RAFT_NODE_OF(shard->replicas[r].id), id,
+                                   files, count, claims, NULL) != TIDE_OK)
             continue;
         for (size_t i = 0; i < count; i++)
-            copies[i] += claims[i] == TIDE_BLOCK_HELD;
+            copies[i] += claims[i] == TIDE_BLOCK_PRESENT;
     }
     for (size_t i = 0; i < count; i++)
         held[i] = copies[i] > copier->map->replication / 2;
@@ -146,10 +146,10 @@ static void drop_held(const struct copier *copier, struct pass *pass, uint32_t s
     size_t kept = first;
 
     for (size_t i = first, n; i < pass->lacking_count; i += n) {
-        struct tide_block_file files[TIDE_BLOCKS_HELD_MAX];
-        bool held[TIDE_BLOCKS_HELD_MAX];
+        struct tide_block_file files[TIDE_BLOCKS_STATUS_MAX];
+        bool held[TIDE_BLOCKS_STATUS_MAX];
 
-        for (n = 0; n < TIDE_BLOCKS_HELD_MAX && i + n < pass->lacking_count; n++)
+        for (n = 0; n < TIDE_BLOCKS_STATUS_MAX && i + n < pass->lacking_count; n++)
             files[n] =
                 (struct tide_block_file){pass->lacking[i + n].name, pass->lacking[i + n].bytes};
         ask_held(copier, shard, files, n, held);
@@ -182,8 +182,8 @@ static enum tide_err count_shard(struct copier *copier, struct pass *pass, struc
     pass->shard = shard->id;
     for (size_t i = 0; i < cover.count; i++) {
         pthread_rwlock_rdlock(&cover.states[i]->tenants_lock);
-        tide__blocks_tell(&cover.states[i]->blocks, (struct tide_slice){NULL, 0}, INT64_MIN,
-                          INT64_MAX, &sink);
+        tide__catalog_list(&cover.states[i]->blocks, (struct tide_slice){NULL, 0}, INT64_MIN,
+                           INT64_MAX, &sink);
         pthread_rwlock_unlock(&cover.states[i]->tenants_lock);
     }
     if (copier->on_ingesters)
@@ -257,7 +257,7 @@ static void pace(struct copier *copier, uint64_t bytes)
     if (copier->ready_ns < now_ns)
         copier->ready_ns = now_ns;
     copier->ready_ns += (int64_t)(bytes * 1000000000 / BYTES_PER_S);
-    tide_worker_pause(copier->worker, (copier->ready_ns - now_ns) / 1000000);
+    tide_worker_sleep(copier->worker, (copier->ready_ns - now_ns) / 1000000);
 }
 
 static enum tide_err download(struct copier *copier, const char *name, struct tide_diag *diag)
@@ -314,7 +314,7 @@ static bool is_named(struct shard *shard, const char *name)
     bool named;
 
     pthread_rwlock_rdlock(&state->tenants_lock);
-    named = tide__blocks_has(&state->blocks, tide_slice_str(name));
+    named = tide__catalog_has(&state->blocks, tide_slice_str(name));
     pthread_rwlock_unlock(&state->tenants_lock);
     tide__state_unref(state);
     return named;
@@ -325,7 +325,7 @@ static bool is_named(struct shard *shard, const char *name)
 static bool is_there(struct copier *copier, const struct lacking *lacking)
 {
     const struct tide_block_file file = {lacking->name, lacking->bytes};
-    bool held[TIDE_BLOCKS_HELD_MAX];
+    bool held[TIDE_BLOCKS_STATUS_MAX];
     struct tide_blob blob;
 
     if (copier->on_ingesters) {
@@ -419,11 +419,11 @@ static enum tide_err copy_all(struct copier *copier, struct pass *pass)
  * other node, and both stores have the same mark. */
 static void close_former(struct copier *copier)
 {
-    const struct tide_store_owner owner = {copier->ingester->identity_seed, copier->mark};
+    const struct tide_objects_owner owner = {copier->ingester->identity_seed, copier->mark};
     struct tide_diag diag = {{0}};
 
     if (copier->ingester->replicas != NULL &&
-        tide_store_unmark(copier->former, &owner, &diag) != TIDE_OK)
+        tide_objects_release(copier->former, &owner, &diag) != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "cannot remove the mark of the former store, which is no longer used", "error=%s",
                  diag.text);
@@ -482,15 +482,15 @@ static bool find_former(struct copier *copier)
 {
     const struct tide_ingester *ingester = copier->ingester;
 
-    copier->former = tide_objects_former(ingester->options.objects, &copier->mark);
+    copier->former = tide_objects_previous(ingester->options.objects, &copier->mark);
     if (copier->former == NULL && copier->remembers)
         forget(copier);
     if (copier->former == NULL || ingester->replicas == NULL)
         return copier->former != NULL;
     tide_cluster_map_free(copier->map);
     copier->map = tide__map_newer(copier->ingester, NULL);
-    copier->on_ingesters = tide_objects_own(copier->newest);
-    return copier->map != NULL && copier->map->former_mark == copier->mark;
+    copier->on_ingesters = tide_objects_is_peerstore(copier->newest);
+    return copier->map != NULL && copier->map->previous_store_mark == copier->mark;
 }
 
 static int64_t turn(void *context)
@@ -518,7 +518,7 @@ static int64_t turn(void *context)
     return err == TIDE_OK && again && !tide_worker_stopping(copier->worker) ? 0 : POLL_MS;
 }
 
-enum tide_err tide__former_start(struct tide_ingester *ingester)
+enum tide_err tide__migration_start(struct tide_ingester *ingester)
 {
     struct copier *copier;
 
@@ -529,12 +529,12 @@ enum tide_err tide__former_start(struct tide_ingester *ingester)
         return TIDE_ERR_NO_MEMORY;
     ingester->copier = copier;
     copier->ingester = ingester;
-    copier->newest = tide_objects_newest(ingester->options.objects);
+    copier->newest = tide_objects_current(ingester->options.objects);
     snprintf(copier->path, sizeof(copier->path), "%s/archive/copied", ingester->data_dir);
     return tide_worker_new(turn, copier, 1, &copier->worker);
 }
 
-void tide__former_stop(struct tide_ingester *ingester)
+void tide__migration_stop(struct tide_ingester *ingester)
 {
     if (ingester->copier == NULL)
         return;

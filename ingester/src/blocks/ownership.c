@@ -34,7 +34,7 @@ static enum tide_err remember(const struct tide_ingester *ingester, uint64_t pro
 
 /* Marks a store that was not used before. It may have a mark already, if this process or another
  * one of the cluster ended before the mark was remembered. */
-static enum tide_err begin(const struct tide_ingester *ingester, struct tide_store_owner *owner,
+static enum tide_err begin(const struct tide_ingester *ingester, struct tide_objects_owner *owner,
                            uint64_t found, struct tide_diag *diag)
 {
     char path[4200];
@@ -46,30 +46,30 @@ static enum tide_err begin(const struct tide_ingester *ingester, struct tide_sto
         owner->mark += owner->mark == 0;
         snprintf(path, sizeof(path), "%s/archive/identity", ingester->data_dir);
         if (err == TIDE_OK)
-            err =
-                tide_store_mark(tide_objects_newest(ingester->options.objects), owner, path, diag);
+            err = tide_objects_claim(tide_objects_current(ingester->options.objects), owner, path,
+                                     diag);
     }
     return err == TIDE_OK ? remember(ingester, owner->mark, &owner->mark, diag) : err;
 }
 
 static enum tide_err check_once(const struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    struct tide_objects *newest = tide_objects_newest(ingester->options.objects);
-    struct tide_store_owner owner = {.identity = ingester->identity_seed};
+    struct tide_objects *newest = tide_objects_current(ingester->options.objects);
+    struct tide_objects_owner owner = {.identity = ingester->identity_seed};
     struct tide_diag unused = {{0}};
     uint64_t found = 0;
     enum tide_err err = remember(ingester, 0, &owner.mark, diag);
 
     if (err == TIDE_OK && owner.mark == 0) {
-        err = tide_store_prove(newest, &owner, &found, &unused);
+        err = tide_objects_check_owner(newest, &owner, &found, &unused);
         if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
             return tide_diag_err(diag, err, "%s", unused.text);
         err = begin(ingester, &owner, found, diag);
     }
-    return err == TIDE_OK ? tide_store_prove(newest, &owner, &found, diag) : err;
+    return err == TIDE_OK ? tide_objects_check_owner(newest, &owner, &found, diag) : err;
 }
 
-enum tide_err tide__owner_check(const struct tide_ingester *ingester, struct tide_diag *diag)
+enum tide_err tide__ownership_check(const struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + FOLLOW_MS;
 

@@ -273,8 +273,8 @@ enum tide_err tide__defer(struct shard *shard, struct tenant *tenant, const stru
 
 /* ---- Putting back ---- */
 
-enum tide_err tide__put_back(struct tide_head *head, uint32_t ref,
-                             const struct tide_series_samples *s)
+enum tide_err tide__append_series(struct tide_head *head, uint32_t ref,
+                                  const struct tide_series_samples *s)
 {
     struct columns floats = {.count = 0}, histograms = {.count = 0};
     struct tide_buf encoded = {0};
@@ -347,7 +347,7 @@ static enum tide_err put_back(struct shard *shard, struct tenant *tenant)
         if (err == TIDE_OK)
             err = set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch);
         if (err == TIDE_OK)
-            err = tide__put_back(tenant->head, ref, &batch.series[0]);
+            err = tide__append_series(tenant->head, ref, &batch.series[0]);
     }
     tide_head_series_max_set(tenant->head, shard->state->rules.series_max);
     if (set != NULL)
@@ -372,7 +372,7 @@ enum tide_err tide__apply_seal(struct shard *shard, uint64_t index, const Store_
     if (ends)
         tide__tombstones_expire(&state->blocks);
     else
-        state->blocks.coming = tide__blocks_next(&state->blocks);
+        state->blocks.coming = tide__catalog_next_index(&state->blocks);
     TIDE_ASSERT((state->seal.index == 0) == (state->blocks.coming == 0));
     pthread_rwlock_unlock(&state->tenants_lock);
     return TIDE_OK;
@@ -399,7 +399,7 @@ static enum tide_err drop_sealed(struct shard *shard, struct tenant *tenant,
     const int64_t cut_ms = shard->state->seal.cut_ms;
     enum tide_err err;
 
-    tide_head_move_begin(tenant->head, cut_ms);
+    tide_head_flush_begin(tenant->head, cut_ms);
     err = publish->keeps_idle ? tide__tenant_flush(shard->state, tenant, publish->evicts)
                               : tide__tenant_truncate(tenant, cut_ms);
     if (err == TIDE_OK && tenant->deferred != NULL) {
@@ -407,7 +407,7 @@ static enum tide_err drop_sealed(struct shard *shard, struct tenant *tenant,
         TIDE_ASSERT(err != TIDE_OK || tide_head_sample_count(tenant->head) >=
                                           tide_head_sample_count(tenant->deferred->head));
     }
-    tide_head_move_end(tenant->head);
+    tide_head_flush_end(tenant->head);
     return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
 }
 
@@ -427,11 +427,11 @@ enum tide_err tide__apply_publish(struct shard *shard, const Store__Publish *pub
     TIDE_ASSERT(state->blocks.coming != 0); /* The seal has reserved this index. */
     /* The blocks come before the heads drop the samples, since readers look at the heads first. */
     pthread_rwlock_wrlock(&state->tenants_lock);
-    err = tide__blocks_add_all(&state->blocks, shard->id, state->blocks.coming, publish->blocks,
-                               publish->n_blocks);
+    err = tide__catalog_add_all(&state->blocks, shard->id, state->blocks.coming, publish->blocks,
+                                publish->n_blocks);
     state->blocks.coming = 0;
     pthread_rwlock_unlock(&state->tenants_lock);
-    tide__blocks_note_change(shard);
+    tide__catalog_note_change(shard);
     for (size_t i = 0; i < TENANT_BUCKETS; i++)
         for (struct tenant *t = state->tenants[i]; err == TIDE_OK && t != NULL; t = t->next)
             err = drop_sealed(shard, t, publish);
@@ -440,7 +440,7 @@ enum tide_err tide__apply_publish(struct shard *shard, const Store__Publish *pub
     atomic_store_explicit(&state->published_ms, state->time.now_ms, memory_order_relaxed);
     tide__retention_blocks(shard);
     if (err == TIDE_OK)
-        tide__state_sweep(state);
+        tide__state_prune(state);
     return err;
 }
 
@@ -453,11 +453,11 @@ enum tide_err tide__apply_replace(struct shard *shard, const Store__Replace *cha
     if (err != TIDE_OK)
         return err;
     pthread_rwlock_wrlock(&state->tenants_lock);
-    err = tide__blocks_change(&state->blocks, shard->id, change);
+    err = tide__catalog_change(&state->blocks, shard->id, change);
     pthread_rwlock_unlock(&state->tenants_lock);
-    tide__blocks_note_change(shard);
+    tide__catalog_note_change(shard);
     if (err == TIDE_OK && change->n_with == 0)
-        tide__state_sweep(state); /* Merging may have left nothing of a tenant. */
+        tide__state_prune(state); /* Merging may have left nothing of a tenant. */
     if (err == TIDE_ERR_BUSY || err == TIDE_ERR_LIMIT)
         *outcome = err;
     return err == TIDE_ERR_NO_MEMORY || err == TIDE_ERR_CORRUPT ? err : TIDE_OK;

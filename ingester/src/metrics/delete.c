@@ -88,13 +88,13 @@ static enum tide_err cut_series(struct tide_head *head, uint32_t ref,
         return TIDE_OK;
     before = run_of(s, 0, low);
     after = run_of(s, high, s->count);
-    tide_head_move_begin(head, INT64_MAX);
+    tide_head_flush_begin(head, INT64_MAX);
     err = tide_head_clear(head, ref);
     if (err == TIDE_OK)
-        err = tide__put_back(head, ref, &before);
+        err = tide__append_series(head, ref, &before);
     if (err == TIDE_OK)
-        err = tide__put_back(head, ref, &after);
-    tide_head_move_end(head);
+        err = tide__append_series(head, ref, &after);
+    tide_head_flush_end(head);
     return err;
 }
 
@@ -130,7 +130,7 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
         return d->removed_count == SLICE_SERIES ? remove_series(d) : TIDE_OK;
     }
     if (d->tenant != NULL)
-        err = tide__merged_delete(&d->tenant->tables[TABLE_MERGED], ref, t->min_ms, t->max_ms);
+        err = tide__ha_series_delete(&d->tenant->tables[TABLE_MERGED], ref, t->min_ms, t->max_ms);
     return err == TIDE_OK && is_touched(&extent, t) ? cut_series(d->head, ref, t, &d->batch) : err;
 }
 
@@ -170,7 +170,7 @@ static enum tide_err delete_in_memory(struct shard_state *state, const struct ti
     if (err == TIDE_OK && tenant != NULL && tenant->deferred != NULL)
         err = delete_in_head(tenant->deferred->head, NULL, t, keys);
     if (err == TIDE_OK && tenant != NULL && tide_head_series_count(tenant->head) == 0)
-        tide__state_sweep(state);
+        tide__state_prune(state);
     return err;
 }
 
@@ -198,7 +198,7 @@ static enum tide_err delete_in_blocks(struct shard *shard, const Store__Tombston
         return TIDE_OK;
     }
     pthread_rwlock_wrlock(&state->tenants_lock);
-    err = tide__tombstones_add(blocks, message, shard->id, tide__blocks_next(blocks));
+    err = tide__tombstones_add(blocks, message, shard->id, tide__catalog_next_index(blocks));
     pthread_rwlock_unlock(&state->tenants_lock);
     return err;
 }

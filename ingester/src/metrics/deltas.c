@@ -12,7 +12,7 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(repeated_increments, "tide_ingester_increments_repeated_total", "",
+TIDE_COUNTER(repeated_increments, "tide_ingester_delta_points_deduplicated_total", "",
              "Increments that were left out, because they had been added before.");
 
 /* A series remembers this many increments more than any one push had for it, up to the limit. */
@@ -304,7 +304,7 @@ static struct increment *sorted_increments(const struct tide_push *push,
 struct adding {
     struct shard *shard;
     struct tenant *tenant;
-    const struct tide_head_span *span;
+    const struct tide_head_time_range *span;
     struct sum sum;
     size_t earlier; /* Increments of the same series that came before in this push. */
 };
@@ -338,7 +338,7 @@ static enum tide_err add(struct adding *a, const struct increment *increment, en
 
 enum tide_err tide__deltas_append(struct shard *shard, struct tenant *tenant,
                                   const struct tide_push *push, const struct tide__resolved *refs,
-                                  const struct tide_head_span *span)
+                                  const struct tide_head_time_range *span)
 {
     const size_t count = (size_t)push->sample_count + push->histogram_count;
     struct increment *list = sorted_increments(push, refs);

@@ -19,10 +19,10 @@
 /* A year. Merges cut blocks into fortnights, and each of them reads all slices that it touches. */
 #define SLICE_MS_MAX (INT64_C(365) * 24 * 3600 * 1000)
 
-TIDE_COUNTER(built, "tide_ingester_blocks_built_total", "", "Blocks made of what heads held.");
-TIDE_COUNTER(built_samples, "tide_ingester_blocks_samples_total", "",
+TIDE_COUNTER(built, "tide_ingester_flushed_blocks_total", "", "Blocks made of what heads held.");
+TIDE_COUNTER(built_samples, "tide_ingester_flushed_samples_total", "",
              "Samples that were moved from memory into blocks.");
-TIDE_COUNTER(built_bytes, "tide_ingester_blocks_written_bytes_total", "",
+TIDE_COUNTER(built_bytes, "tide_ingester_flushed_bytes_total", "",
              "Bytes of blocks that were built from samples in memory.");
 
 /* Storing a small block takes much longer than building it, because the disk or the store must
@@ -178,17 +178,17 @@ static enum tide_err make_block(struct writer *w, const struct tenant *tenant,
  * after all samples. Bisects, because one sample may be millions of years older than the others. */
 static int64_t fortnight_end(struct tide_head *head, const struct census *census, int64_t min_ms)
 {
-    int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_FORTNIGHT_MS, high = -low + 1;
+    int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_RANGE_MS, high = -low + 1;
 
     while (low < high) {
         const int64_t mid = low + (high - low) / 2;
 
-        if (samples_between(head, census, min_ms, mid * TIDE_BLOCK_FORTNIGHT_MS) >= CUT_SAMPLES)
+        if (samples_between(head, census, min_ms, mid * TIDE_BLOCK_RANGE_MS) >= CUT_SAMPLES)
             high = mid;
         else
             low = mid + 1;
     }
-    return low * TIDE_BLOCK_FORTNIGHT_MS;
+    return low * TIDE_BLOCK_RANGE_MS;
 }
 
 /* Makes the blocks of a large tenant. A block ends with a fortnight where both sides have enough
@@ -284,9 +284,9 @@ enum tide_err tide__make_blocks(struct tide__making *making, struct tide_diag *d
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&work.large, NULL);
     pthread_mutex_init(&work.lock, NULL);
-    tide_thread_each(work.count < TIDE_THREAD_EACH_MAX ? (unsigned)work.count
-                                                       : TIDE_THREAD_EACH_MAX,
-                     write_all, &work);
+    tide_thread_parallel_for(work.count < TIDE_THREAD_PARALLEL_MAX ? (unsigned)work.count
+                                                                   : TIDE_THREAD_PARALLEL_MAX,
+                             write_all, &work);
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
     for (size_t i = 0; i < work.count; i++)

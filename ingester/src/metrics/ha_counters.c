@@ -8,21 +8,21 @@
 /* Senders beyond this number are counted in the total alone. */
 #define SENDERS_MAX 1000u
 
-TIDE_COUNTER(samples_left_out, "tide_ingester_sender_samples_left_out_total", "",
+TIDE_COUNTER(samples_left_out, "tide_ingester_ha_deduplicated_samples_total", "",
              "Samples of replicas that were left out, because another replica wrote the series.");
 
-struct tide__sender_count {
+struct tide__ha_counter {
     uint64_t key;
     uint64_t taken;
     char *labels;
 };
 
-void tide__sender_counts_init(struct tide__sender_counts *counts)
+void tide__ha_counters_init(struct tide__ha_counters *counts)
 {
     pthread_mutex_init(&counts->lock, NULL);
 }
 
-void tide__sender_counts_deinit(struct tide__sender_counts *counts)
+void tide__ha_counters_deinit(struct tide__ha_counters *counts)
 {
     for (size_t i = 0; i < counts->count; i++)
         tide_mem_free(counts->items[i].labels);
@@ -32,7 +32,7 @@ void tide__sender_counts_deinit(struct tide__sender_counts *counts)
 
 /* Returns the labels of a sender as /metrics has them. The caller frees them. NULL: there is no
  * memory. */
-static char *labels_of(struct tide_slice tenant, const struct tide_push_sender *s)
+static char *labels_of(struct tide_slice tenant, const struct tide_push_ha_replica *s)
 {
     const struct tide_label pairs[] = {{TIDE_SLICE("cluster"), s->cluster},
                                        {TIDE_SLICE("replica"), s->replica},
@@ -50,7 +50,7 @@ static char *labels_of(struct tide_slice tenant, const struct tide_push_sender *
 }
 
 /* Returns the index of the first count whose key is not below the given one. */
-static size_t place_of(const struct tide__sender_counts *counts, uint64_t key)
+static size_t place_of(const struct tide__ha_counters *counts, uint64_t key)
 {
     size_t low = 0, high = counts->count;
 
@@ -59,13 +59,13 @@ static size_t place_of(const struct tide__sender_counts *counts, uint64_t key)
 }
 
 /* Returns the count of a sender, or NULL if there are too many senders. */
-static struct tide__sender_count *find_locked(struct tide__sender_counts *counts,
-                                              struct tide_slice tenant,
-                                              const struct tide_push_sender *s)
+static struct tide__ha_counter *find_locked(struct tide__ha_counters *counts,
+                                            struct tide_slice tenant,
+                                            const struct tide_push_ha_replica *s)
 {
     const uint64_t key = tide_hash64(s->replica, tide_hash64(s->cluster, tide_hash64(tenant, 0)));
     const size_t place = place_of(counts, key);
-    struct tide__sender_count *item;
+    struct tide__ha_counter *item;
     char *labels;
 
     if (place < counts->count && counts->items[place].key == key)
@@ -79,12 +79,12 @@ static struct tide__sender_count *find_locked(struct tide__sender_counts *counts
         return NULL;
     item = &counts->items[place];
     memmove(item + 1, item, (counts->count++ - place) * sizeof(*item));
-    *item = (struct tide__sender_count){.key = key, .labels = labels};
+    *item = (struct tide__ha_counter){.key = key, .labels = labels};
     return item;
 }
 
-void tide__sender_counts_add(struct tide__sender_counts *counts, const struct tide_push *push,
-                             const struct tide__taken *taken)
+void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_push *push,
+                           const struct tide__ha_accepted *taken)
 {
     const uint32_t samples = taken->push.sample_count;
     const uint32_t all = samples + taken->push.histogram_count;
@@ -93,13 +93,13 @@ void tide__sender_counts_add(struct tide__sender_counts *counts, const struct ti
     tide_metric_add(&samples_left_out,
                     (int64_t)push->sample_count + push->histogram_count - (int64_t)all);
     pthread_mutex_lock(&counts->lock);
-    for (uint32_t i = 0; i < push->sender_count; i++) {
-        const struct tide_push_sender *s = &push->senders[i];
-        const bool last = i + 1 == push->sender_count;
+    for (uint32_t i = 0; i < push->ha_replica_count; i++) {
+        const struct tide_push_ha_replica *s = &push->ha_replicas[i];
+        const bool last = i + 1 == push->ha_replica_count;
         const uint32_t end = last ? push->sample_count : s[1].first_sample;
         const uint32_t histogram_end =
             push->sample_count + (last ? push->histogram_count : s[1].first_histogram);
-        struct tide__sender_count *count =
+        struct tide__ha_counter *count =
             s->replica.len == 0 ? NULL : find_locked(counts, push->tenant, s);
         uint64_t sum = 0;
 
@@ -113,13 +113,13 @@ void tide__sender_counts_add(struct tide__sender_counts *counts, const struct ti
     pthread_mutex_unlock(&counts->lock);
 }
 
-void tide__sender_counts_print(struct tide__sender_counts *counts, struct tide_buf *out)
+void tide__ha_counters_print(struct tide__ha_counters *counts, struct tide_buf *out)
 {
-    tide_metrics_family(out, "tide_ingester_sender_samples_total", "counter",
+    tide_metrics_family(out, "tide_ingester_ha_replica_samples_total", "counter",
                         "Samples taken from each replica of Prometheus.");
     pthread_mutex_lock(&counts->lock);
     for (size_t i = 0; i < counts->count; i++)
-        tide_metrics_sample(out, "tide_ingester_sender_samples_total", counts->items[i].labels,
+        tide_metrics_sample(out, "tide_ingester_ha_replica_samples_total", counts->items[i].labels,
                             (double)counts->items[i].taken);
     pthread_mutex_unlock(&counts->lock);
 }

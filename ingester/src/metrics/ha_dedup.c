@@ -15,14 +15,14 @@ struct walk {
     uint32_t sender; /* The number by which series know the present one; 0: it has no name. */
 };
 
-static uint32_t first_of(const struct tide_push_sender *s, enum part part)
+static uint32_t first_of(const struct tide_push_ha_replica *s, enum part part)
 {
     return part == SAMPLES      ? s->first_sample
            : part == HISTOGRAMS ? s->first_histogram
                                 : s->first_exemplar;
 }
 
-static uint32_t number_of(const struct tide_push_sender *s)
+static uint32_t number_of(const struct tide_push_ha_replica *s)
 {
     const uint32_t hash = (uint32_t)tide_hash64(s->replica, tide_hash64(s->cluster, 0));
 
@@ -36,16 +36,16 @@ static uint32_t sender_of(struct walk *w, uint32_t i)
 {
     const struct tide_push *push = w->push;
 
-    while (w->next < push->sender_count && first_of(&push->senders[w->next], w->part) <= i)
-        w->sender = number_of(&push->senders[w->next++]);
+    while (w->next < push->ha_replica_count && first_of(&push->ha_replicas[w->next], w->part) <= i)
+        w->sender = number_of(&push->ha_replicas[w->next++]);
     return w->sender;
 }
 
 /* ---- Which samples are taken ---- */
 
 /* Finds a series, or begins it if the head has it. Otherwise *out is NULL. */
-static enum tide_err find_or_begin(const struct tide__merging *m, uint32_t ref, uint32_t sender,
-                                   struct tide__merged **out)
+static enum tide_err find_or_begin(const struct tide__ha_push *m, uint32_t ref, uint32_t sender,
+                                   struct tide__ha_series **out)
 {
     void *item;
     enum tide_err err;
@@ -57,25 +57,26 @@ static enum tide_err find_or_begin(const struct tide__merging *m, uint32_t ref, 
     if (err != TIDE_OK)
         return err;
     *out = item;
-    tide__merged_begin(*out, sender);
+    tide__ha_series_begin(*out, sender);
     return TIDE_OK;
 }
 
 /* Decides about one sample. Those without a named sender are taken, and so are those that the head
  * refuses, for it says why. */
-static enum tide_err decide(const struct tide__merging *m, uint32_t sender, uint32_t ref,
+static enum tide_err decide(const struct tide__ha_push *m, uint32_t sender, uint32_t ref,
                             int64_t ts_ms, bool stale, bool *taken)
 {
-    struct tide__merged *series = NULL;
+    struct tide__ha_series *series = NULL;
     enum tide_err err;
 
     *taken = true;
-    if (sender == 0 || ts_ms < -TIDE__MERGED_TIME_MS_MAX || ts_ms > TIDE__MERGED_TIME_MS_MAX ||
-        tide_head_span_check(m->span, ts_ms) != TIDE_OK)
+    if (sender == 0 || ts_ms < -TIDE__HA_SERIES_TIME_MS_MAX ||
+        ts_ms > TIDE__HA_SERIES_TIME_MS_MAX ||
+        tide_head_time_range_check(m->span, ts_ms) != TIDE_OK)
         return TIDE_OK;
     err = find_or_begin(m, ref, sender, &series);
     if (err == TIDE_OK && series != NULL)
-        err = tide__merged_take(series, sender, ts_ms, stale, taken);
+        err = tide__ha_series_take(series, sender, ts_ms, stale, taken);
     return err;
 }
 
@@ -88,7 +89,7 @@ static bool is_stale_histogram(struct tide_slice encoded)
 }
 
 /* Writes the indexes of the samples that are taken to places, and their number to *kept. */
-static enum tide_err choose_samples(const struct tide__merging *m, uint32_t *places, uint32_t *kept)
+static enum tide_err choose_samples(const struct tide__ha_push *m, uint32_t *places, uint32_t *kept)
 {
     const struct tide_push *push = m->push;
     struct walk walk = {.push = push, .part = SAMPLES};
@@ -107,7 +108,7 @@ static enum tide_err choose_samples(const struct tide__merging *m, uint32_t *pla
 }
 
 /* Does the same for histograms. */
-static enum tide_err choose_histograms(const struct tide__merging *m, uint32_t *places,
+static enum tide_err choose_histograms(const struct tide__ha_push *m, uint32_t *places,
                                        uint32_t *kept)
 {
     const struct tide_push *push = m->push;
@@ -129,14 +130,14 @@ static enum tide_err choose_histograms(const struct tide__merging *m, uint32_t *
 
 /* Chooses exemplars: those of the senders whose samples are taken. The others have the same
  * exemplars, often with other times. */
-static void choose_exemplars(const struct tide__merging *m, uint32_t *places, uint32_t *kept)
+static void choose_exemplars(const struct tide__ha_push *m, uint32_t *places, uint32_t *kept)
 {
     const struct tide_push *push = m->push;
     struct walk walk = {.push = push, .part = EXEMPLARS};
 
     for (uint32_t i = 0; i < push->exemplar_count; i++) {
         const uint32_t ref = push->exemplars[i].ref, sender = sender_of(&walk, i);
-        const struct tide__merged *series = tide__series_table_find(
+        const struct tide__ha_series *series = tide__series_table_find(
             m->table,
             (ref & TIDE_PUSH_NEW) != 0 ? m->new_refs[ref & ~TIDE_PUSH_NEW] : ref - m->ref_base);
 
@@ -166,8 +167,8 @@ static const void *gather(struct gathering *g, const void *column, size_t item_b
     return out;
 }
 
-static enum tide_err gather_all(const struct tide__merging *m, struct gathering *g,
-                                const uint32_t *counts, struct tide__taken *out)
+static enum tide_err gather_all(const struct tide__ha_push *m, struct gathering *g,
+                                const uint32_t *counts, struct tide__ha_accepted *out)
 {
     struct tide_push *push = &out->push;
 
@@ -190,7 +191,7 @@ static enum tide_err gather_all(const struct tide__merging *m, struct gathering 
     return g->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-enum tide_err tide__merge(const struct tide__merging *m, struct tide__taken *out)
+enum tide_err tide__ha_dedup(const struct tide__ha_push *m, struct tide__ha_accepted *out)
 {
     const struct tide_push *push = m->push;
     const size_t all = push->sample_count + (size_t)push->histogram_count + push->exemplar_count;
@@ -207,7 +208,7 @@ enum tide_err tide__merge(const struct tide__merging *m, struct tide__taken *out
     if (err != TIDE_OK)
         return err;
     choose_exemplars(m, places + counts[SAMPLES] + counts[HISTOGRAMS], &counts[EXEMPLARS]);
-    *out = (struct tide__taken){.push = *push, .places = places};
+    *out = (struct tide__ha_accepted){.push = *push, .places = places};
     err = gather_all(m, &g, counts, out);
     for (uint32_t i = 0; i < counts[HISTOGRAMS]; i++)
         places[counts[SAMPLES] + i] += push->sample_count;

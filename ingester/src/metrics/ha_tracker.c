@@ -19,7 +19,7 @@ static int64_t reach_for(uint32_t interval_ms)
 }
 
 /* Returns how far from a sample that of another sender must be. */
-static int64_t reach_of(const struct tide__merged *m)
+static int64_t reach_of(const struct tide__ha_series *m)
 {
     const uint32_t a = m->steps_ms[0], b = m->steps_ms[1], c = m->steps_ms[2];
     const uint32_t low = a < b ? a : b, high = a < b ? b : a;
@@ -29,26 +29,26 @@ static int64_t reach_of(const struct tide__merged *m)
 
 /* Returns whether another sample may fit between two. It goes by the shortest recent distance,
  * because two gaps in a row make the median too long. */
-static bool is_gap(const struct tide__merged *m, int64_t from_ms, int64_t to_ms)
+static bool is_gap(const struct tide__ha_series *m, int64_t from_ms, int64_t to_ms)
 {
     uint32_t shortest_ms = m->steps_ms[0];
 
-    for (size_t i = 1; i < TIDE__MERGED_STEPS; i++)
+    for (size_t i = 1; i < TIDE__HA_SERIES_STEPS; i++)
         shortest_ms = m->steps_ms[i] < shortest_ms ? m->steps_ms[i] : shortest_ms;
     return to_ms - from_ms >= 2 * reach_for(shortest_ms);
 }
 
-static void learn(struct tide__merged *m, int64_t step_ms)
+static void learn(struct tide__ha_series *m, int64_t step_ms)
 {
     const uint32_t step = step_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)step_ms;
 
-    for (size_t i = 0; i + 1 < TIDE__MERGED_STEPS; i++)
+    for (size_t i = 0; i + 1 < TIDE__HA_SERIES_STEPS; i++)
         m->steps_ms[i] = m->steps_ms[i + 1] == 0 ? step : m->steps_ms[i + 1];
-    m->steps_ms[TIDE__MERGED_STEPS - 1] = step;
+    m->steps_ms[TIDE__HA_SERIES_STEPS - 1] = step;
 }
 
 /* Remembers the newest sample of one sender among those that are not taken. */
-static void note_other(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale)
+static void note_other(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms, bool stale)
 {
     if (sender == m->other && ts_ms > m->other_ms) {
         if (m->other_ms != INT64_MIN && m->steps_ms[0] == 0)
@@ -62,14 +62,14 @@ static void note_other(struct tide__merged *m, uint32_t sender, int64_t ts_ms, b
 }
 
 /* Returns whether a value that is newer than all others follows them. */
-static bool value_follows(const struct tide__merged *m, uint32_t sender, int64_t ts_ms)
+static bool value_follows(const struct tide__ha_series *m, uint32_t sender, int64_t ts_ms)
 {
     return sender == m->sender || m->marked || ts_ms - m->newest.to_ms >= reach_of(m);
 }
 
 /* Returns whether a stale marker ends the series: it does so if the series has ended for every
  * sender that lives. */
-static bool marker_ends(struct tide__merged *m, uint32_t sender, int64_t ts_ms)
+static bool marker_ends(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms)
 {
     if (m->marked || sender != m->sender)
         return !m->marked && m->ended;
@@ -81,17 +81,18 @@ static bool marker_ends(struct tide__merged *m, uint32_t sender, int64_t ts_ms)
 
 /* All ranges of a series while they change, with room for one too many. */
 struct ranges {
-    struct tide__merged_range list[TIDE__MERGED_GAPS_MAX + 2];
+    struct tide__ha_series_range list[TIDE__HA_SERIES_GAPS_MAX + 2];
     size_t count;
 };
 
-static struct tide__merged_range joined(struct tide__merged_range a, struct tide__merged_range b)
+static struct tide__ha_series_range joined(struct tide__ha_series_range a,
+                                           struct tide__ha_series_range b)
 {
-    return (struct tide__merged_range){a.from_ms, b.to_ms, a.first, b.last,
-                                       a.mixed || b.mixed || a.last != b.first};
+    return (struct tide__ha_series_range){a.from_ms, b.to_ms, a.first, b.last,
+                                          a.mixed || b.mixed || a.last != b.first};
 }
 
-static void ranges_get(const struct tide__merged *m, struct ranges *out)
+static void ranges_get(const struct tide__ha_series *m, struct ranges *out)
 {
     out->count = m->older_count;
     if (out->count > 0)
@@ -116,7 +117,7 @@ static size_t least_gap(const struct ranges *r)
     size_t at = 0;
 
     for (size_t i = 0; i + 1 < r->count; i++) {
-        const struct tide__merged_range a = r->list[i], b = r->list[i + 1];
+        const struct tide__ha_series_range a = r->list[i], b = r->list[i + 1];
         const bool mixes = joined(a, b).mixed && !(a.mixed && b.mixed);
         const uint64_t weight = (uint64_t)mixes << 63 | (uint64_t)(b.from_ms - a.to_ms);
 
@@ -129,12 +130,12 @@ static size_t least_gap(const struct ranges *r)
 }
 
 /* Replaces the ranges of a series. There must be at least one. */
-static enum tide_err ranges_set(struct tide__merged *m, struct ranges *r)
+static enum tide_err ranges_set(struct tide__ha_series *m, struct ranges *r)
 {
     size_t older_count;
 
     TIDE_ASSERT(r->count > 0);
-    if (r->count > TIDE__MERGED_GAPS_MAX + 1)
+    if (r->count > TIDE__HA_SERIES_GAPS_MAX + 1)
         ranges_join(r, least_gap(r));
     older_count = r->count - 1;
     if (older_count != m->older_count) {
@@ -153,7 +154,8 @@ static enum tide_err ranges_set(struct tide__merged *m, struct ranges *r)
 }
 
 /* Adds a sample that is in no range, and comes before range `at`. */
-static enum tide_err ranges_add(struct tide__merged *m, size_t at, struct tide__merged_range sample)
+static enum tide_err ranges_add(struct tide__ha_series *m, size_t at,
+                                struct tide__ha_series_range sample)
 {
     struct ranges r;
 
@@ -168,7 +170,7 @@ static enum tide_err ranges_add(struct tide__merged *m, size_t at, struct tide__
 }
 
 /* Returns the index of the first range that ends at or after ts_ms, or else of the newest one. */
-static size_t range_at(const struct tide__merged *m, int64_t ts_ms)
+static size_t range_at(const struct tide__ha_series *m, int64_t ts_ms)
 {
     size_t low = 0, high = m->older_count;
 
@@ -182,12 +184,12 @@ static size_t range_at(const struct tide__merged *m, int64_t ts_ms)
 
 /* Decides about a sample that is not newer than all others. At the distance of an interval, nobody
  * can tell that two senders read a counter at different moments. */
-static enum tide_err take_out_of_order(struct tide__merged *m, uint32_t sender, int64_t ts_ms,
+static enum tide_err take_out_of_order(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms,
                                        bool *taken)
 {
     const size_t at = range_at(m, ts_ms);
-    const struct tide__merged_range *next = at < m->older_count ? &m->older[at] : &m->newest;
-    const struct tide__merged_range *previous = at > 0 ? &m->older[at - 1] : NULL;
+    const struct tide__ha_series_range *next = at < m->older_count ? &m->older[at] : &m->newest;
+    const struct tide__ha_series_range *previous = at > 0 ? &m->older[at - 1] : NULL;
 
     if (ts_ms >= next->from_ms) {
         *taken = !next->mixed && next->first == sender;
@@ -198,28 +200,28 @@ static enum tide_err take_out_of_order(struct tide__merged *m, uint32_t sender, 
         (previous == NULL || previous->last == sender || ts_ms - previous->to_ms >= reach_of(m));
     if (!*taken)
         return TIDE_OK;
-    return ranges_add(m, at, (struct tide__merged_range){ts_ms, ts_ms, sender, sender, false});
+    return ranges_add(m, at, (struct tide__ha_series_range){ts_ms, ts_ms, sender, sender, false});
 }
 
-void tide__merged_begin(struct tide__merged *m, uint32_t sender)
+void tide__ha_series_begin(struct tide__ha_series *m, uint32_t sender)
 {
     /* Anybody may write the first sample, at any time. */
-    *m = (struct tide__merged){.sender = sender,
-                               .newest.to_ms = -TIDE__MERGED_TIME_MS_MAX - 1,
-                               .other_ms = INT64_MIN,
-                               .ended = true,
-                               .marked = true};
+    *m = (struct tide__ha_series){.sender = sender,
+                                  .newest.to_ms = -TIDE__HA_SERIES_TIME_MS_MAX - 1,
+                                  .other_ms = INT64_MIN,
+                                  .ended = true,
+                                  .marked = true};
 }
 
-void tide__merged_deinit(struct tide__merged *m)
+void tide__ha_series_deinit(struct tide__ha_series *m)
 {
     tide_mem_free(m->older);
 }
 
-enum tide_err tide__merged_take(struct tide__merged *m, uint32_t sender, int64_t ts_ms, bool stale,
-                                bool *taken)
+enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms,
+                                   bool stale, bool *taken)
 {
-    const struct tide__merged_range sample = {ts_ms, ts_ms, sender, sender, false};
+    const struct tide__ha_series_range sample = {ts_ms, ts_ms, sender, sender, false};
     const int64_t last_ms = m->newest.to_ms;
 
     if (sender != m->sender)
@@ -246,10 +248,10 @@ enum tide_err tide__merged_take(struct tide__merged *m, uint32_t sender, int64_t
 
 /* ---- The series of a tenant ---- */
 
-enum tide_err tide__merged_delete(struct series_table *table, uint32_t ref, int64_t min_ms,
-                                  int64_t max_ms)
+enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref, int64_t min_ms,
+                                     int64_t max_ms)
 {
-    struct tide__merged *m = tide__series_table_find(table, ref);
+    struct tide__ha_series *m = tide__series_table_find(table, ref);
     struct ranges before, left;
 
     if (m == NULL || min_ms > max_ms)
@@ -257,7 +259,7 @@ enum tide_err tide__merged_delete(struct series_table *table, uint32_t ref, int6
     ranges_get(m, &before);
     left.count = 0;
     for (size_t i = 0; i < before.count; i++) {
-        const struct tide__merged_range range = before.list[i];
+        const struct tide__ha_series_range range = before.list[i];
 
         if (range.from_ms < min_ms) {
             left.list[left.count] = range;
@@ -280,14 +282,14 @@ enum { FLAG_ENDED = 1, FLAG_MARKED = 2, FLAGS_ALL = 3 };
 
 static void write_series(const void *item, struct tide_buf *out)
 {
-    const struct tide__merged *m = item;
+    const struct tide__ha_series *m = item;
     struct ranges r;
 
     tide_buf_u32(out, m->sender);
     tide_buf_u32(out, m->other);
     tide_buf_byte(out, (uint8_t)((m->ended ? FLAG_ENDED : 0u) | (m->marked ? FLAG_MARKED : 0u)));
     tide_buf_varint(out, m->other_ms);
-    for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
+    for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
         tide_buf_uvarint(out, m->steps_ms[i]);
     ranges_get(m, &r);
     tide_buf_uvarint(out, r.count);
@@ -302,18 +304,18 @@ static void write_series(const void *item, struct tide_buf *out)
 
 static bool is_time(int64_t ts_ms)
 {
-    return ts_ms >= -TIDE__MERGED_TIME_MS_MAX && ts_ms <= TIDE__MERGED_TIME_MS_MAX;
+    return ts_ms >= -TIDE__HA_SERIES_TIME_MS_MAX && ts_ms <= TIDE__HA_SERIES_TIME_MS_MAX;
 }
 
-static enum tide_err read_ranges(struct tide_reader *reader, struct tide__merged *m)
+static enum tide_err read_ranges(struct tide_reader *reader, struct tide__ha_series *m)
 {
     struct ranges r;
 
-    r.count = (size_t)tide_get_uvarint_max(reader, TIDE__MERGED_GAPS_MAX + 1);
+    r.count = (size_t)tide_get_uvarint_max(reader, TIDE__HA_SERIES_GAPS_MAX + 1);
     if (r.count == 0)
         return m->ended && m->marked ? TIDE_OK : TIDE_ERR_CORRUPT;
     for (size_t i = 0; i < r.count; i++) {
-        struct tide__merged_range *range = &r.list[i];
+        struct tide__ha_series_range *range = &r.list[i];
 
         range->from_ms = tide_get_varint(reader);
         range->to_ms = tide_get_varint(reader);
@@ -327,26 +329,26 @@ static enum tide_err read_ranges(struct tide_reader *reader, struct tide__merged
     return ranges_set(m, &r);
 }
 
-static void read_senders(struct tide_reader *r, struct tide__merged *m)
+static void read_senders(struct tide_reader *r, struct tide__ha_series *m)
 {
     uint8_t flags;
 
-    tide__merged_begin(m, tide_get_u32(r));
+    tide__ha_series_begin(m, tide_get_u32(r));
     m->other = tide_get_u32(r);
     flags = tide_get_kind(r, FLAGS_ALL);
     m->ended = (flags & FLAG_ENDED) != 0;
     m->marked = (flags & FLAG_MARKED) != 0;
 }
 
-static void read_steps(struct tide_reader *r, struct tide__merged *m)
+static void read_steps(struct tide_reader *r, struct tide__ha_series *m)
 {
-    for (size_t i = 0; i < TIDE__MERGED_STEPS; i++)
+    for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
         m->steps_ms[i] = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
 }
 
 static enum tide_err read_series(struct tide_reader *r, void *item)
 {
-    struct tide__merged *m = item;
+    struct tide__ha_series *m = item;
 
     read_senders(r, m);
     m->other_ms = tide_get_varint(r);
@@ -356,11 +358,11 @@ static enum tide_err read_series(struct tide_reader *r, void *item)
 
 static void deinit_series(void *item)
 {
-    tide__merged_deinit(item);
+    tide__ha_series_deinit(item);
 }
 
-const struct series_table_type tide__merged_type = {sizeof(struct tide__merged), deinit_series,
-                                                    write_series, read_series};
+const struct series_table_type tide__ha_series_type = {sizeof(struct tide__ha_series),
+                                                       deinit_series, write_series, read_series};
 
 /* ---- Checkpoints of programs that knew only the last gap ---- */
 
@@ -370,12 +372,12 @@ const struct series_table_type tide__merged_type = {sizeof(struct tide__merged),
 
 static enum tide_err read_legacy_series(struct tide_reader *r, void *item)
 {
-    struct tide__merged *m = item;
-    struct tide__merged_range before, after;
+    struct tide__ha_series *m = item;
+    struct tide__ha_series_range before, after;
     struct ranges ranges;
 
     read_senders(r, m);
-    before = after = (struct tide__merged_range){0, 0, m->sender, m->sender, m->other != 0};
+    before = after = (struct tide__ha_series_range){0, 0, m->sender, m->sender, m->other != 0};
     after.to_ms = tide_get_varint(r);
     m->other_ms = tide_get_varint(r);
     before.to_ms = tide_get_varint(r);
@@ -385,26 +387,26 @@ static enum tide_err read_legacy_series(struct tide_reader *r, void *item)
         after.from_ms > after.to_ms || (m->other_ms != INT64_MIN && !is_time(m->other_ms)))
         return TIDE_ERR_CORRUPT;
     before.from_ms = is_time(before.to_ms - LEGACY_COVERED_MS) ? before.to_ms - LEGACY_COVERED_MS
-                                                               : -TIDE__MERGED_TIME_MS_MAX;
+                                                               : -TIDE__HA_SERIES_TIME_MS_MAX;
     ranges.count = 0;
     /* The gap before the first sample begins at the earliest time. */
     if (before.to_ms == after.from_ms)
         after.from_ms = before.from_ms;
-    else if (before.to_ms > -TIDE__MERGED_TIME_MS_MAX)
+    else if (before.to_ms > -TIDE__HA_SERIES_TIME_MS_MAX)
         ranges.list[ranges.count++] = before;
     ranges.list[ranges.count++] = after;
     return ranges_set(m, &ranges);
 }
 
-enum tide_err tide__merged_restore_legacy(struct series_table *table, struct tide_slice bytes,
-                                          uint32_t ref_count)
+enum tide_err tide__ha_series_restore_legacy(struct series_table *table, struct tide_slice bytes,
+                                             uint32_t ref_count)
 {
-    static const struct series_table_type legacy = {sizeof(struct tide__merged), deinit_series,
+    static const struct series_table_type legacy = {sizeof(struct tide__ha_series), deinit_series,
                                                     write_series, read_legacy_series};
     enum tide_err err;
 
     table->type = &legacy;
     err = tide__series_table_restore(table, bytes, ref_count);
-    table->type = &tide__merged_type;
+    table->type = &tide__ha_series_type;
     return err;
 }

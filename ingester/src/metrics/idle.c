@@ -259,6 +259,6 @@ enum tide_err tide__idle_expire(struct shard_state *state)
             if (t->tables[TABLE_IDLE].page_count > 0)
                 err = expire_tenant(t, state->time.now_ms, &some);
     if (err == TIDE_OK && some)
-        tide__state_sweep(state);
+        tide__state_prune(state);
     return err;
 }

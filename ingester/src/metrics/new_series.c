@@ -19,10 +19,11 @@ static void resolve_column(const struct tenant *tenant, const uint32_t *refs, ui
 
 /* Marks the new series that have a sample to keep: sets their references to 0. */
 static void mark_needed(const uint32_t *refs, const int64_t *times_ms, uint32_t count,
-                        struct tide_head_span span, uint32_t *new_refs)
+                        struct tide_head_time_range span, uint32_t *new_refs)
 {
     for (uint32_t i = 0; i < count; i++)
-        if ((refs[i] & TIDE_PUSH_NEW) != 0 && tide_head_span_check(&span, times_ms[i]) == TIDE_OK)
+        if ((refs[i] & TIDE_PUSH_NEW) != 0 &&
+            tide_head_time_range_check(&span, times_ms[i]) == TIDE_OK)
             new_refs[refs[i] & ~TIDE_PUSH_NEW] = 0;
 }
 
@@ -44,7 +45,7 @@ static enum tide_err add_series(struct shard *shard, struct tenant *tenant,
 /* Finds each new series in the head, or creates it if it has a sample to keep. Others keep the
  * reference TIDE_PUSH_NEW: an exemplar alone creates no series. whys gets the reasons. */
 static enum tide_err resolve_new(struct shard *shard, struct tenant *tenant,
-                                 const struct tide_push *push, struct tide_head_span span,
+                                 const struct tide_push *push, struct tide_head_time_range span,
                                  bool known, uint32_t *new_refs, enum tide_err *whys)
 {
     for (uint32_t i = 0; i < push->series_count; i++)
@@ -72,8 +73,8 @@ static enum tide_err resolve_new(struct shard *shard, struct tenant *tenant,
 }
 
 enum tide_err tide__resolve(struct shard *shard, struct tenant *tenant,
-                            const struct tide_push *push, struct tide_head_span span, bool known,
-                            struct tide__resolved *out)
+                            const struct tide_push *push, struct tide_head_time_range span,
+                            bool known, struct tide__resolved *out)
 {
     uint32_t *new_refs, *column;
     enum tide_err *whys;
@@ -111,7 +112,7 @@ enum tide_err tide__resolve(struct shard *shard, struct tenant *tenant,
 /* Corrects the reason of rejected samples without a series: the head says NOT_FOUND, but they are
  * too old or too new, or their series was not created for a reason of its own. */
 static void correct_rejects(struct shard *shard, const struct tide_push *push,
-                            struct tide_head_span span, const struct tide__resolved *refs)
+                            struct tide_head_time_range span, const struct tide__resolved *refs)
 {
     const enum tide_err *whys = (const enum tide_err *)(const void *)shard->new_whys.ptr;
 
@@ -123,8 +124,8 @@ static void correct_rejects(struct shard *shard, const struct tide_push *push,
 
         if ((is_float ? refs->samples[at] : refs->histograms[at]) != TIDE_PUSH_NEW)
             continue;
-        reject->why = tide_head_span_check(&span, is_float ? push->times_ms[at]
-                                                           : push->histogram_times_ms[at]);
+        reject->why = tide_head_time_range_check(&span, is_float ? push->times_ms[at]
+                                                                 : push->histogram_times_ms[at]);
         if (reject->why == TIDE_OK)
             reject->why =
                 (sent & TIDE_PUSH_NEW) != 0 ? whys[sent & ~TIDE_PUSH_NEW] : TIDE_ERR_NOT_FOUND;
@@ -132,7 +133,7 @@ static void correct_rejects(struct shard *shard, const struct tide_push *push,
 }
 
 void tide__resolved_answer(struct shard *shard, const struct tenant *tenant,
-                           const struct tide_push *push, struct tide_head_span span,
+                           const struct tide_push *push, struct tide_head_time_range span,
                            const struct tide__resolved *refs)
 {
     uint32_t *new_refs = (uint32_t *)(void *)shard->new_refs.ptr;

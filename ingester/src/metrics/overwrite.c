@@ -39,7 +39,7 @@ static int64_t head_begins(const struct shard_state *state, struct tide_slice te
     int64_t begin_ms = state->seal.index != 0 ? state->seal.cut_ms : INT64_MIN;
 
     for (size_t i = 0; i < state->blocks.count; i++) {
-        const struct tide_block_entry *entry = tide__blocks_at(&state->blocks, i);
+        const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
 
         if (entry->max_ms >= begin_ms && tide_slice_eq(entry->tenant, tenant))
             begin_ms = entry->max_ms + 1;
@@ -223,7 +223,7 @@ static enum tide_err refuse_old(struct shard *shard, const struct tide_push *pus
 /* Adds a tombstone that hides the results of the span in blocks. */
 static enum tide_err hide_span(struct shard *shard, const struct tide_push *push)
 {
-    const struct tide_push_span *span = push->span;
+    const struct tide_push_rule_range *span = push->rule_range;
     const struct tide_tombstone all = {.index = UINT64_MAX,
                                        .tenant = push->tenant,
                                        .min_ms = span->min_ms,
@@ -254,18 +254,18 @@ static enum tide_err hide_span(struct shard *shard, const struct tide_push *push
     message.n_matchers = span->labels.count;
     pthread_rwlock_wrlock(&state->tenants_lock);
     err = tide__tombstones_add(&state->blocks, &message, shard->id,
-                               tide__blocks_next(&state->blocks));
+                               tide__catalog_next_index(&state->blocks));
     pthread_rwlock_unlock(&state->tenants_lock);
     return err;
 }
 
-enum tide_err tide__span_check(const struct shard_state *state, const struct tide_push *push)
+enum tide_err tide__overwrite_check(const struct shard_state *state, const struct tide_push *push)
 {
-    if (push->span == NULL)
+    if (push->rule_range == NULL)
         return TIDE_OK;
     /* New samples of this time are set aside until the blocks are published, and the old ones may
      * be in these blocks. */
-    if (state->seal.index != 0 && push->span->min_ms < state->seal.cut_ms)
+    if (state->seal.index != 0 && push->rule_range->min_ms < state->seal.cut_ms)
         return TIDE_ERR_LIMIT;
     return tide__tombstones_accept(&state->blocks, push->tenant, SPANS_PART) ? TIDE_OK
                                                                              : TIDE_ERR_LIMIT;
@@ -293,18 +293,18 @@ void tide__watch_new_head(struct shard *shard, struct tenant *tenant)
 
 /* ---- All of them ---- */
 
-enum tide_err tide__replace_samples(struct shard *shard, struct tenant *tenant,
-                                    const struct tide_push *push, const uint32_t *refs,
-                                    const uint32_t *histogram_refs)
+enum tide_err tide__overwrite(struct shard *shard, struct tenant *tenant,
+                              const struct tide_push *push, const uint32_t *refs,
+                              const uint32_t *histogram_refs)
 {
     const int64_t begin_ms =
-        push->span != NULL ? INT64_MIN : head_begins(shard->state, tenant->name);
+        push->rule_range != NULL ? INT64_MIN : head_begins(shard->state, tenant->name);
     enum tide_err err = replace_in_head(shard, tenant, push, refs, histogram_refs, begin_ms);
 
     if (err != TIDE_OK)
         return err;
-    if (push->span == NULL)
+    if (push->rule_range == NULL)
         return refuse_old(shard, push, begin_ms);
-    /* Readers see old or new results, but never none: see tide__blocks_look_begin(). */
+    /* Readers see old or new results, but never none: see tide__catalog_read_begin(). */
     return shard->rejects.count == 0 ? hide_span(shard, push) : TIDE_OK;
 }

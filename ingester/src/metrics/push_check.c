@@ -12,10 +12,11 @@ static enum tide_err broken(struct tide_diag *diag, const char *what)
 
 static enum tide_err check_senders(const struct tide_push *push, struct tide_diag *diag)
 {
-    for (uint32_t i = 0; i < push->sender_count; i++) {
-        const struct tide_label names = {push->senders[i].cluster, push->senders[i].replica};
+    for (uint32_t i = 0; i < push->ha_replica_count; i++) {
+        const struct tide_label names = {push->ha_replicas[i].cluster,
+                                         push->ha_replicas[i].replica};
 
-        if (!tide_push_takes_labels((struct tide_labels){&names, 1}))
+        if (!tide_push_labels_are_valid((struct tide_labels){&names, 1}))
             return broken(diag, "names a sender in a way that no distributor accepts");
     }
     return TIDE_OK;
@@ -24,11 +25,11 @@ static enum tide_err check_senders(const struct tide_push *push, struct tide_dia
 /* Samples outside of the span would be replaced in memory, but not in blocks. */
 static enum tide_err check_span(const struct tide_push *push, struct tide_diag *diag)
 {
-    const struct tide_push_span *span = push->span;
+    const struct tide_push_rule_range *span = push->rule_range;
 
     if (span == NULL)
         return TIDE_OK;
-    if (!tide_push_takes_labels(span->labels))
+    if (!tide_push_labels_are_valid(span->labels))
         return broken(diag, "has a span with labels that no rule has");
     for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++) {
         const int64_t ts_ms = i < push->sample_count
@@ -49,7 +50,7 @@ static enum tide_err check_series(const struct tide_ingester *ingester, uint32_t
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_push_series *series = &push->series[i];
 
-        if (!tide_push_takes_labels(series->labels))
+        if (!tide_push_labels_are_valid(series->labels))
             return broken(diag, "has labels that no distributor accepts");
         if (!tide_hash128_eq(series->identity, tide_labels_identity(push->tenant, series->labels,
                                                                     ingester->identity_seed)))
@@ -67,7 +68,7 @@ enum tide_err tide__push_check(const struct tide_ingester *ingester, uint32_t sh
     struct tide_push push;
     enum tide_err err;
 
-    if (bytes.len > 0 && bytes.ptr[0] >= TIDE__ITEM_RULES)
+    if (bytes.len > 0 && bytes.ptr[0] >= TIDE__ITEM_SETTINGS)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "only the leader itself writes items of kind 0x%02x", bytes.ptr[0]);
     arena = tide_arena_new(TIDE__APPLY_BYTES_MAX);

@@ -5,7 +5,7 @@
 
 /* The sets of all shards. */
 struct shards_set {
-    struct tide_joined joined;
+    struct tide_concat joined;
     struct cover cover; /* The shard states that the parts read. */
 };
 
@@ -13,22 +13,22 @@ static void shards_free(struct tide_series_set *set)
 {
     struct shards_set *shards = (struct shards_set *)set;
 
-    tide_joined_deinit(&shards->joined);
+    tide_concat_deinit(&shards->joined);
     tide__cover_release(&shards->cover);
     tide_mem_free(shards);
 }
 
 static uint32_t shards_order_key(const struct tide_series_set *set, size_t i)
 {
-    const struct tide_joined *joined = (const struct tide_joined *)set;
-    const struct tide_series_set *part = joined->parts[tide_joined_part(joined, &i)];
+    const struct tide_concat *joined = (const struct tide_concat *)set;
+    const struct tide_series_set *part = joined->parts[tide_concat_locate(joined, &i)];
 
     return part->ops->order_key(part, i);
 }
 
 static enum tide_err shards_sort(struct tide_series_set *set)
 {
-    const struct tide_joined *joined = (const struct tide_joined *)set;
+    const struct tide_concat *joined = (const struct tide_concat *)set;
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < joined->part_count; i++)
@@ -38,7 +38,7 @@ static enum tide_err shards_sort(struct tide_series_set *set)
 
 static enum tide_err shards_reorder(struct tide_series_set *set, const uint32_t *order)
 {
-    const struct tide_joined *joined = (const struct tide_joined *)set;
+    const struct tide_concat *joined = (const struct tide_concat *)set;
     uint32_t *own = tide_mem_alloc(set->count * sizeof(*own));
     enum tide_err err = own == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -58,12 +58,12 @@ static enum tide_err shards_reorder(struct tide_series_set *set, const uint32_t 
 static enum tide_err shards_hashes(struct tide_series_set *set, size_t first, size_t count,
                                    uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
-    const struct tide_joined *joined = (const struct tide_joined *)set;
+    const struct tide_concat *joined = (const struct tide_concat *)set;
     enum tide_err err = TIDE_OK;
 
     for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         size_t at = first + done;
-        struct tide_series_set *part = joined->parts[tide_joined_part(joined, &at)];
+        struct tide_series_set *part = joined->parts[tide_concat_locate(joined, &at)];
 
         here = part->count - at < count - done ? part->count - at : count - done;
         err = part->ops->hashes(part, at, here, seed, keys == NULL ? NULL : keys + done,
@@ -72,26 +72,26 @@ static enum tide_err shards_hashes(struct tide_series_set *set, size_t first, si
     return err;
 }
 
-static const struct tide_series_set_ops shards_ops = {.labels = tide_joined_labels,
-                                                      .label = tide_joined_label,
-                                                      .label_values = tide_joined_label_values,
-                                                      .read = tide_joined_read,
+static const struct tide_series_set_ops shards_ops = {.labels = tide_concat_labels,
+                                                      .label = tide_concat_label,
+                                                      .label_values = tide_concat_label_values,
+                                                      .read = tide_concat_read,
                                                       .free = shards_free,
                                                       .order_key = shards_order_key,
                                                       .sort = shards_sort,
                                                       .reorder = shards_reorder,
                                                       .hashes = shards_hashes,
-                                                      .count = tide_joined_count};
+                                                      .count = tide_concat_count};
 
 enum tide_err tide__series_set_join(struct tide_series_set **parts, size_t part_count,
                                     struct cover *cover, struct tide_series_set **out)
 {
     struct shards_set *shards = tide_mem_new(sizeof(*shards));
-    struct tide_joined joined = {.set.ops = &shards_ops};
-    enum tide_err err = tide_joined_init(&joined, parts, part_count);
+    struct tide_concat joined = {.set.ops = &shards_ops};
+    enum tide_err err = tide_concat_init(&joined, parts, part_count);
 
     if (err == TIDE_OK && shards == NULL) {
-        tide_joined_deinit(&joined);
+        tide_concat_deinit(&joined);
         err = TIDE_ERR_NO_MEMORY;
     }
     if (err != TIDE_OK) {

@@ -12,8 +12,8 @@ static enum tide_err failed(struct tide_diag *diag, enum tide_err err, const cha
                                                : tide_err_text(err));
 }
 
-/* Calls tide__blocks_look_begin() for each shard, before the heads are read. *looks is the caller's
- * to free, also after an error. Errors: TIDE_ERR_NO_MEMORY. */
+/* Calls tide__catalog_read_begin() for each shard, before the heads are read. *looks is the
+ * caller's to free, also after an error. Errors: TIDE_ERR_NO_MEMORY. */
 static enum tide_err tell_begin(struct cover *cover, const struct tide_select *select,
                                 struct blocks_look **looks)
 {
@@ -27,8 +27,8 @@ static enum tide_err tell_begin(struct cover *cover, const struct tide_select *s
         struct shard_state *state = cover->states[i];
 
         pthread_rwlock_rdlock(&state->tenants_lock);
-        tide__blocks_look_begin(&state->blocks, select->tenant, select->mint_ms, select->maxt_ms,
-                                select->catalog, &(*looks)[i]);
+        tide__catalog_read_begin(&state->blocks, select->tenant, select->mint_ms, select->maxt_ms,
+                                 select->catalog, &(*looks)[i]);
         pthread_rwlock_unlock(&state->tenants_lock);
         if (select->tenant.len > 0) { /* The tenant may have got its first head in the meantime. */
             tide__tenant_unref(cover->tenants[i]);
@@ -39,7 +39,7 @@ static enum tide_err tell_begin(struct cover *cover, const struct tide_select *s
 }
 
 /* Blocks come after the heads. So samples that move into blocks in the meantime are found twice,
- * but never missed. Errors: those of tide__blocks_look_end(). */
+ * but never missed. Errors: those of tide__catalog_read_end(). */
 static enum tide_err tell_blocks(const struct hiding *hiding, const struct cover *cover,
                                  const struct tide_select *select, const struct blocks_look *looks)
 {
@@ -49,10 +49,10 @@ static enum tide_err tell_blocks(const struct hiding *hiding, const struct cover
         struct shard_state *state = cover->states[i];
 
         pthread_rwlock_rdlock(&state->tenants_lock);
-        err = tide__blocks_look_end(&state->blocks, select->tenant, select->mint_ms,
-                                    select->maxt_ms, select->catalog, &looks[i]);
-        tide__standing_tell(hiding->standing, state, select->tenant, select->mint_ms,
-                            select->catalog);
+        err = tide__catalog_read_end(&state->blocks, select->tenant, select->mint_ms,
+                                     select->maxt_ms, select->catalog, &looks[i]);
+        tide__selector_retention_list(hiding->standing, state, select->tenant, select->mint_ms,
+                                      select->catalog);
         pthread_rwlock_unlock(&state->tenants_lock);
     }
     return err;
@@ -78,8 +78,8 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
         cover.readers = &((struct tide_ingester *)context)->readers;
         cover.epoch = tide__readers_begin(cover.readers);
     }
-    err = tide__hiding_begin(context, select, &cover, &hiding);
-    own = tide__hiding_select(&hiding, select);
+    err = tide__filter_begin(context, select, &cover, &hiding);
+    own = tide__filter_select(&hiding, select);
     parts = tide_mem_array(cover.count, sizeof(struct tide_series_set *));
     if (parts == NULL)
         err = TIDE_ERR_NO_MEMORY;
@@ -100,11 +100,11 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
     if (err == TIDE_OK) {
         err = tide__series_set_join(parts, part_count, &cover, &joined);
         if (err == TIDE_OK)
-            err = tide__hiding_apply(&hiding, select, limits, joined, out);
-        tide__hiding_end(&hiding);
+            err = tide__filter_apply(&hiding, select, limits, joined, out);
+        tide__filter_end(&hiding);
         return err;
     }
-    tide__hiding_end(&hiding);
+    tide__filter_end(&hiding);
     for (size_t i = 0; i < part_count; i++)
         parts[i]->ops->free(parts[i]);
     tide_mem_free(parts);
@@ -113,11 +113,12 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
 }
 
 /* Lists names or values of labels of one tenant in one shard. */
-static enum tide_err give_strings(struct tide_head *head, const struct tide_question *question,
+static enum tide_err give_strings(struct tide_head *head,
+                                  const struct tide_source_request *question,
                                   const struct hiding *hiding, struct tide_query_limits *limits,
-                                  struct tide_listing *listing)
+                                  struct tide_label_collector *listing)
 {
-    const struct tide_select own = tide__hiding_select(hiding, &question->select);
+    const struct tide_select own = tide__filter_select(hiding, &question->select);
     struct tide_select present = question->select;
     struct tide_series_set *set, *visible;
     enum tide_err err;
@@ -129,10 +130,10 @@ static enum tide_err give_strings(struct tide_head *head, const struct tide_ques
     present.present = true;
     err = tide_head_select(head, &own, limits, &set);
     if (err == TIDE_OK)
-        err = tide__hiding_apply(hiding, &present, limits, set, &visible);
+        err = tide__filter_apply(hiding, &present, limits, set, &visible);
     if (err != TIDE_OK)
         return err;
-    err = tide_series_strings(visible, question->name, limits, tide_listing_give, listing);
+    err = tide_series_strings(visible, question->name, limits, tide_label_collector_emit, listing);
     visible->ops->free(visible);
     return err == TIDE_OK ? listing->err : err;
 }
@@ -140,7 +141,7 @@ static enum tide_err give_strings(struct tide_head *head, const struct tide_ques
 /* Gives the exemplars of one tenant in one shard. */
 static enum tide_err give_exemplars(struct tide_exemplars *store, const struct tide_select *select,
                                     const struct hiding *hiding, struct tide_query_limits *limits,
-                                    struct tide_answer_sink sink)
+                                    struct tide_response_sink sink)
 {
     struct tide_arena *arena = tide_arena_new(limits->memory_bytes_max);
     struct tide_series_exemplars *found;
@@ -155,9 +156,10 @@ static enum tide_err give_exemplars(struct tide_exemplars *store, const struct t
     for (size_t i = 0; err == TIDE_OK && more && i < count; i++) {
         err = tide_query_check(limits);
         for (size_t k = 0; err == TIDE_OK && more && k < found[i].count; k++) {
-            const union tide_answer answer = {.exemplar = {found[i].series, found[i].exemplars[k]}};
+            const union tide_source_response answer = {
+                .exemplar = {found[i].series, found[i].exemplars[k]}};
 
-            if (!tide__hiding_hides(hiding, found[i].series, found[i].exemplars[k].ts_ms))
+            if (!tide__filter_hides(hiding, found[i].series, found[i].exemplars[k].ts_ms))
                 more = sink.take(sink.context, &answer);
         }
     }
@@ -165,23 +167,24 @@ static enum tide_err give_exemplars(struct tide_exemplars *store, const struct t
     return err;
 }
 
-static void give_stats(struct tide_head *head, struct tide_answer_sink sink)
+static void give_stats(struct tide_head *head, struct tide_response_sink sink)
 {
     struct tide_head_stats stats;
 
     tide_head_stats(head, &stats);
-    sink.take(sink.context, &(union tide_answer){.stats = {.series = stats.series,
-                                                           .samples = stats.samples,
-                                                           .chunks = stats.chunks,
-                                                           .min_ms = stats.min_ms,
-                                                           .max_ms = stats.max_ms}});
+    sink.take(sink.context, &(union tide_source_response){.stats = {.series = stats.series,
+                                                                    .samples = stats.samples,
+                                                                    .chunks = stats.chunks,
+                                                                    .min_ms = stats.min_ms,
+                                                                    .max_ms = stats.max_ms}});
 }
 
-static enum tide_err give_arrivals(struct tide_head *head, const struct tide_question *question,
-                                   struct tide_answer_sink sink)
+static enum tide_err give_arrivals(struct tide_head *head,
+                                   const struct tide_source_request *question,
+                                   struct tide_response_sink sink)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    union tide_answer answer;
+    union tide_source_response answer;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
                                       : tide_head_arrivals(head, question->select.maxt_ms,
                                                            question->name, arena, &answer.arrivals);
@@ -194,37 +197,38 @@ static enum tide_err give_arrivals(struct tide_head *head, const struct tide_que
 
 /* Answers for one tenant in one shard. Names and values of labels go to the listing that all shards
  * share, everything else to the sink. */
-static enum tide_err tenant_ask(struct tenant *tenant, const struct tide_question *question,
+static enum tide_err tenant_ask(struct tenant *tenant, const struct tide_source_request *question,
                                 const struct hiding *hiding, struct tide_query_limits *limits,
-                                struct tide_listing *listing, struct tide_answer_sink sink)
+                                struct tide_label_collector *listing,
+                                struct tide_response_sink sink)
 {
-    switch (question->ask) {
-    case TIDE_ASK_LABELS:
+    switch (question->kind) {
+    case TIDE_REQUEST_LABELS:
         return give_strings(tenant->head, question, hiding, limits, listing);
-    case TIDE_ASK_EXEMPLARS:
+    case TIDE_REQUEST_EXEMPLARS:
         return give_exemplars(atomic_load(&tenant->exemplars), &question->select, hiding, limits,
                               sink);
-    case TIDE_ASK_METADATA:
-        return tide_metadata_store_each(atomic_load(&tenant->metadata), question->name, sink);
-    case TIDE_ASK_STATS:
+    case TIDE_REQUEST_METADATA:
+        return tide_metadata_table_each(atomic_load(&tenant->metadata), question->name, sink);
+    case TIDE_REQUEST_STATS:
         give_stats(tenant->head, sink);
         return TIDE_OK;
-    case TIDE_ASK_PAIRS:
+    case TIDE_REQUEST_PAIRS:
         return tide_head_count_pairs(tenant->head, question->name, sink);
-    case TIDE_ASK_ARRIVALS:
+    case TIDE_REQUEST_ARRIVALS:
         return give_arrivals(tenant->head, question, sink);
     default:
         return TIDE_ERR_UNSUPPORTED;
     }
 }
 
-/* Implements tide_source.ask. */
-static enum tide_err source_ask(void *context, const struct tide_question *question,
-                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+/* Implements tide_source.request. */
+static enum tide_err source_ask(void *context, const struct tide_source_request *question,
+                                struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
-    struct tide_listing listing = {
-        .sink = tide_answer_text, .sink_context = &sink, .limits = limits};
+    struct tide_label_collector listing = {
+        .sink = tide_response_text, .sink_context = &sink, .limits = limits};
     struct blocks_look *looks = NULL;
     struct hiding hiding;
     struct cover cover;
@@ -232,9 +236,9 @@ static enum tide_err source_ask(void *context, const struct tide_question *quest
 
     if (err != TIDE_OK)
         return err;
-    if (question->ask == TIDE_ASK_ARRIVALS) /* For shards that do not have the tenant yet. */
+    if (question->kind == TIDE_REQUEST_ARRIVALS) /* For shards that do not have the tenant yet. */
         atomic_store(tide__watched_ms(context, question->select.tenant), question->select.maxt_ms);
-    err = tide__hiding_begin(context, &question->select, &cover, &hiding);
+    err = tide__filter_begin(context, &question->select, &cover, &hiding);
     if (err == TIDE_OK)
         err = tell_begin(&cover, &question->select, &looks);
     for (size_t i = 0; err == TIDE_OK && i < cover.count; i++)
@@ -243,8 +247,8 @@ static enum tide_err source_ask(void *context, const struct tide_question *quest
     if (err == TIDE_OK)
         err = tell_blocks(&hiding, &cover, &question->select, looks);
     tide_mem_free(looks);
-    tide_listing_deinit(&listing);
-    tide__hiding_end(&hiding);
+    tide_label_collector_deinit(&listing);
+    tide__filter_end(&hiding);
     tide__cover_release(&cover);
     return err == TIDE_OK ? TIDE_OK : failed(diag, err, "asking the heads");
 }
@@ -273,6 +277,8 @@ static enum tide_err source_changes(void *context, const struct tide_select *sel
 
 struct tide_source tide__source(struct tide_ingester *ingester)
 {
-    return (struct tide_source){
-        .context = ingester, .select = source_select, .ask = source_ask, .changes = source_changes};
+    return (struct tide_source){.context = ingester,
+                                .select = source_select,
+                                .request = source_ask,
+                                .changes = source_changes};
 }

@@ -39,7 +39,7 @@ struct quota_needs {
     uint32_t count;
 };
 
-enum tide_err tide__quota_needs_new(struct quota_needs **out)
+enum tide_err tide__quota_demand_new(struct quota_needs **out)
 {
     struct quota_needs *needs = tide_mem_new(sizeof(*needs));
 
@@ -50,7 +50,7 @@ enum tide_err tide__quota_needs_new(struct quota_needs **out)
     return TIDE_OK;
 }
 
-void tide__quota_needs_free(struct quota_needs *needs)
+void tide__quota_demand_free(struct quota_needs *needs)
 {
     if (needs == NULL)
         return;
@@ -77,7 +77,7 @@ static struct need **find(struct quota_needs *needs, uint32_t shard, const struc
     return link;
 }
 
-bool tide__quota_need(struct shard *shard, const struct quota_key *key)
+bool tide__quota_demand_add(struct shard *shard, const struct quota_key *key)
 {
     struct quota_needs *needs = shard->ingester->quota_needs;
     const int64_t now_ms = tide_clock_mono_ms();
@@ -111,7 +111,7 @@ bool tide__quota_need(struct shard *shard, const struct quota_key *key)
     return is_scarce;
 }
 
-void tide__quota_told(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota)
+void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota)
 {
     const struct quota_key key = tide__quota_key(quota);
     struct quota_needs *needs = ingester->quota_needs;
@@ -127,7 +127,7 @@ void tide__quota_told(struct tide_ingester *ingester, uint32_t shard, const Stor
     pthread_mutex_unlock(&needs->lock);
 }
 
-void tide__quota_needs_renew(struct tide_ingester *ingester, uint32_t shard)
+void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard)
 {
     struct quota_needs *needs = ingester->quota_needs;
 
@@ -252,11 +252,11 @@ static enum tide_err ask(struct tide_ingester *ingester, const struct request *r
     struct tide_quotas nothing;
 
     return divider == 0 ? TIDE_ERR_UNAVAILABLE
-                        : tide__quotas_ask(ingester, divider, true, &request->quotas,
-                                           request->arena, &nothing);
+                        : tide__quotas_call(ingester, divider, true, &request->quotas,
+                                            request->arena, &nothing);
 }
 
-int64_t tide__quota_needs_ask(struct tide_ingester *ingester)
+int64_t tide__quota_demand_send(struct tide_ingester *ingester)
 {
     struct quota_needs *needs = ingester->quota_needs;
     struct request request = {.arena = NULL};

@@ -55,7 +55,7 @@ struct quotas {
 };
 void tide__quotas_deinit(struct quotas *quotas);
 /* Makes a message, which borrows from the quotas. NULL: no memory. */
-Store__Quotas *tide__quotas_tell(const struct quotas *quotas, struct tide_arena *arena);
+Store__Quotas *tide__quotas_to_message(const struct quotas *quotas, struct tide_arena *arena);
 /* Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__quotas_restore(struct quotas *quotas,
                                                      const Store__Quotas *message);
@@ -77,29 +77,29 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_quotas(struct shard *shard,
  * keeps only the places that it uses, since it does not know what the other shards have. The first
  * rules of a shard change nothing. Errors: TIDE_ERR_NO_MEMORY. */
 struct shard_rules;
-TIDE_CHECK_RESULT enum tide_err tide__quotas_rules_changed(struct shard *shard,
-                                                           const struct shard_rules *before);
+TIDE_CHECK_RESULT enum tide_err tide__quotas_settings_changed(struct shard *shard,
+                                                              const struct shard_rules *before);
 
 /* Returns what the shard has of the limits in request. For the applier. NULL: no memory. */
-Store__Quotas *tide__quotas_look(const struct shard *shard, const Store__Quotas *request,
-                                 struct tide_arena *arena);
+Store__Quotas *tide__quotas_report(const struct shard *shard, const Store__Quotas *request,
+                                   struct tide_arena *arena);
 /* Returns the limit that the options ask for; 0: there is none. Threads: any. */
-uint32_t tide__quota_limit_wanted(struct tide_ingester *ingester, const struct quota_key *key);
+uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct quota_key *key);
 
 /* ---- demand.c ---- */
 
 struct quota_needs;
-TIDE_CHECK_RESULT enum tide_err tide__quota_needs_new(struct quota_needs **out);
-void tide__quota_needs_free(struct quota_needs *needs); /* NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide__quota_demand_new(struct quota_needs **out);
+void tide__quota_demand_free(struct quota_needs *needs); /* NULL is allowed. */
 /* Notes that the push which is applied lacks a place for a series. Returns whether there may be
  * one soon; if not, no shard has any left. For the applier. */
-bool tide__quota_need(struct shard *shard, const struct quota_key *key);
+bool tide__quota_demand_add(struct shard *shard, const struct quota_key *key);
 /* Notes the answer of the node that divides. */
-void tide__quota_told(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota);
+void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota);
 /* Forgets all such answers for a shard, because its limits have changed. */
-void tide__quota_needs_renew(struct tide_ingester *ingester, uint32_t shard);
+void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard);
 /* Asks the node that divides. Returns when to do so again. For the worker. */
-int64_t tide__quota_needs_ask(struct tide_ingester *ingester);
+int64_t tide__quota_demand_send(struct tide_ingester *ingester);
 
 /* ---- rebalance.c ---- */
 
@@ -113,11 +113,11 @@ int64_t tide__quota_rounds_turn(struct tide_ingester *ingester);
 
 /* Returns the node that leads a shard; 0: it is not known. */
 uint32_t tide__quotas_leader(const struct tide_ingester *ingester, uint32_t shard);
-/* Calls tide_ingester_quotas() on a node or, if more, tide_ingester_quotas_more(). */
-TIDE_CHECK_RESULT enum tide_err tide__quotas_ask(struct tide_ingester *ingester, uint32_t node,
-                                                 bool more, const struct tide_quotas *request,
-                                                 struct tide_arena *arena,
-                                                 struct tide_quotas *answer);
+/* Calls tide_ingester_quotas_update() on a node or, if more, tide_ingester_quotas_demand(). */
+TIDE_CHECK_RESULT enum tide_err tide__quotas_call(struct tide_ingester *ingester, uint32_t node,
+                                                  bool more, const struct tide_quotas *request,
+                                                  struct tide_arena *arena,
+                                                  struct tide_quotas *answer);
 /* Start and stop the thread that asks and divides. */
 TIDE_CHECK_RESULT enum tide_err tide__quotas_start(struct tide_ingester *ingester);
 void tide__quotas_stop(struct tide_ingester *ingester);

@@ -103,8 +103,8 @@ static struct division *find_or_add(struct quota_rounds *rounds, const struct qu
     return division;
 }
 
-enum tide_err tide_ingester_quotas_more(struct tide_ingester *ingester,
-                                        const struct tide_quotas *request)
+enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
+                                          const struct tide_quotas *request)
 {
     struct quota_rounds *rounds = ingester->quota_rounds;
     struct shard *first = tide__shard_use(ingester, 0);
@@ -166,7 +166,7 @@ static void consider(struct round *round, struct division *division, int64_t now
 {
     if (round->count == ROUND_MAX || sum_needed(division, round->shards) == 0)
         return;
-    division->limit = tide__quota_limit_wanted(round->ingester, &division->key);
+    division->limit = tide__quota_limit_desired(round->ingester, &division->key);
     division->is_ready = true;
     for (uint32_t s = 0; s < round->shards; s++)
         if (now_ms >= division->parts[s].until_ms)
@@ -277,7 +277,7 @@ static enum tide_err send(struct round *round, Store__Quotas__Step step, struct 
             if (request.list[request.count++] == NULL)
                 return TIDE_ERR_NO_MEMORY;
         }
-        err = tide__quotas_ask(round->ingester, node, false, &request, arena, &answer);
+        err = tide__quotas_call(round->ingester, node, false, &request, arena, &answer);
         for (size_t i = 0; step == STORE__QUOTAS__STEP__TAKE && i < answer.count; i++)
             take_answer(round, answer.list[i]);
     }

@@ -79,7 +79,7 @@ static void answer(void *context, uint64_t applied)
     struct question *question = context;
 
     (void)applied;
-    question->answer = tide__quotas_look(question->shard, question->request, question->arena);
+    question->answer = tide__quotas_report(question->shard, question->request, question->arena);
 }
 
 /* Returns whether the item would change anything. */
@@ -105,13 +105,14 @@ static enum tide_err conclude(struct shard *shard, const Store__Quotas *request,
         return err;
     out->list[out->count++] = question.answer;
     for (size_t i = 0; request->step == STORE__QUOTAS__STEP__GIVE && i < request->n_quotas; i++)
-        tide__quota_told(shard->ingester, shard->id, request->quotas[i]);
+        tide__quota_granted(shard->ingester, shard->id, request->quotas[i]);
     return TIDE_OK;
 }
 
-enum tide_err tide_ingester_quotas(struct tide_ingester *ingester,
-                                   const struct tide_quotas *request, struct tide_arena *arena,
-                                   struct tide_quotas *answers, struct tide_diag *diag)
+enum tide_err tide_ingester_quotas_update(struct tide_ingester *ingester,
+                                          const struct tide_quotas *request,
+                                          struct tide_arena *arena, struct tide_quotas *answers,
+                                          struct tide_diag *diag)
 {
     struct shard **led = tide_arena_new_array(arena, request->count + 1, sizeof(struct shard *));
     struct proposals *proposals = tide_mem_new(sizeof(*proposals));
@@ -152,9 +153,9 @@ uint32_t tide__quotas_leader(const struct tide_ingester *ingester, uint32_t shar
     return replicas == NULL ? 1 : replicas->cluster.leader(replicas->cluster.context, shard);
 }
 
-enum tide_err tide__quotas_ask(struct tide_ingester *ingester, uint32_t node, bool more,
-                               const struct tide_quotas *request, struct tide_arena *arena,
-                               struct tide_quotas *answer)
+enum tide_err tide__quotas_call(struct tide_ingester *ingester, uint32_t node, bool more,
+                                const struct tide_quotas *request, struct tide_arena *arena,
+                                struct tide_quotas *answer)
 {
     const struct replicas *replicas = ingester->replicas;
     struct tide_diag diag = {{0}};
@@ -162,8 +163,8 @@ enum tide_err tide__quotas_ask(struct tide_ingester *ingester, uint32_t node, bo
     if (replicas != NULL)
         return replicas->cluster.quotas(replicas->cluster.context, node, more, request, arena,
                                         answer, &diag);
-    return more ? tide_ingester_quotas_more(ingester, request)
-                : tide_ingester_quotas(ingester, request, arena, answer, &diag);
+    return more ? tide_ingester_quotas_demand(ingester, request)
+                : tide_ingester_quotas_update(ingester, request, arena, answer, &diag);
 }
 
 /* ---- The thread ---- */
@@ -172,7 +173,7 @@ enum tide_err tide__quotas_ask(struct tide_ingester *ingester, uint32_t node, bo
 static int64_t turn(void *context)
 {
     struct tide_ingester *ingester = context;
-    const int64_t needs_ms = tide__quota_needs_ask(ingester);
+    const int64_t needs_ms = tide__quota_demand_send(ingester);
     const int64_t rounds_ms = tide__quota_rounds_turn(ingester);
 
     return needs_ms < rounds_ms ? needs_ms : rounds_ms;
@@ -180,7 +181,7 @@ static int64_t turn(void *context)
 
 enum tide_err tide__quotas_start(struct tide_ingester *ingester)
 {
-    enum tide_err err = tide__quota_needs_new(&ingester->quota_needs);
+    enum tide_err err = tide__quota_demand_new(&ingester->quota_needs);
 
     if (err == TIDE_OK)
         err = tide__quota_rounds_new(&ingester->quota_rounds);
@@ -196,5 +197,5 @@ void tide__quotas_free(struct tide_ingester *ingester)
 {
     tide_worker_free(ingester->quota_worker);
     tide__quota_rounds_free(ingester->quota_rounds);
-    tide__quota_needs_free(ingester->quota_needs);
+    tide__quota_demand_free(ingester->quota_needs);
 }

@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(cleared, "tide_ingester_blocks_cleared_total", "",
+TIDE_COUNTER(cleared, "tide_ingester_store_migration_deleted_blocks_total", "",
              "Blocks that were removed from the disk of this node, since another store has them.");
 
 struct leftovers {
@@ -38,10 +38,10 @@ static bool is_unlisted(struct keeper *keeper, const struct file *file)
 
     if (shard == NULL)
         return false;
-    if (!shard->doomed && tide__keeper_is_current(shard)) {
+    if (!shard->doomed && tide__repair_is_current(shard)) {
         state = tide__shard_state(shard);
         pthread_rwlock_rdlock(&state->tenants_lock);
-        unlisted = !tide__blocks_has(&state->blocks, tide_slice_str(file->name));
+        unlisted = !tide__catalog_has(&state->blocks, tide_slice_str(file->name));
         pthread_rwlock_unlock(&state->tenants_lock);
         tide__state_unref(state);
     }
@@ -102,9 +102,9 @@ static size_t remove_files(struct keeper *keeper, const struct leftovers *left)
     return count;
 }
 
-void tide__keeper_clear(struct keeper *keeper)
+void tide__repair_cleanup(struct keeper *keeper)
 {
-    struct tide_objects *store = tide_objects_newest(keeper->ingester->options.objects);
+    struct tide_objects *store = tide_objects_current(keeper->ingester->options.objects);
     /* The cluster may just have begun to use the folder again: then its new files must stay. */
     struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS};
     size_t count = 0;

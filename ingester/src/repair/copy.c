@@ -20,9 +20,9 @@
 /* A node that did not answer is not asked again for this long. */
 #define SILENT_MS 60000
 
-TIDE_COUNTER(copied, "tide_ingester_blocks_copied_total", "",
+TIDE_COUNTER(copied, "tide_ingester_repair_copied_blocks_total", "",
              "Blocks that were copied from other nodes, because this one lacked them.");
-TIDE_COUNTER(copied_bytes, "tide_ingester_blocks_copied_bytes_total", "", "Size of these blocks.");
+TIDE_COUNTER(copied_bytes, "tide_ingester_repair_copied_bytes_total", "", "Size of these blocks.");
 
 /* Copies the block from one node, checks the whole file and puts it into the folder. */
 static enum tide_err copy_from(struct keeper *keeper, uint32_t node, uint32_t shard,
@@ -43,7 +43,7 @@ static enum tide_err copy_from(struct keeper *keeper, uint32_t node, uint32_t sh
                             "says",
                             name, node);
     } else if (err == TIDE_OK) {
-        err = tide__keeper_verify(keeper, shard, name, &file, diag);
+        err = tide__scrub_verify(keeper, shard, name, &file, diag);
     }
     if (err == TIDE_OK)
         err = tide_objects_put(keeper->folder, name, keeper->copy_path, diag);
@@ -67,7 +67,7 @@ static enum tide_err copy_from_any(struct keeper *keeper, uint32_t shard, const 
 
         if (node->id == keeper->ingester->replicas->cluster.node ||
             node->state == TIDE_NODE_REMOVED ||
-            (tide_cluster_shard_on(&map->shards[shard], node->id) != NULL) != (i < count))
+            (tide_cluster_shard_replica_on(&map->shards[shard], node->id) != NULL) != (i < count))
             continue;
         if (tide_clock_mono_ms() < keeper->silent_ms[at]) {
             all_answered = false;
@@ -108,7 +108,7 @@ static struct want *choose(struct keeper *keeper, uint32_t *shard)
         struct wants *wants = &keeper->wants[s];
 
         /* A replica that leaves needs nothing any more. */
-        if (wants->count == 0 || !tide__keeper_stays(keeper, s))
+        if (wants->count == 0 || !tide__repair_stays(keeper, s))
             continue;
         for (size_t i = 0; i < wants->count; i++) {
             /* Until the next comparison, the size of a block with new damage is not known. */
@@ -160,7 +160,7 @@ static void note_failure(struct keeper *keeper, struct want *want, uint32_t shar
     want->lost = lost;
 }
 
-bool tide__keeper_copy(struct keeper *keeper)
+bool tide__repair_copy(struct keeper *keeper)
 {
     const int64_t began_ms = tide_clock_mono_ms();
     struct tide_diag diag = {{0}};
@@ -170,7 +170,7 @@ bool tide__keeper_copy(struct keeper *keeper)
 
     if (want == NULL)
         return false;
-    err = tide__room_check(keeper->ingester, want->bytes, "a block", &diag);
+    err = tide__disk_space_check(keeper->ingester, want->bytes, "a block", &diag);
     if (err == TIDE_OK)
         err = copy_from_any(keeper, shard, want, &diag);
     if (err == TIDE_ERR_CANCELED)
@@ -178,10 +178,11 @@ bool tide__keeper_copy(struct keeper *keeper)
     if (err == TIDE_OK) {
         tide_metric_add(&copied, 1);
         tide_metric_add(&copied_bytes, (int64_t)want->bytes);
-        tide__keeper_pace(keeper, began_ms, want->bytes);
+        tide__repair_throttle(keeper, began_ms, want->bytes);
     } else {
         note_failure(keeper, want, shard, err, &diag);
     }
-    tide__keeper_tried(keeper, shard, (size_t)(want - keeper->wants[shard].list), err == TIDE_OK);
+    tide__repair_copy_done(keeper, shard, (size_t)(want - keeper->wants[shard].list),
+                           err == TIDE_OK);
     return true;
 }

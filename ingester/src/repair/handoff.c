@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 TIDE_COUNTER(
-    removed, "tide_ingester_blocks_moved_removed_total", "",
+    removed, "tide_ingester_handoff_deleted_blocks_total", "",
     "Blocks of shards that have moved away which were removed here, since all replicas have "
     "them.");
 
@@ -25,15 +25,15 @@ static bool is_clearing(struct keeper *keeper)
     return clearing;
 }
 
-enum tide_err tide_ingester_blocks_held(struct tide_ingester *ingester, uint32_t id,
-                                        const struct tide_block_file *files, size_t count,
-                                        enum tide_block_claim *claims, struct tide_diag *diag)
+enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32_t id,
+                                          const struct tide_block_file *files, size_t count,
+                                          enum tide_block_presence *claims, struct tide_diag *diag)
 {
     struct keeper *keeper = ingester->keeper;
     struct shard *shard = keeper == NULL ? NULL : tide__shard_use(ingester, id);
     struct shard_state *state;
 
-    if (shard == NULL || shard->doomed || !tide__keeper_is_current(shard) || is_clearing(keeper)) {
+    if (shard == NULL || shard->doomed || !tide__repair_is_current(shard) || is_clearing(keeper)) {
         if (shard != NULL)
             tide__shard_release(shard);
         return tide_diag_err(
@@ -46,11 +46,11 @@ enum tide_err tide_ingester_blocks_held(struct tide_ingester *ingester, uint32_t
         bool listed;
 
         pthread_rwlock_rdlock(&state->tenants_lock);
-        listed = tide__blocks_has(&state->blocks, tide_slice_str(files[i].name));
+        listed = tide__catalog_has(&state->blocks, tide_slice_str(files[i].name));
         pthread_rwlock_unlock(&state->tenants_lock);
-        claims[i] = tide__keeper_has(keeper->folder, files[i].name, files[i].bytes)
-                        ? TIDE_BLOCK_HELD
-                    : listed ? TIDE_BLOCK_LACKING
+        claims[i] = tide__repair_has(keeper->folder, files[i].name, files[i].bytes)
+                        ? TIDE_BLOCK_PRESENT
+                    : listed ? TIDE_BLOCK_MISSING
                              : TIDE_BLOCK_UNLISTED;
     }
     pthread_mutex_unlock(&keeper->lock);
@@ -71,10 +71,10 @@ static int by_shard(const void *a, const void *b)
 
 /* The answers of all replicas about some blocks, taken together. */
 struct verdict {
-    struct tide_block_file files[TIDE_BLOCKS_HELD_MAX];
-    enum tide_block_claim claims[TIDE_BLOCKS_HELD_MAX];
-    bool removable[TIDE_BLOCKS_HELD_MAX]; /* Every replica has it. */
-    bool needed[TIDE_BLOCKS_HELD_MAX];    /* Some replica lacks it, or may lack it. */
+    struct tide_block_file files[TIDE_BLOCKS_STATUS_MAX];
+    enum tide_block_presence claims[TIDE_BLOCKS_STATUS_MAX];
+    bool removable[TIDE_BLOCKS_STATUS_MAX]; /* Every replica has it. */
+    bool needed[TIDE_BLOCKS_STATUS_MAX];    /* Some replica lacks it, or may lack it. */
 };
 
 /* Asks all replicas of the shard about count blocks. */
@@ -94,11 +94,12 @@ static void ask(const struct keeper *keeper, uint32_t id, struct verdict *v, siz
         if (shard->replicas[r].state == TIDE_REPLICA_LEAVING)
             continue;
         asked++;
-        err = cluster->blocks_held(cluster->context, TIDE_RAFT_NODE_OF(shard->replicas[r].id), id,
-                                   v->files, count, v->claims, NULL);
+        err = cluster->blocks_status(cluster->context, TIDE_RAFT_NODE_OF(shard->replicas[r].id), id,
+                                     v->files, count, v->claims, NULL);
         for (size_t i = 0; i < count; i++) {
-            v->removable[i] = v->removable[i] && err == TIDE_OK && v->claims[i] == TIDE_BLOCK_HELD;
-            v->needed[i] = v->needed[i] || err != TIDE_OK || v->claims[i] == TIDE_BLOCK_LACKING;
+            v->removable[i] =
+                v->removable[i] && err == TIDE_OK && v->claims[i] == TIDE_BLOCK_PRESENT;
+            v->needed[i] = v->needed[i] || err != TIDE_OK || v->claims[i] == TIDE_BLOCK_MISSING;
         }
     }
     for (size_t i = 0; i < count && asked == 0; i++) {
@@ -114,7 +115,7 @@ static void remove_moved(struct keeper *keeper, uint32_t shard, const char *name
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&keeper->lock);
-    if (!tide__keeper_holds(keeper, shard))
+    if (!tide__repair_holds(keeper, shard))
         err = tide_objects_remove(keeper->folder, name, &diag);
     pthread_mutex_unlock(&keeper->lock);
     if (err == TIDE_OK)
@@ -124,7 +125,7 @@ static void remove_moved(struct keeper *keeper, uint32_t shard, const char *name
                  "block=%s error=%s", name, diag.text);
 }
 
-bool tide__keeper_moved(struct keeper *keeper, struct files *files)
+bool tide__handoff(struct keeper *keeper, struct files *files)
 {
     struct verdict *v = NULL;
     uint64_t kept = 0, kept_bytes = 0;
@@ -136,10 +137,10 @@ bool tide__keeper_moved(struct keeper *keeper, struct files *files)
         const struct file *first = &files->list[i];
 
         for (n = 1;
-             n < TIDE_BLOCKS_HELD_MAX && i + n < files->count && first[n].shard == first->shard;
+             n < TIDE_BLOCKS_STATUS_MAX && i + n < files->count && first[n].shard == first->shard;
              n++)
             ;
-        if (first->shard >= keeper->map->shard_count || tide__keeper_holds(keeper, first->shard))
+        if (first->shard >= keeper->map->shard_count || tide__repair_holds(keeper, first->shard))
             continue;
         if (v == NULL)
             v = tide_mem_alloc(sizeof(*v));
@@ -157,7 +158,7 @@ bool tide__keeper_moved(struct keeper *keeper, struct files *files)
     }
     tide_mem_free(v);
     for (uint32_t s = 0; s < keeper->map->shard_count && !holds_some; s++)
-        holds_some = tide__keeper_holds(keeper, s);
+        holds_some = tide__repair_holds(keeper, s);
     atomic_store_explicit(&keeper->moved_count, kept, memory_order_relaxed);
     atomic_store_explicit(&keeper->moved_bytes, kept_bytes, memory_order_relaxed);
     atomic_store_explicit(&keeper->needed, holds_some || kept > 0, memory_order_relaxed);

@@ -101,13 +101,13 @@ static enum tide_err wants_all(struct shard *shard, struct wants *out)
         return TIDE_ERR_NO_MEMORY;
     state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&state->tenants_lock);
-    tide__blocks_tell(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
     pthread_rwlock_unlock(&state->tenants_lock);
     tide__state_unref(state);
     return g.err;
 }
 
-bool tide__keeper_has(struct tide_objects *folder, const char *name, uint64_t bytes)
+bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t bytes)
 {
     struct tide_blob blob;
     bool has;
@@ -134,7 +134,7 @@ static void wants_reduce(struct keeper *keeper, struct wants *wants, const struc
         if (old < before->count && tide_slice_eq(before->list[old].name, want->name))
             same = &before->list[old];
         if ((same == NULL || !same->damaged) &&
-            tide__keeper_has(keeper->folder, (const char *)want->name.ptr, want->bytes))
+            tide__repair_has(keeper->folder, (const char *)want->name.ptr, want->bytes))
             continue;
         if (same != NULL) {
             want->retry_ms = same->retry_ms;
@@ -172,7 +172,7 @@ static void wants_tell(struct keeper *keeper, uint32_t id)
                  "shard=%u blocks=%zu bytes=%llu", id, wants->count, (unsigned long long)bytes);
 }
 
-void tide__keeper_tried(struct keeper *keeper, uint32_t shard, size_t at, bool copied)
+void tide__repair_copy_done(struct keeper *keeper, uint32_t shard, size_t at, bool copied)
 {
     struct wants *wants = &keeper->wants[shard];
 
@@ -184,7 +184,7 @@ void tide__keeper_tried(struct keeper *keeper, uint32_t shard, size_t at, bool c
     wants_tell(keeper, shard);
 }
 
-void tide__keeper_damaged(struct keeper *keeper, uint32_t shard, const char *name)
+void tide__repair_corrupted(struct keeper *keeper, uint32_t shard, const char *name)
 {
     struct wants *wants = &keeper->wants[shard];
     const struct tide_slice text = tide_slice_str(name);
@@ -211,7 +211,7 @@ void tide__keeper_damaged(struct keeper *keeper, uint32_t shard, const char *nam
 
 /* ---- Comparing ---- */
 
-bool tide__keeper_is_current(const struct shard *shard)
+bool tide__repair_is_current(const struct shard *shard)
 {
     struct tide_raft_group_stats stats;
 
@@ -243,10 +243,10 @@ static enum tide_err compare(struct keeper *keeper, struct shard *shard)
  * are gone, so it waits. */
 static void compare_changed(struct keeper *keeper)
 {
-    tide__looks_begin(&keeper->looks);
+    tide__dirty_begin(&keeper->looks);
     for (uint32_t i = 0; i < keeper->map->shard_count; i++) {
         struct wants *wants = &keeper->wants[i];
-        const bool due = tide__looks_due(&keeper->looks, keeper->ingester, i);
+        const bool due = tide__dirty_check(&keeper->looks, keeper->ingester, i);
         struct shard *shard;
         int64_t now_ms;
 
@@ -261,7 +261,7 @@ static void compare_changed(struct keeper *keeper)
                 wants->compare_ms == 0)
                 wants->compare_ms = now_ms + SETTLE_MS;
             if (wants->compare_ms != 0 && now_ms >= wants->compare_ms &&
-                tide__keeper_is_current(shard) && compare(keeper, shard) != TIDE_OK)
+                tide__repair_is_current(shard) && compare(keeper, shard) != TIDE_OK)
                 wants->compare_ms = now_ms + SETTLE_MS; /* There was no memory. */
         }
         if (shard != NULL)
@@ -281,7 +281,7 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
            tide__files_add(files, tide_slice_str(name), size, shard) == TIDE_OK;
 }
 
-bool tide__keeper_holds(const struct keeper *keeper, uint32_t id)
+bool tide__repair_holds(const struct keeper *keeper, uint32_t id)
 {
     struct shard *shard = tide__shard_use(keeper->ingester, id);
 
@@ -289,14 +289,14 @@ bool tide__keeper_holds(const struct keeper *keeper, uint32_t id)
         tide__shard_release(shard);
     return shard != NULL ||
            (id < keeper->map->shard_count &&
-            tide_cluster_shard_on(&keeper->map->shards[id],
-                                  keeper->ingester->replicas->cluster.node) != NULL);
+            tide_cluster_shard_replica_on(&keeper->map->shards[id],
+                                          keeper->ingester->replicas->cluster.node) != NULL);
 }
 
-bool tide__keeper_stays(const struct keeper *keeper, uint32_t id)
+bool tide__repair_stays(const struct keeper *keeper, uint32_t id)
 {
-    const struct tide_cluster_replica *replica =
-        tide_cluster_shard_on(&keeper->map->shards[id], keeper->ingester->replicas->cluster.node);
+    const struct tide_cluster_replica *replica = tide_cluster_shard_replica_on(
+        &keeper->map->shards[id], keeper->ingester->replicas->cluster.node);
 
     return replica != NULL && replica->state != TIDE_REPLICA_LEAVING;
 }
@@ -315,8 +315,8 @@ static void look(struct keeper *keeper)
     if (began_ms >= keeper->compare_all_ms)
         keeper->compare_all_ms = began_ms + LOOK_MS;
     if (tide_objects_list(keeper->folder, "", see_file, &files, &diag) == TIDE_OK) {
-        tide__keeper_check_plan(keeper, &files);
-        if (tide__keeper_moved(keeper, &files))
+        tide__scrub_plan(keeper, &files);
+        if (tide__handoff(keeper, &files))
             again_ms = LOOK_SOON_MS;
     } else {
         again_ms = LOOK_SOON_MS;
@@ -370,22 +370,23 @@ static bool follow_map(struct keeper *keeper)
         return false;
     now = is_cluster(tide_buf_view(&keeper->map->settings));
     atomic_store_explicit(&keeper->here, now, memory_order_relaxed);
-    before = keeper->map->former_mark != 0 && is_cluster(tide_buf_view(&keeper->map->former_store));
+    before = keeper->map->previous_store_mark != 0 &&
+             is_cluster(tide_buf_view(&keeper->map->previous_store));
     pthread_mutex_lock(&keeper->lock);
     keeper->clearing = !now && !before;
     pthread_mutex_unlock(&keeper->lock);
-    if (now && keeper->map->former_mark == 0)
+    if (now && keeper->map->previous_store_mark == 0)
         return true;
     wants_forget(keeper);
     atomic_store_explicit(&keeper->needed, now || before, memory_order_relaxed);
     if (!now && !before && tide_clock_mono_ms() >= keeper->look_ms) {
-        tide__keeper_clear(keeper);
+        tide__repair_cleanup(keeper);
         keeper->look_ms = tide_clock_mono_ms() + LOOK_MS;
     }
     return false;
 }
 
-void tide__keeper_pace(struct keeper *keeper, int64_t began_ms, uint64_t bytes)
+void tide__repair_throttle(struct keeper *keeper, int64_t began_ms, uint64_t bytes)
 {
     const uint64_t limit = keeper->ingester->options.copy_bytes_per_s;
     const int64_t until_ms =
@@ -400,12 +401,12 @@ static int64_t turn(void *context)
     struct keeper *keeper = context;
     int64_t now_ms;
 
-    tide_thread_in_background();
+    tide_thread_background_priority();
     if (tide_worker_stopping(keeper->worker))
         return TIDE_WORKER_IDLE;
     if (!follow_map(keeper))
         return POLL_MS;
-    if (tide__keeper_check_doubt(keeper))
+    if (tide__scrub_suspect(keeper))
         return 0;
     if (tide_clock_mono_ms() >= keeper->look_ms)
         look(keeper);
@@ -413,7 +414,7 @@ static int64_t turn(void *context)
     now_ms = tide_clock_mono_ms();
     if (now_ms < keeper->free_ms)
         return keeper->free_ms - now_ms < POLL_MS ? keeper->free_ms - now_ms : POLL_MS;
-    return tide__keeper_copy(keeper) || tide__keeper_check_due(keeper) ? 0 : POLL_MS;
+    return tide__repair_copy(keeper) || tide__scrub_next(keeper) ? 0 : POLL_MS;
 }
 
 /* ---- From the outside ---- */
@@ -423,14 +424,14 @@ static void collect(void *context, struct tide_buf *out)
     static const struct {
         const char *name, *help;
     } gauges[] = {
-        {"tide_ingester_blocks_lacking",
+        {"tide_ingester_blocks_under_replicated",
          "Blocks that this node should have on its disk and copies from other nodes."},
-        {"tide_ingester_blocks_lacking_bytes", "Size of these blocks."},
+        {"tide_ingester_blocks_under_replicated_bytes", "Size of these blocks."},
         {"tide_ingester_blocks_lost",
          "Those of them that no node has in good condition. Queries that need one fail."},
-        {"tide_ingester_blocks_moved",
+        {"tide_ingester_handoff_pending_blocks",
          "Blocks of shards that have moved away, which this node keeps for their new replicas."},
-        {"tide_ingester_blocks_moved_bytes", "Size of these blocks."}};
+        {"tide_ingester_handoff_pending_bytes", "Size of these blocks."}};
     struct keeper *keeper = context;
     uint64_t values[5] = {[3] = atomic_load_explicit(&keeper->moved_count, memory_order_relaxed),
                           [4] = atomic_load_explicit(&keeper->moved_bytes, memory_order_relaxed)};
@@ -451,13 +452,13 @@ static void collect(void *context, struct tide_buf *out)
     }
 }
 
-bool tide__keeper_has_blocks(const struct tide_ingester *ingester)
+bool tide__repair_has_blocks(const struct tide_ingester *ingester)
 {
     return ingester->keeper != NULL &&
            atomic_load_explicit(&ingester->keeper->here, memory_order_relaxed);
 }
 
-void tide__keeper_report(const struct tide_ingester *ingester, Cluster__Report *out)
+void tide__repair_report(const struct tide_ingester *ingester, Cluster__Report *out)
 {
     const struct keeper *keeper = ingester->keeper;
 
@@ -468,7 +469,7 @@ void tide__keeper_report(const struct tide_ingester *ingester, Cluster__Report *
     out->blocks_moved_bytes = atomic_load_explicit(&keeper->moved_bytes, memory_order_relaxed);
 }
 
-enum tide_err tide__keeper_start(struct tide_ingester *ingester)
+enum tide_err tide__repair_start(struct tide_ingester *ingester)
 {
     struct keeper *keeper;
 
@@ -487,7 +488,7 @@ enum tide_err tide__keeper_start(struct tide_ingester *ingester)
     return tide_worker_new(turn, keeper, 1, &keeper->worker);
 }
 
-void tide__keeper_stop(struct tide_ingester *ingester)
+void tide__repair_stop(struct tide_ingester *ingester)
 {
     struct keeper *keeper = ingester->keeper;
 

@@ -77,56 +77,56 @@ struct keeper {
 /* ---- repair.c ---- */
 
 /* Notes that the folder has a damaged block of a shard, so that it is copied again at once. */
-void tide__keeper_damaged(struct keeper *keeper, uint32_t shard, const char *name);
+void tide__repair_corrupted(struct keeper *keeper, uint32_t shard, const char *name);
 /* Tells the reports about a try to copy a block, which is the want at this place in the list of its
  * shard. If it was copied, the want is removed. */
-void tide__keeper_tried(struct keeper *keeper, uint32_t shard, size_t at, bool copied);
+void tide__repair_copy_done(struct keeper *keeper, uint32_t shard, size_t at, bool copied);
 /* Returns whether the folder has a file of this name and size. */
-bool tide__keeper_has(struct tide_objects *folder, const char *name, uint64_t bytes);
+bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t bytes);
 /* Returns whether the replica knows which blocks its shard has. */
-bool tide__keeper_is_current(const struct shard *shard);
+bool tide__repair_is_current(const struct shard *shard);
 
 /* Appends a file. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__files_add(struct files *files, struct tide_slice name,
                                                 uint64_t bytes, uint32_t shard);
 void tide__files_clear(struct files *files);
 /* Returns whether a replica of the shard belongs on this node, or is still open here. */
-bool tide__keeper_holds(const struct keeper *keeper, uint32_t shard);
+bool tide__repair_holds(const struct keeper *keeper, uint32_t shard);
 /* Returns whether a replica of the shard is on this node and will not leave it. */
-bool tide__keeper_stays(const struct keeper *keeper, uint32_t shard);
+bool tide__repair_stays(const struct keeper *keeper, uint32_t shard);
 /* Lets the worker rest for as long as this many bytes take at the rate of the node. */
-void tide__keeper_pace(struct keeper *keeper, int64_t began_ms, uint64_t bytes);
+void tide__repair_throttle(struct keeper *keeper, int64_t began_ms, uint64_t bytes);
 
 /* ---- copy.c ---- */
 
 /* Copies the next block that this node lacks: damaged ones first, then by their newest sample.
  * Returns whether there was one. */
-bool tide__keeper_copy(struct keeper *keeper);
+bool tide__repair_copy(struct keeper *keeper);
 
 /* ---- scrub.c ---- */
 
 /* Reads and checks the file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is
  * damaged or is another block; those of reading. */
-TIDE_CHECK_RESULT enum tide_err tide__keeper_verify(struct keeper *keeper, uint32_t shard,
-                                                    const char *name, const struct tide_blob *file,
-                                                    struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__scrub_verify(struct keeper *keeper, uint32_t shard,
+                                                   const char *name, const struct tide_blob *file,
+                                                   struct tide_diag *diag);
 /* Notes the blocks whose turn to be read has come since the last call. files has all blocks. */
-void tide__keeper_check_plan(struct keeper *keeper, const struct files *files);
+void tide__scrub_plan(struct keeper *keeper, const struct files *files);
 /* Reads the next block that a reader has found damaged, or whose turn has come. Returns whether
  * there was one. */
-bool tide__keeper_check_doubt(struct keeper *keeper);
-bool tide__keeper_check_due(struct keeper *keeper);
+bool tide__scrub_suspect(struct keeper *keeper);
+bool tide__scrub_next(struct keeper *keeper);
 
 /* ---- handoff.c ---- */
 
 /* Removes those of the files whose shards have no replica here and whose replicas all have them.
  * Returns whether other nodes still need some. */
-bool tide__keeper_moved(struct keeper *keeper, struct files *files);
+bool tide__handoff(struct keeper *keeper, struct files *files);
 
 /* ---- cleanup.c ---- */
 
 /* Removes blocks that the store in use has, too, and those that no log names, if they are an hour
  * old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */
-void tide__keeper_clear(struct keeper *keeper);
+void tide__repair_cleanup(struct keeper *keeper);
 
 #endif

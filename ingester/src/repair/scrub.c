@@ -10,9 +10,9 @@
 /* Each block is read once in this time, or more rarely if that would exceed the rate. */
 #define CYCLE_MS (INT64_C(7) * 24 * 3600 * 1000)
 
-TIDE_COUNTER(checked_bytes, "tide_ingester_blocks_checked_bytes_total", "",
+TIDE_COUNTER(checked_bytes, "tide_ingester_scrubbed_bytes_total", "",
              "Bytes of blocks that were read to find damage.");
-TIDE_COUNTER(damaged, "tide_ingester_blocks_damaged_total", "",
+TIDE_COUNTER(damaged, "tide_ingester_blocks_corrupted_total", "",
              "Damaged blocks that were found on the disk of this node.");
 
 /* Gets the entry of a block, whose tenant is copied to `tenant`. Returns false if no shard on this
@@ -29,7 +29,7 @@ static bool entry_find(struct keeper *keeper, uint32_t shard_id, const char *nam
         return false;
     state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&state->tenants_lock);
-    entry = tide__blocks_find(&state->blocks, tide_slice_str(name));
+    entry = tide__catalog_find(&state->blocks, tide_slice_str(name));
     found = entry != NULL && entry->tenant.len <= TIDE_BLOCK_TENANT_BYTES_MAX;
     if (found) {
         memcpy(tenant, entry->tenant.ptr, entry->tenant.len);
@@ -43,8 +43,8 @@ static bool entry_find(struct keeper *keeper, uint32_t shard_id, const char *nam
     return found;
 }
 
-enum tide_err tide__keeper_verify(struct keeper *keeper, uint32_t shard, const char *name,
-                                  const struct tide_blob *file, struct tide_diag *diag)
+enum tide_err tide__scrub_verify(struct keeper *keeper, uint32_t shard, const char *name,
+                                 const struct tide_blob *file, struct tide_diag *diag)
 {
     uint8_t tenant[TIDE_BLOCK_TENANT_BYTES_MAX];
     struct tide_block_entry entry;
@@ -71,9 +71,9 @@ static void check(struct keeper *keeper, uint32_t shard, const char *name)
     if (err != TIDE_OK)
         return; /* It was removed, or the next comparison finds that it is missing. */
     bytes = file.size;
-    err = tide__keeper_verify(keeper, shard, name, &file, &diag);
+    err = tide__scrub_verify(keeper, shard, name, &file, &diag);
     tide_metric_add(&checked_bytes, (int64_t)bytes);
-    tide__keeper_pace(keeper, began_ms, bytes);
+    tide__repair_throttle(keeper, began_ms, bytes);
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)
         return;
     tide_metric_add(&damaged, 1);
@@ -81,12 +81,12 @@ static void check(struct keeper *keeper, uint32_t shard, const char *name)
              "a block on this node is damaged, copying it again from another node",
              "shard=%u block=%s error=%s", shard, name, diag.text);
     if (shard < keeper->map->shard_count)
-        tide__keeper_damaged(keeper, shard, name);
+        tide__repair_corrupted(keeper, shard, name);
 }
 
 /* ---- Blocks whose turn has come ---- */
 
-void tide__keeper_check_plan(struct keeper *keeper, const struct files *files)
+void tide__scrub_plan(struct keeper *keeper, const struct files *files)
 {
     const int64_t now_ms = tide_clock_wall_ms();
 
@@ -111,7 +111,7 @@ void tide__keeper_check_plan(struct keeper *keeper, const struct files *files)
     keeper->due_ms = now_ms;
 }
 
-bool tide__keeper_check_due(struct keeper *keeper)
+bool tide__scrub_next(struct keeper *keeper)
 {
     const struct file *file;
 
@@ -124,7 +124,7 @@ bool tide__keeper_check_due(struct keeper *keeper)
 
 /* ---- Blocks that readers have found damaged ---- */
 
-void tide_ingester_block_doubt(struct tide_ingester *ingester, const char *name)
+void tide_ingester_block_suspect(struct tide_ingester *ingester, const char *name)
 {
     struct keeper *keeper = ingester->keeper;
     bool known = strlen(name) > TIDE_BLOCK_NAME_BYTES_MAX;
@@ -140,7 +140,7 @@ void tide_ingester_block_doubt(struct tide_ingester *ingester, const char *name)
     tide_worker_wake(keeper->worker);
 }
 
-bool tide__keeper_check_doubt(struct keeper *keeper)
+bool tide__scrub_suspect(struct keeper *keeper)
 {
     char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
     bool some;

@@ -61,8 +61,8 @@ static void prepare(struct shard *shard, const struct fetch *fetch, uint32_t crc
     tide__state_unref(before);
 }
 
-enum tide_err tide__room_check(const struct tide_ingester *ingester, uint64_t bytes,
-                               const char *what, struct tide_diag *diag)
+enum tide_err tide__disk_space_check(const struct tide_ingester *ingester, uint64_t bytes,
+                                     const char *what, struct tide_diag *diag)
 {
     const uint64_t keep = ingester->options.disk_free_bytes_min;
     uint64_t free_bytes;
@@ -87,7 +87,7 @@ static enum tide_err fetch_file(struct shard *shard, const struct fetch *fetch,
 
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "the manifest of a checkpoint is damaged");
-    err = tide__room_check(shard->ingester, manifest.bytes, "a checkpoint", diag);
+    err = tide__disk_space_check(shard->ingester, manifest.bytes, "a checkpoint", diag);
     if (err != TIDE_OK)
         return err;
     tide__checkpoint_name(fetch->index, name);
@@ -116,7 +116,7 @@ static void fetch_one(struct shard *shard, const struct fetch *fetch)
              (unsigned long long)fetch->index,
              diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     if (err != TIDE_OK && !atomic_load_explicit(&shard->fetch_stop, memory_order_relaxed))
-        tide_worker_pause(replicas->fetchers, FAILED_PAUSE_MS);
+        tide_worker_sleep(replicas->fetchers, FAILED_PAUSE_MS);
     tide_raft_fetched(shard->group, fetch->ticket, err);
 }
 

@@ -47,7 +47,7 @@ static bool shard_hand_over(struct shard *shard, bool ask)
     return to != 0;
 }
 
-void tide_ingester_hand_over(struct tide_ingester *ingester, int64_t timeout_ms)
+void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t timeout_ms)
 {
     const struct timespec pause = {0, LOOK_MS * 1000000L};
     const int64_t start_ms = tide_clock_mono_ms();

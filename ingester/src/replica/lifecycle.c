@@ -68,13 +68,13 @@ static enum work work_of(const struct place *place, bool stale, uint64_t *replic
     return WORK_OPEN;
 }
 
-void tide__place_note_unknown(struct place *place)
+void tide__slot_note_unknown(struct place *place)
 {
     if (place->checked && place->held != 0 && (uint32_t)place->held >= place->next_replica)
         place->unknown = place->held;
 }
 
-uint64_t tide__place_lost(const struct place *place)
+uint64_t tide__slot_lost(const struct place *place)
 {
     return wanted(place) == place->lost ? place->lost : 0;
 }
@@ -148,12 +148,12 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
         tide_log(TIDE_LOG_ERROR, "ingester",
                  "replacing a replica: its log does not match its checkpoint", "shard=%u error=%s",
                  id, diag->text);
-        tide_raft_group_forsake(shard->group);
+        tide_raft_group_abandon(shard->group);
     } else {
-        tide__checkpoint_sweep(shard, true);
+        tide__checkpoint_cleanup(shard, true);
     }
     place->open = true;
-    tide__shard_put(shard);
+    tide__shard_register(shard);
     tide_log(TIDE_LOG_INFO, "ingester", "opened a replica", "shard=%u replica=%u index=%llu", id,
              (uint32_t)replica, (unsigned long long)stats.applied_index);
     return TIDE_OK;
@@ -202,7 +202,7 @@ static void files_clear(struct shard *shard)
     shard->checkpoint_index = 0;
     shard->unsure = false;
     pthread_mutex_unlock(&shard->files_lock);
-    tide__checkpoint_sweep(shard, true);
+    tide__checkpoint_cleanup(shard, true);
 }
 
 /* Moves the files of a lost replica to DATA/aside, since they may have samples that no other
@@ -224,7 +224,7 @@ static enum tide_err files_set_aside(struct shard *shard, struct tide_diag *diag
     err = tide_file_mkdirs(to, diag);
     snprintf(log, sizeof(log), "%s/log", to);
     if (err == TIDE_OK)
-        err = tide_raft_group_save(shard->group, log, diag);
+        err = tide_raft_group_dump(shard->group, log, diag);
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester", "moved the files of a lost replica",
                  "shard=%u replica=%u path=%s", shard->id, (uint32_t)shard->replica, to);
@@ -242,7 +242,7 @@ static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id
     if (err != TIDE_OK)
         return err;
     if (replica == place->unknown)
-        tide_raft_group_forsake(shard->group);
+        tide_raft_group_abandon(shard->group);
     tide_raft_group_stats(shard->group, &stats);
     if (stats.lost)
         err = files_set_aside(shard, diag);
@@ -354,7 +354,7 @@ static int64_t open_or_destroy(void *context)
     place->lost = copy.lost;
     place->retry_ms = copy.retry_ms;
     place->busy = false;
-    tide__place_note_unknown(place);
+    tide__slot_note_unknown(place);
     pthread_mutex_unlock(&replicas->lock);
     return 0;
 }
@@ -373,7 +373,7 @@ enum tide_err tide__replicas_new(struct tide_ingester *ingester,
     pthread_mutex_init(&replicas->lock, NULL);
     pthread_mutex_init(&replicas->fetch_lock, NULL);
     ingester->replicas = replicas;
-    return tide__store_seen_read(ingester, &replicas->seen_version, diag);
+    return tide__map_version_read(ingester, &replicas->seen_version, diag);
 }
 
 enum tide_err tide__replicas_start(struct tide_ingester *ingester)
@@ -389,7 +389,7 @@ enum tide_err tide__replicas_start(struct tide_ingester *ingester)
                               workers < TIDE__WORKERS_MAX ? workers : TIDE__WORKERS_MAX,
                               &replicas->openers);
     if (err == TIDE_OK)
-        err = tide_worker_new(tide__leading_turn, ingester, 1, &replicas->leading);
+        err = tide_worker_new(tide__reconcile_turn, ingester, 1, &replicas->leading);
     return err;
 }
 

@@ -138,9 +138,9 @@ static struct members_step step_out(const struct tide_cluster_map *map,
     return step;
 }
 
-struct members_step tide__members_step(const struct tide_cluster_map *map, uint32_t shard_id,
-                                       const struct tide_raft_members *members, uint64_t own,
-                                       uint64_t last_index)
+struct members_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard_id,
+                                          const struct tide_raft_members *members, uint64_t own,
+                                          uint64_t last_index)
 {
     const struct tide_cluster_shard *shard = &map->shards[shard_id];
     struct members_step step;

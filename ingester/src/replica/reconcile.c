@@ -44,7 +44,7 @@ static void place_set(struct place *place, const struct tide_cluster_shard *shar
     memcpy(place->initial, shard->initial, sizeof(place->initial));
     place->retry_ms = 0;
     place->next_replica = next_replica;
-    tide__place_note_unknown(place);
+    tide__slot_note_unknown(place);
 }
 
 /* Makes the places for the first map, which says how many shards there are. Sets *out to NULL if
@@ -81,7 +81,7 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     if (err != TIDE_OK)
         return err;
     if (map->version > replicas->seen_version) {
-        err = tide__store_seen_write(ingester, map->version, diag);
+        err = tide__map_version_write(ingester, map->version, diag);
         if (err == TIDE_OK)
             replicas->seen_version = map->version;
         stale = err != TIDE_OK; /* Replicas that are here already are opened all the same. */
@@ -173,7 +173,7 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
     /* A new leader has applied all entries of earlier leaders, so it knows the current rules. If
      * they do not differ, the options may have changed meanwhile, and the note of that must stay.
      */
-    if (leads && tide__shard_rules_differ(shard))
+    if (leads && tide__shard_settings_differ(shard))
         atomic_store_explicit(&shard->rules_failed, true, memory_order_relaxed);
     replicas->cluster.led(replicas->cluster.context, shard->id, term, leads);
     if (leads)
@@ -234,7 +234,8 @@ static bool shard_lead(struct replicas *replicas, struct shard *shard, uint32_t 
     if (tide_raft_members(shard->group, &members) != TIDE_OK)
         return true;
     tide__clock_learn(shard, &members);
-    step = tide__members_step(replicas->map, shard->id, &members, shard->replica, stats.last_index);
+    step =
+        tide__membership_step(replicas->map, shard->id, &members, shard->replica, stats.last_index);
     if (!step.some)
         return step.wait;
     if (step.by_preference && tide_clock_mono_ms() < handing->led_ms + LED_MS_MIN)
@@ -259,9 +260,9 @@ static bool lead_all(struct tide_ingester *ingester)
     /* The leaders of resting groups use these clocks, too. */
     if (tide__clocks_were_set(replicas))
         replicas->looks.all_ms = 0;
-    tide__looks_begin(&replicas->looks);
+    tide__dirty_begin(&replicas->looks);
     for (uint32_t i = 0; i < replicas->map->shard_count; i++) {
-        struct shard *shard = tide__looks_use(&replicas->looks, ingester, i);
+        struct shard *shard = tide__dirty_use(&replicas->looks, ingester, i);
         bool more;
 
         if (shard == NULL)
@@ -310,7 +311,7 @@ static void map_take(struct tide_ingester *ingester, struct tide_cluster_map *ma
         map_act(ingester);
 }
 
-int64_t tide__leading_turn(void *context)
+int64_t tide__reconcile_turn(void *context)
 {
     struct tide_ingester *ingester = context;
     struct replicas *replicas = ingester->replicas;

@@ -20,9 +20,9 @@
 /* How long the list of large tenants is valid. */
 #define WEIGH_MS 500
 
-TIDE_COUNTER(known_only, "tide_ingester_pushes_short_total", "taken=\"known\"",
+TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "taken=\"known\"",
              "Pushes that were refused, or lost their new series, because memory was short.");
-TIDE_COUNTER(refused, "tide_ingester_pushes_short_total", "taken=\"none\"",
+TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "taken=\"none\"",
              "Pushes that were refused, or lost their new series, because memory was short.");
 
 static int compare(const void *a, const void *b)
@@ -80,7 +80,7 @@ static enum tide_err leave_out_new(struct tide_buf *push)
     struct tide_buf item = {0};
     enum tide_err err;
 
-    tide_buf_byte(&item, TIDE__ITEM_KNOWN);
+    tide_buf_byte(&item, TIDE__ITEM_NO_NEW_SERIES);
     tide_buf_slice(&item, tide_buf_view(push));
     err = tide_buf_ok(&item);
     if (err != TIDE_OK) {

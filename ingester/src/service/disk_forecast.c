@@ -39,9 +39,9 @@ static struct kind kind_of(const struct blocks *blocks, size_t first, size_t end
     struct kind kind = {0, INT64_MAX, INT64_MIN};
 
     for (size_t i = first; i < end; i++) {
-        const struct tide_block_entry *entry = tide__blocks_at(blocks, i);
+        const struct tide_block_entry *entry = tide__catalog_at(blocks, i);
 
-        if ((tide_level_row_ms(entry->level) > 0) != rows)
+        if ((tide_level_resolution_ms(entry->level) > 0) != rows)
             continue;
         kind.bytes += entry->bytes;
         kind.oldest_ms = entry->min_ms < kind.oldest_ms ? entry->min_ms : kind.oldest_ms;
@@ -62,10 +62,11 @@ static double rate_of(const struct blocks *blocks, size_t first, size_t end, boo
     if (kind->bytes == 0 || span_ms < (double)DAY_MS)
         return 0;
     for (size_t i = first; i < end; i++) {
-        const struct tide_block_entry *entry = tide__blocks_at(blocks, i);
+        const struct tide_block_entry *entry = tide__catalog_at(blocks, i);
         const double length_ms = (double)entry->max_ms - (double)entry->min_ms + 1;
 
-        if ((tide_level_row_ms(entry->level) > 0) == rows && (double)entry->max_ms >= since_ms)
+        if ((tide_level_resolution_ms(entry->level) > 0) == rows &&
+            (double)entry->max_ms >= since_ms)
             bytes +=
                 (double)entry->bytes * fmin(((double)entry->max_ms - since_ms + 1) / length_ms, 1);
     }
@@ -77,9 +78,9 @@ static double kept_ms(const struct tide_retention *retention, bool rows)
 {
     int64_t longest_ms = retention->time_ms;
 
-    for (size_t i = 0; rows && longest_ms > 0 && i < TIDE_ROW_LENGTHS; i++)
+    for (size_t i = 0; rows && longest_ms > 0 && i < TIDE_RESOLUTIONS; i++)
         longest_ms = retention->rows_ms[i] > longest_ms ? retention->rows_ms[i] : longest_ms;
-    return longest_ms == 0 || longest_ms == TIDE_ROWS_FOR_EVER ? INFINITY : (double)longest_ms;
+    return longest_ms == 0 || longest_ms == TIDE_RETENTION_FOREVER ? INFINITY : (double)longest_ms;
 }
 
 void tide__blocks_growth_add(const struct blocks *blocks, const struct shard_rules *rules,
@@ -87,11 +88,11 @@ void tide__blocks_growth_add(const struct blocks *blocks, const struct shard_rul
 {
     /* Names begin with the tenant, so those of one stand together. */
     for (size_t first = 0, end; first < blocks->count; first = end) {
-        const struct tide_slice tenant = tide__blocks_at(blocks, first)->tenant;
-        const struct tide_retention retention = tide__rules_retention(rules, tenant);
+        const struct tide_slice tenant = tide__catalog_at(blocks, first)->tenant;
+        const struct tide_retention retention = tide__shard_settings_retention(rules, tenant);
 
         end = first + 1;
-        while (end < blocks->count && tide_slice_eq(tide__blocks_at(blocks, end)->tenant, tenant))
+        while (end < blocks->count && tide_slice_eq(tide__catalog_at(blocks, end)->tenant, tenant))
             end++;
         for (int rows = 0; rows < 2; rows++) {
             const struct kind kind = kind_of(blocks, first, end, rows == 1);
@@ -118,7 +119,7 @@ bool tide__disk_has_blocks(const struct tide_ingester *ingester)
     char path[4096];
 
     if (ingester->replicas != NULL)
-        return tide__keeper_has_blocks(ingester);
+        return tide__repair_has_blocks(ingester);
     snprintf(path, sizeof(path), "%s/blocks", ingester->data_dir);
     return access(path, F_OK) == 0;
 }
@@ -158,7 +159,7 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
 int64_t tide__disk_full_in_ms(const struct tide_forecast *others,
                               const struct blocks_growth *blocks, uint64_t room_bytes)
 {
-    const int64_t span_ms = tide_forecast_span_ms(others);
+    const int64_t span_ms = tide_forecast_window_ms(others);
     struct tide_growth growth = {.bytes_per_ms = blocks->bytes_per_ms,
                                  .ending_per_ms = blocks->ending_per_ms};
     struct tide_growth all;
@@ -177,7 +178,7 @@ int64_t tide__disk_full_in_ms(const struct tide_forecast *others,
     return in_ms > FORESEEN_MS ? INT64_MAX : in_ms;
 }
 
-void tide__disk_watch(struct tide_ingester *ingester)
+void tide__disk_forecast_update(struct tide_ingester *ingester)
 {
     struct disk *disk = &ingester->disk;
     uint64_t size, free_bytes, used, taken;
@@ -196,8 +197,8 @@ void tide__disk_watch(struct tide_ingester *ingester)
     used = (size > free_bytes ? size - free_bytes : 0) + blocks.lacking;
     taken = ingester->options.disk_free_bytes_min + blocks.lacking;
     disk->others.step_max_ms = STEP_MAX_MS;
-    tide_forecast_look(&disk->others, tide_clock_mono_ms(),
-                       used > blocks.bytes ? used - blocks.bytes : 0);
+    tide_forecast_observe(&disk->others, tide_clock_mono_ms(),
+                          used > blocks.bytes ? used - blocks.bytes : 0);
     in_ms =
         tide__disk_full_in_ms(&disk->others, &blocks, free_bytes > taken ? free_bytes - taken : 0);
     full_ms = in_ms == INT64_MAX ? 0 : tide_clock_wall_ms() + in_ms;

@@ -57,21 +57,21 @@ static int64_t full_in_ms(struct tide_ingester *ingester, uint64_t room_bytes)
     struct tide_growth growth = {.ends_in_ms = longest_retention(ingester)};
 
     if (tide_forecast_due(&ingester->fill, tide_clock_mono_ms()))
-        tide_forecast_look(&ingester->fill, tide_clock_mono_ms(), heads_bytes(ingester));
+        tide_forecast_observe(&ingester->fill, tide_clock_mono_ms(), heads_bytes(ingester));
     growth.bytes_per_ms = tide_forecast_growth(&ingester->fill);
     if (growth.ends_in_ms > 0)
         growth.ending_per_ms = growth.bytes_per_ms;
     return tide_growth_fills_in_ms(&growth, room_bytes);
 }
 
-void tide__fill_watch(struct tide_ingester *ingester)
+void tide__memory_forecast_update(struct tide_ingester *ingester)
 {
     const struct tide_ingester_options *options = &ingester->options;
     int64_t in_ms = INT64_MAX, full_ms = 0;
 
     if (options->memory_room == NULL)
         return;
-    if (options->objects != NULL && tide_objects_exist(options->objects))
+    if (options->objects != NULL && tide_objects_is_configured(options->objects))
         ingester->fill = (struct tide_forecast){0};
     else
         in_ms = full_in_ms(ingester, options->memory_room());

@@ -5,8 +5,8 @@
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
-    const struct tide_ingester_gate *gate = context;
-    const struct tide_ingester *ingester = tide_ingester_gate_inside(gate);
+    const struct tide_ingester_readiness *gate = context;
+    const struct tide_ingester *ingester = tide_ingester_readiness_get(gate);
     struct tide_push_result refused = {.err = TIDE_OK};
     const struct tide_push_sink *sink;
 
@@ -25,7 +25,7 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
 
 static void flush(void *context)
 {
-    const struct tide_ingester *ingester = tide_ingester_gate_inside(context);
+    const struct tide_ingester *ingester = tide_ingester_readiness_get(context);
     const struct tide_push_sink *sink = ingester == NULL ? NULL : tide_ingester_sink(ingester);
 
     if (sink != NULL)
@@ -39,7 +39,7 @@ static enum tide_err closed(struct tide_diag *diag)
 
 static const struct tide_source *inside(void *context)
 {
-    const struct tide_ingester *ingester = tide_ingester_gate_inside(context);
+    const struct tide_ingester *ingester = tide_ingester_readiness_get(context);
 
     return ingester == NULL ? NULL : tide_ingester_source(ingester);
 }
@@ -53,13 +53,13 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
     return s == NULL ? closed(diag) : s->select(s->context, select, limits, out, diag);
 }
 
-static enum tide_err source_ask(void *context, const struct tide_question *question,
-                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err source_ask(void *context, const struct tide_source_request *question,
+                                struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
     const struct tide_source *s = inside(context);
 
-    return s == NULL ? closed(diag) : s->ask(s->context, question, limits, sink, diag);
+    return s == NULL ? closed(diag) : s->request(s->context, question, limits, sink, diag);
 }
 
 static enum tide_err source_changes(void *context, const struct tide_select *select, uint64_t since,
@@ -71,24 +71,25 @@ static enum tide_err source_changes(void *context, const struct tide_select *sel
     return s == NULL ? closed(diag) : s->changes(s->context, select, since, limits, sink, diag);
 }
 
-void tide_ingester_gate_init(struct tide_ingester_gate *gate,
-                             enum tide_err (*admit)(struct tide_diag *diag))
+void tide_ingester_readiness_init(struct tide_ingester_readiness *gate,
+                                  enum tide_err (*admit)(struct tide_diag *diag))
 {
     atomic_init(&gate->ingester, NULL);
     gate->admit = admit;
     gate->sink = (struct tide_push_sink){
         .context = gate, .shard_count = TIDE_CLUSTER_SHARDS_MAX, .push = push, .flush = flush};
     gate->source = (struct tide_source){
-        .context = gate, .select = source_select, .ask = source_ask, .changes = source_changes};
+        .context = gate, .select = source_select, .request = source_ask, .changes = source_changes};
 }
 
-void tide_ingester_gate_open(struct tide_ingester_gate *gate, struct tide_ingester *ingester)
+void tide_ingester_readiness_set(struct tide_ingester_readiness *gate,
+                                 struct tide_ingester *ingester)
 {
     /* Release: a thread that sees the ingester sees all that opening it wrote. */
     atomic_store_explicit(&gate->ingester, ingester, memory_order_release);
 }
 
-struct tide_ingester *tide_ingester_gate_inside(const struct tide_ingester_gate *gate)
+struct tide_ingester *tide_ingester_readiness_get(const struct tide_ingester_readiness *gate)
 {
     return atomic_load_explicit(&gate->ingester, memory_order_acquire);
 }

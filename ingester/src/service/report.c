@@ -21,8 +21,9 @@ static void add_sizes(struct shard *shard, Cluster__ShardReport *out)
         for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
             out->series += tide_head_series_count(tenant->head);
     }
-    if (tide__disk_has_blocks(shard->ingester) && state->blocks.bytes > out->blocks_lacking_bytes)
-        out->disk_bytes = state->blocks.bytes - out->blocks_lacking_bytes;
+    if (tide__disk_has_blocks(shard->ingester) &&
+        state->blocks.bytes > out->blocks_under_replicated_bytes)
+        out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;
     pthread_rwlock_unlock(&state->tenants_lock);
     tide__state_unref(state);
     pthread_mutex_lock(&shard->files_lock);
@@ -44,13 +45,14 @@ static Cluster__ShardReport *report_shard(struct shard *shard, struct tide_arena
     if (report == NULL)
         return NULL;
     if (stats.leads) {
-        report->former_mark = atomic_load(&shard->copying.counted);
+        report->previous_store_mark = atomic_load(&shard->copying.counted);
         report->blocks_left = atomic_load(&shard->copying.blocks_left);
         report->bytes_left = atomic_load(&shard->copying.bytes_left);
-        report->store_done = atomic_load(&shard->copying.done) == report->former_mark;
+        report->store_done = atomic_load(&shard->copying.done) == report->previous_store_mark;
     }
-    report->blocks_lacking = atomic_load_explicit(&shard->lacking_blocks, memory_order_relaxed);
-    report->blocks_lacking_bytes =
+    report->blocks_under_replicated =
+        atomic_load_explicit(&shard->lacking_blocks, memory_order_relaxed);
+    report->blocks_under_replicated_bytes =
         atomic_load_explicit(&shard->lacking_bytes, memory_order_relaxed);
     add_sizes(shard, report);
     return report;
@@ -65,7 +67,7 @@ static enum tide_err report_lost(struct replicas *replicas, uint32_t shard,
     uint64_t replica;
 
     pthread_mutex_lock(&replicas->lock);
-    replica = tide__place_lost(&replicas->places[shard]);
+    replica = tide__slot_lost(&replicas->places[shard]);
     pthread_mutex_unlock(&replicas->lock);
     *out = replica == 0 ? NULL : tide_report_shard(shard, replica, &stats, NULL, arena);
     return replica != 0 && *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -78,7 +80,7 @@ static bool any_changed(struct tide_ingester *ingester)
     const uint64_t before = replicas->reported;
     bool any = false;
 
-    tide__looks_begin(&replicas->report_looks);
+    tide__dirty_begin(&replicas->report_looks);
     pthread_mutex_lock(&replicas->lock);
     pthread_rwlock_rdlock(&ingester->shards_lock);
     replicas->reported = ingester->shards_version;
@@ -86,10 +88,10 @@ static bool any_changed(struct tide_ingester *ingester)
         uint64_t lost;
 
         if (ingester->shards[i] != NULL) {
-            any = tide__looks_due(&replicas->report_looks, ingester, i) || any;
+            any = tide__dirty_check(&replicas->report_looks, ingester, i) || any;
             continue;
         }
-        lost = tide__place_lost(&replicas->places[i]);
+        lost = tide__slot_lost(&replicas->places[i]);
         replicas->reported =
             tide_hash64((struct tide_slice){(const uint8_t *)&lost, 8}, replicas->reported);
     }
@@ -111,10 +113,10 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
     const uint32_t shard_count = atomic_load(&ingester->shard_count);
 
     if (out->number != 0 && any_changed(ingester))
-        out->shards_as = 0;
-    if (out->shards_as == 0)
+        out->shards_unchanged_since = 0;
+    if (out->shards_unchanged_since == 0)
         out->shards = tide_arena_new_array(arena, shard_count, sizeof(Cluster__ShardReport *));
-    if (out->shards_as == 0 && out->shards == NULL)
+    if (out->shards_unchanged_since == 0 && out->shards == NULL)
         return TIDE_ERR_NO_MEMORY;
     out->node = replicas->cluster.node;
     out->memory_bytes = tide_memory_use().resident;
@@ -127,7 +129,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
     pthread_mutex_lock(&replicas->lock);
     out->map_version = replicas->map_version;
     pthread_mutex_unlock(&replicas->lock);
-    for (uint32_t i = 0; out->shards_as == 0 && i < shard_count; i++) {
+    for (uint32_t i = 0; out->shards_unchanged_since == 0 && i < shard_count; i++) {
         struct shard *shard = tide__shard_use(ingester, i);
         Cluster__ShardReport *report;
         enum tide_err err = TIDE_OK;
@@ -150,7 +152,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
         (enum tide_err)atomic_load_explicit(&ingester->copy_err, memory_order_relaxed));
     out->blocks_missing = atomic_load_explicit(&ingester->blocks_missing, memory_order_relaxed);
     out->samples_deleted = atomic_load_explicit(&ingester->samples_deleted, memory_order_relaxed);
-    tide__keeper_report(ingester, out);
+    tide__repair_report(ingester, out);
     out->memory_full_ms = (uint64_t)atomic_load_explicit(&ingester->full_ms, memory_order_relaxed);
     return TIDE_OK;
 }
@@ -188,8 +190,8 @@ enum tide_err tide_ingester_checkpoint_file(struct tide_ingester *ingester, uint
 
 /* ---- Digests ---- */
 
-enum tide_err tide_ingester_digest_mark(struct tide_ingester *ingester, uint32_t shard_id,
-                                        uint64_t *index)
+enum tide_err tide_ingester_digest_request(struct tide_ingester *ingester, uint32_t shard_id,
+                                           uint64_t *index)
 {
     struct shard *shard = tide__shard_use(ingester, shard_id);
     struct tide_buf item = {0};

@@ -35,7 +35,7 @@ static enum tide_err add(struct counts *counts, struct tide_ingester *ingester,
         return TIDE_ERR_NO_MEMORY;
     counts->list[counts->count++] =
         (struct count){name, tide_head_series_count(tenant->head),
-                       tide__quota_limit_wanted(ingester, &(struct quota_key){.tenant = name})};
+                       tide__quota_limit_desired(ingester, &(struct quota_key){.tenant = name})};
     return TIDE_OK;
 }
 

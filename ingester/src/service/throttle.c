@@ -27,7 +27,7 @@
 #define OLD_MS 60000
 #define POLL_MS 5
 
-TIDE_COUNTER(held_total, "tide_ingester_pushes_held_total", "",
+TIDE_COUNTER(held_total, "tide_ingester_pushes_throttled_total", "",
              "Pushes of old samples that had to wait because queries were running.");
 
 /* A push that waits, or that was released and is not answered yet. */
@@ -68,11 +68,11 @@ static bool are_before(const int64_t *times_ms, size_t count, int64_t before_ms)
 }
 
 /* Returns whether the push has samples, all of which are old enough for blocks: their two hours
- * have been over for archive_after_ms. */
+ * have been over for flush_delay_ms. */
 static bool is_old(const struct tide_ingester *ingester, const struct tide_push *push)
 {
     const int64_t after_ms =
-        ingester->options.archive_after_ms + tide_head_options_default.partition_ms;
+        ingester->options.flush_delay_ms + tide_head_options_default.partition_ms;
     const int64_t before_ms =
         push->now_ms < INT64_MIN + after_ms ? INT64_MIN : push->now_ms - after_ms;
 
@@ -81,7 +81,7 @@ static bool is_old(const struct tide_ingester *ingester, const struct tide_push 
            are_before(push->histogram_times_ms, push->histogram_count, before_ms);
 }
 
-void tide__pace_note(struct tide_ingester *ingester, const struct tide_push *push)
+void tide__throttle_note(struct tide_ingester *ingester, const struct tide_push *push)
 {
     if (is_old(ingester, push))
         atomic_store_explicit(&ingester->old_ms, tide_clock_mono_ms(), memory_order_relaxed);
@@ -106,8 +106,8 @@ static bool has_old(const struct tide_ingester *ingester, struct tide_slice byte
     return old;
 }
 
-bool tide__pace_hold(struct tide_ingester *ingester, uint32_t shard, struct tide_buf *bytes,
-                     tide_push_done done, void *done_context)
+bool tide__throttle_hold(struct tide_ingester *ingester, uint32_t shard, struct tide_buf *bytes,
+                         tide_push_done done, void *done_context)
 {
     struct pace *pace = ingester->pace;
     const int64_t now_ms = tide_clock_mono_ms();
@@ -214,7 +214,7 @@ static int64_t turn(void *context)
     return more ? POLL_MS : TIDE_WORKER_IDLE;
 }
 
-enum tide_err tide__pace_start(struct tide_ingester *ingester)
+enum tide_err tide__throttle_start(struct tide_ingester *ingester)
 {
     struct pace *pace = tide_mem_new(sizeof(*pace));
 
@@ -227,7 +227,7 @@ enum tide_err tide__pace_start(struct tide_ingester *ingester)
     return tide_worker_new(turn, pace, 1, &pace->worker);
 }
 
-void tide__pace_stop(struct tide_ingester *ingester)
+void tide__throttle_stop(struct tide_ingester *ingester)
 {
     struct pace *pace = ingester->pace;
 
@@ -240,7 +240,7 @@ void tide__pace_stop(struct tide_ingester *ingester)
     tide_worker_stop(pace->worker);
 }
 
-void tide__pace_free(struct tide_ingester *ingester)
+void tide__throttle_free(struct tide_ingester *ingester)
 {
     struct pace *pace = ingester->pace;
 

@@ -13,7 +13,7 @@
 /* The strings of the entry follow it. */
 struct block {
     struct tide_block_entry entry;
-    bool expired; /* For tide__blocks_expire(). */
+    bool expired; /* For tide__catalog_expire(). */
 };
 
 struct tombstone {
@@ -24,13 +24,13 @@ struct tombstone {
 
 static bool has_rows(const struct tide_block_entry *entry)
 {
-    return tide_level_row_ms(entry->level) > 0;
+    return tide_level_resolution_ms(entry->level) > 0;
 }
 
 /* ---- Changes ---- */
 
 /* Rows have times up to this long after their samples. */
-#define ROW_MS_MAX tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1]
+#define ROW_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
 static void note_change(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
                         int64_t max_ms)
@@ -71,22 +71,22 @@ static bool is_at(const struct blocks *blocks, size_t i, struct tide_slice name)
     return i < blocks->count && tide_slice_eq(blocks->list[i]->entry.name, name);
 }
 
-const struct tide_block_entry *tide__blocks_at(const struct blocks *blocks, size_t i)
+const struct tide_block_entry *tide__catalog_at(const struct blocks *blocks, size_t i)
 {
     return &blocks->list[i]->entry;
 }
 
-const struct tide_block_entry *tide__blocks_find(const struct blocks *blocks,
-                                                 struct tide_slice name)
+const struct tide_block_entry *tide__catalog_find(const struct blocks *blocks,
+                                                  struct tide_slice name)
 {
     const size_t at = place_of(blocks, name);
 
     return is_at(blocks, at, name) ? &blocks->list[at]->entry : NULL;
 }
 
-bool tide__blocks_has(const struct blocks *blocks, struct tide_slice name)
+bool tide__catalog_has(const struct blocks *blocks, struct tide_slice name)
 {
-    return tide__blocks_find(blocks, name) != NULL;
+    return tide__catalog_find(blocks, name) != NULL;
 }
 
 /* Gets the places of the tenant's blocks around a place. Names begin with the tenant, so its blocks
@@ -101,8 +101,8 @@ static void tenant_places(const struct blocks *blocks, struct tide_slice tenant,
         ++*end;
 }
 
-bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenant,
-                            struct tide_slice name, uint64_t index)
+bool tide__catalog_use_index(const struct blocks *blocks, struct tide_slice tenant,
+                             struct tide_slice name, uint64_t index)
 {
     size_t first, end;
 
@@ -113,12 +113,12 @@ bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenan
     return false;
 }
 
-uint64_t tide__blocks_next(struct blocks *blocks)
+uint64_t tide__catalog_next_index(struct blocks *blocks)
 {
     return blocks->last += 2;
 }
 
-enum tide_err tide__blocks_add(struct blocks *blocks, const struct tide_block_entry *entry)
+enum tide_err tide__catalog_add(struct blocks *blocks, const struct tide_block_entry *entry)
 {
     const size_t place = place_of(blocks, entry->name);
     struct block *block;
@@ -169,8 +169,8 @@ static bool is_made_of(const struct tide_block_entry *rows, const struct tide_bl
            tide_slice_eq(rows->tenant, block->tenant);
 }
 
-void tide__blocks_tell_replaced(const struct blocks *blocks, struct tide_slice name,
-                                const struct tide_catalog_sink *sink)
+void tide__catalog_list_replaced(const struct blocks *blocks, struct tide_slice name,
+                                 const struct tide_catalog_sink *sink)
 {
     const size_t at = place_of(blocks, name);
     size_t first, end;
@@ -183,7 +183,7 @@ void tide__blocks_tell_replaced(const struct blocks *blocks, struct tide_slice n
             sink->block(sink->context, &blocks->list[i]->entry);
 }
 
-void tide__blocks_replace(struct blocks *blocks, struct tide_slice name)
+void tide__catalog_replace(struct blocks *blocks, struct tide_slice name)
 {
     const size_t at = place_of(blocks, name);
     struct block *gone;
@@ -207,7 +207,7 @@ void tide__blocks_replace(struct blocks *blocks, struct tide_slice name)
     block_free(blocks, gone);
 }
 
-void tide__blocks_renew(struct blocks *blocks, struct tide_slice name, uint64_t index)
+void tide__catalog_reindex(struct blocks *blocks, struct tide_slice name, uint64_t index)
 {
     const size_t at = place_of(blocks, name);
     size_t first, end;
@@ -268,7 +268,7 @@ static int64_t fitting_since(struct block *const *list, size_t count, bool rows,
 /* Blocks of a tenant are kept if they have a sample at this time or later. */
 struct kept_since {
     int64_t samples_ms;
-    int64_t rows_ms[TIDE_ROW_LENGTHS];
+    int64_t rows_ms[TIDE_RESOLUTIONS];
 };
 
 static int64_t later(int64_t a_ms, int64_t b_ms)
@@ -279,9 +279,9 @@ static int64_t later(int64_t a_ms, int64_t b_ms)
 static struct kept_since kept_in_time(const struct tide_retention *retention, int64_t now_ms)
 {
     struct kept_since since = {.samples_ms = tide__time_before(now_ms, retention->time_ms)};
-    int64_t *const longest_ms = &since.rows_ms[TIDE_ROW_LENGTHS - 1];
+    int64_t *const longest_ms = &since.rows_ms[TIDE_RESOLUTIONS - 1];
 
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
         since.rows_ms[i] = retention->rows_ms[i] == 0
                                ? since.samples_ms
                                : tide__time_before(now_ms, retention->rows_ms[i]);
@@ -303,7 +303,7 @@ static struct kept_since kept_in_size(struct block *const *list, size_t count, u
     const int64_t samples_ms =
         fitting_since(list, count, false, rows < bytes_max ? bytes_max - rows : 0, newest_ms);
 
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
         since.rows_ms[i] = later(since.rows_ms[i], fitting_ms);
     since.samples_ms = later(later(since.samples_ms, fitting_ms), samples_ms);
     return since;
@@ -313,8 +313,8 @@ static bool is_kept(const struct tide_block_entry *entry, const struct kept_sinc
 {
     int64_t since_ms = since->samples_ms;
 
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++)
-        if (tide_level_row_ms(entry->level) == tide_row_lengths_ms[i])
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
+        if (tide_level_resolution_ms(entry->level) == tide_resolutions_ms[i])
             since_ms = since->rows_ms[i];
     return entry->max_ms >= since_ms;
 }
@@ -333,10 +333,10 @@ static struct policy policy_at(const struct blocks *blocks, size_t first,
                                const struct shard_rules *rules, const struct expiry *expiry)
 {
     const struct tide_slice tenant = blocks->list[first]->entry.tenant;
-    const struct tide_retention retention = tide__rules_retention(rules, tenant);
+    const struct tide_retention retention = tide__shard_settings_retention(rules, tenant);
     struct policy p = {.list = &blocks->list[first],
                        .in_time = kept_in_time(&retention, expiry->now_ms),
-                       .waits = tide__rules_downsampling_wait(rules, tenant) > 0};
+                       .waits = tide__shard_settings_downsampling_wait(rules, tenant) > 0};
 
     while (first + p.count < blocks->count && tide_slice_eq(p.list[p.count]->entry.tenant, tenant))
         p.count++;
@@ -353,7 +353,7 @@ static bool joins(const struct tide_block_entry *late, const struct tide_block_e
     return late != block && !has_rows(late) && late->min_ms <= block->max_ms &&
            late->max_ms >= block->min_ms &&
            (late->level == 0 ||
-            (uint64_t)late->max_ms - (uint64_t)late->min_ms < (uint64_t)TIDE_BLOCK_FORTNIGHT_MS);
+            (uint64_t)late->max_ms - (uint64_t)late->min_ms < (uint64_t)TIDE_BLOCK_RANGE_MS);
 }
 
 /* Returns whether rows that are kept stand for all samples of the block's time. Rows cannot take up
@@ -376,7 +376,7 @@ static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
 {
     if (is_kept(entry, &p->since))
         return true;
-    for (size_t i = 0; p->waits && !has_rows(entry) && i < TIDE_ROW_LENGTHS; i++)
+    for (size_t i = 0; p->waits && !has_rows(entry) && i < TIDE_RESOLUTIONS; i++)
         if (entry->max_ms >= p->since.rows_ms[i])
             return !is_downsampled(p, entry);
     return false;
@@ -425,8 +425,8 @@ static void mark_expired(const struct policy *p, const struct policy *previous,
             expiry->gone(expiry->context, p->list[0]->entry.tenant, &gone[by_size], by_size == 1);
 }
 
-void tide__blocks_expire(struct blocks *blocks, const struct shard_rules *rules,
-                         const struct expiry *expiry)
+void tide__catalog_expire(struct blocks *blocks, const struct shard_rules *rules,
+                          const struct expiry *expiry)
 {
     size_t kept = 0;
 
@@ -448,15 +448,16 @@ void tide__blocks_expire(struct blocks *blocks, const struct shard_rules *rules,
     tide__tombstones_expire(blocks);
 }
 
-void tide__blocks_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
-                               const struct expiry *expiry)
+void tide__catalog_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
+                                const struct expiry *expiry)
 {
     for (size_t first = 0; first < blocks->count;) {
         const struct tide_slice tenant = blocks->list[first]->entry.tenant;
         const struct policy p = policy_at(blocks, first, rules, expiry),
                             previous = policy_at(blocks, first, expiry->previous, expiry);
         const int64_t selected_ms = tide__time_before(
-            expiry->now_ms, tide__rules_new_selector_time(expiry->previous, rules, tenant));
+            expiry->now_ms,
+            tide__shard_settings_new_selector_time(expiry->previous, rules, tenant));
         struct gone_blocks risk = {0};
 
         for (size_t i = 0; i < p.count; i++) {
@@ -624,7 +625,7 @@ enum tide_err tide__tombstones_add(struct blocks *blocks, const Store__Tombstone
 
 /* ---- All of them ---- */
 
-void tide__blocks_deinit(struct blocks *blocks)
+void tide__catalog_deinit(struct blocks *blocks)
 {
     for (size_t i = 0; i < blocks->count; i++)
         tide_mem_free(blocks->list[i]);
@@ -662,25 +663,25 @@ static void tell_tombstones(const struct blocks *blocks, struct tide_slice tenan
     }
 }
 
-void tide__blocks_tell(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                       int64_t max_ms, const struct tide_catalog_sink *sink)
+void tide__catalog_list(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                        int64_t max_ms, const struct tide_catalog_sink *sink)
 {
     tell_blocks(blocks, tenant, min_ms, max_ms, sink);
     tell_tombstones(blocks, tenant, min_ms, max_ms, true, true, sink);
 }
 
-void tide__blocks_look_begin(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                             int64_t max_ms, const struct tide_catalog_sink *sink,
-                             struct blocks_look *look)
+void tide__catalog_read_begin(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                              int64_t max_ms, const struct tide_catalog_sink *sink,
+                              struct blocks_look *look)
 {
     *look = (struct blocks_look){blocks->spans, blocks->merges};
     tell_tombstones(blocks, tenant, min_ms, max_ms, true, false, sink);
 }
 
-enum tide_err tide__blocks_look_end(const struct blocks *blocks, struct tide_slice tenant,
-                                    int64_t min_ms, int64_t max_ms,
-                                    const struct tide_catalog_sink *sink,
-                                    const struct blocks_look *look)
+enum tide_err tide__catalog_read_end(const struct blocks *blocks, struct tide_slice tenant,
+                                     int64_t min_ms, int64_t max_ms,
+                                     const struct tide_catalog_sink *sink,
+                                     const struct blocks_look *look)
 {
     /* The reader may have looked at the heads before new results arrived, and a merge may have
      * erased the old ones since. */
@@ -698,8 +699,8 @@ static void used(struct blocks *blocks, uint64_t index)
         blocks->last = index + index % 2;
 }
 
-enum tide_err tide__blocks_restore(struct blocks *blocks, const Store__Catalog *catalog,
-                                   uint32_t shard)
+enum tide_err tide__catalog_restore(struct blocks *blocks, const Store__Catalog *catalog,
+                                    uint32_t shard)
 {
     enum tide_err err = TIDE_OK;
 
@@ -711,7 +712,7 @@ enum tide_err tide__blocks_restore(struct blocks *blocks, const Store__Catalog *
         err = tide_block_entry_from_message(catalog->blocks[i], &entry);
         entry.shard = shard;
         if (err == TIDE_OK)
-            err = tide__blocks_add(blocks, &entry);
+            err = tide__catalog_add(blocks, &entry);
         if (err == TIDE_OK)
             used(blocks, entry.index);
     }

@@ -38,32 +38,32 @@ struct blocks {
     void (*changed)(void *context, struct tide_slice tenant, int64_t min_ms, int64_t max_ms);
     void *changed_context;
 };
-void tide__blocks_deinit(struct blocks *blocks);
+void tide__catalog_deinit(struct blocks *blocks);
 
 /* Returns the index for the next change, which is higher than all before. */
-uint64_t tide__blocks_next(struct blocks *blocks);
+uint64_t tide__catalog_next_index(struct blocks *blocks);
 /* Adds a copy of the entry. Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_EXISTS, there is a block with this
  * name. */
-TIDE_CHECK_RESULT enum tide_err tide__blocks_add(struct blocks *blocks,
-                                                 const struct tide_block_entry *entry);
+TIDE_CHECK_RESULT enum tide_err tide__catalog_add(struct blocks *blocks,
+                                                  const struct tide_block_entry *entry);
 /* Returns the block at place i, below blocks->count. */
-const struct tide_block_entry *tide__blocks_at(const struct blocks *blocks, size_t i);
+const struct tide_block_entry *tide__catalog_at(const struct blocks *blocks, size_t i);
 /* Returns the block with this name, or NULL. */
-const struct tide_block_entry *tide__blocks_find(const struct blocks *blocks,
-                                                 struct tide_slice name);
-bool tide__blocks_has(const struct blocks *blocks, struct tide_slice name);
+const struct tide_block_entry *tide__catalog_find(const struct blocks *blocks,
+                                                  struct tide_slice name);
+bool tide__catalog_has(const struct blocks *blocks, struct tide_slice name);
 /* Returns whether a block of the tenant has this index. `name` is any name that a block of the
  * tenant could have. */
-bool tide__blocks_use_index(const struct blocks *blocks, struct tide_slice tenant,
-                            struct tide_slice name, uint64_t index);
+bool tide__catalog_use_index(const struct blocks *blocks, struct tide_slice tenant,
+                             struct tide_slice name, uint64_t index);
 /* Removes a block that is being replaced, and the rows that were made of its samples. */
-void tide__blocks_replace(struct blocks *blocks, struct tide_slice name);
-/* Gives sink the blocks that tide__blocks_replace() would remove. */
-void tide__blocks_tell_replaced(const struct blocks *blocks, struct tide_slice name,
-                                const struct tide_catalog_sink *sink);
+void tide__catalog_replace(struct blocks *blocks, struct tide_slice name);
+/* Gives sink the blocks that tide__catalog_replace() would remove. */
+void tide__catalog_list_replaced(const struct blocks *blocks, struct tide_slice name,
+                                 const struct tide_catalog_sink *sink);
 /* Gives an unchanged block and its rows a new index, so that they count as newer than earlier
  * tombstones. */
-void tide__blocks_renew(struct blocks *blocks, struct tide_slice name, uint64_t index);
+void tide__catalog_reindex(struct blocks *blocks, struct tide_slice name, uint64_t index);
 /* Blocks of one tenant that were removed for one reason. */
 struct gone_blocks {
     uint64_t blocks, samples, bytes;
@@ -85,12 +85,12 @@ struct expiry {
  * oldest ones of tenants that exceed their size limit. Then removes the tombstones that no block
  * needs any more. Rows may be kept longer than the samples they were made of; then samples stay
  * until they are downsampled. */
-void tide__blocks_expire(struct blocks *blocks, const struct shard_rules *rules,
-                         const struct expiry *expiry);
+void tide__catalog_expire(struct blocks *blocks, const struct shard_rules *rules,
+                          const struct expiry *expiry);
 /* Removes nothing, but gives expiry->gone the blocks that stay only because of expiry->previous,
  * and those in which new selectors may erase samples. For the applier. */
-void tide__blocks_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
-                               const struct expiry *expiry);
+void tide__catalog_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
+                                const struct expiry *expiry);
 /* Removes tombstones for which there is no older block. */
 void tide__tombstones_expire(struct blocks *blocks);
 /* Returns whether a block that exists or is being built may have samples that the tombstone
@@ -107,8 +107,8 @@ TIDE_CHECK_RESULT enum tide_err tide__tombstones_add(struct blocks *blocks,
 
 /* Gives sink the blocks and tombstones of a tenant whose time ranges overlap min_ms to max_ms. An
  * empty tenant stands for all. */
-void tide__blocks_tell(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                       int64_t max_ms, const struct tide_catalog_sink *sink);
+void tide__catalog_list(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                        int64_t max_ms, const struct tide_catalog_sink *sink);
 
 /* Do the same in two steps for a reader that looks at the heads in between. New results are in a
  * head before the list has the tombstone that hides the old ones in blocks. So the first step gives
@@ -117,35 +117,35 @@ void tide__blocks_tell(const struct blocks *blocks, struct tide_slice tenant, in
 struct blocks_look {
     uint64_t spans, merges;
 };
-void tide__blocks_look_begin(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                             int64_t max_ms, const struct tide_catalog_sink *sink,
-                             struct blocks_look *look);
-TIDE_CHECK_RESULT enum tide_err tide__blocks_look_end(const struct blocks *blocks,
-                                                      struct tide_slice tenant, int64_t min_ms,
-                                                      int64_t max_ms,
-                                                      const struct tide_catalog_sink *sink,
-                                                      const struct blocks_look *look);
+void tide__catalog_read_begin(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
+                              int64_t max_ms, const struct tide_catalog_sink *sink,
+                              struct blocks_look *look);
+TIDE_CHECK_RESULT enum tide_err tide__catalog_read_end(const struct blocks *blocks,
+                                                       struct tide_slice tenant, int64_t min_ms,
+                                                       int64_t max_ms,
+                                                       const struct tide_catalog_sink *sink,
+                                                       const struct blocks_look *look);
 
 /* ---- catalog_replace.c ---- */
 
 /* Adds blocks to the list, all with this index. One that is in the list already is left as it is.
  * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__blocks_add_all(struct blocks *blocks, uint32_t shard,
-                                                     uint64_t index,
-                                                     Store__BlockEntry *const *entries,
-                                                     size_t count);
+TIDE_CHECK_RESULT enum tide_err tide__catalog_add_all(struct blocks *blocks, uint32_t shard,
+                                                      uint64_t index,
+                                                      Store__BlockEntry *const *entries,
+                                                      size_t count);
 /* Replaces blocks by others, and removes the tombstones that no block needs any more. Returns
  * TIDE_END if the change was made before. Errors that leave everything as it was: TIDE_ERR_BUSY, it
  * does not fit the list any more; TIDE_ERR_LIMIT, there would be too many blocks. Others:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__blocks_change(struct blocks *blocks, uint32_t shard,
-                                                    const Store__Replace *change);
+TIDE_CHECK_RESULT enum tide_err tide__catalog_change(struct blocks *blocks, uint32_t shard,
+                                                     const Store__Replace *change);
 
 /* ---- Checkpoints ---- */
 
 /* Fills a list from a checkpoint that has no blocks yet, but its `coming` and `last`. Errors:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__blocks_restore(struct blocks *blocks,
-                                                     const Store__Catalog *catalog, uint32_t shard);
+TIDE_CHECK_RESULT enum tide_err
+tide__catalog_restore(struct blocks *blocks, const Store__Catalog *catalog, uint32_t shard);
 
 #endif

@@ -10,8 +10,8 @@
  * merges of a tenant read the same list, the second is refused. */
 #include "catalog_private.h"
 
-enum tide_err tide__blocks_add_all(struct blocks *blocks, uint32_t shard, uint64_t index,
-                                   Store__BlockEntry *const *entries, size_t count)
+enum tide_err tide__catalog_add_all(struct blocks *blocks, uint32_t shard, uint64_t index,
+                                    Store__BlockEntry *const *entries, size_t count)
 {
     enum tide_err err = TIDE_OK;
 
@@ -23,7 +23,7 @@ enum tide_err tide__blocks_add_all(struct blocks *blocks, uint32_t shard, uint64
             break;
         entry.shard = shard;
         entry.index = index;
-        err = tide__blocks_add(blocks, &entry);
+        err = tide__catalog_add(blocks, &entry);
         if (err == TIDE_ERR_EXISTS) /* Names are drawn at random: it was published already. */
             err = TIDE_OK;
     }
@@ -37,14 +37,14 @@ static enum tide_err check_index(const struct blocks *blocks, const Store__Repla
         return TIDE_ERR_BUSY;
     for (size_t i = 0; i < change->n_with; i++) {
         const struct tide_block_entry *entry =
-            tide__blocks_find(blocks, tide_proto_slice(change->with[i]->name));
+            tide__catalog_find(blocks, tide_proto_slice(change->with[i]->name));
 
         if (entry != NULL && entry->index == change->seen)
             return TIDE_END;
     }
     return change->n_with > 0 &&
-                   tide__blocks_use_index(blocks, tide_proto_slice(change->with[0]->tenant),
-                                          tide_proto_slice(change->with[0]->name), change->seen)
+                   tide__catalog_use_index(blocks, tide_proto_slice(change->with[0]->tenant),
+                                           tide_proto_slice(change->with[0]->name), change->seen)
                ? TIDE_ERR_BUSY
                : TIDE_OK;
 }
@@ -54,9 +54,9 @@ static enum tide_err check(const struct blocks *blocks, const Store__Replace *ch
     size_t old = 0, new = 0;
 
     for (size_t i = 0; i < change->n_names; i++)
-        old += tide__blocks_has(blocks, tide_proto_slice(change->names[i]));
+        old += tide__catalog_has(blocks, tide_proto_slice(change->names[i]));
     for (size_t i = 0; i < change->n_with; i++)
-        new += tide__blocks_has(blocks, tide_proto_slice(change->with[i]->name));
+        new += tide__catalog_has(blocks, tide_proto_slice(change->with[i]->name));
     /* A compactor that lost the answer asks again. If one of its blocks is in the list, its change
      * was made, and it must not delete them. */
     if (old < change->n_names)
@@ -67,8 +67,8 @@ static enum tide_err check(const struct blocks *blocks, const Store__Replace *ch
     return check_index(blocks, change);
 }
 
-enum tide_err tide__blocks_change(struct blocks *blocks, uint32_t shard,
-                                  const Store__Replace *change)
+enum tide_err tide__catalog_change(struct blocks *blocks, uint32_t shard,
+                                   const Store__Replace *change)
 {
     enum tide_err err = check(blocks, change);
 
@@ -77,15 +77,15 @@ enum tide_err tide__blocks_change(struct blocks *blocks, uint32_t shard,
     if (change->n_names == 1 && change->n_with == 1 &&
         tide_slice_eq(tide_proto_slice(change->with[0]->name),
                       tide_proto_slice(change->names[0]))) {
-        tide__blocks_renew(blocks, tide_proto_slice(change->names[0]), change->seen);
+        tide__catalog_reindex(blocks, tide_proto_slice(change->names[0]), change->seen);
     } else {
         for (size_t i = 0; i < change->n_names; i++)
-            tide__blocks_replace(blocks, tide_proto_slice(change->names[i]));
+            tide__catalog_replace(blocks, tide_proto_slice(change->names[i]));
         /* The new blocks are added afterwards, because a block may be in both lists. */
-        err = tide__blocks_add_all(blocks, shard, change->seen, change->with, change->n_with);
+        err = tide__catalog_add_all(blocks, shard, change->seen, change->with, change->n_with);
     }
     blocks->merges++;
-    (void)tide__blocks_next(blocks); /* The next merge gets another index. */
+    (void)tide__catalog_next_index(blocks); /* The next merge gets another index. */
     tide__tombstones_expire(blocks);
     return err;
 }

@@ -20,9 +20,9 @@ TIDE_COUNTER(checkpoint_failures, "tide_ingester_checkpoint_failures_total", "",
              "Checkpoints that failed.");
 TIDE_COUNTER(checkpoint_bytes_written, "tide_ingester_checkpoint_written_bytes_total", "",
              "Bytes of checkpoints.");
-TIDE_HISTOGRAM_SECONDS(freeze_seconds, "tide_ingester_checkpoint_freeze_seconds", "",
+TIDE_HISTOGRAM_SECONDS(freeze_seconds, "tide_ingester_checkpoint_freeze_duration_seconds", "",
                        "How long one shard's writes waited for its state to be copied.");
-TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_seconds", "",
+TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_duration_seconds", "",
                        "How long a checkpoint took.");
 
 /* ---- What is copied ---- */
@@ -71,7 +71,7 @@ static enum tide_err freeze_tenant(struct tenant *tenant, struct frozen_tenant *
 
     out->tenant = tide__tenant_ref(tenant);
     tide_exemplars_write(atomic_load(&tenant->exemplars), &out->exemplars);
-    tide_metadata_store_write(atomic_load(&tenant->metadata), &out->metadata);
+    tide_metadata_table_write(atomic_load(&tenant->metadata), &out->metadata);
     err = tide_buf_ok(&out->exemplars);
     if (err == TIDE_OK)
         err = tide_buf_ok(&out->metadata);
@@ -93,16 +93,16 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf catalog = {0};
-    const struct tide_catalog_sink sink = tide_catalog_gather(&catalog);
+    const struct tide_catalog_sink sink = tide_catalog_encoder(&catalog);
     Store__State message = STORE__STATE__INIT;
-    bool told = arena != NULL && tide__documents_tell(&state->documents, arena, &message.documents,
+    bool told = arena != NULL && tide__kv_to_messages(&state->documents, arena, &message.documents,
                                                       &message.n_documents);
 
     message.shard = shard;
     message.index = index;
-    message.rules = arena == NULL ? NULL : tide__rules_to_message(&state->rules, 1, arena);
+    message.rules = arena == NULL ? NULL : tide__shard_settings_to_message(&state->rules, 1, arena);
     if (state->grace.active && told) {
-        message.previous_rules = tide__rules_to_message(&state->grace.previous, 1, arena);
+        message.previous_rules = tide__shard_settings_to_message(&state->grace.previous, 1, arena);
         told = message.previous_rules != NULL;
     }
     message.now_ms = state->time.now_ms;
@@ -121,10 +121,10 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     message.n_ref_bases = TENANT_BUCKETS;
     message.ref_bases = (uint32_t *)(uintptr_t)state->ref_bases;
     if (state->quotas.round != 0 || state->quotas.listed)
-        message.quotas = arena == NULL ? NULL : tide__quotas_tell(&state->quotas, arena);
+        message.quotas = arena == NULL ? NULL : tide__quotas_to_message(&state->quotas, arena);
     told = told && (message.quotas != NULL || (state->quotas.round == 0 && !state->quotas.listed));
     tide_proto_write_sized(&message, out);
-    tide__blocks_tell(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
     tide_buf_bytes(out, tide_buf_view(&catalog));
     out->failed = out->failed || message.rules == NULL || !told || catalog.failed;
     tide_buf_deinit(&catalog);
@@ -266,7 +266,7 @@ static enum tide_err adopt(struct shard *shard, uint64_t index, const Store__Man
     }
     pthread_mutex_unlock(&shard->files_lock);
     if (sweep)
-        tide__checkpoint_sweep(shard, false);
+        tide__checkpoint_cleanup(shard, false);
     return TIDE_OK;
 }
 

@@ -40,11 +40,11 @@ static enum tide_err restore_stores(const struct shard_state *state, struct tena
             err = tide_exemplars_restore(store, exemplars);
     }
     if (err == TIDE_OK && !tide_slice_eq(metadata, TIDE_SLICE("\0"))) {
-        struct tide_metadata_store *store;
+        struct tide_metadata_table *store;
 
         err = tide__tenant_metadata(tenant, &store);
         if (err == TIDE_OK)
-            err = tide_metadata_store_restore(store, metadata);
+            err = tide_metadata_table_restore(store, metadata);
     }
     return err;
 }
@@ -82,8 +82,8 @@ static enum tide_err restore_tenant(struct shard_state *state, struct tide_reade
     if (err == TIDE_OK && (more & TIDE__TENANT_LEGACY_MERGED) != 0)
         err = (more & TIDE__TENANT_TABLE(TABLE_MERGED)) != 0
                   ? TIDE_ERR_CORRUPT
-                  : tide__merged_restore_legacy(&tenant->tables[TABLE_MERGED], tide_get_bytes(r),
-                                                tide_head_ref_count(head));
+                  : tide__ha_series_restore_legacy(&tenant->tables[TABLE_MERGED], tide_get_bytes(r),
+                                                   tide_head_ref_count(head));
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if ((more & TIDE__TENANT_TABLE(i)) != 0)
             err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r),
@@ -121,10 +121,10 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
                                 .deferred_samples = message->seal_deferred};
     state->blocks.coming = message->seal_blocks;
     state->blocks.last = message->blocks_last;
-    err = tide__documents_restore(&state->documents, message->documents, message->n_documents);
+    err = tide__kv_restore(&state->documents, message->documents, message->n_documents);
     if (err == TIDE_OK && message->quotas != NULL)
         err = tide__quotas_restore(&state->quotas, message->quotas);
-    return err == TIDE_OK ? tide__blocks_restore(&state->blocks, catalog, message->shard) : err;
+    return err == TIDE_OK ? tide__catalog_restore(&state->blocks, catalog, message->shard) : err;
 }
 
 /* Reads what tide__state_write() wrote. */
@@ -151,8 +151,8 @@ static enum tide_err read_state(struct shard_state *state, uint32_t shard, uint6
     err = restore_state(state, message, catalog);
     state->grace.active = message->pause_ms > 0;
     if (err == TIDE_OK && message->previous_rules != NULL)
-        err = tide__rules_from_message(message->previous_rules, &state->grace.previous);
-    return err == TIDE_OK ? tide__rules_from_message(message->rules, &state->rules) : err;
+        err = tide__shard_settings_from_message(message->previous_rules, &state->grace.previous);
+    return err == TIDE_OK ? tide__shard_settings_from_message(message->rules, &state->rules) : err;
 }
 
 static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uint64_t index,
@@ -338,7 +338,7 @@ enum tide_err tide__checkpoint_check(const struct shard *shard, uint64_t last_in
     return err;
 }
 
-void tide__checkpoint_sweep(struct shard *shard, bool fetched)
+void tide__checkpoint_cleanup(struct shard *shard, bool fetched)
 {
     char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
     DIR *dir;

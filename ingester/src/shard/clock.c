@@ -49,7 +49,7 @@ void tide__clock_learn(struct shard *shard, const struct tide_raft_members *memb
         all++;
         count += cluster->clock_of(cluster->context, TIDE_RAFT_NODE_OF(replica), &clocks_ms[count]);
     }
-    most_ms = tide__time_of_most(clocks_ms, count, all);
+    most_ms = tide__time_of_quorum(clocks_ms, count, all);
     atomic_store_explicit(&shard->clock_offset_ms,
                           most_ms == INT64_MIN ? INT64_MIN : most_ms - tide_clock_mono_ms(),
                           memory_order_relaxed);
@@ -106,12 +106,12 @@ static void tell(struct shard *shard, int64_t passed_ms, int64_t ago_ms)
     tide_buf_deinit(&item);
 }
 
-void tide__clock_tell(struct shard *shard, int64_t passed_ms)
+void tide__clock_propose(struct shard *shard, int64_t passed_ms)
 {
     tell(shard, passed_ms, 0);
 }
 
-bool tide__clock_tell_due(struct shard *shard, bool now)
+bool tide__clock_propose_due(struct shard *shard, bool now)
 {
     const int64_t mono_ms = tide_clock_mono_ms();
     const uint64_t term = atomic_load_explicit(&shard->term, memory_order_relaxed);

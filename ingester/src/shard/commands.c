@@ -21,14 +21,14 @@ static void rules_done(void *context, const struct tide_push_result *result)
     tide__shard_changed(shard);
 }
 
-void tide__shard_rules_propose(struct shard *shard)
+void tide__shard_settings_propose(struct shard *shard)
 {
     struct tide_buf item = {0};
 
     atomic_store_explicit(&shard->rules_failed, false, memory_order_relaxed);
-    tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_SERIES_LIMITS ? TIDE__ITEM_TENANT_RULES
-                                                                    : TIDE__ITEM_RULES);
-    tide__rules_wanted_write(shard->ingester, &item);
+    tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_SERIES_LIMITS ? TIDE__ITEM_TENANT_SETTINGS
+                                                                    : TIDE__ITEM_SETTINGS);
+    tide__desired_settings_write(shard->ingester, &item);
     if (tide_buf_ok(&item) == TIDE_OK)
         tide__shard_propose(shard, &item, rules_done, shard, NULL);
     else
@@ -36,13 +36,13 @@ void tide__shard_rules_propose(struct shard *shard)
     tide_buf_deinit(&item);
 }
 
-bool tide__shard_rules_differ(const struct shard *shard)
+bool tide__shard_settings_differ(const struct shard *shard)
 {
     struct tide_buf wanted = {0}, here = {0};
     bool differ;
 
-    tide__rules_wanted_write(shard->ingester, &wanted);
-    tide__rules_write(&shard->state->rules, 1, &here);
+    tide__desired_settings_write(shard->ingester, &wanted);
+    tide__shard_settings_write(&shard->state->rules, 1, &here);
     differ = wanted.failed || here.failed ||
              !tide_slice_eq(tide_buf_view(&wanted), tide_buf_view(&here));
     tide_buf_deinit(&wanted);
@@ -50,13 +50,13 @@ bool tide__shard_rules_differ(const struct shard *shard)
     return differ;
 }
 
-static enum tide_err apply_rules(struct shard *shard, const Store__Rules *message)
+static enum tide_err apply_rules(struct shard *shard, const Store__Settings *message)
 {
     struct shard_rules rules;
-    enum tide_err err = tide__rules_from_message(message, &rules);
+    enum tide_err err = tide__shard_settings_from_message(message, &rules);
 
     if (err == TIDE_OK)
-        err = tide__grace_rules_set(shard, &rules);
+        err = tide__grace_settings_set(shard, &rules);
     return err == TIDE_OK ? tide__retention_apply(shard) : err;
 }
 
@@ -74,11 +74,11 @@ static enum tide_err apply_clock(struct shard *shard, const Store__Clock *clock)
     struct shard_state *state = shard->state;
     enum tide_err err;
 
-    tide__time_tell(&state->time, clock->clock_ms, clock->passed_ms);
+    tide__time_update(&state->time, clock->clock_ms, clock->passed_ms);
     atomic_store_explicit(&state->now_ms, state->time.now_ms, memory_order_relaxed);
     tide__published_begin(state);
     tide__grace_advance(shard);
-    tide__standing_advance(shard);
+    tide__selector_retention_advance(shard);
     err = tide__idle_expire(state);
     return err == TIDE_OK ? tide__retention_apply(shard) : err;
 }
@@ -106,9 +106,9 @@ static enum tide_err apply_digest(struct shard *shard, uint64_t index)
 static const ProtobufCMessageDescriptor *type_of(uint8_t kind)
 {
     switch (kind) {
-    case TIDE__ITEM_RULES:
-    case TIDE__ITEM_TENANT_RULES:
-        return &store__rules__descriptor;
+    case TIDE__ITEM_SETTINGS:
+    case TIDE__ITEM_TENANT_SETTINGS:
+        return &store__settings__descriptor;
     case TIDE__ITEM_QUOTAS:
         return &store__quotas__descriptor;
     case TIDE__ITEM_DIGEST:
@@ -138,8 +138,8 @@ static enum tide_err apply_message(struct shard *shard, uint64_t index, uint8_t 
                                    const void *message, enum tide_err *outcome)
 {
     switch (kind) {
-    case TIDE__ITEM_RULES:
-    case TIDE__ITEM_TENANT_RULES:
+    case TIDE__ITEM_SETTINGS:
+    case TIDE__ITEM_TENANT_SETTINGS:
         return apply_rules(shard, message);
     case TIDE__ITEM_QUOTAS:
         return tide__apply_quotas(shard, message);

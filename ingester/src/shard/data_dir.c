@@ -132,7 +132,7 @@ static enum tide_err store_check(struct tide_ingester *ingester, const char *lin
     return TIDE_OK;
 }
 
-enum tide_err tide__store_open(struct tide_ingester *ingester, struct tide_diag *diag)
+enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     char lines[TIDE__TEXT_BYTES];
     enum tide_err err = tide__text_read(ingester, "store", lines, diag);
@@ -177,8 +177,8 @@ enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint6
 
 /* ---- The newest cluster map seen ---- */
 
-enum tide_err tide__store_seen_read(const struct tide_ingester *ingester, uint64_t *version,
-                                    struct tide_diag *diag)
+enum tide_err tide__map_version_read(const struct tide_ingester *ingester, uint64_t *version,
+                                     struct tide_diag *diag)
 {
     char lines[TIDE__TEXT_BYTES];
     unsigned long long value = 0;
@@ -198,8 +198,8 @@ enum tide_err tide__store_seen_read(const struct tide_ingester *ingester, uint64
     return err;
 }
 
-enum tide_err tide__store_seen_write(const struct tide_ingester *ingester, uint64_t version,
-                                     struct tide_diag *diag)
+enum tide_err tide__map_version_write(const struct tide_ingester *ingester, uint64_t version,
+                                      struct tide_diag *diag)
 {
     char lines[40];
 

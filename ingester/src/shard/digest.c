@@ -144,7 +144,7 @@ static enum tide_err add_tenant(struct digest *digest, struct tenant *tenant)
     tide_buf_bytes(&digest->block, tenant->name);
     tide_buf_u32(&digest->block, tenant->ref_base);
     tide_exemplars_write(atomic_load(&tenant->exemplars), &digest->block);
-    tide_metadata_store_write(atomic_load(&tenant->metadata), &digest->block);
+    tide_metadata_table_write(atomic_load(&tenant->metadata), &digest->block);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_write(&tenant->tables[i], &digest->block);
     tide_buf_byte(&digest->block, tenant->deferred != NULL);

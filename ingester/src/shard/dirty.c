@@ -16,7 +16,7 @@ static uint32_t next_number(struct changes *changes)
     return number != 0 ? number : next_number(changes);
 }
 
-void tide__shard_rests(void *context, bool rests)
+void tide__shard_quiescent(void *context, bool rests)
 {
     struct shard *shard = context;
     struct changes *changes = &shard->ingester->changes;
@@ -38,7 +38,7 @@ void tide__shard_changed(struct shard *shard)
         ;
 }
 
-void tide__looks_begin(struct looks *looks)
+void tide__dirty_begin(struct looks *looks)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
@@ -58,12 +58,12 @@ bool tide__shard_has_changed(void *context, uint32_t id, uint32_t *seen)
     return changed;
 }
 
-bool tide__looks_due(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
+bool tide__dirty_check(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
 {
     return tide__shard_has_changed(ingester, id, &looks->seen[id]) || looks->all;
 }
 
-struct shard *tide__looks_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
+struct shard *tide__dirty_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
 {
-    return tide__looks_due(looks, ingester, id) ? tide__shard_use(ingester, id) : NULL;
+    return tide__dirty_check(looks, ingester, id) ? tide__shard_use(ingester, id) : NULL;
 }

@@ -16,7 +16,7 @@ static enum tide_err format_write(const struct tide_ingester *ingester, struct t
     char lines[200];
 
     snprintf(lines, sizeof(lines), "level %u\nnext %u\nwaited-ms %lld\nprogram %s\n", format->level,
-             format->next, (long long)format->waited_ms, tide_format_program());
+             format->next, (long long)format->waited_ms, tide_format_program_version());
     return tide__text_write(ingester, "format", lines, diag);
 }
 
@@ -33,9 +33,10 @@ static enum tide_err format_parse(struct tide_ingester *ingester, const char *li
                &out->next, &waited_ms, program) != 4)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the format level is missing", path);
     out->waited_ms = waited_ms;
-    if (out->level > tide_format_known())
-        return tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_REFUSAL, path, out->level,
-                             tide_format_program(), tide_format_known(), program);
+    if (out->level > tide_format_supported())
+        return tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_UNSUPPORTED_MESSAGE, path,
+                             out->level, tide_format_program_version(), tide_format_supported(),
+                             program);
     return TIDE_OK;
 }
 
@@ -48,9 +49,9 @@ enum tide_err tide__format_open(struct tide_ingester *ingester, struct tide_diag
     ingester->format.level = 1;
     if (err == TIDE_OK && lines[0] != '\0') {
         err = format_parse(ingester, lines, diag);
-    } else if (err == TIDE_OK && access(log_path, F_OK) != 0 && tide_format_known() > 1) {
+    } else if (err == TIDE_OK && access(log_path, F_OK) != 0 && tide_format_supported() > 1) {
         /* In a new store there is nothing to go back to. */
-        ingester->format.level = tide_format_known();
+        ingester->format.level = tide_format_supported();
         err = format_write(ingester, diag);
     }
     if (err == TIDE_OK)
@@ -65,7 +66,7 @@ void tide__format_keep(struct tide_ingester *ingester)
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide_diag diag = {{0}};
 
-    if (!tide_format_step(&ingester->format, tide_format_known(), now_ms - ingester->format_ms,
+    if (!tide_format_step(&ingester->format, tide_format_supported(), now_ms - ingester->format_ms,
                           ingester->options.format_after_ms))
         return;
     if (format_write(ingester, &diag) != TIDE_OK) {

@@ -12,7 +12,7 @@ struct document {
     uint64_t version;
 };
 
-void tide__documents_deinit(struct documents *documents)
+void tide__kv_deinit(struct documents *documents)
 {
     for (size_t i = 0; i < documents->count; i++)
         tide_mem_free(documents->list[i]);
@@ -124,8 +124,8 @@ enum tide_err tide__apply_put(struct shard *shard, uint64_t index, const Store__
         *outcome = TIDE_ERR_BUSY;
         return TIDE_OK;
     }
-    if (!put->remove && ((!there && documents->count >= TIDE__DOCUMENTS_MAX) ||
-                         documents->bytes + put->value.len > TIDE__DOCUMENTS_BYTES_MAX + present)) {
+    if (!put->remove && ((!there && documents->count >= TIDE__KV_MAX) ||
+                         documents->bytes + put->value.len > TIDE__KV_BYTES_MAX + present)) {
         *outcome = TIDE_ERR_LIMIT;
         return TIDE_OK;
     }
@@ -135,21 +135,20 @@ enum tide_err tide__apply_put(struct shard *shard, uint64_t index, const Store__
     return err;
 }
 
-static void to_message(const struct document *document, Store__Document *out)
+static void to_message(const struct document *document, Store__KvEntry *out)
 {
-    store__document__init(out);
+    store__kv_entry__init(out);
     out->key = tide_proto_bytes(document->key);
     out->value = tide_proto_bytes(document->value);
     out->version = document->version;
 }
 
-bool tide__documents_tell(const struct documents *documents, struct tide_arena *arena,
-                          Store__Document ***out, size_t *count)
+bool tide__kv_to_messages(const struct documents *documents, struct tide_arena *arena,
+                          Store__KvEntry ***out, size_t *count)
 {
-    Store__Document *messages =
-        tide_arena_new_array(arena, documents->count + 1, sizeof(*messages));
-    Store__Document **list =
-        tide_arena_new_array(arena, documents->count + 1, sizeof(Store__Document *));
+    Store__KvEntry *messages = tide_arena_new_array(arena, documents->count + 1, sizeof(*messages));
+    Store__KvEntry **list =
+        tide_arena_new_array(arena, documents->count + 1, sizeof(Store__KvEntry *));
 
     if (messages == NULL || list == NULL)
         return false;
@@ -162,8 +161,8 @@ bool tide__documents_tell(const struct documents *documents, struct tide_arena *
     return true;
 }
 
-enum tide_err tide__documents_restore(struct documents *documents, Store__Document *const *messages,
-                                      size_t count)
+enum tide_err tide__kv_restore(struct documents *documents, Store__KvEntry *const *messages,
+                               size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const struct tide_slice key = tide_proto_slice(messages[i]->key);
@@ -187,21 +186,20 @@ enum tide_err tide__documents_restore(struct documents *documents, Store__Docume
 
 /* ---- Calls ---- */
 
-enum tide_err tide_ingester_document_put(struct tide_ingester *ingester, uint32_t id,
-                                         const Store__Put *put, uint64_t *version,
-                                         struct tide_diag *diag)
+enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t id,
+                                   const Store__Put *put, uint64_t *version, struct tide_diag *diag)
 {
     struct shard *shard;
     struct tide_buf item = {0};
     enum tide_err err = TIDE_ERR_NOT_LEADER;
 
-    if (put->key.len == 0 || put->key.len > TIDE_DOCUMENT_KEY_BYTES_MAX ||
-        put->value.len > TIDE_DOCUMENT_VALUE_BYTES_MAX)
+    if (put->key.len == 0 || put->key.len > TIDE_KV_KEY_BYTES_MAX ||
+        put->value.len > TIDE_KV_VALUE_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
                              "a document has a key of %zu bytes and a value of %zu, at most %u and "
                              "%u are possible",
-                             put->key.len, put->value.len, TIDE_DOCUMENT_KEY_BYTES_MAX,
-                             TIDE_DOCUMENT_VALUE_BYTES_MAX);
+                             put->key.len, put->value.len, TIDE_KV_KEY_BYTES_MAX,
+                             TIDE_KV_VALUE_BYTES_MAX);
     shard = tide__shard_use(ingester, id);
     if (shard != NULL && tide__shard_proposes(shard)) {
         tide__item_write(TIDE__ITEM_PUT, put, &item);
@@ -214,14 +212,13 @@ enum tide_err tide_ingester_document_put(struct tide_ingester *ingester, uint32_
                                           tide_err_text(err));
 }
 
-enum tide_err tide_ingester_documents(struct tide_ingester *ingester, uint32_t id,
-                                      struct tide_slice prefix, struct tide_slice after,
-                                      struct tide_arena *arena, Store__Document ***out,
-                                      size_t *count)
+enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
+                                    struct tide_slice prefix, struct tide_slice after,
+                                    struct tide_arena *arena, Store__KvEntry ***out, size_t *count)
 {
     struct shard *shard = tide__shard_use(ingester, id);
     struct shard_state *state;
-    Store__Document *messages;
+    Store__KvEntry *messages;
     size_t at, end;
     size_t bytes = 0;
     enum tide_err err = TIDE_OK;
@@ -245,7 +242,7 @@ enum tide_err tide_ingester_documents(struct tide_ingester *ingester, uint32_t i
     }
     *count = end - at;
     messages = tide_arena_new_array(arena, *count + 1, sizeof(*messages));
-    *out = tide_arena_new_array(arena, *count + 1, sizeof(Store__Document *));
+    *out = tide_arena_new_array(arena, *count + 1, sizeof(Store__KvEntry *));
     for (size_t i = 0; i < *count && messages != NULL && *out != NULL; i++) {
         const struct document *document = state->documents.list[at + i];
         struct document copy = *document;

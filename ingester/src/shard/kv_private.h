@@ -8,8 +8,8 @@
 #include "store.pb-c.h"
 
 /* Limits of one shard. */
-#define TIDE__DOCUMENTS_MAX 100000u
-#define TIDE__DOCUMENTS_BYTES_MAX ((uint64_t)256 << 20)
+#define TIDE__KV_MAX 100000u
+#define TIDE__KV_BYTES_MAX ((uint64_t)256 << 20)
 
 struct document; /* Key and value follow it in memory. */
 struct documents {
@@ -18,13 +18,12 @@ struct documents {
     uint64_t bytes; /* All keys and values together. */
 };
 
-void tide__documents_deinit(struct documents *documents);
+void tide__kv_deinit(struct documents *documents);
 /* Makes messages of all documents, which borrow them. Returns false if there is no memory. */
-bool tide__documents_tell(const struct documents *documents, struct tide_arena *arena,
-                          Store__Document ***out, size_t *count);
+bool tide__kv_to_messages(const struct documents *documents, struct tide_arena *arena,
+                          Store__KvEntry ***out, size_t *count);
 /* Errors: TIDE_ERR_CORRUPT if the messages are not in order; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__documents_restore(struct documents *documents,
-                                                        Store__Document *const *messages,
-                                                        size_t count);
+TIDE_CHECK_RESULT enum tide_err tide__kv_restore(struct documents *documents,
+                                                 Store__KvEntry *const *messages, size_t count);
 
 #endif

@@ -27,7 +27,7 @@ static void follow(struct shard_time *time, int64_t passed_ms)
     time->behind_ms = 0;
 }
 
-void tide__time_tell(struct shard_time *time, int64_t clock_ms, int64_t passed_ms)
+void tide__time_update(struct shard_time *time, int64_t clock_ms, int64_t passed_ms)
 {
     clock_ms = within(clock_ms, -CLOCK_MS_MAX, CLOCK_MS_MAX);
     passed_ms = within(passed_ms, 0, TIDE__TIME_STEP_MS_MAX);
@@ -68,7 +68,7 @@ bool tide__time_is_behind(const struct shard_time *time, int64_t clock_ms)
     return clock_ms < newest_ms - DIFFERENCE_MS_MAX;
 }
 
-int64_t tide__time_of_most(int64_t *clocks_ms, size_t count, size_t all)
+int64_t tide__time_of_quorum(int64_t *clocks_ms, size_t count, size_t all)
 {
     /* From the latest to the earliest; there are at most a handful. */
     for (size_t i = 1; i < count; i++) {

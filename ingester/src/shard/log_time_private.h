@@ -38,7 +38,7 @@ struct shard_time {
 /* Updates the time from a reading of the clock. passed_ms is the time since the reading before, as
  * measured by the leader; 0 if this leader took none before. The very first reading is believed,
  * because there is nothing to delete yet. */
-void tide__time_tell(struct shard_time *time, int64_t clock_ms, int64_t passed_ms);
+void tide__time_update(struct shard_time *time, int64_t clock_ms, int64_t passed_ms);
 
 /* Begins a grace period of TIDE__TIME_HELD_MS. */
 void tide__time_pause(struct shard_time *time);
@@ -50,6 +50,6 @@ bool tide__time_is_behind(const struct shard_time *time, int64_t clock_ms);
 /* Returns the latest time that more than half of the clocks have reached, or INT64_MIN if too few
  * are known. all is the number of clocks, and count the number of those that are known. So a
  * minority of wrong or unreachable clocks changes nothing. Sorts the clocks. */
-int64_t tide__time_of_most(int64_t *clocks_ms, size_t count, size_t all);
+int64_t tide__time_of_quorum(int64_t *clocks_ms, size_t count, size_t all);
 
 #endif

@@ -189,7 +189,7 @@ static enum tide_err cover_here(struct tide_ingester *ingester, const struct tid
 static enum tide_err await_token(struct shard *shard, const struct tide_query_limits *limits,
                                  int64_t until_ms, struct tide_raft_group_stats *out)
 {
-    const uint64_t index = tide_freshness_index(limits->fresh, shard->id);
+    const uint64_t index = tide_read_consistency_index(limits->read_consistency, shard->id);
     const struct timespec pause = {.tv_nsec = 2000000};
     enum tide_err err = TIDE_OK;
 
@@ -203,17 +203,18 @@ static enum tide_err await_token(struct shard *shard, const struct tide_query_li
 }
 
 /* Returns why this replica of a shard may not answer; NULL: it may. */
-static const char *not_fresh(uint32_t shard, const struct tide_freshness *fresh,
+static const char *not_fresh(uint32_t shard, const struct tide_read_consistency *read_consistency,
                              const struct tide_raft_group_stats *stats)
 {
-    if (stats->applied_index < tide_freshness_index(fresh, shard))
+    if (stats->applied_index < tide_read_consistency_index(read_consistency, shard))
         return "this replica does not have the write of the token yet";
     if (stats->leads)
         return NULL;
     if (stats->complete_ms == 0)
         return "this replica has not been complete since its node was started";
-    return fresh->consistency == TIDE_BOUNDED &&
-                   tide_clock_mono_ms() - (int64_t)stats->complete_ms > fresh->behind_ms_max
+    return read_consistency->consistency == TIDE_CONSISTENCY_BOUNDED &&
+                   tide_clock_mono_ms() - (int64_t)stats->complete_ms >
+                       read_consistency->staleness_ms_max
                ? "this replica is too far behind"
                : NULL;
 }
@@ -236,11 +237,12 @@ static enum tide_err take_fresh(struct tide_ingester *ingester, const struct tid
 
         if (shard != NULL) {
             err = await_token(shard, limits, until_ms, &stats);
-            why = not_fresh(id, limits->fresh, &stats);
+            why = not_fresh(id, limits->read_consistency, &stats);
         }
         if (err == TIDE_OK && why != NULL)
             err = missing(id, TIDE_ERR_UNAVAILABLE, why, limits, diag);
-        else if (err == TIDE_OK && stats.leads && limits->fresh->consistency == TIDE_BOUNDED)
+        else if (err == TIDE_OK && stats.leads &&
+                 limits->read_consistency->consistency == TIDE_CONSISTENCY_BOUNDED)
             led[(*led_count)++] = id;
         else if (err == TIDE_OK)
             out->states[out->count++] = tide__shard_state(shard);
@@ -284,7 +286,8 @@ enum tide_err tide__cover(struct tide_ingester *ingester, const struct tide_sele
         err = TIDE_ERR_NO_MEMORY;
     else if (ingester->replicas == NULL || (limits != NULL && limits->proven))
         err = cover_here(ingester, select, count, limits, out, diag);
-    else if (limits != NULL && limits->fresh != NULL && limits->fresh->consistency != TIDE_STRONG)
+    else if (limits != NULL && limits->read_consistency != NULL &&
+             limits->read_consistency->consistency != TIDE_CONSISTENCY_STRONG)
         err = cover_fresh(ingester, select, count, limits, out, diag);
     else
         err = cover_proven(ingester, select, count, limits, out, diag);
@@ -295,17 +298,17 @@ enum tide_err tide__cover(struct tide_ingester *ingester, const struct tide_sele
     return err;
 }
 
-void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_vote_sink sink)
+void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink)
 {
     const uint32_t count = atomic_load(&ingester->shard_count);
 
     for (uint32_t i = 0; i < count; i++) {
         struct shard *shard = tide__shard_use(ingester, i);
-        struct tide_raft_vote vote;
+        struct tide_raft_read_vote vote;
 
         if (shard == NULL)
             continue;
-        if (tide_raft_group_vote(shard->group, &vote)) {
+        if (tide_raft_group_read_vote(shard->group, &vote)) {
             vote.group = i;
             sink.take(sink.context, &vote);
         }

@@ -135,7 +135,7 @@ void tide__quotas_deinit(struct quotas *quotas)
 
 /* ---- In checkpoints ---- */
 
-Store__Quotas *tide__quotas_tell(const struct quotas *quotas, struct tide_arena *arena)
+Store__Quotas *tide__quotas_to_message(const struct quotas *quotas, struct tide_arena *arena)
 {
     Store__Quotas *out = tide_arena_alloc(arena, sizeof(*out));
     Store__Quota *messages = tide_arena_new_array(arena, quotas->count + 1, sizeof(*messages));
@@ -245,7 +245,7 @@ enum tide_err tide__quota_refuse(struct shard *shard, struct tide_slice tenant)
 
     if (limit_of(&shard->state->rules, &key) == 0 || shard->answering == 0)
         return TIDE_ERR_LIMIT;
-    return tide__quota_need(shard, &key) ? TIDE_ERR_SERIES_SCARCE : TIDE_ERR_SERIES_LIMIT;
+    return tide__quota_demand_add(shard, &key) ? TIDE_ERR_SERIES_SCARCE : TIDE_ERR_SERIES_LIMIT;
 }
 
 enum tide_err tide__quota_refuse_metric(struct shard *shard, struct tide_slice tenant,
@@ -253,11 +253,11 @@ enum tide_err tide__quota_refuse_metric(struct shard *shard, struct tide_slice t
 {
     const struct quota_key key = metric_key(tenant, labels);
 
-    return shard->answering != 0 && tide__quota_need(shard, &key) ? TIDE_ERR_SERIES_SCARCE
-                                                                  : TIDE_ERR_METRIC_LIMIT;
+    return shard->answering != 0 && tide__quota_demand_add(shard, &key) ? TIDE_ERR_SERIES_SCARCE
+                                                                        : TIDE_ERR_METRIC_LIMIT;
 }
 
-uint32_t tide__quota_limit_wanted(struct tide_ingester *ingester, const struct quota_key *key)
+uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct quota_key *key)
 {
     uint32_t limit;
 
@@ -314,8 +314,8 @@ enum tide_err tide__apply_quotas(struct shard *shard, const Store__Quotas *quota
     return err;
 }
 
-Store__Quotas *tide__quotas_look(const struct shard *shard, const Store__Quotas *request,
-                                 struct tide_arena *arena)
+Store__Quotas *tide__quotas_report(const struct shard *shard, const Store__Quotas *request,
+                                   struct tide_arena *arena)
 {
     const struct shard_state *state = shard->state;
     Store__Quotas *out = tide_arena_alloc(arena, sizeof(*out));
@@ -390,7 +390,7 @@ static bool same_limits(const struct tide_limits_table *a, const struct tide_lim
     return same;
 }
 
-enum tide_err tide__quotas_rules_changed(struct shard *shard, const struct shard_rules *before)
+enum tide_err tide__quotas_settings_changed(struct shard *shard, const struct shard_rules *before)
 {
     struct shard_state *state = shard->state;
     enum tide_err err = TIDE_OK;
@@ -406,6 +406,6 @@ enum tide_err tide__quotas_rules_changed(struct shard *shard, const struct shard
             err = settle_tenant(shard, tenant, before);
     state->quotas.listed = true;
     pthread_rwlock_unlock(&state->tenants_lock);
-    tide__quota_needs_renew(shard->ingester, shard->id);
+    tide__quota_demand_reset(shard->ingester, shard->id);
     return err;
 }

@@ -41,7 +41,7 @@ void tide__shard_release(struct shard *shard)
     pthread_mutex_unlock(&ingester->drained_lock);
 }
 
-void tide__shard_put(struct shard *shard)
+void tide__shard_register(struct shard *shard)
 {
     struct tide_ingester *ingester = shard->ingester;
 
@@ -105,7 +105,7 @@ static enum tide_err shard_open(struct shard *shard, struct tide_diag *diag)
     err = tide__checkpoint_check(shard, stats.last_index, diag);
     if (err != TIDE_OK)
         return err;
-    tide__checkpoint_sweep(shard, false);
+    tide__checkpoint_cleanup(shard, false);
     err = tide_raft_group_wait_ready(shard->group, READY_TIMEOUT_MS);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "shard %u cannot be used: %s", shard->id,
@@ -117,9 +117,9 @@ static void *opening_main(void *context)
 {
     struct opening *opening = context;
 
-    tide_mem_insist(true); /* A start waits for memory. */
+    tide_mem_nofail(true); /* A start waits for memory. */
     opening->err = shard_open(opening->shard, &opening->diag);
-    tide_mem_insist(false);
+    tide_mem_nofail(false);
     return NULL;
 }
 
@@ -132,7 +132,7 @@ enum tide_err tide__shards_open(struct tide_ingester *ingester, struct tide_diag
     for (uint32_t i = 0; err == TIDE_OK && i < shard_count; i++) {
         err = tide__shard_new(ingester, i, &openings[i].shard);
         if (err == TIDE_OK)
-            tide__shard_put(openings[i].shard);
+            tide__shard_register(openings[i].shard);
     }
     /* All at once: each reads its own checkpoint and replays its own part of the log. */
     for (uint32_t i = 0; err == TIDE_OK && i < shard_count; i++) {

@@ -36,13 +36,13 @@ static const char *time_text(int64_t ms, char text[TIME_TEXT_BYTES])
 static int64_t accepted_since(const struct shard_rules *rules, struct tide_slice tenant,
                               int64_t now_ms)
 {
-    return tide__time_before(now_ms, tide__rules_retention(rules, tenant).time_ms);
+    return tide__time_before(now_ms, tide__shard_settings_retention(rules, tenant).time_ms);
 }
 
 int64_t tide__retention_head_cut(const struct shard_rules *rules, struct tide_slice tenant,
                                  int64_t now_ms)
 {
-    const int64_t wait_ms = tide__rules_downsampling_wait(rules, tenant);
+    const int64_t wait_ms = tide__shard_settings_downsampling_wait(rules, tenant);
 
     return wait_ms > 0 ? tide__time_before(now_ms, wait_ms) : accepted_since(rules, tenant, now_ms);
 }
@@ -74,7 +74,8 @@ static enum tide_err drop_samples(const struct shard *shard, struct tenant *tena
         earliest(state, tenant->name, state->time.now_ms, tide__retention_head_cut);
     const uint64_t samples = tide_head_sample_count(tenant->head);
     const uint32_t series = tide_head_series_count(tenant->head);
-    const int64_t retention_ms = tide__rules_retention(&state->rules, tenant->name).time_ms;
+    const int64_t retention_ms =
+        tide__shard_settings_retention(&state->rules, tenant->name).time_ms;
     char time[TIME_TEXT_BYTES], retention[65];
     enum tide_err err;
 
@@ -107,7 +108,7 @@ static void tell_gone(void *context, struct tide_slice tenant, const struct gone
     struct shard *shard = context;
     char time[TIME_TEXT_BYTES];
 
-    tide__blocks_note_change(shard);
+    tide__catalog_note_change(shard);
     count_deleted(shard, gone->samples);
     tide_log(TIDE_LOG_INFO, "ingester",
              by_size ? "deleted the oldest blocks of a tenant that has more than its retention size"
@@ -128,7 +129,7 @@ void tide__retention_blocks(struct shard *shard)
                                   .context = shard};
 
     pthread_rwlock_wrlock(&state->tenants_lock);
-    tide__blocks_expire(&state->blocks, &state->rules, &expiry);
+    tide__catalog_expire(&state->blocks, &state->rules, &expiry);
     pthread_rwlock_unlock(&state->tenants_lock);
 }
 
@@ -163,6 +164,6 @@ enum tide_err tide__retention_apply(struct shard *shard)
         }
     }
     tide__retention_blocks(shard);
-    tide__state_sweep(state);
+    tide__state_prune(state);
     return TIDE_OK;
 }

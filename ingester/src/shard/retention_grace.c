@@ -55,7 +55,8 @@ static void head_find_at_risk(const struct tenant *tenant, const struct shard_ru
                               const struct expiry *expiry)
 {
     const int64_t selected_ms = tide__time_before(
-        expiry->now_ms, tide__rules_new_selector_time(expiry->previous, rules, tenant->name));
+        expiry->now_ms,
+        tide__shard_settings_new_selector_time(expiry->previous, rules, tenant->name));
     int64_t cut_ms = tide__retention_head_cut(rules, tenant->name, expiry->now_ms);
     struct gone_blocks gone = {0};
 
@@ -84,7 +85,7 @@ static uint64_t find_at_risk(const struct shard *shard, const struct shard_rules
     for (size_t i = 0; i < TENANT_BUCKETS; i++)
         for (const struct tenant *t = state->tenants[i]; t != NULL; t = t->next)
             head_find_at_risk(t, rules, &expiry);
-    tide__blocks_find_at_risk(&state->blocks, rules, &expiry);
+    tide__catalog_find_at_risk(&state->blocks, rules, &expiry);
     return risk.samples;
 }
 
@@ -95,11 +96,11 @@ static bool lowers_a_size(const struct shard_state *state, const struct shard_ru
 {
     for (size_t i = 0; i < TENANT_BUCKETS; i++)
         for (const struct tenant *t = state->tenants[i]; t != NULL; t = t->next)
-            if (tide__rules_keep_fewer_bytes(previous, rules, t->name))
+            if (tide__shard_settings_keep_fewer_bytes(previous, rules, t->name))
                 return true;
     for (size_t i = 0; i < state->blocks.count; i++) /* Restored tenants have no head. */
-        if (tide__rules_keep_fewer_bytes(previous, rules,
-                                         tide__blocks_at(&state->blocks, i)->tenant))
+        if (tide__shard_settings_keep_fewer_bytes(previous, rules,
+                                                  tide__catalog_at(&state->blocks, i)->tenant))
             return true;
     return false;
 }
@@ -126,8 +127,8 @@ static void report(struct shard *shard)
 static void end_locked(struct shard_state *state)
 {
     if (state->rules.selectors.count > 0) /* They may hide more now. */
-        atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
-    tide__rules_deinit(&state->grace.previous);
+        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+    tide__shard_settings_deinit(&state->grace.previous);
     state->grace.active = false;
     state->time.pause_ms = 0;
     state->truncated_ms = INT64_MIN;
@@ -138,14 +139,14 @@ static void end_locked(struct shard_state *state)
 static enum tide_err previous_extend(struct shard_state *state)
 {
     struct shard_rules old = state->grace.previous, both;
-    const enum tide_err err = tide__rules_union(&old, &state->rules, &both);
+    const enum tide_err err = tide__shard_settings_union(&old, &state->rules, &both);
 
     if (err != TIDE_OK)
         return err;
     pthread_rwlock_wrlock(&state->tenants_lock);
     state->grace.previous = both;
     pthread_rwlock_unlock(&state->tenants_lock);
-    tide__rules_deinit(&old);
+    tide__shard_settings_deinit(&old);
     return TIDE_OK;
 }
 
@@ -157,20 +158,21 @@ static enum tide_err rules_replace(struct shard *shard, const struct shard_rules
     const struct shard_rules *previous = grace->active ? &grace->previous : &before;
     /* The first rules of a shard are no change, although pushes may come a moment before them. */
     const bool deletes =
-        before.tenants_max != TIDE__TENANTS_MAX_NONE && tide__rules_keep_less(previous, rules) &&
+        before.tenants_max != TIDE__TENANTS_MAX_NONE &&
+        tide__shard_settings_keep_less(previous, rules) &&
         (lowers_a_size(state, previous, rules) || find_at_risk(shard, previous, rules, false) > 0);
     const bool begins = deletes && !grace->active, ends = !deletes && grace->active;
     enum tide_err err;
 
     /* Each further shortening gets its whole hour. Other changes, such as of limits, do not prolong
      * it. */
-    if (deletes && tide__rules_keep_less(&before, rules))
+    if (deletes && tide__shard_settings_keep_less(&before, rules))
         tide__time_pause(&state->time);
     grace->reported = false;
     pthread_rwlock_wrlock(&state->tenants_lock);
     state->rules = *rules;
     if (tide__selectors_hash(&before.selectors) != tide__selectors_hash(&rules->selectors))
-        atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
     if (begins) {
         grace->previous = before;
         grace->active = true;
@@ -184,19 +186,19 @@ static enum tide_err rules_replace(struct shard *shard, const struct shard_rules
                  "shard=%u", shard->id);
     report(shard);
     state->truncated_ms = INT64_MIN; /* Under other rules, older samples may have come since. */
-    err = tide__quotas_rules_changed(shard, &before);
+    err = tide__quotas_settings_changed(shard, &before);
     if (!begins)
-        tide__rules_deinit(&before);
+        tide__shard_settings_deinit(&before);
     return err;
 }
 
-enum tide_err tide__grace_rules_set(struct shard *shard, struct shard_rules *rules)
+enum tide_err tide__grace_settings_set(struct shard *shard, struct shard_rules *rules)
 {
     const enum tide_err err = shard->state->grace.active ? previous_extend(shard->state) : TIDE_OK;
 
     if (err == TIDE_OK)
         return rules_replace(shard, rules);
-    tide__rules_deinit(rules);
+    tide__shard_settings_deinit(rules);
     return err;
 }
 

@@ -12,7 +12,7 @@
 #include "tide/source/merge.h"
 
 /* Rows have times up to this long after their samples, and are hidden as a whole. */
-#define ROW_MS_MAX tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1]
+#define ROW_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
 /* Immutable. Reference-counted, since readers use it while others are set. */
 struct standing {
@@ -23,7 +23,7 @@ struct standing {
 
 /* ---- Life ---- */
 
-void tide__standing_unref(struct standing *standing)
+void tide__selector_retention_unref(struct standing *standing)
 {
     /* acq_rel: the thread that drops the last reference sees what all others wrote. */
     if (standing == NULL || atomic_fetch_sub_explicit(&standing->refs, 1, memory_order_acq_rel) > 1)
@@ -36,7 +36,7 @@ void tide__standing_unref(struct standing *standing)
     tide_mem_free(standing);
 }
 
-struct standing *tide__standing_use(struct tide_ingester *ingester)
+struct standing *tide__selector_retention_use(struct tide_ingester *ingester)
 {
     struct standing *standing;
 
@@ -48,12 +48,12 @@ struct standing *tide__standing_use(struct tide_ingester *ingester)
     return standing;
 }
 
-struct selector_table tide__standing_table(const struct standing *standing)
+struct selector_table tide__selector_retention_table(const struct standing *standing)
 {
     return standing == NULL ? (struct selector_table){NULL, 0} : standing->table;
 }
 
-uint64_t tide__standing_hash(struct tide_ingester *ingester)
+uint64_t tide__selector_retention_hash(struct tide_ingester *ingester)
 {
     uint64_t hash;
 
@@ -123,7 +123,8 @@ static enum tide_err owner_add(struct standing *standing, struct tide_slice tena
     return err;
 }
 
-enum tide_err tide__standing_new(const struct tide_ingester_options *options, struct standing **out)
+enum tide_err tide__selector_retention_new(const struct tide_ingester_options *options,
+                                           struct standing **out)
 {
     size_t selectors = options->selectors.count;
     struct standing *standing;
@@ -150,7 +151,7 @@ enum tide_err tide__standing_new(const struct tide_ingester_options *options, st
     if (err == TIDE_OK)
         *out = standing;
     else
-        tide__standing_unref(standing);
+        tide__selector_retention_unref(standing);
     return err;
 }
 
@@ -191,7 +192,7 @@ static struct tide_tombstone tombstone_of(const struct selector_rule *rule,
     const int64_t time_ms = time_in_force(rule, state, tenant);
 
     return (struct tide_tombstone){.index =
-                                       TIDE_TOMBSTONE_STANDING | (rule->hash + (uint64_t)time_ms),
+                                       TIDE_TOMBSTONE_RETENTION | (rule->hash + (uint64_t)time_ms),
                                    .tenant = tenant,
                                    .min_ms = INT64_MIN,
                                    .max_ms = hidden_until(time_ms, state->standing_ms),
@@ -216,16 +217,16 @@ static void tell_tenant(const struct standing *standing, const struct shard_stat
     }
 }
 
-void tide__standing_tell(const struct standing *standing, const struct shard_state *state,
-                         struct tide_slice tenant, int64_t min_ms,
-                         const struct tide_catalog_sink *sink)
+void tide__selector_retention_list(const struct standing *standing, const struct shard_state *state,
+                                   struct tide_slice tenant, int64_t min_ms,
+                                   const struct tide_catalog_sink *sink)
 {
     const struct blocks *blocks = &state->blocks;
     struct tide_slice last = {NULL, 0};
 
     /* Names begin with the tenant, so the blocks of one stand together. */
     for (size_t i = 0; standing != NULL && i < blocks->count; i++) {
-        const struct tide_block_entry *block = tide__blocks_at(blocks, i);
+        const struct tide_block_entry *block = tide__catalog_at(blocks, i);
 
         if (tide_slice_eq(block->tenant, last) ||
             (tenant.len > 0 && !tide_slice_eq(block->tenant, tenant)))
@@ -249,9 +250,9 @@ static void note_changes(const struct standing *standing, const struct shard_sta
                       b_ms = hidden_until(time_ms, state->standing_ms);
         const int64_t min_ms = a_ms < b_ms ? a_ms : b_ms, max_ms = a_ms < b_ms ? b_ms : a_ms;
 
-        tide_head_changed(tenant->head,
-                          min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : min_ms - ROW_MS_MAX,
-                          max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : max_ms + ROW_MS_MAX);
+        tide_head_mark_changed(tenant->head,
+                               min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : min_ms - ROW_MS_MAX,
+                               max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : max_ms + ROW_MS_MAX);
     }
 }
 
@@ -262,7 +263,7 @@ static bool concerns_headless(const struct standing *standing, struct shard_stat
     bool concerns = false;
 
     for (size_t i = 0; !concerns && i < state->blocks.count; i++) {
-        const struct tide_slice tenant = tide__blocks_at(&state->blocks, i)->tenant;
+        const struct tide_slice tenant = tide__catalog_at(&state->blocks, i)->tenant;
 
         concerns = !tide_slice_eq(tenant, last) && tide__state_tenant(state, tenant) == NULL &&
                    tide__selectors_of(&standing->table, tenant)->count > 0;
@@ -271,7 +272,7 @@ static bool concerns_headless(const struct standing *standing, struct shard_stat
     return concerns;
 }
 
-void tide__standing_advance(struct shard *shard)
+void tide__selector_retention_advance(struct shard *shard)
 {
     struct shard_state *state = shard->state;
     const int64_t before_ms = state->standing_ms, now_ms = tide__retention_step(state->time.now_ms);
@@ -279,26 +280,26 @@ void tide__standing_advance(struct shard *shard)
 
     if (now_ms == before_ms)
         return;
-    standing = tide__standing_use(shard->ingester);
+    standing = tide__selector_retention_use(shard->ingester);
     pthread_rwlock_wrlock(&state->tenants_lock);
     state->standing_ms = now_ms;
     for (size_t i = 0; standing != NULL && i < TENANT_BUCKETS; i++)
         for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
             note_changes(standing, state, tenant, before_ms);
     if (standing != NULL && concerns_headless(standing, state))
-        atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
     pthread_rwlock_unlock(&state->tenants_lock);
-    tide__standing_unref(standing);
+    tide__selector_retention_unref(standing);
 }
 
 /* ---- In heads ---- */
 
-enum tide_err tide__hiding_begin(struct tide_ingester *ingester, const struct tide_select *select,
+enum tide_err tide__filter_begin(struct tide_ingester *ingester, const struct tide_select *select,
                                  const struct cover *cover, struct hiding *out)
 {
     const struct tenant_selectors *owner;
 
-    *out = (struct hiding){.standing = tide__standing_use(ingester),
+    *out = (struct hiding){.standing = tide__selector_retention_use(ingester),
                            .identity_seed = ingester->identity_seed};
     if (out->standing == NULL)
         return TIDE_OK;
@@ -310,7 +311,8 @@ enum tide_err tide__hiding_begin(struct tide_ingester *ingester, const struct ti
     for (size_t i = 0; i < cover->count; i++) {
         if (cover->tenants[i] == NULL)
             continue;
-        /* The lock orders this reading and the changes that tide__standing_advance() notes. */
+        /* The lock orders this reading and the changes that tide__selector_retention_advance()
+         * notes. */
         pthread_rwlock_rdlock(&cover->states[i]->tenants_lock);
         for (size_t k = 0; k < owner->count; k++) {
             const struct tide_tombstone t =
@@ -334,14 +336,14 @@ enum tide_err tide__hiding_begin(struct tide_ingester *ingester, const struct ti
     return TIDE_OK;
 }
 
-void tide__hiding_end(struct hiding *hiding)
+void tide__filter_end(struct hiding *hiding)
 {
     tide_mem_free(hiding->tombstones);
-    tide__standing_unref(hiding->standing);
+    tide__selector_retention_unref(hiding->standing);
     *hiding = (struct hiding){.standing = NULL};
 }
 
-struct tide_select tide__hiding_select(const struct hiding *hiding,
+struct tide_select tide__filter_select(const struct hiding *hiding,
                                        const struct tide_select *select)
 {
     struct tide_select own = *select;
@@ -353,7 +355,7 @@ struct tide_select tide__hiding_select(const struct hiding *hiding,
     return own;
 }
 
-enum tide_err tide__hiding_apply(const struct hiding *hiding, const struct tide_select *select,
+enum tide_err tide__filter_apply(const struct hiding *hiding, const struct tide_select *select,
                                  struct tide_query_limits *limits, struct tide_series_set *set,
                                  struct tide_series_set **out)
 {
@@ -368,7 +370,7 @@ enum tide_err tide__hiding_apply(const struct hiding *hiding, const struct tide_
                                                .present = select->present,
                                                .mint_ms = select->mint_ms,
                                                .maxt_ms = select->maxt_ms};
-    const struct tide_merge_part part = {.set = set};
+    const struct tide_merge_input part = {.set = set};
     struct tide_series_set *merged;
     enum tide_err err;
 
@@ -385,7 +387,7 @@ enum tide_err tide__hiding_apply(const struct hiding *hiding, const struct tide_
     return TIDE_OK;
 }
 
-bool tide__hiding_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms)
+bool tide__filter_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms)
 {
     for (size_t i = 0; i < hiding->count; i++) {
         const struct tide_tombstone *t = &hiding->tombstones[i];

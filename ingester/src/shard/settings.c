@@ -3,7 +3,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/search.h"
 
-void tide__rules_deinit(struct shard_rules *rules)
+void tide__shard_settings_deinit(struct shard_rules *rules)
 {
     tide_arena_free(rules->arena);
     *rules = (struct shard_rules){.arena = NULL};
@@ -29,20 +29,21 @@ struct tide_retention tide_retention_of(const struct tide_tenant_retention *tena
     return others;
 }
 
-struct tide_retention tide__rules_retention(const struct shard_rules *rules,
-                                            struct tide_slice tenant)
+struct tide_retention tide__shard_settings_retention(const struct shard_rules *rules,
+                                                     struct tide_slice tenant)
 {
     return tide_retention_of(rules->tenants, rules->tenant_count, rules->retention, tenant);
 }
 
-int64_t tide__rules_downsampling_wait(const struct shard_rules *rules, struct tide_slice tenant)
+int64_t tide__shard_settings_downsampling_wait(const struct shard_rules *rules,
+                                               struct tide_slice tenant)
 {
-    const struct tide_retention retention = tide__rules_retention(rules, tenant);
+    const struct tide_retention retention = tide__shard_settings_retention(rules, tenant);
     int64_t longest_ms = 0;
 
-    for (size_t i = 0; rules->downsamples && i < TIDE_ROW_LENGTHS; i++)
+    for (size_t i = 0; rules->downsamples && i < TIDE_RESOLUTIONS; i++)
         longest_ms = retention.rows_ms[i] > longest_ms ? retention.rows_ms[i] : longest_ms;
-    return longest_ms == TIDE_ROWS_FOR_EVER ||
+    return longest_ms == TIDE_RETENTION_FOREVER ||
                    (retention.time_ms > 0 && longest_ms > retention.time_ms)
                ? longest_ms
                : 0;
@@ -94,8 +95,9 @@ uint64_t tide__selectors_hash(const struct selector_table *table)
     return hash;
 }
 
-int64_t tide__rules_new_selector_time(const struct shard_rules *before,
-                                      const struct shard_rules *after, struct tide_slice tenant)
+int64_t tide__shard_settings_new_selector_time(const struct shard_rules *before,
+                                               const struct shard_rules *after,
+                                               struct tide_slice tenant)
 {
     const struct tenant_selectors *old = tide__selectors_of(&before->selectors, tenant),
                                   *new = tide__selectors_of(&after->selectors, tenant);
@@ -113,24 +115,25 @@ int64_t tide__rules_new_selector_time(const struct shard_rules *before,
 
 /* ---- Comparing ---- */
 
-bool tide__rules_keep_fewer_bytes(const struct shard_rules *before, const struct shard_rules *after,
-                                  struct tide_slice tenant)
+bool tide__shard_settings_keep_fewer_bytes(const struct shard_rules *before,
+                                           const struct shard_rules *after,
+                                           struct tide_slice tenant)
 {
-    return is_less(tide__rules_retention(after, tenant).bytes_max,
-                   tide__rules_retention(before, tenant).bytes_max);
+    return is_less(tide__shard_settings_retention(after, tenant).bytes_max,
+                   tide__shard_settings_retention(before, tenant).bytes_max);
 }
 
 static bool keeps_less(const struct shard_rules *old, const struct shard_rules *new,
                        struct tide_slice tenant)
 {
-    const struct tide_retention before = tide__rules_retention(old, tenant),
-                                after = tide__rules_retention(new, tenant);
+    const struct tide_retention before = tide__shard_settings_retention(old, tenant),
+                                after = tide__shard_settings_retention(new, tenant);
     bool less = is_less((uint64_t)after.time_ms, (uint64_t)before.time_ms) ||
-                tide__rules_keep_fewer_bytes(old, new, tenant) ||
-                (tide__rules_downsampling_wait(old, tenant) > 0 && !new->downsamples) ||
-                tide__rules_new_selector_time(old, new, tenant) > 0;
+                tide__shard_settings_keep_fewer_bytes(old, new, tenant) ||
+                (tide__shard_settings_downsampling_wait(old, tenant) > 0 && !new->downsamples) ||
+                tide__shard_settings_new_selector_time(old, new, tenant) > 0;
 
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++) {
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
         const int64_t rows_before = before.rows_ms[i] == 0 ? before.time_ms : before.rows_ms[i];
         const int64_t rows_after = after.rows_ms[i] == 0 ? after.time_ms : after.rows_ms[i];
 
@@ -139,7 +142,8 @@ static bool keeps_less(const struct shard_rules *old, const struct shard_rules *
     return less;
 }
 
-bool tide__rules_keep_less(const struct shard_rules *before, const struct shard_rules *after)
+bool tide__shard_settings_keep_less(const struct shard_rules *before,
+                                    const struct shard_rules *after)
 {
     const struct shard_rules *const both[] = {before, after};
     bool less = keeps_less(before, after, (struct tide_slice){NULL, 0});
@@ -167,7 +171,7 @@ static void retention_to_message(const struct tide_retention *retention, uint32_
 {
     store__retention__init(out);
     out->time_ms = retention->time_ms;
-    out->n_rows_ms = TIDE_ROW_LENGTHS;
+    out->n_rows_ms = TIDE_RESOLUTIONS;
     out->rows_ms = (int64_t *)(uintptr_t)retention->rows_ms;
     out->bytes_max = share_of(retention->bytes_max, shards);
 }
@@ -193,7 +197,7 @@ static bool has_series_limit(const struct tide_tenant_limits *limits)
 
 /* Adds the limits of series to a message, if there are any. Returns false if there is no memory. */
 static bool add_series(const struct tide_limits_table *table, struct tide_arena *arena,
-                       Store__Rules *out)
+                       Store__Settings *out)
 {
     Store__SeriesLimits *messages =
         tide_arena_new_array(arena, table->count + 1, sizeof(*messages));
@@ -216,7 +220,7 @@ static bool add_series(const struct tide_limits_table *table, struct tide_arena 
 
 /* Adds the selectors to a message. Returns false if there is no memory. */
 static bool add_selectors(const struct selector_table *table, struct tide_arena *arena,
-                          Store__Rules *out)
+                          Store__Settings *out)
 {
     out->selectors = tide_arena_new_array(arena, table->count, sizeof(Store__TenantSelectors *));
     out->n_selectors = table->count;
@@ -242,15 +246,15 @@ static bool add_selectors(const struct selector_table *table, struct tide_arena 
     return out->selectors != NULL;
 }
 
-Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t shards,
-                                     struct tide_arena *arena)
+Store__Settings *tide__shard_settings_to_message(const struct shard_rules *rules, uint32_t shards,
+                                                 struct tide_arena *arena)
 {
     const size_t count = rules->tenant_count;
     struct tenant_message *tenants = tide_arena_new_array(arena, count, sizeof(*tenants));
     Store__TenantRetention **list =
         tide_arena_new_array(arena, count, sizeof(Store__TenantRetention *));
     Store__Retention *retention = tide_arena_alloc(arena, sizeof(*retention));
-    Store__Rules *out = tide_arena_alloc(arena, sizeof(*out));
+    Store__Settings *out = tide_arena_alloc(arena, sizeof(*out));
 
     if (tenants == NULL || list == NULL || retention == NULL || out == NULL)
         return NULL;
@@ -262,7 +266,7 @@ Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t s
         list[i] = &tenants[i].tenant;
     }
     retention_to_message(&rules->retention, shards, retention);
-    store__rules__init(out);
+    store__settings__init(out);
     out->retention = retention;
     out->tenants_max = rules->tenants_max;
     out->series_max = rules->series_max;
@@ -275,11 +279,12 @@ Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t s
                : NULL;
 }
 
-void tide__rules_write(const struct shard_rules *rules, uint32_t shards, struct tide_buf *out)
+void tide__shard_settings_write(const struct shard_rules *rules, uint32_t shards,
+                                struct tide_buf *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    const Store__Rules *message =
-        arena == NULL ? NULL : tide__rules_to_message(rules, shards, arena);
+    const Store__Settings *message =
+        arena == NULL ? NULL : tide__shard_settings_to_message(rules, shards, arena);
 
     if (message != NULL)
         tide_proto_write(message, out);
@@ -290,7 +295,7 @@ void tide__rules_write(const struct shard_rules *rules, uint32_t shards, struct 
 static enum tide_err retention_from_message(const Store__Retention *message,
                                             struct tide_retention *out)
 {
-    if (message == NULL || message->time_ms < 0 || message->n_rows_ms > TIDE_ROW_LENGTHS)
+    if (message == NULL || message->time_ms < 0 || message->n_rows_ms > TIDE_RESOLUTIONS)
         return TIDE_ERR_CORRUPT;
     *out = (struct tide_retention){.time_ms = message->time_ms, .bytes_max = message->bytes_max};
     for (size_t i = 0; i < message->n_rows_ms; i++) {
@@ -301,7 +306,7 @@ static enum tide_err retention_from_message(const Store__Retention *message,
     return TIDE_OK;
 }
 
-static enum tide_err tenants_from_message(const Store__Rules *message, struct shard_rules *rules)
+static enum tide_err tenants_from_message(const Store__Settings *message, struct shard_rules *rules)
 {
     const size_t count = message->n_tenants;
     struct tide_tenant_retention *tenants;
@@ -331,10 +336,10 @@ static struct tide_tenant_limits series_from_message(const Store__SeriesLimits *
                                        .series_per_metric_max = message->series_per_metric_max};
 }
 
-static enum tide_err take_series(const Store__Rules *message, struct shard_rules *rules)
+static enum tide_err take_series(const Store__Settings *message, struct shard_rules *rules)
 {
     const size_t count = message->n_tenant_series;
-    struct tide_limits_of *tenants =
+    struct tide_limits_override *tenants =
         tide_arena_new_array(rules->arena, count + 1, sizeof(*tenants));
 
     if (tenants == NULL)
@@ -345,8 +350,8 @@ static enum tide_err take_series(const Store__Rules *message, struct shard_rules
         if (name.len == 0 || (i > 0 && tide_slice_cmp(tenants[i - 1].tenant, name) >= 0))
             return TIDE_ERR_CORRUPT;
         tenants[i] =
-            (struct tide_limits_of){.tenant = tide_arena_copy(rules->arena, name),
-                                    .limits = series_from_message(message->tenant_series[i])};
+            (struct tide_limits_override){.tenant = tide_arena_copy(rules->arena, name),
+                                          .limits = series_from_message(message->tenant_series[i])};
         if (tenants[i].tenant.ptr == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
@@ -355,7 +360,7 @@ static enum tide_err take_series(const Store__Rules *message, struct shard_rules
     return TIDE_OK;
 }
 
-static enum tide_err take_selectors(const Store__Rules *message, struct shard_rules *rules)
+static enum tide_err take_selectors(const Store__Settings *message, struct shard_rules *rules)
 {
     struct tenant_selectors *list =
         tide_arena_new_array(rules->arena, message->n_selectors, sizeof(*list));
@@ -385,7 +390,8 @@ static enum tide_err take_selectors(const Store__Rules *message, struct shard_ru
     return TIDE_OK;
 }
 
-enum tide_err tide__rules_from_message(const Store__Rules *message, struct shard_rules *out)
+enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
+                                                struct shard_rules *out)
 {
     struct shard_rules rules = {.tenants_max = message->tenants_max,
                                 .series_max = message->series_max,
@@ -407,6 +413,6 @@ enum tide_err tide__rules_from_message(const Store__Rules *message, struct shard
     if (err == TIDE_OK)
         *out = rules;
     else
-        tide__rules_deinit(&rules);
+        tide__shard_settings_deinit(&rules);
     return err;
 }

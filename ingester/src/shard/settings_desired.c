@@ -7,7 +7,7 @@
 /* Copies the retention of tenants, and their limits, into memory. Returns false if there is no
  * room. */
 static bool copy_tenants(struct tide_arena *memory, const struct tide_ingester_options *options,
-                         struct tide_tenant_retention *tenants, struct tide_limits_of *limits)
+                         struct tide_tenant_retention *tenants, struct tide_limits_override *limits)
 {
     bool copied = tenants != NULL && limits != NULL;
 
@@ -18,7 +18,7 @@ static bool copy_tenants(struct tide_arena *memory, const struct tide_ingester_o
         copied = tenants[i].tenant.ptr != NULL;
     }
     for (size_t i = 0; copied && i < options->limits.count; i++) {
-        limits[i] = (struct tide_limits_of){
+        limits[i] = (struct tide_limits_override){
             .tenant = tide_arena_copy(memory, options->limits.tenants[i].tenant),
             .limits = options->limits.tenants[i].limits};
         copied = limits[i].tenant.ptr != NULL;
@@ -26,12 +26,12 @@ static bool copy_tenants(struct tide_arena *memory, const struct tide_ingester_o
     return copied;
 }
 
-enum tide_err tide__rules_wanted_set(struct tide_ingester *ingester,
-                                     const struct tide_ingester_options *options)
+enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
+                                         const struct tide_ingester_options *options)
 {
     struct tide_arena *memory = tide_arena_new(0), *before;
     struct tide_tenant_retention *tenants = NULL;
-    struct tide_limits_of *limits = NULL;
+    struct tide_limits_override *limits = NULL;
     struct standing *standing = NULL, *standing_before;
 
     if (memory != NULL) {
@@ -39,7 +39,7 @@ enum tide_err tide__rules_wanted_set(struct tide_ingester *ingester,
         limits = tide_arena_new_array(memory, options->limits.count + 1, sizeof(*limits));
     }
     if (!copy_tenants(memory, options, tenants, limits) ||
-        tide__standing_new(options, &standing) != TIDE_OK) {
+        tide__selector_retention_new(options, &standing) != TIDE_OK) {
         tide_arena_free(memory);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -58,7 +58,7 @@ enum tide_err tide__rules_wanted_set(struct tide_ingester *ingester,
     ingester->options.ahead_max_ms = options->ahead_max_ms;
     pthread_mutex_unlock(&ingester->rules_lock);
     tide_arena_free(before);
-    tide__standing_unref(standing_before);
+    tide__selector_retention_unref(standing_before);
     return TIDE_OK;
 }
 
@@ -72,7 +72,7 @@ static uint32_t series_max_before(const struct tide_ingester_options *options, u
                                                   : (uint32_t)(part + part / 8 + 1);
 }
 
-void tide__rules_wanted_write(struct tide_ingester *ingester, struct tide_buf *out)
+void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out)
 {
     const struct tide_ingester_options *options = &ingester->options;
     struct shard_rules rules = {.series_max = tide_head_options_default.series_max};
@@ -83,13 +83,13 @@ void tide__rules_wanted_write(struct tide_ingester *ingester, struct tide_buf *o
     rules.ahead_max_ms = options->ahead_max_ms;
     rules.tenants = options->tenants;
     rules.tenant_count = options->tenant_count;
-    rules.selectors = tide__standing_table(ingester->standing);
+    rules.selectors = tide__selector_retention_table(ingester->standing);
     rules.downsamples = options->downsamples;
     if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)
         rules.series = options->limits;
     else
         rules.series_max = series_max_before(options, ingester->shard_count);
-    tide__rules_write(&rules, ingester->shard_count, out);
+    tide__shard_settings_write(&rules, ingester->shard_count, out);
     pthread_mutex_unlock(&ingester->rules_lock);
 }
 
@@ -99,17 +99,17 @@ static void note_all_changed(struct shard *shard)
     struct shard_state *state = tide__shard_state(shard);
 
     pthread_rwlock_wrlock(&state->tenants_lock);
-    atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+    atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
     pthread_rwlock_unlock(&state->tenants_lock);
     tide__state_unref(state);
 }
 
-enum tide_err tide_ingester_rules_set(struct tide_ingester *ingester,
-                                      const struct tide_ingester_options *options)
+enum tide_err tide_ingester_settings_set(struct tide_ingester *ingester,
+                                         const struct tide_ingester_options *options)
 {
-    const uint64_t before = tide__standing_hash(ingester);
-    const enum tide_err err = tide__rules_wanted_set(ingester, options);
-    const bool hides_others = tide__standing_hash(ingester) != before;
+    const uint64_t before = tide__selector_retention_hash(ingester);
+    const enum tide_err err = tide__desired_settings_set(ingester, options);
+    const bool hides_others = tide__selector_retention_hash(ingester) != before;
 
     /* The background thread writes the rules into the logs of shards that this node leads. A new
      * leader compares them with those in its log. */

@@ -53,53 +53,58 @@ struct shard_rules {
     bool downsamples;
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };
-void tide__rules_deinit(struct shard_rules *rules);
+void tide__shard_settings_deinit(struct shard_rules *rules);
 
 /* Returns the oldest time that a retention of time_ms keeps; INT64_MIN if it keeps all, or if
  * now_ms is INT64_MIN. */
 static inline int64_t tide__time_before(int64_t now_ms, int64_t time_ms)
 {
-    return time_ms == 0 || time_ms == TIDE_ROWS_FOR_EVER || now_ms < INT64_MIN + time_ms
+    return time_ms == 0 || time_ms == TIDE_RETENTION_FOREVER || now_ms < INT64_MIN + time_ms
                ? INT64_MIN
                : now_ms - time_ms;
 }
 
-struct tide_retention tide__rules_retention(const struct shard_rules *rules,
-                                            struct tide_slice tenant);
+struct tide_retention tide__shard_settings_retention(const struct shard_rules *rules,
+                                                     struct tide_slice tenant);
 
 /* Returns how long samples of the tenant stay while they are not downsampled yet: as long as their
- * rows would. 0: they do not wait for downsampling. May be TIDE_ROWS_FOR_EVER. */
-int64_t tide__rules_downsampling_wait(const struct shard_rules *rules, struct tide_slice tenant);
+ * rows would. 0: they do not wait for downsampling. May be TIDE_RETENTION_FOREVER. */
+int64_t tide__shard_settings_downsampling_wait(const struct shard_rules *rules,
+                                               struct tide_slice tenant);
 
 /* Returns the shortest time of the tenant's selectors that the rules before do not have, or have
  * with a longer time; 0: there is no such selector. */
-int64_t tide__rules_new_selector_time(const struct shard_rules *before,
-                                      const struct shard_rules *after, struct tide_slice tenant);
+int64_t tide__shard_settings_new_selector_time(const struct shard_rules *before,
+                                               const struct shard_rules *after,
+                                               struct tide_slice tenant);
 
 /* Returns whether the rules after have a lower limit on the size of the tenant's blocks. */
-bool tide__rules_keep_fewer_bytes(const struct shard_rules *before, const struct shard_rules *after,
-                                  struct tide_slice tenant);
+bool tide__shard_settings_keep_fewer_bytes(const struct shard_rules *before,
+                                           const struct shard_rules *after,
+                                           struct tide_slice tenant);
 
 /* Returns whether the rules after keep some tenant's samples, blocks or rows for a shorter time, or
  * fewer bytes of them, than the rules before. */
-bool tide__rules_keep_less(const struct shard_rules *before, const struct shard_rules *after);
+bool tide__shard_settings_keep_less(const struct shard_rules *before,
+                                    const struct shard_rules *after);
 
 /* Creates rules whose retention keeps all that a or b keeps. They borrow nothing. Their other
  * limits have no meaning. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__rules_union(const struct shard_rules *a,
-                                                  const struct shard_rules *b,
-                                                  struct shard_rules *out);
+TIDE_CHECK_RESULT enum tide_err tide__shard_settings_union(const struct shard_rules *a,
+                                                           const struct shard_rules *b,
+                                                           struct shard_rules *out);
 
 /* Returns the message in arena, which borrows from the rules, with sizes divided by shards, at
  * least
  * 1. NULL: no memory. */
-Store__Rules *tide__rules_to_message(const struct shard_rules *rules, uint32_t shards,
-                                     struct tide_arena *arena);
+Store__Settings *tide__shard_settings_to_message(const struct shard_rules *rules, uint32_t shards,
+                                                 struct tide_arena *arena);
 /* Appends the encoded message. Equal rules give equal bytes. */
-void tide__rules_write(const struct shard_rules *rules, uint32_t shards, struct tide_buf *out);
-/* Copies the rules, to be freed by tide__rules_deinit(). Errors: TIDE_ERR_CORRUPT,
+void tide__shard_settings_write(const struct shard_rules *rules, uint32_t shards,
+                                struct tide_buf *out);
+/* Copies the rules, to be freed by tide__shard_settings_deinit(). Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__rules_from_message(const Store__Rules *message,
-                                                         struct shard_rules *out);
+TIDE_CHECK_RESULT enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
+                                                                  struct shard_rules *out);
 
 #endif

@@ -20,12 +20,12 @@ static struct tide_retention retention_union(struct tide_retention a, struct tid
                                  .bytes_max = higher(a.bytes_max, b.bytes_max)};
 
     /* Downsampled data without a retention of its own has that of the samples. */
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++) {
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
         const int64_t time_ms = longer(a.rows_ms[i] == 0 ? a.time_ms : a.rows_ms[i],
                                        b.rows_ms[i] == 0 ? b.time_ms : b.rows_ms[i]);
 
         if (a.rows_ms[i] != 0 || b.rows_ms[i] != 0)
-            out.rows_ms[i] = time_ms == 0 ? TIDE_ROWS_FOR_EVER : time_ms;
+            out.rows_ms[i] = time_ms == 0 ? TIDE_RETENTION_FOREVER : time_ms;
     }
     return out;
 }
@@ -99,8 +99,8 @@ static bool tenants_union(const struct shard_rules *const both[2], struct shard_
     for (size_t i = 0; i < count; i++) {
         tenants[i] = (struct tide_tenant_retention){
             .tenant = names[i],
-            .retention = retention_union(tide__rules_retention(both[0], names[i]),
-                                         tide__rules_retention(both[1], names[i]))};
+            .retention = retention_union(tide__shard_settings_retention(both[0], names[i]),
+                                         tide__shard_settings_retention(both[1], names[i]))};
         if (!selectors_union(both, names[i], out->arena, &selectors[i]))
             return false;
     }
@@ -112,8 +112,8 @@ static bool tenants_union(const struct shard_rules *const both[2], struct shard_
     return true;
 }
 
-enum tide_err tide__rules_union(const struct shard_rules *a, const struct shard_rules *b,
-                                struct shard_rules *out)
+enum tide_err tide__shard_settings_union(const struct shard_rules *a, const struct shard_rules *b,
+                                         struct shard_rules *out)
 {
     const struct shard_rules *const both[] = {a, b};
 
@@ -123,6 +123,6 @@ enum tide_err tide__rules_union(const struct shard_rules *a, const struct shard_
                                 .arena = tide_arena_new(0)};
     if (out->arena != NULL && tenants_union(both, out))
         return TIDE_OK;
-    tide__rules_deinit(out);
+    tide__shard_settings_deinit(out);
     return TIDE_ERR_NO_MEMORY;
 }

@@ -100,11 +100,11 @@ void tide__shard_state_set(struct shard *shard, struct shard_state *state)
     struct shard_state *before = shard->state;
 
     pthread_mutex_lock(&shard->state_lock);
-    atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+    atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
     shard->state = state;
     pthread_mutex_unlock(&shard->state_lock);
     tide__state_unref(before);
-    tide__blocks_note_change(shard);
+    tide__catalog_note_change(shard);
 }
 
 /* ---- Applying ---- */
@@ -161,7 +161,7 @@ static enum tide_err exemplar_series(struct tenant *tenant, const struct tide_pu
 }
 
 static enum tide_err apply_exemplars(const struct shard_state *state, struct tenant *tenant,
-                                     const struct tide_push *push, struct tide_head_span span,
+                                     const struct tide_push *push, struct tide_head_time_range span,
                                      uint32_t *rejected)
 {
     struct tide_labels series = {NULL, 0};
@@ -183,7 +183,7 @@ static enum tide_err apply_exemplars(const struct shard_state *state, struct ten
             tide_arena_reset(arena);
             known = exemplar_series(tenant, push, push->exemplars[i].ref, arena, &series);
         }
-        err = tide_head_span_check(&span, exemplar->ts_ms);
+        err = tide_head_time_range_check(&span, exemplar->ts_ms);
         if (err == TIDE_OK)
             err = known;
         if (err == TIDE_OK)
@@ -200,13 +200,13 @@ static enum tide_err apply_exemplars(const struct shard_state *state, struct ten
 /* Stores metadata. What does not fit is dropped, since it only helps people. */
 static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_push *push)
 {
-    struct tide_metadata_store *store = NULL;
+    struct tide_metadata_table *store = NULL;
     enum tide_err err = TIDE_OK;
 
     if (push->metadata_count > 0)
         err = tide__tenant_metadata(tenant, &store);
     for (uint32_t i = 0; err != TIDE_ERR_NO_MEMORY && i < push->metadata_count; i++) {
-        err = tide_metadata_store_set(store, &push->metadata[i]);
+        err = tide_metadata_table_set(store, &push->metadata[i]);
         if (err != TIDE_OK)
             tide_metric_add(&dropped_metadata, 1);
     }
@@ -246,7 +246,7 @@ static enum tide_err accept_zeros(struct shard *shard, struct tenant *tenant,
 
 enum tide_err tide__shard_append(struct shard *shard, struct tenant *tenant,
                                  const struct tide_push *push, const struct tide__resolved *refs,
-                                 const struct tide_head_span *span)
+                                 const struct tide_head_time_range *span)
 {
     enum tide_err err;
 
@@ -267,13 +267,14 @@ enum tide_err tide__shard_append(struct shard *shard, struct tenant *tenant,
 /* Appends the samples and exemplars of a push that names no senders. */
 static enum tide_err append_all(struct shard *shard, struct tenant *tenant,
                                 const struct tide_push *push, const struct tide__resolved *refs,
-                                const struct tide_head_span *span, struct tide_push_result *result)
+                                const struct tide_head_time_range *span,
+                                struct tide_push_result *result)
 {
-    enum tide_err err = push->increments ? tide__deltas_append(shard, tenant, push, refs, span)
-                                         : tide__shard_append(shard, tenant, push, refs, span);
+    enum tide_err err = push->deltas ? tide__deltas_append(shard, tenant, push, refs, span)
+                                     : tide__shard_append(shard, tenant, push, refs, span);
 
     if (err == TIDE_OK && push->replaces)
-        err = tide__replace_samples(shard, tenant, push, refs->samples, refs->histograms);
+        err = tide__overwrite(shard, tenant, push, refs->samples, refs->histograms);
     if (err == TIDE_OK)
         err = apply_exemplars(shard->state, tenant, push, *span, &result->exemplar_reject_count);
     return err;
@@ -282,10 +283,10 @@ static enum tide_err append_all(struct shard *shard, struct tenant *tenant,
 /* Appends what is taken of a push that names its senders. */
 static enum tide_err append_merged(struct shard *shard, struct tenant *tenant,
                                    const struct tide_push *push, const struct tide__resolved *refs,
-                                   const struct tide_head_span *span,
+                                   const struct tide_head_time_range *span,
                                    struct tide_push_result *result)
 {
-    const struct tide__merging merging = {.table = &tenant->tables[TABLE_MERGED],
+    const struct tide__ha_push merging = {.table = &tenant->tables[TABLE_MERGED],
                                           .head = tenant->head,
                                           .push = push,
                                           .refs = refs->samples,
@@ -295,11 +296,12 @@ static enum tide_err append_merged(struct shard *shard, struct tenant *tenant,
                                           .ref_base = tenant->ref_base,
                                           .span = span,
                                           .arena = tide_arena_new(0)};
-    struct tide__taken taken;
-    enum tide_err err = merging.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__merge(&merging, &taken);
+    struct tide__ha_accepted taken;
+    enum tide_err err =
+        merging.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__ha_dedup(&merging, &taken);
 
     if (err == TIDE_OK) {
-        tide__sender_counts_add(&shard->ingester->sender_counts, push, &taken);
+        tide__ha_counters_add(&shard->ingester->sender_counts, push, &taken);
         err = tide__shard_append(shard, tenant, &taken.push,
                                  &(struct tide__resolved){taken.refs, taken.histogram_refs}, span);
     }
@@ -325,15 +327,15 @@ static void note_arrival(const struct shard *shard, struct tide_head *head,
         const bool is_old = push->sample_count + push->histogram_count > 0 && push->now_ms > 0 &&
                             times_ms[0] < push->now_ms - OLD_RESULTS_MS;
 
-        tide_head_origin(head,
-                         push->replaces || is_old ? TIDE_HEAD_LATE_RESULTS : TIDE_HEAD_RESULTS);
+        tide_head_origin(head, push->replaces || is_old ? TIDE_HEAD_LATE_RULE_RESULTS
+                                                        : TIDE_HEAD_RULE_RESULTS);
         return;
     }
-    tide_head_origin(head, TIDE_HEAD_SENDERS);
-    tide_head_arrived(head, push->now_ms, push->times_ms, push->sample_count);
+    tide_head_origin(head, TIDE_HEAD_CLIENTS);
+    tide_head_observe_delays(head, push->now_ms, push->times_ms, push->sample_count);
     if (shard->answering != 0) {
-        tide_head_received(head, push->times_ms, push->sample_count);
-        tide_head_received(head, push->histogram_times_ms, push->histogram_count);
+        tide_head_observe_received(head, push->times_ms, push->sample_count);
+        tide_head_observe_received(head, push->histogram_times_ms, push->histogram_count);
     }
 }
 
@@ -342,7 +344,7 @@ static enum tide_err apply_push(struct shard *shard, struct tenant *tenant,
                                 const struct tide_push *push, bool known,
                                 struct tide_push_result *result)
 {
-    const struct tide_head_span span = {
+    const struct tide_head_time_range span = {
         .oldest_ms = tide__retention_oldest(shard->state, tenant->name, push->now_ms),
         .newest_ms = newest_accepted(shard->state, push->now_ms)};
     struct tide__resolved refs;
@@ -351,8 +353,8 @@ static enum tide_err apply_push(struct shard *shard, struct tenant *tenant,
     note_arrival(shard, tenant->head, push);
     err = tide__resolve(shard, tenant, push, span, known, &refs);
     if (err == TIDE_OK)
-        err = push->sender_count > 0 ? append_merged(shard, tenant, push, &refs, &span, result)
-                                     : append_all(shard, tenant, push, &refs, &span, result);
+        err = push->ha_replica_count > 0 ? append_merged(shard, tenant, push, &refs, &span, result)
+                                         : append_all(shard, tenant, push, &refs, &span, result);
     if (err == TIDE_OK)
         err = apply_metadata(tenant, push);
     if (err != TIDE_OK)
@@ -376,14 +378,14 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
     struct tide_push_result result = {.err = TIDE_OK};
     struct tenant *tenant;
     struct tide_push push;
-    const bool known = item.len > 0 && item.ptr[0] == TIDE__ITEM_KNOWN;
+    const bool known = item.len > 0 && item.ptr[0] == TIDE__ITEM_NO_NEW_SERIES;
     enum tide_err err;
 
     TIDE_ASSERT(index >= shard->state->next_index); /* Else it is applied twice. */
     shard->state->next_index = index;
     if (known)
         item = (struct tide_slice){item.ptr + 1, item.len - 1};
-    else if (item.len > 0 && item.ptr[0] >= TIDE__ITEM_RULES) {
+    else if (item.len > 0 && item.ptr[0] >= TIDE__ITEM_SETTINGS) {
         err = shard->doomed ? TIDE_OK : tide__item_apply(shard, index, item, &result.err);
         if (err == TIDE_OK)
             answer(token, index, &result);
@@ -405,8 +407,9 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
         answer(token, index, &result);
         return TIDE_OK;
     }
-    result.err = tide__defer_is_full(shard->state, &push) ? TIDE_ERR_BUSY
-                                                          : tide__span_check(shard->state, &push);
+    result.err = tide__defer_is_full(shard->state, &push)
+                     ? TIDE_ERR_BUSY
+                     : tide__overwrite_check(shard->state, &push);
     if (result.err != TIDE_OK) {
         answer(token, index, &result);
         return TIDE_OK;
@@ -426,7 +429,7 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
         if (token != NULL)
             tide__watch_new_head(shard, tenant);
     }
-    tide__pace_note(shard->ingester, &push);
+    tide__throttle_note(shard->ingester, &push);
     shard->answering = token != NULL ? index : 0;
     err = apply_push(shard, tenant, &push, known, &result);
     if (err != TIDE_OK)
@@ -453,7 +456,7 @@ struct tide_raft_app tide__shard_app(struct shard *shard)
                                 .skipped = tide__entry_skipped,
                                 .restore = tide__checkpoint_restore,
                                 .failed = shard_failed,
-                                .rests = tide__shard_rests};
+                                .quiescent = tide__shard_quiescent};
 
     if (shard->ingester->replicas != NULL) {
         app.fetch = tide__shard_fetch;
@@ -565,7 +568,7 @@ static enum tide_err check_push(struct tide_ingester *ingester, uint32_t shard,
 void tide__shard_push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                       void *done_context)
 {
-    if (!tide__pace_hold(context, shard, bytes, done, done_context))
+    if (!tide__throttle_hold(context, shard, bytes, done, done_context))
         tide__shard_push_now(context, shard, bytes, done, done_context);
 }
 

@@ -63,12 +63,12 @@ struct tenant {
     /* The log counts the references of the head from here. A tenant that comes again gets a higher
      * one, since distributors may remember its old references. */
     uint32_t ref_base;
-    bool in_blocks; /* For tide__state_sweep(). */
+    bool in_blocks; /* For tide__state_prune(). */
     struct tide_head *head;
     /* NULL, which is an empty store, until the applier gets the first exemplar or metadata. Any
      * thread may read the pointers; their order is the default one, because that happens rarely. */
     _Atomic(struct tide_exemplars *) exemplars;
-    _Atomic(struct tide_metadata_store *) metadata;
+    _Atomic(struct tide_metadata_table *) metadata;
     struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
 };
@@ -189,8 +189,8 @@ struct shard {
     int64_t archived_ms; /* tide_clock_mono_ms() when this node last moved its samples into blocks;
                             0: never. Guarded by archive.lock, like the next two. */
     struct due_wait due_wait;
-    int64_t sealed_ms; /* Time of the log when tide__seal_is_left() first saw the seal; 0: there was
-                          none. */
+    int64_t sealed_ms; /* Time of the log when tide__seal_is_abandoned() first saw the seal; 0:
+                          there was none. */
 
     /* For the background worker alone. */
     int64_t clock_told_ms; /* tide_clock_mono_ms() when the time was last written into the log; 0:
@@ -247,7 +247,7 @@ struct place {
     uint64_t held;         /* The replica that the log has; 0: none. */
     uint32_t next_replica; /* The map knows only replicas with lower numbers. */
     uint64_t unknown;      /* A replica here that a map did not know; 0: there was none. */
-    uint64_t lost;         /* See tide__place_lost(). */
+    uint64_t lost;         /* See tide__slot_lost(). */
     bool open;
     bool busy;           /* A worker is opening or destroying a replica. */
     struct shard *dying; /* No longer used, but not destroyed yet; or NULL. */
@@ -257,11 +257,11 @@ struct place {
 /* Call it when the map or `held` has changed. If most nodes were restored from older copies, their
  * map does not know replicas that were made later. One of these may have samples that no other
  * replica has, so its files must be kept. */
-void tide__place_note_unknown(struct place *place);
+void tide__slot_note_unknown(struct place *place);
 /* Returns the voter that the map has on this node although the log does not know it; 0: there is
  * none. The data directory was restored from a copy that is older than this replica, or has lost
  * its log. */
-uint64_t tide__place_lost(const struct place *place);
+uint64_t tide__slot_lost(const struct place *place);
 
 /* Transfers of the leadership of one shard. */
 struct handing {
@@ -328,8 +328,9 @@ struct readers {
 };
 
 struct tide_ingester {
-    pthread_mutex_t rules_lock; /* Level 5; nothing is taken under it. Guards those of the options
-                                   that tide_ingester_rules_set() sets, and the next two fields. */
+    pthread_mutex_t
+        rules_lock; /* Level 5; nothing is taken under it. Guards those of the options
+                       that tide_ingester_settings_set() sets, and the next two fields. */
     struct tide_arena *rules_memory;
     struct standing *standing; /* NULL: no tenant has a retention by selector. */
     struct tide_ingester_options options;
@@ -383,7 +384,7 @@ struct tide_ingester {
     _Atomic int64_t full_ms;   /* Wall clock time when memory will be full; 0: not soon. Relaxed. */
     struct disk disk;
     struct tide_chunk_file *chunk_file; /* For all heads. NULL: their chunks stay on the heap. */
-    struct tide__sender_counts sender_counts;
+    struct tide__ha_counters sender_counts;
     struct quota_needs *quota_needs;
     struct quota_rounds *quota_rounds;
     struct tide_worker *quota_worker;
@@ -398,7 +399,7 @@ static inline bool tide__shard_proposes(const struct shard *shard)
 }
 
 /* Tells the keeper that the list of blocks has changed. */
-static inline void tide__blocks_note_change(struct shard *shard)
+static inline void tide__catalog_note_change(struct shard *shard)
 {
     atomic_store_explicit(&shard->blocks_changed, true, memory_order_relaxed);
 }
@@ -407,8 +408,8 @@ static inline void tide__blocks_note_change(struct shard *shard)
 
 /* Sets identity_seed from the file DATA/store, which says what may never change about the
  * directory. Makes the file in a new directory. */
-TIDE_CHECK_RESULT enum tide_err tide__store_open(struct tide_ingester *ingester,
-                                                 struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__data_dir_open(struct tide_ingester *ingester,
+                                                    struct tide_diag *diag);
 
 /* The text files of the data directory have a line with their name and version, then lines of a key
  * and a value, then a checksum. */
@@ -427,10 +428,10 @@ TIDE_CHECK_RESULT enum tide_err tide__store_mark_write(const struct tide_ingeste
                                                        uint64_t mark, struct tide_diag *diag);
 
 /* The highest version of the cluster map that was followed in this directory; 0: none. */
-TIDE_CHECK_RESULT enum tide_err tide__store_seen_read(const struct tide_ingester *ingester,
-                                                      uint64_t *version, struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__store_seen_write(const struct tide_ingester *ingester,
-                                                       uint64_t version, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__map_version_read(const struct tide_ingester *ingester,
+                                                       uint64_t *version, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__map_version_write(const struct tide_ingester *ingester,
+                                                        uint64_t version, struct tide_diag *diag);
 
 /* ---- format_level.c: the format level of a store of one process ---- */
 
@@ -443,7 +444,7 @@ void tide__format_keep(struct tide_ingester *ingester);
 
 /* ---- registry.c ---- */
 
-#define TIDE__SHARDS_MAX_ALONE 1024u
+#define TIDE__SHARDS_MAX_STANDALONE 1024u
 
 /* Opens all shards of a process without a cluster in parallel, and waits until they can be used. */
 TIDE_CHECK_RESULT enum tide_err tide__shards_open(struct tide_ingester *ingester,
@@ -453,7 +454,7 @@ TIDE_CHECK_RESULT enum tide_err tide__shards_open(struct tide_ingester *ingester
 struct shard *tide__shard_use(struct tide_ingester *ingester, uint32_t id);
 void tide__shard_release(struct shard *shard);
 /* Lets tide__shard_use() find the shard. Its group must be open. */
-void tide__shard_put(struct shard *shard);
+void tide__shard_register(struct shard *shard);
 /* Hides the shard from tide__shard_use(), cancels what is fetched for it, and waits until its last
  * user has released it. */
 void tide__shard_take_away(struct shard *shard);
@@ -462,8 +463,8 @@ void tide__shards_free(struct tide_ingester *ingester);
 
 /* ---- dirty.c ---- */
 
-/* Implements tide_raft_app.rests; context is the shard. */
-void tide__shard_rests(void *context, bool rests);
+/* Implements tide_raft_app.quiescent; context is the shard. */
+void tide__shard_quiescent(void *context, bool rests);
 /* Makes all workers look at the shard again. Call this after a change that does not come from the
  * log. Threads: any. */
 void tide__shard_changed(struct shard *shard);
@@ -471,13 +472,13 @@ void tide__shard_changed(struct shard *shard);
  * context is the ingester. Takes no lock. Threads: any. */
 bool tide__shard_has_changed(void *context, uint32_t id, uint32_t *seen);
 /* Begins a turn of a worker. */
-void tide__looks_begin(struct looks *looks);
+void tide__dirty_begin(struct looks *looks);
 /* Returns whether the worker should look at the shard: it may have changed since the last time, or
  * all shards are due. Unless seen[id] is set to 0 afterwards, the worker has done all that it can
  * until the shard changes again. */
-bool tide__looks_due(struct looks *looks, struct tide_ingester *ingester, uint32_t id);
+bool tide__dirty_check(struct looks *looks, struct tide_ingester *ingester, uint32_t id);
 /* Returns the shard like tide__shard_use(), but NULL also if the worker can skip it. */
-struct shard *tide__looks_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id);
+struct shard *tide__dirty_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id);
 
 /* ---- state.c ---- */
 
@@ -498,10 +499,10 @@ TIDE_CHECK_RESULT enum tide_err tide__tenant_exemplars(const struct shard_state 
                                                        struct tenant *tenant,
                                                        struct tide_exemplars **out);
 TIDE_CHECK_RESULT enum tide_err tide__tenant_metadata(struct tenant *tenant,
-                                                      struct tide_metadata_store **out);
+                                                      struct tide_metadata_table **out);
 /* Removes the tenants that have nothing left, so that others may have their places. For the
  * applier, after the log may have removed the last samples of a tenant. */
-void tide__state_sweep(struct shard_state *state);
+void tide__state_prune(struct shard_state *state);
 /* Adds a new tenant; the caller checks limits. Takes over head on TIDE_OK; NULL makes an empty
  * head. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__state_tenant_add(struct shard_state *state,
@@ -529,7 +530,7 @@ struct tide__resolved;
 TIDE_CHECK_RESULT enum tide_err tide__shard_append(struct shard *shard, struct tenant *tenant,
                                                    const struct tide_push *push,
                                                    const struct tide__resolved *refs,
-                                                   const struct tide_head_span *span);
+                                                   const struct tide_head_time_range *span);
 /* Proposes a push or another item. Calls done once. If the item was applied, *index is its log
  * index by then; index may be NULL. */
 void tide__shard_propose(struct shard *shard, struct tide_buf *item, tide_push_done done,
@@ -556,12 +557,12 @@ struct tide__resolved {
  * head. known: creates no series. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__resolve(struct shard *shard, struct tenant *tenant,
                                               const struct tide_push *push,
-                                              struct tide_head_span span, bool known,
+                                              struct tide_head_time_range span, bool known,
                                               struct tide__resolved *out);
 /* Prepares the answer: gives samples whose series was refused the reason for that, and converts
  * shard->new_refs to references of the log, which distributors use. */
 void tide__resolved_answer(struct shard *shard, const struct tenant *tenant,
-                           const struct tide_push *push, struct tide_head_span span,
+                           const struct tide_push *push, struct tide_head_time_range span,
                            const struct tide__resolved *refs);
 
 /* ---- series_counts.c ---- */
@@ -573,7 +574,7 @@ void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *
 
 /* The first bytes of items that are no pushes: those begin with their version. A message of
  * proto/store.proto follows. */
-#define TIDE__ITEM_RULES 0x80u            /* Rules */
+#define TIDE__ITEM_SETTINGS 0x80u         /* Rules */
 #define TIDE__ITEM_DIGEST 0x81u           /* Digest */
 #define TIDE__ITEM_SEAL 0x82u             /* Seal */
 #define TIDE__ITEM_PUBLISH 0x83u          /* Publish */
@@ -581,11 +582,11 @@ void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *
 #define TIDE__ITEM_DELETE 0x85u           /* Deletion: in memory and in blocks, exemplars too */
 #define TIDE__ITEM_CLOCK 0x86u            /* Clock */
 #define TIDE__ITEM_DELETE_PART 0x87u      /* Deletion: in memory, of some series */
-#define TIDE__ITEM_KNOWN 0x88u            /* a push, of which new series are left out */
+#define TIDE__ITEM_NO_NEW_SERIES 0x88u    /* a push, of which new series are left out */
 #define TIDE__ITEM_DELETE_EXEMPLARS 0x89u /* Deletion: of exemplars alone */
 #define TIDE__ITEM_DELETE_BLOCKS 0x8au    /* Deletion: in blocks alone */
 #define TIDE__ITEM_PUT 0x8bu              /* Put */
-#define TIDE__ITEM_TENANT_RULES 0x8cu     /* Rules, with limits of series */
+#define TIDE__ITEM_TENANT_SETTINGS 0x8cu  /* Rules, with limits of series */
 #define TIDE__ITEM_QUOTAS 0x8du           /* Quotas */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
 #define TIDE__ITEM_LAST TIDE__ITEM_QUOTAS
@@ -603,9 +604,9 @@ TIDE_CHECK_RESULT enum tide_err tide__item_apply(struct shard *shard, uint64_t i
                                                  struct tide_slice item, enum tide_err *outcome);
 /* Returns whether the options ask for other rules than those in force. For the applier, or before
  * the first push. */
-bool tide__shard_rules_differ(const struct shard *shard);
+bool tide__shard_settings_differ(const struct shard *shard);
 /* Writes the rules of the options into the log. They decide about all later pushes. */
-void tide__shard_rules_propose(struct shard *shard);
+void tide__shard_settings_propose(struct shard *shard);
 /* Sets published_ms of a shard that has samples and no blocks yet: its time begins with the first
  * that it knows. */
 void tide__published_begin(struct shard_state *state);
@@ -618,11 +619,11 @@ void tide__clock_learn(struct shard *shard, const struct tide_raft_members *memb
  * too few clocks are known. Threads: any. */
 int64_t tide__clock_now(const struct shard *shard);
 /* Writes the time into the shard's log, passed_ms after it was last written. */
-void tide__clock_tell(struct shard *shard, int64_t passed_ms);
+void tide__clock_propose(struct shard *shard, int64_t passed_ms);
 /* Does the same if this node leads the shard: at once when leadership is new or the clock was set
  * back or if `now` is set, else once a minute. Returns false if that was not possible yet because
  * the time is not known. For the background worker. */
-bool tide__clock_tell_due(struct shard *shard, bool now);
+bool tide__clock_propose_due(struct shard *shard, bool now);
 /* Returns whether the clock of a node has been set, or is known or unknown since the last call. For
  * the leading worker. */
 bool tide__clocks_were_set(struct replicas *replicas);
@@ -632,7 +633,7 @@ void tide__clock_watch(struct tide_ingester *ingester);
 /* ---- memory_forecast.c ---- */
 
 /* Estimates when memory will be full, if there is no store of blocks. For the background worker. */
-void tide__fill_watch(struct tide_ingester *ingester);
+void tide__memory_forecast_update(struct tide_ingester *ingester);
 
 /* ---- disk_forecast.c ---- */
 
@@ -640,7 +641,7 @@ void tide__fill_watch(struct tide_ingester *ingester);
 bool tide__disk_has_blocks(const struct tide_ingester *ingester);
 /* Notes how much of the disk is free, and estimates once a minute when it will be full. For the
  * background worker. */
-void tide__disk_watch(struct tide_ingester *ingester);
+void tide__disk_forecast_update(struct tide_ingester *ingester);
 
 /* ---- retention.c ---- */
 
@@ -668,8 +669,8 @@ int64_t tide__retention_step(int64_t now_ms);
 
 /* Puts new rules in force, and begins, continues or ends the grace period. Takes over rules. For
  * the applier. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__grace_rules_set(struct shard *shard,
-                                                      struct shard_rules *rules);
+TIDE_CHECK_RESULT enum tide_err tide__grace_settings_set(struct shard *shard,
+                                                         struct shard_rules *rules);
 /* Ends the grace period if its time is over. For the applier, after the time has advanced. */
 void tide__grace_advance(struct shard *shard);
 /* Appends the metrics of the grace periods of all shards. */
@@ -679,23 +680,23 @@ void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out);
 
 /* Copies the selectors of the options. *out is NULL if there are none. Errors: TIDE_ERR_NO_MEMORY.
  */
-TIDE_CHECK_RESULT enum tide_err tide__standing_new(const struct tide_ingester_options *options,
-                                                   struct standing **out);
+TIDE_CHECK_RESULT enum tide_err
+tide__selector_retention_new(const struct tide_ingester_options *options, struct standing **out);
 /* Returns the selectors in force with a reference for the caller; NULL: there are none. */
-struct standing *tide__standing_use(struct tide_ingester *ingester);
-void tide__standing_unref(struct standing *standing); /* NULL is allowed. */
+struct standing *tide__selector_retention_use(struct tide_ingester *ingester);
+void tide__selector_retention_unref(struct standing *standing); /* NULL is allowed. */
 /* Returns the selectors, which are borrowed. standing may be NULL. */
-struct selector_table tide__standing_table(const struct standing *standing);
+struct selector_table tide__selector_retention_table(const struct standing *standing);
 /* Returns a hash of the selectors of the options; 0: there are none. */
-uint64_t tide__standing_hash(struct tide_ingester *ingester);
+uint64_t tide__selector_retention_hash(struct tide_ingester *ingester);
 /* Moves the tombstones of a shard on with the time in its log. For the applier. */
-void tide__standing_advance(struct shard *shard);
+void tide__selector_retention_advance(struct shard *shard);
 /* Gives sink the tombstones that follow from the selectors, for a tenant that has blocks, if they
  * hide samples from min_ms on. An empty tenant stands for all. standing may be NULL. Under
  * state->tenants_lock. */
-void tide__standing_tell(const struct standing *standing, const struct shard_state *state,
-                         struct tide_slice tenant, int64_t min_ms,
-                         const struct tide_catalog_sink *sink);
+void tide__selector_retention_list(const struct standing *standing, const struct shard_state *state,
+                                   struct tide_slice tenant, int64_t min_ms,
+                                   const struct tide_catalog_sink *sink);
 
 struct cover;
 /* The samples of a tenant that retention by selector hides in the heads of a cover. */
@@ -707,22 +708,22 @@ struct hiding {
     uint64_t identity_seed;
 };
 /* Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__hiding_begin(struct tide_ingester *ingester,
+TIDE_CHECK_RESULT enum tide_err tide__filter_begin(struct tide_ingester *ingester,
                                                    const struct tide_select *select,
                                                    const struct cover *cover, struct hiding *out);
-void tide__hiding_end(struct hiding *hiding); /* Also after begin has failed. */
-/* Returns how to select from heads what tide__hiding_apply() gets. */
-struct tide_select tide__hiding_select(const struct hiding *hiding,
+void tide__filter_end(struct hiding *hiding); /* Also after begin has failed. */
+/* Returns how to select from heads what tide__filter_apply() gets. */
+struct tide_select tide__filter_select(const struct hiding *hiding,
                                        const struct tide_select *select);
 /* Takes over a set of series from heads, and returns one without the hidden samples. Errors: those
  * of tide_merge_sets(). */
-TIDE_CHECK_RESULT enum tide_err tide__hiding_apply(const struct hiding *hiding,
+TIDE_CHECK_RESULT enum tide_err tide__filter_apply(const struct hiding *hiding,
                                                    const struct tide_select *select,
                                                    struct tide_query_limits *limits,
                                                    struct tide_series_set *set,
                                                    struct tide_series_set **out);
 /* Returns whether a sample or exemplar of the series at this time is hidden. */
-bool tide__hiding_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms);
+bool tide__filter_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms);
 
 /* ---- unreadable.c ---- */
 
@@ -747,25 +748,26 @@ TIDE_CHECK_RESULT enum tide_err tide__push_check(const struct tide_ingester *ing
 /* ---- settings_desired.c ---- */
 
 /* Copies retention, selectors and limits from options. */
-TIDE_CHECK_RESULT enum tide_err tide__rules_wanted_set(struct tide_ingester *ingester,
-                                                       const struct tide_ingester_options *options);
+TIDE_CHECK_RESULT enum tide_err
+tide__desired_settings_set(struct tide_ingester *ingester,
+                           const struct tide_ingester_options *options);
 /* Appends the rules of the options in the form that they have in the log. */
-void tide__rules_wanted_write(struct tide_ingester *ingester, struct tide_buf *out);
+void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out);
 
 /* ---- throttle.c ---- */
 
 /* Starts the thread that releases pushes. Comes before the shards are opened. */
-TIDE_CHECK_RESULT enum tide_err tide__pace_start(struct tide_ingester *ingester);
+TIDE_CHECK_RESULT enum tide_err tide__throttle_start(struct tide_ingester *ingester);
 /* Releases all pushes. No further ones may come. */
-void tide__pace_stop(struct tide_ingester *ingester);
+void tide__throttle_stop(struct tide_ingester *ingester);
 /* Comes after the Raft node was closed, which answers all pushes. */
-void tide__pace_free(struct tide_ingester *ingester);
+void tide__throttle_free(struct tide_ingester *ingester);
 /* Takes over a push with old samples if it has to wait for queries. Returns false if it has not;
  * then nothing has changed. Threads: any. */
-bool tide__pace_hold(struct tide_ingester *ingester, uint32_t shard, struct tide_buf *bytes,
-                     tide_push_done done, void *done_context);
+bool tide__throttle_hold(struct tide_ingester *ingester, uint32_t shard, struct tide_buf *bytes,
+                         tide_push_done done, void *done_context);
 /* Notes that a push is applied, which may have old samples. */
-void tide__pace_note(struct tide_ingester *ingester, const struct tide_push *push);
+void tide__throttle_note(struct tide_ingester *ingester, const struct tide_push *push);
 
 /* ---- deferred.c ---- */
 
@@ -786,8 +788,8 @@ TIDE_CHECK_RESULT enum tide_err tide__defer(struct shard *shard, struct tenant *
                                             const uint32_t *histogram_refs);
 /* Appends samples to the series with this reference, whatever their age. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__put_back(struct tide_head *head, uint32_t ref,
-                                               const struct tide_series_samples *s);
+TIDE_CHECK_RESULT enum tide_err tide__append_series(struct tide_head *head, uint32_t ref,
+                                                    const struct tide_series_samples *s);
 /* Apply items about blocks. *outcome: what the proposer hears. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_seal(struct shard *shard, uint64_t index,
                                                  const Store__Seal *seal);
@@ -804,7 +806,7 @@ extern const struct series_table_type tide__deltas_type;
 TIDE_CHECK_RESULT enum tide_err tide__deltas_append(struct shard *shard, struct tenant *tenant,
                                                     const struct tide_push *push,
                                                     const struct tide__resolved *refs,
-                                                    const struct tide_head_span *span);
+                                                    const struct tide_head_time_range *span);
 /* Copies the sum of a series, if it has one, before its samples leave the head. Errors: the same.
  */
 TIDE_CHECK_RESULT enum tide_err tide__deltas_save_sum(struct tenant *tenant, uint32_t ref);
@@ -836,15 +838,14 @@ void tide__watch_new_head(struct shard *shard, struct tenant *tenant);
 /* Returns TIDE_ERR_LIMIT if a push with a span cannot be applied now: blocks with its time are
  * being built, or there are too many tombstones. Both can take long. After TIDE_ERR_UNAVAILABLE,
  * clients would repeat the push at once, and each attempt is in the log. */
-TIDE_CHECK_RESULT enum tide_err tide__span_check(const struct shard_state *state,
-                                                 const struct tide_push *push);
+TIDE_CHECK_RESULT enum tide_err tide__overwrite_check(const struct shard_state *state,
+                                                      const struct tide_push *push);
 /* Gives those samples their new value that the head has just refused because another one is there,
  * and removes those that are to go. refs has the references of all samples. Hides the old results
  * that blocks have in the push's span. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
-TIDE_CHECK_RESULT enum tide_err tide__replace_samples(struct shard *shard, struct tenant *tenant,
-                                                      const struct tide_push *push,
-                                                      const uint32_t *refs,
-                                                      const uint32_t *histogram_refs);
+TIDE_CHECK_RESULT enum tide_err tide__overwrite(struct shard *shard, struct tenant *tenant,
+                                                const struct tide_push *push, const uint32_t *refs,
+                                                const uint32_t *histogram_refs);
 
 /* ---- kv.c ---- */
 
@@ -898,14 +899,14 @@ TIDE_CHECK_RESULT enum tide_err tide__delete_matched(struct shard *shard, struct
 /* Checks that the store of blocks is ours and the one that was used before. A store that was never
  * used becomes ours. Errors with diag: TIDE_ERR_EXISTS: it belongs to another Tidemark;
  * TIDE_ERR_IO: it is another store than before; errors of the store itself. */
-TIDE_CHECK_RESULT enum tide_err tide__owner_check(const struct tide_ingester *ingester,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester *ingester,
+                                                      struct tide_diag *diag);
 /* Age at which an object that no log names is removed. Until then somebody may be about to publish
  * it; publishing gives up after half of this time. */
 #define TIDE__ORPHAN_MS (2 * TIDE_BLOCK_PUBLISH_MS)
 /* Removes unused objects, and counts blocks that the store lacks, for the shards that this node
  * leads. The store must be ours. */
-void tide__sweep(struct tide_ingester *ingester, const _Atomic bool *stop);
+void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop);
 
 /* ---- gc_replaced.c ---- */
 
@@ -925,17 +926,17 @@ void tide__replaced_find(struct shard *shard, const Store__Replace *change, stru
 /* Takes over these blocks after the change. */
 void tide__replaced_add(struct tide_ingester *ingester, struct candidates *found);
 /* Removes those that no query reads any more, or that have waited for long. */
-void tide__replaced_sweep(struct tide_ingester *ingester);
+void tide__replaced_gc(struct tide_ingester *ingester);
 
 /* ---- repair.c ---- */
 
 /* Starts looking after the blocks on the disk of this node. Does nothing if it keeps none. */
-TIDE_CHECK_RESULT enum tide_err tide__keeper_start(struct tide_ingester *ingester);
-void tide__keeper_stop(struct tide_ingester *ingester);
+TIDE_CHECK_RESULT enum tide_err tide__repair_start(struct tide_ingester *ingester);
+void tide__repair_stop(struct tide_ingester *ingester);
 /* Returns whether the blocks of this node's shards belong on its disk. */
-bool tide__keeper_has_blocks(const struct tide_ingester *ingester);
+bool tide__repair_has_blocks(const struct tide_ingester *ingester);
 /* Adds what other nodes need of this one to the report. */
-void tide__keeper_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
+void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
 
 /* ---- ingester.c ---- */
 
@@ -947,35 +948,35 @@ bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min);
 /* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
  * *soon to whether samples are due, or may become due before the shard changes, and *evicts to
  * whether this flush has to evict idle series (idle.c). The caller holds archive.lock. */
-int64_t tide__due_before(struct shard *shard, bool *soon, bool *evicts);
+int64_t tide__flush_cut(struct shard *shard, bool *soon, bool *evicts);
 /* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
  * such a seal ends, samples are kept apart, and at some point refused. The caller holds
  * archive.lock, so no blocks are being built. */
-bool tide__seal_is_left(struct shard *shard);
+bool tide__seal_is_abandoned(struct shard *shard);
 /* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
  * called for any replica, without a lock. */
-bool tide__due_are_many(struct shard *shard);
+bool tide__flush_is_near(struct shard *shard);
 /* Returns the end of the last whole fortnight of a backfill, if series of a tenant that take at
  * least bytes_min, which is above 0, have ended before it. Otherwise returns INT64_MIN. */
-int64_t tide__due_ended_before(struct shard_state *state, int64_t old_ms, uint64_t bytes_min);
+int64_t tide__flush_backfill_cut(struct shard_state *state, int64_t old_ms, uint64_t bytes_min);
 /* Returns whether more old samples will probably follow, because their number still changes.
  * samples: their present number. */
-bool tide__due_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms);
+bool tide__flush_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms);
 
 /* ---- flush.c, compaction.c ---- */
 
 /* Starts moving samples into blocks; does nothing without a store of blocks. The shards must be
  * open. */
-TIDE_CHECK_RESULT enum tide_err tide__archive_start(struct tide_ingester *ingester,
+TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingester,
                                                     struct tide_diag *diag);
-void tide__archive_stop(struct tide_ingester *ingester);
-struct tide_catalog tide__catalog(struct tide_ingester *ingester);
+void tide__flusher_stop(struct tide_ingester *ingester);
+struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
 
 /* ---- migration.c ---- */
 
 /* Starts copying blocks from the former store, whenever there is one. The shards must be open. */
-TIDE_CHECK_RESULT enum tide_err tide__former_start(struct tide_ingester *ingester);
-void tide__former_stop(struct tide_ingester *ingester);
+TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);
+void tide__migration_stop(struct tide_ingester *ingester);
 
 /* ---- checkpoint.c ---- */
 
@@ -1023,7 +1024,7 @@ TIDE_CHECK_RESULT enum tide_err tide__checkpoint_read(const struct shard *shard,
 /* Removes checkpoint files that the log does not name: a crash or a newer checkpoint has left them.
  * fetched: also fetched files; then nothing may be under way. Under ingester->lock, or before the
  * shard can be used. */
-void tide__checkpoint_sweep(struct shard *shard, bool fetched);
+void tide__checkpoint_cleanup(struct shard *shard, bool fetched);
 
 /* ---- pin.c, source.c, series_set.c ---- */
 
@@ -1078,9 +1079,9 @@ struct members_step {
     uint32_t voters_min;
 };
 /* Decides by the map what the leader own, whose log ends at last_index, does next about shard. */
-struct members_step tide__members_step(const struct tide_cluster_map *map, uint32_t shard,
-                                       const struct tide_raft_members *members, uint64_t own,
-                                       uint64_t last_index);
+struct members_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard,
+                                          const struct tide_raft_members *members, uint64_t own,
+                                          uint64_t last_index);
 
 /* ---- reconcile.c ---- */
 
@@ -1090,7 +1091,7 @@ struct tide_cluster_map *tide__map_newer(struct tide_ingester *ingester,
                                          const struct tide_cluster_map *than);
 
 /* The turn of the thread that follows the map. */
-int64_t tide__leading_turn(void *context);
+int64_t tide__reconcile_turn(void *context);
 /* Implements tide_raft_app.leadership; context is the shard. */
 void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t leader);
 
@@ -1103,9 +1104,9 @@ void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t i
 void tide__shard_fetch_cancel(struct shard *shard);
 /* Returns TIDE_ERR_DISK_FULL if a file of this size would use space that is kept free for the log.
  * what names it in diag. */
-TIDE_CHECK_RESULT enum tide_err tide__room_check(const struct tide_ingester *ingester,
-                                                 uint64_t bytes, const char *what,
-                                                 struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__disk_space_check(const struct tide_ingester *ingester,
+                                                       uint64_t bytes, const char *what,
+                                                       struct tide_diag *diag);
 int64_t tide__fetch_turn(void *context);
 
 /* ---- digest.c ---- */

@@ -13,9 +13,9 @@ static void blocks_changed(void *context, struct tide_slice tenant, int64_t min_
     const struct tenant *here = tide__state_tenant(state, tenant);
 
     if (here != NULL)
-        tide_head_changed(here->head, min_ms, max_ms);
+        tide_head_mark_changed(here->head, min_ms, max_ms);
     else
-        atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
 }
 
 enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard_state **out)
@@ -32,7 +32,7 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
                                         .series_max = tide_head_options_default.series_max};
     state->time = TIDE__TIME_NONE;
     atomic_init(&state->now_ms, INT64_MIN);
-    atomic_init(&state->moment, tide_moment_now());
+    atomic_init(&state->moment, tide_epoch_current());
     state->blocks.changed = blocks_changed;
     state->blocks.changed_context = state;
     state->standing_ms = INT64_MIN;
@@ -58,7 +58,7 @@ void tide__tenant_unref(struct tenant *tenant)
         return;
     tide_head_free(tenant->head);
     tide_exemplars_free(atomic_load(&tenant->exemplars));
-    tide_metadata_store_free(atomic_load(&tenant->metadata));
+    tide_metadata_table_free(atomic_load(&tenant->metadata));
     tide__deferred_unref(tenant->deferred);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_deinit(&tenant->tables[i]);
@@ -91,11 +91,11 @@ void tide__state_unref(struct shard_state *state)
             tide__tenant_unref(tenant);
         }
     }
-    tide__blocks_deinit(&state->blocks);
-    tide__documents_deinit(&state->documents);
+    tide__catalog_deinit(&state->blocks);
+    tide__kv_deinit(&state->documents);
     tide__quotas_deinit(&state->quotas);
-    tide__rules_deinit(&state->rules);
-    tide__rules_deinit(&state->grace.previous);
+    tide__shard_settings_deinit(&state->rules);
+    tide__shard_settings_deinit(&state->grace.previous);
     pthread_rwlock_destroy(&state->tenants_lock);
     tide_mem_free(state);
 }
@@ -149,7 +149,7 @@ enum tide_err tide__state_tenant_add(struct shard_state *state, struct tide_slic
     if (tenant == NULL)
         return TIDE_ERR_NO_MEMORY;
     atomic_init(&tenant->refs, 1);
-    tenant->tables[TABLE_MERGED].type = &tide__merged_type;
+    tenant->tables[TABLE_MERGED].type = &tide__ha_series_type;
     tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
     tenant->tables[TABLE_IDLE].type = &tide__idle_type;
     tenant->ref_base = state->ref_bases[bucket];
@@ -185,13 +185,13 @@ enum tide_err tide__tenant_exemplars(const struct shard_state *state, struct ten
     return err;
 }
 
-enum tide_err tide__tenant_metadata(struct tenant *tenant, struct tide_metadata_store **out)
+enum tide_err tide__tenant_metadata(struct tenant *tenant, struct tide_metadata_table **out)
 {
     enum tide_err err = TIDE_OK;
 
     *out = atomic_load(&tenant->metadata);
     if (*out == NULL)
-        err = tide_metadata_store_new(out);
+        err = tide_metadata_table_new(out);
     if (err == TIDE_OK)
         atomic_store(&tenant->metadata, *out);
     return err;
@@ -227,11 +227,11 @@ static bool is_gone(const struct tenant *tenant, bool short_of_places)
     return !tenant->in_blocks && tenant->deferred == NULL &&
            tide_head_series_count(tenant->head) == 0 &&
            tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0 &&
-           (short_of_places || tide_metadata_store_count(atomic_load(&tenant->metadata)) == 0) &&
+           (short_of_places || tide_metadata_table_count(atomic_load(&tenant->metadata)) == 0) &&
            tide_head_ref_count(tenant->head) <= TIDE__REF_BASE_MAX - tenant->ref_base;
 }
 
-void tide__state_sweep(struct shard_state *state)
+void tide__state_prune(struct shard_state *state)
 {
     struct in_blocks in = {.state = state};
     const struct tide_catalog_sink sink = {&in, mark_in_blocks, see_tombstone};
@@ -240,7 +240,7 @@ void tide__state_sweep(struct shard_state *state)
     for (size_t i = 0; i < TENANT_BUCKETS; i++)
         for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
             tenant->in_blocks = false;
-    tide__blocks_tell(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
     for (size_t i = 0; i < TENANT_BUCKETS; i++) {
         for (struct tenant **link = &state->tenants[i]; *link != NULL;) {
             struct tenant *tenant = *link;
@@ -256,7 +256,7 @@ void tide__state_sweep(struct shard_state *state)
             pthread_rwlock_wrlock(&state->tenants_lock);
             *link = tenant->next;
             state->tenant_count--;
-            atomic_store_explicit(&state->moment, tide_moment_now(), memory_order_relaxed);
+            atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
             pthread_rwlock_unlock(&state->tenants_lock);
             tide__tenant_unref(tenant);
         }

@@ -15,10 +15,10 @@
  * or the kind of another item. */
 static bool is_known(uint8_t kind)
 {
-    if (kind < TIDE__ITEM_RULES)
+    if (kind < TIDE__ITEM_SETTINGS)
         return kind <= TIDE_PUSH_VERSION_LAST || kind <= tide_push_version_known();
     return kind <= TIDE__ITEM_LAST ||
-           (kind == TIDE__ITEM_NEXT && tide_format_known() > TIDE_FORMAT_LAST);
+           (kind == TIDE__ITEM_NEXT && tide_format_supported() > TIDE_FORMAT_LAST);
 }
 
 bool tide__item_readable(void *context, struct tide_slice item)
@@ -26,7 +26,7 @@ bool tide__item_readable(void *context, struct tide_slice item)
     struct shard *shard = context;
     uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
 
-    if (kind == TIDE__ITEM_KNOWN)
+    if (kind == TIDE__ITEM_NO_NEW_SERIES)
         kind = item.len == 1 ? 0 : item.ptr[1]; /* The version of the push in it. */
     if (is_known(kind))
         return true;
@@ -35,7 +35,7 @@ bool tide__item_readable(void *context, struct tide_slice item)
              "stopped applying a shard's log, which a newer version of Tidemark has written: "
              "upgrade this process",
              "shard=%u needs=%s-%u reads=push-%u,item-%u", shard->id,
-             kind < TIDE__ITEM_RULES ? "push" : "item", kind, tide_push_version_known(),
+             kind < TIDE__ITEM_SETTINGS ? "push" : "item", kind, tide_push_version_known(),
              TIDE__ITEM_LAST);
     return false;
 }

@@ -41,7 +41,7 @@ static bool is_accepted(struct tide_slice token)
                                                 .rights_claim = TIDE_SLICE("rights")};
     struct tide__key key = {.secret = {secret, sizeof(secret)}};
     const struct tide__issuer issuer = {&settings, {&key, 1}};
-    struct tide__verdict verdict;
+    struct tide__jwt_result verdict;
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
@@ -51,7 +51,7 @@ static bool is_accepted(struct tide_slice token)
         TIDE_ASSERT(err == TIDE_ERR_DENIED && verdict.identity == NULL && diag.text[0] != '\0');
         return false;
     }
-    TIDE_ASSERT(verdict.is_signed && verdict.holds_s >= 0 && verdict.identity->rights != 0);
+    TIDE_ASSERT(verdict.is_signed && verdict.valid_s >= 0 && verdict.identity->rights != 0);
     TIDE_ASSERT(verdict.identity->all_tenants || verdict.identity->tenant_count > 0);
     tide_identity_unref(verdict.identity);
     return true;

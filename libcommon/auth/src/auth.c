@@ -14,15 +14,15 @@
 /* How long a password that was right stays so: until the file changes. */
 #define FOR_EVER_S (INT64_MAX / 2)
 
-TIDE_GAUGE(invalid, "tide_access_file_invalid", "",
+TIDE_GAUGE(invalid, "tide_auth_config_invalid", "",
            "1 if the web configuration file was invalid when it was last read, else 0.");
-TIDE_COUNTER(wrong, "tide_access_refused_total", "why=\"credentials\"",
+TIDE_COUNTER(wrong, "tide_auth_failures_total", "why=\"credentials\"",
              "Requests refused by access control.");
-TIDE_COUNTER(slowed, "tide_access_refused_total", "why=\"attempts\"",
+TIDE_COUNTER(slowed, "tide_auth_failures_total", "why=\"attempts\"",
              "Requests refused by access control.");
 
 /* The settings of one version of the file. Immutable except for logins. */
-struct ward {
+struct state {
     atomic_uint refs;
     struct tide_arena *arena;
     struct tide__settings settings;
@@ -30,12 +30,12 @@ struct ward {
     uint64_t version; /* From 1, higher with each change. */
     struct tide__users users;
     struct tide__issuer *issuers; /* settings.jwt_count items. */
-    struct tide__logins *logins;
+    struct tide__login_cache *logins;
 };
 
-struct tide_access {
+struct tide_auth {
     char *path;
-    struct tide__attempts *attempts;
+    struct tide__login_throttle *throttle;
     struct tide_worker *worker;
     atomic_int_fast64_t rate_ns; /* When the requests so far will have used up their share. */
 
@@ -43,22 +43,22 @@ struct tide_access {
     struct tide__files *files;   /* The files that were read last. */
 
     pthread_mutex_t lock; /* Guards `ward`, nothing else is taken under it. */
-    struct ward *ward;
+    struct state *state;
 };
 
 /* ---- One version of the file ---- */
 
-static void ward_unref(struct ward *ward)
+static void state_unref(struct state *state)
 {
-    if (ward == NULL || atomic_fetch_sub_explicit(&ward->refs, 1, memory_order_acq_rel) > 1)
+    if (state == NULL || atomic_fetch_sub_explicit(&state->refs, 1, memory_order_acq_rel) > 1)
         return;
-    tide__tls_deinit(&ward->tls);
-    tide__logins_free(ward->logins);
-    tide__users_deinit(&ward->users);
-    for (size_t i = 0; i < ward->settings.jwt_count && ward->issuers != NULL; i++)
-        tide__keys_deinit(&ward->issuers[i].keys);
-    tide_arena_free(ward->arena);
-    tide_mem_free(ward);
+    tide__tls_deinit(&state->tls);
+    tide__login_cache_free(state->logins);
+    tide__users_deinit(&state->users);
+    for (size_t i = 0; i < state->settings.jwt_count && state->issuers != NULL; i++)
+        tide__keys_deinit(&state->issuers[i].keys);
+    tide_arena_free(state->arena);
+    tide_mem_free(state);
 }
 
 /* Returns whether a text is what issuers publish. With it as a secret, anybody could sign. */
@@ -68,11 +68,11 @@ static bool is_public(struct tide_slice text)
            tide_slice_find(text, TIDE_SLICE("\"keys\"")) != SIZE_MAX;
 }
 
-static enum tide_err read_keys(struct ward *ward, struct tide__files *files, size_t i,
+static enum tide_err read_keys(struct state *state, struct tide__files *files, size_t i,
                                struct tide_diag *diag)
 {
-    const struct tide__jwt_settings *settings = &ward->settings.jwts[i];
-    struct tide__issuer *issuer = &ward->issuers[i];
+    const struct tide__jwt_settings *settings = &state->settings.jwts[i];
+    struct tide__issuer *issuer = &state->issuers[i];
     const bool has_secret = settings->secret_file.len > 0;
     const struct tide_slice path = has_secret ? settings->secret_file : settings->keys_file;
     struct tide_buf text = {0};
@@ -81,11 +81,11 @@ static enum tide_err read_keys(struct ward *ward, struct tide__files *files, siz
 
     issuer->settings = settings;
     if (err == TIDE_OK && has_secret) {
-        issuer->keys.list = tide_arena_new_array(ward->arena, 1, sizeof(*issuer->keys.list));
+        issuer->keys.list = tide_arena_new_array(state->arena, 1, sizeof(*issuer->keys.list));
         if (issuer->keys.list == NULL)
             return TIDE_ERR_NO_MEMORY;
         issuer->keys.list[0].secret =
-            tide_arena_copy(ward->arena, tide_slice_trim(tide_buf_view(&text)));
+            tide_arena_copy(state->arena, tide_slice_trim(tide_buf_view(&text)));
         issuer->keys.count = 1;
         if (is_public(issuer->keys.list[0].secret))
             err = tide_diag_err(&cause, TIDE_ERR_INVALID,
@@ -94,7 +94,7 @@ static enum tide_err read_keys(struct ward *ward, struct tide__files *files, siz
             err = tide_diag_err(&cause, TIDE_ERR_INVALID, "the secret has less than %u bytes",
                                 TIDE__DIGEST_BYTES);
     } else if (err == TIDE_OK) {
-        err = tide__keys_read(tide_buf_view(&text), ward->arena, &issuer->keys, &cause);
+        err = tide__keys_read(tide_buf_view(&text), state->arena, &issuer->keys, &cause);
     }
     if (text.len > 0)
         OPENSSL_cleanse(text.ptr, text.len);
@@ -105,49 +105,49 @@ static enum tide_err read_keys(struct ward *ward, struct tide__files *files, siz
                                           TIDE_SLICE_ARGS(path), cause.text);
 }
 
-static enum tide_err fill(struct ward *ward, const char *path, struct tide__files *files,
+static enum tide_err fill(struct state *state, const char *path, struct tide__files *files,
                           struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     enum tide_err err = tide__files_read(files, tide_slice_str(path), &text, diag);
 
     if (err == TIDE_OK)
-        err = tide__settings_read(tide_buf_view(&text), ward->arena, &ward->settings, diag);
+        err = tide__settings_read(tide_buf_view(&text), state->arena, &state->settings, diag);
     tide_buf_deinit(&text);
-    if (err == TIDE_OK && ward->settings.has_tls)
-        err = tide__tls_init(&ward->settings.tls, files, &ward->tls, diag);
+    if (err == TIDE_OK && state->settings.has_tls)
+        err = tide__tls_init(&state->settings.tls, files, &state->tls, diag);
     if (err == TIDE_OK)
-        err = tide__users_new(&ward->settings, ward->arena, &ward->users, diag);
+        err = tide__users_new(&state->settings, state->arena, &state->users, diag);
     if (err != TIDE_OK)
         return err;
-    ward->issuers =
-        tide_arena_new_array(ward->arena, ward->settings.jwt_count + 1, sizeof(*ward->issuers));
-    ward->logins = tide__logins_new();
-    if (ward->issuers == NULL || ward->logins == NULL)
+    state->issuers =
+        tide_arena_new_array(state->arena, state->settings.jwt_count + 1, sizeof(*state->issuers));
+    state->logins = tide__login_cache_new();
+    if (state->issuers == NULL || state->logins == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < ward->settings.jwt_count && err == TIDE_OK; i++)
-        err = read_keys(ward, files, i, diag);
+    for (size_t i = 0; i < state->settings.jwt_count && err == TIDE_OK; i++)
+        err = read_keys(state, files, i, diag);
     return err;
 }
 
-static enum tide_err ward_new(const char *path, struct tide__files *files, struct ward **out,
-                              struct tide_diag *diag)
+static enum tide_err state_new(const char *path, struct tide__files *files, struct state **out,
+                               struct tide_diag *diag)
 {
-    struct ward *ward = tide_mem_new(sizeof(*ward));
+    struct state *state = tide_mem_new(sizeof(*state));
     struct tide_diag cause = {{0}};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    if (ward == NULL)
+    if (state == NULL)
         return TIDE_ERR_NO_MEMORY;
-    atomic_init(&ward->refs, 1);
-    ward->arena = tide_arena_new(0);
-    if (ward->arena != NULL)
-        err = fill(ward, path, files, &cause);
+    atomic_init(&state->refs, 1);
+    state->arena = tide_arena_new(0);
+    if (state->arena != NULL)
+        err = fill(state, path, files, &cause);
     if (err == TIDE_OK) {
-        *out = ward;
+        *out = state;
         return TIDE_OK;
     }
-    ward_unref(ward);
+    state_unref(state);
     return tide_diag_err(diag, err, "%s%s%s", strstr(cause.text, path) == NULL ? path : "",
                          strstr(cause.text, path) == NULL ? ": " : "",
                          cause.text[0] != '\0' ? cause.text : tide_err_text(err));
@@ -177,142 +177,143 @@ static void files_free(struct tide__files *files)
     tide_mem_free(files);
 }
 
-static struct ward *current(struct tide_access *access)
+static struct state *current(struct tide_auth *auth)
 {
-    struct ward *ward;
+    struct state *state;
 
-    pthread_mutex_lock(&access->lock);
-    ward = access->ward;
-    atomic_fetch_add_explicit(&ward->refs, 1, memory_order_relaxed);
-    pthread_mutex_unlock(&access->lock);
-    return ward;
+    pthread_mutex_lock(&auth->lock);
+    state = auth->state;
+    atomic_fetch_add_explicit(&state->refs, 1, memory_order_relaxed);
+    pthread_mutex_unlock(&auth->lock);
+    return state;
 }
 
 /* Returns whether the settings keep strangers out: by users, or by certificates of clients. */
-static bool keeps_out(const struct ward *ward)
+static bool requires_auth(const struct state *state)
 {
-    return ward->users.count > 0 || ward->settings.jwt_count > 0 ||
-           (ward->tls.ctx != NULL && tide__tls_needs_client(&ward->tls));
+    return state->users.count > 0 || state->settings.jwt_count > 0 ||
+           (state->tls.ctx != NULL && tide__tls_needs_client(&state->tls));
 }
 
 /* Reads the file. After an error the old settings stay in force. They also do if the file has
  * become empty, or ends early, while somebody writes it or because the disk is full: that must not
  * let everybody in. */
-static enum tide_err load_locked(struct tide_access *access, struct tide_diag *diag)
+static enum tide_err load_locked(struct tide_auth *auth, struct tide_diag *diag)
 {
-    struct tide__files *files = files_new(access->path);
-    struct ward *ward = NULL, *before;
+    struct tide__files *files = files_new(auth->path);
+    struct state *state = NULL, *before;
     enum tide_err err;
 
     if (files == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = ward_new(access->path, files, &ward, diag);
-    TIDE_ASSERT(err != TIDE_OK || ward != NULL);
-    if (err == TIDE_OK && access->ward != NULL && keeps_out(access->ward) && !keeps_out(ward)) {
-        ward_unref(ward);
+    err = state_new(auth->path, files, &state, diag);
+    TIDE_ASSERT(err != TIDE_OK || state != NULL);
+    if (err == TIDE_OK && auth->state != NULL && requires_auth(auth->state) &&
+        !requires_auth(state)) {
+        state_unref(state);
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "%s: neither users nor required client certificates are left: only a "
                             "restart lets everybody in",
-                            access->path);
+                            auth->path);
     }
-    files_free(access->files);
-    access->files = files;
+    files_free(auth->files);
+    auth->files = files;
     tide_metric_set(&invalid, err != TIDE_OK);
     if (err != TIDE_OK)
         return err;
-    pthread_mutex_lock(&access->lock);
-    before = access->ward;
-    ward->version = before == NULL ? 1 : before->version + 1;
-    access->ward = ward;
-    pthread_mutex_unlock(&access->lock);
-    ward_unref(before);
+    pthread_mutex_lock(&auth->lock);
+    before = auth->state;
+    state->version = before == NULL ? 1 : before->version + 1;
+    auth->state = state;
+    pthread_mutex_unlock(&auth->lock);
+    state_unref(before);
     return TIDE_OK;
 }
 
 static int64_t watch(void *context)
 {
-    struct tide_access *access = context;
+    struct tide_auth *auth = context;
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    pthread_mutex_lock(&access->reload_lock);
-    if (access->files != NULL && tide__files_changed(access->files)) {
-        err = load_locked(access, &diag);
+    pthread_mutex_lock(&auth->reload_lock);
+    if (auth->files != NULL && tide__files_changed(auth->files)) {
+        err = load_locked(auth, &diag);
         if (err == TIDE_OK)
             tide_log(TIDE_LOG_INFO, "access", "reloaded the web configuration", "file=%s",
-                     access->path);
+                     auth->path);
         else
             tide_log(TIDE_LOG_ERROR, "access",
                      "the web configuration is invalid, keeping the old one", "error=%s",
                      diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     }
-    pthread_mutex_unlock(&access->reload_lock);
+    pthread_mutex_unlock(&auth->reload_lock);
     return WATCH_MS;
 }
 
-enum tide_err tide_access_reload(struct tide_access *access, struct tide_diag *diag)
+enum tide_err tide_auth_reload(struct tide_auth *auth, struct tide_diag *diag)
 {
     enum tide_err err;
 
-    pthread_mutex_lock(&access->reload_lock);
-    err = load_locked(access, diag);
-    pthread_mutex_unlock(&access->reload_lock);
+    pthread_mutex_lock(&auth->reload_lock);
+    err = load_locked(auth, diag);
+    pthread_mutex_unlock(&auth->reload_lock);
     return err;
 }
 
-enum tide_err tide_access_check(const char *path, struct tide_diag *diag)
+enum tide_err tide_auth_check(const char *path, struct tide_diag *diag)
 {
     struct tide__files *files = files_new(path);
-    struct ward *ward = NULL;
-    enum tide_err err = files == NULL ? TIDE_ERR_NO_MEMORY : ward_new(path, files, &ward, diag);
+    struct state *state = NULL;
+    enum tide_err err = files == NULL ? TIDE_ERR_NO_MEMORY : state_new(path, files, &state, diag);
 
-    ward_unref(ward);
+    state_unref(state);
     files_free(files);
     return err;
 }
 
-enum tide_err tide_access_open(const char *path, struct tide_access **out, struct tide_diag *diag)
+enum tide_err tide_auth_open(const char *path, struct tide_auth **out, struct tide_diag *diag)
 {
-    struct tide_access *access = tide_mem_new(sizeof(*access));
+    struct tide_auth *auth = tide_mem_new(sizeof(*auth));
     enum tide_err err;
 
-    if (access == NULL)
+    if (auth == NULL)
         return TIDE_ERR_NO_MEMORY;
-    pthread_mutex_init(&access->reload_lock, NULL);
-    pthread_mutex_init(&access->lock, NULL);
-    access->attempts = tide__attempts_new();
-    access->path = tide_mem_alloc(strlen(path) + 1);
-    if (access->path != NULL)
-        memcpy(access->path, path, strlen(path) + 1);
-    err = access->path == NULL || access->attempts == NULL ? TIDE_ERR_NO_MEMORY
-                                                           : tide_access_reload(access, diag);
+    pthread_mutex_init(&auth->reload_lock, NULL);
+    pthread_mutex_init(&auth->lock, NULL);
+    auth->throttle = tide__login_throttle_new();
+    auth->path = tide_mem_alloc(strlen(path) + 1);
+    if (auth->path != NULL)
+        memcpy(auth->path, path, strlen(path) + 1);
+    err = auth->path == NULL || auth->throttle == NULL ? TIDE_ERR_NO_MEMORY
+                                                       : tide_auth_reload(auth, diag);
     if (err == TIDE_OK)
-        err = tide_worker_new(watch, access, 1, &access->worker);
+        err = tide_worker_new(watch, auth, 1, &auth->worker);
     if (err == TIDE_OK)
-        *out = access;
+        *out = auth;
     else
-        tide_access_close(access);
+        tide_auth_close(auth);
     return err;
 }
 
-void tide_access_close(struct tide_access *access)
+void tide_auth_close(struct tide_auth *auth)
 {
-    if (access == NULL)
+    if (auth == NULL)
         return;
-    tide_worker_free(access->worker);
-    ward_unref(access->ward);
-    files_free(access->files);
-    tide__attempts_free(access->attempts);
-    tide_mem_free(access->path);
-    pthread_mutex_destroy(&access->lock);
-    pthread_mutex_destroy(&access->reload_lock);
-    tide_mem_free(access);
+    tide_worker_free(auth->worker);
+    state_unref(auth->state);
+    files_free(auth->files);
+    tide__login_throttle_free(auth->throttle);
+    tide_mem_free(auth->path);
+    pthread_mutex_destroy(&auth->lock);
+    pthread_mutex_destroy(&auth->reload_lock);
+    tide_mem_free(auth);
 }
 
 /* ---- Who it is ---- */
 
 /* The header Authorization, taken apart. */
-struct shown {
+struct header {
     struct tide_slice token;
     struct tide_slice user, password;
     bool has_password;
@@ -320,7 +321,7 @@ struct shown {
 };
 
 /* Decodes NAME:PASSWORD from base64. */
-static bool decode_basic(struct tide_slice text, struct shown *out)
+static bool decode_basic(struct tide_slice text, struct header *out)
 {
     uint8_t *bytes = (uint8_t *)out->room;
     const uint8_t *colon;
@@ -356,7 +357,7 @@ static bool has_scheme(struct tide_slice value, const char *scheme, struct tide_
 
 /* InfluxDB's clients call bearer tokens "Token". For its version 1.8 they send NAME:PASSWORD as
  * the token, so a token with a colon may be either. */
-static bool parse(struct tide_slice value, struct shown *out)
+static bool parse(struct tide_slice value, struct header *out)
 {
     struct tide_slice rest;
     size_t colon;
@@ -386,40 +387,40 @@ static int64_t mono_s(void)
 }
 
 /* Checks a password or a signed token. */
-static enum tide_err check(struct tide_access *access, struct ward *ward,
-                           const struct tide_credentials *credentials, const struct shown *shown,
+static enum tide_err check(struct tide_auth *auth, struct state *state,
+                           const struct tide_credentials *credentials, const struct header *header,
                            struct tide_identity **out, struct tide_diag *diag)
 {
     const struct tide__user *user = NULL;
-    struct tide__verdict verdict = {.holds_s = FOR_EVER_S};
+    struct tide__jwt_result verdict = {.valid_s = FOR_EVER_S};
     enum tide_err err = TIDE_OK;
 
-    if (shown->has_password) {
-        user = tide__users_by_password(&ward->users, shown->user, shown->password);
+    if (header->has_password) {
+        user = tide__users_by_password(&state->users, header->user, header->password);
         if (user != NULL)
             verdict.identity = tide__identity_ref(user->identity);
         else
             err = denied(diag, "wrong user name or password");
     } else {
-        err = tide__jwt_check(ward->issuers, ward->settings.jwt_count, shown->token,
+        err = tide__jwt_check(state->issuers, state->settings.jwt_count, header->token,
                               tide_clock_wall_ms() / 1000, &verdict, diag);
         tide_metric_add(&wrong, err == TIDE_ERR_DENIED);
     }
     if (err == TIDE_OK)
-        tide__logins_add(ward->logins, credentials->authorization, verdict.identity,
-                         mono_s() + verdict.holds_s);
+        tide__login_cache_add(state->logins, credentials->authorization, verdict.identity,
+                              mono_s() + verdict.valid_s);
     if (err == TIDE_OK || (err == TIDE_ERR_DENIED && !verdict.is_signed))
-        tide__attempts_note(access->attempts, credentials->address, shown->user, err == TIDE_OK,
-                            tide_clock_mono_ms());
+        tide__login_throttle_record(auth->throttle, credentials->address, header->user,
+                                    err == TIDE_OK, tide_clock_mono_ms());
     *out = verdict.identity;
     return err;
 }
 
-static enum tide_err may_guess(struct tide_access *access,
-                               const struct tide_credentials *credentials, struct tide_slice user,
-                               struct tide_diag *diag)
+static enum tide_err may_attempt(struct tide_auth *auth, const struct tide_credentials *credentials,
+                                 struct tide_slice user, struct tide_diag *diag)
 {
-    if (tide__attempts_may(access->attempts, credentials->address, user, tide_clock_mono_ms()))
+    if (tide__login_throttle_allows(auth->throttle, credentials->address, user,
+                                    tide_clock_mono_ms()))
         return TIDE_OK;
     tide_metric_add(&slowed, 1);
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
@@ -429,35 +430,35 @@ static enum tide_err may_guess(struct tide_access *access,
 /* Looks for a password among those that were right; *out stays NULL if it has to be checked. The
  * cache tells right from wrong as well as the hash does, so each lookup counts as a guess. While
  * one guess waits for its check, further ones wait behind it instead of asking the cache. */
-static enum tide_err find_password(struct tide_access *access, struct ward *ward,
+static enum tide_err find_password(struct tide_auth *auth, struct state *state,
                                    const struct tide_credentials *credentials,
                                    struct tide_slice user, bool thorough,
                                    struct tide_identity **out, struct tide_diag *diag)
 {
-    const enum tide_err err = may_guess(access, credentials, user, diag);
+    const enum tide_err err = may_attempt(auth, credentials, user, diag);
     const int64_t now_ms = tide_clock_mono_ms();
 
     if (err != TIDE_OK ||
-        (!thorough && tide__attempts_is_pending(access->attempts, credentials->address, user)))
+        (!thorough && tide__login_throttle_is_pending(auth->throttle, credentials->address, user)))
         return err;
-    *out = tide__logins_find(ward->logins, credentials->authorization, mono_s());
+    *out = tide__login_cache_find(state->logins, credentials->authorization, mono_s());
     if (*out != NULL)
-        tide__attempts_note(access->attempts, credentials->address, user, true, now_ms);
+        tide__login_throttle_record(auth->throttle, credentials->address, user, true, now_ms);
     else if (!thorough)
-        tide__attempts_begin(access->attempts, credentials->address, user, now_ms);
+        tide__login_throttle_begin(auth->throttle, credentials->address, user, now_ms);
     return TIDE_OK;
 }
 
-static enum tide_err find(struct tide_access *access, struct ward *ward,
+static enum tide_err find(struct tide_auth *auth, struct state *state,
                           const struct tide_credentials *credentials, bool thorough,
                           struct tide_identity **out, struct tide_diag *diag)
 {
     const struct tide__user *user;
-    struct shown shown = {.has_password = false};
+    struct header header = {.has_password = false};
     enum tide_err err;
 
     if (credentials->authorization.len == 0) {
-        user = tide__users_by_certificate(&ward->users, credentials->certificate);
+        user = tide__users_by_certificate(&state->users, credentials->certificate);
         if (user == NULL)
             return denied(diag, "credentials are needed");
         *out = tide__identity_ref(user->identity);
@@ -465,88 +466,86 @@ static enum tide_err find(struct tide_access *access, struct ward *ward,
     }
     if (credentials->authorization.len > CREDENTIALS_BYTES_MAX)
         return denied(diag, "the header Authorization is too long");
-    if (!parse(credentials->authorization, &shown))
+    if (!parse(credentials->authorization, &header))
         return denied(diag, "the header Authorization has neither Basic nor Bearer credentials");
-    user = shown.token.len == 0 ? NULL : tide__users_by_token(&ward->users, shown.token);
+    user = header.token.len == 0 ? NULL : tide__users_by_token(&state->users, header.token);
     if (user != NULL) {
         *out = tide__identity_ref(user->identity);
         return TIDE_OK;
     }
-    if (shown.has_password) {
-        err = find_password(access, ward, credentials, shown.user, thorough, out, diag);
+    if (header.has_password) {
+        err = find_password(auth, state, credentials, header.user, thorough, out, diag);
     } else { /* A signed token cannot be guessed, so one that was right is never delayed. */
-        *out = tide__logins_find(ward->logins, credentials->authorization, mono_s());
-        err = *out != NULL ? TIDE_OK : may_guess(access, credentials, shown.user, diag);
+        *out = tide__login_cache_find(state->logins, credentials->authorization, mono_s());
+        err = *out != NULL ? TIDE_OK : may_attempt(auth, credentials, header.user, diag);
     }
     if (err == TIDE_OK && *out == NULL)
-        err = thorough ? check(access, ward, credentials, &shown, out, diag) : TIDE_END;
-    OPENSSL_cleanse(shown.room, sizeof(shown.room));
+        err = thorough ? check(auth, state, credentials, &header, out, diag) : TIDE_END;
+    OPENSSL_cleanse(header.room, sizeof(header.room));
     return err;
 }
 
-static enum tide_err who(struct tide_access *access, const struct tide_credentials *credentials,
-                         bool thorough, struct tide_identity **out, struct tide_diag *diag)
+static enum tide_err authenticate(struct tide_auth *auth,
+                                  const struct tide_credentials *credentials, bool thorough,
+                                  struct tide_identity **out, struct tide_diag *diag)
 {
-    struct ward *ward = current(access);
+    struct state *state = current(auth);
     enum tide_err err = TIDE_OK;
 
     *out = NULL;
-    if (ward->users.count > 0 || ward->settings.jwt_count > 0)
-        err = find(access, ward, credentials, thorough, out, diag);
-    ward_unref(ward);
+    if (state->users.count > 0 || state->settings.jwt_count > 0)
+        err = find(auth, state, credentials, thorough, out, diag);
+    state_unref(state);
     return err;
 }
 
-enum tide_err tide_access_identify(struct tide_access *access,
-                                   const struct tide_credentials *credentials,
-                                   struct tide_identity **out, struct tide_diag *diag)
+enum tide_err tide_auth_identify(struct tide_auth *auth, const struct tide_credentials *credentials,
+                                 struct tide_identity **out, struct tide_diag *diag)
 {
-    return who(access, credentials, false, out, diag);
+    return authenticate(auth, credentials, false, out, diag);
 }
 
-enum tide_err tide_access_login(struct tide_access *access,
-                                const struct tide_credentials *credentials,
-                                struct tide_identity **out, struct tide_diag *diag)
+enum tide_err tide_auth_login(struct tide_auth *auth, const struct tide_credentials *credentials,
+                              struct tide_identity **out, struct tide_diag *diag)
 {
-    return who(access, credentials, true, out, diag);
+    return authenticate(auth, credentials, true, out, diag);
 }
 
 /* ---- What else the file says ---- */
 
-const char *tide_access_challenge(struct tide_access *access)
+const char *tide_auth_challenge(struct tide_auth *auth)
 {
-    struct ward *ward = current(access);
-    const bool has_passwords = ward->users.has_passwords;
+    struct state *state = current(auth);
+    const bool has_passwords = state->users.has_passwords;
 
-    ward_unref(ward);
+    state_unref(state);
     return has_passwords ? "Basic realm=\"Tidemark\", charset=\"UTF-8\""
                          : "Bearer realm=\"Tidemark\"";
 }
 
-bool tide_access_has_room(struct tide_access *access)
+bool tide_auth_rate_limit_allows(struct tide_auth *auth)
 {
-    struct ward *ward = current(access);
-    const int64_t interval_ns = ward->settings.rate_interval_ns;
-    const int64_t burst_ns = interval_ns * ((int64_t)ward->settings.rate_burst - 1);
+    struct state *state = current(auth);
+    const int64_t interval_ns = state->settings.rate_interval_ns;
+    const int64_t burst_ns = interval_ns * ((int64_t)state->settings.rate_burst - 1);
     const int64_t now_ns = tide_clock_mono_ns();
-    int64_t before = atomic_load_explicit(&access->rate_ns, memory_order_relaxed), begin;
+    int64_t before = atomic_load_explicit(&auth->rate_ns, memory_order_relaxed), begin;
 
-    ward_unref(ward);
+    state_unref(state);
     if (interval_ns == 0)
         return true;
     do {
         begin = before > now_ns ? before : now_ns;
         if (begin - now_ns > burst_ns)
             return false;
-    } while (!atomic_compare_exchange_weak(&access->rate_ns, &before, begin + interval_ns));
+    } while (!atomic_compare_exchange_weak(&auth->rate_ns, &before, begin + interval_ns));
     return true;
 }
 
-void tide_access_headers(struct tide_access *access, struct tide_slice present,
-                         struct tide_buf *out)
+void tide_auth_headers(struct tide_auth *auth, struct tide_slice present, struct tide_buf *out)
 {
-    struct ward *ward = current(access);
-    struct tide_slice rest = ward->settings.headers;
+    struct state *state = current(auth);
+    struct tide_slice rest = state->settings.headers;
 
     while (rest.len > 0) {
         const size_t len = tide_slice_find(rest, TIDE_SLICE("\r\n")) + 2;
@@ -556,40 +555,40 @@ void tide_access_headers(struct tide_access *access, struct tide_slice present,
             tide_buf_add(out, rest.ptr, len);
         rest = (struct tide_slice){rest.ptr + len, rest.len - len};
     }
-    ward_unref(ward);
+    state_unref(state);
 }
 
 /* ---- TLS ---- */
 
-bool tide_access_has_tls(struct tide_access *access)
+bool tide_auth_has_tls(struct tide_auth *auth)
 {
-    struct ward *ward = current(access);
-    const bool has_tls = ward->tls.ctx != NULL;
+    struct state *state = current(auth);
+    const bool has_tls = state->tls.ctx != NULL;
 
-    ward_unref(ward);
+    state_unref(state);
     return has_tls;
 }
 
-SSL *tide_access_tls_new(struct tide_access *access, bool is_http2)
+SSL *tide_auth_tls_new(struct tide_auth *auth, bool is_http2)
 {
-    struct ward *ward = current(access);
-    SSL *connection = ward->tls.ctx != NULL ? tide__tls_session(&ward->tls, is_http2) : NULL;
+    struct state *state = current(auth);
+    SSL *connection = state->tls.ctx != NULL ? tide__tls_session(&state->tls, is_http2) : NULL;
 
-    ward_unref(ward);
+    state_unref(state);
     return connection;
 }
 
-bool tide_access_admits(struct tide_access *access, SSL *connection, struct tide_access_peer *peer)
+bool tide_auth_admits(struct tide_auth *auth, SSL *connection, struct tide_auth_peer *peer)
 {
-    struct ward *ward = current(access);
+    struct state *state = current(auth);
     bool admits = true;
 
-    if (peer->version != ward->version) {
+    if (peer->version != state->version) {
         tide_buf_reset(&peer->names);
-        admits = ward->tls.ctx == NULL ||
-                 (connection != NULL && tide__tls_admits(&ward->tls, connection, &peer->names));
-        peer->version = admits ? ward->version : 0;
+        admits = state->tls.ctx == NULL ||
+                 (connection != NULL && tide__tls_admits(&state->tls, connection, &peer->names));
+        peer->version = admits ? state->version : 0;
     }
-    ward_unref(ward);
+    state_unref(state);
     return admits;
 }

@@ -1,7 +1,7 @@
 /* How access control is put together:
  *
- *   struct tide_access       one for a process; counts wrong passwords (login_throttle.c)
- *     struct tide__ward      what one version of the file says; immutable, replaced as a whole
+ *   struct tide_auth       one for a process; counts wrong passwords (login_throttle.c)
+ *     struct state      what one version of the file says; immutable, replaced as a whole
  *       users.c              passwords, tokens and certificates of users
  *       jwt.c, keys.c        signed tokens and the keys that check them
  *       tls.c                certificates of the server
@@ -33,7 +33,7 @@ struct tide_identity {
 };
 /* Copies all. "*" among the tenants stands for all tenants. Returns NULL if there is no memory. */
 struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
-                                         const struct tide_yaml_texts *tenants);
+                                         const struct tide_yaml_strings *tenants);
 struct tide_identity *tide__identity_ref(struct tide_identity *identity);
 /* Reads names of rights, such as "read". Returns false for an unknown one. */
 bool tide__right_add(struct tide_slice name, uint32_t *rights);
@@ -44,7 +44,7 @@ struct tide__tls_settings {
     struct tide_slice cert, key, client_ca; /* PEM texts. */
     struct tide_slice cert_file, key_file, client_ca_file;
     struct tide_slice client_auth_type, min_version, max_version;
-    struct tide_yaml_texts client_allowed_sans, cipher_suites, curve_preferences;
+    struct tide_yaml_strings client_allowed_sans, cipher_suites, curve_preferences;
     bool prefer_server_cipher_suites;
 };
 
@@ -53,13 +53,13 @@ struct tide__user_settings {
     struct tide_slice password;     /* bcrypt. */
     struct tide_slice bearer_token; /* SHA-256 in hexadecimal digits. */
     struct tide_slice certificate;  /* A name in a client certificate. */
-    struct tide_yaml_texts tenants;
+    struct tide_yaml_strings tenants;
     uint32_t rights;
 };
 
 struct tide__jwt_settings {
     struct tide_slice keys_file, secret_file, issuer, audience, tenants_claim, rights_claim;
-    struct tide_yaml_texts tenants; /* For tokens without the claim, like the next. */
+    struct tide_yaml_strings tenants; /* For tokens without the claim, like the next. */
     uint32_t rights;
 };
 
@@ -146,16 +146,17 @@ struct tide__issuer {
     const struct tide__jwt_settings *settings;
     struct tide__keys keys;
 };
-struct tide__verdict {
+struct tide__jwt_result {
     struct tide_identity *identity; /* Owned by the caller. */
-    int64_t holds_s;                /* It holds for this long. */
+    int64_t valid_s;                /* It holds for this long. */
     bool is_signed; /* By a configured key. Set after errors, too: such a token is no guess. */
 };
 /* Checks a signed token at the time now_s. Errors with diag: TIDE_ERR_DENIED, TIDE_ERR_NO_MEMORY.
  */
 TIDE_CHECK_RESULT enum tide_err tide__jwt_check(const struct tide__issuer *issuers, size_t count,
                                                 struct tide_slice token, int64_t now_s,
-                                                struct tide__verdict *out, struct tide_diag *diag);
+                                                struct tide__jwt_result *out,
+                                                struct tide_diag *diag);
 
 /* ---- users.c ---- */
 
@@ -191,35 +192,36 @@ const struct tide__user *tide__users_by_password(const struct tide__users *users
 
 /* ---- login_cache.c: credentials that were right ---- */
 
-struct tide__logins;
-struct tide__logins *tide__logins_new(void);
-void tide__logins_free(struct tide__logins *logins);
+struct tide__login_cache;
+struct tide__login_cache *tide__login_cache_new(void);
+void tide__login_cache_free(struct tide__login_cache *logins);
 /* Returns who showed these credentials before, or NULL. Times are those of the monotonic clock, so
  * that a wrong wall clock does not extend them. */
-struct tide_identity *tide__logins_find(struct tide__logins *logins, struct tide_slice credentials,
-                                        int64_t now_s);
-void tide__logins_add(struct tide__logins *logins, struct tide_slice credentials,
-                      struct tide_identity *identity, int64_t until_s);
+struct tide_identity *tide__login_cache_find(struct tide__login_cache *logins,
+                                             struct tide_slice credentials, int64_t now_s);
+void tide__login_cache_add(struct tide__login_cache *logins, struct tide_slice credentials,
+                           struct tide_identity *identity, int64_t until_s);
 
 /* ---- login_throttle.c: wrong credentials ---- */
 
-struct tide__attempts;
-struct tide__attempts *tide__attempts_new(void);
-void tide__attempts_free(struct tide__attempts *attempts);
+struct tide__login_throttle;
+struct tide__login_throttle *tide__login_throttle_new(void);
+void tide__login_throttle_free(struct tide__login_throttle *throttle);
 /* Returns whether this client may try a password for this user now. An empty user stands for
  * credentials that name none. */
-bool tide__attempts_may(struct tide__attempts *attempts, struct tide_slice address,
-                        struct tide_slice user, int64_t now_ms);
+bool tide__login_throttle_allows(struct tide__login_throttle *throttle, struct tide_slice address,
+                                 struct tide_slice user, int64_t now_ms);
 /* Counts a password as wrong before it is checked, because its sender may not wait for the check.
- * It is pending until tide__attempts_note(), and the limit of the user does not prevent that check.
+ * It is pending until tide__login_throttle_record(), and the limit of the user does not prevent
+ * that check.
  */
-void tide__attempts_begin(struct tide__attempts *attempts, struct tide_slice address,
-                          struct tide_slice user, int64_t now_ms);
-bool tide__attempts_is_pending(struct tide__attempts *attempts, struct tide_slice address,
-                               struct tide_slice user);
+void tide__login_throttle_begin(struct tide__login_throttle *throttle, struct tide_slice address,
+                                struct tide_slice user, int64_t now_ms);
+bool tide__login_throttle_is_pending(struct tide__login_throttle *throttle,
+                                     struct tide_slice address, struct tide_slice user);
 /* Counts the result of a check. */
-void tide__attempts_note(struct tide__attempts *attempts, struct tide_slice address,
-                         struct tide_slice user, bool right, int64_t now_ms);
+void tide__login_throttle_record(struct tide__login_throttle *throttle, struct tide_slice address,
+                                 struct tide_slice user, bool right, int64_t now_ms);
 
 /* ---- hash.c ---- */
 

@@ -15,7 +15,7 @@ static struct tide_slice copy(uint8_t **to, struct tide_slice text)
 }
 
 struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
-                                         const struct tide_yaml_texts *tenants)
+                                         const struct tide_yaml_strings *tenants)
 {
     const size_t list_bytes = tenants->count * sizeof(struct tide_slice);
     size_t bytes = name.len;
@@ -64,7 +64,7 @@ struct tide_slice tide_identity_name(const struct tide_identity *identity)
     return identity->name;
 }
 
-bool tide_identity_may(const struct tide_identity *identity, enum tide_right right)
+bool tide_identity_has_right(const struct tide_identity *identity, enum tide_right right)
 {
     return (identity->rights & right) != 0;
 }
@@ -82,8 +82,8 @@ static bool owns(const struct tide_identity *identity, struct tide_slice tenant)
     return identity->all_tenants;
 }
 
-enum tide_err tide_access_tenant(const struct tide_identity *identity, struct tide_slice named,
-                                 bool must_name, struct tide_slice *out, struct tide_diag *diag)
+enum tide_err tide_auth_tenant(const struct tide_identity *identity, struct tide_slice named,
+                               bool must_name, struct tide_slice *out, struct tide_diag *diag)
 {
     struct tide_slice rest = named, tenant;
 

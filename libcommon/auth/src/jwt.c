@@ -17,8 +17,8 @@
 /* Deepest nesting of JSON. The parser recurses, and reads a token before its signature is known. */
 #define DEPTH_MAX 32
 /* Clocks may differ by this much. */
-#define CLOCKS_S 10
-#define AGAIN_S 3600
+#define CLOCK_SKEW_S 10
+#define RECHECK_S 3600
 
 struct token {
     struct tide_slice signed_text; /* Header and claims as they came. */
@@ -203,7 +203,7 @@ static const char *check_claims(const struct tide__jwt_settings *settings, const
     if (json_number_value(expires) <= (double)now_s)
         return "it has expired (exp)";
     if (begins != NULL &&
-        (!json_is_number(begins) || json_number_value(begins) > (double)now_s + CLOCKS_S))
+        (!json_is_number(begins) || json_number_value(begins) > (double)now_s + CLOCK_SKEW_S))
         return "it is not valid yet (nbf)";
     if (settings->issuer.len > 0 && !has_text(json_object_get(claims, "iss"), settings->issuer))
         return "it is from another issuer (iss)";
@@ -213,7 +213,7 @@ static const char *check_claims(const struct tide__jwt_settings *settings, const
 }
 
 /* Gets the words of a claim: a list of texts, or a text with blanks between them. */
-static bool words_of(const json_t *claim, struct tide_arena *arena, struct tide_yaml_texts *out)
+static bool words_of(const json_t *claim, struct tide_arena *arena, struct tide_yaml_strings *out)
 {
     struct tide_slice text = text_of(claim);
 
@@ -244,7 +244,7 @@ static enum tide_err identify(const struct tide__jwt_settings *settings, const j
     char *tenants_claim =
         tide_arena_printf(arena, "%.*s", TIDE_SLICE_ARGS(settings->tenants_claim));
     char *rights_claim = tide_arena_printf(arena, "%.*s", TIDE_SLICE_ARGS(settings->rights_claim));
-    struct tide_yaml_texts tenants = settings->tenants, words;
+    struct tide_yaml_strings tenants = settings->tenants, words;
     uint32_t rights = settings->rights;
     const json_t *claim;
 
@@ -274,16 +274,16 @@ static enum tide_err identify(const struct tide__jwt_settings *settings, const j
 }
 
 /* Returns for how long the result holds. A token that is valid for long is checked again. */
-static int64_t holds(const json_t *expires, int64_t now_s)
+static int64_t valid_for(const json_t *expires, int64_t now_s)
 {
     const double left_s = json_number_value(expires) - (double)now_s;
 
-    return left_s < AGAIN_S ? (int64_t)left_s : AGAIN_S;
+    return left_s < RECHECK_S ? (int64_t)left_s : RECHECK_S;
 }
 
 static enum tide_err check(const struct tide__issuer *issuers, size_t count,
                            const struct token *token, struct tide_arena *arena, int64_t now_s,
-                           struct tide__verdict *out, struct tide_diag *diag)
+                           struct tide__jwt_result *out, struct tide_diag *diag)
 {
     const char *why = "none of the configured keys has signed it";
 
@@ -294,21 +294,21 @@ static enum tide_err check(const struct tide__issuer *issuers, size_t count,
         why = check_claims(issuers[i].settings, token->claims, now_s);
         if (why != NULL)
             continue;
-        out->holds_s = holds(json_object_get(token->claims, "exp"), now_s);
+        out->valid_s = valid_for(json_object_get(token->claims, "exp"), now_s);
         return identify(issuers[i].settings, token->claims, arena, &out->identity, diag);
     }
     return denied(diag, why);
 }
 
 enum tide_err tide__jwt_check(const struct tide__issuer *issuers, size_t count,
-                              struct tide_slice text, int64_t now_s, struct tide__verdict *out,
+                              struct tide_slice text, int64_t now_s, struct tide__jwt_result *out,
                               struct tide_diag *diag)
 {
     struct tide_arena *arena;
     struct token token = {0};
     enum tide_err err;
 
-    *out = (struct tide__verdict){.is_signed = false};
+    *out = (struct tide__jwt_result){.is_signed = false};
     if (text.len > TOKEN_BYTES_MAX)
         return denied(diag, "it is too long");
     arena = tide_arena_new(0);

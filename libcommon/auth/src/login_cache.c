@@ -18,7 +18,7 @@ struct login {
     uint64_t used;
 };
 
-struct tide__logins {
+struct tide__login_cache {
     uint8_t salt[TIDE__DIGEST_BYTES]; /* So that nobody can compute a digest. */
 
     pthread_mutex_t lock; /* Guards the fields below. */
@@ -26,9 +26,9 @@ struct tide__logins {
     struct login list[SETS][WAYS];
 };
 
-struct tide__logins *tide__logins_new(void)
+struct tide__login_cache *tide__login_cache_new(void)
 {
-    struct tide__logins *logins = tide_mem_new(sizeof(*logins));
+    struct tide__login_cache *logins = tide_mem_new(sizeof(*logins));
 
     if (logins == NULL)
         return NULL;
@@ -40,7 +40,7 @@ struct tide__logins *tide__logins_new(void)
     return logins;
 }
 
-void tide__logins_free(struct tide__logins *logins)
+void tide__login_cache_free(struct tide__login_cache *logins)
 {
     if (logins == NULL)
         return;
@@ -51,15 +51,15 @@ void tide__logins_free(struct tide__logins *logins)
     tide_mem_free(logins);
 }
 
-static struct login *set_of(struct tide__logins *logins, struct tide_slice credentials,
+static struct login *set_of(struct tide__login_cache *logins, struct tide_slice credentials,
                             uint8_t digest[TIDE__DIGEST_BYTES])
 {
     tide__sha256((struct tide_slice){logins->salt, sizeof(logins->salt)}, credentials, digest);
     return logins->list[((uint32_t)digest[0] | (uint32_t)digest[1] << 8) % SETS];
 }
 
-struct tide_identity *tide__logins_find(struct tide__logins *logins, struct tide_slice credentials,
-                                        int64_t now_s)
+struct tide_identity *tide__login_cache_find(struct tide__login_cache *logins,
+                                             struct tide_slice credentials, int64_t now_s)
 {
     uint8_t digest[TIDE__DIGEST_BYTES];
     struct login *set = set_of(logins, credentials, digest);
@@ -79,8 +79,8 @@ struct tide_identity *tide__logins_find(struct tide__logins *logins, struct tide
     return found;
 }
 
-void tide__logins_add(struct tide__logins *logins, struct tide_slice credentials,
-                      struct tide_identity *identity, int64_t until_s)
+void tide__login_cache_add(struct tide__login_cache *logins, struct tide_slice credentials,
+                           struct tide_identity *identity, int64_t until_s)
 {
     uint8_t digest[TIDE__DIGEST_BYTES];
     struct login *set = set_of(logins, credentials, digest);

@@ -10,9 +10,9 @@
 
 #include <arpa/inet.h>
 
-#define PLACES 8192u
+#define SLOTS 8192u
 /* Wrong passwords that an address or a user may have at once, and the time that pays back one. */
-#define FREE_ATTEMPTS 20
+#define BURST_ATTEMPTS 20
 #define ATTEMPT_MS 2000
 
 struct debt {
@@ -20,35 +20,35 @@ struct debt {
     int64_t paid_ms; /* When nothing will be owed. */
 };
 
-struct tide__attempts {
+struct tide__login_throttle {
     uint64_t seed;
 
     pthread_mutex_t lock; /* Guards the fields below. */
-    struct debt debts[PLACES];
-    uint64_t known[PLACES];   /* Addresses with users that have shown the right password. */
-    uint64_t pending[PLACES]; /* Addresses with users whose guess is paid for, but not checked. */
+    struct debt debts[SLOTS];
+    uint64_t known[SLOTS];   /* Addresses with users that have shown the right password. */
+    uint64_t pending[SLOTS]; /* Addresses with users whose guess is paid for, but not checked. */
 };
 
-struct tide__attempts *tide__attempts_new(void)
+struct tide__login_throttle *tide__login_throttle_new(void)
 {
-    struct tide__attempts *attempts = tide_mem_new(sizeof(*attempts));
+    struct tide__login_throttle *throttle = tide_mem_new(sizeof(*throttle));
 
-    if (attempts == NULL)
+    if (throttle == NULL)
         return NULL;
-    if (tide_random_bytes(&attempts->seed, sizeof(attempts->seed), NULL) != TIDE_OK) {
-        tide_mem_free(attempts);
+    if (tide_random_bytes(&throttle->seed, sizeof(throttle->seed), NULL) != TIDE_OK) {
+        tide_mem_free(throttle);
         return NULL;
     }
-    pthread_mutex_init(&attempts->lock, NULL);
-    return attempts;
+    pthread_mutex_init(&throttle->lock, NULL);
+    return throttle;
 }
 
-void tide__attempts_free(struct tide__attempts *attempts)
+void tide__login_throttle_free(struct tide__login_throttle *throttle)
 {
-    if (attempts == NULL)
+    if (throttle == NULL)
         return;
-    pthread_mutex_destroy(&attempts->lock);
-    tide_mem_free(attempts);
+    pthread_mutex_destroy(&throttle->lock);
+    tide_mem_free(throttle);
 }
 
 /* The numbers under which an attempt is counted. */
@@ -69,95 +69,95 @@ static struct tide_slice network_of(struct tide_slice address, uint8_t room[16])
     return inet_pton(AF_INET6, text, room) == 1 ? (struct tide_slice){room, 8} : address;
 }
 
-static struct keys keys_of(const struct tide__attempts *attempts, struct tide_slice address,
+static struct keys keys_of(const struct tide__login_throttle *throttle, struct tide_slice address,
                            struct tide_slice user)
 {
     uint8_t room[16];
-    struct keys keys = {.address = tide_hash64(network_of(address, room), attempts->seed),
-                        .user = tide_hash64(user, attempts->seed + 1)};
+    struct keys keys = {.address = tide_hash64(network_of(address, room), throttle->seed),
+                        .user = tide_hash64(user, throttle->seed + 1)};
 
     keys.both = keys.address ^ keys.user;
     return keys;
 }
 
-static int64_t owed_ms(const struct tide__attempts *attempts, uint64_t who, int64_t now_ms)
+static int64_t owed_ms(const struct tide__login_throttle *throttle, uint64_t who, int64_t now_ms)
 {
-    const struct debt *debt = &attempts->debts[who % PLACES];
+    const struct debt *debt = &throttle->debts[who % SLOTS];
 
     return debt->who == who && debt->paid_ms > now_ms ? debt->paid_ms - now_ms : 0;
 }
 
-static void owe(struct tide__attempts *attempts, uint64_t who, int64_t now_ms)
+static void owe(struct tide__login_throttle *throttle, uint64_t who, int64_t now_ms)
 {
-    struct debt *debt = &attempts->debts[who % PLACES];
+    struct debt *debt = &throttle->debts[who % SLOTS];
 
-    *debt = (struct debt){who, now_ms + owed_ms(attempts, who, now_ms) + ATTEMPT_MS};
+    *debt = (struct debt){who, now_ms + owed_ms(throttle, who, now_ms) + ATTEMPT_MS};
 }
 
-bool tide__attempts_may(struct tide__attempts *attempts, struct tide_slice address,
-                        struct tide_slice user, int64_t now_ms)
+bool tide__login_throttle_allows(struct tide__login_throttle *throttle, struct tide_slice address,
+                                 struct tide_slice user, int64_t now_ms)
 {
-    const struct keys keys = keys_of(attempts, address, user);
-    const int64_t most_ms = (int64_t)(FREE_ATTEMPTS - 1) * ATTEMPT_MS;
+    const struct keys keys = keys_of(throttle, address, user);
+    const int64_t most_ms = (int64_t)(BURST_ATTEMPTS - 1) * ATTEMPT_MS;
     bool is_paid, may;
 
-    pthread_mutex_lock(&attempts->lock);
-    is_paid = attempts->pending[keys.both % PLACES] == keys.both;
-    if (attempts->known[keys.both % PLACES] == keys.both)
-        may = is_paid || owed_ms(attempts, keys.both, now_ms) <= most_ms;
+    pthread_mutex_lock(&throttle->lock);
+    is_paid = throttle->pending[keys.both % SLOTS] == keys.both;
+    if (throttle->known[keys.both % SLOTS] == keys.both)
+        may = is_paid || owed_ms(throttle, keys.both, now_ms) <= most_ms;
     else
-        may = owed_ms(attempts, keys.address, now_ms) <= most_ms &&
-              (is_paid || user.len == 0 || owed_ms(attempts, keys.user, now_ms) <= most_ms);
-    pthread_mutex_unlock(&attempts->lock);
+        may = owed_ms(throttle, keys.address, now_ms) <= most_ms &&
+              (is_paid || user.len == 0 || owed_ms(throttle, keys.user, now_ms) <= most_ms);
+    pthread_mutex_unlock(&throttle->lock);
     return may;
 }
 
-bool tide__attempts_is_pending(struct tide__attempts *attempts, struct tide_slice address,
-                               struct tide_slice user)
+bool tide__login_throttle_is_pending(struct tide__login_throttle *throttle,
+                                     struct tide_slice address, struct tide_slice user)
 {
-    const struct keys keys = keys_of(attempts, address, user);
+    const struct keys keys = keys_of(throttle, address, user);
     bool is_pending;
 
-    pthread_mutex_lock(&attempts->lock);
-    is_pending = attempts->pending[keys.both % PLACES] == keys.both;
-    pthread_mutex_unlock(&attempts->lock);
+    pthread_mutex_lock(&throttle->lock);
+    is_pending = throttle->pending[keys.both % SLOTS] == keys.both;
+    pthread_mutex_unlock(&throttle->lock);
     return is_pending;
 }
 
 /* The address pays only after the check, because many users may log in through one proxy. */
-void tide__attempts_begin(struct tide__attempts *attempts, struct tide_slice address,
-                          struct tide_slice user, int64_t now_ms)
+void tide__login_throttle_begin(struct tide__login_throttle *throttle, struct tide_slice address,
+                                struct tide_slice user, int64_t now_ms)
 {
-    const struct keys keys = keys_of(attempts, address, user);
+    const struct keys keys = keys_of(throttle, address, user);
 
-    pthread_mutex_lock(&attempts->lock);
-    attempts->pending[keys.both % PLACES] = keys.both;
-    owe(attempts, keys.both, now_ms);
-    owe(attempts, keys.user, now_ms);
-    pthread_mutex_unlock(&attempts->lock);
+    pthread_mutex_lock(&throttle->lock);
+    throttle->pending[keys.both % SLOTS] = keys.both;
+    owe(throttle, keys.both, now_ms);
+    owe(throttle, keys.user, now_ms);
+    pthread_mutex_unlock(&throttle->lock);
 }
 
-void tide__attempts_note(struct tide__attempts *attempts, struct tide_slice address,
-                         struct tide_slice user, bool right, int64_t now_ms)
+void tide__login_throttle_record(struct tide__login_throttle *throttle, struct tide_slice address,
+                                 struct tide_slice user, bool right, int64_t now_ms)
 {
-    const struct keys keys = keys_of(attempts, address, user);
+    const struct keys keys = keys_of(throttle, address, user);
     bool is_paid;
 
-    pthread_mutex_lock(&attempts->lock);
-    is_paid = attempts->pending[keys.both % PLACES] == keys.both;
+    pthread_mutex_lock(&throttle->lock);
+    is_paid = throttle->pending[keys.both % SLOTS] == keys.both;
     if (is_paid)
-        attempts->pending[keys.both % PLACES] = 0;
+        throttle->pending[keys.both % SLOTS] = 0;
     if (right) {
-        attempts->known[keys.both % PLACES] = keys.both;
+        throttle->known[keys.both % SLOTS] = keys.both;
         /* The debt of address and user together stays: the pending guess may have been another. */
-        if (is_paid && owed_ms(attempts, keys.user, now_ms) > 0)
-            attempts->debts[keys.user % PLACES].paid_ms -= ATTEMPT_MS;
+        if (is_paid && owed_ms(throttle, keys.user, now_ms) > 0)
+            throttle->debts[keys.user % SLOTS].paid_ms -= ATTEMPT_MS;
     } else {
-        owe(attempts, keys.address, now_ms);
+        owe(throttle, keys.address, now_ms);
         if (!is_paid)
-            owe(attempts, keys.both, now_ms);
+            owe(throttle, keys.both, now_ms);
         if (!is_paid && user.len > 0)
-            owe(attempts, keys.user, now_ms);
+            owe(throttle, keys.user, now_ms);
     }
-    pthread_mutex_unlock(&attempts->lock);
+    pthread_mutex_unlock(&throttle->lock);
 }

@@ -214,7 +214,7 @@ static int check_client(X509_STORE_CTX *context, void *argument)
     return search.found;
 }
 
-static enum tide_err set_rules(SSL_CTX *ctx, bool verifies, const struct tide_yaml_texts *sans)
+static enum tide_err set_rules(SSL_CTX *ctx, bool verifies, const struct tide_yaml_strings *sans)
 {
     struct client_rules *rules;
     size_t bytes = 0;
@@ -336,7 +336,7 @@ static const char *cipher_name(struct tide_slice name)
     return strcmp(found, "(NONE)") != 0 ? found : NULL;
 }
 
-static enum tide_err set_ciphers(SSL_CTX *ctx, const struct tide_yaml_texts *names,
+static enum tide_err set_ciphers(SSL_CTX *ctx, const struct tide_yaml_strings *names,
                                  struct tide_diag *diag)
 {
     struct tide_buf list = {0};
@@ -362,7 +362,7 @@ static enum tide_err set_ciphers(SSL_CTX *ctx, const struct tide_yaml_texts *nam
     return err;
 }
 
-static enum tide_err set_curves(SSL_CTX *ctx, const struct tide_yaml_texts *names,
+static enum tide_err set_curves(SSL_CTX *ctx, const struct tide_yaml_strings *names,
                                 struct tide_diag *diag)
 {
     static const struct {

@@ -29,7 +29,7 @@ static enum tide_err no_control(struct tide_yaml *yaml, const struct yaml_node_s
 
 static enum tide_err read_rights(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
-    struct tide_yaml_texts names = {0};
+    struct tide_yaml_strings names = {0};
     enum tide_err err = tide_yaml_list(yaml, node, &names);
 
     for (size_t i = 0; i < names.count && err == TIDE_OK; i++)
@@ -42,7 +42,7 @@ static enum tide_err read_rights(struct tide_yaml *yaml, const struct yaml_node_
 
 static enum tide_err read_tenants(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
-    struct tide_yaml_texts *tenants = out;
+    struct tide_yaml_strings *tenants = out;
     enum tide_err err = tide_yaml_list(yaml, node, tenants);
 
     for (size_t i = 0; i < tenants->count && err == TIDE_OK; i++) {
@@ -124,9 +124,9 @@ static enum tide_err read_users(struct tide_yaml *yaml, const struct yaml_node_s
 #name, reader, offsetof(struct tide__user_settings, name)                                  \
     }
     static const struct tide_yaml_key keys[] = {
-        KEY(username, tide_yaml_text),     KEY(password, tide_yaml_text),
-        KEY(bearer_token, tide_yaml_text), KEY(certificate, tide_yaml_text),
-        KEY(tenants, read_tenants),        KEY(rights, read_rights)};
+        KEY(username, tide_yaml_string),     KEY(password, tide_yaml_string),
+        KEY(bearer_token, tide_yaml_string), KEY(certificate, tide_yaml_string),
+        KEY(tenants, read_tenants),          KEY(rights, read_rights)};
 #undef KEY
     enum tide_err err = TIDE_OK;
 
@@ -153,11 +153,11 @@ static enum tide_err read_basic_users(struct tide_yaml *yaml, const struct yaml_
         const struct yaml_node_s *password = tide_yaml_pair(yaml, node, i, &name);
         struct tide__user_settings *user = &out->users[out->user_count++];
 
-        user->tenants = (struct tide_yaml_texts){&all, 1};
+        user->tenants = (struct tide_yaml_strings){&all, 1};
         user->rights = TIDE_RIGHTS_ALL;
-        err = tide_yaml_text(yaml, name, &user->username);
+        err = tide_yaml_string(yaml, name, &user->username);
         if (err == TIDE_OK)
-            err = tide_yaml_text(yaml, password, &user->password);
+            err = tide_yaml_string(yaml, password, &user->password);
         if (err == TIDE_OK)
             err = check_user(yaml, name, user);
     }
@@ -194,10 +194,10 @@ static enum tide_err read_jwts(struct tide_yaml *yaml, const struct yaml_node_s 
 #name, reader, offsetof(struct tide__jwt_settings, name)                                   \
     }
     static const struct tide_yaml_key keys[] = {
-        KEY(keys_file, tide_yaml_text),     KEY(secret_file, tide_yaml_text),
-        KEY(issuer, tide_yaml_text),        KEY(audience, tide_yaml_text),
-        KEY(tenants_claim, tide_yaml_text), KEY(rights_claim, tide_yaml_text),
-        KEY(tenants, read_tenants),         KEY(rights, read_rights)};
+        KEY(keys_file, tide_yaml_string),     KEY(secret_file, tide_yaml_string),
+        KEY(issuer, tide_yaml_string),        KEY(audience, tide_yaml_string),
+        KEY(tenants_claim, tide_yaml_string), KEY(rights_claim, tide_yaml_string),
+        KEY(tenants, read_tenants),           KEY(rights, read_rights)};
 #undef KEY
     size_t count;
     enum tide_err err = tide_yaml_items(yaml, node, &count);
@@ -231,15 +231,15 @@ static enum tide_err read_tls(struct tide_yaml *yaml, const struct yaml_node_s *
     {                                                                                              \
 #name, reader, offsetof(struct tide__tls_settings, name)                                   \
     }
-    static const struct tide_yaml_key keys[] = {KEY(cert, tide_yaml_text),
-                                                KEY(key, tide_yaml_text),
-                                                KEY(client_ca, tide_yaml_text),
-                                                KEY(cert_file, tide_yaml_text),
-                                                KEY(key_file, tide_yaml_text),
-                                                KEY(client_ca_file, tide_yaml_text),
-                                                KEY(client_auth_type, tide_yaml_text),
-                                                KEY(min_version, tide_yaml_text),
-                                                KEY(max_version, tide_yaml_text),
+    static const struct tide_yaml_key keys[] = {KEY(cert, tide_yaml_string),
+                                                KEY(key, tide_yaml_string),
+                                                KEY(client_ca, tide_yaml_string),
+                                                KEY(cert_file, tide_yaml_string),
+                                                KEY(key_file, tide_yaml_string),
+                                                KEY(client_ca_file, tide_yaml_string),
+                                                KEY(client_auth_type, tide_yaml_string),
+                                                KEY(min_version, tide_yaml_string),
+                                                KEY(max_version, tide_yaml_string),
                                                 KEY(client_allowed_sans, tide_yaml_list),
                                                 KEY(cipher_suites, tide_yaml_list),
                                                 KEY(curve_preferences, tide_yaml_list),
@@ -303,9 +303,9 @@ static enum tide_err read_headers(struct tide_yaml *yaml, const struct yaml_node
         struct tide_slice name, value;
         size_t k = 0;
 
-        err = tide_yaml_text(yaml, key, &name);
+        err = tide_yaml_string(yaml, key, &name);
         if (err == TIDE_OK)
-            err = tide_yaml_text(yaml, item, &value);
+            err = tide_yaml_string(yaml, item, &value);
         if (err != TIDE_OK)
             return err;
         while (k < sizeof(known) / sizeof(known[0]) &&
@@ -353,7 +353,7 @@ static enum tide_err read_interval(struct tide_yaml *yaml, const struct yaml_nod
     struct tide_slice text = {0};
     double sum_ns = 0;
     size_t at = 0;
-    enum tide_err err = tide_yaml_text(yaml, node, &text);
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     while (err == TIDE_OK && at < text.len && !tide_slice_eq(text, TIDE_SLICE("0"))) {
         size_t unit = at, end, u = 0;

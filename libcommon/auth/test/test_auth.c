@@ -19,7 +19,7 @@
 #define SECRET "$2y$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW"
 
 static char path[] = "/tmp/tide_access_XXXXXX";
-static struct tide_access *access_;
+static struct tide_auth *access_;
 static struct tide_identity *who;
 static struct tide_diag diag;
 
@@ -32,7 +32,7 @@ static void open_file(const char *text)
 {
     write_file(text);
     diag.text[0] = '\0';
-    if (tide_access_open(path, &access_, &diag) != TIDE_OK)
+    if (tide_auth_open(path, &access_, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
 }
 
@@ -41,7 +41,7 @@ static int teardown(void **state)
     (void)state;
     tide_identity_unref(who);
     who = NULL;
-    tide_access_close(access_);
+    tide_auth_close(access_);
     access_ = NULL;
     assert_int_equal(tide_test_mem_live(), 0);
     return 0;
@@ -61,8 +61,8 @@ static enum tide_err ask(const struct tide_credentials *credentials)
     tide_identity_unref(who);
     who = NULL;
     diag.text[0] = '\0';
-    err = tide_access_identify(access_, credentials, &who, &diag);
-    return err == TIDE_END ? tide_access_login(access_, credentials, &who, &diag) : err;
+    err = tide_auth_identify(access_, credentials, &who, &diag);
+    return err == TIDE_END ? tide_auth_login(access_, credentials, &who, &diag) : err;
 }
 
 static enum tide_err log_in(const char *authorization)
@@ -86,13 +86,13 @@ static void test_auth__checks_passwords_once(void **state)
 
     (void)state;
     open_file("basic_auth_users:\n  alice: " SECRET "\n");
-    assert_int_equal(tide_access_identify(access_, &right, &who, &diag), TIDE_END);
+    assert_int_equal(tide_auth_identify(access_, &right, &who, &diag), TIDE_END);
     assert_int_equal(ask(&right), TIDE_OK);
     expect_name("alice");
-    assert_true(tide_identity_may(who, TIDE_RIGHT_ADMIN));
+    assert_true(tide_identity_has_right(who, TIDE_RIGHT_ADMIN));
     assert_true(tide_identity_has_all_tenants(who));
     tide_identity_unref(who);
-    assert_int_equal(tide_access_identify(access_, &right, &who, &diag), TIDE_OK);
+    assert_int_equal(tide_auth_identify(access_, &right, &who, &diag), TIDE_OK);
     assert_int_equal(log_in("Basic YWxpY2U6d3Jvbmc="), TIDE_ERR_DENIED); /* alice:wrong */
     assert_int_equal(log_in("Basic Ym9iOnNlY3JldA=="), TIDE_ERR_DENIED); /* bob:secret */
     assert_int_equal(log_in("Basic YWxpY2U="), TIDE_ERR_DENIED);         /* alice */
@@ -115,7 +115,7 @@ static void test_auth__knows_tokens_and_certificates(void **state)
         "  - {username: reader, tenants: ['*'], rights: [read], certificate: dash.example}\n");
     assert_int_equal(log_in("bearer token"), TIDE_OK);
     expect_name("writer");
-    assert_false(tide_identity_may(who, TIDE_RIGHT_READ));
+    assert_false(tide_identity_has_right(who, TIDE_RIGHT_READ));
     assert_int_equal(log_in("Token token"), TIDE_OK);
     assert_int_equal(log_in("Bearer tokem"), TIDE_ERR_DENIED);
     certificate.certificate = (struct tide_slice){(const uint8_t *)"x\0dash.example", 15};
@@ -129,7 +129,7 @@ static void expect_tenant(const char *named, bool must_name, enum tide_err err, 
 {
     struct tide_slice out = {NULL, 0};
 
-    assert_int_equal(tide_access_tenant(who, tide_slice_str(named), must_name, &out, NULL), err);
+    assert_int_equal(tide_auth_tenant(who, tide_slice_str(named), must_name, &out, NULL), err);
     if (err == TIDE_OK)
         assert_true(tide_slice_eq(out, tide_slice_str(tenant)));
 }
@@ -177,7 +177,7 @@ static void test_auth__slows_down_who_guesses(void **state)
     /* The right password looks like the others, although it is known. */
     assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_ERR_UNAVAILABLE);
     /* Alice herself has not, even if the file was read again and her password must be hashed. */
-    assert_int_equal(tide_access_reload(access_, &diag), TIDE_OK);
+    assert_int_equal(tide_auth_reload(access_, &diag), TIDE_OK);
     assert_int_equal(ask(&alice), TIDE_OK);
 }
 
@@ -193,13 +193,13 @@ static void test_auth__guesses_count_before_they_are_checked(void **state)
     (void)state;
     open_file("basic_auth_users:\n  alice: " SECRET "\n");
     assert_int_equal(ask(&right), TIDE_OK);
-    assert_int_equal(tide_access_identify(access_, &wrong, &nobody, NULL), TIDE_END);
-    assert_int_equal(tide_access_identify(access_, &right, &nobody, NULL), TIDE_END);
+    assert_int_equal(tide_auth_identify(access_, &wrong, &nobody, NULL), TIDE_END);
+    assert_int_equal(tide_auth_identify(access_, &right, &nobody, NULL), TIDE_END);
     assert_int_equal(ask(&right), TIDE_OK);
     for (int i = 0; i < 200 && err == TIDE_END; i++) { /* One guess from each address. */
         snprintf(address, sizeof(address), "198.51.100.%d", i);
         wrong.address = tide_slice_str(address);
-        err = tide_access_identify(access_, &wrong, &nobody, NULL);
+        err = tide_auth_identify(access_, &wrong, &nobody, NULL);
     }
     assert_int_equal(err, TIDE_ERR_UNAVAILABLE);
     assert_int_equal(ask(&right), TIDE_OK);
@@ -213,7 +213,7 @@ static void test_auth__many_requests_with_one_password_are_one_guess(void **stat
     (void)state;
     open_file("basic_auth_users:\n  alice: " SECRET "\n");
     for (int i = 0; i < 100; i++)
-        assert_int_equal(tide_access_identify(access_, &right, &who, NULL), TIDE_END);
+        assert_int_equal(tide_auth_identify(access_, &right, &who, NULL), TIDE_END);
     for (int i = 0; i < 100; i++)
         assert_int_equal(ask(&right), TIDE_OK);
 }
@@ -258,7 +258,7 @@ static void test_auth__errors_name_the_key(void **state)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         diag.text[0] = '\0';
         write_file(cases[i].text);
-        assert_int_not_equal(tide_access_check(path, &diag), TIDE_OK);
+        assert_int_not_equal(tide_auth_check(path, &diag), TIDE_OK);
         if (strstr(diag.text, cases[i].told) == NULL || strstr(diag.text, path) == NULL)
             fail_msg("\"%s\" gives \"%s\"", cases[i].text, diag.text);
         if (strstr(diag.text, "hunter2") != NULL)
@@ -283,7 +283,7 @@ static void test_auth__public_keys_are_no_secret(void **state)
     for (size_t i = 0; i < sizeof(published) / sizeof(published[0]); i++) {
         diag.text[0] = '\0';
         assert_int_equal(tide_file_save(key_path, tide_slice_str(published[i]), NULL), TIDE_OK);
-        assert_int_equal(tide_access_check(path, &diag), TIDE_ERR_INVALID);
+        assert_int_equal(tide_auth_check(path, &diag), TIDE_ERR_INVALID);
         assert_non_null(strstr(diag.text, "use keys_file"));
     }
     unlink(key_path);
@@ -305,7 +305,7 @@ static void test_auth__follows_the_file(void **state)
     }
     assert_int_equal(err, TIDE_ERR_DENIED);
     write_file("basic_auth_users: wrong\n");
-    assert_int_equal(tide_access_reload(access_, &diag), TIDE_ERR_INVALID);
+    assert_int_equal(tide_auth_reload(access_, &diag), TIDE_ERR_INVALID);
     assert_int_equal(log_in(""), TIDE_ERR_DENIED);
     assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_OK);
 }
@@ -321,7 +321,7 @@ static void test_auth__an_emptied_file_lets_nobody_in(void **state)
     for (size_t i = 0; i < sizeof(cut) / sizeof(cut[0]); i++) {
         write_file(cut[i]);
         diag.text[0] = '\0';
-        assert_int_equal(tide_access_reload(access_, &diag), TIDE_ERR_INVALID);
+        assert_int_equal(tide_auth_reload(access_, &diag), TIDE_ERR_INVALID);
         assert_non_null(strstr(diag.text, "only a restart lets everybody in"));
         assert_int_equal(log_in(""), TIDE_ERR_DENIED);
         assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_OK);
@@ -336,9 +336,9 @@ static void test_auth__limits_the_rate(void **state)
     open_file("rate_limit: {interval: 1h, burst: 3}\n"
               "http_server_config: {headers: {X-Frame-Options: deny, X-XSS-Protection: '1'}}\n");
     for (int i = 0; i < 3; i++)
-        assert_true(tide_access_has_room(access_));
-    assert_false(tide_access_has_room(access_));
-    tide_access_headers(access_, TIDE_SLICE("X-Frame-Options: sameorigin\r\n"), &headers);
+        assert_true(tide_auth_rate_limit_allows(access_));
+    assert_false(tide_auth_rate_limit_allows(access_));
+    tide_auth_headers(access_, TIDE_SLICE("X-Frame-Options: sameorigin\r\n"), &headers);
     assert_true(tide_slice_eq(tide_buf_view(&headers), TIDE_SLICE("X-XSS-Protection: 1\r\n")));
     tide_buf_deinit(&headers);
 }

@@ -23,7 +23,7 @@ static EVP_PKEY *rsa, *ec, *ed;
 static const struct tide_slice secret = {(const uint8_t *)"0123456789abcdef0123456789abcdef", 32};
 static struct tide__jwt_settings settings;
 static struct tide__issuer issuer;
-static struct tide__verdict verdict;
+static struct tide__jwt_result verdict;
 static struct tide_diag diag;
 
 /* ---- Making tokens ---- */
@@ -188,11 +188,11 @@ static void test_jwt__checks_each_algorithm(void **state)
     assert_int_equal(check(token("{\"alg\":\"ES256\"}", GOOD, ec)), TIDE_OK);
     assert_int_equal(check(token("{\"alg\":\"EdDSA\"}", GOOD, ed)), TIDE_OK);
     assert_int_equal(check(token("{\"alg\":\"HS256\"}", GOOD, NULL)), TIDE_OK);
-    assert_int_equal(verdict.holds_s, 100);
+    assert_int_equal(verdict.valid_s, 100);
     assert_true(tide_slice_eq(tide_identity_name(verdict.identity), TIDE_SLICE("ann")));
-    assert_true(tide_identity_may(verdict.identity, TIDE_RIGHT_WRITE));
-    assert_false(tide_identity_may(verdict.identity, TIDE_RIGHT_ADMIN));
-    assert_int_equal(tide_access_tenant(verdict.identity, TIDE_SLICE("b"), false, &tenant, NULL),
+    assert_true(tide_identity_has_right(verdict.identity, TIDE_RIGHT_WRITE));
+    assert_false(tide_identity_has_right(verdict.identity, TIDE_RIGHT_ADMIN));
+    assert_int_equal(tide_auth_tenant(verdict.identity, TIDE_SLICE("b"), false, &tenant, NULL),
                      TIDE_OK);
 }
 
@@ -258,7 +258,7 @@ static void test_jwt__checks_claims(void **state)
         check(token("{\"alg\":\"HS256\"}",
                     "{\"exp\":1e300,\"aud\":[\"x\",\"us\"],\"iss\":\"me\"," CLAIMS "}", NULL)),
         TIDE_OK);
-    assert_int_equal(verdict.holds_s, 3600);
+    assert_int_equal(verdict.valid_s, 3600);
 }
 
 static void test_keys__reads_pem_and_refuses_others(void **state)

@@ -80,7 +80,7 @@ void tide_arena_free(struct tide_arena *arena)
     tide_mem_free(arena);
 }
 
-static void use_again(struct tide_arena *arena, struct chunk *chunk)
+static void reuse_chunk(struct tide_arena *arena, struct chunk *chunk)
 {
     chunk->next = NULL;
     arena->chunks = chunk;
@@ -101,7 +101,7 @@ void tide_arena_reset(struct tide_arena *arena)
         first = chunk->next;
         tide_mem_free(chunk);
     }
-    use_again(arena, first);
+    reuse_chunk(arena, first);
 }
 
 void tide_arena_reuse(struct tide_arena *arena)
@@ -116,7 +116,7 @@ void tide_arena_reuse(struct tide_arena *arena)
         newest->next = chunk->next;
         tide_mem_free(chunk);
     }
-    use_again(arena, newest);
+    reuse_chunk(arena, newest);
 }
 
 const void *tide_arena_mark(const struct tide_arena *arena)

@@ -33,7 +33,7 @@ static void wait_for_memory()
     tide__mem_wait();
 }
 
-void tide__cxx_insist(void)
+void tide__cxx_nofail(void)
 {
     std::set_new_handler(wait_for_memory);
 }

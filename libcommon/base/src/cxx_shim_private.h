@@ -10,8 +10,8 @@
 extern "C" {
 #endif
 
-/* Implements tide_mem_insist_cxx(). */
-void tide__cxx_insist(void);
+/* Implements tide_mem_nofail_cxx(). */
+void tide__cxx_nofail(void);
 
 /* ---- RE2: a dot matches newlines, matches are anchored at both ends, nothing is logged ---- */
 

@@ -19,7 +19,7 @@ struct tide__fault {
 #endif
 
 /* The nth call from now on fails, counted from 1; 0: none. */
-static inline void tide__fault_plant(struct tide__fault *fault, int nth)
+static inline void tide__fault_inject(struct tide__fault *fault, int nth)
 {
     atomic_store(&fault->fired, false);
     atomic_store(&fault->countdown, nth);

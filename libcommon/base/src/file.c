@@ -45,7 +45,7 @@ static struct tide__fault fault;
 
 void tide_test_file_fail_nth(int nth)
 {
-    tide__fault_plant(&fault, nth);
+    tide__fault_inject(&fault, nth);
 }
 
 bool tide_test_file_fired(void)
@@ -63,7 +63,7 @@ static bool fail_now(void)
 }
 
 /* Opens a file, close-on-exec, and tries again when a signal interrupts it. */
-static int open_again(const char *path, int flags)
+static int open_retrying(const char *path, int flags)
 {
     int fd;
 
@@ -147,7 +147,7 @@ enum tide_err tide_file_read(const char *path, size_t bytes_max, struct tide_buf
     size_t len_before = out->len;
     struct stat info;
     enum tide_err err;
-    int fd = open_again(path, O_RDONLY);
+    int fd = open_retrying(path, O_RDONLY);
 
     if (fd < 0)
         return tide_file_failure(diag, "open", path, errno);
@@ -166,7 +166,7 @@ enum tide_err tide_file_map(const char *path, struct tide_file_map *out, struct 
     struct stat info;
     void *mapped = NULL;
     enum tide_err err = TIDE_OK;
-    int fd = open_again(path, O_RDONLY);
+    int fd = open_retrying(path, O_RDONLY);
 
     if (fd < 0)
         return tide_file_failure(diag, "open", path, errno);
@@ -181,7 +181,7 @@ enum tide_err tide_file_map(const char *path, struct tide_file_map *out, struct 
     if (info.st_size > 0) { /* mmap() refuses a length of 0. */
         do
             mapped = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
-        while (mapped == MAP_FAILED && errno == ENOMEM && tide__mem_again());
+        while (mapped == MAP_FAILED && errno == ENOMEM && tide__mem_should_retry());
         if (mapped == MAP_FAILED) {
             err = tide_file_failure(diag, "map", path, errno);
             goto done;
@@ -220,7 +220,7 @@ static char *path_copy(const char *path, size_t len, const char *suffix)
 enum tide_err tide_file_sync_dir(const char *path, struct tide_diag *diag)
 {
     enum tide_err err;
-    int fd = open_again(path, O_RDONLY | O_DIRECTORY);
+    int fd = open_retrying(path, O_RDONLY | O_DIRECTORY);
 
     if (fd < 0)
         return tide_file_failure(diag, "open directory", path, errno);
@@ -348,7 +348,7 @@ enum tide_err tide_file_writer_begin(const char *path, struct tide_file_writer *
         err = tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "cannot write %s: out of memory", path);
         goto fail;
     }
-    writer->fd = open_again(writer->path_tmp, O_WRONLY | O_CREAT | O_TRUNC);
+    writer->fd = open_retrying(writer->path_tmp, O_WRONLY | O_CREAT | O_TRUNC);
     if (writer->fd < 0) {
         err = tide_file_failure(diag, "create", writer->path_tmp, errno);
         goto fail;
@@ -511,7 +511,7 @@ enum tide_err tide_file_lock(const char *dir, int *out, struct tide_diag *diag)
 
     if (path == NULL)
         return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "cannot lock %s: out of memory", dir);
-    fd = open_again(path, O_RDWR | O_CREAT);
+    fd = open_retrying(path, O_RDWR | O_CREAT);
     if (fd < 0) {
         err = tide_file_failure(diag, "open", path, errno);
         goto done;

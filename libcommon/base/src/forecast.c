@@ -5,7 +5,7 @@
 
 bool tide_forecast_due(const struct tide_forecast *forecast, int64_t mono_ms)
 {
-    return forecast->count == 0 || mono_ms - forecast->looked_ms >= TIDE_FORECAST_STEP_MS;
+    return forecast->count == 0 || mono_ms - forecast->observed_ms >= TIDE_FORECAST_STEP_MS;
 }
 
 /* Makes room for another point: makes the steps twice as long, or forgets the first one. */
@@ -29,13 +29,13 @@ static void make_room(struct tide_forecast *forecast)
     }
 }
 
-void tide_forecast_look(struct tide_forecast *forecast, int64_t mono_ms, uint64_t bytes)
+void tide_forecast_observe(struct tide_forecast *forecast, int64_t mono_ms, uint64_t bytes)
 {
     struct tide_forecast_point *last = &forecast->points[forecast->count - (forecast->count > 0)];
 
     if (forecast->step_ms == 0)
         forecast->step_ms = TIDE_FORECAST_STEP_MS;
-    forecast->looked_ms = mono_ms;
+    forecast->observed_ms = mono_ms;
     if (forecast->count > 0 && mono_ms - last->begin_ms < forecast->step_ms) {
         last->bytes = bytes > last->bytes ? bytes : last->bytes;
         return;
@@ -45,7 +45,7 @@ void tide_forecast_look(struct tide_forecast *forecast, int64_t mono_ms, uint64_
     forecast->points[forecast->count++] = (struct tide_forecast_point){mono_ms, bytes};
 }
 
-int64_t tide_forecast_span_ms(const struct tide_forecast *forecast)
+int64_t tide_forecast_window_ms(const struct tide_forecast *forecast)
 {
     return forecast->count == 0
                ? 0

@@ -14,21 +14,21 @@ static atomic_uint_least32_t in_force = 1;
 /* Environment variable for tests/cluster/test_rolling.py. If it has this value, the program writes
  * data that no release can read: messages with an unknown field and, from level TIDE_FORMAT_LAST +
  * 1 on, a new push version and a new kind of log entry. */
-static bool stands_for_next(void)
+static bool simulates_next_version(void)
 {
     const char *value = getenv("TIDEMARK_TEST_NEXT_FORMAT");
 
     return value != NULL && strcmp(value, "no release can read this data") == 0;
 }
 
-uint32_t tide_format_known(void)
+uint32_t tide_format_supported(void)
 {
-    return TIDE_FORMAT_LAST + stands_for_next();
+    return TIDE_FORMAT_LAST + simulates_next_version();
 }
 
-const char *tide_format_program(void)
+const char *tide_format_program_version(void)
 {
-    return stands_for_next() ? TIDE_VERSION "+next" : TIDE_VERSION;
+    return simulates_next_version() ? TIDE_VERSION "+next" : TIDE_VERSION;
 }
 
 uint32_t tide_format(void)

@@ -30,7 +30,7 @@ static void count_live(long delta)
 
 void tide_test_mem_fail_nth(int nth)
 {
-    tide__fault_plant(&fault, nth);
+    tide__fault_inject(&fault, nth);
 }
 
 void tide_test_mem_fail_in_arenas(bool on)
@@ -62,7 +62,7 @@ void *tide_mem_alloc(size_t bytes)
     /* malloc(0) may return NULL. */
     do
         memory = fail_now() ? NULL : malloc(bytes > 0 ? bytes : 1);
-    while (memory == NULL && tide__mem_again());
+    while (memory == NULL && tide__mem_should_retry());
     if (memory != NULL)
         count_live(1);
     return memory;
@@ -82,7 +82,7 @@ void *tide_mem_new_table(size_t bytes)
     do
         if (fail_now() || posix_memalign(&memory, LARGE_PAGE_BYTES, bytes) != 0)
             memory = NULL;
-    while (memory == NULL && tide__mem_again());
+    while (memory == NULL && tide__mem_should_retry());
     if (memory == NULL)
         return NULL;
     count_live(1);
@@ -100,7 +100,7 @@ void *tide_mem_array(size_t count, size_t bytes_each)
         return NULL;
     do
         memory = fail_now() ? NULL : calloc(count, bytes_each);
-    while (memory == NULL && tide__mem_again());
+    while (memory == NULL && tide__mem_should_retry());
     if (memory != NULL)
         count_live(1);
     return memory;
@@ -112,7 +112,7 @@ void *tide_mem_realloc(void *memory, size_t bytes)
 
     do
         moved = fail_now() ? NULL : realloc(memory, bytes > 0 ? bytes : 1);
-    while (moved == NULL && tide__mem_again());
+    while (moved == NULL && tide__mem_should_retry());
     if (moved != NULL && memory == NULL)
         count_live(1);
     return moved;

@@ -21,7 +21,7 @@ static inline bool tide__mem_arena_fails(void)
 
 /* Returns whether to try a failed allocation again. If the calling thread insists on memory,
  * releases the reserve first, or waits a little if that is used up. */
-bool tide__mem_again(void);
+bool tide__mem_should_retry(void);
 /* Releases the reserve, or waits a little if that has been done. */
 void tide__mem_wait(void);
 

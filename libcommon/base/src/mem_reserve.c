@@ -1,7 +1,7 @@
 /* The reserve is address space that is never touched, so it costs no memory. It helps where address
  * space or committed memory is limited, because allocations then fail. Where only memory in use is
  * limited, allocations never fail and the system kills the process instead; for that case there is
- * tide_mem_short_set(). */
+ * tide_mem_pressure_set(). */
 #define _DEFAULT_SOURCE /* MAP_ANONYMOUS */
 
 #include "cxx_shim_private.h"
@@ -20,15 +20,15 @@
 #define RESERVE_BYTES ((size_t)64 << 20)
 #define WAIT_MS 20
 
-static _Thread_local bool insists;
+static _Thread_local bool nofail;
 
 /* Guards reserve. No other lock is taken while it is held. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static void *reserve;
 /* Relaxed, like the next two: where certainty matters, the lock is taken. */
 static atomic_bool whole;
-static atomic_bool is_short;
-static atomic_bool told; /* Whether the shortage of memory was logged. */
+static atomic_bool under_pressure;
+static atomic_bool logged; /* Whether the shortage of memory was logged. */
 
 static void *reserve_map(void)
 {
@@ -53,16 +53,16 @@ static bool reserve_is_whole(void)
     return is;
 }
 
-void tide_mem_short_set(bool on)
+void tide_mem_pressure_set(bool on)
 {
-    atomic_store_explicit(&is_short, on, memory_order_relaxed);
+    atomic_store_explicit(&under_pressure, on, memory_order_relaxed);
 }
 
-/* Logs when the answer of tide_mem_suffices() changes. */
-static void tell(bool is)
+/* Logs when the answer of tide_mem_is_available() changes. */
+static void log_change(bool is)
 {
-    if (atomic_load_explicit(&told, memory_order_relaxed) != is ||
-        atomic_exchange(&told, !is) != is)
+    if (atomic_load_explicit(&logged, memory_order_relaxed) != is ||
+        atomic_exchange(&logged, !is) != is)
         return;
     if (is)
         tide_log(TIDE_LOG_INFO, "memory",
@@ -75,19 +75,20 @@ static void tell(bool is)
             "reserve_bytes=%zu", RESERVE_BYTES);
 }
 
-bool tide_mem_suffices(void)
+bool tide_mem_is_available(void)
 {
-    const bool is = !atomic_load_explicit(&is_short, memory_order_relaxed) && reserve_is_whole();
+    const bool is =
+        !atomic_load_explicit(&under_pressure, memory_order_relaxed) && reserve_is_whole();
 
-    tell(is);
+    log_change(is);
     return is;
 }
 
-bool tide_mem_insist(bool on)
+bool tide_mem_nofail(bool on)
 {
-    const bool before = insists;
+    const bool before = nofail;
 
-    insists = on;
+    nofail = on;
     return before;
 }
 
@@ -111,25 +112,25 @@ void tide__mem_wait(void)
 
     if (reserve_release())
         return;
-    tell(false);
+    log_change(false);
     nanosleep(&pause, NULL);
 }
 
-bool tide__mem_again(void)
+bool tide__mem_should_retry(void)
 {
-    if (insists)
+    if (nofail)
         tide__mem_wait();
-    return insists;
+    return nofail;
 }
 
-void tide_mem_thread_ready(void)
+void tide_mem_thread_init(void)
 {
     void *volatile memory = malloc(1); /* Volatile, or the compiler removes both calls. */
 
     free(memory);
 }
 
-void tide_mem_insist_cxx(void)
+void tide_mem_nofail_cxx(void)
 {
-    tide__cxx_insist();
+    tide__cxx_nofail();
 }

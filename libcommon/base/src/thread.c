@@ -24,12 +24,12 @@ static void nice_set(int niceness)
 #endif
 }
 
-void tide_thread_gives_way(void)
+void tide_thread_lower_priority(void)
 {
     nice_set(NICENESS);
 }
 
-void tide_thread_in_background(void)
+void tide_thread_background_priority(void)
 {
     nice_set(BACKGROUND_NICENESS);
 }
@@ -50,11 +50,12 @@ static void *run(void *context)
     return NULL;
 }
 
-void tide_thread_each(unsigned count, void (*call)(void *context, unsigned i), void *context)
+void tide_thread_parallel_for(unsigned count, void (*call)(void *context, unsigned i),
+                              void *context)
 {
-    struct one_call calls[TIDE_THREAD_EACH_MAX];
+    struct one_call calls[TIDE_THREAD_PARALLEL_MAX];
 
-    TIDE_ASSERT(count <= TIDE_THREAD_EACH_MAX);
+    TIDE_ASSERT(count <= TIDE_THREAD_PARALLEL_MAX);
     for (unsigned i = 0; i < count; i++) {
         calls[i] = (struct one_call){.call = call, .context = context, .i = i};
         calls[i].started = i > 0 && pthread_create(&calls[i].thread, NULL, run, &calls[i]) == 0;
@@ -114,7 +115,7 @@ static bool io_start(struct io_calls *calls, pthread_t *thread)
     return started;
 }
 
-void tide_thread_each_io(size_t count, void (*call)(void *context, size_t i), void *context)
+void tide_thread_parallel_for_io(size_t count, void (*call)(void *context, size_t i), void *context)
 {
     struct io_calls calls = {
         .call = call, .context = context, .count = count, .waiter = tide_waiter_get()};

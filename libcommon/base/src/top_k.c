@@ -15,7 +15,7 @@ struct entry {
     size_t key_len;
 };
 
-struct tide_top {
+struct tide_top_k {
     size_t entries_max;
     size_t value_bytes;
     size_t count;
@@ -23,9 +23,9 @@ struct tide_top {
     struct entry entries[];
 };
 
-struct tide_top *tide_top_new(size_t entries_max, size_t value_bytes)
+struct tide_top_k *tide_top_k_new(size_t entries_max, size_t value_bytes)
 {
-    struct tide_top *top = tide_mem_new(sizeof(*top) + entries_max * sizeof(struct entry));
+    struct tide_top_k *top = tide_mem_new(sizeof(*top) + entries_max * sizeof(struct entry));
 
     if (top == NULL)
         return NULL;
@@ -35,11 +35,11 @@ struct tide_top *tide_top_new(size_t entries_max, size_t value_bytes)
     top->values = tide_mem_array(entries_max, value_bytes);
     if (top->values != NULL)
         return top;
-    tide_top_free(top);
+    tide_top_k_free(top);
     return NULL;
 }
 
-void tide_top_free(struct tide_top *top)
+void tide_top_k_free(struct tide_top_k *top)
 {
     if (top == NULL)
         return;
@@ -61,7 +61,7 @@ static struct tide_slice key_of(const struct entry *entry)
 
 /* Returns where a new key goes: in place of the lightest one of its owner if that has half of the
  * list, else at the end, or in place of the lightest of all if the list is full. */
-static size_t place_for(const struct tide_top *top, uint64_t owner_hash)
+static size_t place_for(const struct tide_top_k *top, uint64_t owner_hash)
 {
     size_t all = 0;
     size_t own = 0;
@@ -81,7 +81,7 @@ static size_t place_for(const struct tide_top *top, uint64_t owner_hash)
     return top->count < top->entries_max ? top->count : all;
 }
 
-static void *add_new(struct tide_top *top, struct tide_slice owner, struct tide_slice key,
+static void *add_new(struct tide_top_k *top, struct tide_slice owner, struct tide_slice key,
                      struct entry entry)
 {
     const size_t at = place_for(top, entry.owner_hash);
@@ -107,8 +107,8 @@ static void *add_new(struct tide_top *top, struct tide_slice owner, struct tide_
     return value;
 }
 
-void *tide_top_add(struct tide_top *top, struct tide_slice owner, struct tide_slice key,
-                   double weight)
+void *tide_top_k_add(struct tide_top_k *top, struct tide_slice owner, struct tide_slice key,
+                     double weight)
 {
     const uint64_t owner_hash = tide_hash64(owner, 0);
     const uint64_t hash = tide_hash64(key, owner_hash);
@@ -130,8 +130,8 @@ void *tide_top_add(struct tide_top *top, struct tide_slice owner, struct tide_sl
                                   .key_len = key.len});
 }
 
-const void *tide_top_at(const struct tide_top *top, size_t n, struct tide_slice *owner,
-                        struct tide_slice *key)
+const void *tide_top_k_at(const struct tide_top_k *top, size_t n, struct tide_slice *owner,
+                          struct tide_slice *key)
 {
     if (n >= top->count)
         return NULL;

@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 
 struct tide_worker {
-    tide_worker_turn turn;
+    tide_worker_fn turn;
     void *context;
     atomic_bool stopping; /* Set under the lock; read without it by long turns. */
 
@@ -41,7 +41,7 @@ static void *worker_main(void *context)
     uint64_t wakes_seen;
     int64_t wait_ms;
 
-    tide_mem_thread_ready(); /* The first allocation may come much later. */
+    tide_mem_thread_init(); /* The first allocation may come much later. */
     pthread_mutex_lock(&worker->lock);
     do {
         wakes_seen = worker->wakes;
@@ -53,7 +53,7 @@ static void *worker_main(void *context)
     return NULL;
 }
 
-enum tide_err tide_worker_new(tide_worker_turn turn, void *context, uint32_t thread_count,
+enum tide_err tide_worker_new(tide_worker_fn turn, void *context, uint32_t thread_count,
                               struct tide_worker **out)
 {
     struct tide_worker *worker =
@@ -94,7 +94,7 @@ bool tide_worker_stopping(const struct tide_worker *worker)
     return atomic_load_explicit(&worker->stopping, memory_order_relaxed);
 }
 
-void tide_worker_pause(struct tide_worker *worker, int64_t wait_ms)
+void tide_worker_sleep(struct tide_worker *worker, int64_t wait_ms)
 {
     const int64_t until_ms = tide_clock_mono_ms() + wait_ms;
 

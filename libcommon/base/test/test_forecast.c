@@ -23,8 +23,8 @@ static struct tide_forecast grown(int minutes, uint64_t bytes_a_minute)
 
     for (int i = 0; i <= minutes * 6; i++)
         if (tide_forecast_due(&forecast, 1000 + i * MINUTE_MS / 6))
-            tide_forecast_look(&forecast, 1000 + i * MINUTE_MS / 6,
-                               100 * MIB + bytes_a_minute * (uint64_t)i / 6);
+            tide_forecast_observe(&forecast, 1000 + i * MINUTE_MS / 6,
+                                  100 * MIB + bytes_a_minute * (uint64_t)i / 6);
     return forecast;
 }
 
@@ -53,7 +53,7 @@ static void test_forecast__goes_by_the_last_hour(void **state)
 
     (void)state;
     for (int i = 1; i <= 60; i++)
-        tide_forecast_look(&forecast, 1000 + (120 + i) * MINUTE_MS, bytes + (uint64_t)i * MIB);
+        tide_forecast_observe(&forecast, 1000 + (120 + i) * MINUTE_MS, bytes + (uint64_t)i * MIB);
     assert_true(fills_in_ms(&forecast, 60 * MIB) == 60 * MINUTE_MS);
 }
 
@@ -102,7 +102,7 @@ static void pass(struct weeks *weeks, int64_t ms)
     for (int64_t i = 0; i < ms / MINUTE_MS; i++) {
         weeks->minutes++;
         weeks->mono_ms += MINUTE_MS;
-        tide_forecast_look(&weeks->forecast, weeks->mono_ms, disk_bytes(weeks));
+        tide_forecast_observe(&weeks->forecast, weeks->mono_ms, disk_bytes(weeks));
     }
 }
 
@@ -129,7 +129,7 @@ static void test_forecast__merges_do_not_matter(void **state)
         pass(&weeks, HOUR_MS);
         assert_days(&weeks, 100);
     }
-    assert_true(tide_forecast_span_ms(&weeks.forecast) >= 10 * DAY_MS);
+    assert_true(tide_forecast_window_ms(&weeks.forecast) >= 10 * DAY_MS);
 }
 
 /* Somebody copies 50 GiB to the disk, and deletes them days later. */

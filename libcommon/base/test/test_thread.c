@@ -13,15 +13,15 @@
 
 static void *give_way(void *niceness)
 {
-    tide_thread_gives_way();
+    tide_thread_lower_priority();
     *(int *)niceness = getpriority(PRIO_PROCESS, 0);
-    tide_thread_in_background();
+    tide_thread_background_priority();
     if (getpriority(PRIO_PROCESS, 0) <= *(int *)niceness)
         *(int *)niceness = -1;
     return NULL;
 }
 
-static void test_thread_gives_way__changes_only_itself(void **state)
+static void test_thread_lower_priority__changes_only_itself(void **state)
 {
     int before = getpriority(PRIO_PROCESS, 0);
     int niceness = before;
@@ -42,16 +42,16 @@ static void note_call(void *context, unsigned i)
     atomic_fetch_add(&calls[i], 1);
 }
 
-static void test_thread_each__makes_each_call_once(void **state)
+static void test_thread_parallel_for__makes_each_call_once(void **state)
 {
-    atomic_uint calls[TIDE_THREAD_EACH_MAX];
+    atomic_uint calls[TIDE_THREAD_PARALLEL_MAX];
 
     (void)state;
-    for (unsigned count = 0; count <= TIDE_THREAD_EACH_MAX; count++) {
-        for (unsigned i = 0; i < TIDE_THREAD_EACH_MAX; i++)
+    for (unsigned count = 0; count <= TIDE_THREAD_PARALLEL_MAX; count++) {
+        for (unsigned i = 0; i < TIDE_THREAD_PARALLEL_MAX; i++)
             atomic_init(&calls[i], 0);
-        tide_thread_each(count, note_call, calls);
-        for (unsigned i = 0; i < TIDE_THREAD_EACH_MAX; i++)
+        tide_thread_parallel_for(count, note_call, calls);
+        for (unsigned i = 0; i < TIDE_THREAD_PARALLEL_MAX; i++)
             assert_int_equal(atomic_load(&calls[i]), i < count);
     }
 }
@@ -68,18 +68,18 @@ static void inner_call(void *context, size_t i)
 
 static void outer_call(void *context, size_t i)
 {
-    tide_thread_each_io(NESTED, inner_call, (atomic_uint *)context + i * NESTED);
+    tide_thread_parallel_for_io(NESTED, inner_call, (atomic_uint *)context + i * NESTED);
 }
 
-static void test_thread_each_io__nests_and_passes_the_waiter_on(void **state)
+static void test_thread_parallel_for_io__nests_and_passes_the_waiter_on(void **state)
 {
     static atomic_uint calls[NESTED * NESTED];
     const struct tide_waiter before =
         tide_waiter_set((struct tide_waiter){.deadline_mono_ms = 12345});
 
     (void)state;
-    tide_thread_each_io(0, outer_call, calls);
-    tide_thread_each_io(NESTED, outer_call, calls);
+    tide_thread_parallel_for_io(0, outer_call, calls);
+    tide_thread_parallel_for_io(NESTED, outer_call, calls);
     tide_waiter_set(before);
     for (unsigned i = 0; i < NESTED * NESTED; i++)
         assert_int_equal(atomic_load(&calls[i]), 1);
@@ -88,9 +88,9 @@ static void test_thread_each_io__nests_and_passes_the_waiter_on(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_thread_gives_way__changes_only_itself),
-        cmocka_unit_test(test_thread_each__makes_each_call_once),
-        cmocka_unit_test(test_thread_each_io__nests_and_passes_the_waiter_on),
+        cmocka_unit_test(test_thread_lower_priority__changes_only_itself),
+        cmocka_unit_test(test_thread_parallel_for__makes_each_call_once),
+        cmocka_unit_test(test_thread_parallel_for_io__nests_and_passes_the_waiter_on),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

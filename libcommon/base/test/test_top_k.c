@@ -18,9 +18,9 @@ static struct tide_slice text(const char *s)
     return (struct tide_slice){(const uint8_t *)s, strlen(s)};
 }
 
-static uint64_t *add(struct tide_top *top, const char *owner, const char *key, double weight)
+static uint64_t *add(struct tide_top_k *top, const char *owner, const char *key, double weight)
 {
-    uint64_t *count = tide_top_add(top, text(owner), text(key), weight);
+    uint64_t *count = tide_top_k_add(top, text(owner), text(key), weight);
 
     assert_non_null(count);
     ++*count;
@@ -28,12 +28,12 @@ static uint64_t *add(struct tide_top *top, const char *owner, const char *key, d
 }
 
 /* Returns the value of a key, or 0 if it is not in the list. */
-static uint64_t count_of(const struct tide_top *top, const char *owner, const char *key)
+static uint64_t count_of(const struct tide_top_k *top, const char *owner, const char *key)
 {
     struct tide_slice o, k;
     const uint64_t *count;
 
-    for (size_t n = 0; (count = tide_top_at(top, n, &o, &k)) != NULL; n++)
+    for (size_t n = 0; (count = tide_top_k_at(top, n, &o, &k)) != NULL; n++)
         if (tide_slice_eq(o, text(owner)) && tide_slice_eq(k, text(key)))
             return *count;
     return 0;
@@ -41,7 +41,7 @@ static uint64_t count_of(const struct tide_top *top, const char *owner, const ch
 
 static void test_top_k__keeps_a_frequent_key_among_many_rare_ones(void **state)
 {
-    struct tide_top *top = tide_top_new(ENTRIES, sizeof(uint64_t));
+    struct tide_top_k *top = tide_top_k_new(ENTRIES, sizeof(uint64_t));
     char name[32];
 
     (void)state;
@@ -52,12 +52,12 @@ static void test_top_k__keeps_a_frequent_key_among_many_rare_ones(void **state)
         add(top, "a", "frequent", 1);
     }
     assert_in_range(count_of(top, "a", "frequent"), 900, 1000);
-    tide_top_free(top);
+    tide_top_k_free(top);
 }
 
 static void test_top_k__keeps_the_keys_of_other_owners(void **state)
 {
-    struct tide_top *top = tide_top_new(ENTRIES, sizeof(uint64_t));
+    struct tide_top_k *top = tide_top_k_new(ENTRIES, sizeof(uint64_t));
     char name[32];
 
     (void)state;
@@ -70,22 +70,22 @@ static void test_top_k__keeps_the_keys_of_other_owners(void **state)
     assert_int_equal(count_of(top, "small", "key"), 1);
     /* The same key of another owner is another key. */
     assert_int_equal(count_of(top, "large", "key"), 0);
-    tide_top_free(top);
+    tide_top_k_free(top);
 }
 
 static void test_top_k__survives_each_failed_allocation(void **state)
 {
     (void)state;
     for (int nth = 1;; nth++) {
-        struct tide_top *top;
+        struct tide_top_k *top;
         bool fired;
 
         tide_test_mem_fail_nth(nth);
-        top = tide_top_new(ENTRIES, sizeof(uint64_t));
+        top = tide_top_k_new(ENTRIES, sizeof(uint64_t));
         if (top != NULL)
-            (void)tide_top_add(top, text("a"), text("b"), 1);
+            (void)tide_top_k_add(top, text("a"), text("b"), 1);
         fired = tide_test_mem_fired();
-        tide_top_free(top);
+        tide_top_k_free(top);
         assert_int_equal(tide_test_mem_live(), 0);
         if (!fired)
             break;

@@ -7,13 +7,13 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void fuzz_order(const Cluster__Order *message)
+static void fuzz_order(const Cluster__Command *message)
 {
-    struct tide_cluster_order order;
+    struct tide_cluster_command command;
     struct tide_buf out = {0};
 
-    if (tide__order_read(message, &order))
-        tide__order_write(&order, &out);
+    if (tide__command_read(message, &command))
+        tide__command_write(&command, &out);
     TIDE_ASSERT(tide_buf_ok(&out) == TIDE_OK);
     tide_buf_deinit(&out);
 }
@@ -25,14 +25,14 @@ static void fuzz_status(struct tide_slice bytes)
     if (tide__status_read(bytes, &status, NULL) != TIDE_OK)
         return;
     for (uint32_t i = 0; i < status.known->n_nodes; i++)
-        (void)tide_report_of(status.known->nodes[i]->report, TIDE_CLUSTER_CONTROL);
+        (void)tide_report_find_shard(status.known->nodes[i]->report, TIDE_CLUSTER_CONTROL);
     tide_cluster_status_deinit(&status);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const ProtobufCMessageDescriptor *const types[] = {
-        &cluster__order__descriptor, &cluster__join_request__descriptor,
+        &cluster__command__descriptor, &cluster__join_request__descriptor,
         &cluster__hello__descriptor, &cluster__news__descriptor, &cluster__report__descriptor};
     struct tide_slice bytes = {data + 1, size - 1};
     const size_t type = size == 0 ? 0 : data[0] % (sizeof(types) / sizeof(types[0]) + 1);
@@ -51,9 +51,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (message != NULL && type == 0)
         fuzz_order(message);
     else if (message != NULL && type == 1)
-        (void)tide__join_sound(message);
+        (void)tide__join_valid(message);
     else if (message != NULL && type == 2)
-        (void)tide__hello_sound(message);
+        (void)tide__hello_valid(message);
     else if (message != NULL && type == 4)
         (void)!tide__report_check(message, NULL);
     tide_arena_free(arena);

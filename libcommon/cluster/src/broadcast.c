@@ -13,10 +13,10 @@
 
 /* ---- Answering ---- */
 
-void tide_cluster_answer_with(struct tide_cluster_view *view, tide_cluster_answer answer,
-                              void *context)
+void tide_cluster_set_request_handler(struct tide_cluster_view *view,
+                                      tide_cluster_request_handler answer, void *context)
 {
-    struct tide__answerer *answerer = tide__cluster_view_answerer(view);
+    struct tide__request_handler *answerer = tide__cluster_view_request_handler(view);
 
     pthread_mutex_lock(&answerer->lock);
     answerer->answer = answer;
@@ -24,13 +24,13 @@ void tide_cluster_answer_with(struct tide_cluster_view *view, tide_cluster_answe
     pthread_mutex_unlock(&answerer->lock);
 }
 
-void tide__question_answer(struct tide_cluster_view *view, const Cluster__Question *question,
-                           struct tide_buf *out)
+void tide__broadcast_respond(struct tide_cluster_view *view, const Cluster__Question *question,
+                             struct tide_buf *out)
 {
-    const struct tide_cluster_question asked = {.about = question->about,
-                                                .tenant = tide_proto_slice(question->tenant),
-                                                .item = tide_proto_slice(question->item)};
-    struct tide__answerer *answerer = tide__cluster_view_answerer(view);
+    const struct tide_cluster_request asked = {.about = question->about,
+                                               .tenant = tide_proto_slice(question->tenant),
+                                               .item = tide_proto_slice(question->item)};
+    struct tide__request_handler *answerer = tide__cluster_view_request_handler(view);
 
     pthread_mutex_lock(&answerer->lock);
     if (answerer->answer != NULL)
@@ -45,13 +45,13 @@ static void answered(void *context, enum tide_err err, const char *detail,
     (void)context, (void)err, (void)detail, (void)response;
 }
 
-void tide__question_take(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
-                         const Cluster__Question *question)
+void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
+                             const Cluster__Question *question)
 {
     struct tide_buf text = {0}, message = {0};
     Cluster__Answer answer;
 
-    tide__question_answer(view, question, &text);
+    tide__broadcast_respond(view, question, &text);
     cluster__answer__init(&answer);
     answer.question = question->id;
     answer.process = tide_cluster_view_process_id(view);
@@ -67,14 +67,14 @@ void tide__question_take(struct tide_cluster_view *view, struct tide_rpc_channel
 
 struct asking {
     void (*done)(void *context, enum tide_err err, const struct tide_diag *diag,
-                 const struct tide_cluster_answers *answers);
+                 const struct tide_cluster_responses *answers);
     void *context;
 };
 
 /* Hands the answers over. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY; then nothing was done. */
-static enum tide_err hand_over(const struct asking *asking, struct tide_slice response)
+static enum tide_err deliver(const struct asking *asking, struct tide_slice response)
 {
-    struct tide_cluster_answers answers;
+    struct tide_cluster_responses answers;
     struct tide_slice *texts;
     struct tide_arena *arena;
     enum tide_err err;
@@ -92,10 +92,10 @@ static enum tide_err hand_over(const struct asking *asking, struct tide_slice re
     }
     for (size_t i = 0; i < gathered->n_texts; i++)
         texts[i] = tide_proto_slice(gathered->texts[i]);
-    answers = (struct tide_cluster_answers){.texts = texts,
-                                            .text_count = gathered->n_texts,
-                                            .silent = (const char *const *)gathered->silent,
-                                            .silent_count = gathered->n_silent};
+    answers = (struct tide_cluster_responses){.texts = texts,
+                                              .text_count = gathered->n_texts,
+                                              .silent = (const char *const *)gathered->silent,
+                                              .silent_count = gathered->n_silent};
     asking->done(asking->context, TIDE_OK, NULL, &answers);
     tide_arena_free(arena);
     return TIDE_OK;
@@ -103,7 +103,7 @@ static enum tide_err hand_over(const struct asking *asking, struct tide_slice re
 
 static void fail(const struct asking *asking, enum tide_err err, const char *detail)
 {
-    static const struct tide_cluster_answers none = {.texts = NULL};
+    static const struct tide_cluster_responses none = {.texts = NULL};
     struct tide_diag diag = {{0}};
 
     tide_diag_set(&diag, "%s", detail[0] != 0 ? detail : tide_err_text(err));
@@ -115,16 +115,18 @@ static void asked(void *context, enum tide_err err, const char *detail, struct t
     struct asking *asking = context;
 
     if (err == TIDE_OK)
-        err = hand_over(asking, tide_buf_view(response));
+        err = deliver(asking, tide_buf_view(response));
     if (err != TIDE_OK)
         fail(asking, err, detail);
     tide_mem_free(asking);
 }
 
-void tide_cluster_ask(struct tide_cluster_view *view, const struct tide_cluster_question *question,
-                      void (*done)(void *context, enum tide_err err, const struct tide_diag *diag,
-                                   const struct tide_cluster_answers *answers),
-                      void *context)
+void tide_cluster_broadcast(struct tide_cluster_view *view,
+                            const struct tide_cluster_request *question,
+                            void (*done)(void *context, enum tide_err err,
+                                         const struct tide_diag *diag,
+                                         const struct tide_cluster_responses *answers),
+                            void *context)
 {
     struct tide_rpc_channel *channel = tide__cluster_view_contact(view);
     struct asking asking = {done, context}, *kept = tide_mem_new(sizeof(*kept));

@@ -96,14 +96,14 @@ enum tide_err tide_cluster_status(struct tide_cluster_view *view, int64_t timeou
     return err;
 }
 
-enum tide_err tide_cluster_order(struct tide_cluster_view *view,
-                                 const struct tide_cluster_order *order, int64_t timeout_ms,
-                                 struct tide_diag *diag)
+enum tide_err tide_cluster_command(struct tide_cluster_view *view,
+                                   const struct tide_cluster_command *command, int64_t timeout_ms,
+                                   struct tide_diag *diag)
 {
     struct tide_buf request = {0}, response = {0};
     enum tide_err err;
 
-    tide__order_write(order, &request);
+    tide__command_write(command, &request);
     err = tide_buf_ok(&request);
     if (err == TIDE_OK)
         err = ask(view, TIDE__CLUSTER_ADMIN, tide_buf_view(&request), timeout_ms, &response, diag);

@@ -26,7 +26,7 @@ struct tide__map_memory {
     struct tide_arena *arena; /* It holds this structure, too. */
     atomic_uint_fast32_t refs;
     bool used;
-    bool unsound; /* A field has the number 0. */
+    bool invalid; /* A field has the number 0. */
 };
 
 struct owned_map {
@@ -93,10 +93,10 @@ enum tide_err tide__cluster_map_copy_room(const struct tide_cluster_map *map, ui
     /* Relaxed: the map holds it already. */
     if (copy->memory != NULL)
         atomic_fetch_add_explicit(&copy->memory->refs, 1, memory_order_relaxed);
-    copy->settings = copy->former_store = (struct tide_buf){0};
+    copy->settings = copy->previous_store = (struct tide_buf){0};
     tide_buf_slice(&copy->settings, tide_buf_view(&map->settings));
-    tide_buf_slice(&copy->former_store, tide_buf_view(&map->former_store));
-    if (tide_buf_ok(&copy->settings) != TIDE_OK || tide_buf_ok(&copy->former_store) != TIDE_OK) {
+    tide_buf_slice(&copy->previous_store, tide_buf_view(&map->previous_store));
+    if (tide_buf_ok(&copy->settings) != TIDE_OK || tide_buf_ok(&copy->previous_store) != TIDE_OK) {
         tide_cluster_map_free(copy);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -135,7 +135,7 @@ void tide_cluster_map_free(struct tide_cluster_map *map)
     tide_mem_free(map->nodes);
     tide_mem_free(map->shards);
     tide_buf_deinit(&map->settings);
-    tide_buf_deinit(&map->former_store);
+    tide_buf_deinit(&map->previous_store);
     memory_release(map->memory);
     tide_mem_free(owned);
 }
@@ -208,10 +208,10 @@ enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct
 {
     const char *fault = map->version == 0 ? "it has no version" : nodes_fault(map);
 
-    if (fault == NULL && !tide_settings_sound(tide_buf_view(&map->settings)))
+    if (fault == NULL && !tide_settings_valid(tide_buf_view(&map->settings)))
         fault = "its settings are malformed";
-    if (fault == NULL && (!tide_settings_sound(tide_buf_view(&map->former_store)) ||
-                          (map->former_store.len == 0) != (map->former_mark == 0)))
+    if (fault == NULL && (!tide_settings_valid(tide_buf_view(&map->previous_store)) ||
+                          (map->previous_store.len == 0) != (map->previous_store_mark == 0)))
         fault = "the settings of its former store are malformed";
     if (fault == NULL && (map->format.waited_ms < 0 ||
                           (map->format.next != 0 && map->format.next <= map->format.level)))
@@ -241,7 +241,7 @@ struct shard_message {
 };
 
 /* Adds the unknown fields of from, a message that was read. from may be NULL. */
-static void newer_add(ProtobufCMessage *message, const ProtobufCMessage *from)
+static void unknown_fields_add(ProtobufCMessage *message, const ProtobufCMessage *from)
 {
     if (from == NULL)
         return;
@@ -262,11 +262,11 @@ static void shard_fill(const struct tide_cluster_shard *shard, struct shard_mess
         replica->id = shard->replicas[i].id;
         replica->state = (Cluster__Replica__State)shard->replicas[i].state;
         replica->replaced = shard->replicas[i].replaced;
-        newer_add(&replica->base, shard->replicas[i].newer);
+        unknown_fields_add(&replica->base, shard->replicas[i].unknown_fields);
     }
     out->shard.n_initial = shard->initial_count;
     out->shard.initial = (uint64_t *)(uintptr_t)shard->initial;
-    newer_add(&out->shard.base, shard->newer);
+    unknown_fields_add(&out->shard.base, shard->unknown_fields);
 }
 
 static void node_fill(const struct tide_cluster_node *node, Cluster__Node *out)
@@ -278,7 +278,7 @@ static void node_fill(const struct tide_cluster_node *node, Cluster__Node *out)
     out->zone = (char *)(uintptr_t)node->zone;
     out->level = node->level;
     out->token = node->token;
-    newer_add(&out->base, node->newer);
+    unknown_fields_add(&out->base, node->unknown_fields);
 }
 
 /* Fills the lists of the message with all nodes and shards. Returns false if there is no memory. */
@@ -321,13 +321,13 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
     message.next_replica = map->next_replica;
     message.store_mark = map->store_mark;
     message.settings = tide_proto_bytes(tide_buf_view(&map->settings));
-    message.former_store = tide_proto_bytes(tide_buf_view(&map->former_store));
-    message.former_mark = map->former_mark;
+    message.previous_store = tide_proto_bytes(tide_buf_view(&map->previous_store));
+    message.previous_store_mark = map->previous_store_mark;
     message.format = map->format.level;
     message.format_next = map->format.next;
     message.format_waited_ms = (uint64_t)map->format.waited_ms;
     message.format_program = (char *)(uintptr_t)map->format_program;
-    newer_add(&message.base, map->newer);
+    unknown_fields_add(&message.base, map->unknown_fields);
     if (arena != NULL && lists_fill(map, arena, &message))
         tide_proto_write(&message, out);
     else
@@ -338,7 +338,7 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
 /* ---- Decoding ---- */
 
 /* Returns the message if it has unknown fields, which makes the map keep it, else NULL. */
-static const void *newer_of(const ProtobufCMessage *message, struct tide_cluster_map *map)
+static const void *unknown_fields_of(const ProtobufCMessage *message, struct tide_cluster_map *map)
 {
     if (message->n_unknown_fields == 0)
         return NULL;
@@ -346,7 +346,7 @@ static const void *newer_of(const ProtobufCMessage *message, struct tide_cluster
     /* protobuf-c reads the number 0 only if it takes several bytes, but writes it as one. */
     for (unsigned i = 0; i < message->n_unknown_fields; i++)
         if (message->unknown_fields[i].tag == 0)
-            map->memory->unsound = true;
+            map->memory->invalid = true;
     return message;
 }
 
@@ -367,7 +367,7 @@ static bool node_read(const Cluster__Node *from, struct tide_cluster_map *map,
     out->state = (enum tide_node_state)from->state;
     out->level = from->level;
     out->token = from->token;
-    out->newer = newer_of(&from->base, map);
+    out->unknown_fields = unknown_fields_of(&from->base, map);
     return text_copy(from->address, out->address, sizeof(out->address)) &&
            text_copy(from->zone, out->zone, sizeof(out->zone));
 }
@@ -385,11 +385,11 @@ static bool shard_read(const Cluster__Shard *from, struct tide_cluster_map *map,
             .id = from->replicas[i]->id,
             .state = (enum tide_replica_state)from->replicas[i]->state,
             .replaced = from->replicas[i]->replaced,
-            .newer = newer_of(&from->replicas[i]->base, map)};
+            .unknown_fields = unknown_fields_of(&from->replicas[i]->base, map)};
     out->initial_count = (uint32_t)from->n_initial;
     if (from->n_initial > 0)
         memcpy(out->initial, from->initial, from->n_initial * sizeof(out->initial[0]));
-    out->newer = newer_of(&from->base, map);
+    out->unknown_fields = unknown_fields_of(&from->base, map);
     return true;
 }
 
@@ -413,14 +413,14 @@ static bool map_read(const Cluster__Map *from, struct tide_cluster_map *map)
     map->next_replica = from->next_replica;
     map->store_mark = from->store_mark;
     tide_buf_slice(&map->settings, tide_proto_slice(from->settings));
-    tide_buf_slice(&map->former_store, tide_proto_slice(from->former_store));
-    map->former_mark = from->former_mark;
+    tide_buf_slice(&map->previous_store, tide_proto_slice(from->previous_store));
+    map->previous_store_mark = from->previous_store_mark;
     map->format = (struct tide_format_state){.level = from->format == 0 ? 1 : from->format,
                                              .next = from->format_next,
                                              .waited_ms = (int64_t)from->format_waited_ms};
-    map->newer = newer_of(&from->base, map);
+    map->unknown_fields = unknown_fields_of(&from->base, map);
     return text_copy(from->format_program, map->format_program, sizeof(map->format_program)) &&
-           !map->memory->unsound;
+           !map->memory->invalid;
 }
 
 enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_cluster_map **out,
@@ -445,14 +445,14 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
                             "cluster map: a field is too long, missing or unsound");
     else
-        err = tide_buf_ok(&map->settings) == TIDE_OK ? tide_buf_ok(&map->former_store)
+        err = tide_buf_ok(&map->settings) == TIDE_OK ? tide_buf_ok(&map->previous_store)
                                                      : TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
         err = tide__cluster_map_check(map, diag);
-    if (err == TIDE_OK && map->format.level > tide_format_known())
-        err = tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_REFUSAL, "the cluster",
-                            map->format.level, tide_format_program(), tide_format_known(),
-                            map->format_program);
+    if (err == TIDE_OK && map->format.level > tide_format_supported())
+        err = tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_UNSUPPORTED_MESSAGE, "the cluster",
+                            map->format.level, tide_format_program_version(),
+                            tide_format_supported(), map->format_program);
     if (err != TIDE_OK) {
         tide_cluster_map_free(map);
         return err;
@@ -485,8 +485,8 @@ const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_
     return NULL;
 }
 
-const struct tide_cluster_replica *tide_cluster_shard_on(const struct tide_cluster_shard *shard,
-                                                         uint32_t node)
+const struct tide_cluster_replica *
+tide_cluster_shard_replica_on(const struct tide_cluster_shard *shard, uint32_t node)
 {
     const struct tide_cluster_replica *leaving = NULL;
 

@@ -4,21 +4,21 @@
 
 #define ID_BYTES 16u
 
-_Static_assert((int)TIDE_CLUSTER_MARK == CLUSTER__ORDER__WHAT__MARK, "the same numbers");
+_Static_assert((int)TIDE_CLUSTER_MARK == CLUSTER__COMMAND__WHAT__MARK, "the same numbers");
 
 static bool is_text(const char *text, size_t room)
 {
     return strlen(text) < room && tide_slice_is_utf8(tide_slice_str(text));
 }
 
-bool tide__hello_sound(const Cluster__Hello *hello)
+bool tide__hello_valid(const Cluster__Hello *hello)
 {
     return (unsigned)hello->state <= CLUSTER__HELLO__STATE__MEMBER &&
            (hello->state == CLUSTER__HELLO__STATE__EMPTY || hello->cluster_id.len == ID_BYTES) &&
            is_text(hello->zone, TIDE_CLUSTER_ZONE_BYTES);
 }
 
-bool tide__join_sound(const Cluster__JoinRequest *join)
+bool tide__join_valid(const Cluster__JoinRequest *join)
 {
     return (join->node == 0 || join->cluster_id.len == ID_BYTES) && join->address[0] != 0 &&
            is_text(join->address, TIDE_CLUSTER_ADDRESS_BYTES) &&
@@ -27,34 +27,34 @@ bool tide__join_sound(const Cluster__JoinRequest *join)
 
 /* ---- Orders and status ---- */
 
-void tide__order_write(const struct tide_cluster_order *order, struct tide_buf *out)
+void tide__command_write(const struct tide_cluster_command *command, struct tide_buf *out)
 {
-    Cluster__Order message;
+    Cluster__Command message;
 
-    cluster__order__init(&message);
-    message.what = (Cluster__Order__What)order->what;
-    message.node = order->node;
-    message.to_node = order->to_node;
-    message.shard = order->shard;
-    message.force = order->force;
-    message.replication = order->replication;
-    message.mark = order->mark;
-    message.settings = tide_proto_bytes(order->settings);
+    cluster__command__init(&message);
+    message.what = (Cluster__Command__What)command->what;
+    message.node = command->node;
+    message.to_node = command->to_node;
+    message.shard = command->shard;
+    message.force = command->force;
+    message.replication = command->replication;
+    message.mark = command->mark;
+    message.settings = tide_proto_bytes(command->settings);
     tide_proto_write(&message, out);
 }
 
-bool tide__order_read(const Cluster__Order *message, struct tide_cluster_order *out)
+bool tide__command_read(const Cluster__Command *message, struct tide_cluster_command *out)
 {
-    *out = (struct tide_cluster_order){.what = (enum tide_cluster_admin)message->what,
-                                       .node = message->node,
-                                       .to_node = message->to_node,
-                                       .shard = message->shard,
-                                       .force = message->force,
-                                       .replication = message->replication,
-                                       .mark = message->mark,
-                                       .settings = tide_proto_slice(message->settings)};
-    return (unsigned)message->what <= CLUSTER__ORDER__WHAT__MARK &&
-           tide_settings_sound(out->settings);
+    *out = (struct tide_cluster_command){.what = (enum tide_cluster_command_type)message->what,
+                                         .node = message->node,
+                                         .to_node = message->to_node,
+                                         .shard = message->shard,
+                                         .force = message->force,
+                                         .replication = message->replication,
+                                         .mark = message->mark,
+                                         .settings = tide_proto_slice(message->settings)};
+    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__MARK &&
+           tide_settings_valid(out->settings);
 }
 
 static enum tide_err status_check(const Cluster__Status *status, struct tide_diag *diag)

@@ -25,14 +25,14 @@ struct tide__process {
 bool tide__process_copy(const Cluster__Process *from, struct tide__process *out);
 
 /* Return whether a message that was read keeps the bounds that proto/cluster.proto names. */
-bool tide__hello_sound(const Cluster__Hello *hello);
-bool tide__join_sound(const Cluster__JoinRequest *join);
+bool tide__hello_valid(const Cluster__Hello *hello);
+bool tide__join_valid(const Cluster__JoinRequest *join);
 TIDE_CHECK_RESULT enum tide_err tide__report_check(const Cluster__Report *report,
                                                    struct tide_diag *diag);
 
-void tide__order_write(const struct tide_cluster_order *order, struct tide_buf *out);
+void tide__command_write(const struct tide_cluster_command *command, struct tide_buf *out);
 /* Returns whether the order is sound. It borrows its settings from message. */
-bool tide__order_read(const Cluster__Order *message, struct tide_cluster_order *out);
+bool tide__command_read(const Cluster__Command *message, struct tide_cluster_command *out);
 TIDE_CHECK_RESULT enum tide_err
 tide__status_read(struct tide_slice bytes, struct tide_cluster_status *out, struct tide_diag *diag);
 

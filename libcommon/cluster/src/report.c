@@ -17,7 +17,7 @@ static bool members_add(uint64_t own, uint64_t last_index, const struct tide_raf
         list[i].replica = member->replica;
         list[i].voter = member->role == TIDE_RAFT_VOTER;
         list[i].recent = member->replica == own || member->recent;
-        list[i].late = member->late;
+        list[i].lagging = member->lagging;
         if (member->replica != own && member->match_index < last_index)
             list[i].lag = last_index - member->match_index;
         out->members[out->n_members++] = &list[i];
@@ -53,7 +53,7 @@ Cluster__ShardReport *tide_report_shard(uint32_t shard, uint64_t replica,
     return out;
 }
 
-const Cluster__ShardReport *tide_report_of(const Cluster__Report *report, uint32_t shard)
+const Cluster__ShardReport *tide_report_find_shard(const Cluster__Report *report, uint32_t shard)
 {
     size_t first = 0, end = report == NULL ? 0 : report->n_shards;
 

@@ -30,7 +30,7 @@ bool tide_settings_next(struct tide_slice *rest, struct tide_setting *out)
     return true;
 }
 
-bool tide_settings_sound(struct tide_slice settings)
+bool tide_settings_valid(struct tide_slice settings)
 {
     struct tide_slice last = {NULL, 0};
     struct tide_setting setting;

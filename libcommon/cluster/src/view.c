@@ -74,7 +74,7 @@ struct tide_cluster_view {
     char **seeds;
     uint32_t seed_count;
     struct tide__process process; /* This one. Without differing and has_rules. */
-    struct tide__answerer answerer;
+    struct tide__request_handler answerer;
     struct tide_worker *worker;
     int64_t tick_at_ms; /* Used by the worker only: when it may look after the streams again. */
 
@@ -205,7 +205,7 @@ static void publish(struct tide_cluster_view *view)
 }
 
 /* Calls the hook and changed() if the view has changed. Returns whether it has. */
-static bool tell(struct tide_cluster_view *view)
+static bool notify(struct tide_cluster_view *view)
 {
     void (*hook)(void *context);
     void *context;
@@ -335,8 +335,8 @@ uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard
     return leader.node;
 }
 
-void tide_cluster_view_led(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
-                           uint64_t term, bool leads)
+void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
+                                      uint64_t term, bool leads)
 {
     struct leader *leader, before;
 
@@ -365,7 +365,7 @@ static bool is_mute_locked(const struct tide_cluster_view *view, uint32_t node)
     return watch != NULL && watch->mute_ticks >= LOST_TICKS;
 }
 
-bool tide_cluster_view_lost(struct tide_cluster_view *view, uint32_t shard)
+bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard)
 {
     uint32_t voters = 0, mute = 0;
 
@@ -438,10 +438,10 @@ static enum tide_err take_news(const struct watch *watch, struct tide_slice byte
             offer_owned(view, map);
     }
     for (size_t i = 0; news != NULL && err == TIDE_OK && i < news->n_leads; i++)
-        tide_cluster_view_led(view, news->leads[i]->shard, news->node, news->leads[i]->term,
-                              news->leads[i]->leads);
+        tide_cluster_view_set_leadership(view, news->leads[i]->shard, news->node,
+                                         news->leads[i]->term, news->leads[i]->leads);
     if (news != NULL && news->question != NULL)
-        tide__question_take(view, watch->channel, news->question);
+        tide__broadcast_receive(view, watch->channel, news->question);
     if (news != NULL && news->map.len == 0 && news->node == 0 && news->question == NULL)
         tide__cluster_view_distributor(view, !news->no_distributor); /* It is a sign of life. */
     tide_arena_free(arena);
@@ -532,7 +532,7 @@ static void send_process_locked(struct tide_cluster_view *view)
     }
 }
 
-void tide_cluster_view_differing(struct tide_cluster_view *view, uint32_t count)
+void tide_cluster_view_set_mismatched_settings(struct tide_cluster_view *view, uint32_t count)
 {
     pthread_mutex_lock(&view->lock);
     if (view->differing != count) {
@@ -542,7 +542,7 @@ void tide_cluster_view_differing(struct tide_cluster_view *view, uint32_t count)
     pthread_mutex_unlock(&view->lock);
 }
 
-void tide_cluster_view_has_rules(struct tide_cluster_view *view, bool has_rules)
+void tide_cluster_view_set_has_rules(struct tide_cluster_view *view, bool has_rules)
 {
     pthread_mutex_lock(&view->lock);
     if (atomic_exchange(&view->has_rules, has_rules) != has_rules)
@@ -720,7 +720,7 @@ static int64_t turn(void *context)
     }
     publish(view);
     /* After a change, a tick must follow soon: it opens streams, and counts shards. */
-    return tell(view) || !ticks || !is_quiet(view) ? TICK_MS : QUIET_TICK_MS;
+    return notify(view) || !ticks || !is_quiet(view) ? TICK_MS : QUIET_TICK_MS;
 }
 
 /* ---- For the control of an ingester ---- */
@@ -829,7 +829,7 @@ const char *tide_cluster_view_process_address(const struct tide_cluster_view *vi
     return view->process.address;
 }
 
-struct tide__answerer *tide__cluster_view_answerer(struct tide_cluster_view *view)
+struct tide__request_handler *tide__cluster_view_request_handler(struct tide_cluster_view *view)
 {
     return &view->answerer;
 }
@@ -864,8 +864,8 @@ static enum tide_err process_fill(struct tide_cluster_view *view,
     if (options->roles != NULL) {
         process.roles = (char *)(uintptr_t)options->roles;
         process.address = (char *)(uintptr_t)options->address;
-        process.program = (char *)(uintptr_t)tide_format_program();
-        process.level = tide_format_known();
+        process.program = (char *)(uintptr_t)tide_format_program_version();
+        process.level = tide_format_supported();
         err = tide_random_bytes(&process.id, sizeof(process.id), diag);
     }
     if (err == TIDE_OK && !tide__process_copy(&process, &view->process))

@@ -36,17 +36,17 @@ struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *vi
 
 /* ---- broadcast.c ---- */
 
-struct tide__answerer {
-    pthread_mutex_t lock;       /* Guards the fields, and is held while a question is answered. */
-    tide_cluster_answer answer; /* May be NULL. */
+struct tide__request_handler {
+    pthread_mutex_t lock; /* Guards the fields, and is held while a question is answered. */
+    tide_cluster_request_handler answer; /* May be NULL. */
     void *context;
 };
-struct tide__answerer *tide__cluster_view_answerer(struct tide_cluster_view *view);
+struct tide__request_handler *tide__cluster_view_request_handler(struct tide_cluster_view *view);
 /* Appends the answer of this process. */
-void tide__question_answer(struct tide_cluster_view *view, const Cluster__Question *question,
-                           struct tide_buf *out);
+void tide__broadcast_respond(struct tide_cluster_view *view, const Cluster__Question *question,
+                             struct tide_buf *out);
 /* Answers a question of the ingester behind a channel. */
-void tide__question_take(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
-                         const Cluster__Question *question);
+void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
+                             const Cluster__Question *question);
 
 #endif

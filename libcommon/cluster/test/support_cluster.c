@@ -141,17 +141,18 @@ static enum tide_err node_report(void *context, struct tide_arena *arena, Cluste
 
     rig_sleep_ms(node->rig->report_ms);
     out->map_version = map->version;
-    if (out->shards_as != 0 && map->version == node->reported_version) {
+    if (out->shards_unchanged_since != 0 && map->version == node->reported_version) {
         tide_cluster_view_release(node->view, map);
         return TIDE_OK;
     }
     node->reported_version = map->version;
-    out->shards_as = 0;
+    out->shards_unchanged_since = 0;
     out->shards = tide_arena_new_array(arena, map->shard_count, sizeof(*out->shards));
     assert_non_null(out->shards);
     for (uint32_t s = 0; s < map->shard_count; s++) {
         const struct tide_cluster_shard *shard = &map->shards[s];
-        const struct tide_cluster_replica *here = tide_cluster_shard_on(shard, node->identity.node);
+        const struct tide_cluster_replica *here =
+            tide_cluster_shard_replica_on(shard, node->identity.node);
         const struct tide_raft_group_stats stats = {
             .leads = shard->preferred == node->identity.node, .term = map->version};
         struct tide_raft_members members = {.settled = true};

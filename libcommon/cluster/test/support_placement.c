@@ -456,7 +456,7 @@ void model_spread(const struct model *model, uint32_t *load_gap, uint32_t *lead_
         uint32_t load = 0, leads = 0;
 
         for (uint32_t s = 0; s < model->map->shard_count; s++) {
-            load += tide_cluster_shard_on(&model->map->shards[s], node->id) != NULL;
+            load += tide_cluster_shard_replica_on(&model->map->shards[s], node->id) != NULL;
             leads += model->map->shards[s].preferred == node->id;
         }
         if (node->state != TIDE_NODE_ACTIVE) {

@@ -32,7 +32,7 @@ static int by_text(const void *a, const void *b)
 }
 
 static void take(void *context, enum tide_err err, const struct tide_diag *diag,
-                 const struct tide_cluster_answers *answers)
+                 const struct tide_cluster_responses *answers)
 {
     struct tide_slice texts[RIG_NODES_MAX];
     struct reply *reply = context;
@@ -59,7 +59,7 @@ static void take(void *context, enum tide_err err, const struct tide_diag *diag,
 static struct reply ask(struct rig *rig, uint32_t index, const char *role, size_t texts,
                         size_t silent)
 {
-    const struct tide_cluster_question question = {
+    const struct tide_cluster_request question = {
         .role = role, .about = "names", .tenant = TIDE_SLICE("team"), .item = TIDE_SLICE("one")};
 
     for (int tries = 0; tries < 600; tries++) {
@@ -67,7 +67,7 @@ static struct reply ask(struct rig *rig, uint32_t index, const char *role, size_
         size_t count = 0;
 
         tide_cond_init(&reply.came);
-        tide_cluster_ask(rig->nodes[index].view, &question, take, &reply);
+        tide_cluster_broadcast(rig->nodes[index].view, &question, take, &reply);
         pthread_mutex_lock(&reply.lock);
         while (!reply.is_there)
             pthread_cond_wait(&reply.came, &reply.lock);
@@ -83,18 +83,18 @@ static struct reply ask(struct rig *rig, uint32_t index, const char *role, size_
     abort();
 }
 
-static void tell_name(void *context, const struct tide_cluster_question *question,
+static void tell_name(void *context, const struct tide_cluster_request *question,
                       struct tide_buf *out)
 {
     tide_buf_printf(out, "%s %s %.*s %.*s", (const char *)context, question->about,
                     TIDE_SLICE_ARGS(question->tenant), TIDE_SLICE_ARGS(question->item));
 }
 
-static void tell_too_much(void *context, const struct tide_cluster_question *question,
+static void tell_too_much(void *context, const struct tide_cluster_request *question,
                           struct tide_buf *out)
 {
     (void)context, (void)question;
-    for (size_t i = 0; i <= TIDE_CLUSTER_ANSWER_BYTES_MAX; i++)
+    for (size_t i = 0; i <= TIDE_CLUSTER_RESPONSE_BYTES_MAX; i++)
         tide_buf_byte(out, 'x');
 }
 
@@ -108,20 +108,20 @@ static void test_broadcast__reach_all_other_processes_of_a_role(void **state)
         rig_up(&rig, i);
     for (uint32_t i = 0; i < 3; i++)
         assert_int_equal(rig_joined(&rig, i), TIDE_OK);
-    tide_cluster_answer_with(rig.nodes[0].view, tell_name, (void *)(uintptr_t) "a");
-    tide_cluster_answer_with(rig.nodes[1].view, tell_name, (void *)(uintptr_t) "b");
-    tide_cluster_answer_with(rig.nodes[2].view, tell_name, (void *)(uintptr_t) "c");
+    tide_cluster_set_request_handler(rig.nodes[0].view, tell_name, (void *)(uintptr_t) "a");
+    tide_cluster_set_request_handler(rig.nodes[1].view, tell_name, (void *)(uintptr_t) "b");
+    tide_cluster_set_request_handler(rig.nodes[2].view, tell_name, (void *)(uintptr_t) "c");
     assert_string_equal(ask(&rig, 0, "ingester", 2, 0).texts, "b names team one;c names team one;");
     assert_string_equal(ask(&rig, 2, "ingester", 2, 0).texts, "a names team one;b names team one;");
     (void)ask(&rig, 0, "ingest", 0, 0); /* Nobody has this role. */
 
-    tide_cluster_answer_with(rig.nodes[1].view, tell_too_much, NULL);
+    tide_cluster_set_request_handler(rig.nodes[1].view, tell_too_much, NULL);
     assert_string_equal(ask(&rig, 0, "ingester", 1, 1).texts, "c names team one;");
     rig_deinit(&rig);
 }
 
 /* Never answers while the lock is held. */
-static void hang(void *lock, const struct tide_cluster_question *question, struct tide_buf *out)
+static void hang(void *lock, const struct tide_cluster_request *question, struct tide_buf *out)
 {
     (void)question, (void)out;
     pthread_mutex_lock(lock);
@@ -176,7 +176,7 @@ static void test_broadcast__end_while_the_ingester_opens_its_shards(void **state
     options.seed_count = 1;
     assert_int_equal(tide_rpc_env_new(&rpc, &options.env, NULL), TIDE_OK);
     assert_int_equal(tide_cluster_view_new(&options, &querier, NULL), TIDE_OK);
-    tide_cluster_answer_with(querier, hang, &lock);
+    tide_cluster_set_request_handler(querier, hang, &lock);
     pthread_mutex_lock(&lock);
     while (count_silent(channel) == 0) /* The ingester does not know the querier yet. */
         rig_sleep_ms(50);

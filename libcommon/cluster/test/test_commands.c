@@ -14,11 +14,11 @@
 /* Alive but those in the mask. */
 static uint32_t silent, dead;
 
-static struct tide__order_node ask(void *context, uint32_t node)
+static struct tide__node_liveness ask(void *context, uint32_t node)
 {
     (void)context;
-    return (struct tide__order_node){.alive = (silent >> node & 1) == 0,
-                                     .dead = (dead >> node & 1) != 0};
+    return (struct tide__node_liveness){.alive = (silent >> node & 1) == 0,
+                                        .dead = (dead >> node & 1) != 0};
 }
 
 static struct tide_cluster_map *new_map(uint32_t count)
@@ -38,11 +38,11 @@ static struct tide_cluster_map *new_map(uint32_t count)
 }
 
 /* Applies an order to *map; the error, or TIDE_END when nothing was left to do. */
-static enum tide_err apply(struct tide_cluster_map **map, struct tide_cluster_order order)
+static enum tide_err apply(struct tide_cluster_map **map, struct tide_cluster_command command)
 {
     struct tide_cluster_map *next = NULL;
     struct tide_diag diag = {""};
-    enum tide_err err = tide__order_apply(*map, &order, ask, NULL, &next, &diag);
+    enum tide_err err = tide__command_apply(*map, &command, ask, NULL, &next, &diag);
 
     if (err != TIDE_OK) {
         assert_true(diag.text[0] != 0);
@@ -51,7 +51,7 @@ static enum tide_err apply(struct tide_cluster_map **map, struct tide_cluster_or
     if (next == NULL)
         return TIDE_END;
     /* A lost node may have changed the map alone. */
-    if (order.what == TIDE_CLUSTER_DECOMMISSION && order.force)
+    if (command.what == TIDE_CLUSTER_DECOMMISSION && command.force)
         assert_true(next->version > (*map)->version + 1000000);
     else
         assert_true(next->version == (*map)->version + 1);
@@ -60,70 +60,72 @@ static enum tide_err apply(struct tide_cluster_map **map, struct tide_cluster_or
     return TIDE_OK;
 }
 
-static void test_order__drains_activates_and_decommissions(void **state)
+static void test_command__drains_activates_and_decommissions(void **state)
 {
     struct tide_cluster_map *map = new_map(4);
 
     (void)state;
     assert_int_equal(
-        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 9}),
+        apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = 9}),
         TIDE_ERR_NOT_FOUND);
     assert_int_equal(
-        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 2}), TIDE_OK);
+        apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = 2}), TIDE_OK);
     assert_int_equal(map->nodes[1].state, TIDE_NODE_DRAINING);
     assert_int_equal(
-        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 2}), TIDE_END);
+        apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = 2}),
+        TIDE_END);
     assert_int_equal(
-        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_ACTIVATE, .node = 2}),
+        apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_ACTIVATE, .node = 2}),
         TIDE_OK);
     assert_int_equal(map->nodes[1].state, TIDE_NODE_ACTIVE);
     assert_int_equal(
-        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION, .node = 2}),
+        apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_DECOMMISSION, .node = 2}),
         TIDE_ERR_INVALID);
-    assert_int_equal(apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION,
-                                                             .node = 2,
-                                                             .force = true}),
+    assert_int_equal(apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_DECOMMISSION,
+                                                               .node = 2,
+                                                               .force = true}),
                      TIDE_ERR_INVALID); /* Alive. */
     silent = 1u << 2;
-    assert_int_equal(apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION,
-                                                             .node = 2,
-                                                             .force = true}),
+    assert_int_equal(apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_DECOMMISSION,
+                                                               .node = 2,
+                                                               .force = true}),
                      TIDE_OK);
     assert_int_equal(map->nodes[1].state, TIDE_NODE_REMOVED);
     assert_int_equal(
-        apply(&map, (struct tide_cluster_order){.what = TIDE_CLUSTER_ACTIVATE, .node = 2}),
+        apply(&map, (struct tide_cluster_command){.what = TIDE_CLUSTER_ACTIVATE, .node = 2}),
         TIDE_ERR_INVALID);
     tide_cluster_map_free(map);
 }
 
-static void test_order__moves_and_leads(void **state)
+static void test_command__moves_and_leads(void **state)
 {
     struct tide_cluster_map *map = new_map(4);
-    struct tide_cluster_order order = {.what = TIDE_CLUSTER_MOVE, .shard = 0};
+    struct tide_cluster_command command = {.what = TIDE_CLUSTER_MOVE, .shard = 0};
 
     (void)state;
     for (uint32_t node = 1; node <= 4; node++)
-        if (tide_cluster_shard_on(&map->shards[0], node) == NULL)
-            order.to_node = node;
+        if (tide_cluster_shard_replica_on(&map->shards[0], node) == NULL)
+            command.to_node = node;
         else
-            order.node = node;
-    assert_int_equal(apply(&map, order), TIDE_OK);
+            command.node = node;
+    assert_int_equal(apply(&map, command), TIDE_OK);
     assert_int_equal(map->shards[0].replica_count, 4);
     assert_int_equal(map->shards[0].replicas[3].state, TIDE_REPLICA_JOINING);
-    assert_true(tide_cluster_shard_on(&map->shards[0], order.node)->replaced);
-    assert_int_equal(apply(&map, order), TIDE_END);
-    order.shard = 99;
-    assert_int_equal(apply(&map, order), TIDE_ERR_NOT_FOUND);
-    order = (struct tide_cluster_order){.what = TIDE_CLUSTER_LEAD,
-                                        .shard = 1,
-                                        .node = TIDE_RAFT_NODE_OF(map->shards[1].replicas[1].id)};
+    assert_true(tide_cluster_shard_replica_on(&map->shards[0], command.node)->replaced);
+    assert_int_equal(apply(&map, command), TIDE_END);
+    command.shard = 99;
+    assert_int_equal(apply(&map, command), TIDE_ERR_NOT_FOUND);
+    command =
+        (struct tide_cluster_command){.what = TIDE_CLUSTER_LEAD,
+                                      .shard = 1,
+                                      .node = TIDE_RAFT_NODE_OF(map->shards[1].replicas[1].id)};
     map->shards[1].preferred = TIDE_RAFT_NODE_OF(map->shards[1].replicas[0].id);
-    assert_int_equal(apply(&map, order), TIDE_OK);
-    assert_int_equal(map->shards[1].preferred, order.node);
-    assert_int_equal(apply(&map, order), TIDE_END);
-    for (order.node = 1; tide_cluster_shard_on(&map->shards[1], order.node) != NULL;)
-        order.node++;
-    assert_int_equal(apply(&map, order), TIDE_ERR_INVALID);
+    assert_int_equal(apply(&map, command), TIDE_OK);
+    assert_int_equal(map->shards[1].preferred, command.node);
+    assert_int_equal(apply(&map, command), TIDE_END);
+    for (command.node = 1; tide_cluster_shard_replica_on(&map->shards[1], command.node) != NULL;)
+        command.node++;
+    assert_int_equal(apply(&map, command), TIDE_ERR_INVALID);
     tide_cluster_map_free(map);
 }
 
@@ -157,7 +159,7 @@ static bool renew(struct tide_cluster_map **map, uint64_t term)
 
 static void test_renew__gives_later_leaders_higher_versions(void **state)
 {
-    const struct tide_cluster_order give_up = {
+    const struct tide_cluster_command give_up = {
         .what = TIDE_CLUSTER_DECOMMISSION, .node = 2, .force = true};
     const uint64_t first_term = 1700000000000, second_term = first_term + 3600000;
     struct tide_cluster_map *map = new_map(4), *copy;
@@ -170,7 +172,7 @@ static void test_renew__gives_later_leaders_higher_versions(void **state)
     for (uint32_t i = 0; i < 100; i++)
         assert_int_equal(
             apply(&map,
-                  (struct tide_cluster_order){
+                  (struct tide_cluster_command){
                       .what = i % 2 == 0 ? TIDE_CLUSTER_DRAIN : TIDE_CLUSTER_ACTIVATE, .node = 2}),
             TIDE_OK);
     /* The log is restored from the copy. */
@@ -288,8 +290,8 @@ static void test_join__refuses_a_program_that_does_not_read_what_is_written(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_order__drains_activates_and_decommissions),
-        cmocka_unit_test(test_order__moves_and_leads),
+        cmocka_unit_test(test_command__drains_activates_and_decommissions),
+        cmocka_unit_test(test_command__moves_and_leads),
         cmocka_unit_test(test_renew__gives_later_leaders_higher_versions),
         cmocka_unit_test(test_join__gives_one_id_for_one_token),
         cmocka_unit_test(test_join__a_node_with_an_id_changes_its_address),

@@ -43,11 +43,11 @@ static struct tide_cluster_status status_of(struct rig *rig, uint32_t index)
     return status;
 }
 
-static enum tide_err order(struct rig *rig, uint32_t index, struct tide_cluster_order what,
-                           struct tide_diag *diag)
+static enum tide_err command(struct rig *rig, uint32_t index, struct tide_cluster_command what,
+                             struct tide_diag *diag)
 {
     diag->text[0] = 0;
-    return tide_cluster_order(rig->nodes[index].view, &what, LONG_MS, diag);
+    return tide_cluster_command(rig->nodes[index].view, &what, LONG_MS, diag);
 }
 
 static void test_control__one_seed_is_a_cluster(void **state)
@@ -142,7 +142,7 @@ static bool has_four_full_nodes(const struct tide_cluster_map *map)
         if (map->nodes[n].state != TIDE_NODE_ACTIVE)
             continue;
         for (uint32_t s = 0; s < map->shard_count; s++)
-            load += tide_cluster_shard_on(&map->shards[s], map->nodes[n].id) != NULL;
+            load += tide_cluster_shard_replica_on(&map->shards[s], map->nodes[n].id) != NULL;
         most = load > most ? load : most;
         least = load < least ? load : least;
     }
@@ -152,7 +152,7 @@ static bool has_four_full_nodes(const struct tide_cluster_map *map)
 static bool first_is_drained(const struct tide_cluster_map *map)
 {
     return map->nodes[0].state == TIDE_NODE_DRAINED && map->control.replica_count == 3 &&
-           tide_cluster_shard_on(&map->control, 1) == NULL;
+           tide_cluster_shard_replica_on(&map->control, 1) == NULL;
 }
 
 static bool first_is_removed(const struct tide_cluster_map *map)
@@ -184,18 +184,19 @@ static void test_control__a_later_node_joins_is_filled_and_another_drains(void *
     assert_true(rig_map_wait(&rig, 3, has_four_full_nodes, LONG_MS));
     first = index_of(&rig, 1);
     assert_int_equal(
-        order(&rig, first,
-              (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION, .node = 1}, &diag),
+        command(&rig, first,
+                (struct tide_cluster_command){.what = TIDE_CLUSTER_DECOMMISSION, .node = 1}, &diag),
         TIDE_ERR_INVALID);
     assert_non_null(strstr(diag.text, "drain it first"));
-    assert_int_equal(
-        order(&rig, 3, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 1}, &diag),
-        TIDE_OK);
+    assert_int_equal(command(&rig, 3,
+                             (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = 1},
+                             &diag),
+                     TIDE_OK);
     /* Group 0 moves with the rest: whoever leads it changes its own members. */
     assert_true(rig_map_wait(&rig, 3, first_is_drained, LONG_MS));
     assert_int_equal(
-        order(&rig, 3, (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION, .node = 1},
-              &diag),
+        command(&rig, 3,
+                (struct tide_cluster_command){.what = TIDE_CLUSTER_DECOMMISSION, .node = 1}, &diag),
         TIDE_OK);
     assert_true(rig_map_wait(&rig, 3, first_is_removed, LONG_MS));
     assert_true(rig_map_wait(&rig, first, first_is_removed, LONG_MS));
@@ -224,9 +225,10 @@ static void test_control__all_nodes_restart_with_what_they_were(void **state)
     (void)state;
     rig_init(&rig, 3, 8);
     up_all(&rig, 3);
-    assert_int_equal(
-        order(&rig, 0, (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = 2}, &diag),
-        TIDE_OK);
+    assert_int_equal(command(&rig, 0,
+                             (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = 2},
+                             &diag),
+                     TIDE_OK);
     status = status_of(&rig, 0);
     version = status.map->version;
     assert_true(version > 1);
@@ -263,10 +265,10 @@ static void test_control__the_cluster_goes_on_without_its_leader(void **state)
     assert_true(rig_map_wait(&rig, other, group0_has_begun, LONG_MS));
     rig_down(&rig, index);
     began_ms = tide_clock_mono_ms();
-    assert_int_equal(order(&rig, other,
-                           (struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN, .node = leader},
-                           &diag),
-                     TIDE_OK);
+    assert_int_equal(
+        command(&rig, other,
+                (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = leader}, &diag),
+        TIDE_OK);
     print_message("orders again after %d ms\n", (int)(tide_clock_mono_ms() - began_ms));
     status = status_of(&rig, other);
     assert_int_equal(status.known->n_processes,
@@ -358,10 +360,10 @@ static void test_control__a_node_that_lost_its_directory_waits_to_be_given_up(vo
     rig_up(&rig, 2);
     rig_sleep_ms(4000);
     assert_false(rig_has_identity(&rig, 2));
-    assert_int_equal(order(&rig, 0,
-                           (struct tide_cluster_order){
-                               .what = TIDE_CLUSTER_DECOMMISSION, .node = id, .force = true},
-                           &diag),
+    assert_int_equal(command(&rig, 0,
+                             (struct tide_cluster_command){
+                                 .what = TIDE_CLUSTER_DECOMMISSION, .node = id, .force = true},
+                             &diag),
                      TIDE_OK);
     assert_int_equal(rig_joined(&rig, 2), TIDE_OK);
     assert_int_equal(rig.nodes[2].identity.node, 4);
@@ -373,7 +375,7 @@ static uint64_t lost_replica;
 static bool lost_is_replaced(const struct tide_cluster_map *map)
 {
     const struct tide_cluster_replica *now =
-        tide_cluster_shard_on(&map->control, TIDE_RAFT_NODE_OF(lost_replica));
+        tide_cluster_shard_replica_on(&map->control, TIDE_RAFT_NODE_OF(lost_replica));
 
     return map->control.replica_count == 3 && now != NULL && now->id != lost_replica &&
            now->state == TIDE_REPLICA_VOTER;
@@ -390,7 +392,7 @@ static void test_control__a_node_that_lost_its_log_gets_a_new_replica(void **sta
     up_all(&rig, 3);
     assert_true(rig_map_wait(&rig, 0, group0_has_begun, LONG_MS));
     map = tide_cluster_view_map(rig.nodes[0].view);
-    lost_replica = tide_cluster_shard_on(&map->control, rig.nodes[2].identity.node)->id;
+    lost_replica = tide_cluster_shard_replica_on(&map->control, rig.nodes[2].identity.node)->id;
     tide_cluster_view_release(rig.nodes[0].view, map);
     rig_down(&rig, 2);
     rig_forget_log(&rig, 2);
@@ -404,10 +406,11 @@ static uint32_t dead_node;
 
 static bool dead_is_replaced(const struct tide_cluster_map *map)
 {
-    if (tide_cluster_shard_on(&map->control, dead_node) != NULL || map->control.replica_count != 3)
+    if (tide_cluster_shard_replica_on(&map->control, dead_node) != NULL ||
+        map->control.replica_count != 3)
         return false;
     for (uint32_t s = 0; s < map->shard_count; s++)
-        if (tide_cluster_shard_on(&map->shards[s], dead_node) != NULL ||
+        if (tide_cluster_shard_replica_on(&map->shards[s], dead_node) != NULL ||
             map->shards[s].replica_count != 3)
             return false;
     return true;
@@ -439,12 +442,12 @@ static void test_control__a_dead_node_is_replaced_in_group_0_too(void **state)
         }
     for (uint32_t i = 4; i-- > 0;)
         if (rig.nodes[i].env != NULL) {
-            assert_int_equal(order(&rig, i,
-                                   (struct tide_cluster_order){.what = TIDE_CLUSTER_DECOMMISSION,
-                                                               .node = dead_node,
-                                                               .force = true},
-                                   &diag),
-                             TIDE_OK);
+            assert_int_equal(
+                command(&rig, i,
+                        (struct tide_cluster_command){
+                            .what = TIDE_CLUSTER_DECOMMISSION, .node = dead_node, .force = true},
+                        &diag),
+                TIDE_OK);
             break;
         }
     rig_deinit(&rig);

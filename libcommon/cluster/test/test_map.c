@@ -50,9 +50,9 @@ static void test_map_decode__gives_back_what_was_encoded(void **state)
         assert_true(decoded->store_mark == map->store_mark);
         assert_true(
             tide_slice_eq(tide_buf_view(&decoded->settings), tide_buf_view(&map->settings)));
-        assert_true(tide_slice_eq(tide_buf_view(&decoded->former_store),
-                                  tide_buf_view(&map->former_store)));
-        assert_int_equal(decoded->former_mark, map->former_mark);
+        assert_true(tide_slice_eq(tide_buf_view(&decoded->previous_store),
+                                  tide_buf_view(&map->previous_store)));
+        assert_int_equal(decoded->previous_store_mark, map->previous_store_mark);
         assert_int_equal(decoded->node_count, map->node_count);
         assert_int_equal(decoded->shard_count, map->shard_count);
         for (uint32_t i = 0; i < map->node_count; i++)
@@ -247,17 +247,17 @@ static void encode_newer(const struct tide_cluster_map *map, struct tide_buf *ou
     tide_arena_free(arena);
 }
 
-static struct tide__order_node nobody_known(void *context, uint32_t node)
+static struct tide__node_liveness nobody_known(void *context, uint32_t node)
 {
     (void)context, (void)node;
-    return (struct tide__order_node){.alive = false};
+    return (struct tide__node_liveness){.alive = false};
 }
 
 /* Frees map. Returns the one that a leader makes of it: a node joins, then another is drained. */
 static struct tide_cluster_map *change(struct tide_cluster_map *map)
 {
     const Cluster__JoinRequest join = {.token = 7, .level = 1, .address = "d:1", .zone = ""};
-    const struct tide_cluster_order drain = {.what = TIDE_CLUSTER_DRAIN, .node = 1};
+    const struct tide_cluster_command drain = {.what = TIDE_CLUSTER_DRAIN, .node = 1};
     struct tide_cluster_map *joined = NULL, *drained = NULL;
     struct tide_diag diag = {""};
     uint32_t node = 0;
@@ -265,7 +265,7 @@ static struct tide_cluster_map *change(struct tide_cluster_map *map)
     assert_int_equal(tide__join_apply(map, &join, false, nobody_known, NULL, &node, &joined, &diag),
                      TIDE_OK);
     tide_cluster_map_free(map);
-    assert_int_equal(tide__order_apply(joined, &drain, nobody_known, NULL, &drained, &diag),
+    assert_int_equal(tide__command_apply(joined, &drain, nobody_known, NULL, &drained, &diag),
                      TIDE_OK);
     tide_cluster_map_free(joined);
     assert_int_equal(drained->nodes[0].state, TIDE_NODE_DRAINING);
@@ -443,14 +443,14 @@ static void test_map__finds_nodes_and_replicas(void **state)
     assert_string_equal(tide_cluster_map_node(map, 2)->address, "b:1");
     assert_null(tide_cluster_map_node(map, 0));
     assert_null(tide_cluster_map_node(map, 4));
-    assert_null(tide_cluster_shard_on(shard, 4));
-    assert_int_equal(TIDE_RAFT_NODE_OF(tide_cluster_shard_on(shard, 3)->id), 3);
+    assert_null(tide_cluster_shard_replica_on(shard, 4));
+    assert_int_equal(TIDE_RAFT_NODE_OF(tide_cluster_shard_replica_on(shard, 3)->id), 3);
     shard->replicas[3] = (struct tide_cluster_replica){.id = TIDE_RAFT_REPLICA(3, 77),
                                                        .state = TIDE_REPLICA_LEAVING};
     shard->replica_count = 4;
-    assert_true(tide_cluster_shard_on(shard, 3)->state != TIDE_REPLICA_LEAVING);
+    assert_true(tide_cluster_shard_replica_on(shard, 3)->state != TIDE_REPLICA_LEAVING);
     shard->replicas[0] = shard->replicas[1] = shard->replicas[2] = shard->replicas[3];
-    assert_int_equal(tide_cluster_shard_on(shard, 3)->id, TIDE_RAFT_REPLICA(3, 77));
+    assert_int_equal(tide_cluster_shard_replica_on(shard, 3)->id, TIDE_RAFT_REPLICA(3, 77));
     tide_cluster_map_free(map);
 }
 

@@ -22,60 +22,61 @@ static void test_join_and_hello__what_is_out_of_bounds_is_refused(void **state)
     memset(longest, 'a', sizeof(longest) - 1);
     memset(too_long, 'a', sizeof(too_long) - 1);
     cluster__join_request__init(&join);
-    assert_false(tide__join_sound(&join)); /* It has no address. */
+    assert_false(tide__join_valid(&join)); /* It has no address. */
     join.address = longest;
-    assert_true(tide__join_sound(&join));
+    assert_true(tide__join_valid(&join));
     join.address = too_long;
-    assert_false(tide__join_sound(&join));
+    assert_false(tide__join_valid(&join));
     join.address = longest;
     join.zone = longest;
-    assert_false(tide__join_sound(&join));
+    assert_false(tide__join_valid(&join));
     join.zone = longest + sizeof(longest) - TIDE_CLUSTER_ZONE_BYTES;
-    assert_true(tide__join_sound(&join));
+    assert_true(tide__join_valid(&join));
     join.node = 3;
-    assert_false(tide__join_sound(&join));
+    assert_false(tide__join_valid(&join));
     join.cluster_id = tide_proto_bytes((struct tide_slice){id, sizeof(id)});
-    assert_true(tide__join_sound(&join));
+    assert_true(tide__join_valid(&join));
     cluster__hello__init(&hello);
-    assert_true(tide__hello_sound(&hello));
+    assert_true(tide__hello_valid(&hello));
     hello.state = CLUSTER__HELLO__STATE__MEMBER;
-    assert_false(tide__hello_sound(&hello));
+    assert_false(tide__hello_valid(&hello));
     hello.cluster_id = join.cluster_id;
-    assert_true(tide__hello_sound(&hello));
+    assert_true(tide__hello_valid(&hello));
     hello.state = (Cluster__Hello__State)17; /* Only a newer program knows it. */
-    assert_false(tide__hello_sound(&hello));
+    assert_false(tide__hello_valid(&hello));
 }
 
-static void test_order__comes_back_and_unknown_ones_are_refused(void **state)
+static void test_command__comes_back_and_unknown_ones_are_refused(void **state)
 {
-    const struct tide_cluster_order order = {.what = TIDE_CLUSTER_SET,
-                                             .to_node = 2,
-                                             .force = true,
-                                             .replication = 5,
-                                             .mark = UINT64_MAX,
-                                             .settings = TIDE_SLICE("a=1\n")};
-    struct tide_cluster_order out;
+    const struct tide_cluster_command command = {.what = TIDE_CLUSTER_SET,
+                                                 .to_node = 2,
+                                                 .force = true,
+                                                 .replication = 5,
+                                                 .mark = UINT64_MAX,
+                                                 .settings = TIDE_SLICE("a=1\n")};
+    struct tide_cluster_command out;
     struct tide_buf bytes = {0};
     struct tide_arena *arena;
-    Cluster__Order *message;
+    Cluster__Command *message;
     enum tide_err err;
 
     (void)state;
-    tide__order_write(&order, &bytes);
-    message = tide_proto_read_new(&cluster__order__descriptor, tide_buf_view(&bytes), &arena, &err);
+    tide__command_write(&command, &bytes);
+    message =
+        tide_proto_read_new(&cluster__command__descriptor, tide_buf_view(&bytes), &arena, &err);
     assert_int_equal(err, TIDE_OK);
-    assert_true(tide__order_read(message, &out));
+    assert_true(tide__command_read(message, &out));
     assert_int_equal(out.what, TIDE_CLUSTER_SET);
     assert_int_equal(out.to_node, 2);
     assert_int_equal(out.force, true);
     assert_int_equal(out.replication, 5);
     assert_true(out.mark == UINT64_MAX);
-    assert_true(tide_slice_eq(out.settings, order.settings));
-    message->what = (Cluster__Order__What)17;
-    assert_false(tide__order_read(message, &out));
-    message->what = CLUSTER__ORDER__WHAT__SET;
+    assert_true(tide_slice_eq(out.settings, command.settings));
+    message->what = (Cluster__Command__What)17;
+    assert_false(tide__command_read(message, &out));
+    message->what = CLUSTER__COMMAND__WHAT__SET;
     message->settings.len--;
-    assert_false(tide__order_read(message, &out));
+    assert_false(tide__command_read(message, &out));
     tide_buf_deinit(&bytes);
     tide_arena_free(arena);
 }
@@ -97,7 +98,7 @@ static void told_init(struct told *told)
         .settled = true,
         .list = {{.replica = 1, .role = TIDE_RAFT_VOTER, .match_index = 90},
                  {.replica = 2, .role = TIDE_RAFT_VOTER, .match_index = 90, .recent = true},
-                 {.replica = 3, .late = true}}};
+                 {.replica = 3, .lagging = true}}};
 
     told->arena = tide_arena_new(0);
     cluster__status__init(&told->status);
@@ -139,15 +140,15 @@ static void test_status__reports_are_checked(void **state)
     told.status.map = tide_proto_bytes(tide_buf_view(&bytes));
     assert_int_equal(read_told(&told, &out), TIDE_OK);
     assert_true(out.map->version == map->version);
-    assert_null(tide_report_of(out.known->nodes[0]->report, 4));
-    shard = tide_report_of(out.known->nodes[0]->report, 3);
+    assert_null(tide_report_find_shard(out.known->nodes[0]->report, 4));
+    shard = tide_report_find_shard(out.known->nodes[0]->report, 3);
     assert_int_equal(shard->term, 7);
     assert_int_equal(shard->n_members, 3);
     assert_int_equal(shard->members[0]->lag, 0); /* The leader itself. */
     assert_true(shard->members[0]->recent);
     assert_int_equal(shard->members[1]->lag, 10);
     assert_false(shard->members[2]->voter);
-    assert_true(shard->members[2]->late);
+    assert_true(shard->members[2]->lagging);
     tide_cluster_status_deinit(&out);
     told.shards[0]->shard = TIDE_CLUSTER_SHARDS_MAX;
     assert_int_equal(read_told(&told, &out), TIDE_ERR_CORRUPT);
@@ -163,7 +164,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_join_and_hello__what_is_out_of_bounds_is_refused),
-        cmocka_unit_test(test_order__comes_back_and_unknown_ones_are_refused),
+        cmocka_unit_test(test_command__comes_back_and_unknown_ones_are_refused),
         cmocka_unit_test(test_status__reports_are_checked),
     };
 

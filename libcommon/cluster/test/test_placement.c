@@ -137,7 +137,7 @@ static void grow_and_shrink(bool slow, uint64_t seed)
     assert_int_equal(tide_cluster_map_node(model.map, 1)->state, TIDE_NODE_DRAINED);
     /* Group 0 went along. */
     assert_int_equal(model.map->control.replica_count, 3);
-    assert_null(tide_cluster_shard_on(&model.map->control, 1));
+    assert_null(tide_cluster_shard_replica_on(&model.map->control, 1));
     model_deinit(&model);
 }
 
@@ -201,7 +201,7 @@ static void test_placement__dead_nodes_are_replaced_when_there_is_another(void *
     assert_true(model_settle(&model, 2000));
     assert_full(&model, 3);
     for (uint32_t s = 0; s < 32; s++)
-        assert_null(tide_cluster_shard_on(&model.map->shards[s], 2));
+        assert_null(tide_cluster_shard_replica_on(&model.map->shards[s], 2));
     model.nodes[2].up = true; /* It comes back after all, and is filled again. */
     assert_true(model_settle(&model, 4000));
     assert_full(&model, 3);
@@ -247,7 +247,7 @@ static uint32_t replicas_on(const struct tide_cluster_map *map, uint32_t node)
     uint32_t count = 0;
 
     for (uint32_t s = 0; s < map->shard_count; s++)
-        count += tide_cluster_shard_on(&map->shards[s], node) != NULL;
+        count += tide_cluster_shard_replica_on(&map->shards[s], node) != NULL;
     return count;
 }
 
@@ -383,7 +383,7 @@ static void test_placement__a_node_with_needed_blocks_is_not_drained(void **stat
     model_set_state(&model, 1, TIDE_NODE_DRAINING);
     assert_true(model_settle(&model, 4000));
     for (uint32_t s = 0; s < 8; s++)
-        assert_null(tide_cluster_shard_on(&model.map->shards[s], 1));
+        assert_null(tide_cluster_shard_replica_on(&model.map->shards[s], 1));
     assert_int_equal(tide_cluster_map_node(model.map, 1)->state, TIDE_NODE_DRAINING);
     model.nodes[1].blocks_needed = false;
     assert_true(model_settle(&model, 4000));

@@ -17,7 +17,7 @@ static uint32_t replicas_on(const struct model *model, uint32_t node)
     uint32_t count = 0;
 
     for (uint32_t s = 0; s < model->map->shard_count; s++)
-        count += tide_cluster_shard_on(&model->map->shards[s], node) != NULL;
+        count += tide_cluster_shard_replica_on(&model->map->shards[s], node) != NULL;
     return count;
 }
 
@@ -47,13 +47,13 @@ static void test_disks__the_largest_shard_leaves_a_full_one_alone(void **state)
     uint32_t large = 0;
 
     (void)state;
-    while (tide_cluster_shard_on(&model.map->shards[large], 2) == NULL)
+    while (tide_cluster_shard_replica_on(&model.map->shards[large], 2) == NULL)
         large++;
     model_write(&model, large, 4 * GIB);
     model.disk_bytes[2] = 70 * GIB; /* 64 GiB are in use. */
     assert_true(model_settle(&model, 1000));
     assert_int_equal(replicas_on(&model, 2), 11);
-    assert_null(tide_cluster_shard_on(&model.map->shards[large], 2));
+    assert_null(tide_cluster_shard_replica_on(&model.map->shards[large], 2));
     assert_true(free_percent(&model, 2) >= 10);
     model_deinit(&model);
 }
@@ -156,8 +156,8 @@ static void note_moves(struct years *years, const struct tide_cluster_map *befor
 
     for (uint32_t s = 0; s < now->shard_count; s++)
         for (uint32_t n = 1; n < now->next_node; n++) {
-            const bool was = tide_cluster_shard_on(&before->shards[s], n) != NULL;
-            const bool is = tide_cluster_shard_on(&now->shards[s], n) != NULL;
+            const bool was = tide_cluster_shard_replica_on(&before->shards[s], n) != NULL;
+            const bool is = tide_cluster_shard_replica_on(&now->shards[s], n) != NULL;
 
             if (was && !is)
                 years->left[s][n] = hour;

@@ -20,7 +20,7 @@ static void expect_merged(const char *settings, const char *changes, const char 
     assert_int_equal(tide_buf_ok(&out), TIDE_OK);
     if (!tide_slice_eq(tide_buf_view(&out), text(merged)))
         fail_msg("%.*s", TIDE_SLICE_ARGS(tide_buf_view(&out)));
-    assert_true(tide_settings_sound(tide_buf_view(&out)));
+    assert_true(tide_settings_valid(tide_buf_view(&out)));
     tide_buf_deinit(&out);
 }
 
@@ -53,10 +53,10 @@ static void test_settings__sound_text_only(void **state)
                                       "\n",         "a=\xff\n", "a=1\nb\nc=1\n"};
 
     (void)state;
-    assert_true(tide_settings_sound(text("")));
-    assert_true(tide_settings_sound(text("a=1\nb=\xc3\xa4 2\n")));
+    assert_true(tide_settings_valid(text("")));
+    assert_true(tide_settings_valid(text("a=1\nb=\xc3\xa4 2\n")));
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-        if (tide_settings_sound(text(bad[i])))
+        if (tide_settings_valid(text(bad[i])))
             fail_msg("%s", bad[i]);
 }
 
@@ -74,13 +74,13 @@ static struct tide_cluster_map *new_map(void)
 }
 
 /* Refuses c, and writes d always. */
-static enum tide_err settle(void *context, const struct tide_cluster_map *map,
-                            const struct tide_cluster_order *order, struct tide_cluster_map *next,
-                            struct tide_diag *diag)
+static enum tide_err validate_settings(void *context, const struct tide_cluster_map *map,
+                                       const struct tide_cluster_command *command,
+                                       struct tide_cluster_map *next, struct tide_diag *diag)
 {
     struct tide_buf settled = {0};
 
-    (void)context, (void)map, (void)order;
+    (void)context, (void)map, (void)command;
     if (tide_settings_get(tide_buf_view(&next->settings), text("c")).ptr != NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "no c");
     tide_settings_merge(tide_buf_view(&next->settings), text("d=4\n"), &settled);
@@ -89,11 +89,12 @@ static enum tide_err settle(void *context, const struct tide_cluster_map *map,
     return TIDE_OK;
 }
 
-static enum tide_err set(struct tide_cluster_map **map, const struct tide_cluster_order *order)
+static enum tide_err set(struct tide_cluster_map **map, const struct tide_cluster_command *command)
 {
     struct tide_cluster_map *next = NULL;
     struct tide_diag diag = {""};
-    const enum tide_err err = tide__settings_apply(*map, order, settle, NULL, &next, &diag);
+    const enum tide_err err =
+        tide__settings_apply(*map, command, validate_settings, NULL, &next, &diag);
 
     if (err != TIDE_OK || next == NULL)
         return err != TIDE_OK ? err : TIDE_END;
@@ -106,18 +107,18 @@ static enum tide_err set(struct tide_cluster_map **map, const struct tide_cluste
 static void test_set__changes_the_map_once_and_refuses_nonsense(void **state)
 {
     struct tide_cluster_map *map = new_map();
-    struct tide_cluster_order order = {.what = TIDE_CLUSTER_SET, .settings = text("b=3\n")};
+    struct tide_cluster_command command = {.what = TIDE_CLUSTER_SET, .settings = text("b=3\n")};
 
     (void)state;
-    assert_int_equal(set(&map, &order), TIDE_OK);
+    assert_int_equal(set(&map, &command), TIDE_OK);
     assert_true(tide_slice_eq(tide_buf_view(&map->settings), text("a=1\nb=3\nd=4\n")));
-    assert_int_equal(set(&map, &order), TIDE_END);
-    order.settings = text("c=3\n");
-    assert_int_equal(set(&map, &order), TIDE_ERR_INVALID);
-    order = (struct tide_cluster_order){.what = TIDE_CLUSTER_SET, .replication = 4};
-    assert_int_equal(set(&map, &order), TIDE_ERR_INVALID);
-    order.replication = 5;
-    assert_int_equal(set(&map, &order), TIDE_OK);
+    assert_int_equal(set(&map, &command), TIDE_END);
+    command.settings = text("c=3\n");
+    assert_int_equal(set(&map, &command), TIDE_ERR_INVALID);
+    command = (struct tide_cluster_command){.what = TIDE_CLUSTER_SET, .replication = 4};
+    assert_int_equal(set(&map, &command), TIDE_ERR_INVALID);
+    command.replication = 5;
+    assert_int_equal(set(&map, &command), TIDE_OK);
     assert_int_equal(map->replication, 5);
     tide_cluster_map_free(map);
 }
@@ -125,22 +126,22 @@ static void test_set__changes_the_map_once_and_refuses_nonsense(void **state)
 static void test_mark__the_first_counts_until_it_is_given_up(void **state)
 {
     struct tide_cluster_map *map = new_map(), *next = NULL;
-    struct tide_cluster_order order = {.what = TIDE_CLUSTER_MARK, .mark = 77};
+    struct tide_cluster_command command = {.what = TIDE_CLUSTER_MARK, .mark = 77};
 
     (void)state;
-    assert_int_equal(tide__order_apply(map, &order, NULL, NULL, &next, NULL), TIDE_OK);
+    assert_int_equal(tide__command_apply(map, &command, NULL, NULL, &next, NULL), TIDE_OK);
     assert_true(next->store_mark == 77);
     tide_cluster_map_free(map);
     map = next;
-    order.mark = 78;
+    command.mark = 78;
     next = NULL;
-    assert_int_equal(tide__order_apply(map, &order, NULL, NULL, &next, NULL), TIDE_OK);
+    assert_int_equal(tide__command_apply(map, &command, NULL, NULL, &next, NULL), TIDE_OK);
     assert_null(next);
-    order = (struct tide_cluster_order){.what = TIDE_CLUSTER_SET, .settings = text("a=2\n")};
-    assert_int_equal(set(&map, &order), TIDE_OK);
+    command = (struct tide_cluster_command){.what = TIDE_CLUSTER_SET, .settings = text("a=2\n")};
+    assert_int_equal(set(&map, &command), TIDE_OK);
     assert_true(map->store_mark == 77);
-    order.force = true;
-    assert_int_equal(set(&map, &order), TIDE_OK);
+    command.force = true;
+    assert_int_equal(set(&map, &command), TIDE_OK);
     assert_true(map->store_mark == 0);
     tide_cluster_map_free(map);
 }
@@ -150,7 +151,7 @@ static void test_mark__the_first_counts_until_it_is_given_up(void **state)
 static void test_store_change__ends_when_every_leader_is_done(void **state)
 {
     struct tide_cluster_map *map = new_map(), *next = NULL;
-    struct tide_cluster_order order = {.what = TIDE_CLUSTER_SET, .force = true};
+    struct tide_cluster_command command = {.what = TIDE_CLUSTER_SET, .force = true};
     Cluster__ShardReport shard, *shards = &shard;
     Cluster__Report report;
     const struct tide_placement_node known[1] = {{.id = 1, .alive = true, .report = &report}};
@@ -161,27 +162,27 @@ static void test_store_change__ends_when_every_leader_is_done(void **state)
     report.n_shards = 1;
     report.shards = &shards;
     shard.leads = shard.store_done = true;
-    assert_int_equal(tide__store_change_decide(map, known, &next), TIDE_OK);
+    assert_int_equal(tide__store_migration_decide(map, known, &next), TIDE_OK);
     assert_null(next);
 
-    tide_buf_str(&map->former_store, "blocks.store=/before\n");
-    map->former_mark = 7;
-    shard.former_mark = 6; /* It was done with the store before that. */
-    assert_int_equal(tide__store_change_decide(map, known, &next), TIDE_OK);
+    tide_buf_str(&map->previous_store, "blocks.store=/before\n");
+    map->previous_store_mark = 7;
+    shard.previous_store_mark = 6; /* It was done with the store before that. */
+    assert_int_equal(tide__store_migration_decide(map, known, &next), TIDE_OK);
     assert_null(next);
-    shard.former_mark = 7;
+    shard.previous_store_mark = 7;
     shard.store_done = false;
-    assert_int_equal(tide__store_change_decide(map, known, &next), TIDE_OK);
+    assert_int_equal(tide__store_migration_decide(map, known, &next), TIDE_OK);
     assert_null(next);
     shard.store_done = true;
-    assert_int_equal(tide__store_change_decide(map, known, &next), TIDE_OK);
+    assert_int_equal(tide__store_migration_decide(map, known, &next), TIDE_OK);
     assert_true(next->version == map->version + 1);
-    assert_true(next->former_mark == 0 && next->former_store.len == 0);
+    assert_true(next->previous_store_mark == 0 && next->previous_store.len == 0);
     tide_cluster_map_free(next);
 
     /* An operator gives up what is in the former store. */
-    assert_int_equal(set(&map, &order), TIDE_OK);
-    assert_true(map->former_mark == 0 && map->former_store.len == 0);
+    assert_int_equal(set(&map, &command), TIDE_OK);
+    assert_true(map->previous_store_mark == 0 && map->previous_store.len == 0);
     tide_cluster_map_free(map);
 }
 

@@ -65,22 +65,22 @@ static void test_view__believes_the_highest_term(void **state)
     (void)state;
     lone_open(&lone, nowhere, 1);
     assert_int_equal(tide_cluster_view_leader(lone.view, 3, &term), 0);
-    tide_cluster_view_led(lone.view, 3, 7, 5, true);
+    tide_cluster_view_set_leadership(lone.view, 3, 7, 5, true);
     assert_int_equal(tide_cluster_view_leader(lone.view, 3, &term), 7);
     assert_int_equal(term, 5);
-    tide_cluster_view_led(lone.view, 3, 8, 4, true); /* Late news. */
+    tide_cluster_view_set_leadership(lone.view, 3, 8, 4, true); /* Late news. */
     assert_int_equal(tide_cluster_view_leader(lone.view, 3, NULL), 7);
-    tide_cluster_view_led(lone.view, 3, 8, 4, false);
+    tide_cluster_view_set_leadership(lone.view, 3, 8, 4, false);
     assert_int_equal(tide_cluster_view_leader(lone.view, 3, NULL), 7);
-    tide_cluster_view_led(lone.view, 3, 8, 6, true);
-    tide_cluster_view_led(lone.view, 3, 7, 5, false); /* The old one finds out. */
+    tide_cluster_view_set_leadership(lone.view, 3, 8, 6, true);
+    tide_cluster_view_set_leadership(lone.view, 3, 7, 5, false); /* The old one finds out. */
     assert_int_equal(tide_cluster_view_leader(lone.view, 3, NULL), 8);
-    tide_cluster_view_led(lone.view, 3, 8, 6, false);
+    tide_cluster_view_set_leadership(lone.view, 3, 8, 6, false);
     assert_int_equal(tide_cluster_view_leader(lone.view, 3, &term), 0);
     assert_int_equal(term, 6);
-    tide_cluster_view_led(lone.view, TIDE_CLUSTER_CONTROL, 2, 1, true);
+    tide_cluster_view_set_leadership(lone.view, TIDE_CLUSTER_CONTROL, 2, 1, true);
     assert_int_equal(tide_cluster_view_leader(lone.view, TIDE_CLUSTER_CONTROL, NULL), 2);
-    tide_cluster_view_led(lone.view, TIDE_CLUSTER_SHARDS_MAX + 5, 2, 1, true);
+    tide_cluster_view_set_leadership(lone.view, TIDE_CLUSTER_SHARDS_MAX + 5, 2, 1, true);
     assert_int_equal(tide_cluster_view_leader(lone.view, TIDE_CLUSTER_SHARDS_MAX + 5, NULL), 0);
     lone_close(&lone);
 }
@@ -224,7 +224,7 @@ static void test_view__follows_whoever_is_left_and_keeps_what_it_knew(void **sta
     lone_open(&lone, &seed, 1);
     if (tide_cluster_view_wait(lone.view, LONG_MS, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
-    tide_control_led(rig.nodes[1].control, 2, 9, true);
+    tide_control_set_leadership(rig.nodes[1].control, 2, 9, true);
     until_ms = tide_clock_mono_ms() + LONG_MS;
     while (tide_cluster_view_leader(lone.view, 2, NULL) == 0 && tide_clock_mono_ms() < until_ms)
         rig_sleep_ms(10);
@@ -237,10 +237,10 @@ static void test_view__follows_whoever_is_left_and_keeps_what_it_knew(void **sta
     assert_int_equal(rig_joined(&rig, 1), TIDE_OK);
     version = version_of(lone.view);
     assert_int_equal(
-        tide_cluster_order(lone.view,
-                           &(struct tide_cluster_order){.what = TIDE_CLUSTER_DRAIN,
-                                                        .node = rig.nodes[2].identity.node},
-                           LONG_MS, &diag),
+        tide_cluster_command(lone.view,
+                             &(struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN,
+                                                            .node = rig.nodes[2].identity.node},
+                             LONG_MS, &diag),
         TIDE_OK);
     until_ms = tide_clock_mono_ms() + LONG_MS;
     while (version_of(lone.view) <= version && tide_clock_mono_ms() < until_ms)

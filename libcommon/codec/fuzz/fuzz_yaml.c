@@ -39,7 +39,7 @@ static void check(struct tide_slice text)
     }
     TIDE_ASSERT(err == TIDE_OK || (err == TIDE_ERR_INVALID && diag.text[0] != '\0'));
     TIDE_ASSERT(nodes * TIDE_YAML_NODE_BYTES <=
-                TIDE_YAML_ROOM_BYTES + TIDE_YAML_GROWTH_MAX * text.len);
+                TIDE_YAML_BASE_BYTES + TIDE_YAML_GROWTH_MAX * text.len);
     tide_yaml_close(&yaml);
 }
 

@@ -53,7 +53,7 @@ enum tide_err tide_yaml_open(struct tide_yaml *yaml, struct tide_slice text,
         return TIDE_ERR_NO_MEMORY;
     }
     yaml->parser = p;
-    yaml->bytes_left = TIDE_YAML_ROOM_BYTES + TIDE_YAML_GROWTH_MAX * text.len;
+    yaml->bytes_left = TIDE_YAML_BASE_BYTES + TIDE_YAML_GROWTH_MAX * text.len;
     p->expanded_bytes_left =
         yaml->expanded_bytes_max > 0 ? yaml->expanded_bytes_max : yaml->bytes_left;
     if (count_tags(text) > TAGS_MAX)
@@ -231,7 +231,7 @@ enum tide_err tide_yaml_charge(struct tide_yaml *yaml, size_t bytes)
     return TIDE_OK;
 }
 
-enum tide_err tide_yaml_text(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+enum tide_err tide_yaml_string(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     struct tide_slice *text = out;
     enum tide_err err;
@@ -255,7 +255,7 @@ enum tide_err tide_yaml_bool(struct tide_yaml *yaml, const yaml_node_t *node, vo
     static const char *const no[] = {"false", "False", "FALSE", "no", "No", "NO",
                                      "off",   "Off",   "OFF",   "n",  "N",  NULL};
     struct tide_slice text = {0};
-    enum tide_err err = tide_yaml_text(yaml, node, &text);
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err != TIDE_OK)
         return err;
@@ -292,7 +292,7 @@ enum tide_err tide_yaml_number(struct tide_yaml *yaml, const yaml_node_t *node, 
 {
     struct tide_slice text = {0};
     double value = 0;
-    enum tide_err err = tide_yaml_text(yaml, node, &text);
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err == TIDE_OK && text.len > 0 &&
         (!tide_yaml_parse_number(text, &value) || value != trunc(value) || value < 0 ||
@@ -304,7 +304,7 @@ enum tide_err tide_yaml_number(struct tide_yaml *yaml, const yaml_node_t *node, 
 
 enum tide_err tide_yaml_list(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
-    struct tide_yaml_texts *texts = out;
+    struct tide_yaml_strings *texts = out;
     enum tide_err err = tide_yaml_items(yaml, node, &texts->count);
 
     if (err != TIDE_OK)
@@ -313,7 +313,7 @@ enum tide_err tide_yaml_list(struct tide_yaml *yaml, const yaml_node_t *node, vo
     if (texts->list == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < texts->count && err == TIDE_OK; i++)
-        err = tide_yaml_text(yaml, tide_yaml_item(yaml, node, i), &texts->list[i]);
+        err = tide_yaml_string(yaml, tide_yaml_item(yaml, node, i), &texts->list[i]);
     return err;
 }
 
@@ -344,14 +344,14 @@ static enum tide_err resolve(struct tide_yaml *yaml, const char *special, struct
 
 enum tide_err tide_yaml_path(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
-    const enum tide_err err = tide_yaml_text(yaml, node, out);
+    const enum tide_err err = tide_yaml_string(yaml, node, out);
 
     return err == TIDE_OK ? resolve(yaml, "", out) : err;
 }
 
-enum tide_err tide_yaml_patterns(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+enum tide_err tide_yaml_globs(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
-    const struct tide_yaml_texts *texts = out;
+    const struct tide_yaml_strings *texts = out;
     enum tide_err err = tide_yaml_list(yaml, node, out);
 
     for (size_t i = 0; i < texts->count && err == TIDE_OK; i++)

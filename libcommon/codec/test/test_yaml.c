@@ -29,7 +29,7 @@ static void print(struct tide_yaml *yaml, const struct yaml_node_s *node, struct
             print(yaml, value, out);
         }
         tide_buf_str(out, count == 0 ? "{}" : "}");
-    } else if (tide_yaml_text(yaml, node, &text) == TIDE_OK) {
+    } else if (tide_yaml_string(yaml, node, &text) == TIDE_OK) {
         tide_buf_slice(out, text);
     }
 }
@@ -103,10 +103,10 @@ static void test_yaml__relative_paths_start_at_the_file(void **state)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct tide_yaml yaml = {.path = cases[i][0], .arena = tide_arena_new(0)};
         const struct yaml_node_s *root;
-        struct tide_yaml_texts paths;
+        struct tide_yaml_strings paths;
 
         assert_int_equal(tide_yaml_open(&yaml, TIDE_SLICE("['*.yml', /r.yml]"), &root), TIDE_OK);
-        assert_int_equal(tide_yaml_patterns(&yaml, root, &paths), TIDE_OK);
+        assert_int_equal(tide_yaml_globs(&yaml, root, &paths), TIDE_OK);
         assert_true(tide_slice_eq(paths.list[0], tide_slice_str(cases[i][1])));
         assert_true(tide_slice_eq(paths.list[1], TIDE_SLICE("/r.yml")));
         tide_yaml_close(&yaml);

@@ -115,7 +115,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(tide_clock_mono_ms() < until_ms);
         sched_yield();
     }
-    for (int i = 0; i < TIDE__HTTP_PURSES; i++)
-        TIDE_ASSERT(atomic_load(&server->purses[i].bytes) == 0);
+    for (int i = 0; i < TIDE__HTTP_QUOTAS; i++)
+        TIDE_ASSERT(atomic_load(&server->quotas[i].bytes) == 0);
     return 0;
 }

@@ -15,8 +15,7 @@
 static void refuse(struct tide_http_exchange *x, enum tide_err err, const struct tide_diag *diag)
 {
     if (err == TIDE_ERR_DENIED)
-        tide_http_add_header(x, "WWW-Authenticate",
-                             tide_access_challenge(x->server->options.access));
+        tide_http_add_header(x, "WWW-Authenticate", tide_auth_challenge(x->server->options.auth));
     tide__http_refuse(x, tide_err_http_status(err), "%s",
                       diag->text[0] != '\0' ? diag->text : tide_err_text(err));
 }
@@ -47,9 +46,9 @@ static bool add_parameter(struct tide_slice query, struct tide_slice name, struc
 static struct tide_slice authorization_of(const struct tide_http_exchange *x, struct tide_buf *room)
 {
     const struct tide_slice header = tide_http_header(x, "Authorization");
-    const enum tide_http_needs needs = x->route->route.needs;
+    const enum tide_http_permission needs = x->route->route.needs;
 
-    if (header.len > 0 || (needs != TIDE_HTTP_WRITE && needs != TIDE_HTTP_FOR_USERS))
+    if (header.len > 0 || (needs != TIDE_HTTP_WRITE && needs != TIDE_HTTP_AUTHENTICATED))
         return header;
     tide_buf_str(room, "Token ");
     if (!add_parameter(x->query, TIDE_SLICE("u="), room))
@@ -70,20 +69,20 @@ static struct tide_credentials credentials_of(const struct tide_http_exchange *x
 
 bool tide__http_identify(struct tide_http_exchange *x)
 {
-    struct tide_access *access = x->server->options.access;
+    struct tide_auth *auth = x->server->options.auth;
     struct tide_credentials credentials;
     struct tide_buf room = {0};
     struct tide_diag diag = {""};
     enum tide_err err;
 
-    if (access == NULL || x->refused != 0 || x->route->route.needs == TIDE_HTTP_FOR_ALL)
+    if (auth == NULL || x->refused != 0 || x->route->route.needs == TIDE_HTTP_PUBLIC)
         return true;
-    if (!tide_access_has_room(access)) {
+    if (!tide_auth_rate_limit_allows(auth)) {
         tide__http_refuse(x, 429, "too many requests (rate_limit)");
         return true;
     }
     credentials = credentials_of(x, &room);
-    err = tide_access_identify(access, &credentials, &x->identity, &diag);
+    err = tide_auth_identify(auth, &credentials, &x->identity, &diag);
     tide_buf_deinit(&room);
     if (err == TIDE_END)
         return false;
@@ -117,8 +116,8 @@ static void log_in(struct tide_http_exchange *x)
     struct tide_diag diag = {""};
     enum tide_err err = TIDE_ERR_CANCELED;
 
-    if (!tide_http_gone(x))
-        err = tide_access_login(x->server->options.access, &credentials, &x->identity, &diag);
+    if (!tide_http_disconnected(x))
+        err = tide_auth_login(x->server->options.auth, &credentials, &x->identity, &diag);
     tide_buf_deinit(&room);
     if (err != TIDE_OK)
         refuse(x, err, &diag);
@@ -129,13 +128,13 @@ static void log_in(struct tide_http_exchange *x)
 
 static int64_t turn(void *context)
 {
-    static _Thread_local bool gives_way;
+    static _Thread_local bool low_priority;
     struct tide__http_logins *logins = context;
     struct tide_http_exchange *x;
 
-    if (!gives_way)
-        tide_thread_gives_way();
-    gives_way = true;
+    if (!low_priority)
+        tide_thread_lower_priority();
+    low_priority = true;
     pthread_mutex_lock(&logins->lock);
     x = tide__http_queue_pop(&logins->queue, NULL, NULL);
     pthread_mutex_unlock(&logins->lock);
@@ -150,7 +149,7 @@ enum tide_err tide__http_logins_start(struct tide_http_server *server)
     const long cores = sysconf(_SC_NPROCESSORS_ONLN);
     enum tide_err err;
 
-    if (server->options.access == NULL)
+    if (server->options.auth == NULL)
         return TIDE_OK;
     pthread_mutex_init(&server->logins.lock, NULL);
     err = tide__http_queue_init(&server->logins.queue, QUEUE_MAX);

@@ -44,7 +44,7 @@ static bool is_local_name(struct tide_slice host)
 {
     if (host.len > 2 && host.ptr[0] == '[' && host.ptr[host.len - 1] == ']')
         host = (struct tide_slice){host.ptr + 1, host.len - 2};
-    return tide__http_same_text(host, TIDE_SLICE("localhost")) || is_loopback(host);
+    return tide__http_equal_fold(host, TIDE_SLICE("localhost")) || is_loopback(host);
 }
 
 /* Returns the part after "http://" or "https://", or an empty slice for "null" and anything
@@ -67,7 +67,7 @@ static bool is_own_page(const struct tide_http_exchange *x)
 
     if (origin.len == 0 || from.len == 0)
         return origin.len == 0;
-    return tide__http_same_text(from, host) ||
+    return tide__http_equal_fold(from, host) ||
            (is_local_name(split(from).host) && is_local_name(split(host).host) &&
             tide_slice_eq(split(from).port, split(host).port));
 }
@@ -83,10 +83,10 @@ static struct tide_slice proxy_header(const struct tide_http_exchange *x)
 
     while (tide__http_field_next(&fields, &name, &value)) {
         for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-            if (tide__http_same_text(name, tide_slice_str(names[i])))
+            if (tide__http_equal_fold(name, tide_slice_str(names[i])))
                 return name;
         if (name.len > family.len &&
-            tide__http_same_text((struct tide_slice){name.ptr, family.len}, family))
+            tide__http_equal_fold((struct tide_slice){name.ptr, family.len}, family))
             return name;
     }
     return (struct tide_slice){NULL, 0};
@@ -136,15 +136,16 @@ static void check_rights(struct tide_http_exchange *x)
         const char *name;
         enum tide_right right; /* 0: any. */
         bool all_tenants;
-    } needs[TIDE_HTTP_NEEDS_COUNT] = {[TIDE_HTTP_READ] = {"read", TIDE_RIGHT_READ, false},
-                                      [TIDE_HTTP_READ_ALL] = {"read", TIDE_RIGHT_READ, true},
-                                      [TIDE_HTTP_WRITE] = {"write", TIDE_RIGHT_WRITE, false},
-                                      [TIDE_HTTP_CHANGE_RULES] = {"rules", TIDE_RIGHT_RULES, false},
-                                      [TIDE_HTTP_ADMIN] = {"admin", TIDE_RIGHT_ADMIN, false},
-                                      [TIDE_HTTP_ADMIN_ALL] = {"admin", TIDE_RIGHT_ADMIN, true}};
-    const enum tide_http_needs need = x->route->route.needs;
+    } needs[TIDE_HTTP_PERMISSION_COUNT] = {
+        [TIDE_HTTP_READ] = {"read", TIDE_RIGHT_READ, false},
+        [TIDE_HTTP_READ_ALL] = {"read", TIDE_RIGHT_READ, true},
+        [TIDE_HTTP_WRITE] = {"write", TIDE_RIGHT_WRITE, false},
+        [TIDE_HTTP_CHANGE_RULES] = {"rules", TIDE_RIGHT_RULES, false},
+        [TIDE_HTTP_ADMIN] = {"admin", TIDE_RIGHT_ADMIN, false},
+        [TIDE_HTTP_ADMIN_ALL] = {"admin", TIDE_RIGHT_ADMIN, true}};
+    const enum tide_http_permission need = x->route->route.needs;
 
-    if (needs[need].right != 0 && !tide_identity_may(x->identity, needs[need].right))
+    if (needs[need].right != 0 && !tide_identity_has_right(x->identity, needs[need].right))
         tide__http_refuse(x, 403, "user \"%.*s\" lacks the right \"%s\"",
                           TIDE_SLICE_ARGS(tide_http_user(x)), needs[need].name);
     else if (needs[need].all_tenants && !tide_identity_has_all_tenants(x->identity))
@@ -154,7 +155,7 @@ static void check_rights(struct tide_http_exchange *x)
 
 static bool concerns_a_tenant(const struct tide_http_exchange *x)
 {
-    const enum tide_http_needs need = x->route->route.needs;
+    const enum tide_http_permission need = x->route->route.needs;
 
     return need == TIDE_HTTP_READ || need == TIDE_HTTP_WRITE || need == TIDE_HTTP_CHANGE_RULES ||
            need == TIDE_HTTP_ADMIN;
@@ -170,15 +171,15 @@ static void find_tenant(struct tide_http_exchange *x)
     enum tide_err err;
 
     x->tenant = TIDE_SLICE("anonymous");
-    if (x->route == NULL || x->route->route.needs == TIDE_HTTP_FOR_ALL)
+    if (x->route == NULL || x->route->route.needs == TIDE_HTTP_PUBLIC)
         return;
-    err = tide_access_tenant(x->identity, named, needs_one && x->server->options.tenant_required,
-                             &x->tenant, &diag);
+    err = tide_auth_tenant(x->identity, named, needs_one && x->server->options.tenant_required,
+                           &x->tenant, &diag);
     if (err != TIDE_OK && (needs_one || named.len > 0))
         tide__http_refuse(x, tide_err_http_status(err), "%s", diag.text);
 }
 
-void tide__http_guard(struct tide_http_exchange *x)
+void tide__http_authorize(struct tide_http_exchange *x)
 {
     const enum tide_http_admin admin = x->server->options.admin;
 
@@ -200,11 +201,11 @@ void tide__http_guard(struct tide_http_exchange *x)
 /* A proxy in front of VictoriaMetrics adds these parameters to keep a user to some series. If they
  * were ignored, that user would see or delete all series. Handlers of writes decide about
  * extra_label themselves, because some of them add the label. */
-void tide__http_guard_params(struct tide_http_exchange *x)
+void tide__http_authorize_params(struct tide_http_exchange *x)
 {
-    const enum tide_http_needs need = x->route->route.needs;
+    const enum tide_http_permission need = x->route->route.needs;
 
-    for (size_t i = 0; i < x->param_count && need > TIDE_HTTP_FOR_USERS; i++) {
+    for (size_t i = 0; i < x->param_count && need > TIDE_HTTP_AUTHENTICATED; i++) {
         const struct tide_slice name = x->params[i].name;
 
         if (x->params[i].value.len == 0 ||

@@ -21,7 +21,7 @@
 #define LINGER_MS 2000
 /* A handler learns only after this time that its client has disconnected, because most answer
  * sooner. */
-#define GONE_MS 100
+#define DISCONNECT_MS 100
 /* A client has this much time for the handshake of TLS. */
 #define HANDSHAKE_MS 10000
 
@@ -49,7 +49,7 @@ static void watch_reads(struct tide__http_conn *conn, bool wanted)
 /* Returns whether the bytes that the client sends have to wait. */
 static bool is_waiting(const struct tide__http_conn *conn)
 {
-    return conn->phase == TIDE__HTTP_ANSWER || conn->phase == TIDE__HTTP_LOGIN;
+    return conn->phase == TIDE__HTTP_RESPONSE || conn->phase == TIDE__HTTP_LOGIN;
 }
 
 static void end_reads(struct tide__http_conn *conn)
@@ -61,7 +61,7 @@ static void end_reads(struct tide__http_conn *conn)
 /* Closes the socket. The caller must call settle() in the end. */
 static void cut(struct tide__http_conn *conn)
 {
-    if (conn->phase == TIDE__HTTP_CUT)
+    if (conn->phase == TIDE__HTTP_CLOSED)
         return;
     end_reads(conn);
     if (conn->blocked)
@@ -69,9 +69,9 @@ static void cut(struct tide__http_conn *conn)
     conn->blocked = false;
     tide__http2_close(conn);
     tide__http_io_close(conn);
-    tide__http_loop_enter(conn, TIDE__HTTP_CUT);
-    if (conn->x != NULL && conn->x->handed) {
-        tide__http_exchange_gone(conn->x);
+    tide__http_loop_enter(conn, TIDE__HTTP_CLOSED);
+    if (conn->x != NULL && conn->x->dispatched) {
+        tide__http_exchange_disconnected(conn->x);
     } else if (conn->x != NULL) {
         tide__http_exchange_free(conn->x);
         conn->x = NULL;
@@ -114,7 +114,7 @@ static void send_on(struct tide__http_conn *conn)
         cut(conn);
         break;
     case TIDE__HTTP_SENT_ALL:
-        if (!conn->x->handed)
+        if (!conn->x->dispatched)
             finish(conn);
         break;
     default:
@@ -122,10 +122,10 @@ static void send_on(struct tide__http_conn *conn)
     }
 }
 
-static void answer_refusal(struct tide__http_conn *conn)
+static void respond_refusal(struct tide__http_conn *conn)
 {
-    tide__http_loop_enter(conn, TIDE__HTTP_ANSWER);
-    tide__http_answer_refusal(conn->x);
+    tide__http_loop_enter(conn, TIDE__HTTP_RESPONSE);
+    tide__http_respond_refusal(conn->x);
     send_on(conn);
 }
 
@@ -143,7 +143,7 @@ static void reject(struct tide__http_conn *conn, int status, const char *why)
     conn->x->why.len = 0;
     conn->x->closes = true;
     tide__http_refuse(conn->x, status, "%s", why);
-    answer_refusal(conn);
+    respond_refusal(conn);
 }
 
 /* ---- Requests ---- */
@@ -152,9 +152,9 @@ static void reject(struct tide__http_conn *conn, int status, const char *why)
 static void dispatch(struct tide__http_conn *conn)
 {
     if (tide__http_request_queue(conn->x))
-        tide__http_loop_enter(conn, TIDE__HTTP_ANSWER);
+        tide__http_loop_enter(conn, TIDE__HTTP_RESPONSE);
     else
-        answer_refusal(conn);
+        respond_refusal(conn);
 }
 
 /* Receives the body of a request whose sender is known. */
@@ -169,7 +169,7 @@ static void receive(struct tide__http_conn *conn)
     } else if (x->refused != 0 && (x->body_left > DISCARD_BYTES_MAX || x->head.expects_continue)) {
         /* Short bodies are read first, so that the connection can be used again. */
         x->closes = true;
-        answer_refusal(conn);
+        respond_refusal(conn);
     } else if (x->head.expects_continue && !x->head.is_1_0 && !tide__http_send_continue(conn)) {
         cut(conn);
     }
@@ -268,7 +268,7 @@ static size_t take_body(struct tide__http_conn *conn, struct tide_slice bytes)
     }
     if (conn->phase == TIDE__HTTP_BODY && x->discarded > DISCARD_BYTES_MAX) {
         x->closes = true;
-        answer_refusal(conn);
+        respond_refusal(conn);
     }
     return used;
 }
@@ -293,7 +293,7 @@ static size_t take(struct tide__http_conn *conn, struct tide_slice bytes)
             now = take_body(conn, rest);
             break;
         case TIDE__HTTP_LOGIN:
-        case TIDE__HTTP_ANSWER:
+        case TIDE__HTTP_RESPONSE:
             return used;
         default:
             return bytes.len;
@@ -317,7 +317,7 @@ static void take_kept(struct tide__http_conn *conn)
         conn->in.len -= used;
     } else {
         tide_buf_deinit(&conn->in);
-        tide__http_share_drop(&conn->share);
+        tide__http_reservation_release(&conn->reservation);
     }
     /* The rest of the request will never arrive. */
     if (conn->ended && !is_waiting(conn))
@@ -340,10 +340,10 @@ static ssize_t read_more(struct tide__http_conn *conn, size_t bytes_max)
     uint8_t *to;
     ssize_t got;
 
-    conn->share.purse = &conn->loop->server->purses[TIDE__HTTP_PURSE_OTHERS];
-    conn->share.place = conn->address;
+    conn->reservation.quota = &conn->loop->server->quotas[TIDE__HTTP_QUOTA_OTHERS];
+    conn->reservation.bucket = conn->address;
     if (conn->in.len + bytes_max > 2 * TIDE__HTTP_SCRATCH_BYTES &&
-        !tide__http_share_grow(&conn->share, conn->in.len + bytes_max)) {
+        !tide__http_reservation_grow(&conn->reservation, conn->in.len + bytes_max)) {
         reject(conn, 503, "the memory for long requests is used up");
         return -1;
     }
@@ -417,17 +417,17 @@ static ssize_t read_some(struct tide__http_conn *conn, size_t *wanted)
 }
 
 /* Frees a connection that is closed and not used by any handler. */
-static void settle(struct tide__http_conn *conn)
+static void free_if_closed(struct tide__http_conn *conn)
 {
     struct tide_http_server *server = conn->loop->server;
 
-    if (conn->phase != TIDE__HTTP_CUT || conn->x != NULL || conn->h2 != NULL)
+    if (conn->phase != TIDE__HTTP_CLOSED || conn->x != NULL || conn->h2 != NULL)
         return;
     conn->link.prev->next = conn->link.next;
     conn->link.next->prev = conn->link.prev;
     tide_buf_deinit(&conn->in);
     tide_buf_deinit(&conn->client.names);
-    tide__http_share_drop(&conn->share);
+    tide__http_reservation_release(&conn->reservation);
     atomic_fetch_sub_explicit(&server->addresses[conn->address], 1, memory_order_relaxed);
     atomic_fetch_sub_explicit(&server->connections, 1, memory_order_relaxed);
     tide_metric_add(&tide__http_connections, -1);
@@ -435,21 +435,21 @@ static void settle(struct tide__http_conn *conn)
 }
 
 /* Continues the handshake of TLS. Returns whether it is complete. */
-static bool shake_hands(struct tide__http_conn *conn)
+static bool continue_handshake(struct tide__http_conn *conn)
 {
     if (conn->blocked) /* The client has sent something before it received all. */
         event_del(&conn->writable);
     conn->blocked = false;
-    switch (tide__http_tls_shake(conn)) {
-    case TIDE__HTTP_SHAKE_DONE:
+    switch (tide__http_tls_handshake(conn)) {
+    case TIDE__HTTP_HANDSHAKE_DONE:
         tide__http_loop_enter(conn, TIDE__HTTP_IDLE);
         return true;
-    case TIDE__HTTP_SHAKE_WRITES:
+    case TIDE__HTTP_HANDSHAKE_WRITES:
         conn->blocked = event_add(&conn->writable, NULL) == 0;
         return false;
-    case TIDE__HTTP_SHAKE_READS:
+    case TIDE__HTTP_HANDSHAKE_READS:
         return false;
-    case TIDE__HTTP_SHAKE_PLAIN:
+    case TIDE__HTTP_HANDSHAKE_PLAIN:
         linger(conn);
         return false;
     default:
@@ -484,20 +484,20 @@ static void on_readable(evutil_socket_t fd, short what, void *context)
 
     (void)fd;
     (void)what;
-    if (conn->phase == TIDE__HTTP_HANDSHAKE && !shake_hands(conn)) {
-        settle(conn);
+    if (conn->phase == TIDE__HTTP_HANDSHAKE && !continue_handshake(conn)) {
+        free_if_closed(conn);
         return;
     }
     if (speaks_http2(conn)) {
         follow_http2(conn, tide__http2_serve(conn));
-        settle(conn);
+        free_if_closed(conn);
         return;
     }
     for (int i = 0; i < READS_AT_ONCE && conn->reads; i++) {
         size_t wanted = 0;
         const ssize_t got = read_some(conn, &wanted);
 
-        if (got == 0 && conn->phase != TIDE__HTTP_CUT) {
+        if (got == 0 && conn->phase != TIDE__HTTP_CLOSED) {
             end_reads(conn);
             if (!is_waiting(conn))
                 cut(conn);
@@ -508,7 +508,7 @@ static void on_readable(evutil_socket_t fd, short what, void *context)
             break;
     }
     read_rest(conn);
-    settle(conn);
+    free_if_closed(conn);
 }
 
 /* ---- Calls from the event loop ---- */
@@ -526,7 +526,7 @@ static void on_writable(evutil_socket_t fd, short what, void *context)
     }
     send_on(conn);
     take_kept(conn);
-    settle(conn);
+    free_if_closed(conn);
 }
 
 bool tide__http_conn_open(struct tide__http_loop *loop, int fd, const struct sockaddr *peer,
@@ -559,7 +559,7 @@ void tide__http_conn_woken(struct tide_http_exchange *x, bool last)
     struct tide__http_conn *conn = x->conn;
 
     if (last)
-        x->handed = false;
+        x->dispatched = false;
     if (conn->is_grpc) {
         TIDE_ASSERT(last); /* A call has no streamed answer. */
         tide__http2_woken(x);
@@ -567,20 +567,20 @@ void tide__http_conn_woken(struct tide_http_exchange *x, bool last)
             follow_http2(conn, tide__http2_serve(conn));
     } else if (conn->phase == TIDE__HTTP_LOGIN) {
         logged_in(conn);
-    } else if (conn->phase != TIDE__HTTP_CUT) {
+    } else if (conn->phase != TIDE__HTTP_CLOSED) {
         send_on(conn);
         take_kept(conn);
     } else if (last) {
         tide__http_exchange_free(conn->x);
         conn->x = NULL;
     }
-    settle(conn);
+    free_if_closed(conn);
 }
 
-void tide__http_conn_cut(struct tide__http_conn *conn)
+void tide__http_conn_close(struct tide__http_conn *conn)
 {
     cut(conn);
-    settle(conn);
+    free_if_closed(conn);
 }
 
 /* Refuses a request that takes too long to arrive. */
@@ -608,11 +608,12 @@ void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms)
     case TIDE__HTTP_BODY:
         check_reading(conn, now_ms);
         break;
-    case TIDE__HTTP_ANSWER:
+    case TIDE__HTTP_RESPONSE:
         if (conn->blocked && now_ms - conn->since_ms > idle_ms)
             cut(conn);
-        else if (conn->ended && conn->x->handed && now_ms - conn->x->queued_ns / 1000000 > GONE_MS)
-            tide__http_exchange_gone(conn->x);
+        else if (conn->ended && conn->x->dispatched &&
+                 now_ms - conn->x->queued_ns / 1000000 > DISCONNECT_MS)
+            tide__http_exchange_disconnected(conn->x);
         break;
     case TIDE__HTTP_STREAMS:
         follow_http2(conn, tide__http2_check(conn, now_ms));
@@ -624,5 +625,5 @@ void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms)
     default:
         break;
     }
-    settle(conn);
+    free_if_closed(conn);
 }

@@ -36,7 +36,7 @@ bool tide__http_cors_allows(const struct tide_http_exchange *x)
     while (origin.len > 0 && rest.len > 0) {
         const struct tide_slice allowed = tide__http_list_next(&rest, ',');
 
-        if (tide_slice_eq(allowed, TIDE_SLICE("*")) || tide__http_same_text(allowed, origin))
+        if (tide_slice_eq(allowed, TIDE_SLICE("*")) || tide__http_equal_fold(allowed, origin))
             return true;
     }
     return false;

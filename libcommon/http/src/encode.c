@@ -62,7 +62,7 @@ enum tide__http_coding tide__http_coding_of(struct tide_slice accept)
         if (tide_slice_eq(name, TIDE_SLICE("*")))
             of_others = weight_of(item);
         for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-            if (tide__http_same_text(name, tide_slice_str(names[i])))
+            if (tide__http_equal_fold(name, tide_slice_str(names[i])))
                 weights[i] = weight_of(item);
     }
     for (int i = TIDE__HTTP_GZIP; i <= TIDE__HTTP_ZSTD; i++) {

@@ -18,7 +18,7 @@
 /* Number of connections accepted before existing ones get their turn. */
 #define ACCEPTS_AT_ONCE 64
 /* Refused connections are logged at most once in this time. */
-#define TELL_MS 60000
+#define LOG_INTERVAL_MS 60000
 
 /* Sets the interval of the ticks. Returns false, and leaves the old one, if there is no memory. */
 static bool tick_each(struct tide__http_loop *loop, int interval_ms)
@@ -75,13 +75,13 @@ static struct tide_slice address_of(const struct sockaddr_storage *peer)
     return (struct tide_slice){in6->sin6_addr.s6_addr, 8};
 }
 
-static void tell_refused(struct tide_http_server *server, const char *message)
+static void log_refused(struct tide_http_server *server, const char *message)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     int64_t before = atomic_load_explicit(&server->logged_ms, memory_order_relaxed);
 
     tide_metric_add(&tide__http_connections_refused, 1);
-    if (before != 0 && now_ms - before < TELL_MS)
+    if (before != 0 && now_ms - before < LOG_INTERVAL_MS)
         return;
     if (atomic_compare_exchange_strong(&server->logged_ms, &before, now_ms))
         tide_log(TIDE_LOG_WARN, "http", message, "connections=%u connections_max=%u",
@@ -99,7 +99,7 @@ static bool admit(struct tide_http_server *server, uint32_t address)
 
     if (all < max && of_address < max - max / 4)
         return true;
-    tell_refused(
+    log_refused(
         server,
         all >= max
             ? "refused a connection: http.connections_max is reached"
@@ -144,15 +144,15 @@ static void on_client(evutil_socket_t listener, short what, void *context)
 
         if (fd < 0) {
             if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-                tell_refused(loop->server,
-                             "cannot accept connections: no file descriptors are left");
+                log_refused(loop->server,
+                            "cannot accept connections: no file descriptors are left");
                 /* Otherwise the event would fire all the time. The next tick adds it again. */
                 set_accepting(loop, false);
                 (void)tick_each(loop, TICK_MS);
             }
             return;
         }
-        address = tide__http_purse_place(address_of(&peer));
+        address = tide__http_quota_bucket(address_of(&peer));
         if (!set_options(fd) || !admit(loop->server, address))
             close(fd);
         else if (!tide__http_conn_open(loop, fd, (struct sockaddr *)&peer, address, is_grpc))
@@ -170,16 +170,16 @@ static void check_all(struct tide__http_link *ring, int64_t now_ms)
     }
 }
 
-static void cut_all(struct tide__http_link *ring)
+static void close_all(struct tide__http_link *ring)
 {
     for (struct tide__http_link *at = ring->next, *next; at != ring; at = next) {
         next = at->next;
-        tide__http_conn_cut((struct tide__http_conn *)at);
+        tide__http_conn_close((struct tide__http_conn *)at);
     }
 }
 
 /* The ring is sorted by time. */
-static void cut_idle(struct tide__http_loop *loop, int64_t now_ms)
+static void close_idle(struct tide__http_loop *loop, int64_t now_ms)
 {
     const int64_t timeout_ms = (int64_t)loop->server->options.idle_timeout_s * 1000;
 
@@ -188,7 +188,7 @@ static void cut_idle(struct tide__http_loop *loop, int64_t now_ms)
 
         if (now_ms - conn->since_ms <= timeout_ms)
             return;
-        tide__http_conn_cut(conn);
+        tide__http_conn_close(conn);
     }
 }
 
@@ -203,7 +203,7 @@ static void on_tick(evutil_socket_t fd, short what, void *context)
     if (!loop->accepting &&
         atomic_load_explicit(&server->draining_since_ms, memory_order_relaxed) == 0)
         set_accepting(loop, true);
-    cut_idle(loop, now_ms);
+    close_idle(loop, now_ms);
     check_all(&loop->busy, now_ms);
     tide__http_pool_expire(server);
     if (loop->accepting && loop->busy.next == &loop->busy)
@@ -280,7 +280,7 @@ static bool is_last(struct tide__http_loop *loop, struct tide_http_exchange *x)
     bool last;
 
     pthread_mutex_lock(&x->lock);
-    last = x->state == TIDE__HTTP_ANSWERED || x->state == TIDE__HTTP_LOGGED_IN || x->ended;
+    last = x->state == TIDE__HTTP_RESPONDED || x->state == TIDE__HTTP_LOGGED_IN || x->ended;
     pthread_mutex_lock(&loop->lock);
     last = last && !x->woken;
     pthread_mutex_unlock(&loop->lock);
@@ -288,17 +288,17 @@ static bool is_last(struct tide__http_loop *loop, struct tide_http_exchange *x)
     return last;
 }
 
-static void stop_if_told(struct tide__http_loop *loop)
+static void stop_if_requested(struct tide__http_loop *loop)
 {
     struct tide_http_server *server = loop->server;
 
     if (atomic_load_explicit(&server->draining_since_ms, memory_order_relaxed) == 0)
         return;
     set_accepting(loop, false);
-    if (atomic_load_explicit(&server->cutting, memory_order_relaxed))
-        cut_all(&loop->busy);
+    if (atomic_load_explicit(&server->closing, memory_order_relaxed))
+        close_all(&loop->busy);
     if (atomic_load_explicit(&server->ending, memory_order_relaxed)) {
-        cut_all(&loop->idle);
+        close_all(&loop->idle);
         event_base_loopbreak(loop->base);
     }
 }
@@ -313,7 +313,7 @@ static void on_wake(evutil_socket_t fd, short what, void *context)
     (void)!read(fd, bytes, sizeof(bytes));
     while ((x = next_woken(loop)) != NULL)
         tide__http_conn_woken(x, is_last(loop, x));
-    stop_if_told(loop);
+    stop_if_requested(loop);
 }
 
 /* ---- Starting and stopping ---- */

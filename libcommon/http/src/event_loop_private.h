@@ -23,11 +23,11 @@ enum tide__http_phase {
     TIDE__HTTP_HEAD,      /* Has received a part of a head. */
     TIDE__HTTP_LOGIN,     /* Waits until a password has been checked. */
     TIDE__HTTP_BODY,      /* Receives the body; the exchange is READING. */
-    TIDE__HTTP_ANSWER,    /* A handler is working, or its answer is being sent. */
+    TIDE__HTTP_RESPONSE,  /* A handler is working, or its answer is being sent. */
     TIDE__HTTP_STREAMS,   /* HTTP/2: calls are open. */
     TIDE__HTTP_LINGER, /* The answer is sent, and what the client still sends is discarded. Closing
                           at once could destroy the answer on its way. */
-    TIDE__HTTP_CUT     /* The socket is closed. A handler may still use the exchange. */
+    TIDE__HTTP_CLOSED  /* The socket is closed. A handler may still use the exchange. */
 };
 
 struct tide__http_link {
@@ -53,12 +53,12 @@ struct tide__http_conn {
     int64_t since_ms;
     size_t seen; /* Number of bytes in `in` that were searched for the end of the head. */
     struct tide_buf in;
-    struct tide__http_share
-        share;                    /* Memory reserved for a long head in `in`, or for a handshake. */
+    struct tide__http_reservation
+        reservation;              /* Memory reserved for a long head in `in`, or for a handshake. */
     struct tide_http_exchange *x; /* HTTP/1.1 only. */
     struct tide__http2 *h2;       /* gRPC only. NULL until the client sends something. */
     struct ssl_st *tls;           /* NULL: the connection is plain. */
-    struct tide_access_peer client; /* Constant while a password is checked. */
+    struct tide_auth_peer client; /* Constant while a password is checked. */
 };
 
 struct tide__http_loop {
@@ -114,7 +114,7 @@ void tide__http_conn_woken(struct tide_http_exchange *x, bool last);
 /* Checks the timeouts of a connection. May free conn. */
 void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms);
 /* Closes the socket, and tells the handler if there is one. May free conn. */
-void tide__http_conn_cut(struct tide__http_conn *conn);
+void tide__http_conn_close(struct tide__http_conn *conn);
 
 /* ---- request.c: the same for HTTP/1.1 and gRPC ---- */
 
@@ -183,12 +183,12 @@ void tide__http_io_close(struct tide__http_conn *conn);
 
 /* ---- tls.c ---- */
 
-enum tide__http_shake {
-    TIDE__HTTP_SHAKE_DONE,
-    TIDE__HTTP_SHAKE_READS,  /* The client has to send more, */
-    TIDE__HTTP_SHAKE_WRITES, /* or to receive more. */
-    TIDE__HTTP_SHAKE_PLAIN,  /* It does not use TLS, and has been told. */
-    TIDE__HTTP_SHAKE_BROKEN
+enum tide__http_handshake {
+    TIDE__HTTP_HANDSHAKE_DONE,
+    TIDE__HTTP_HANDSHAKE_READS,  /* The client has to send more, */
+    TIDE__HTTP_HANDSHAKE_WRITES, /* or to receive more. */
+    TIDE__HTTP_HANDSHAKE_PLAIN,  /* It does not use TLS, and has been told. */
+    TIDE__HTTP_HANDSHAKE_BROKEN
 };
 /* Returns whether new connections use TLS. */
 bool tide__http_tls_wanted(const struct tide_http_server *server);
@@ -196,7 +196,7 @@ bool tide__http_tls_wanted(const struct tide_http_server *server);
  * the connection must be closed; the client learns the reason in its next handshake. */
 bool tide__http_tls_admits(struct tide__http_conn *conn);
 /* Continues the handshake, as soon as the client has sent something. */
-enum tide__http_shake tide__http_tls_shake(struct tide__http_conn *conn);
+enum tide__http_handshake tide__http_tls_handshake(struct tide__http_conn *conn);
 /* Return the same as tide__http_io_read() and tide__http_io_write(). */
 ssize_t tide__http_tls_read(struct tide__http_conn *conn, void *to, size_t bytes_max);
 ssize_t tide__http_tls_write(struct tide__http_conn *conn, struct tide_slice a,

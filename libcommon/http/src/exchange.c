@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 /* A blocked write checks this often whether it must give up. */
-#define WAIT_LOOK_MS 100
+#define WAIT_POLL_MS 100
 
 /* ---- Creating and freeing ---- */
 
@@ -44,7 +44,7 @@ struct tide_slice tide__http_exchange_text(const struct tide_http_exchange *x)
 static void body_free(struct tide_http_exchange *x)
 {
     tide_buf_deinit(&x->body);
-    tide__http_share_shrink(&x->share, x->text_held);
+    tide__http_reservation_shrink(&x->reservation, x->text_held);
 }
 
 /* Must be the last step when an exchange is freed, because the server may be freed right
@@ -67,8 +67,8 @@ void tide__http_exchange_free(struct tide_http_exchange *x)
 
     tide__http_audit(x);
     tide_buf_deinit(&x->body);
-    tide__http_share_drop(&x->share);
-    tide__http_share_drop(&x->unsent_share);
+    tide__http_reservation_release(&x->reservation);
+    tide__http_reservation_release(&x->unsent_reservation);
     tide_identity_unref(x->identity);
     tide_buf_deinit(&x->path_text);
     tide_buf_deinit(&x->path_arg_text);
@@ -77,7 +77,7 @@ void tide__http_exchange_free(struct tide_http_exchange *x)
     tide_mem_free(x->params);
     tide_buf_deinit(&x->param_text);
     tide_buf_deinit(&x->headers);
-    tide_buf_deinit(&x->answer);
+    tide_buf_deinit(&x->response);
     tide_buf_deinit(&x->pending);
     tide_buf_deinit(&x->text);
     tide_buf_deinit(&x->sending);
@@ -89,22 +89,22 @@ void tide__http_exchange_free(struct tide_http_exchange *x)
     count_down(server);
 }
 
-static void gone_locked(struct tide_http_exchange *x)
+static void disconnected_locked(struct tide_http_exchange *x)
 {
-    if (atomic_exchange_explicit(&x->gone, true, memory_order_relaxed))
+    if (atomic_exchange_explicit(&x->disconnected, true, memory_order_relaxed))
         return;
-    tide_metric_add(&tide__http_clients_gone, 1);
-    if (x->gone_fn != NULL)
-        x->gone_fn(x->gone_context);
-    x->gone_fn = NULL;
+    tide_metric_add(&tide__http_clients_disconnected, 1);
+    if (x->disconnect_fn != NULL)
+        x->disconnect_fn(x->disconnect_context);
+    x->disconnect_fn = NULL;
     if (x->state == TIDE__HTTP_STREAMING)
         pthread_cond_broadcast(&x->drained);
 }
 
-void tide__http_exchange_gone(struct tide_http_exchange *x)
+void tide__http_exchange_disconnected(struct tide_http_exchange *x)
 {
     pthread_mutex_lock(&x->lock);
-    gone_locked(x);
+    disconnected_locked(x);
     pthread_mutex_unlock(&x->lock);
 }
 
@@ -148,7 +148,7 @@ struct tide_slice tide_http_header(const struct tide_http_exchange *x, const cha
     struct tide_slice value;
 
     while (tide__http_field_next(&fields, &at, &value))
-        if (tide__http_same_text(at, wanted))
+        if (tide__http_equal_fold(at, wanted))
             return value;
     return (struct tide_slice){NULL, 0};
 }
@@ -158,7 +158,7 @@ struct tide_slice tide_http_tenant(const struct tide_http_exchange *x)
     return x->tenant;
 }
 
-struct tide_slice tide__http_payer(const struct tide_http_exchange *x)
+struct tide_slice tide__http_billed_tenant(const struct tide_http_exchange *x)
 {
     struct tide_slice rest = x->tenant, first = x->tenant;
 
@@ -171,19 +171,19 @@ struct tide_slice tide_http_user(const struct tide_http_exchange *x)
     return x->identity != NULL ? tide_identity_name(x->identity) : (struct tide_slice){NULL, 0};
 }
 
-bool tide_http_gone(const struct tide_http_exchange *x)
+bool tide_http_disconnected(const struct tide_http_exchange *x)
 {
-    return atomic_load_explicit(&x->gone, memory_order_relaxed);
+    return atomic_load_explicit(&x->disconnected, memory_order_relaxed);
 }
 
-void tide_http_on_gone(struct tide_http_exchange *x, void (*fn)(void *context), void *context)
+void tide_http_on_disconnect(struct tide_http_exchange *x, void (*fn)(void *context), void *context)
 {
     pthread_mutex_lock(&x->lock);
-    if (atomic_load_explicit(&x->gone, memory_order_relaxed)) {
+    if (atomic_load_explicit(&x->disconnected, memory_order_relaxed)) {
         fn(context);
     } else {
-        x->gone_fn = fn;
-        x->gone_context = context;
+        x->disconnect_fn = fn;
+        x->disconnect_context = context;
     }
     pthread_mutex_unlock(&x->lock);
 }
@@ -211,7 +211,7 @@ void tide_http_add_header(struct tide_http_exchange *x, const char *name, const 
 
 static void set_head(struct tide_http_exchange *x, int status, const char *content_type)
 {
-    TIDE_ASSERT(x->state != TIDE__HTTP_ANSWERED);
+    TIDE_ASSERT(x->state != TIDE__HTTP_RESPONDED);
     TIDE_ASSERT(x->state != TIDE__HTTP_STREAMING);
     x->status = status;
     if (content_type != NULL)
@@ -238,16 +238,16 @@ void tide_http_respond(struct tide_http_exchange *x, int status, const char *con
     body_free(x); /* Freed now, because a slow client may take long to read the answer. */
     if (refuse_malformed(x)) {
         tide_buf_deinit(body);
-        tide__http_answer_refusal(x);
+        tide__http_respond_refusal(x);
         return;
     }
     tide__http_compress_whole(x, content_type, body);
     pthread_mutex_lock(&x->lock);
     set_head(x, status, content_type);
-    x->answer = *body;
+    x->response = *body;
     *body = (struct tide_buf){0};
-    x->gone_fn = NULL;
-    x->state = TIDE__HTTP_ANSWERED;
+    x->disconnect_fn = NULL;
+    x->state = TIDE__HTTP_RESPONDED;
     tide__http_loop_wake_unlock(x); /* From here on x may have been freed. */
 }
 
@@ -261,8 +261,8 @@ void tide_http_begin(struct tide_http_exchange *x, int status, const char *conte
     pthread_mutex_lock(&x->lock);
     set_head(x, status, content_type);
     tide_cond_init(&x->drained);
-    x->unsent_share.purse = &x->server->purses[TIDE__HTTP_PURSE_ANSWERS];
-    x->unsent_share.place = x->share.place;
+    x->unsent_reservation.quota = &x->server->quotas[TIDE__HTTP_QUOTA_RESPONSES];
+    x->unsent_reservation.bucket = x->reservation.bucket;
     x->waiting = true; /* The event loop must be woken when there is something to send. */
     x->state = TIDE__HTTP_STREAMING;
     pthread_mutex_unlock(&x->lock);
@@ -272,13 +272,13 @@ void tide_http_begin(struct tide_http_exchange *x, int status, const char *conte
  * receive some first. */
 static size_t stream_room(struct tide_http_exchange *x, size_t wanted)
 {
-    struct tide__http_share *share = &x->unsent_share;
+    struct tide__http_reservation *reservation = &x->unsent_reservation;
 
     if (x->unsent + wanted > TIDE__HTTP_STREAM_BYTES_MAX)
         wanted =
             x->unsent < TIDE__HTTP_STREAM_BYTES_MAX ? TIDE__HTTP_STREAM_BYTES_MAX - x->unsent : 0;
     if (x->unsent + wanted <= TIDE__HTTP_STREAM_BYTES_MIN ||
-        tide__http_share_grow(share, x->unsent + wanted))
+        tide__http_reservation_grow(reservation, x->unsent + wanted))
         return wanted;
     return x->unsent < TIDE__HTTP_STREAM_BYTES_MIN ? TIDE__HTTP_STREAM_BYTES_MIN - x->unsent : 0;
 }
@@ -292,8 +292,8 @@ static void wake_locked(struct tide_http_exchange *x)
     }
 }
 
-void tide_http_bound_writes(struct tide_http_exchange *x, int64_t deadline_ms,
-                            const _Atomic bool *canceled)
+void tide_http_set_write_deadline(struct tide_http_exchange *x, int64_t deadline_ms,
+                                  const _Atomic bool *canceled)
 {
     x->deadline_ms = deadline_ms;
     x->canceled = canceled;
@@ -302,7 +302,7 @@ void tide_http_bound_writes(struct tide_http_exchange *x, int64_t deadline_ms,
 /* Returns why a blocked write must give up, or TIDE_OK. */
 static enum tide_err check_wait(const struct tide_http_exchange *x)
 {
-    if (tide_http_gone(x) ||
+    if (tide_http_disconnected(x) ||
         (x->canceled != NULL && atomic_load_explicit(x->canceled, memory_order_relaxed)))
         return TIDE_ERR_CANCELED;
     if (x->deadline_ms > 0 && tide_clock_mono_ms() > x->deadline_ms)
@@ -316,7 +316,7 @@ static void wait_locked(struct tide_http_exchange *x, bool *stalls)
 {
     const size_t unsent = x->unsent;
 
-    tide_cond_wait_ms(&x->drained, &x->lock, WAIT_LOOK_MS);
+    tide_cond_wait_ms(&x->drained, &x->lock, WAIT_POLL_MS);
     if (*stalls || x->unsent < unsent)
         return;
     pthread_mutex_unlock(&x->lock);
@@ -325,7 +325,7 @@ static void wait_locked(struct tide_http_exchange *x, bool *stalls)
 }
 
 /* Passes bytes to the event loop, which sends them unchanged. */
-static enum tide_err hand_over(struct tide_http_exchange *x, struct tide_slice bytes)
+static enum tide_err enqueue_bytes(struct tide_http_exchange *x, struct tide_slice bytes)
 {
     enum tide_err err = TIDE_OK;
     bool stalls = false;
@@ -336,7 +336,7 @@ static enum tide_err hand_over(struct tide_http_exchange *x, struct tide_slice b
     while (bytes.len > 0 && err == TIDE_OK) {
         const size_t now = stream_room(x, bytes.len);
 
-        if (tide_http_gone(x)) {
+        if (tide_http_disconnected(x)) {
             err = TIDE_ERR_CANCELED;
         } else if (now == 0) {
             err = check_wait(x);
@@ -352,7 +352,7 @@ static enum tide_err hand_over(struct tide_http_exchange *x, struct tide_slice b
     }
     pthread_mutex_unlock(&x->lock);
     if (stalls)
-        tide__http_pool_go_on();
+        tide__http_pool_resume();
     return err;
 }
 
@@ -362,20 +362,20 @@ static enum tide_err encode(struct tide_http_exchange *x, struct tide_slice byte
 
     x->encoded.len = 0;
     err = tide__http_encode(x->encoder, bytes, last, &x->encoded);
-    return err == TIDE_OK ? hand_over(x, tide_buf_view(&x->encoded)) : err;
+    return err == TIDE_OK ? enqueue_bytes(x, tide_buf_view(&x->encoded)) : err;
 }
 
 enum tide_err tide_http_write(struct tide_http_exchange *x, struct tide_slice bytes)
 {
     if (x->is_replaced)
         return TIDE_ERR_CANCELED;
-    return x->encoder != NULL ? encode(x, bytes, false) : hand_over(x, bytes);
+    return x->encoder != NULL ? encode(x, bytes, false) : enqueue_bytes(x, bytes);
 }
 
 void tide_http_end(struct tide_http_exchange *x, bool complete)
 {
     if (x->is_replaced) {
-        tide__http_answer_refusal(x);
+        tide__http_respond_refusal(x);
         return;
     }
     if (x->encoder != NULL && complete)
@@ -386,7 +386,7 @@ void tide_http_end(struct tide_http_exchange *x, bool complete)
     TIDE_ASSERT(!x->ended);
     x->ended = true;
     x->complete = complete && !x->pending.failed;
-    x->gone_fn = NULL;
+    x->disconnect_fn = NULL;
     tide__http_loop_wake_unlock(x); /* From here on x may have been freed. */
 }
 
@@ -431,17 +431,17 @@ static const char *refusal_body(struct tide_http_exchange *x, struct tide_buf *b
     return type;
 }
 
-void tide__http_answer_refusal(struct tide_http_exchange *x)
+void tide__http_respond_refusal(struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
     const char *type = refusal_body(x, &body);
 
     pthread_mutex_lock(&x->lock);
     set_head(x, x->refused, type);
-    x->answer = body;
-    x->gone_fn = NULL;
-    x->state = TIDE__HTTP_ANSWERED;
-    if (x->handed)
+    x->response = body;
+    x->disconnect_fn = NULL;
+    x->state = TIDE__HTTP_RESPONDED;
+    if (x->dispatched)
         tide__http_loop_wake_unlock(x);
     else
         pthread_mutex_unlock(&x->lock);

@@ -104,7 +104,7 @@ static bool has_type(const struct tide_http_exchange *x, const char *wanted)
     size_t len = strlen(wanted);
 
     if (type.len < len ||
-        !tide__http_same_text((struct tide_slice){type.ptr, len}, tide_slice_str(wanted)))
+        !tide__http_equal_fold((struct tide_slice){type.ptr, len}, tide_slice_str(wanted)))
         return false;
     return type.len == len || type.ptr[len] == ';' || type.ptr[len] == ' ';
 }

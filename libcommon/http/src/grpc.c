@@ -51,11 +51,11 @@ static nghttp2_nv header(const char *name, const char *value)
 }
 
 /* Gives nghttp2 the next part of the answer's message, and the status after the last one. */
-static ssize_t read_answer(nghttp2_session *session, int32_t id, uint8_t *to, size_t room,
-                           uint32_t *flags, nghttp2_data_source *source, void *context)
+static ssize_t read_response(nghttp2_session *session, int32_t id, uint8_t *to, size_t room,
+                             uint32_t *flags, nghttp2_data_source *source, void *context)
 {
     struct tide__http_stream *stream = source->ptr;
-    const struct tide_buf *message = &stream->x->answer;
+    const struct tide_buf *message = &stream->x->response;
     const uint8_t prefix[TIDE__GRPC_PREFIX_BYTES] = {
         0, (uint8_t)(message->len >> 24), (uint8_t)(message->len >> 16),
         (uint8_t)(message->len >> 8), (uint8_t)message->len};
@@ -94,16 +94,16 @@ static bool is_grpc(const struct tide_http_exchange *x)
     struct tide_slice type = tide_http_header(x, "Content-Type");
 
     type = tide__http_list_next(&type, ';');
-    return tide__http_same_text(type, TIDE_SLICE("application/grpc")) ||
-           tide__http_same_text(type, TIDE_SLICE("application/grpc+proto"));
+    return tide__http_equal_fold(type, TIDE_SLICE("application/grpc")) ||
+           tide__http_equal_fold(type, TIDE_SLICE("application/grpc+proto"));
 }
 
 /* Sends the answer of the exchange. An error has no message, so flow control cannot delay it. */
-static void answer(struct tide__http_stream *stream)
+static void response(struct tide__http_stream *stream)
 {
     struct tide_http_exchange *x = stream->x;
     nghttp2_session *session = stream->h2->session;
-    const nghttp2_data_provider message = {.source.ptr = stream, .read_callback = read_answer};
+    const nghttp2_data_provider message = {.source.ptr = stream, .read_callback = read_response};
     char status[16], text[3 * TEXT_BYTES_MAX + 1];
     /* Other clients would take 200 for a success. */
     nghttp2_nv headers[5] = {header(":status", x->status != 415 || is_grpc(x) ? "200" : "415"),
@@ -111,28 +111,28 @@ static void answer(struct tide__http_stream *stream)
                              header("grpc-accept-encoding", "identity,gzip,zstd")};
     size_t count = 3;
 
-    if (x->answer.failed)
+    if (x->response.failed)
         x->status = 503;
     if (x->status != 200) {
         snprintf(status, sizeof(status), "%d", (int)status_of(x));
-        encode_text(x->answer.failed ? TIDE_SLICE("out of memory") : tide_buf_view(&x->answer),
+        encode_text(x->response.failed ? TIDE_SLICE("out of memory") : tide_buf_view(&x->response),
                     text);
         headers[count++] = header("grpc-status", status);
         headers[count++] = header("grpc-message", text);
     }
-    stream->answered_ms = tide_clock_mono_ms();
-    tide__http_count_answer(x, x->status);
+    stream->responded_ms = tide_clock_mono_ms();
+    tide__http_count_response(x, x->status);
     if (nghttp2_submit_response(session, stream->id, headers, count,
                                 x->status == 200 ? &message : NULL) != 0)
         (void)nghttp2_submit_rst_stream(session, 0, stream->id, NGHTTP2_INTERNAL_ERROR);
 }
 
-static void answer_if_refused(struct tide__http_stream *stream)
+static void respond_if_refused(struct tide__http_stream *stream)
 {
     if (stream->x->refused == 0)
         return;
-    tide__http_answer_refusal(stream->x);
-    answer(stream);
+    tide__http_respond_refusal(stream->x);
+    response(stream);
 }
 
 /* ---- Requests ---- */
@@ -179,14 +179,14 @@ static struct tide_http_exchange *exchange_new(const struct tide__http2 *h2)
 
 static bool is_receiving(const struct tide__http_stream *stream)
 {
-    return stream->x != NULL && !stream->x->handed && stream->answered_ms == 0;
+    return stream->x != NULL && !stream->x->dispatched && stream->responded_ms == 0;
 }
 
 /* Receives the message of a call whose sender is known. */
 static void receive(struct tide__http_stream *stream)
 {
     tide__http_request_check(stream->x);
-    answer_if_refused(stream);
+    respond_if_refused(stream);
     if (stream->ended)
         tide__grpc_end(stream);
 }
@@ -253,7 +253,7 @@ void tide__grpc_data(struct tide__http_stream *stream, struct tide_slice bytes)
         tide__http_body_add(x, bytes);
         x->body_left -= bytes.len;
     }
-    answer_if_refused(stream);
+    respond_if_refused(stream);
 }
 
 void tide__grpc_end(struct tide__http_stream *stream)
@@ -263,7 +263,7 @@ void tide__grpc_end(struct tide__http_stream *stream)
     if (stream->prefix_len < TIDE__GRPC_PREFIX_BYTES || stream->x->body_left > 0)
         tide__http_refuse(stream->x, 400, "the call has ended before its message was complete");
     if (!tide__http_request_queue(stream->x))
-        answer_if_refused(stream);
+        respond_if_refused(stream);
 }
 
 void tide__grpc_continue(struct tide__http_stream *stream)
@@ -271,7 +271,7 @@ void tide__grpc_continue(struct tide__http_stream *stream)
     if (stream->x->state == TIDE__HTTP_LOGGED_IN)
         receive(stream);
     else
-        answer(stream);
+        response(stream);
 }
 
 bool tide__grpc_expire(struct tide__http_stream *stream, int64_t now_ms)
@@ -281,8 +281,8 @@ bool tide__grpc_expire(struct tide__http_stream *stream, int64_t now_ms)
     const char *why;
     int status;
 
-    if (stream->answered_ms != 0 && now_ms - stream->answered_ms > idle_ms) {
-        stream->answered_ms = now_ms;
+    if (stream->responded_ms != 0 && now_ms - stream->responded_ms > idle_ms) {
+        stream->responded_ms = now_ms;
         return nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_CANCEL) == 0;
     }
     if (!is_receiving(stream))
@@ -291,7 +291,7 @@ bool tide__grpc_expire(struct tide__http_stream *stream, int64_t now_ms)
     if (status == 0)
         return false;
     tide__http_refuse(stream->x, status, "%s", why);
-    answer_if_refused(stream);
+    respond_if_refused(stream);
     return true;
 }
 

@@ -44,8 +44,8 @@ static void stream_free(struct tide__http_stream *stream)
 static void stream_close(struct tide__http_stream *stream)
 {
     stream->id = 0;
-    if (stream->x != NULL && stream->x->handed)
-        tide__http_exchange_gone(stream->x);
+    if (stream->x != NULL && stream->x->dispatched)
+        tide__http_exchange_disconnected(stream->x);
     else
         stream_free(stream);
 }
@@ -300,14 +300,14 @@ static bool account_head(struct tide__http2 *h2, const uint8_t frame[FRAME_HEAD_
         return true;
     if ((frame[4] & NGHTTP2_FLAG_END_HEADERS) != 0) {
         h2->head_ms = 0;
-        tide__http_share_drop(&conn->share);
+        tide__http_reservation_release(&conn->reservation);
         return true;
     }
     if (h2->head_ms == 0)
         h2->head_ms = tide_clock_mono_ms();
-    conn->share.purse = &conn->loop->server->purses[TIDE__HTTP_PURSE_OTHERS];
-    conn->share.place = conn->address;
-    return tide__http_share_grow(&conn->share, OPEN_HEAD_BYTES);
+    conn->reservation.quota = &conn->loop->server->quotas[TIDE__HTTP_QUOTA_OTHERS];
+    conn->reservation.bucket = conn->address;
+    return tide__http_reservation_grow(&conn->reservation, OPEN_HEAD_BYTES);
 }
 
 /* Passes the first frame of bytes to nghttp2, or the preface that comes before all frames. Returns
@@ -470,6 +470,6 @@ void tide__http2_close(struct tide__http_conn *conn)
     forget_head(h2);
     tide_buf_deinit(&h2->out);
     tide_buf_deinit(&conn->in);
-    tide__http_share_drop(&conn->share);
+    tide__http_reservation_release(&conn->reservation);
     free_if_unused(h2);
 }

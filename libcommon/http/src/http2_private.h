@@ -24,7 +24,7 @@ struct tide__http_stream {
     struct tide_http_exchange *x; /* NULL until the head is complete. */
     int32_t id;                   /* 0: the stream is closed. */
     bool ended;                   /* The client has sent all of the request. */
-    int64_t answered_ms;          /* When the answer was submitted (monotonic); 0: not yet. */
+    int64_t responded_ms;         /* When the answer was submitted (monotonic); 0: not yet. */
     uint8_t prefix[TIDE__GRPC_PREFIX_BYTES];
     size_t prefix_len; /* Bytes of the request's prefix that have arrived. */
     size_t sent;       /* Bytes of the answer's message that were sent, with its prefix. */

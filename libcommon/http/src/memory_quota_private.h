@@ -7,34 +7,34 @@
 #include <stdatomic.h>
 
 /* Holders whose names have the same hash share one place, and thus one limit. */
-#define TIDE__HTTP_PURSE_PLACES 1024u
+#define TIDE__HTTP_QUOTA_BUCKETS 1024u
 
 /* A holder may have at most three times as much as is still free afterwards. So a single one gets
  * three quarters, two get three sevenths each, and another one always finds some memory. */
-struct tide__http_purse {
+struct tide__http_quota {
     uint64_t bytes_max;
     /* Relaxed: these counters limit memory but order nothing. */
     atomic_uint_fast64_t bytes;
-    atomic_uint_fast64_t held[TIDE__HTTP_PURSE_PLACES];
+    atomic_uint_fast64_t held[TIDE__HTTP_QUOTA_BUCKETS];
 };
 
 /* The part of the memory that one request or connection has taken. */
-struct tide__http_share {
-    struct tide__http_purse *purse; /* NULL if nothing has been taken yet. */
-    uint32_t place;
+struct tide__http_reservation {
+    struct tide__http_quota *quota; /* NULL if nothing has been taken yet. */
+    uint32_t bucket;
     size_t bytes;
 };
 
 /* Returns the place of a holder: a tenant or an address. */
-uint32_t tide__http_purse_place(struct tide_slice name);
+uint32_t tide__http_quota_bucket(struct tide_slice name);
 /* Enlarges the share to `bytes` in total. Returns false, and changes nothing, if this holder cannot
  * have that much now. If nothing else is taken, it can have everything. */
-bool tide__http_share_grow(struct tide__http_share *share, size_t bytes);
+bool tide__http_reservation_grow(struct tide__http_reservation *reservation, size_t bytes);
 /* Reduces the share to `bytes`. */
-void tide__http_share_shrink(struct tide__http_share *share, size_t bytes);
-static inline void tide__http_share_drop(struct tide__http_share *share)
+void tide__http_reservation_shrink(struct tide__http_reservation *reservation, size_t bytes);
+static inline void tide__http_reservation_release(struct tide__http_reservation *reservation)
 {
-    tide__http_share_shrink(share, 0);
+    tide__http_reservation_shrink(reservation, 0);
 }
 
 #endif

@@ -26,7 +26,7 @@ static struct tide_metric requests[TIDE_HTTP_POOL_COUNT + 1][CLASS_COUNT] = {
     }
 #define QUEUE_SECONDS(pool_)                                                                       \
     {                                                                                              \
-        .name = "tide_http_queue_seconds", .labels = "pool=\"" pool_ "\"",                         \
+        .name = "tide_http_queue_duration_seconds", .labels = "pool=\"" pool_ "\"",                \
         .help = "Time from the last byte of an HTTP request to its handler.",                      \
         .type = TIDE_METRIC_HISTOGRAM, .bounds = tide_metric_seconds,                              \
         .bound_count = TIDE_METRIC_SECONDS_COUNT                                                   \
@@ -51,12 +51,12 @@ struct tide_metric tide__http_timeouts = {
     .help = "HTTP connections cut because a request did not come whole in time.",
     .type = TIDE_METRIC_COUNTER};
 struct tide_metric tide__http_handshakes_failed = {
-    .name = "tide_http_handshakes_failed_total",
+    .name = "tide_http_tls_handshake_failures_total",
     .labels = "",
     .help = "HTTPS connections that ended before client and server had agreed on keys.",
     .type = TIDE_METRIC_COUNTER};
-struct tide_metric tide__http_clients_gone = {
-    .name = "tide_http_clients_gone_total",
+struct tide_metric tide__http_clients_disconnected = {
+    .name = "tide_http_client_disconnects_total",
     .labels = "",
     .help = "HTTP clients that went before their answer was complete.",
     .type = TIDE_METRIC_COUNTER};
@@ -74,11 +74,11 @@ void tide__http_metrics_register(void)
     tide_metric_register(&tide__http_connections_refused);
     tide_metric_register(&tide__http_timeouts);
     tide_metric_register(&tide__http_handshakes_failed);
-    tide_metric_register(&tide__http_clients_gone);
-    tide_metrics_register("tide_access_");
+    tide_metric_register(&tide__http_clients_disconnected);
+    tide_metrics_register("tide_auth_");
 }
 
-void tide__http_count_answer(const struct tide_http_exchange *x, int status)
+void tide__http_count_response(const struct tide_http_exchange *x, int status)
 {
     int row = x->route == NULL ? TIDE_HTTP_POOL_COUNT : (int)x->route->route.pool;
     int column = status / 100 - 2;

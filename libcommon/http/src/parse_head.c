@@ -35,7 +35,7 @@ static uint8_t lower(uint8_t c)
     return c >= 'A' && c <= 'Z' ? (uint8_t)(c + 0x20) : c;
 }
 
-bool tide__http_same_text(struct tide_slice a, struct tide_slice b)
+bool tide__http_equal_fold(struct tide_slice a, struct tide_slice b)
 {
     if (a.len != b.len)
         return false;
@@ -197,9 +197,9 @@ static void parse_connection(struct tide_slice value, struct tide__http_head *ou
     while (value.len > 0) {
         const struct tide_slice option = tide__http_list_next(&value, ',');
 
-        if (tide__http_same_text(option, TIDE_SLICE("keep-alive")))
+        if (tide__http_equal_fold(option, TIDE_SLICE("keep-alive")))
             out->keeps_alive = true;
-        closes = closes || tide__http_same_text(option, TIDE_SLICE("close"));
+        closes = closes || tide__http_equal_fold(option, TIDE_SLICE("close"));
     }
     if (closes)
         out->keeps_alive = false;
@@ -213,7 +213,7 @@ static int parse_single(enum single_header which, struct tide_slice value,
         return 400;
     }
     if (which == TRANSFER_ENCODING) {
-        if (!tide__http_same_text(value, TIDE_SLICE("chunked"))) {
+        if (!tide__http_equal_fold(value, TIDE_SLICE("chunked"))) {
             tide_diag_set(diag, "transfer encoding is not supported");
             return 501;
         }
@@ -229,7 +229,7 @@ static int parse_field(struct tide_slice name, struct tide_slice value,
                        struct tide_diag *diag)
 {
     for (unsigned i = 0; i < SINGLE_HEADERS; i++) {
-        if (!tide__http_same_text(name, tide_slice_str(single_headers[i])))
+        if (!tide__http_equal_fold(name, tide_slice_str(single_headers[i])))
             continue;
         if (seen[i].ptr != NULL && i >= CONTENT_TYPE && tide_slice_eq(seen[i], value))
             return 0;
@@ -240,10 +240,10 @@ static int parse_field(struct tide_slice name, struct tide_slice value,
         seen[i] = value;
         return parse_single((enum single_header)i, value, out, diag);
     }
-    if (tide__http_same_text(name, TIDE_SLICE("Connection"))) {
+    if (tide__http_equal_fold(name, TIDE_SLICE("Connection"))) {
         parse_connection(value, out);
-    } else if (tide__http_same_text(name, TIDE_SLICE("Expect"))) {
-        out->expects_continue = tide__http_same_text(value, TIDE_SLICE("100-continue"));
+    } else if (tide__http_equal_fold(name, TIDE_SLICE("Expect"))) {
+        out->expects_continue = tide__http_equal_fold(value, TIDE_SLICE("100-continue"));
         if (!out->expects_continue) {
             tide_diag_set(diag, "only 100-continue can be expected");
             return 417;

@@ -3,7 +3,7 @@
 #include "tide/base/mem.h"
 
 /* Each key may fill three quarters of the queue, so that others find room. */
-static uint32_t share(const struct tide__http_queue *queue)
+static uint32_t reservation(const struct tide__http_queue *queue)
 {
     return queue->max - queue->max / 4;
 }
@@ -44,7 +44,7 @@ bool tide__http_queue_push(struct tide__http_queue *queue, struct tide_slice key
         lane = lane_at(queue, queue->lane_count++);
         *lane = (struct tide__http_lane){.key = key, .head = x, .tail = x, .count = 1};
     } else {
-        if (key.len > 0 && lane->count >= share(queue))
+        if (key.len > 0 && lane->count >= reservation(queue))
             return false;
         lane->tail->queue_next = x;
         lane->tail = x;

@@ -27,7 +27,7 @@ bool tide__http_body_room(struct tide_http_exchange *x, size_t len)
     size_t wanted = x->body.capacity * 2;
     uint8_t *moved;
 
-    if (!tide__http_share_grow(&x->share, x->text_held + needed)) {
+    if (!tide__http_reservation_grow(&x->reservation, x->text_held + needed)) {
         tide__http_refuse(x, 503, "the memory for request bodies is used up");
         return false;
     }
@@ -54,7 +54,7 @@ bool tide__http_body_room(struct tide_http_exchange *x, size_t len)
  * never be accepted, so their senders must not be told to try again. */
 static size_t body_bytes_max(const struct tide_http_exchange *x)
 {
-    const uint64_t all = x->share.purse->bytes_max;
+    const uint64_t all = x->reservation.quota->bytes_max;
     const uint64_t room = all > x->text_held ? all - x->text_held : 0;
     const size_t allowed = x->route != NULL ? x->route->route.body_bytes_max : 0;
 
@@ -85,39 +85,40 @@ void tide__http_body_add(struct tide_http_exchange *x, struct tide_slice bytes)
 bool tide__http_request_log_in(struct tide_http_exchange *x)
 {
     /* Meanwhile a long head uses the share of the client's address. */
-    x->share.purse = &x->server->purses[TIDE__HTTP_PURSE_OTHERS];
-    x->share.place = x->conn->address;
+    x->reservation.quota = &x->server->quotas[TIDE__HTTP_QUOTA_OTHERS];
+    x->reservation.bucket = x->conn->address;
     /* A stopping server waits for no further threads. */
     if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0)
         tide__http_refuse(x, 503, "shutting down");
     else if (x->head_bytes > TIDE__HTTP_SCRATCH_BYTES &&
-             !tide__http_share_grow(&x->share, x->head_bytes))
+             !tide__http_reservation_grow(&x->reservation, x->head_bytes))
         tide__http_refuse(x, 503, "the memory for long requests is used up");
     if (x->refused != 0)
         return false;
-    x->handed = true;
+    x->dispatched = true;
     if (tide__http_log_in(x))
         return true;
-    x->handed = false;
+    x->dispatched = false;
     tide__http_refuse(x, 503, "too many passwords are being checked");
     return false;
 }
 
 /* Determines whose share of memory the request uses: that of its tenant. A refused one, whose
  * sender may be a stranger, uses that of the client's address. */
-static void open_share(struct tide_http_exchange *x)
+static void open_reservation(struct tide_http_exchange *x)
 {
     const bool writes = x->route != NULL && x->route->route.pool == TIDE_HTTP_POOL_WRITE;
 
-    tide__http_share_drop(&x->share);
-    x->share.purse = &x->server->purses[writes ? TIDE__HTTP_PURSE_WRITES : TIDE__HTTP_PURSE_OTHERS];
-    x->share.place =
-        x->refused != 0 ? x->conn->address : tide__http_purse_place(tide__http_payer(x));
+    tide__http_reservation_release(&x->reservation);
+    x->reservation.quota =
+        &x->server->quotas[writes ? TIDE__HTTP_QUOTA_WRITES : TIDE__HTTP_QUOTA_OTHERS];
+    x->reservation.bucket =
+        x->refused != 0 ? x->conn->address : tide__http_quota_bucket(tide__http_billed_tenant(x));
     if (x->stream != NULL)
         x->text_held = x->head_bytes + CALL_BYTES;
     else if (x->head_bytes > TIDE__HTTP_SCRATCH_BYTES)
         x->text_held = x->head_bytes;
-    if (!tide__http_share_grow(&x->share, x->text_held))
+    if (!tide__http_reservation_grow(&x->reservation, x->text_held))
         tide__http_refuse(x, 503, "the memory for %s is used up",
                           x->stream != NULL ? "open calls" : "long requests");
 }
@@ -125,8 +126,8 @@ static void open_share(struct tide_http_exchange *x)
 void tide__http_request_check(struct tide_http_exchange *x)
 {
     x->state = TIDE__HTTP_READING; /* No other thread has the exchange. */
-    tide__http_guard(x);
-    open_share(x);
+    tide__http_authorize(x);
+    open_reservation(x);
     if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0)
         tide__http_refuse(x, 503, "shutting down");
     tide__http_body_check_length(x);
@@ -143,10 +144,10 @@ bool tide__http_request_queue(struct tide_http_exchange *x)
     x->queued_ns = tide_clock_mono_ns();
     x->id = atomic_fetch_add_explicit(&server->last_id, 1, memory_order_relaxed) + 1;
     x->state = TIDE__HTTP_RUNNING; /* No other thread has the exchange yet. */
-    x->handed = true;
+    x->dispatched = true;
     if (tide__http_pool_push(&server->pools[pool], x))
         return true;
-    x->handed = false;
+    x->dispatched = false;
     x->state = TIDE__HTTP_READING;
     tide_metric_add(&tide__http_queue_full[pool], 1);
     tide__http_refuse(x, 503, "too many requests are waiting");
@@ -158,14 +159,15 @@ bool tide__http_request_queue(struct tide_http_exchange *x)
 /* Returns whether a body arrives too slowly for the memory it holds, which others may need. */
 static bool is_too_slow(struct tide_http_exchange *x, int64_t now_ms)
 {
-    const size_t came = x->body.len - x->looked_len;
+    const size_t came = x->body.len - x->rate_checked_len;
 
-    if (x->looked_ms == 0)
-        x->looked_ms = x->started_ms;
-    if (now_ms - x->looked_ms < (int64_t)x->server->options.request_timeout_s * 1000 / LEAST_PARTS)
+    if (x->rate_checked_ms == 0)
+        x->rate_checked_ms = x->started_ms;
+    if (now_ms - x->rate_checked_ms <
+        (int64_t)x->server->options.request_timeout_s * 1000 / LEAST_PARTS)
         return false;
-    x->looked_ms = now_ms;
-    x->looked_len = x->body.len;
+    x->rate_checked_ms = now_ms;
+    x->rate_checked_len = x->body.len;
     return x->body.len > BODY_BYTES_FIRST && came < LEAST_BYTES;
 }
 

@@ -38,7 +38,7 @@ enum tide_err tide__http_routes_init(struct tide_http_server *server,
         if (route->path[0] != '/' || route->handler == NULL ||
             (unsigned)route->pool >= TIDE_HTTP_POOL_COUNT)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "route \"%s\" is not usable", route->path);
-        if (route->needs <= TIDE_HTTP_UNDECLARED || route->needs >= TIDE_HTTP_NEEDS_COUNT)
+        if (route->needs <= TIDE_HTTP_UNDECLARED || route->needs >= TIDE_HTTP_PERMISSION_COUNT)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "route \"%s\" does not declare what it needs", route->path);
         bytes += strlen(route->path) + strlen(route->methods) + 2;
@@ -75,18 +75,18 @@ void tide__http_routes_deinit(struct tide_http_server *server)
     tide_mem_free(server->route_text);
 }
 
-void tide_http_routes_show(const struct tide_http_exchange *x, struct tide_json *json)
+void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json *json)
 {
     const struct tide_http_server *server = x->server;
-    static const char *const needs[TIDE_HTTP_NEEDS_COUNT] = {"",
-                                                             "nothing",
-                                                             "user",
-                                                             "read",
-                                                             "read of all tenants",
-                                                             "write",
-                                                             "rules",
-                                                             "admin",
-                                                             "admin of all tenants"};
+    static const char *const needs[TIDE_HTTP_PERMISSION_COUNT] = {"",
+                                                                  "nothing",
+                                                                  "user",
+                                                                  "read",
+                                                                  "read of all tenants",
+                                                                  "write",
+                                                                  "rules",
+                                                                  "admin",
+                                                                  "admin of all tenants"};
 
     tide_json_array_begin(json);
     for (size_t i = 0; i < server->options.route_count; i++) {

@@ -68,9 +68,9 @@ static void begin(struct tide__http_loop *loop, struct tide_http_exchange *x, bo
     const bool draining =
         atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0;
 
-    if (x->headers.failed || x->answer.failed) { /* There was no memory for headers or body. */
+    if (x->headers.failed || x->response.failed) { /* There was no memory for headers or body. */
         tide_buf_deinit(&x->headers);
-        tide_buf_deinit(&x->answer);
+        tide_buf_deinit(&x->response);
         x->status = 503;
         tide_buf_str(&x->headers, "Retry-After: 1\r\n");
     }
@@ -79,18 +79,18 @@ static void begin(struct tide__http_loop *loop, struct tide_http_exchange *x, bo
     tide_buf_printf(text, "HTTP/1.1 %d %s\r\nDate: %s\r\n", x->status, reason_of(x->status),
                     date_now(loop));
     tide_buf_slice(text, tide_buf_view(&x->headers));
-    if (x->server->options.access != NULL)
-        tide_access_headers(x->server->options.access, tide_buf_view(&x->headers), text);
+    if (x->server->options.auth != NULL)
+        tide_auth_headers(x->server->options.auth, tide_buf_view(&x->headers), text);
     if (in_pieces && !x->head.is_1_0)
         tide_buf_str(text, "Transfer-Encoding: chunked\r\n");
     else if (!in_pieces && has_body(x->status))
-        tide_buf_printf(text, "Content-Length: %zu\r\n", x->answer.len);
+        tide_buf_printf(text, "Content-Length: %zu\r\n", x->response.len);
     if (x->closes || draining)
         tide_buf_str(text, "Connection: close\r\n");
     else if (x->head.is_1_0)
         tide_buf_str(text, "Connection: keep-alive\r\n");
     tide_buf_str(text, "\r\n");
-    tide__http_count_answer(x, x->status);
+    tide__http_count_response(x, x->status);
     x->begun = true;
 }
 
@@ -110,8 +110,8 @@ static enum next next_whole(struct tide_http_exchange *x)
     if (!x->begun)
         begin(x->loop, x, false);
     if (!is_head(x) && has_body(x->status)) {
-        x->sending = x->answer;
-        x->answer = (struct tide_buf){0};
+        x->sending = x->response;
+        x->response = (struct tide_buf){0};
     }
     x->last = true;
     return NEXT_READY;
@@ -173,7 +173,7 @@ static enum next next_of_head(struct tide_http_exchange *x)
         return NEXT_NONE;
     begin(x->loop, x, true);
     x->last = true;
-    tide__http_exchange_gone(x);
+    tide__http_exchange_disconnected(x);
     return NEXT_READY;
 }
 
@@ -210,7 +210,7 @@ static void account(struct tide_http_exchange *x, size_t bytes)
     pthread_mutex_lock(&x->lock);
     if (x->state == TIDE__HTTP_STREAMING && of_body > 0) {
         x->unsent -= of_body;
-        tide__http_share_shrink(&x->unsent_share, x->unsent);
+        tide__http_reservation_shrink(&x->unsent_reservation, x->unsent);
         pthread_cond_signal(&x->drained);
     }
     pthread_mutex_unlock(&x->lock);

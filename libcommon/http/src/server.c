@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 /* How often a stopping server checks whether all exchanges have ended. */
-#define STOP_LOOK_MS 10
+#define STOP_POLL_MS 10
 
 /* Raises the limit of open files, because each connection needs one and the soft limit is often
  * only 1,024. */
@@ -86,10 +86,10 @@ static enum tide_err init(struct tide_http_server *server, const struct tide_htt
         if (err != TIDE_OK)
             return err;
     }
-    for (int i = 0; i < TIDE__HTTP_PURSES; i++)
-        server->purses[i].bytes_max =
-            options->bodies_bytes_max / (i == TIDE__HTTP_PURSE_WRITES ? 2 : 4);
-    server->addresses = tide_mem_array(TIDE__HTTP_PURSE_PLACES, sizeof(*server->addresses));
+    for (int i = 0; i < TIDE__HTTP_QUOTAS; i++)
+        server->quotas[i].bytes_max =
+            options->bodies_bytes_max / (i == TIDE__HTTP_QUOTA_WRITES ? 2 : 4);
+    server->addresses = tide_mem_array(TIDE__HTTP_QUOTA_BUCKETS, sizeof(*server->addresses));
     return server->addresses == NULL ? TIDE_ERR_NO_MEMORY : tide__http_logins_start(server);
 }
 
@@ -103,7 +103,7 @@ static void poke_all(struct tide_http_server *server)
 static void destroy(struct tide_http_server *server)
 {
     atomic_store(&server->draining_since_ms, tide_clock_mono_ms());
-    atomic_store(&server->cutting, true);
+    atomic_store(&server->closing, true);
     atomic_store(&server->ending, true);
     poke_all(server);
     for (uint32_t i = 0; i < server->loop_count; i++)
@@ -174,7 +174,7 @@ static void wait_idle(struct tide_http_server *server, int64_t until_ms)
     while (atomic_load_explicit(&server->exchanges, memory_order_acquire) > 0) {
         if (until_ms > 0 && tide_clock_mono_ms() >= until_ms)
             break;
-        tide_cond_wait_ms(&server->none_left, &server->lock, STOP_LOOK_MS);
+        tide_cond_wait_ms(&server->none_left, &server->lock, STOP_POLL_MS);
     }
     pthread_mutex_unlock(&server->lock);
 }
@@ -192,7 +192,7 @@ void tide_http_server_stop(struct tide_http_server *server, int64_t grace_ms)
     poke_all(server);
     wait_idle(server, now_ms + grace_ms);
     /* Closes the remaining connections, and tells their handlers. */
-    atomic_store(&server->cutting, true);
+    atomic_store(&server->closing, true);
     poke_all(server);
     wait_idle(server, 0);
     destroy(server);

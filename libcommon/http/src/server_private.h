@@ -34,11 +34,11 @@
 
 /* Parts of options.bodies_bytes_max. They are separate, so that writes cannot take the memory that
  * queries need. */
-enum tide__http_purses {
-    TIDE__HTTP_PURSE_WRITES,  /* Half: bodies of requests for the write pool. */
-    TIDE__HTTP_PURSE_OTHERS,  /* A quarter: other bodies, and long heads. */
-    TIDE__HTTP_PURSE_ANSWERS, /* A quarter: answers that slow clients have not received yet. */
-    TIDE__HTTP_PURSES
+enum tide__http_quotas {
+    TIDE__HTTP_QUOTA_WRITES,    /* Half: bodies of requests for the write pool. */
+    TIDE__HTTP_QUOTA_OTHERS,    /* A quarter: other bodies, and long heads. */
+    TIDE__HTTP_QUOTA_RESPONSES, /* A quarter: answers that slow clients have not received yet. */
+    TIDE__HTTP_QUOTAS
 };
 
 enum { TIDE__HTTP_LISTENER_HTTP, TIDE__HTTP_LISTENER_GRPC, TIDE__HTTP_LISTENERS };
@@ -52,7 +52,7 @@ enum tide__http_state {
     TIDE__HTTP_LOGGING_IN,
     TIDE__HTTP_LOGGED_IN,
     TIDE__HTTP_RUNNING,
-    TIDE__HTTP_ANSWERED,
+    TIDE__HTTP_RESPONDED,
     TIDE__HTTP_STREAMING
 };
 
@@ -100,13 +100,13 @@ struct tide_http_exchange {
     struct tide_slice message_encoding; /* Returned by tide_http_grpc_encoding(). */
     uint64_t body_left; /* Bytes that are still to come, if Content-Length is known. */
     struct tide__http_chunks chunks;
-    struct tide__http_share share; /* Memory that the request holds. */
-    size_t text_held;              /* The part of it for a long head, or a gRPC call. */
+    struct tide__http_reservation reservation; /* Memory that the request holds. */
+    size_t text_held;                          /* The part of it for a long head, or a gRPC call. */
     size_t discarded;
-    int64_t looked_ms; /* Time of the last check whether the body arrives fast enough, and its
+    int64_t rate_checked_ms; /* Time of the last check whether the body arrives fast enough, and its
                           length then. */
-    size_t looked_len;
-    bool handed;         /* Passed to a handler, which may have finished. */
+    size_t rate_checked_len;
+    bool dispatched;     /* Passed to a handler, which may have finished. */
     bool closes;         /* The connection ends after the answer. */
     int refused;         /* HTTP status for an answer without a handler, or 0. */
     struct tide_buf why; /* Text of that answer. */
@@ -124,21 +124,21 @@ struct tide_http_exchange {
     bool is_replaced; /* The handler's stream is discarded, because it has read a malformed
                          parameter. */
 
-    atomic_bool gone; /* Relaxed: only makes the handler stop early. */
+    atomic_bool disconnected; /* Relaxed: only makes the handler stop early. */
 
     pthread_mutex_t lock; /* Guards the following fields. */
     enum tide__http_state state;
-    void (*gone_fn)(void *context);
-    void *gone_context;
+    void (*disconnect_fn)(void *context);
+    void *disconnect_context;
     int status;
-    struct tide_buf headers; /* Header lines of the answer. */
-    struct tide_buf answer;  /* ANSWERED: the body. */
+    struct tide_buf headers;  /* Header lines of the answer. */
+    struct tide_buf response; /* ANSWERED: the body. */
 
     /* For STREAMING only: */
     pthread_cond_t drained;  /* Signalled when the client has received bytes or has disconnected. */
     struct tide_buf pending; /* The handler appends to this buffer. */
     size_t unsent;           /* Bytes in `pending` and those being sent. */
-    struct tide__http_share unsent_share;
+    struct tide__http_reservation unsent_reservation;
     int64_t deadline_ms;          /* Limit for blocked writes; 0 for none. */
     const _Atomic bool *canceled; /* Cancels blocked writes; may be NULL. */
     bool waiting;                 /* The event loop has nothing to send and wants to be woken. */
@@ -188,7 +188,7 @@ struct tide__http_pool {
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
     pthread_cond_t arrived;
     struct tide__http_queue queue;
-    uint16_t running[TIDE__HTTP_PURSE_PLACES]; /* Number of threads that work for each tenant,
+    uint16_t running[TIDE__HTTP_QUOTA_BUCKETS]; /* Number of threads that work for each tenant,
                                                   indexed by hash. */
     bool stopping;
 
@@ -203,7 +203,7 @@ struct tide__http_pool {
     const struct tide_http_options *options; /* Its concurrent_max applies as well, unless this is
                                                 NULL. */
     uint32_t work_max;
-    bool gives_way;
+    bool low_priority;
 };
 
 /* Requests whose passwords are being checked (authenticate.c). */
@@ -227,7 +227,7 @@ struct tide_http_server {
     uint32_t loop_count;
     struct tide__http_pool pools[TIDE_HTTP_POOL_COUNT];
     struct tide__http_logins logins;
-    struct tide__http_purse purses[TIDE__HTTP_PURSES];
+    struct tide__http_quota quotas[TIDE__HTTP_QUOTAS];
     atomic_uint_fast64_t last_id; /* Id of the last exchange. Relaxed. */
     atomic_uint connections;      /* Relaxed: used only for a limit. */
     /* Number of connections per address, indexed by hash. Relaxed as well. */
@@ -237,7 +237,7 @@ struct tide_http_server {
     /* Set by tide_http_server_stop() in this order. Relaxed, because the loops are woken to check
      * them. */
     atomic_int_fast64_t draining_since_ms; /* 0 if the server is not stopping. */
-    atomic_bool cutting;
+    atomic_bool closing;
     atomic_bool ending;
 
     pthread_mutex_t lock;     /* For waiting until all exchanges have ended. */
@@ -266,9 +266,9 @@ void tide__http_route(struct tide_http_exchange *x);
 /* ---- authorize.c ---- */
 
 /* Refuses the request if its sender may not make it. Finds out whose data it concerns. */
-void tide__http_guard(struct tide_http_exchange *x);
+void tide__http_authorize(struct tide_http_exchange *x);
 /* Refuses the request if a parameter asks for a restriction that would not be applied. */
-void tide__http_guard_params(struct tide_http_exchange *x);
+void tide__http_authorize_params(struct tide_http_exchange *x);
 
 /* ---- authenticate.c: who has sent a request ---- */
 
@@ -336,17 +336,17 @@ tide__http_queue_find(struct tide__http_queue *queue,
 
 /* ---- worker_pool.c ---- */
 
-/* Starts a pool. gives_way: its threads get lower priority. */
+/* Starts a pool. low_priority: its threads get lower priority. */
 TIDE_CHECK_RESULT enum tide_err tide__http_pool_start(struct tide__http_pool *pool,
                                                       uint32_t tenant_threads, uint32_t queue_max,
-                                                      bool gives_way);
+                                                      bool low_priority);
 /* Queues an exchange. Returns false if the queue is full. */
 bool tide__http_pool_push(struct tide__http_pool *pool, struct tide_http_exchange *x);
 /* Marks the calling thread as waiting for a client, so that the pool replaces it. Returns false if
  * it is not replaced. The caller must not hold a lock. */
 TIDE_CHECK_RESULT bool tide__http_pool_stall(void);
 /* Call this after tide__http_pool_stall() has returned true, when the thread continues. */
-void tide__http_pool_go_on(void);
+void tide__http_pool_resume(void);
 /* Answers queries that have waited too long for a thread. Threads: any. */
 void tide__http_pool_expire(struct tide_http_server *server);
 /* Waits for the threads to end. The queue must be empty. */
@@ -362,15 +362,15 @@ struct tide_slice tide__http_exchange_text(const struct tide_http_exchange *x);
 void tide__http_exchange_free(struct tide_http_exchange *x);
 /* Returns the tenant whose share of memory and threads the request uses: the first of several, so
  * that other combinations of them bring no more. */
-struct tide_slice tide__http_payer(const struct tide_http_exchange *x);
-/* Marks the client as disconnected, calls the function set by tide_http_on_gone(), and wakes a
- * blocked writer. Takes the lock. */
-void tide__http_exchange_gone(struct tide_http_exchange *x);
+struct tide_slice tide__http_billed_tenant(const struct tide_http_exchange *x);
+/* Marks the client as disconnected, calls the function set by tide_http_on_disconnect(), and wakes
+ * a blocked writer. Takes the lock. */
+void tide__http_exchange_disconnected(struct tide_http_exchange *x);
 /* Sets the status and the text of a refusal, and frees the body. Only the first refusal counts. */
 void tide__http_refuse(struct tide_http_exchange *x, int status, const char *format, ...)
     TIDE_PRINTF(3, 4);
 /* Creates the answer of a refused request. Its state becomes ANSWERED. */
-void tide__http_answer_refusal(struct tide_http_exchange *x);
+void tide__http_respond_refusal(struct tide_http_exchange *x);
 
 /* ---- metrics.c ---- */
 
@@ -378,10 +378,10 @@ extern struct tide_metric tide__http_connections;
 extern struct tide_metric tide__http_connections_refused;
 extern struct tide_metric tide__http_timeouts;
 extern struct tide_metric tide__http_handshakes_failed;
-extern struct tide_metric tide__http_clients_gone;
+extern struct tide_metric tide__http_clients_disconnected;
 extern struct tide_metric tide__http_queue_full[TIDE_HTTP_POOL_COUNT];
 extern struct tide_metric tide__http_queue_seconds[TIDE_HTTP_POOL_COUNT];
 void tide__http_metrics_register(void);
-void tide__http_count_answer(const struct tide_http_exchange *x, int status);
+void tide__http_count_response(const struct tide_http_exchange *x, int status);
 
 #endif

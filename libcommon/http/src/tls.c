@@ -14,14 +14,14 @@
 
 bool tide__http_tls_wanted(const struct tide_http_server *server)
 {
-    return server->options.access != NULL && tide_access_has_tls(server->options.access);
+    return server->options.auth != NULL && tide_auth_has_tls(server->options.auth);
 }
 
 bool tide__http_tls_admits(struct tide__http_conn *conn)
 {
-    struct tide_access *access = conn->loop->server->options.access;
+    struct tide_auth *auth = conn->loop->server->options.auth;
 
-    return access == NULL || tide_access_admits(access, conn->tls, &conn->client);
+    return auth == NULL || tide_auth_admits(auth, conn->tls, &conn->client);
 }
 
 /* ---- The handshake ---- */
@@ -31,11 +31,11 @@ static bool prepare(struct tide__http_conn *conn)
 {
     struct tide_http_server *server = conn->loop->server;
 
-    conn->share.purse = &server->purses[TIDE__HTTP_PURSE_OTHERS];
-    conn->share.place = conn->address;
-    if (!tide__http_share_grow(&conn->share, HANDSHAKE_BYTES))
+    conn->reservation.quota = &server->quotas[TIDE__HTTP_QUOTA_OTHERS];
+    conn->reservation.bucket = conn->address;
+    if (!tide__http_reservation_grow(&conn->reservation, HANDSHAKE_BYTES))
         return false;
-    conn->tls = tide_access_tls_new(server->options.access, conn->is_grpc);
+    conn->tls = tide_auth_tls_new(server->options.auth, conn->is_grpc);
     if (conn->tls == NULL || SSL_set_fd(conn->tls, conn->fd) != 1)
         return false;
     SSL_set_accept_state(conn->tls);
@@ -43,7 +43,7 @@ static bool prepare(struct tide__http_conn *conn)
 }
 
 /* Explains the mistake to a client that does not use TLS. From now on the connection is plain. */
-static void tell_plain_client(struct tide__http_conn *conn)
+static void reject_plaintext_client(struct tide__http_conn *conn)
 {
     static const char text[] = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n"
                                "Connection: close\r\n\r\nthis port expects HTTPS\n";
@@ -52,30 +52,30 @@ static void tell_plain_client(struct tide__http_conn *conn)
     (void)!send(conn->fd, text, sizeof(text) - 1, MSG_NOSIGNAL);
 }
 
-enum tide__http_shake tide__http_tls_shake(struct tide__http_conn *conn)
+enum tide__http_handshake tide__http_tls_handshake(struct tide__http_conn *conn)
 {
     bool is_plain;
     int result;
 
     if (conn->tls == NULL && !prepare(conn))
-        return TIDE__HTTP_SHAKE_BROKEN;
+        return TIDE__HTTP_HANDSHAKE_BROKEN;
     ERR_clear_error();
     result = SSL_accept(conn->tls);
     if (result == 1) {
-        tide__http_share_drop(&conn->share);
-        return TIDE__HTTP_SHAKE_DONE;
+        tide__http_reservation_release(&conn->reservation);
+        return TIDE__HTTP_HANDSHAKE_DONE;
     }
     switch (SSL_get_error(conn->tls, result)) {
     case SSL_ERROR_WANT_READ:
-        return TIDE__HTTP_SHAKE_READS;
+        return TIDE__HTTP_HANDSHAKE_READS;
     case SSL_ERROR_WANT_WRITE:
-        return TIDE__HTTP_SHAKE_WRITES;
+        return TIDE__HTTP_HANDSHAKE_WRITES;
     default:
         is_plain = ERR_GET_REASON(ERR_peek_error()) == SSL_R_HTTP_REQUEST;
         if (is_plain)
-            tell_plain_client(conn);
+            reject_plaintext_client(conn);
         ERR_clear_error();
-        return is_plain ? TIDE__HTTP_SHAKE_PLAIN : TIDE__HTTP_SHAKE_BROKEN;
+        return is_plain ? TIDE__HTTP_HANDSHAKE_PLAIN : TIDE__HTTP_HANDSHAKE_BROKEN;
     }
 }
 

@@ -10,11 +10,11 @@
 
 /* Additional threads for tenants that have no request running, when all others are busy. So two
  * tenants with many requests cannot keep a third one waiting. */
-#define FIRSTS_MAX 32u
+#define OVERFLOW_THREADS_MAX 32u
 
-/* Larger forms are not parsed for tide_http_waiting(), because that happens under the pool's
+/* Larger forms are not parsed for tide_http_queue_find(), because that happens under the pool's
  * lock. */
-#define SHOWN_BYTES_MAX 65536u
+#define INSPECT_BYTES_MAX 65536u
 
 static enum tide_err parse_params(struct tide_http_exchange *x)
 {
@@ -27,7 +27,7 @@ static enum tide_err parse_params(struct tide_http_exchange *x)
 static void refuse(struct tide_http_exchange *x, int status, const char *why)
 {
     tide__http_refuse(x, status, "%s", why);
-    tide__http_answer_refusal(x);
+    tide__http_respond_refusal(x);
 }
 
 /* Answers a request whose parameters cannot be parsed. */
@@ -50,7 +50,7 @@ static void run(struct tide_http_exchange *x)
 
     tide_metric_observe(&tide__http_queue_seconds[pool],
                         (double)(tide_clock_mono_ns() - x->queued_ns) * 1e-9);
-    if (tide_http_gone(x)) { /* The client may ask again. */
+    if (tide_http_disconnected(x)) { /* The client may ask again. */
         refuse(x, 503, "the client disconnected while its request was waiting");
         return;
     }
@@ -60,9 +60,9 @@ static void run(struct tide_http_exchange *x)
         return;
     }
     tide__http_params_unread(x); /* Others have looked at them while the request waited. */
-    tide__http_guard_params(x);
+    tide__http_authorize_params(x);
     if (x->refused != 0)
-        tide__http_answer_refusal(x);
+        tide__http_respond_refusal(x);
     else
         x->route->route.handler(x->route->route.context, x);
 }
@@ -80,7 +80,7 @@ static _Thread_local struct tide_http_slot {
 
 static uint16_t *running_of(struct tide__http_pool *pool, struct tide_slice tenant)
 {
-    return &pool->running[tide__http_purse_place(tenant)];
+    return &pool->running[tide__http_quota_bucket(tenant)];
 }
 
 /* Returns how many requests of the tenant may run at a time. */
@@ -117,7 +117,7 @@ static void end_locked(struct tide_http_slot *slot)
 
 static struct tide_http_exchange *pop_locked(struct tide__http_pool *pool)
 {
-    return pool->working < pool->work_max + FIRSTS_MAX
+    return pool->working < pool->work_max + OVERFLOW_THREADS_MAX
                ? tide__http_queue_pop(&pool->queue, may_run, pool)
                : NULL;
 }
@@ -141,8 +141,8 @@ static void *work(void *argument)
     struct tide_http_exchange *x;
 
     self.pool = pool;
-    if (pool->gives_way)
-        tide_thread_gives_way();
+    if (pool->low_priority)
+        tide_thread_lower_priority();
     pthread_mutex_lock(&pool->lock);
     while ((x = next_locked(pool)) != NULL) {
         thread->taken = x->id;
@@ -208,7 +208,7 @@ bool tide__http_pool_stall(void)
     return replaced;
 }
 
-void tide__http_pool_go_on(void)
+void tide__http_pool_resume(void)
 {
     struct tide__http_pool *pool = self.pool;
 
@@ -239,7 +239,7 @@ bool tide_http_slot_release(struct tide_http_slot *slot)
 }
 
 enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenant_threads,
-                                    uint32_t queue_max, bool gives_way)
+                                    uint32_t queue_max, bool low_priority)
 {
     enum tide_err err;
     bool started = true;
@@ -248,9 +248,9 @@ enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenan
     pthread_cond_init(&pool->arrived, NULL);
     pool->tenant_threads = tenant_threads;
     pool->work_max = tenant_threads + (tenant_threads < 4 ? 1 : tenant_threads / 4);
-    pool->gives_way = gives_way;
+    pool->low_priority = low_priority;
     err = tide__http_queue_init(&pool->queue, queue_max);
-    pool->thread_max = pool->work_max + FIRSTS_MAX + STALLED_MAX;
+    pool->thread_max = pool->work_max + OVERFLOW_THREADS_MAX + STALLED_MAX;
     pool->threads = tide_mem_array(pool->thread_max, sizeof(*pool->threads));
     if (err != TIDE_OK || pool->threads == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -263,13 +263,13 @@ enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenan
 
 bool tide__http_pool_push(struct tide__http_pool *pool, struct tide_http_exchange *x)
 {
-    const struct tide_slice tenant = tide__http_payer(x);
+    const struct tide_slice tenant = tide__http_billed_tenant(x);
     bool fits;
 
     pthread_mutex_lock(&pool->lock);
     fits = tide__http_queue_push(&pool->queue, tenant, x);
     /* If no thread can be created, the request waits for an existing one. */
-    if (fits && pool->working < pool->work_max + FIRSTS_MAX && may_run(pool, tenant))
+    if (fits && pool->working < pool->work_max + OVERFLOW_THREADS_MAX && may_run(pool, tenant))
         (void)has_thread_locked(pool);
     pthread_mutex_unlock(&pool->lock);
     if (fits) /* Signals without the lock, because the woken thread needs it at once. */
@@ -303,7 +303,7 @@ static bool show(void *context, struct tide_http_exchange *x)
     const struct shown *shown = context;
 
     /* Whoever takes the request out of the queue will check for errors. */
-    if (x->query.len + x->body.len <= SHOWN_BYTES_MAX)
+    if (x->query.len + x->body.len <= INSPECT_BYTES_MAX)
         (void)parse_params(x);
     return shown->fn(shown->context, x);
 }
@@ -322,15 +322,15 @@ find(struct tide__http_pool *pool,
 }
 
 struct tide_http_exchange *
-tide_http_waiting(struct tide_http_server *server, enum tide_http_pool pool,
-                  bool (*fn)(void *context, const struct tide_http_exchange *waiting),
-                  void *context)
+tide_http_queue_find(struct tide_http_server *server, enum tide_http_pool pool,
+                     bool (*fn)(void *context, const struct tide_http_exchange *waiting),
+                     void *context)
 {
     return find(&server->pools[pool], fn, context);
 }
 
-bool tide_http_taken(struct tide_http_server *server, enum tide_http_pool pool, uint64_t id,
-                     int64_t within_ms)
+bool tide_http_is_running(struct tide_http_server *server, enum tide_http_pool pool, uint64_t id,
+                          int64_t within_ms)
 {
     struct tide__http_pool *p = &server->pools[pool];
     const int64_t since_ns = tide_clock_mono_ns() - within_ms * 1000000;
@@ -343,11 +343,11 @@ bool tide_http_taken(struct tide_http_server *server, enum tide_http_pool pool, 
     return found;
 }
 
-static bool is_patient(void *context, const struct tide_http_exchange *x)
+static bool is_within_timeout(void *context, const struct tide_http_exchange *x)
 {
     const struct tide_http_options *options = context;
 
-    return tide_http_waited_ms(x) < options->patience_ms(options->patience_context, x);
+    return tide_http_waited_ms(x) < options->queue_timeout_ms(options->queue_timeout_context, x);
 }
 
 void tide__http_pool_expire(struct tide_http_server *server)
@@ -355,9 +355,9 @@ void tide__http_pool_expire(struct tide_http_server *server)
     struct tide__http_pool *pool = &server->pools[TIDE_HTTP_POOL_QUERY];
     struct tide_http_exchange *x;
 
-    if (server->options.patience_ms == NULL)
+    if (server->options.queue_timeout_ms == NULL)
         return;
-    while ((x = find(pool, is_patient, &server->options)) != NULL)
+    while ((x = find(pool, is_within_timeout, &server->options)) != NULL)
         refuse(x, 503, "the request timed out while it waited for a thread");
 }
 

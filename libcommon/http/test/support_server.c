@@ -100,7 +100,7 @@ struct gate gate;
 
 static void count_gone(void *context)
 {
-    atomic_fetch_add(&((struct gate *)context)->gone, 1);
+    atomic_fetch_add(&((struct gate *)context)->disconnected, 1);
 }
 
 /* Holds its exchanges until the gate opens. */
@@ -109,11 +109,11 @@ static void held(void *context, struct tide_http_exchange *x)
     struct tide_buf out = {0};
 
     (void)context;
-    tide_http_on_gone(x, count_gone, &gate);
+    tide_http_on_disconnect(x, count_gone, &gate);
     atomic_fetch_add(&gate.entered, 1);
-    while (!atomic_load(&gate.open) && !tide_http_gone(x))
+    while (!atomic_load(&gate.open) && !tide_http_disconnected(x))
         sleep_ms(2);
-    tide_buf_str(&out, tide_http_gone(x) ? "gone" : "held");
+    tide_buf_str(&out, tide_http_disconnected(x) ? "gone" : "held");
     tide_http_respond(x, 200, "text/plain", &out);
 }
 
@@ -144,13 +144,13 @@ static void stream(void *context, struct tide_http_exchange *x)
     enum tide_err err = TIDE_OK;
 
     (void)context;
-    tide_http_on_gone(x, count_gone, &gate);
+    tide_http_on_disconnect(x, count_gone, &gate);
     tide_http_add_header(x, "X-Stream", "1");
     tide_http_begin(x, 200, "text/plain");
     atomic_fetch_add(&gate.entered, 1);
     if (number_param(x, "timeout") > 0)
-        tide_http_bound_writes(x, tide_clock_mono_ms() + (int64_t)number_param(x, "timeout"),
-                               &stream_stop);
+        tide_http_set_write_deadline(x, tide_clock_mono_ms() + (int64_t)number_param(x, "timeout"),
+                                     &stream_stop);
     while (at < left && err == TIDE_OK) {
         size_t now = left - at < piece ? left - at : piece;
 
@@ -236,7 +236,7 @@ void server_begin(const struct tide_http_options *options)
 {
     struct tide_diag diag = {""};
 
-    gate.entered = gate.gone = gate.open = 0;
+    gate.entered = gate.disconnected = gate.open = 0;
     stream_canceled = stream_late = stream_done = 0;
     stream_stop = false;
     if (tide_http_server_start(options, &server, &diag) != TIDE_OK)

@@ -17,7 +17,7 @@ extern struct client_answer answer; /* For the last answer. Freed by server_tear
  * requests for /held and /stream. */
 struct gate {
     atomic_int entered;
-    atomic_int gone; /* Clients that have gone. */
+    atomic_int disconnected; /* Clients that have gone. */
     atomic_int open;
 };
 extern struct gate gate;

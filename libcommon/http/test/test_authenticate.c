@@ -30,7 +30,7 @@
 #define ROUNDS 4 /* Fewer wrong passwords than an address may send. */
 
 static char path[] = "/tmp/tide_login_XXXXXX";
-static struct tide_access *access_;
+static struct tide_auth *access_;
 static struct tide_http_server *server;
 
 /* Answers with the user, and checks that the body is whole. */
@@ -44,7 +44,7 @@ static void tell(void *context, struct tide_http_exchange *x)
 }
 
 /* Answers with the tenant that pays for the request. */
-static void tell_payer(void *context, struct tide_http_exchange *x)
+static void reply_billed_tenant(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
 
@@ -57,8 +57,9 @@ static int setup(void **state)
 {
     static const struct tide_http_route routes[] = {
         {"GET,POST", "/tell", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, BODY_BYTES, tell, NULL},
-        {"GET", "/format", TIDE_HTTP_FOR_USERS, TIDE_HTTP_POOL_QUERY, 0, tell_payer, NULL},
-        {"GET", "/healthy", TIDE_HTTP_FOR_ALL, TIDE_HTTP_POOL_PROBE, 0, tell_payer, NULL}};
+        {"GET", "/format", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, 0, reply_billed_tenant,
+         NULL},
+        {"GET", "/healthy", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, 0, reply_billed_tenant, NULL}};
     struct tide_http_options options = {.listen = "127.0.0.1:0",
                                         .pool_threads = {1, 1, 1, 1},
                                         .pool_queue_max = {64, 64, 64, 64},
@@ -71,8 +72,8 @@ static int setup(void **state)
 
     (void)state;
     assert_int_equal(tide_file_save(path, TIDE_SLICE(WEB_FILE), NULL), TIDE_OK);
-    assert_int_equal(tide_access_open(path, &access_, NULL), TIDE_OK);
-    options.access = access_;
+    assert_int_equal(tide_auth_open(path, &access_, NULL), TIDE_OK);
+    options.auth = access_;
     assert_int_equal(tide_http_server_start(&options, &server, NULL), TIDE_OK);
     return 0;
 }
@@ -81,7 +82,7 @@ static int teardown(void **state)
 {
     (void)state;
     tide_http_server_stop(server, 1000);
-    tide_access_close(access_);
+    tide_auth_close(access_);
     assert_int_equal(tide_test_mem_live(), 0);
     return 0;
 }
@@ -97,7 +98,7 @@ static void *send_some(void *context)
     (void)context;
     for (int i = 0; i < ROUNDS; i++) {
         const int fd = client_connect(tide_http_server_port(server));
-        const int gone = client_connect(tide_http_server_port(server));
+        const int disconnected = client_connect(tide_http_server_port(server));
 
         client_send_str(fd, "POST /tell HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n" ALICE
                             "\r\n");
@@ -108,8 +109,8 @@ static void *send_some(void *context)
         client_send_str(fd, "GET /tell HTTP/1.1\r\nHost: x\r\n\r\n");
         client_receive(fd, "GET", &answer);
         failures += answer.status != 401;
-        client_send_str(gone, "GET /tell HTTP/1.1\r\nHost: x\r\n" MALLORY "\r\n");
-        close(gone);
+        client_send_str(disconnected, "GET /tell HTTP/1.1\r\nHost: x\r\n" MALLORY "\r\n");
+        close(disconnected);
         close(fd);
     }
     client_answer_deinit(&answer);
@@ -127,7 +128,7 @@ static void test_authenticate__checks_passwords_beside_other_work(void **state)
         assert_int_equal(pthread_create(&threads[i], NULL, send_some, NULL), 0);
     /* Each reload forgets what was checked before. */
     for (int i = 0; i < ROUNDS; i++)
-        assert_int_equal(tide_access_reload(access_, NULL), TIDE_OK);
+        assert_int_equal(tide_auth_reload(access_, NULL), TIDE_OK);
     for (int i = 0; i < THREADS; i++) {
         pthread_join(threads[i], &failures);
         assert_null(failures);

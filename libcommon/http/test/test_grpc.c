@@ -42,7 +42,7 @@ static void held(void *context, struct tide_http_exchange *x)
     atomic_fetch_add(&gate.entered, 1);
     while (!atomic_load(&gate.open))
         sleep_ms(2);
-    atomic_fetch_add(&gate.gone, tide_http_gone(x));
+    atomic_fetch_add(&gate.disconnected, tide_http_disconnected(x));
     echo(context, x);
 }
 
@@ -216,7 +216,7 @@ static void test_grpc__reset_calls_count_until_their_handlers_answer(void **stat
     server = NULL;
     /* Those that were still waiting have never reached the handler. */
     assert_int_equal(atomic_load(&gate.entered), 2);
-    assert_int_equal(atomic_load(&gate.gone), 2);
+    assert_int_equal(atomic_load(&gate.disconnected), 2);
 }
 
 static void test_grpc__floods_end_the_connection(void **state)

@@ -158,12 +158,12 @@ static struct tide_http_exchange *take(struct tide__http_queue *queue, int n)
 static void test_queue__gives_up_any_that_waits(void **state)
 {
     struct tide__http_queue queue;
-    char gone[] = "a"; /* The key of an exchange goes with it. */
+    char disconnected[] = "a"; /* The key of an exchange goes with it. */
 
     (void)state;
     assert_int_equal(tide__http_queue_init(&queue, WAITING), TIDE_OK);
-    assert_true(
-        tide__http_queue_push(&queue, (struct tide_slice){(uint8_t *)gone, 1}, &exchanges[0]));
+    assert_true(tide__http_queue_push(&queue, (struct tide_slice){(uint8_t *)disconnected, 1},
+                                      &exchanges[0]));
     push(&queue, "a", 1);
     push(&queue, "b", 10);
     push(&queue, "c", 20);
@@ -171,7 +171,7 @@ static void test_queue__gives_up_any_that_waits(void **state)
     assert_null(take(&queue, 99));
     assert_int_equal(queue.count, 5);
     assert_ptr_equal(take(&queue, 0), &exchanges[0]); /* A first one. */
-    gone[0] = 'x';
+    disconnected[0] = 'x';
     assert_ptr_equal(take(&queue, 2), &exchanges[2]);   /* A last one. */
     push(&queue, "a", 3);                               /* Behind what is left. */
     assert_ptr_equal(take(&queue, 10), &exchanges[10]); /* The only one of its key. */

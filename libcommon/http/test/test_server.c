@@ -23,11 +23,11 @@ static void test_server__notices_a_client_that_goes_during_a_query(void **state)
     client_send_str(fd, "GET /held HTTP/1.1\r\nHost: t\r\n\r\n");
     assert_true(reaches(&gate.entered, 1));
     sleep_ms(150);
-    assert_int_equal(gate.gone, 0);
+    assert_int_equal(gate.disconnected, 0);
     close(fd);
-    assert_true(reaches(&gate.gone, 1));
+    assert_true(reaches(&gate.disconnected, 1));
     expect_alive();
-    assert_int_equal(gate.gone, 1);
+    assert_int_equal(gate.disconnected, 1);
 }
 
 static void test_server__streams_answers_whole(void **state)
@@ -162,7 +162,7 @@ static void test_server__stalled_readers_leave_all_threads_to_others(void **stat
 static void test_server__a_tenant_leaves_a_thread_to_others(void **state)
 {
     struct tide_http_options options = server_options();
-    double gone;
+    double disconnected;
     int fds[4];
     int other;
 
@@ -180,10 +180,10 @@ static void test_server__a_tenant_leaves_a_thread_to_others(void **state)
     assert_int_equal(answer.status, 200);
     close(other);
     assert_int_equal(gate.entered, 2);
-    gone = metric("tide_http_clients_gone_total");
+    disconnected = metric("tide_http_client_disconnects_total");
     for (int i = 2; i < 4; i++)
         close(fds[i]);
-    assert_true(metric_reaches("tide_http_clients_gone_total", gone + 2));
+    assert_true(metric_reaches("tide_http_client_disconnects_total", disconnected + 2));
     atomic_store(&gate.open, 1);
     for (int i = 0; i < 2; i++) {
         client_receive(fds[i], "GET", &answer);
@@ -244,7 +244,7 @@ static void test_server__a_writer_hears_that_its_client_has_gone(void **state)
     sleep_ms(100);
     close(fd);
     assert_true(reaches(&stream_canceled, 1));
-    assert_int_equal(gate.gone, 1);
+    assert_int_equal(gate.disconnected, 1);
     /* Between writes, with nothing to send. */
     fd = client_connect(port);
     client_send_str(fd,
@@ -252,7 +252,7 @@ static void test_server__a_writer_hears_that_its_client_has_gone(void **state)
     assert_true(reaches(&gate.entered, 2));
     close(fd);
     assert_true(reaches(&stream_canceled, 2));
-    assert_int_equal(gate.gone, 2);
+    assert_int_equal(gate.disconnected, 2);
     expect_alive();
 }
 
@@ -419,7 +419,7 @@ static void test_server__stop_cuts_what_takes_too_long(void **state)
     server = NULL;
     tide_http_server_stop(stopping, 200);
     assert_true(tide_clock_mono_ms() - start_ms < 30000); /* The handlers would wait longer. */
-    assert_int_equal(gate.gone, 2);
+    assert_int_equal(gate.disconnected, 2);
     assert_int_equal(stream_canceled, 1);
     close(held_fd);
     close(stream_fd);

@@ -102,7 +102,7 @@ static void tell(void *context, struct tide_http_exchange *x)
     tide_http_respond(x, 200, "text/plain", &body);
 }
 
-static struct tide_http_server *start(struct tide_access **access)
+static struct tide_http_server *start(struct tide_auth **auth)
 {
     static const struct tide_http_route routes[] = {
         {"GET", "/tell", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tell, NULL}};
@@ -122,8 +122,8 @@ static struct tide_http_server *start(struct tide_access **access)
     tide_buf_printf(&text, "tls_server_config: {cert_file: %s, key_file: %s}\n", path, path);
     assert_int_equal(tide_file_save(settings_path, tide_buf_view(&text), NULL), TIDE_OK);
     tide_buf_deinit(&text);
-    assert_int_equal(tide_access_open(settings_path, access, NULL), TIDE_OK);
-    options.access = *access;
+    assert_int_equal(tide_auth_open(settings_path, auth, NULL), TIDE_OK);
+    options.auth = *auth;
     assert_int_equal(tide_http_server_start(&options, &server, NULL), TIDE_OK);
     return server;
 }
@@ -132,7 +132,7 @@ static void test_handshake__ends_while_the_socket_is_full(void **state)
 {
     static const char request[] = "GET /tell HTTP/1.1\r\nHost: x\r\n\r\n";
     SSL_CTX *settings = SSL_CTX_new(TLS_client_method());
-    struct tide_access *access;
+    struct tide_auth *auth;
     struct tide_http_server *server;
     SSL *tls;
     char bytes[65536];
@@ -142,7 +142,7 @@ static void test_handshake__ends_while_the_socket_is_full(void **state)
     save_certificate();
     SSL_CTX_set_cert_verify_callback(settings, wait_for_server, NULL);
     tls = SSL_new(settings);
-    server = start(&access);
+    server = start(&auth);
     fd = client_connect(tide_http_server_port(server));
     assert_int_equal(SSL_set_fd(tls, fd), 1);
     assert_int_equal(SSL_connect(tls), 1);
@@ -161,7 +161,7 @@ static void test_handshake__ends_while_the_socket_is_full(void **state)
     SSL_CTX_free(settings);
     close(fd);
     tide_http_server_stop(server, 1000);
-    tide_access_close(access);
+    tide_auth_close(auth);
 }
 
 int main(void)

@@ -32,7 +32,7 @@ static void stall_when_full(void *context, struct tide_http_exchange *x)
     pthread_mutex_unlock(&pool->lock);
     replaced[0] = tide__http_pool_stall();
     if (replaced[0])
-        tide__http_pool_go_on();
+        tide__http_pool_resume();
     sem_post(&done);
 }
 

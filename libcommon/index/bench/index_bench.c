@@ -143,27 +143,27 @@ static void select_one(struct bench *b, const char *what, const struct tide_matc
 
 static void checkpoint(struct bench *b)
 {
-    struct tide_index_frozen *frozen;
+    struct tide_index_snapshot *snapshot;
     struct tide_index *restored;
     struct tide_buf buf = {0};
     struct tide_reader reader;
     double start = now_ms();
 
-    if (tide_index_freeze(b->index, &frozen) != TIDE_OK)
+    if (tide_index_snapshot_new(b->index, &snapshot) != TIDE_OK)
         abort();
     print("freeze", "ms", now_ms() - start);
     start = now_ms();
-    while (tide_index_frozen_next(frozen, &buf) == TIDE_OK) {
+    while (tide_index_snapshot_next(snapshot, &buf) == TIDE_OK) {
     }
     print("write", "ms", now_ms() - start);
     print("checkpoint", "B/series", (double)buf.len / b->count);
-    tide_index_frozen_free(frozen);
+    tide_index_snapshot_free(snapshot);
     reader = tide_reader(tide_buf_view(&buf));
     start = now_ms();
     if (tide_index_restore(&reader, b->count, &restored, NULL) != TIDE_OK)
         abort();
     print("restore", "ms", now_ms() - start);
-    tide_index_free(b->index);
+    tide_index_unref(b->index);
     b->index = restored;
     tide_buf_deinit(&buf);
 }
@@ -242,7 +242,7 @@ int main(int argc, char **argv)
     checkpoint(&b);
     memory(&b);
     remove_half(&b);
-    tide_index_free(b.index);
+    tide_index_unref(b.index);
     tide_arena_free(b.arena);
     tide_mem_free(b.sets);
     tide_mem_free(b.identities);

@@ -9,14 +9,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void write_all(const struct tide_index *index, struct tide_buf *out)
 {
-    struct tide_index_frozen *frozen;
-    enum tide_err err = tide_index_freeze(index, &frozen);
+    struct tide_index_snapshot *snapshot;
+    enum tide_err err = tide_index_snapshot_new(index, &snapshot);
 
     TIDE_ASSERT(err == TIDE_OK);
-    while ((err = tide_index_frozen_next(frozen, out)) == TIDE_OK) {
+    while ((err = tide_index_snapshot_next(snapshot, out)) == TIDE_OK) {
     }
     TIDE_ASSERT(err == TIDE_END);
-    tide_index_frozen_free(frozen);
+    tide_index_snapshot_free(snapshot);
 }
 
 static void check_searches(const struct tide_index *index)
@@ -67,8 +67,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(err == TIDE_OK);
         write_all(again, &second);
         TIDE_ASSERT(tide_slice_eq(tide_buf_view(&first), tide_buf_view(&second)));
-        tide_index_free(index);
-        tide_index_free(again);
+        tide_index_unref(index);
+        tide_index_unref(again);
     }
     tide_buf_deinit(&bytes);
     tide_buf_deinit(&first);

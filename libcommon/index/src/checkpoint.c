@@ -23,7 +23,7 @@ struct renumbered {
 
 enum stage { STAGE_NUMBER, STAGE_DICTIONARY, STAGE_SHAPES, STAGE_SERIES, STAGE_DONE };
 
-struct tide_index_frozen {
+struct tide_index_snapshot {
     const struct tide_index *index;
     roaring_bitmap_t *dead; /* Removed references; NULL if there are none. */
     uint32_t ref_count;
@@ -43,197 +43,201 @@ struct tide_index_frozen {
     uint32_t crc;
 };
 
-enum tide_err tide_index_freeze(const struct tide_index *index, struct tide_index_frozen **out)
+enum tide_err tide_index_snapshot_new(const struct tide_index *index,
+                                      struct tide_index_snapshot **out)
 {
-    struct tide_index_frozen *frozen = tide_mem_new(sizeof(*frozen));
+    struct tide_index_snapshot *snapshot = tide_mem_new(sizeof(*snapshot));
 
-    if (frozen == NULL)
+    if (snapshot == NULL)
         return TIDE_ERR_NO_MEMORY;
-    frozen->index = index;
-    frozen->ref_count = index->ref_count;
-    frozen->series_count = index->series_count;
-    frozen->name_count = index->symbols.name_count;
-    frozen->shape_count = index->symbols.shape_count;
-    frozen->seed = index->symbols.seed;
-    frozen->names = tide_mem_array(frozen->name_count, sizeof(*frozen->names));
-    frozen->shapes = tide_mem_array(frozen->shape_count, sizeof(*frozen->shapes));
+    snapshot->index = index;
+    snapshot->ref_count = index->ref_count;
+    snapshot->series_count = index->series_count;
+    snapshot->name_count = index->symbols.name_count;
+    snapshot->shape_count = index->symbols.shape_count;
+    snapshot->seed = index->symbols.seed;
+    snapshot->names = tide_mem_array(snapshot->name_count, sizeof(*snapshot->names));
+    snapshot->shapes = tide_mem_array(snapshot->shape_count, sizeof(*snapshot->shapes));
     if (index->dead != NULL)
-        frozen->dead = roaring_bitmap_copy(index->dead);
-    if (frozen->names == NULL || frozen->shapes == NULL ||
-        (index->dead != NULL && frozen->dead == NULL)) {
-        tide_index_frozen_free(frozen);
+        snapshot->dead = roaring_bitmap_copy(index->dead);
+    if (snapshot->names == NULL || snapshot->shapes == NULL ||
+        (index->dead != NULL && snapshot->dead == NULL)) {
+        tide_index_snapshot_free(snapshot);
         return TIDE_ERR_NO_MEMORY;
     }
-    for (uint32_t id = 0; id < frozen->name_count; id++)
-        frozen->names[id].value_count = tide__name_at(&index->symbols, id)->value_count;
-    *out = frozen;
+    for (uint32_t id = 0; id < snapshot->name_count; id++)
+        snapshot->names[id].value_count = tide__name_at(&index->symbols, id)->value_count;
+    *out = snapshot;
     return TIDE_OK;
 }
 
-void tide_index_frozen_free(struct tide_index_frozen *frozen)
+void tide_index_snapshot_free(struct tide_index_snapshot *snapshot)
 {
-    if (frozen == NULL)
+    if (snapshot == NULL)
         return;
-    for (uint32_t id = 0; frozen->names != NULL && id < frozen->name_count; id++)
-        tide_mem_free(frozen->names[id].values);
-    if (frozen->dead != NULL)
-        roaring_bitmap_free(frozen->dead);
-    tide_mem_free(frozen->names);
-    tide_mem_free(frozen->shapes);
-    tide_mem_free(frozen);
+    for (uint32_t id = 0; snapshot->names != NULL && id < snapshot->name_count; id++)
+        tide_mem_free(snapshot->names[id].values);
+    if (snapshot->dead != NULL)
+        roaring_bitmap_free(snapshot->dead);
+    tide_mem_free(snapshot->names);
+    tide_mem_free(snapshot->shapes);
+    tide_mem_free(snapshot);
 }
 
-static bool is_dead(const struct tide_index_frozen *frozen, uint32_t ref)
+static bool is_dead(const struct tide_index_snapshot *snapshot, uint32_t ref)
 {
-    return frozen->dead != NULL && roaring_bitmap_contains(frozen->dead, ref);
+    return snapshot->dead != NULL && roaring_bitmap_contains(snapshot->dead, ref);
 }
 
 /* Marks the names, values and shapes that series use, and numbers them. */
-static enum tide_err number(struct tide_index_frozen *frozen)
+static enum tide_err number(struct tide_index_snapshot *snapshot)
 {
-    for (uint32_t id = 0; id < frozen->name_count; id++) {
-        struct renumbered *name = &frozen->names[id];
+    for (uint32_t id = 0; id < snapshot->name_count; id++) {
+        struct renumbered *name = &snapshot->names[id];
 
         name->values = tide_mem_array(name->value_count, sizeof(*name->values));
         if (name->values == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    for (uint32_t ref = 0; ref < frozen->ref_count; ref++) {
+    for (uint32_t ref = 0; ref < snapshot->ref_count; ref++) {
         struct tide__label_list list;
 
-        if (is_dead(frozen, ref))
+        if (is_dead(snapshot, ref))
             continue;
-        list = tide__label_list(frozen->index, ref);
-        frozen->shapes[list.shape] = 1;
+        list = tide__label_list(snapshot->index, ref);
+        snapshot->shapes[list.shape] = 1;
         for (uint32_t i = 0; i < list.count; i++)
-            frozen->names[list.name_ids[i]].values[tide__uvarint_read(&list.values)] = 1;
+            snapshot->names[list.name_ids[i]].values[tide__uvarint_read(&list.values)] = 1;
     }
-    for (uint32_t id = 0; id < frozen->name_count; id++) {
-        struct renumbered *name = &frozen->names[id];
+    for (uint32_t id = 0; id < snapshot->name_count; id++) {
+        struct renumbered *name = &snapshot->names[id];
 
         for (uint32_t value = 0; value < name->value_count; value++)
             if (name->values[value] != 0)
                 name->values[value] = ++name->used;
         if (name->used > 0)
-            name->id = frozen->names_used++;
+            name->id = snapshot->names_used++;
     }
-    for (uint32_t shape = 0; shape < frozen->shape_count; shape++)
-        if (frozen->shapes[shape] != 0)
-            frozen->shapes[shape] = ++frozen->shapes_used;
+    for (uint32_t shape = 0; shape < snapshot->shape_count; shape++)
+        if (snapshot->shapes[shape] != 0)
+            snapshot->shapes[shape] = ++snapshot->shapes_used;
     return TIDE_OK;
 }
 
-static void write_names(struct tide_index_frozen *frozen, struct tide_buf *buf, size_t end)
+static void write_names(struct tide_index_snapshot *snapshot, struct tide_buf *buf, size_t end)
 {
-    const struct tide__symbols *symbols = &frozen->index->symbols;
+    const struct tide__symbols *symbols = &snapshot->index->symbols;
 
-    while (frozen->next < frozen->name_count && buf->len < end && !buf->failed) {
-        const struct renumbered *name = &frozen->names[frozen->next];
-        const struct tide__name *record = tide__name_at(symbols, frozen->next);
+    while (snapshot->next < snapshot->name_count && buf->len < end && !buf->failed) {
+        const struct renumbered *name = &snapshot->names[snapshot->next];
+        const struct tide__name *record = tide__name_at(symbols, snapshot->next);
 
-        if (name->used > 0 && frozen->next_value == 0) {
+        if (name->used > 0 && snapshot->next_value == 0) {
             tide_buf_bytes(buf, record->text);
             tide_buf_uvarint(buf, name->used);
         }
-        while (frozen->next_value < name->value_count && buf->len < end && !buf->failed) {
-            if (name->values[frozen->next_value] != 0)
-                tide_buf_bytes(buf, tide__value_text(symbols, record, frozen->next_value));
-            frozen->next_value++;
+        while (snapshot->next_value < name->value_count && buf->len < end && !buf->failed) {
+            if (name->values[snapshot->next_value] != 0)
+                tide_buf_bytes(buf, tide__value_text(symbols, record, snapshot->next_value));
+            snapshot->next_value++;
         }
-        if (frozen->next_value == name->value_count) {
-            frozen->next_value = 0;
-            frozen->next++;
+        if (snapshot->next_value == name->value_count) {
+            snapshot->next_value = 0;
+            snapshot->next++;
         }
     }
 }
 
-static void write_shapes(struct tide_index_frozen *frozen, struct tide_buf *buf, size_t end)
+static void write_shapes(struct tide_index_snapshot *snapshot, struct tide_buf *buf, size_t end)
 {
-    const struct tide__symbols *symbols = &frozen->index->symbols;
+    const struct tide__symbols *symbols = &snapshot->index->symbols;
 
-    for (; frozen->next < frozen->shape_count && buf->len < end && !buf->failed; frozen->next++) {
-        const struct tide__shape *shape = tide__shape_at(symbols, frozen->next);
+    for (; snapshot->next < snapshot->shape_count && buf->len < end && !buf->failed;
+         snapshot->next++) {
+        const struct tide__shape *shape = tide__shape_at(symbols, snapshot->next);
         const uint32_t *ids = tide__shape_ids(symbols, shape);
 
-        if (frozen->shapes[frozen->next] == 0)
+        if (snapshot->shapes[snapshot->next] == 0)
             continue;
         tide_buf_uvarint(buf, shape->count);
         for (uint32_t i = 0; i < shape->count; i++)
-            tide_buf_uvarint(buf, frozen->names[ids[i]].id);
+            tide_buf_uvarint(buf, snapshot->names[ids[i]].id);
     }
 }
 
-static void write_one_series(struct tide_index_frozen *frozen, struct tide_buf *buf, uint32_t ref)
+static void write_one_series(struct tide_index_snapshot *snapshot, struct tide_buf *buf,
+                             uint32_t ref)
 {
-    struct tide__label_list list = tide__label_list(frozen->index, ref);
+    struct tide__label_list list = tide__label_list(snapshot->index, ref);
     size_t bytes_max = 4 + ((size_t)list.count + 2) * TIDE__UVARINT32_BYTES_MAX;
     uint8_t *start = tide_buf_reserve(buf, bytes_max);
     uint8_t *at = start;
-    uint32_t key = tide__series_at(frozen->index, ref)->key;
+    uint32_t key = tide__series_at(snapshot->index, ref)->key;
 
     if (start == NULL)
         return;
-    at = tide__uvarint_write(at, ref - frozen->last_ref);
+    at = tide__uvarint_write(at, ref - snapshot->last_ref);
     for (unsigned shift = 0; shift < 32; shift += 8)
         *at++ = (uint8_t)(key >> shift);
-    at = tide__uvarint_write(at, frozen->shapes[list.shape] - 1);
+    at = tide__uvarint_write(at, snapshot->shapes[list.shape] - 1);
     for (uint32_t i = 0; i < list.count; i++) {
-        const uint32_t *renumbered = frozen->names[list.name_ids[i]].values;
+        const uint32_t *renumbered = snapshot->names[list.name_ids[i]].values;
 
         at = tide__uvarint_write(at, renumbered[tide__uvarint_read(&list.values)] - 1);
     }
     buf->len += (size_t)(at - start);
-    frozen->last_ref = ref + 1;
+    snapshot->last_ref = ref + 1;
 }
 
-static void write_series(struct tide_index_frozen *frozen, struct tide_buf *buf, size_t end)
+static void write_series(struct tide_index_snapshot *snapshot, struct tide_buf *buf, size_t end)
 {
-    for (; frozen->next < frozen->ref_count && buf->len < end && !buf->failed; frozen->next++)
-        if (!is_dead(frozen, frozen->next))
-            write_one_series(frozen, buf, frozen->next);
+    for (; snapshot->next < snapshot->ref_count && buf->len < end && !buf->failed; snapshot->next++)
+        if (!is_dead(snapshot, snapshot->next))
+            write_one_series(snapshot, buf, snapshot->next);
 }
 
 /* Goes to the next stage if all items of this one have been written. */
-static void advance(struct tide_index_frozen *frozen, uint32_t count)
+static void advance(struct tide_index_snapshot *snapshot, uint32_t count)
 {
-    if (frozen->next < count)
+    if (snapshot->next < count)
         return;
-    frozen->next = 0;
-    frozen->stage++;
+    snapshot->next = 0;
+    snapshot->stage++;
 }
 
-static enum tide_err write_some(struct tide_index_frozen *frozen, struct tide_buf *buf, size_t end)
+static enum tide_err write_some(struct tide_index_snapshot *snapshot, struct tide_buf *buf,
+                                size_t end)
 {
     enum tide_err err;
 
-    switch (frozen->stage) {
+    switch (snapshot->stage) {
     case STAGE_NUMBER:
-        err = number(frozen);
+        err = number(snapshot);
         if (err != TIDE_OK)
             return err;
         tide_buf_u32(buf, MAGIC);
         tide_buf_byte(buf, VERSION);
-        tide_buf_u64(buf, frozen->seed);
-        tide_buf_uvarint(buf, frozen->names_used);
-        frozen->stage = STAGE_DICTIONARY;
+        tide_buf_u64(buf, snapshot->seed);
+        tide_buf_uvarint(buf, snapshot->names_used);
+        snapshot->stage = STAGE_DICTIONARY;
         break;
     case STAGE_DICTIONARY:
-        write_names(frozen, buf, end);
-        advance(frozen, frozen->name_count);
-        if (frozen->stage == STAGE_SHAPES)
-            tide_buf_uvarint(buf, frozen->shapes_used);
+        write_names(snapshot, buf, end);
+        advance(snapshot, snapshot->name_count);
+        if (snapshot->stage == STAGE_SHAPES)
+            tide_buf_uvarint(buf, snapshot->shapes_used);
         break;
     case STAGE_SHAPES:
-        write_shapes(frozen, buf, end);
-        advance(frozen, frozen->shape_count);
-        if (frozen->stage == STAGE_SERIES) {
-            tide_buf_uvarint(buf, frozen->ref_count);
-            tide_buf_uvarint(buf, frozen->series_count);
+        write_shapes(snapshot, buf, end);
+        advance(snapshot, snapshot->shape_count);
+        if (snapshot->stage == STAGE_SERIES) {
+            tide_buf_uvarint(buf, snapshot->ref_count);
+            tide_buf_uvarint(buf, snapshot->series_count);
         }
         break;
     case STAGE_SERIES:
-        write_series(frozen, buf, end);
-        advance(frozen, frozen->ref_count);
+        write_series(snapshot, buf, end);
+        advance(snapshot, snapshot->ref_count);
         break;
     case STAGE_DONE:
         break;
@@ -241,34 +245,35 @@ static enum tide_err write_some(struct tide_index_frozen *frozen, struct tide_bu
     return tide_buf_ok(buf);
 }
 
-enum tide_err tide_index_frozen_next(struct tide_index_frozen *frozen, struct tide_buf *buf)
+enum tide_err tide_index_snapshot_next(struct tide_index_snapshot *snapshot, struct tide_buf *buf)
 {
     size_t start = buf->len;
     enum tide_err err = TIDE_OK;
 
-    while (err == TIDE_OK && frozen->stage != STAGE_DONE && buf->len - start < PART_BYTES)
-        err = write_some(frozen, buf, start + PART_BYTES);
+    while (err == TIDE_OK && snapshot->stage != STAGE_DONE && buf->len - start < PART_BYTES)
+        err = write_some(snapshot, buf, start + PART_BYTES);
     if (err != TIDE_OK)
         return err;
-    frozen->crc = tide_crc32c(frozen->crc, (struct tide_slice){buf->ptr + start, buf->len - start});
-    if (frozen->stage != STAGE_DONE)
+    snapshot->crc =
+        tide_crc32c(snapshot->crc, (struct tide_slice){buf->ptr + start, buf->len - start});
+    if (snapshot->stage != STAGE_DONE)
         return TIDE_OK;
-    tide_buf_u32(buf, frozen->crc);
+    tide_buf_u32(buf, snapshot->crc);
     err = tide_buf_ok(buf);
     return err == TIDE_OK ? TIDE_END : err;
 }
 
 enum tide_err tide_index_write(const struct tide_index *index, struct tide_buf *buf)
 {
-    struct tide_index_frozen *frozen;
-    enum tide_err err = tide_index_freeze(index, &frozen);
+    struct tide_index_snapshot *snapshot;
+    enum tide_err err = tide_index_snapshot_new(index, &snapshot);
 
     if (err != TIDE_OK)
         return err;
     do
-        err = tide_index_frozen_next(frozen, buf);
+        err = tide_index_snapshot_next(snapshot, buf);
     while (err == TIDE_OK);
-    tide_index_frozen_free(frozen);
+    tide_index_snapshot_free(snapshot);
     return err == TIDE_END ? TIDE_OK : err;
 }
 
@@ -496,7 +501,7 @@ enum tide_err tide_index_restore(struct tide_reader *reader, uint32_t ref_max,
         err = corrupt(&r, "it has more data than an index can hold");
     if (err != TIDE_OK) {
         *reader = before;
-        tide_index_free(r.index);
+        tide_index_unref(r.index);
         return err;
     }
     *out = r.index;
@@ -505,7 +510,7 @@ enum tide_err tide_index_restore(struct tide_reader *reader, uint32_t ref_max,
 
 /* ---- Packing ---- */
 
-enum tide_err tide_index_pack(const struct tide_index *index, struct tide_index **out)
+enum tide_err tide_index_compact(const struct tide_index *index, struct tide_index **out)
 {
     struct tide_buf buf = {0};
     enum tide_err err = tide_index_write(index, &buf);
@@ -528,7 +533,7 @@ enum tide_err tide_index_new_after(const struct tide_index *index, struct tide_i
     if (err == TIDE_OK)
         err = skip_refs(empty, 0, index->ref_count);
     if (err != TIDE_OK) {
-        tide_index_free(empty);
+        tide_index_unref(empty);
         return err;
     }
     empty->symbols.seed = index->symbols.seed;

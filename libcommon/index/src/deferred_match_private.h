@@ -7,38 +7,38 @@
 
 #include "index_private.h"
 
-struct tide__doubts {
+struct tide__deferred {
     const struct tide_index *index;
     const struct tide_matcher *matchers;
-    struct tide__doubt *items; /* One for each matcher. */
+    struct tide__deferred_matcher *items; /* One for each matcher. */
     size_t count;
     /* On the clock of tide_clock_mono_ns(). From then on values are only noted. */
     int64_t until_ns;
     size_t bytes; /* Bytes of text matched since the clock was last read. */
-    bool late;
+    bool expired;
     enum tide_err err; /* Set if noting a value failed. */
 };
 
-/* Initialises the doubts of a selection. Call tide__doubts_deinit() also after a failure. Errors:
+/* Initialises the doubts of a selection. Call tide__deferred_deinit() also after a failure. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__doubts_init(struct tide__doubts *doubts,
-                                                  const struct tide_index *index,
-                                                  const struct tide_matcher *matchers,
-                                                  size_t count);
-void tide__doubts_deinit(struct tide__doubts *doubts, struct tide_query_limits *limits);
+TIDE_CHECK_RESULT enum tide_err tide__deferred_init(struct tide__deferred *deferred,
+                                                    const struct tide_index *index,
+                                                    const struct tide_matcher *matchers,
+                                                    size_t count);
+void tide__deferred_deinit(struct tide__deferred *deferred, struct tide_query_limits *limits);
 
 /* [shared] Call this whenever the selection starts or starts again. */
-void tide__doubts_begin(struct tide__doubts *doubts);
+void tide__deferred_begin(struct tide__deferred *deferred);
 /* [shared] Returns whether a value satisfies a matcher. Also returns false if the value was only
  * noted. */
-bool tide__doubts_match(struct tide__doubts *doubts, const struct tide_matcher *matcher,
-                        const struct tide__name *name, uint32_t value);
+bool tide__deferred_match(struct tide__deferred *deferred, const struct tide_matcher *matcher,
+                          const struct tide__name *name, uint32_t value);
 /* Returns TIDE_END if values were noted, so that the selection must start again. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__doubts_check(const struct tide__doubts *doubts);
+TIDE_CHECK_RESULT enum tide_err tide__deferred_check(const struct tide__deferred *deferred);
 /* [none] Matches the noted values. Errors: TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_CANCELED,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__doubts_settle(struct tide__doubts *doubts,
-                                                    struct tide_query_limits *limits);
+TIDE_CHECK_RESULT enum tide_err tide__deferred_evaluate(struct tide__deferred *deferred,
+                                                        struct tide_query_limits *limits);
 
 #endif

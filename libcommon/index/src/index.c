@@ -15,7 +15,7 @@ enum tide_err tide_index_new(struct tide_index **out)
 
     if (index == NULL)
         return TIDE_ERR_NO_MEMORY;
-    atomic_init(&index->holds, 1);
+    atomic_init(&index->refcount, 1);
     index->labels_used = 1; /* Position 0 stands for a series without labels. */
     index->last_shape = TIDE_INDEX_NONE;
     err = tide__symbols_init(&index->symbols);
@@ -27,16 +27,16 @@ enum tide_err tide_index_new(struct tide_index **out)
     return TIDE_OK;
 }
 
-struct tide_index *tide_index_hold(struct tide_index *index)
+struct tide_index *tide_index_ref(struct tide_index *index)
 {
-    atomic_fetch_add_explicit(&index->holds, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&index->refcount, 1, memory_order_relaxed);
     return index;
 }
 
-void tide_index_free(struct tide_index *index)
+void tide_index_unref(struct tide_index *index)
 {
     /* Whoever frees the index must see all that others have written. */
-    if (index == NULL || atomic_fetch_sub_explicit(&index->holds, 1, memory_order_acq_rel) > 1)
+    if (index == NULL || atomic_fetch_sub_explicit(&index->refcount, 1, memory_order_acq_rel) > 1)
         return;
     tide__symbols_deinit(&index->symbols);
     tide__vec_deinit(&index->series);
@@ -261,7 +261,7 @@ enum tide_err tide__series_append(struct tide_index *index, uint32_t ref, uint32
 
         at = tide__uvarint_write(at, values[i]);
         if (value->postings == 0)
-            tide__value_lives(symbols, name, values[i]);
+            tide__value_mark_live(symbols, name, values[i]);
         name->live_series++;
         tide__postings_append(&index->postings, &value->postings, ref);
     }
@@ -336,7 +336,7 @@ static void remove_one(struct tide_index *index, uint32_t ref)
         tide__postings_remove(&index->postings, &value->postings, ref);
         name->live_series--;
         if (value->postings == 0)
-            tide__value_dies(symbols, name, id);
+            tide__value_mark_dead(symbols, name, id);
     }
     index->dead_bytes += sizeof(struct tide__series) + 1 + (uint64_t)(list.values - start);
     tide__table_remove(&index->series_table,

@@ -19,7 +19,7 @@ struct tide__series {
 /* A label list consists of a shape (uvarint) and one value id (uvarint) for each name of the
  * shape. */
 struct tide_index {
-    atomic_uint holds;
+    atomic_uint refcount;
     struct tide__symbols symbols;
     struct tide__vec series; /* struct tide__series, indexed by reference. */
     struct tide__vec labels; /* Label lists. Position 0 is not used. */

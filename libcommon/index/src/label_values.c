@@ -120,14 +120,14 @@ struct search {
     uint32_t name_id;
     const struct tide__name *name;
     uint8_t *seen; /* One bit for each value that was found. */
-    const struct tide_index_wanted *wanted;
+    const struct tide_index_filter *wanted;
     size_t looks; /* How many series may still be looked at. */
     bool stopped; /* The receiver wants no more. */
 };
 
 static enum tide_err search_init(struct search *s, const struct tide_index *index,
                                  const struct tide_index_refs *refs, uint32_t name_id,
-                                 const struct tide_index_wanted *wanted)
+                                 const struct tide_index_filter *wanted)
 {
     const struct tide__name *name = tide__name_at(&index->symbols, name_id);
 
@@ -208,7 +208,7 @@ static void cursor_begin(struct search *s, struct cursor *c)
 /* Gives the value if one of its selected series is wanted, and otherwise notes it. */
 static void search_value(struct search *s, uint32_t id, struct cursor *c)
 {
-    const struct tide_index_wanted *wanted = s->wanted;
+    const struct tide_index_filter *wanted = s->wanted;
     const bool selected = c->ref != TIDE_INDEX_NONE;
 
     while (c->ref != TIDE_INDEX_NONE && wanted->is_wanted != NULL &&
@@ -222,7 +222,7 @@ static void search_value(struct search *s, uint32_t id, struct cursor *c)
  * *next. Returns how many there are. */
 static uint32_t next_values(struct search *s, uint32_t *next, uint32_t ids[TOGETHER])
 {
-    const struct tide_index_wanted *wanted = s->wanted;
+    const struct tide_index_filter *wanted = s->wanted;
     uint32_t count = 0;
 
     for (; *next < s->name->value_count && count < TOGETHER; ++*next)
@@ -233,15 +233,15 @@ static uint32_t next_values(struct search *s, uint32_t *next, uint32_t ids[TOGET
 
 /* Looks for a series of each value. Usually one of the first is selected, so this takes much less
  * time than reading the labels of all selected series. Most of that time is waiting for memory, so
- * the first series of several values are fetched together. Returns false after looks_max series:
+ * the first series of several values are fetched together. Returns false after scanned_max series:
  * values are then missing. */
-static bool search_postings(struct search *s, size_t looks_max)
+static bool search_postings(struct search *s, size_t scanned_max)
 {
     struct cursor cursors[TOGETHER];
     uint32_t ids[TOGETHER];
     uint32_t next = 0, here;
 
-    s->looks = looks_max;
+    s->looks = scanned_max;
     while (s->looks > 0 && !s->stopped && (here = next_values(s, &next, ids)) > 0) {
         for (uint32_t i = 0; i < here; i++) {
             struct tide__postings_view *view = &cursors[i].view;
@@ -271,7 +271,7 @@ static void search_series(struct search *s)
 static enum tide_err values_of(const struct tide_index *index, const struct tide_index_refs *refs,
                                uint32_t name_id, tide_string_sink sink, void *context)
 {
-    const struct tide_index_wanted all = {.give = sink, .context = context};
+    const struct tide_index_filter all = {.give = sink, .context = context};
     struct search search;
     enum tide_err err = search_init(&search, index, refs, name_id, &all);
 
@@ -281,10 +281,10 @@ static enum tide_err values_of(const struct tide_index *index, const struct tide
     return err;
 }
 
-enum tide_err tide_index_list_wanted(const struct tide_index *index,
-                                     const struct tide_index_refs *refs, struct tide_slice name,
-                                     const struct tide_index_wanted *wanted, size_t looks_max,
-                                     bool *complete)
+enum tide_err tide_index_list_filtered(const struct tide_index *index,
+                                       const struct tide_index_refs *refs, struct tide_slice name,
+                                       const struct tide_index_filter *wanted, size_t scanned_max,
+                                       bool *complete)
 {
     const uint32_t name_id = tide__name_find(&index->symbols, name);
     struct search search;
@@ -295,7 +295,7 @@ enum tide_err tide_index_list_wanted(const struct tide_index *index,
         return TIDE_OK;
     err = search_init(&search, index, refs, name_id, wanted);
     if (err == TIDE_OK)
-        *complete = search_postings(&search, looks_max);
+        *complete = search_postings(&search, scanned_max);
     search_deinit(&search);
     return err;
 }
@@ -397,7 +397,7 @@ bool tide_index_is_sparse(const struct tide_index *index)
     return index->removed_count > index->series_count && dead_bytes(index) >= SPARSE_BYTES_MIN;
 }
 
-bool tide_index_is_packed(const struct tide_index *index)
+bool tide_index_is_compact(const struct tide_index *index)
 {
     return index->removed_count == 0 && dead_bytes(index) == 0;
 }

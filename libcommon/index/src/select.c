@@ -25,7 +25,7 @@ struct term {
 
 struct gather {
     struct tide__set *set;
-    struct tide__doubts *doubts;
+    struct tide__deferred *deferred;
     struct term *term;
     uint32_t work;
 };
@@ -72,20 +72,20 @@ static enum tide_err gather_value(void *context, uint32_t id)
         if (err != TIDE_OK)
             return err;
     }
-    if (tide__doubts_match(gather->doubts, gather->term->matcher, gather->term->values.name, id) ==
-        gather->term->take_out)
+    if (tide__deferred_match(gather->deferred, gather->term->matcher, gather->term->values.name,
+                             id) == gather->term->take_out)
         return TIDE_OK;
     return gather_add(gather, id);
 }
 
 /* Finds the values of a term. Returns TIDE_END if some still have to be matched. */
-static enum tide_err list_values(struct tide__set *set, struct tide__doubts *doubts,
+static enum tide_err list_values(struct tide__set *set, struct tide__deferred *deferred,
                                  struct term *term)
 {
     const struct tide_matcher *m = term->matcher;
     const struct tide__symbols *symbols = &set->index->symbols;
     const struct tide__name *name = term->values.name;
-    struct gather gather = {.set = set, .doubts = doubts, .term = term};
+    struct gather gather = {.set = set, .deferred = deferred, .term = term};
     bool sorted = true;
     enum tide_err err = TIDE_OK;
 
@@ -107,7 +107,7 @@ static enum tide_err list_values(struct tide__set *set, struct tide__doubts *dou
             err = gather_value(&gather, id);
     }
     if (err == TIDE_OK)
-        err = tide__doubts_check(doubts);
+        err = tide__deferred_check(deferred);
     if (err == TIDE_OK && !sorted && term->values.count > 1)
         qsort(term->values.ids, term->values.count, sizeof(*term->values.ids), tide__id_cmp);
     return err;
@@ -116,7 +116,7 @@ static enum tide_err list_values(struct tide__set *set, struct tide__doubts *dou
 /* Keeps the candidates whose label satisfies the matcher. Remembers the verdict on each value, so
  * that a regular expression is applied to it only once. Returns TIDE_END if some values still have
  * to be matched. */
-static enum tide_err filter(struct tide__set *set, struct tide__doubts *doubts,
+static enum tide_err filter(struct tide__set *set, struct tide__deferred *deferred,
                             const struct term *term)
 {
     enum { UNKNOWN, NO, YES };
@@ -141,7 +141,8 @@ static enum tide_err filter(struct tide__set *set, struct tide__doubts *doubts,
             err = tide_query_check(set->limits);
         if (value != TIDE_INDEX_NONE) {
             if (decided[value] == UNKNOWN)
-                decided[value] = tide__doubts_match(doubts, term->matcher, name, value) ? YES : NO;
+                decided[value] =
+                    tide__deferred_match(deferred, term->matcher, name, value) ? YES : NO;
             yes = decided[value] == YES;
         }
         if (yes)
@@ -149,7 +150,7 @@ static enum tide_err filter(struct tide__set *set, struct tide__doubts *doubts,
     }
     set->count = kept;
     tide_mem_free(decided);
-    return err == TIDE_OK ? tide__doubts_check(doubts) : err;
+    return err == TIDE_OK ? tide__deferred_check(deferred) : err;
 }
 
 /* Sorts terms: first sets to keep, by size; then sets to remove; then unlisted ones, cheapest
@@ -167,7 +168,8 @@ static int term_cmp(const void *a_term, const void *b_term)
     return (a->values.series > b->values.series) - (a->values.series < b->values.series);
 }
 
-static enum tide_err apply(struct tide__set *set, struct tide__doubts *doubts, struct term *term)
+static enum tide_err apply(struct tide__set *set, struct tide__deferred *deferred,
+                           struct term *term)
 {
     size_t candidates = tide__set_count(set);
     enum tide_err err;
@@ -176,8 +178,8 @@ static enum tide_err apply(struct tide__set *set, struct tide__doubts *doubts, s
         return TIDE_OK;
     if (!term->listed) {
         if (candidates < (uint64_t)CANDIDATE_COST * term->values.name->value_count)
-            return filter(set, doubts, term);
-        err = list_values(set, doubts, term);
+            return filter(set, deferred, term);
+        err = list_values(set, deferred, term);
         if (err != TIDE_OK)
             return err;
     }
@@ -217,7 +219,7 @@ static bool is_cheap(const struct term *term)
            (term->matcher->kind == TIDE_MATCH_LITERALS || term->matcher->kind == TIDE_MATCH_PREFIX);
 }
 
-static enum tide_err run(struct tide__set *set, struct tide__doubts *doubts, struct term *terms,
+static enum tide_err run(struct tide__set *set, struct tide__deferred *deferred, struct term *terms,
                          size_t count)
 {
     size_t next = 0;
@@ -225,7 +227,7 @@ static enum tide_err run(struct tide__set *set, struct tide__doubts *doubts, str
 
     for (size_t i = 0; i < count && err == TIDE_OK; i++)
         if (is_cheap(&terms[i]))
-            err = list_values(set, doubts, &terms[i]);
+            err = list_values(set, deferred, &terms[i]);
     if (err != TIDE_OK)
         return err;
     qsort(terms, count, sizeof(*terms), term_cmp);
@@ -234,12 +236,12 @@ static enum tide_err run(struct tide__set *set, struct tide__doubts *doubts, str
     else
         err = tide__set_all(set);
     for (; next < count && err == TIDE_OK; next++)
-        err = apply(set, doubts, &terms[next]);
+        err = apply(set, deferred, &terms[next]);
     return err == TIDE_OK ? tide__set_to_refs(set) : err;
 }
 
 /* Moves the result to out. Only its own memory stays charged. */
-static void hand_over(struct tide__set *set, struct tide_index_refs *out)
+static void return_refs(struct tide__set *set, struct tide_index_refs *out)
 {
     uint64_t held = set->count * sizeof(set->refs[0]);
     uint32_t *fitting = tide_mem_realloc(set->refs, held + 1);
@@ -255,24 +257,24 @@ static void hand_over(struct tide__set *set, struct tide_index_refs *out)
 
 /* Selects with the verdicts known so far. Returns TIDE_END, without a result, if some values still
  * have to be matched. */
-static enum tide_err select_known(struct tide__doubts *doubts, struct tide_query_limits *limits,
+static enum tide_err select_known(struct tide__deferred *deferred, struct tide_query_limits *limits,
                                   struct tide_index_refs *out)
 {
-    struct tide__set set = {.index = doubts->index, .limits = limits};
-    struct term *terms = tide_mem_array(doubts->count + 1, sizeof(*terms));
+    struct tide__set set = {.index = deferred->index, .limits = limits};
+    struct term *terms = tide_mem_array(deferred->count + 1, sizeof(*terms));
     size_t term_count;
     enum tide_err err = TIDE_OK;
 
     if (terms == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide__doubts_begin(doubts);
-    if (terms_init(doubts->index, doubts->matchers, doubts->count, terms, &term_count))
-        err = run(&set, doubts, terms, term_count);
+    tide__deferred_begin(deferred);
+    if (terms_init(deferred->index, deferred->matchers, deferred->count, terms, &term_count))
+        err = run(&set, deferred, terms, term_count);
     for (size_t i = 0; i < term_count; i++)
         tide_mem_free(terms[i].values.ids);
     tide_mem_free(terms);
     if (err == TIDE_OK)
-        hand_over(&set, out);
+        return_refs(&set, out);
     tide__set_deinit(&set);
     return err;
 }
@@ -281,20 +283,20 @@ enum tide_err tide_index_select(const struct tide_index *index, const struct tid
                                 size_t count, struct tide_query_limits *limits,
                                 const struct tide_index_lock *lock, struct tide_index_refs *out)
 {
-    struct tide__doubts doubts;
-    enum tide_err err = tide__doubts_init(&doubts, index, matchers, count);
+    struct tide__deferred deferred;
+    enum tide_err err = tide__deferred_init(&deferred, index, matchers, count);
 
     while (err == TIDE_OK) {
-        err = select_known(&doubts, limits, out);
+        err = select_known(&deferred, limits, out);
         if (err != TIDE_END)
             break;
         if (lock != NULL)
             lock->release(lock->context);
-        err = tide__doubts_settle(&doubts, limits);
+        err = tide__deferred_evaluate(&deferred, limits);
         if (lock != NULL)
             lock->take(lock->context);
     }
-    tide__doubts_deinit(&doubts, limits);
+    tide__deferred_deinit(&deferred, limits);
     return err;
 }
 

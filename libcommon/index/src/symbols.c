@@ -206,7 +206,7 @@ enum tide_err tide__value_add(struct tide__symbols *symbols, struct tide__name *
     return TIDE_OK;
 }
 
-void tide__value_lives(struct tide__symbols *symbols, struct tide__name *name, uint32_t id)
+void tide__value_mark_live(struct tide__symbols *symbols, struct tide__name *name, uint32_t id)
 {
     struct tide_slice text = tide__value_text(symbols, name, id);
 
@@ -214,7 +214,7 @@ void tide__value_lives(struct tide__symbols *symbols, struct tide__name *name, u
     symbols->dead_bytes -= value_bytes(text);
 }
 
-void tide__value_dies(struct tide__symbols *symbols, struct tide__name *name, uint32_t id)
+void tide__value_mark_dead(struct tide__symbols *symbols, struct tide__name *name, uint32_t id)
 {
     struct tide_slice text = tide__value_text(symbols, name, id);
 

@@ -148,8 +148,8 @@ static inline struct tide_slice tide__value_text(const struct tide__symbols *sym
 }
 
 /* Update the counts when a value gets its first series or loses its last one. */
-void tide__value_lives(struct tide__symbols *symbols, struct tide__name *name, uint32_t id);
-void tide__value_dies(struct tide__symbols *symbols, struct tide__name *name, uint32_t id);
+void tide__value_mark_live(struct tide__symbols *symbols, struct tide__name *name, uint32_t id);
+void tide__value_mark_dead(struct tide__symbols *symbols, struct tide__name *name, uint32_t id);
 
 /* Return the id, or TIDE_INDEX_NONE. */
 uint32_t tide__name_find(const struct tide__symbols *symbols, struct tide_slice text);

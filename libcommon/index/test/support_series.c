@@ -90,12 +90,12 @@ const char *support_select(struct tide_index *index, struct tide_arena *arena,
 
 void support_write(const struct tide_index *index, struct tide_buf *out)
 {
-    struct tide_index_frozen *frozen;
-    enum tide_err err = tide_index_freeze(index, &frozen);
+    struct tide_index_snapshot *snapshot;
+    enum tide_err err = tide_index_snapshot_new(index, &snapshot);
 
     TIDE_ASSERT(err == TIDE_OK);
-    while ((err = tide_index_frozen_next(frozen, out)) == TIDE_OK) {
+    while ((err = tide_index_snapshot_next(snapshot, out)) == TIDE_OK) {
     }
     TIDE_ASSERT(err == TIDE_END);
-    tide_index_frozen_free(frozen);
+    tide_index_snapshot_free(snapshot);
 }

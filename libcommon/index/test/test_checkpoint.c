@@ -56,8 +56,8 @@ static void test_checkpoint__brings_series_back_under_their_references(void **st
     assert_int_equal(tide_index_name_id(restored, TIDE_SLICE("only")), TIDE_INDEX_NONE);
     assert_int_equal(support_add(restored, arena, "__name__=gone,job=node,only=here"), 3);
     assert_int_equal(tide_index_compare(restored, 0, 2), tide_index_compare(index, 0, 2));
-    tide_index_free(index);
-    tide_index_free(restored);
+    tide_index_unref(index);
+    tide_index_unref(restored);
     tide_buf_deinit(&buf);
     tide_arena_free(arena);
 }
@@ -80,7 +80,7 @@ static void test_checkpoint__has_the_layout_of_the_page(void **state)
         for (size_t i = 0; i < buf.len; i++)
             printf("%02x%s", buf.ptr[i], i % 32 == 31 ? "\n" : " ");
     assert_true(tide_slice_eq(tide_buf_view(&buf), tide_buf_view(&golden)));
-    tide_index_free(index);
+    tide_index_unref(index);
     tide_buf_deinit(&buf);
     tide_buf_deinit(&golden);
     tide_arena_free(arena);
@@ -108,7 +108,7 @@ static void test_checkpoint__refuses_every_cut_and_every_changed_byte(void **sta
             buf.ptr[i] ^= (uint8_t)(1u << bit);
         }
     }
-    tide_index_free(index);
+    tide_index_unref(index);
     tide_buf_deinit(&buf);
     tide_arena_free(arena);
 }
@@ -126,8 +126,8 @@ static void test_checkpoint__refuses_more_references_than_the_caller_is_ready_fo
     assert_int_equal(tide_index_restore(&reader, 2, &restored, NULL), TIDE_ERR_CORRUPT);
     assert_int_equal(reader.rest.len, buf.len);
     assert_int_equal(tide_index_restore(&reader, 3, &restored, NULL), TIDE_OK);
-    tide_index_free(restored);
-    tide_index_free(index);
+    tide_index_unref(restored);
+    tide_index_unref(index);
     tide_buf_deinit(&buf);
     tide_arena_free(arena);
 }
@@ -136,22 +136,22 @@ static void test_checkpoint__shows_the_moment_it_was_frozen(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_index *index = small_index(arena), *restored;
-    struct tide_index_frozen *frozen;
+    struct tide_index_snapshot *snapshot;
     struct tide_buf before = {0}, after = {0};
     uint32_t refs[] = {0, 2};
     enum tide_err err;
 
     (void)state;
     support_write(index, &before);
-    assert_int_equal(tide_index_freeze(index, &frozen), TIDE_OK);
+    assert_int_equal(tide_index_snapshot_new(index, &snapshot), TIDE_OK);
     for (uint32_t i = 0; i < 500; i++)
         support_add(index, arena, tide_arena_printf(arena, "__name__=new%u,zone=%u", i, i));
     tide_index_remove(index, refs, 2);
-    while ((err = tide_index_frozen_next(frozen, &after)) == TIDE_OK) {
+    while ((err = tide_index_snapshot_next(snapshot, &after)) == TIDE_OK) {
     }
     assert_int_equal(err, TIDE_END);
     assert_true(tide_slice_eq(tide_buf_view(&before), tide_buf_view(&after)));
-    tide_index_frozen_free(frozen);
+    tide_index_snapshot_free(snapshot);
     /* And all may be gone. */
     tide_buf_deinit(&before);
     for (uint32_t i = 3; i < 503; i++)
@@ -160,8 +160,8 @@ static void test_checkpoint__shows_the_moment_it_was_frozen(void **state)
     assert_int_equal(restore(tide_buf_view(&before), &restored, NULL), TIDE_OK);
     assert_int_equal(tide_index_ref_count(restored), 503);
     assert_int_equal(tide_index_series_count(restored), 0);
-    tide_index_free(restored);
-    tide_index_free(index);
+    tide_index_unref(restored);
+    tide_index_unref(index);
     tide_buf_deinit(&before);
     tide_buf_deinit(&after);
     tide_arena_free(arena);
@@ -171,7 +171,7 @@ static void test_checkpoint__comes_in_parts(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_index *index, *restored;
-    struct tide_index_frozen *frozen;
+    struct tide_index_snapshot *snapshot;
     struct tide_buf buf = {0};
     struct tide_reader reader;
     size_t parts = 0, last = 0;
@@ -182,9 +182,9 @@ static void test_checkpoint__comes_in_parts(void **state)
     for (uint32_t i = 0; i < 30000; i++)
         support_add(index, arena,
                     tide_arena_printf(arena, "__name__=metric_%u,pod=p%u", i % 90, i));
-    assert_int_equal(tide_index_freeze(index, &frozen), TIDE_OK);
+    assert_int_equal(tide_index_snapshot_new(index, &snapshot), TIDE_OK);
     while (err == TIDE_OK) {
-        err = tide_index_frozen_next(frozen, &buf);
+        err = tide_index_snapshot_next(snapshot, &buf);
         parts++;
         assert_in_range(buf.len - last, 1, (256 << 10) + 100);
         last = buf.len;
@@ -194,9 +194,9 @@ static void test_checkpoint__comes_in_parts(void **state)
     reader = tide_reader(tide_buf_view(&buf));
     assert_int_equal(tide_index_restore(&reader, 30000, &restored, NULL), TIDE_OK);
     assert_int_equal(tide_index_series_count(restored), 30000);
-    tide_index_frozen_free(frozen);
-    tide_index_free(restored);
-    tide_index_free(index);
+    tide_index_snapshot_free(snapshot);
+    tide_index_unref(restored);
+    tide_index_unref(index);
     tide_buf_deinit(&buf);
     tide_arena_free(arena);
 }
@@ -217,29 +217,29 @@ static void test_checkpoint__survives_each_failed_allocation(void **state)
         tide_test_mem_fail_nth(nth);
         err = restore(tide_buf_view(&buf), &restored, NULL);
         if (!tide_test_mem_fired()) {
-            tide_index_free(restored);
+            tide_index_unref(restored);
             break;
         }
         assert_int_equal(err, TIDE_ERR_NO_MEMORY);
         assert_int_equal(tide_test_mem_live(), live);
     }
     for (int nth = 1;; nth++) {
-        struct tide_index_frozen *frozen = NULL;
+        struct tide_index_snapshot *snapshot = NULL;
         struct tide_buf again = {0};
         enum tide_err err;
 
         tide_test_mem_fail_nth(nth);
-        err = tide_index_freeze(index, &frozen);
+        err = tide_index_snapshot_new(index, &snapshot);
         while (err == TIDE_OK)
-            err = tide_index_frozen_next(frozen, &again);
-        tide_index_frozen_free(frozen);
+            err = tide_index_snapshot_next(snapshot, &again);
+        tide_index_snapshot_free(snapshot);
         tide_buf_deinit(&again);
         assert_int_equal(tide_test_mem_live(), live);
         if (!tide_test_mem_fired())
             break;
         assert_int_equal(err, TIDE_ERR_NO_MEMORY);
     }
-    tide_index_free(index);
+    tide_index_unref(index);
     tide_buf_deinit(&buf);
     tide_arena_free(arena);
 }

@@ -33,7 +33,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    tide_index_free(f->index);
+    tide_index_unref(f->index);
     tide_arena_free(f->arena);
     tide_mem_free(f);
     return 0;
@@ -152,7 +152,7 @@ static void test_index__orders_by_content_not_by_arrival(void **state)
         assert_true(tide_labels_eq(a, b));
         assert_true(i == 0 || tide_index_compare(f->index, refs[i - 1], refs[i]) < 0);
     }
-    tide_index_free(other);
+    tide_index_unref(other);
 }
 
 static void test_index__settles_equal_keys_by_labels(void **state)
@@ -396,7 +396,7 @@ static void test_index_add__survives_each_failed_allocation(void **state)
         tide_test_mem_fail_nth(nth);
         err = add_some(index, arena, &added);
         if (!tide_test_mem_fired()) {
-            tide_index_free(index);
+            tide_index_unref(index);
             break;
         }
         assert_int_equal(err, TIDE_ERR_NO_MEMORY);
@@ -411,10 +411,10 @@ static void test_index_add__survives_each_failed_allocation(void **state)
                 spaces += *c == ' ';
             assert_int_equal(spaces + (added > 0), added);
         }
-        tide_index_free(index);
+        tide_index_unref(index);
         assert_int_equal(tide_index_new(&index), TIDE_OK);
         assert_int_equal(add_some(index, arena, &again), TIDE_OK);
-        tide_index_free(index);
+        tide_index_unref(index);
     }
     tide_arena_free(arena);
     assert_true(tide_test_mem_live() < live);
@@ -474,14 +474,14 @@ static void *reader_main(void *context)
 
     while (!done) {
         struct tide_index_refs refs;
-        struct tide_index_frozen *frozen;
+        struct tide_index_snapshot *snapshot;
         struct tide_buf buf = {0};
         uint32_t name_id;
 
         done = atomic_load_explicit(&s->done, memory_order_acquire);
         (void)pthread_rwlock_rdlock(&s->lock);
         if (tide_index_select(s->index, &prefix, 1, NULL, NULL, &refs) != TIDE_OK ||
-            tide_index_freeze(s->index, &frozen) != TIDE_OK)
+            tide_index_snapshot_new(s->index, &snapshot) != TIDE_OK)
             abort();
         name_id = tide_index_name_id(s->index, TIDE_SLICE("pod"));
         (void)pthread_rwlock_unlock(&s->lock);
@@ -498,9 +498,9 @@ static void *reader_main(void *context)
                 !tide_slice_eq(tide_labels_get(labels, TIDE_SLICE("pod")), value))
                 abort();
         }
-        while (tide_index_frozen_next(frozen, &buf) == TIDE_OK) {
+        while (tide_index_snapshot_next(snapshot, &buf) == TIDE_OK) {
         }
-        tide_index_frozen_free(frozen);
+        tide_index_snapshot_free(snapshot);
         tide_buf_deinit(&buf);
         tide_index_refs_deinit(&refs, NULL);
     }

@@ -298,7 +298,7 @@ static void check_unknown(struct model *m, struct tide_slice name,
                           const struct tide_matcher *matcher, size_t count, struct listing *want)
 {
     struct listing got = {.count = 0};
-    const struct tide_index_wanted wanted = {
+    const struct tide_index_filter wanted = {
         .is_known = is_known, .give = listing_add, .context = &got};
     struct tide_index_refs refs;
     bool complete;
@@ -306,7 +306,7 @@ static void check_unknown(struct model *m, struct tide_slice name,
     if (leave_unknown(want) > 0 || count == 0)
         assert_int_equal(tide_index_has_unknown(m->index, name, is_known, NULL), want->count > 0);
     assert_int_equal(tide_index_select(m->index, matcher, count, NULL, NULL, &refs), TIDE_OK);
-    assert_int_equal(tide_index_list_wanted(m->index, &refs, name, &wanted, SIZE_MAX, &complete),
+    assert_int_equal(tide_index_list_filtered(m->index, &refs, name, &wanted, SIZE_MAX, &complete),
                      TIDE_OK);
     assert_true(complete);
     tide_index_refs_deinit(&refs, NULL);
@@ -415,7 +415,7 @@ static void pass_through_checkpoint(struct model *m)
     assert_int_equal(reader.rest.len, 0);
     support_write(restored, &again);
     assert_true(tide_slice_eq(tide_buf_view(&buf), tide_buf_view(&again)));
-    tide_index_free(m->index);
+    tide_index_unref(m->index);
     m->index = restored;
     tide_buf_deinit(&buf);
     tide_buf_deinit(&again);
@@ -425,19 +425,19 @@ static void pass_through_checkpoint(struct model *m)
 static void pass_through_packing(struct model *m)
 {
     struct tide_buf before = {0}, after = {0};
-    struct tide_index *packed, *held = tide_index_hold(m->index);
+    struct tide_index *packed, *held = tide_index_ref(m->index);
     struct tide_index_stats stats;
 
     support_write(held, &before);
-    assert_int_equal(tide_index_pack(held, &packed), TIDE_OK);
-    tide_index_free(m->index);
+    assert_int_equal(tide_index_compact(held, &packed), TIDE_OK);
+    tide_index_unref(m->index);
     m->index = packed;
     support_write(packed, &after);
     assert_true(tide_slice_eq(tide_buf_view(&before), tide_buf_view(&after)));
     tide_index_stats(packed, &stats);
     assert_int_equal(stats.bytes_dead, 0);
     assert_int_equal(tide_index_series_count(held), stats.series);
-    tide_index_free(held);
+    tide_index_unref(held);
     tide_buf_deinit(&before);
     tide_buf_deinit(&after);
 }
@@ -462,7 +462,7 @@ static void run(uint64_t seed, uint32_t step)
         add_series(&m, step / 4);
         check_all(&m);
     }
-    tide_index_free(m.index);
+    tide_index_unref(m.index);
     tide_arena_free(m.arena);
     tide_mem_free(m.sets);
     tide_mem_free(m.there);

@@ -332,11 +332,11 @@ static void folder_close(struct tide_objects *objects)
 enum tide_err tide__folder_open(const char *path, bool make, struct tide_objects **out,
                                 struct tide_diag *diag)
 {
-    static const struct tide_objects_kind kind = {.put = folder_put,
-                                                  .get = folder_get,
-                                                  .remove = folder_remove,
-                                                  .list = folder_list,
-                                                  .close = folder_close};
+    static const struct tide_objects_backend kind = {.put = folder_put,
+                                                     .get = folder_get,
+                                                     .remove = folder_remove,
+                                                     .list = folder_list,
+                                                     .close = folder_close};
     size_t path_bytes = strlen(path) + 1;
     struct folder *folder = tide_mem_new(sizeof(*folder) + path_bytes);
     enum tide_err err;

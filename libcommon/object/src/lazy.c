@@ -18,7 +18,7 @@ struct opened {
     struct tide_objects *objects;
 };
 
-struct late {
+struct lazy {
     struct tide_objects objects;
     pthread_mutex_t lock; /* Guards the following fields. Not held while a store is used. */
     struct tide_arena *strings;
@@ -32,35 +32,35 @@ struct late {
     int64_t retry_ms;
 };
 
-static struct late *late_of(struct tide_objects *objects)
+static struct lazy *lazy_of(struct tide_objects *objects)
 {
-    return (struct late *)objects;
+    return (struct lazy *)objects;
 }
 
-static bool is_cluster_locked(const struct late *late)
+static bool is_cluster_locked(const struct lazy *lazy)
 {
-    return late->options.url != NULL && strcmp(late->options.url, TIDE_OBJECTS_CLUSTER) == 0;
+    return lazy->options.url != NULL && strcmp(lazy->options.url, TIDE_OBJECTS_CLUSTER) == 0;
 }
 
-static enum tide_err open_locked(struct late *late)
+static enum tide_err open_locked(struct lazy *lazy)
 {
-    struct tide_objects_options options = late->options;
+    struct tide_objects_options options = lazy->options;
     struct opened *opened = tide_mem_new(sizeof(*opened));
     enum tide_err err = opened == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    late->why.text[0] = '\0';
+    lazy->why.text[0] = '\0';
     /* If the server cannot be reached, the call itself will report it. */
-    options.unproven = true;
+    options.skip_check = true;
     if (err == TIDE_OK)
-        err = tide__objects_open_now(&options, &opened->objects, &late->why);
+        err = tide__objects_open_now(&options, &opened->objects, &lazy->why);
     if (err != TIDE_OK) {
         tide_mem_free(opened);
-        late->retry_ms = tide_clock_mono_ms() + RETRY_MS;
+        lazy->retry_ms = tide_clock_mono_ms() + RETRY_MS;
         return err;
     }
-    opened->older = late->opened;
-    late->opened = opened;
-    late->is_open = true;
+    opened->older = lazy->opened;
+    lazy->opened = opened;
+    lazy->is_open = true;
     return TIDE_OK;
 }
 
@@ -68,35 +68,35 @@ static enum tide_err open_locked(struct late *late)
 static enum tide_err use(struct tide_objects *objects, struct tide_objects **out,
                          struct tide_diag *diag)
 {
-    struct late *late = late_of(objects);
+    struct lazy *lazy = lazy_of(objects);
     enum tide_err err = TIDE_OK;
 
-    pthread_mutex_lock(&late->lock);
-    if (late->canceled) {
+    pthread_mutex_lock(&lazy->lock);
+    if (lazy->canceled) {
         err = TIDE_ERR_CANCELED;
-    } else if (late->options.url == NULL) {
+    } else if (lazy->options.url == NULL) {
         err = tide_diag_err(diag, TIDE_ERR_IO, "no object store is configured (blocks.store)");
-    } else if (is_cluster_locked(late)) {
-        *out = late->cluster;
-        if (late->cluster == NULL)
+    } else if (is_cluster_locked(lazy)) {
+        *out = lazy->cluster;
+        if (lazy->cluster == NULL)
             err = tide_diag_err(diag, TIDE_ERR_IO, "this process is not in a cluster yet");
     } else {
-        if (!late->is_open && (late->err == TIDE_OK || tide_clock_mono_ms() >= late->retry_ms))
-            late->err = open_locked(late);
-        err = late->err;
+        if (!lazy->is_open && (lazy->err == TIDE_OK || tide_clock_mono_ms() >= lazy->retry_ms))
+            lazy->err = open_locked(lazy);
+        err = lazy->err;
         if (err == TIDE_OK)
-            *out = late->opened->objects;
+            *out = lazy->opened->objects;
         else
             tide_diag_set(diag, "cannot open the object store: %s",
-                          late->why.text[0] != '\0' ? late->why.text : tide_err_text(err));
+                          lazy->why.text[0] != '\0' ? lazy->why.text : tide_err_text(err));
     }
-    pthread_mutex_unlock(&late->lock);
+    pthread_mutex_unlock(&lazy->lock);
     /* Opening does not contact the server, so any failure is an error in the configuration that
      * somebody has to correct. */
     return err == TIDE_OK || err == TIDE_ERR_CANCELED ? err : TIDE_ERR_IO;
 }
 
-static enum tide_err late_put(struct tide_objects *objects, const char *name, const char *path,
+static enum tide_err lazy_put(struct tide_objects *objects, const char *name, const char *path,
                               struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
@@ -105,22 +105,22 @@ static enum tide_err late_put(struct tide_objects *objects, const char *name, co
     return store != NULL ? store->kind->put(store, name, path, diag) : err;
 }
 
-static enum tide_err late_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
+static enum tide_err lazy_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
                                     struct tide_blob *out, struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
     const enum tide_err err = use(objects, &store, diag);
 
-    return store != NULL ? tide_objects_kind_get(store, name, size, out, diag) : err;
+    return store != NULL ? tide_objects_backend_get(store, name, size, out, diag) : err;
 }
 
-static enum tide_err late_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
+static enum tide_err lazy_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
                               struct tide_diag *diag)
 {
-    return late_get_sized(objects, name, 0, out, diag);
+    return lazy_get_sized(objects, name, 0, out, diag);
 }
 
-static enum tide_err late_remove(struct tide_objects *objects, const char *name,
+static enum tide_err lazy_remove(struct tide_objects *objects, const char *name,
                                  struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
@@ -129,7 +129,7 @@ static enum tide_err late_remove(struct tide_objects *objects, const char *name,
     return store != NULL ? store->kind->remove(store, name, diag) : err;
 }
 
-static enum tide_err late_list(struct tide_objects *objects, const char *prefix,
+static enum tide_err lazy_list(struct tide_objects *objects, const char *prefix,
                                tide_objects_sink sink, void *context, struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
@@ -138,85 +138,85 @@ static enum tide_err late_list(struct tide_objects *objects, const char *prefix,
     return store != NULL ? store->kind->list(store, prefix, sink, context, diag) : err;
 }
 
-static void late_cancel(struct tide_objects *objects)
+static void lazy_cancel(struct tide_objects *objects)
 {
-    struct late *late = late_of(objects);
+    struct lazy *lazy = lazy_of(objects);
 
-    pthread_mutex_lock(&late->lock);
-    late->canceled = true;
-    for (struct opened *at = late->opened; at != NULL; at = at->older)
+    pthread_mutex_lock(&lazy->lock);
+    lazy->canceled = true;
+    for (struct opened *at = lazy->opened; at != NULL; at = at->older)
         tide_objects_cancel(at->objects);
-    if (late->cluster != NULL)
-        tide_objects_cancel(late->cluster);
-    pthread_mutex_unlock(&late->lock);
+    if (lazy->cluster != NULL)
+        tide_objects_cancel(lazy->cluster);
+    pthread_mutex_unlock(&lazy->lock);
 }
 
-static void late_close(struct tide_objects *objects)
+static void lazy_close(struct tide_objects *objects)
 {
-    struct late *late = late_of(objects);
+    struct lazy *lazy = lazy_of(objects);
 
-    while (late->opened != NULL) {
-        struct opened *opened = late->opened;
+    while (lazy->opened != NULL) {
+        struct opened *opened = lazy->opened;
 
-        late->opened = opened->older;
+        lazy->opened = opened->older;
         tide_objects_close(opened->objects);
         tide_mem_free(opened);
     }
-    pthread_mutex_destroy(&late->lock);
-    tide_arena_free(late->strings);
-    tide_mem_free(late);
+    pthread_mutex_destroy(&lazy->lock);
+    tide_arena_free(lazy->strings);
+    tide_mem_free(lazy);
 }
 
-static bool late_exist(struct tide_objects *objects)
+static bool lazy_exist(struct tide_objects *objects)
 {
-    struct late *late = late_of(objects);
+    struct lazy *lazy = lazy_of(objects);
     bool exists;
 
-    pthread_mutex_lock(&late->lock);
-    exists = late->options.url != NULL;
-    pthread_mutex_unlock(&late->lock);
+    pthread_mutex_lock(&lazy->lock);
+    exists = lazy->options.url != NULL;
+    pthread_mutex_unlock(&lazy->lock);
     return exists;
 }
 
-static bool late_own(struct tide_objects *objects)
+static bool lazy_own(struct tide_objects *objects)
 {
-    struct late *late = late_of(objects);
+    struct lazy *lazy = lazy_of(objects);
     bool own;
 
-    pthread_mutex_lock(&late->lock);
-    own = is_cluster_locked(late);
-    pthread_mutex_unlock(&late->lock);
+    pthread_mutex_lock(&lazy->lock);
+    own = is_cluster_locked(lazy);
+    pthread_mutex_unlock(&lazy->lock);
     return own;
 }
 
-static bool late_remote(struct tide_objects *objects)
+static bool lazy_remote(struct tide_objects *objects)
 {
     struct tide_objects *store = NULL;
 
-    return use(objects, &store, NULL) == TIDE_OK && tide_objects_remote(store);
+    return use(objects, &store, NULL) == TIDE_OK && tide_objects_is_remote(store);
 }
 
-static const struct tide_objects_kind late_kind = {.put = late_put,
-                                                   .get = late_get,
-                                                   .remove = late_remove,
-                                                   .list = late_list,
-                                                   .cancel = late_cancel,
-                                                   .close = late_close,
-                                                   .exist = late_exist,
-                                                   .own = late_own,
-                                                   .remote = late_remote,
-                                                   .get_sized = late_get_sized};
+static const struct tide_objects_backend lazy_kind = {.put = lazy_put,
+                                                      .get = lazy_get,
+                                                      .remove = lazy_remove,
+                                                      .list = lazy_list,
+                                                      .cancel = lazy_cancel,
+                                                      .close = lazy_close,
+                                                      .exist = lazy_exist,
+                                                      .own = lazy_own,
+                                                      .remote = lazy_remote,
+                                                      .get_sized = lazy_get_sized};
 
-enum tide_err tide_objects_late(struct tide_objects **out)
+enum tide_err tide_objects_lazy(struct tide_objects **out)
 {
-    struct late *late = tide_mem_new(sizeof(*late));
+    struct lazy *lazy = tide_mem_new(sizeof(*lazy));
 
-    if (late == NULL)
+    if (lazy == NULL)
         return TIDE_ERR_NO_MEMORY;
-    late->objects.kind = &late_kind;
-    pthread_mutex_init(&late->lock, NULL);
+    lazy->objects.kind = &lazy_kind;
+    pthread_mutex_init(&lazy->lock, NULL);
     tide_metrics_register("tide_object_operations_");
-    *out = &late->objects;
+    *out = &lazy->objects;
     return TIDE_OK;
 }
 
@@ -227,10 +227,10 @@ static bool copy_text(struct tide_arena *arena, const char *text, const char **o
     return text == NULL || *out != NULL;
 }
 
-enum tide_err tide_objects_late_set(struct tide_objects *objects,
+enum tide_err tide_objects_lazy_set(struct tide_objects *objects,
                                     const struct tide_objects_options *options)
 {
-    struct late *late = late_of(objects);
+    struct lazy *lazy = lazy_of(objects);
     struct tide_objects_options copy = *options;
     struct tide_arena *strings = tide_arena_new(0), *before;
 
@@ -244,22 +244,22 @@ enum tide_err tide_objects_late_set(struct tide_objects *objects,
         tide_arena_free(strings);
         return TIDE_ERR_NO_MEMORY;
     }
-    pthread_mutex_lock(&late->lock);
-    before = late->strings;
-    late->strings = strings;
-    late->options = copy;
-    late->is_open = false;
-    late->err = TIDE_OK;
-    pthread_mutex_unlock(&late->lock);
+    pthread_mutex_lock(&lazy->lock);
+    before = lazy->strings;
+    lazy->strings = strings;
+    lazy->options = copy;
+    lazy->is_open = false;
+    lazy->err = TIDE_OK;
+    pthread_mutex_unlock(&lazy->lock);
     tide_arena_free(before);
     return TIDE_OK;
 }
 
-void tide_objects_late_cluster(struct tide_objects *objects, struct tide_objects *cluster)
+void tide_objects_lazy_set_peerstore(struct tide_objects *objects, struct tide_objects *cluster)
 {
-    struct late *late = late_of(objects);
+    struct lazy *lazy = lazy_of(objects);
 
-    pthread_mutex_lock(&late->lock);
-    late->cluster = cluster;
-    pthread_mutex_unlock(&late->lock);
+    pthread_mutex_lock(&lazy->lock);
+    lazy->cluster = cluster;
+    pthread_mutex_unlock(&lazy->lock);
 }

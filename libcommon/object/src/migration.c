@@ -5,188 +5,192 @@
 
 #include <stdatomic.h>
 
-struct pair {
+struct migration {
     struct tide_objects objects;
-    struct tide_objects *newest, *former; /* Stores that are opened late. */
+    struct tide_objects *current, *previous; /* Stores that are opened late. */
     /* The mark of the former store. 0: there is none, or the stores are being set. */
     _Atomic uint64_t mark;
     _Atomic uint64_t sets; /* Raised before and after the stores are set, so it is odd meanwhile. */
 };
 
-static struct pair *pair_of(struct tide_objects *objects)
+static struct migration *migration_of(struct tide_objects *objects)
 {
-    return (struct pair *)objects;
+    return (struct migration *)objects;
 }
 
-static enum tide_err pair_put(struct tide_objects *objects, const char *name, const char *path,
-                              struct tide_diag *diag)
+static enum tide_err migration_put(struct tide_objects *objects, const char *name, const char *path,
+                                   struct tide_diag *diag)
 {
-    struct tide_objects *newest = pair_of(objects)->newest;
+    struct tide_objects *current = migration_of(objects)->current;
 
-    return newest->kind->put(newest, name, path, diag);
+    return current->kind->put(current, name, path, diag);
 }
 
-static enum tide_err get_once(const struct pair *pair, const char *name, struct tide_blob *out,
-                              struct tide_diag *diag)
+static enum tide_err get_once(const struct migration *migration, const char *name,
+                              struct tide_blob *out, struct tide_diag *diag)
 {
-    struct tide_objects *newest = pair->newest, *former = pair->former;
-    struct tide_diag newest_why = {{0}}, former_why = {{0}};
-    enum tide_err err = newest->kind->get(newest, name, out, &newest_why), former_err;
+    struct tide_objects *current = migration->current, *previous = migration->previous;
+    struct tide_diag current_why = {{0}}, previous_why = {{0}};
+    enum tide_err err = current->kind->get(current, name, out, &current_why), previous_err;
 
     if (err == TIDE_OK)
         return TIDE_OK;
-    if (err != TIDE_ERR_CANCELED && tide_objects_exist(former)) {
-        former_err = former->kind->get(former, name, out, &former_why);
-        if (former_err == TIDE_OK)
+    if (err != TIDE_ERR_CANCELED && tide_objects_is_configured(previous)) {
+        previous_err = previous->kind->get(previous, name, out, &previous_why);
+        if (previous_err == TIDE_OK)
             return TIDE_OK;
-        if (err == TIDE_ERR_NOT_FOUND && former_err != TIDE_ERR_NOT_FOUND)
-            return tide_diag_err(diag, former_err, "the former store of blocks: %s",
-                                 former_why.text);
+        if (err == TIDE_ERR_NOT_FOUND && previous_err != TIDE_ERR_NOT_FOUND)
+            return tide_diag_err(diag, previous_err, "the former store of blocks: %s",
+                                 previous_why.text);
     }
-    return tide_diag_err(diag, err, "%s", newest_why.text);
+    return tide_diag_err(diag, err, "%s", current_why.text);
 }
 
-static enum tide_err pair_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
-                              struct tide_diag *diag)
+static enum tide_err migration_get(struct tide_objects *objects, const char *name,
+                                   struct tide_blob *out, struct tide_diag *diag)
 {
-    const struct pair *pair = pair_of(objects);
+    const struct migration *migration = migration_of(objects);
 
     while (true) {
-        const uint64_t sets = atomic_load(&pair->sets);
+        const uint64_t sets = atomic_load(&migration->sets);
         struct tide_diag why = {{0}};
-        const enum tide_err err = get_once(pair, name, out, &why);
+        const enum tide_err err = get_once(migration, name, out, &why);
 
         if (err == TIDE_OK)
             return TIDE_OK;
         /* While the stores are being set, one of them may be missing from the pair. */
-        if (err != TIDE_ERR_NOT_FOUND || (sets % 2 == 0 && sets == atomic_load(&pair->sets)))
+        if (err != TIDE_ERR_NOT_FOUND || (sets % 2 == 0 && sets == atomic_load(&migration->sets)))
             return tide_diag_err(diag, err, "%s", why.text);
     }
 }
 
-static enum tide_err pair_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
-                                    struct tide_blob *out, struct tide_diag *diag)
+static enum tide_err migration_get_sized(struct tide_objects *objects, const char *name,
+                                         uint64_t size, struct tide_blob *out,
+                                         struct tide_diag *diag)
 {
-    const struct pair *pair = pair_of(objects);
-    const uint64_t sets = atomic_load(&pair->sets);
+    const struct migration *migration = migration_of(objects);
+    const uint64_t sets = atomic_load(&migration->sets);
 
-    if (sets % 2 == 0 && !tide_objects_exist(pair->former)) {
-        const enum tide_err err = tide_objects_kind_get(pair->newest, name, size, out, diag);
+    if (sets % 2 == 0 && !tide_objects_is_configured(migration->previous)) {
+        const enum tide_err err =
+            tide_objects_backend_get(migration->current, name, size, out, diag);
 
-        if (sets == atomic_load(&pair->sets))
+        if (sets == atomic_load(&migration->sets))
             return err;
         if (err == TIDE_OK)
             tide_blob_close(out);
     }
-    return pair_get(objects, name, out, diag); /* It finds out which store has the object. */
+    return migration_get(objects, name, out, diag); /* It finds out which store has the object. */
 }
 
-static enum tide_err pair_remove(struct tide_objects *objects, const char *name,
-                                 struct tide_diag *diag)
+static enum tide_err migration_remove(struct tide_objects *objects, const char *name,
+                                      struct tide_diag *diag)
 {
-    struct tide_objects *newest = pair_of(objects)->newest;
+    struct tide_objects *current = migration_of(objects)->current;
 
-    return newest->kind->remove(newest, name, diag);
+    return current->kind->remove(current, name, diag);
 }
 
-static enum tide_err pair_list(struct tide_objects *objects, const char *prefix,
-                               tide_objects_sink sink, void *context, struct tide_diag *diag)
+static enum tide_err migration_list(struct tide_objects *objects, const char *prefix,
+                                    tide_objects_sink sink, void *context, struct tide_diag *diag)
 {
-    struct tide_objects *newest = pair_of(objects)->newest;
+    struct tide_objects *current = migration_of(objects)->current;
 
-    return newest->kind->list(newest, prefix, sink, context, diag);
+    return current->kind->list(current, prefix, sink, context, diag);
 }
 
-static void pair_cancel(struct tide_objects *objects)
+static void migration_cancel(struct tide_objects *objects)
 {
-    tide_objects_cancel(pair_of(objects)->newest);
-    tide_objects_cancel(pair_of(objects)->former);
+    tide_objects_cancel(migration_of(objects)->current);
+    tide_objects_cancel(migration_of(objects)->previous);
 }
 
-static void pair_close(struct tide_objects *objects)
+static void migration_close(struct tide_objects *objects)
 {
-    tide_objects_close(pair_of(objects)->newest);
-    tide_objects_close(pair_of(objects)->former);
+    tide_objects_close(migration_of(objects)->current);
+    tide_objects_close(migration_of(objects)->previous);
     tide_mem_free(objects);
 }
 
-static bool pair_exist(struct tide_objects *objects)
+static bool migration_exist(struct tide_objects *objects)
 {
-    return tide_objects_exist(pair_of(objects)->newest);
+    return tide_objects_is_configured(migration_of(objects)->current);
 }
 
-static bool pair_own(struct tide_objects *objects)
+static bool migration_own(struct tide_objects *objects)
 {
-    return tide_objects_own(pair_of(objects)->newest);
+    return tide_objects_is_peerstore(migration_of(objects)->current);
 }
 
-static bool pair_remote(struct tide_objects *objects)
+static bool migration_remote(struct tide_objects *objects)
 {
-    return tide_objects_remote(pair_of(objects)->newest) ||
-           tide_objects_remote(pair_of(objects)->former);
+    return tide_objects_is_remote(migration_of(objects)->current) ||
+           tide_objects_is_remote(migration_of(objects)->previous);
 }
 
-static const struct tide_objects_kind pair_kind = {.put = pair_put,
-                                                   .get = pair_get,
-                                                   .remove = pair_remove,
-                                                   .list = pair_list,
-                                                   .cancel = pair_cancel,
-                                                   .close = pair_close,
-                                                   .exist = pair_exist,
-                                                   .own = pair_own,
-                                                   .remote = pair_remote,
-                                                   .get_sized = pair_get_sized};
+static const struct tide_objects_backend migration_kind = {.put = migration_put,
+                                                           .get = migration_get,
+                                                           .remove = migration_remove,
+                                                           .list = migration_list,
+                                                           .cancel = migration_cancel,
+                                                           .close = migration_close,
+                                                           .exist = migration_exist,
+                                                           .own = migration_own,
+                                                           .remote = migration_remote,
+                                                           .get_sized = migration_get_sized};
 
-enum tide_err tide_objects_pair(struct tide_objects **out)
+enum tide_err tide_objects_migration(struct tide_objects **out)
 {
-    struct pair *pair = tide_mem_new(sizeof(*pair));
-    enum tide_err err = pair == NULL ? TIDE_ERR_NO_MEMORY : tide_objects_late(&pair->newest);
+    struct migration *migration = tide_mem_new(sizeof(*migration));
+    enum tide_err err =
+        migration == NULL ? TIDE_ERR_NO_MEMORY : tide_objects_lazy(&migration->current);
 
     if (err == TIDE_OK)
-        err = tide_objects_late(&pair->former);
+        err = tide_objects_lazy(&migration->previous);
     if (err != TIDE_OK) {
-        tide_objects_close(pair == NULL ? NULL : pair->newest);
-        tide_mem_free(pair);
+        tide_objects_close(migration == NULL ? NULL : migration->current);
+        tide_mem_free(migration);
         return err;
     }
-    pair->objects.kind = &pair_kind;
-    *out = &pair->objects;
+    migration->objects.kind = &migration_kind;
+    *out = &migration->objects;
     return TIDE_OK;
 }
 
-enum tide_err tide_objects_pair_set(struct tide_objects *objects,
-                                    const struct tide_objects_options *newest,
-                                    const struct tide_objects_options *former, uint64_t mark)
+enum tide_err tide_objects_migration_set(struct tide_objects *objects,
+                                         const struct tide_objects_options *current,
+                                         const struct tide_objects_options *previous, uint64_t mark)
 {
-    struct pair *pair = pair_of(objects);
+    struct migration *migration = migration_of(objects);
     enum tide_err err;
 
-    atomic_store(&pair->mark, 0);
-    atomic_fetch_add(&pair->sets, 1);
-    err = tide_objects_late_set(pair->former, former);
-    if (err == TIDE_OK && newest != NULL)
-        err = tide_objects_late_set(pair->newest, newest);
-    atomic_fetch_add(&pair->sets, 1);
+    atomic_store(&migration->mark, 0);
+    atomic_fetch_add(&migration->sets, 1);
+    err = tide_objects_lazy_set(migration->previous, previous);
+    if (err == TIDE_OK && current != NULL)
+        err = tide_objects_lazy_set(migration->current, current);
+    atomic_fetch_add(&migration->sets, 1);
     if (err == TIDE_OK)
-        atomic_store(&pair->mark, mark);
+        atomic_store(&migration->mark, mark);
     return err;
 }
 
-void tide_objects_pair_cluster(struct tide_objects *objects, struct tide_objects *cluster)
+void tide_objects_migration_set_peerstore(struct tide_objects *objects,
+                                          struct tide_objects *cluster)
 {
-    tide_objects_late_cluster(pair_of(objects)->newest, cluster);
-    tide_objects_late_cluster(pair_of(objects)->former, cluster);
+    tide_objects_lazy_set_peerstore(migration_of(objects)->current, cluster);
+    tide_objects_lazy_set_peerstore(migration_of(objects)->previous, cluster);
 }
 
-struct tide_objects *tide_objects_newest(struct tide_objects *objects)
+struct tide_objects *tide_objects_current(struct tide_objects *objects)
 {
-    return objects->kind == &pair_kind ? pair_of(objects)->newest : objects;
+    return objects->kind == &migration_kind ? migration_of(objects)->current : objects;
 }
 
-struct tide_objects *tide_objects_former(struct tide_objects *objects, uint64_t *mark)
+struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *mark)
 {
-    if (objects->kind != &pair_kind)
+    if (objects->kind != &migration_kind)
         return NULL;
-    *mark = atomic_load(&pair_of(objects)->mark);
-    return *mark != 0 ? pair_of(objects)->former : NULL;
+    *mark = atomic_load(&migration_of(objects)->mark);
+    return *mark != 0 ? migration_of(objects)->previous : NULL;
 }

@@ -83,17 +83,17 @@ enum tide_err tide__objects_open_now(const struct tide_objects_options *options,
     if (strstr(options->url, "://") != NULL)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "%s: an object store is a folder's path or s3://BUCKET", options->url);
-    return tide__folder_open(options->url, !options->unproven, out, diag);
+    return tide__folder_open(options->url, !options->skip_check, out, diag);
 }
 
 enum tide_err tide_objects_check(const struct tide_objects_options *options, struct tide_diag *diag)
 {
-    struct tide_objects_options unproven = *options;
+    struct tide_objects_options skip_check = *options;
     struct tide_objects *objects = NULL;
     enum tide_err err;
 
-    unproven.unproven = true;
-    err = tide__objects_open_now(&unproven, &objects, diag);
+    skip_check.skip_check = true;
+    err = tide__objects_open_now(&skip_check, &objects, diag);
     tide_objects_close(objects);
     return err;
 }
@@ -108,17 +108,17 @@ enum tide_err tide_objects_open(const struct tide_objects_options *options,
     return err;
 }
 
-bool tide_objects_exist(struct tide_objects *objects)
+bool tide_objects_is_configured(struct tide_objects *objects)
 {
     return objects->kind->exist == NULL || objects->kind->exist(objects);
 }
 
-bool tide_objects_own(struct tide_objects *objects)
+bool tide_objects_is_peerstore(struct tide_objects *objects)
 {
     return objects->kind->own != NULL && objects->kind->own(objects);
 }
 
-bool tide_objects_remote(struct tide_objects *objects)
+bool tide_objects_is_remote(struct tide_objects *objects)
 {
     return objects->kind->remote != NULL && objects->kind->remote(objects);
 }
@@ -143,8 +143,8 @@ enum tide_err tide_objects_put(struct tide_objects *objects, const char *name, c
     return err != TIDE_OK ? err : counted(PUT, objects->kind->put(objects, name, path, diag));
 }
 
-enum tide_err tide_objects_kind_get(struct tide_objects *objects, const char *name, uint64_t size,
-                                    struct tide_blob *out, struct tide_diag *diag)
+enum tide_err tide_objects_backend_get(struct tide_objects *objects, const char *name,
+                                       uint64_t size, struct tide_blob *out, struct tide_diag *diag)
 {
     return size > 0 && objects->kind->get_sized != NULL
                ? objects->kind->get_sized(objects, name, size, out, diag)
@@ -157,7 +157,7 @@ enum tide_err tide_objects_get_sized(struct tide_objects *objects, const char *n
     enum tide_err err = check_name(name, diag);
 
     return err != TIDE_OK ? err
-                          : counted(GET, tide_objects_kind_get(objects, name, size, out, diag));
+                          : counted(GET, tide_objects_backend_get(objects, name, size, out, diag));
 }
 
 enum tide_err tide_objects_get(struct tide_objects *objects, const char *name,

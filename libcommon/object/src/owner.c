@@ -23,12 +23,12 @@ struct marks {
     char another[TIDE_OBJECT_NAME_BYTES_MAX + 1];
 };
 
-static void mark_name(const struct tide_store_owner *owner, char out[NAME_BYTES])
+static void mark_name(const struct tide_objects_owner *owner, char out[NAME_BYTES])
 {
     snprintf(out, NAME_BYTES, PREFIX "%016" PRIx64 "-%016" PRIx64, owner->identity, owner->mark);
 }
 
-static bool see_mark(void *context, const char *name, uint64_t size, int64_t modified_ms)
+static bool visit_marker(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
     struct marks *marks = context;
     const size_t own_len = strlen(marks->own);
@@ -67,18 +67,19 @@ static enum tide_err belongs_to_another(struct tide_objects *objects, const stru
     return TIDE_ERR_EXISTS;
 }
 
-enum tide_err tide_store_prove(struct tide_objects *objects, const struct tide_store_owner *owner,
-                               uint64_t *mark, struct tide_diag *diag)
+enum tide_err tide_objects_check_owner(struct tide_objects *objects,
+                                       const struct tide_objects_owner *owner, uint64_t *mark,
+                                       struct tide_diag *diag)
 {
     struct marks marks = {.wanted = owner->mark};
     enum tide_err err;
 
-    if (tide_objects_own(objects)) {
+    if (tide_objects_is_peerstore(objects)) {
         *mark = owner->mark != 0 ? owner->mark : OWN_MARK;
         return TIDE_OK;
     }
     snprintf(marks.own, sizeof(marks.own), PREFIX "%016" PRIx64 "-", owner->identity);
-    err = tide_objects_list(objects, PREFIX, see_mark, &marks, diag);
+    err = tide_objects_list(objects, PREFIX, visit_marker, &marks, diag);
     if (err != TIDE_OK)
         return err;
     if (marks.another[0] != '\0')
@@ -95,13 +96,14 @@ enum tide_err tide_store_prove(struct tide_objects *objects, const struct tide_s
     return TIDE_OK;
 }
 
-enum tide_err tide_store_mark(struct tide_objects *objects, const struct tide_store_owner *owner,
-                              const char *temp_path, struct tide_diag *diag)
+enum tide_err tide_objects_claim(struct tide_objects *objects,
+                                 const struct tide_objects_owner *owner, const char *temp_path,
+                                 struct tide_diag *diag)
 {
     char name[NAME_BYTES];
     enum tide_err err;
 
-    if (tide_objects_own(objects))
+    if (tide_objects_is_peerstore(objects))
         return TIDE_OK;
     err = tide_file_save(
         temp_path,
@@ -110,12 +112,12 @@ enum tide_err tide_store_mark(struct tide_objects *objects, const struct tide_st
     return err == TIDE_OK ? tide_objects_put(objects, name, temp_path, diag) : err;
 }
 
-enum tide_err tide_store_unmark(struct tide_objects *objects, const struct tide_store_owner *owner,
-                                struct tide_diag *diag)
+enum tide_err tide_objects_release(struct tide_objects *objects,
+                                   const struct tide_objects_owner *owner, struct tide_diag *diag)
 {
     char name[NAME_BYTES];
 
-    if (tide_objects_own(objects))
+    if (tide_objects_is_peerstore(objects))
         return TIDE_OK;
     mark_name(owner, name);
     return tide_objects_remove(objects, name, diag);

@@ -4,7 +4,7 @@
 #include "tide/base/mem.h"
 
 /* If the server is down when a process starts, it should report that soon. */
-#define PROOF_DEADLINE_MS 15000
+#define CHECK_DEADLINE_MS 15000
 #define PAGE_OBJECTS 1000
 /* Keys have up to 1,024 bytes; the rest of an element has some hundred. */
 #define PAGE_BYTES_MAX ((size_t)8 << 20)
@@ -38,7 +38,7 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
         .into = out,
         .into_bytes_max = len,
     };
-    struct tide__s3_answer answer;
+    struct tide__s3_response response;
 
     if (offset > object->size || len > object->size - offset)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s ends before byte %llu", object->label,
@@ -48,7 +48,7 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
     /* Reserved at once, so that the buffer does not double while data arrives. */
     if (tide_buf_reserve(out, len) == NULL)
         return TIDE_ERR_NO_MEMORY;
-    return tide__s3_do(object->s3, &request, &answer, diag);
+    return tide__s3_send(object->s3, &request, &response, diag);
 }
 
 /* etag is empty if it is not known. */
@@ -80,15 +80,15 @@ static enum tide_err s3_get(struct tide_objects *objects, const char *name, stru
 {
     struct tide__s3 *s3 = s3_of(objects);
     const struct tide__s3_request request = {.method = "HEAD", .name = name};
-    struct tide__s3_answer answer;
-    const enum tide_err err = tide__s3_do(s3, &request, &answer, diag);
+    struct tide__s3_response response;
+    const enum tide_err err = tide__s3_send(s3, &request, &response, diag);
 
     if (err != TIDE_OK)
         return err;
-    if (answer.size == UINT64_MAX)
+    if (response.size == UINT64_MAX)
         return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the answer has no Content-Length", s3->place,
                              name);
-    return object_open(s3, name, answer.size, answer.etag, out);
+    return object_open(s3, name, response.size, response.etag, out);
 }
 
 static enum tide_err s3_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
@@ -114,9 +114,9 @@ static enum tide_err s3_remove(struct tide_objects *objects, const char *name,
                                struct tide_diag *diag)
 {
     const struct tide__s3_request request = {.method = "DELETE", .name = name};
-    struct tide__s3_answer answer;
+    struct tide__s3_response response;
     struct tide_diag why = {""};
-    enum tide_err err = tide__s3_do(s3_of(objects), &request, &answer, &why);
+    enum tide_err err = tide__s3_send(s3_of(objects), &request, &response, &why);
 
     if (err == TIDE_ERR_NOT_FOUND)
         return TIDE_OK;
@@ -138,7 +138,7 @@ static enum tide_err get_page(struct tide__s3 *s3, const char *prefix, int objec
                                        .into = &body,
                                        .into_bytes_max = PAGE_BYTES_MAX,
                                        .deadline_ms = deadline_ms};
-    struct tide__s3_answer answer;
+    struct tide__s3_response response;
     enum tide_err err;
 
     if (page->next.len > 0) {
@@ -153,7 +153,7 @@ static enum tide_err get_page(struct tide__s3 *s3, const char *prefix, int objec
     err = tide_buf_ok(&query);
     request.query = (const char *)query.ptr;
     if (err == TIDE_OK)
-        err = tide__s3_do(s3, &request, &answer, diag);
+        err = tide__s3_send(s3, &request, &response, diag);
     if (err == TIDE_OK) {
         err = tide__s3_read_page(tide_buf_view(&body), page);
         if (err == TIDE_ERR_CORRUPT)
@@ -166,7 +166,7 @@ static enum tide_err get_page(struct tide__s3 *s3, const char *prefix, int objec
 }
 
 /* Passes the objects of a page to sink. Returns false if sink wants no more. */
-static bool hand_over(const struct tide__s3 *s3, const struct tide__s3_page *page,
+static bool emit_page(const struct tide__s3 *s3, const struct tide__s3_page *page,
                       tide_objects_sink sink, void *context)
 {
     struct tide_reader reader = tide_reader(tide_buf_view(&page->objects));
@@ -198,7 +198,7 @@ static enum tide_err s3_list(struct tide_objects *objects, const char *prefix,
 
     do {
         err = get_page(s3, prefix, PAGE_OBJECTS, 0, &page, diag);
-    } while (err == TIDE_OK && hand_over(s3, &page, sink, context) && page.next.len > 0);
+    } while (err == TIDE_OK && emit_page(s3, &page, sink, context) && page.next.len > 0);
     tide_buf_deinit(&page.objects);
     tide_buf_deinit(&page.next);
     return err;
@@ -223,19 +223,19 @@ static void s3_close(struct tide_objects *objects)
     tide__s3_free(s3_of(objects));
 }
 
-const struct tide_objects_kind tide__s3_kind = {.put = s3_put,
-                                                .get = s3_get,
-                                                .get_sized = s3_get_sized,
-                                                .remote = s3_remote,
-                                                .remove = s3_remove,
-                                                .list = s3_list,
-                                                .cancel = s3_cancel,
-                                                .close = s3_close};
+const struct tide_objects_backend tide__s3_backend = {.put = s3_put,
+                                                      .get = s3_get,
+                                                      .get_sized = s3_get_sized,
+                                                      .remote = s3_remote,
+                                                      .remove = s3_remove,
+                                                      .list = s3_list,
+                                                      .cancel = s3_cancel,
+                                                      .close = s3_close};
 
-enum tide_err tide__s3_prove_access(struct tide__s3 *s3, struct tide_diag *diag)
+enum tide_err tide__s3_check_access(struct tide__s3 *s3, struct tide_diag *diag)
 {
     struct tide__s3_page page = {0};
-    enum tide_err err = get_page(s3, "", 1, PROOF_DEADLINE_MS, &page, diag);
+    enum tide_err err = get_page(s3, "", 1, CHECK_DEADLINE_MS, &page, diag);
 
     tide_buf_deinit(&page.objects);
     tide_buf_deinit(&page.next);

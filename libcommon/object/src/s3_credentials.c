@@ -13,11 +13,12 @@
 /* If S3 also refuses new keys, they are not the reason, and are not renewed again for this long. */
 #define REFUSED_MS 10000
 
-enum tide_err tide__s3_keys_new(const char *access_key, const char *secret_key, const char *token,
-                                int64_t expires_ms, struct tide__s3_keys **out)
+enum tide_err tide__s3_credentials_new(const char *access_key, const char *secret_key,
+                                       const char *token, int64_t expires_ms,
+                                       struct tide__s3_credentials **out)
 {
     struct tide_arena *strings = tide_arena_new(0);
-    struct tide__s3_keys *keys =
+    struct tide__s3_credentials *keys =
         strings != NULL ? tide_arena_new_array(strings, 1, sizeof(*keys)) : NULL;
 
     if (keys != NULL) {
@@ -38,20 +39,20 @@ enum tide_err tide__s3_keys_new(const char *access_key, const char *secret_key, 
     return TIDE_OK;
 }
 
-static void give_locked(struct tide__s3_keys *keys)
+static void give_locked(struct tide__s3_credentials *keys)
 {
     if (keys != NULL && --keys->uses == 0)
         tide_arena_free(keys->strings);
 }
 
-void tide__s3_keys_give(struct tide__s3 *s3, struct tide__s3_keys *keys)
+void tide__s3_credentials_release(struct tide__s3 *s3, struct tide__s3_credentials *keys)
 {
     pthread_mutex_lock(&s3->keys_lock);
     give_locked(keys);
     pthread_mutex_unlock(&s3->keys_lock);
 }
 
-static void replace_locked(struct tide__s3 *s3, struct tide__s3_keys *keys)
+static void replace_locked(struct tide__s3 *s3, struct tide__s3_credentials *keys)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     const int64_t left_ms = keys->expires_ms - now_ms;
@@ -71,13 +72,13 @@ static void replace_locked(struct tide__s3 *s3, struct tide__s3_keys *keys)
 static void renew_locked(struct tide__s3 *s3)
 {
     const bool had_keys = s3->keys != NULL;
-    struct tide__s3_keys *keys = NULL;
+    struct tide__s3_credentials *keys = NULL;
     struct tide_diag why = {""};
     enum tide_err err;
 
     s3->renewing = true;
     pthread_mutex_unlock(&s3->keys_lock);
-    err = tide__s3_fetch_keys(s3, &keys, &why);
+    err = tide__s3_fetch_credentials(s3, &keys, &why);
     if (err != TIDE_OK && had_keys && !atomic_load_explicit(&s3->canceled, memory_order_relaxed))
         tide_log(TIDE_LOG_WARN, "object", "cannot renew the keys for S3, using the old ones",
                  "store=%s error=%s", s3->place,
@@ -102,8 +103,8 @@ static bool usable_locked(const struct tide__s3 *s3)
     return s3->keys != NULL && tide_clock_mono_ms() < s3->keys->expires_ms;
 }
 
-enum tide_err tide__s3_keys_take(struct tide__s3 *s3, int64_t deadline_ms,
-                                 struct tide__s3_keys **out, struct tide_diag *diag)
+enum tide_err tide__s3_credentials_get(struct tide__s3 *s3, int64_t deadline_ms,
+                                       struct tide__s3_credentials **out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -127,7 +128,7 @@ enum tide_err tide__s3_keys_take(struct tide__s3 *s3, int64_t deadline_ms,
     return err;
 }
 
-bool tide__s3_keys_refused(struct tide__s3 *s3, struct tide__s3_keys *keys)
+bool tide__s3_credentials_refused(struct tide__s3 *s3, struct tide__s3_credentials *keys)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     bool others;

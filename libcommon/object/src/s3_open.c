@@ -127,7 +127,7 @@ static enum tide_err set_keys(struct tide__s3 *s3, const struct tide_objects_opt
     if (token == NULL && options->access_key == NULL)
         token = given_or(NULL, "AWS_SESSION_TOKEN", NULL);
     s3->renew_ms = INT64_MAX;
-    return tide__s3_keys_new(access, secret, token, INT64_MAX, &s3->keys);
+    return tide__s3_credentials_new(access, secret, token, INT64_MAX, &s3->keys);
 }
 
 static enum tide_err set_all(struct tide__s3 *s3, const struct tide_objects_options *options,
@@ -167,7 +167,7 @@ void tide__s3_free(struct tide__s3 *s3)
     for (size_t i = 0; i < s3->idle_count; i++)
         curl_easy_cleanup(s3->idle[i]);
     if (s3->keys != NULL)
-        tide__s3_keys_give(s3, s3->keys);
+        tide__s3_credentials_release(s3, s3->keys);
     pthread_cond_destroy(&s3->keys_fetched);
     pthread_mutex_destroy(&s3->keys_lock);
     pthread_cond_destroy(&s3->idle_more);
@@ -192,7 +192,7 @@ enum tide_err tide__s3_open(const struct tide_objects_options *options, struct t
     if (s3 == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_once(&once, start_curl);
-    s3->objects.kind = &tide__s3_kind;
+    s3->objects.kind = &tide__s3_backend;
     pthread_mutex_init(&s3->lock, NULL);
     tide_cond_init(&s3->idle_more);
     tide_cond_init(&s3->stopping);
@@ -200,8 +200,8 @@ enum tide_err tide__s3_open(const struct tide_objects_options *options, struct t
     tide_cond_init(&s3->keys_fetched);
     s3->strings = tide_arena_new(0);
     err = s3->strings != NULL ? set_all(s3, options, diag) : TIDE_ERR_NO_MEMORY;
-    if (err == TIDE_OK && !options->unproven)
-        err = tide__s3_prove_access(s3, diag);
+    if (err == TIDE_OK && !options->skip_check)
+        err = tide__s3_check_access(s3, diag);
     if (err != TIDE_OK) {
         tide__s3_free(s3);
         return err;

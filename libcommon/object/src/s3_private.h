@@ -14,11 +14,11 @@ enum tide__s3_role {
     TIDE__S3_ROLE_NONE, /* They are configured and do not change. */
     TIDE__S3_ROLE_WEB_IDENTITY,
     TIDE__S3_ROLE_CONTAINER,
-    TIDE__S3_ROLE_MACHINE,
+    TIDE__S3_ROLE_INSTANCE,
 };
 
 /* Keys that sign requests. Immutable, except for the first two fields. */
-struct tide__s3_keys {
+struct tide__s3_credentials {
     /* Guarded by the store's keys_lock. */
     size_t uses;        /* Freed when this becomes 0. */
     int64_t expires_ms; /* On the monotonic clock. INT64_MAX: never. */
@@ -56,49 +56,51 @@ struct tide__s3 {
     enum tide__s3_role role;
     pthread_mutex_t keys_lock;   /* Guards the following fields. Not held while keys are fetched. */
     pthread_cond_t keys_fetched; /* Signalled when renewing becomes false. */
-    struct tide__s3_keys *keys;  /* NULL if none were fetched yet. */
-    bool renewing;               /* A thread fetches new keys. */
-    int64_t renew_ms;            /* When to fetch new keys. All times are on the monotonic clock. */
-    int64_t refused_ms;          /* When S3 last refused keys before their time. */
-    int64_t retry_ms;            /* Time between the last failure to fetch keys and the next try. */
-    enum tide_err keys_err;      /* The last failure. */
+    struct tide__s3_credentials *keys; /* NULL if none were fetched yet. */
+    bool renewing;                     /* A thread fetches new keys. */
+    int64_t renew_ms;       /* When to fetch new keys. All times are on the monotonic clock. */
+    int64_t refused_ms;     /* When S3 last refused keys before their time. */
+    int64_t retry_ms;       /* Time between the last failure to fetch keys and the next try. */
+    enum tide_err keys_err; /* The last failure. */
     struct tide_diag keys_why;
 };
 
 /* ---- s3.c, s3_open.c ---- */
 
-extern const struct tide_objects_kind tide__s3_kind;
+extern const struct tide_objects_backend tide__s3_backend;
 
 /* Also frees a store that was not completely opened. */
 void tide__s3_free(struct tide__s3 *s3);
-/* Checks that the bucket can be listed. Errors: those of tide__s3_do(). */
-TIDE_CHECK_RESULT enum tide_err tide__s3_prove_access(struct tide__s3 *s3, struct tide_diag *diag);
+/* Checks that the bucket can be listed. Errors: those of tide__s3_send(). */
+TIDE_CHECK_RESULT enum tide_err tide__s3_check_access(struct tide__s3 *s3, struct tide_diag *diag);
 
 /* ---- s3_credentials.c ---- */
 
 /* Creates keys with one use. token may be NULL. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__s3_keys_new(const char *access_key, const char *secret_key,
-                                                  const char *token, int64_t expires_ms,
-                                                  struct tide__s3_keys **out);
+TIDE_CHECK_RESULT enum tide_err tide__s3_credentials_new(const char *access_key,
+                                                         const char *secret_key, const char *token,
+                                                         int64_t expires_ms,
+                                                         struct tide__s3_credentials **out);
 /* Gets the current keys, and renews them if that is due. While one thread does that, others get
  * the old ones. The caller gives them back. Errors: TIDE_ERR_UNAVAILABLE, it may work later;
  * TIDE_ERR_IO, keys are refused; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__s3_keys_take(struct tide__s3 *s3, int64_t deadline_ms,
-                                                   struct tide__s3_keys **out,
-                                                   struct tide_diag *diag);
-void tide__s3_keys_give(struct tide__s3 *s3, struct tide__s3_keys *keys);
-/* Called when S3 says that keys have expired. Returns whether the next call of tide__s3_keys_take()
- * may get others. */
-bool tide__s3_keys_refused(struct tide__s3 *s3, struct tide__s3_keys *keys);
+TIDE_CHECK_RESULT enum tide_err tide__s3_credentials_get(struct tide__s3 *s3, int64_t deadline_ms,
+                                                         struct tide__s3_credentials **out,
+                                                         struct tide_diag *diag);
+void tide__s3_credentials_release(struct tide__s3 *s3, struct tide__s3_credentials *keys);
+/* Called when S3 says that keys have expired. Returns whether the next call of
+ * tide__s3_credentials_get() may get others. */
+bool tide__s3_credentials_refused(struct tide__s3 *s3, struct tide__s3_credentials *keys);
 
 /* ---- s3_role.c ---- */
 
 /* Determines from the environment who gives out keys. TIDE__S3_ROLE_NONE: nobody. */
 enum tide__s3_role tide__s3_find_role(const struct tide__s3 *s3);
 /* Gets new keys from the service of s3->role. Takes some seconds at most. Errors: those of
- * tide__s3_keys_take(). */
-TIDE_CHECK_RESULT enum tide_err tide__s3_fetch_keys(struct tide__s3 *s3, struct tide__s3_keys **out,
-                                                    struct tide_diag *diag);
+ * tide__s3_credentials_get(). */
+TIDE_CHECK_RESULT enum tide_err tide__s3_fetch_credentials(struct tide__s3 *s3,
+                                                           struct tide__s3_credentials **out,
+                                                           struct tide_diag *diag);
 
 /* ---- s3_request.c ---- */
 
@@ -121,7 +123,7 @@ struct tide__s3_request {
 
 #define TIDE__S3_ETAG_BYTES_MAX 128u
 
-struct tide__s3_answer {
+struct tide__s3_response {
     uint64_t size;                          /* Content-Length, or UINT64_MAX if there was none. */
     char etag[TIDE__S3_ETAG_BYTES_MAX + 1]; /* As received, with quotes; "" if there was none. */
     bool etag_is_digest; /* False if the server encrypted the object with its own key. */
@@ -133,9 +135,10 @@ struct tide__s3_answer {
  * help. Errors, which name the object and the server's reason: TIDE_ERR_NOT_FOUND;
  * TIDE_ERR_UNAVAILABLE, it may work later; TIDE_ERR_IO, it will not; TIDE_ERR_CANCELED;
  * TIDE_ERR_NO_MEMORY; those of tide_waiter_check(). */
-TIDE_CHECK_RESULT enum tide_err tide__s3_do(struct tide__s3 *s3,
-                                            const struct tide__s3_request *request,
-                                            struct tide__s3_answer *answer, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__s3_send(struct tide__s3 *s3,
+                                              const struct tide__s3_request *request,
+                                              struct tide__s3_response *response,
+                                              struct tide_diag *diag);
 /* Appends text, percent-encoded for a URL (RFC 3986). keep_slash leaves slashes as they are. */
 void tide__s3_encode(struct tide_buf *out, const char *text, bool keep_slash);
 

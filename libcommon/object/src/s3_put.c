@@ -10,7 +10,7 @@
 
 /* Source: Amazon S3 User Guide, "Amazon S3 multipart upload limits". */
 #define PARTS_MAX 10000u
-#define ANSWER_BYTES_MAX 65536u
+#define RESPONSE_BYTES_MAX 65536u
 /* Cleaning up on the server gets only this much time, because the server may be what failed. */
 #define CLEAN_UP_MS 5000
 
@@ -29,11 +29,12 @@ struct upload {
 
 /* Returns whether the ETag matches the digest. parts is 0 if the object was sent in one request.
  * Source: Amazon S3 User Guide, "Checking object integrity". */
-static bool etag_agrees(const struct tide__s3_answer *answer, const uint8_t md5[16], size_t parts)
+static bool etag_matches(const struct tide__s3_response *response, const uint8_t md5[16],
+                         size_t parts)
 {
     char wanted[64];
     size_t len = 0;
-    const char *etag = answer->etag;
+    const char *etag = response->etag;
     size_t etag_len = strlen(etag);
 
     if (etag[0] == '"' && etag_len >= 2) {
@@ -45,22 +46,23 @@ static bool etag_agrees(const struct tide__s3_answer *answer, const uint8_t md5[
     if (parts > 0)
         len += (size_t)snprintf(wanted + len, sizeof(wanted) - len, "-%zu", parts);
     /* An ETag in another form is not a digest: some servers choose random ones. */
-    if (!answer->etag_is_digest || etag_len != len || strspn(etag, "0123456789abcdefABCDEF") != 32)
+    if (!response->etag_is_digest || etag_len != len ||
+        strspn(etag, "0123456789abcdefABCDEF") != 32)
         return true;
     return strncasecmp(etag, wanted, len) == 0;
 }
 
-static void remove_spoiled(struct tide__s3 *s3, const char *name)
+static void remove_corrupt(struct tide__s3 *s3, const char *name)
 {
     const struct tide__s3_request request = {
         .method = "DELETE", .name = name, .deadline_ms = CLEAN_UP_MS, .even_canceled = true};
-    struct tide__s3_answer answer;
-    enum tide_err err = tide__s3_do(s3, &request, &answer, NULL);
+    struct tide__s3_response response;
+    enum tide_err err = tide__s3_send(s3, &request, &response, NULL);
 
     (void)err; /* If this fails, readers of the object will notice the damage. */
 }
 
-static enum tide_err spoiled(const struct upload *upload, struct tide_diag *diag)
+static enum tide_err corrupt_upload(const struct upload *upload, struct tide_diag *diag)
 {
     return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the server received other data than was sent",
                          upload->s3->place, upload->name);
@@ -72,13 +74,13 @@ static enum tide_err put_whole(struct upload *upload, struct tide_diag *diag)
 {
     const struct tide__s3_request request = {
         .method = "PUT", .name = upload->name, .body = tide_buf_view(&upload->part)};
-    struct tide__s3_answer answer;
-    enum tide_err err = tide__s3_do(upload->s3, &request, &answer, diag);
+    struct tide__s3_response response;
+    enum tide_err err = tide__s3_send(upload->s3, &request, &response, diag);
 
-    if (err != TIDE_OK || etag_agrees(&answer, answer.md5, 0))
+    if (err != TIDE_OK || etag_matches(&response, response.md5, 0))
         return err;
-    remove_spoiled(upload->s3, upload->name);
-    return spoiled(upload, diag);
+    remove_corrupt(upload->s3, upload->name);
+    return corrupt_upload(upload, diag);
 }
 
 /* ---- Parts ---- */
@@ -90,9 +92,9 @@ static enum tide_err begin(struct upload *upload, struct tide_diag *diag)
                                              .name = upload->name,
                                              .query = "uploads=",
                                              .into = &body,
-                                             .into_bytes_max = ANSWER_BYTES_MAX};
-    struct tide__s3_answer answer;
-    enum tide_err err = tide__s3_do(upload->s3, &request, &answer, diag);
+                                             .into_bytes_max = RESPONSE_BYTES_MAX};
+    struct tide__s3_response response;
+    enum tide_err err = tide__s3_send(upload->s3, &request, &response, diag);
 
     if (err == TIDE_OK &&
         !tide__s3_read_element(tide_buf_view(&body), "InitiateMultipartUploadResult/UploadId",
@@ -120,24 +122,24 @@ static enum tide_err put_part(struct upload *upload, size_t number, struct tide_
     struct tide_buf query = {0};
     struct tide__s3_request request = {
         .method = "PUT", .name = upload->name, .body = tide_buf_view(&upload->part)};
-    struct tide__s3_answer answer;
+    struct tide__s3_response response;
     enum tide_err err = make_query(upload, number, &query);
 
     request.query = (const char *)query.ptr;
     if (err == TIDE_OK)
-        err = tide__s3_do(upload->s3, &request, &answer, diag);
+        err = tide__s3_send(upload->s3, &request, &response, diag);
     tide_buf_deinit(&query);
     if (err != TIDE_OK)
         return err;
     /* The ETag is inserted into XML as it is. */
-    if (answer.etag[0] == '\0' || strpbrk(answer.etag, "<>&") != NULL)
+    if (response.etag[0] == '\0' || strpbrk(response.etag, "<>&") != NULL)
         return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: part %zu was answered without an ETag",
                              upload->s3->place, upload->name, number);
-    if (!etag_agrees(&answer, answer.md5, 0))
-        return spoiled(upload, diag);
+    if (!etag_matches(&response, response.md5, 0))
+        return corrupt_upload(upload, diag);
     tide_buf_printf(&upload->parts, "<Part><PartNumber>%zu</PartNumber><ETag>%s</ETag></Part>",
-                    number, answer.etag);
-    tide_buf_add(&upload->digests, answer.md5, sizeof(answer.md5));
+                    number, response.etag);
+    tide_buf_add(&upload->digests, response.md5, sizeof(response.md5));
     return TIDE_OK;
 }
 
@@ -145,28 +147,30 @@ static enum tide_err put_part(struct upload *upload, size_t number, struct tide_
 static enum tide_err check_whole(struct upload *upload, struct tide_diag *diag)
 {
     const struct tide__s3_request request = {.method = "HEAD", .name = upload->name};
-    struct tide__s3_answer answer;
+    struct tide__s3_response response;
     uint8_t md5[16];
-    enum tide_err err = tide__s3_do(upload->s3, &request, &answer, diag);
+    enum tide_err err = tide__s3_send(upload->s3, &request, &response, diag);
 
     if (err != TIDE_OK)
         return err;
     if (EVP_Digest(upload->digests.ptr, upload->digests.len, md5, NULL, EVP_md5(), NULL) != 1)
         return TIDE_ERR_NO_MEMORY;
-    if (answer.size == upload->file.size &&
-        etag_agrees(&answer, md5, upload->digests.len / sizeof(md5)))
+    if (response.size == upload->file.size &&
+        etag_matches(&response, md5, upload->digests.len / sizeof(md5)))
         return TIDE_OK;
-    remove_spoiled(upload->s3, upload->name);
-    return spoiled(upload, diag);
+    remove_corrupt(upload->s3, upload->name);
+    return corrupt_upload(upload, diag);
 }
 
 static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
 {
     struct tide_buf query = {0};
     struct tide_buf body = {0};
-    struct tide__s3_request request = {
-        .method = "POST", .name = upload->name, .into = &body, .into_bytes_max = ANSWER_BYTES_MAX};
-    struct tide__s3_answer answer = {0};
+    struct tide__s3_request request = {.method = "POST",
+                                       .name = upload->name,
+                                       .into = &body,
+                                       .into_bytes_max = RESPONSE_BYTES_MAX};
+    struct tide__s3_response response = {0};
     struct tide_diag why = {""};
     enum tide_err err = make_query(upload, 0, &query);
 
@@ -176,10 +180,10 @@ static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
     request.query = (const char *)query.ptr;
     request.body = tide_buf_view(&upload->parts);
     if (err == TIDE_OK)
-        err = tide__s3_do(upload->s3, &request, &answer, &why);
+        err = tide__s3_send(upload->s3, &request, &response, &why);
     /* If the answer to an earlier try was lost, the upload may already be complete. Then it does
      * not exist any more, but the object does. */
-    if (err == TIDE_OK || (err == TIDE_ERR_NOT_FOUND && answer.repeated))
+    if (err == TIDE_OK || (err == TIDE_ERR_NOT_FOUND && response.repeated))
         err = check_whole(upload, diag);
     else
         tide_diag_set(diag, "%s", why.text);
@@ -189,19 +193,19 @@ static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
 }
 
 /* Deletes the parts that were sent, because they cost money. */
-static void give_up(struct upload *upload)
+static void abort_upload(struct upload *upload)
 {
     struct tide_buf query = {0};
     struct tide__s3_request request = {.method = "DELETE",
                                        .name = upload->name,
                                        .deadline_ms = CLEAN_UP_MS,
                                        .even_canceled = true};
-    struct tide__s3_answer answer;
+    struct tide__s3_response response;
     enum tide_err err = make_query(upload, 0, &query);
 
     request.query = (const char *)query.ptr;
     if (err == TIDE_OK)
-        err = tide__s3_do(upload->s3, &request, &answer, NULL);
+        err = tide__s3_send(upload->s3, &request, &response, NULL);
     /* If this fails, a rule of the bucket deletes the parts later: docs/operations.md. */
     (void)err;
     tide_buf_deinit(&query);
@@ -237,7 +241,7 @@ static enum tide_err put_in_parts(struct upload *upload, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = complete(upload, diag);
     if (err != TIDE_OK)
-        give_up(upload);
+        abort_upload(upload);
     return err;
 }
 

@@ -32,7 +32,7 @@ TIDE_COUNTER(retries, "tide_object_s3_retries_total", "", "Requests to S3 that w
 TIDE_COUNTER(sent_bytes, "tide_object_s3_sent_bytes_total", "", "Bytes of bodies sent to S3.");
 TIDE_COUNTER(received_bytes, "tide_object_s3_received_bytes_total", "",
              "Bytes of bodies received from S3.");
-TIDE_HISTOGRAM_SECONDS(request_seconds, "tide_object_s3_request_seconds", "",
+TIDE_HISTOGRAM_SECONDS(request_seconds, "tide_object_s3_request_duration_seconds", "",
                        "From sending a request to S3 to the last byte of its answer.");
 
 /* The parts that all tries share. */
@@ -47,9 +47,9 @@ struct transfer {
     struct tide__s3 *s3;
     const struct tide__s3_request *request;
     const struct prepared *prepared;
-    struct tide__s3_answer *answer;
+    struct tide__s3_response *response;
     CURL *handle;
-    struct tide__s3_keys *keys;
+    struct tide__s3_credentials *keys;
     struct curl_slist token; /* Header with the session token, which precedes the other headers. */
     size_t sent;             /* Bytes of the request's body sent so far. */
     size_t into_len_before;  /* Length of request->into before this try. */
@@ -69,7 +69,7 @@ static bool canceled(struct tide__s3 *s3, const struct tide__s3_request *request
     return !request->even_canceled && atomic_load_explicit(&s3->canceled, memory_order_relaxed);
 }
 
-static void note_answer(struct tide__s3 *s3)
+static void note_response(struct tide__s3 *s3)
 {
     atomic_store_explicit(&s3->answered_ms, tide_clock_mono_ms(), memory_order_relaxed);
     atomic_store_explicit(&s3->stalled_until_ms, 0, memory_order_relaxed);
@@ -179,19 +179,19 @@ static bool is_header(struct tide_slice line, const char *name, struct tide_slic
 static size_t on_header(char *bytes, size_t one, size_t count, void *context)
 {
     struct transfer *transfer = context;
-    struct tide__s3_answer *answer = transfer->answer;
+    struct tide__s3_response *response = transfer->response;
     const struct tide_slice line = {(const uint8_t *)bytes, one * count};
     struct tide_slice value;
 
     /* The final status line, or one after "100 Continue". */
     if (tide_slice_starts(line, TIDE_SLICE("HTTP/"))) {
-        answer->etag[0] = '\0';
-        answer->etag_is_digest = true;
+        response->etag[0] = '\0';
+        response->etag_is_digest = true;
     } else if (is_header(line, "ETag", &value) && value.len <= TIDE__S3_ETAG_BYTES_MAX) {
-        memcpy(answer->etag, value.ptr, value.len);
-        answer->etag[value.len] = '\0';
+        memcpy(response->etag, value.ptr, value.len);
+        response->etag[value.len] = '\0';
     } else if (is_header(line, "x-amz-server-side-encryption", &value)) {
-        answer->etag_is_digest = tide_slice_eq(value, TIDE_SLICE("AES256"));
+        response->etag_is_digest = tide_slice_eq(value, TIDE_SLICE("AES256"));
     } else if (is_header(line, "Content-Range", &value)) {
         char size[32];
 
@@ -242,7 +242,7 @@ static int on_progress(void *context, curl_off_t download_total, curl_off_t down
     (void)download_total;
     (void)upload_total;
     if (downloaded + uploaded > transfer->moved && transfer->error.len == 0)
-        note_answer(transfer->s3);
+        note_response(transfer->s3);
     transfer->moved = downloaded + uploaded;
     transfer->aborted = may_wait(transfer->s3, transfer->request, transfer->prepared);
     return transfer->aborted != TIDE_OK;
@@ -294,7 +294,7 @@ static void add_header(struct curl_slist **list, bool *failed, const char *name,
 /* Creates the headers, including two digests of the body, which S3 compares with what it
  * receives. */
 static enum tide_err make_headers(const struct tide__s3_request *request,
-                                  struct tide__s3_answer *answer, struct curl_slist **out)
+                                  struct tide__s3_response *response, struct curl_slist **out)
 {
     const char hex[] = "0123456789abcdef";
     uint8_t sha[32];
@@ -302,7 +302,7 @@ static enum tide_err make_headers(const struct tide__s3_request *request,
     bool failed = false;
 
     if (EVP_Digest(request->body.ptr, request->body.len, sha, NULL, EVP_sha256(), NULL) != 1 ||
-        EVP_Digest(request->body.ptr, request->body.len, answer->md5, NULL, EVP_md5(), NULL) != 1)
+        EVP_Digest(request->body.ptr, request->body.len, response->md5, NULL, EVP_md5(), NULL) != 1)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < sizeof(sha); i++) {
         text[2 * i] = hex[sha[i] >> 4];
@@ -311,7 +311,7 @@ static enum tide_err make_headers(const struct tide__s3_request *request,
     text[2 * sizeof(sha)] = '\0';
     add_header(out, &failed, "x-amz-content-sha256", text);
     if (request->body.len > 0) {
-        EVP_EncodeBlock((uint8_t *)text, answer->md5, sizeof(answer->md5));
+        EVP_EncodeBlock((uint8_t *)text, response->md5, sizeof(response->md5));
         add_header(out, &failed, "Content-MD5", text);
     }
     if (request->range_bytes > 0) {
@@ -326,7 +326,7 @@ static enum tide_err make_headers(const struct tide__s3_request *request,
 
 static void set_up(struct transfer *transfer, const struct prepared *prepared, char *reason)
 {
-    const struct tide__s3_keys *keys = transfer->keys;
+    const struct tide__s3_credentials *keys = transfer->keys;
     int64_t left_ms = prepared->deadline_ms - tide_clock_mono_ms();
     const struct tide__s3 *s3 = transfer->s3;
     const struct tide__s3_request *request = transfer->request;
@@ -428,8 +428,8 @@ static enum tide_err judge_error(long status, struct tide_slice xml, bool *again
                          message[0] != '\0' ? ": " : "", message);
 }
 
-static enum tide_err judge_answer(const struct transfer *transfer, bool *again,
-                                  struct tide_diag *diag)
+static enum tide_err judge_response(const struct transfer *transfer, bool *again,
+                                    struct tide_diag *diag)
 {
     const struct tide__s3_request *request = transfer->request;
     long status = status_of(transfer->handle);
@@ -482,11 +482,12 @@ static bool keys_expired(const struct transfer *transfer)
 /* ---- Trying ---- */
 
 static enum tide_err try_once(struct tide__s3 *s3, const struct tide__s3_request *request,
-                              const struct prepared *prepared, struct tide__s3_keys *keys,
-                              struct tide__s3_answer *answer, bool *again, struct tide_diag *diag)
+                              const struct prepared *prepared, struct tide__s3_credentials *keys,
+                              struct tide__s3_response *response, bool *again,
+                              struct tide_diag *diag)
 {
     struct transfer transfer = {
-        .s3 = s3, .request = request, .prepared = prepared, .answer = answer, .keys = keys};
+        .s3 = s3, .request = request, .prepared = prepared, .response = response, .keys = keys};
     char reason[CURL_ERROR_SIZE] = "";
     curl_off_t size = -1;
     enum tide_err err;
@@ -509,15 +510,15 @@ static enum tide_err try_once(struct tide__s3 *s3, const struct tide__s3_request
     tide_metric_observe(&request_seconds, (double)(tide_clock_mono_ns() - begin_ns) / 1e9);
     if (code == CURLE_OK) {
         curl_easy_getinfo(transfer.handle, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size);
-        err = judge_answer(&transfer, again, diag);
+        err = judge_response(&transfer, again, diag);
         if (err == TIDE_ERR_IO && keys_expired(&transfer))
-            *again = tide__s3_keys_refused(s3, keys);
+            *again = tide__s3_credentials_refused(s3, keys);
         if (!*again)
-            note_answer(s3);
+            note_response(s3);
     } else {
         err = judge_failure(&transfer, code, reason, again, diag);
     }
-    answer->size = size < 0 ? UINT64_MAX : (uint64_t)size;
+    response->size = size < 0 ? UINT64_MAX : (uint64_t)size;
     tide_metric_add(err == TIDE_OK ? &requests_ok : &requests_failed, 1);
     if (err != TIDE_OK && request->into != NULL)
         request->into->len = transfer.into_len_before;
@@ -527,18 +528,19 @@ static enum tide_err try_once(struct tide__s3 *s3, const struct tide__s3_request
 }
 
 static enum tide_err try_with_keys(struct tide__s3 *s3, const struct tide__s3_request *request,
-                                   const struct prepared *prepared, struct tide__s3_answer *answer,
-                                   bool *again, struct tide_diag *diag)
+                                   const struct prepared *prepared,
+                                   struct tide__s3_response *response, bool *again,
+                                   struct tide_diag *diag)
 {
-    struct tide__s3_keys *keys = NULL;
-    enum tide_err err = tide__s3_keys_take(s3, prepared->deadline_ms, &keys, diag);
+    struct tide__s3_credentials *keys = NULL;
+    enum tide_err err = tide__s3_credentials_get(s3, prepared->deadline_ms, &keys, diag);
 
     /* Without keys the call fails at once, so that a process without them starts quickly. */
     *again = false;
     if (err != TIDE_OK)
         return canceled(s3, request) ? TIDE_ERR_CANCELED : err;
-    err = try_once(s3, request, prepared, keys, answer, again, diag);
-    tide__s3_keys_give(s3, keys);
+    err = try_once(s3, request, prepared, keys, response, again, diag);
+    tide__s3_credentials_release(s3, keys);
     return err;
 }
 
@@ -566,7 +568,7 @@ static enum tide_err rest(struct tide__s3 *s3, const struct tide__s3_request *re
 
 static enum tide_err try_until_answered(struct tide__s3 *s3, const struct tide__s3_request *request,
                                         const struct prepared *prepared,
-                                        struct tide__s3_answer *answer, struct tide_diag *diag)
+                                        struct tide__s3_response *response, struct tide_diag *diag)
 {
     /* A waiter is told by its own error that its time is over, and so does not try again. */
     const bool is_waiters = tide_waiter_deadline(INT64_MAX) == prepared->deadline_ms;
@@ -576,14 +578,14 @@ static enum tide_err try_until_answered(struct tide__s3 *s3, const struct tide__
         struct tide_diag why = {""};
         char effort[48] = "";
         bool again;
-        enum tide_err err = try_with_keys(s3, request, prepared, answer, &again, &why);
+        enum tide_err err = try_with_keys(s3, request, prepared, response, &again, &why);
 
         if (err == TIDE_OK)
             return TIDE_OK;
         if (again && (is_waiters || tide_clock_mono_ms() + wait_ms < prepared->deadline_ms)) {
             err = rest(s3, request, prepared, wait_ms);
             wait_ms = wait_ms * 2 < WAIT_MAX_MS ? wait_ms * 2 : WAIT_MAX_MS;
-            answer->repeated = true;
+            response->repeated = true;
         }
         if (err == TIDE_OK) {
             tide_metric_add(&retries, 1);
@@ -598,8 +600,8 @@ static enum tide_err try_until_answered(struct tide__s3 *s3, const struct tide__
     }
 }
 
-enum tide_err tide__s3_do(struct tide__s3 *s3, const struct tide__s3_request *request,
-                          struct tide__s3_answer *answer, struct tide_diag *diag)
+enum tide_err tide__s3_send(struct tide__s3 *s3, const struct tide__s3_request *request,
+                            struct tide__s3_response *response, struct tide_diag *diag)
 {
     int64_t wait_ms = request->deadline_ms > 0 ? request->deadline_ms : s3->deadline_ms;
     const int64_t now_ms = tide_clock_mono_ms();
@@ -609,11 +611,11 @@ enum tide_err tide__s3_do(struct tide__s3 *s3, const struct tide__s3_request *re
                                             (int64_t)(request->body.len / SENT_BYTES_PER_MS_MIN))};
     enum tide_err err = make_url(s3, request, &prepared.url);
 
-    *answer = (struct tide__s3_answer){0};
+    *response = (struct tide__s3_response){0};
     if (err == TIDE_OK)
-        err = make_headers(request, answer, &prepared.headers);
+        err = make_headers(request, response, &prepared.headers);
     if (err == TIDE_OK)
-        err = try_until_answered(s3, request, &prepared, answer, diag);
+        err = try_until_answered(s3, request, &prepared, response, diag);
     curl_slist_free_all(prepared.headers);
     tide_buf_deinit(&prepared.url);
     return err;

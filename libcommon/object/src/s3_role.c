@@ -13,9 +13,9 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#define MACHINE_URL "http://169.254.169.254"
+#define IMDS_URL "http://169.254.169.254"
 #define CONTAINER_URL "http://169.254.170.2"
-#define ANSWER_BYTES_MAX 65536u
+#define RESPONSE_BYTES_MAX 65536u
 #define TOKEN_BYTES_MAX 16384u
 /* Outside of Amazon's machines nobody answers, and a process should start quickly there. */
 #define METADATA_MS 2000
@@ -59,7 +59,7 @@ enum tide__s3_role tide__s3_find_role(const struct tide__s3 *s3)
         return TIDE__S3_ROLE_CONTAINER;
     if ((disabled == NULL || strcasecmp(disabled, "true") != 0) &&
         (variable("AWS_EC2_METADATA_SERVICE_ENDPOINT") != NULL || is_amazon(s3)))
-        return TIDE__S3_ROLE_MACHINE;
+        return TIDE__S3_ROLE_INSTANCE;
     return TIDE__S3_ROLE_NONE;
 }
 
@@ -67,11 +67,11 @@ enum tide__s3_role tide__s3_find_role(const struct tide__s3 *s3)
 
 struct asking {
     struct tide__s3 *s3;
-    int64_t deadline_ms;    /* For all requests together. */
-    struct tide_buf url;    /* NUL-terminated. */
-    struct tide_buf header; /* Empty, or one header, NUL-terminated. */
-    struct tide_buf form;   /* Body of a POST. If it is empty, the method is GET. */
-    struct tide_buf answer; /* NUL-terminated after ask(). */
+    int64_t deadline_ms;      /* For all requests together. */
+    struct tide_buf url;      /* NUL-terminated. */
+    struct tide_buf header;   /* Empty, or one header, NUL-terminated. */
+    struct tide_buf form;     /* Body of a POST. If it is empty, the method is GET. */
+    struct tide_buf response; /* NUL-terminated after ask(). */
 };
 
 static void deinit(struct asking *asking)
@@ -79,18 +79,18 @@ static void deinit(struct asking *asking)
     tide_buf_deinit(&asking->url);
     tide_buf_deinit(&asking->header);
     tide_buf_deinit(&asking->form);
-    tide_buf_deinit(&asking->answer);
+    tide_buf_deinit(&asking->response);
 }
 
-static size_t on_answer(char *bytes, size_t one, size_t count, void *context)
+static size_t on_response(char *bytes, size_t one, size_t count, void *context)
 {
-    struct tide_buf *answer = context;
+    struct tide_buf *response = context;
     const size_t len = one * count;
 
-    if (len > ANSWER_BYTES_MAX - answer->len)
+    if (len > RESPONSE_BYTES_MAX - response->len)
         return 0;
-    tide_buf_add(answer, bytes, len);
-    return answer->failed ? 0 : len;
+    tide_buf_add(response, bytes, len);
+    return response->failed ? 0 : len;
 }
 
 static int on_progress(void *context, curl_off_t download_total, curl_off_t downloaded,
@@ -134,8 +134,8 @@ static CURLcode perform(struct asking *asking, CURL *h, const char *method, char
     curl_easy_setopt(h, CURLOPT_NOPROGRESS, 0L);
     curl_easy_setopt(h, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(h, CURLOPT_XFERINFODATA, asking->s3);
-    curl_easy_setopt(h, CURLOPT_WRITEFUNCTION, on_answer);
-    curl_easy_setopt(h, CURLOPT_WRITEDATA, &asking->answer);
+    curl_easy_setopt(h, CURLOPT_WRITEFUNCTION, on_response);
+    curl_easy_setopt(h, CURLOPT_WRITEDATA, &asking->response);
     return curl_easy_perform(h);
 }
 
@@ -149,7 +149,7 @@ static enum tide_err ask(struct asking *asking, const char *method, struct tide_
     long status = 0;
     CURLcode result;
 
-    asking->answer.len = 0;
+    asking->response.len = 0;
     if (handle == NULL || tide_buf_ok(&asking->url) != TIDE_OK ||
         tide_buf_ok(&asking->header) != TIDE_OK || tide_buf_ok(&asking->form) != TIDE_OK) {
         curl_easy_cleanup(handle);
@@ -158,14 +158,14 @@ static enum tide_err ask(struct asking *asking, const char *method, struct tide_
     result = perform(asking, handle, method, reason);
     curl_easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &status);
     curl_easy_cleanup(handle);
-    if (result == CURLE_OUT_OF_MEMORY || asking->answer.failed)
+    if (result == CURLE_OUT_OF_MEMORY || asking->response.failed)
         return TIDE_ERR_NO_MEMORY;
     if (result != CURLE_OK)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: %s",
                              tide_log_url((const char *)asking->url.ptr),
                              reason[0] != '\0' ? reason : curl_easy_strerror(result));
     if (status != 200) {
-        tide__s3_read_element(tide_buf_view(&asking->answer), "ErrorResponse/Error/Code", code,
+        tide__s3_read_element(tide_buf_view(&asking->response), "ErrorResponse/Error/Code", code,
                               sizeof(code));
         return tide_diag_err(diag,
                              status >= 500 || status == 429 || status == 408 ? TIDE_ERR_UNAVAILABLE
@@ -173,8 +173,8 @@ static enum tide_err ask(struct asking *asking, const char *method, struct tide_
                              "%s: HTTP %ld%s%s", tide_log_url((const char *)asking->url.ptr),
                              status, code[0] != '\0' ? " " : "", code);
     }
-    tide_buf_byte(&asking->answer, '\0');
-    return tide_buf_ok(&asking->answer);
+    tide_buf_byte(&asking->response, '\0');
+    return tide_buf_ok(&asking->response);
 }
 
 /* Joins two texts. If the first one ends with a slash and the second begins with one, it keeps
@@ -231,7 +231,7 @@ static enum tide_err read_token(const char *path, struct tide_buf *out, struct t
 
 static enum tide_err make_keys(const struct asking *asking, const char *access_key,
                                const char *secret_key, const char *token, const char *expires,
-                               struct tide__s3_keys **out, struct tide_diag *diag)
+                               struct tide__s3_credentials **out, struct tide_diag *diag)
 {
     const char *url = tide_log_url((const char *)asking->url.ptr);
     int64_t expires_ms, left_ms;
@@ -246,14 +246,15 @@ static enum tide_err make_keys(const struct asking *asking, const char *access_k
                              url);
     if (left_ms > LIFETIME_MS_MAX)
         left_ms = LIFETIME_MS_MAX;
-    return tide__s3_keys_new(access_key, secret_key, token, tide_clock_mono_ms() + left_ms, out);
+    return tide__s3_credentials_new(access_key, secret_key, token, tide_clock_mono_ms() + left_ms,
+                                    out);
 }
 
 /* Reads keys as containers and machines get them. */
-static enum tide_err read_json(const struct asking *asking, struct tide__s3_keys **out,
+static enum tide_err read_json(const struct asking *asking, struct tide__s3_credentials **out,
                                struct tide_diag *diag)
 {
-    json_t *json = json_loads((const char *)asking->answer.ptr, JSON_REJECT_DUPLICATES, NULL);
+    json_t *json = json_loads((const char *)asking->response.ptr, JSON_REJECT_DUPLICATES, NULL);
     enum tide_err err =
         make_keys(asking, json_string_value(json_object_get(json, "AccessKeyId")),
                   json_string_value(json_object_get(json, "SecretAccessKey")),
@@ -266,7 +267,7 @@ static enum tide_err read_json(const struct asking *asking, struct tide__s3_keys
 
 /* ---- The services ---- */
 
-static enum tide_err ask_sts(struct asking *asking, struct tide__s3_keys **out,
+static enum tide_err ask_sts(struct asking *asking, struct tide__s3_credentials **out,
                              struct tide_diag *diag)
 {
 #define CREDENTIALS "AssumeRoleWithWebIdentityResponse/AssumeRoleWithWebIdentityResult/Credentials/"
@@ -296,7 +297,7 @@ static enum tide_err ask_sts(struct asking *asking, struct tide__s3_keys **out,
     }
     tide_buf_deinit(&token);
     if (err == TIDE_OK) {
-        const struct tide_slice xml = {asking->answer.ptr, asking->answer.len - 1};
+        const struct tide_slice xml = {asking->response.ptr, asking->response.len - 1};
 
         tide__s3_read_element(xml, CREDENTIALS "AccessKeyId", access_key, sizeof(access_key));
         tide__s3_read_element(xml, CREDENTIALS "SecretAccessKey", secret_key, sizeof(secret_key));
@@ -328,7 +329,7 @@ static bool is_safe(const char *url)
     return false;
 }
 
-static enum tide_err ask_container(struct asking *asking, struct tide__s3_keys **out,
+static enum tide_err ask_container(struct asking *asking, struct tide__s3_credentials **out,
                                    struct tide_diag *diag)
 {
     const char *path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
@@ -367,40 +368,40 @@ static enum tide_err ask_word(struct asking *asking, const char *method, const c
 
     if (err != TIDE_OK)
         return err;
-    trim((char *)asking->answer.ptr);
-    return is_plain((const char *)asking->answer.ptr)
+    trim((char *)asking->response.ptr);
+    return is_plain((const char *)asking->response.ptr)
                ? TIDE_OK
                : tide_diag_err(diag, TIDE_ERR_IO, "%s: the answer is not %s",
                                tide_log_url((const char *)asking->url.ptr), what);
 }
 
-static enum tide_err ask_machine(struct asking *asking, struct tide__s3_keys **out,
+static enum tide_err ask_machine(struct asking *asking, struct tide__s3_credentials **out,
                                  struct tide_diag *diag)
 {
     const char *endpoint = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
     enum tide_err err;
 
     if (endpoint == NULL)
-        endpoint = MACHINE_URL;
+        endpoint = IMDS_URL;
     set_text(&asking->url, endpoint, "/latest/api/token");
     set_text(&asking->header, "X-aws-ec2-metadata-token-ttl-seconds: ", "60");
     err = ask_word(asking, "PUT", "a token", diag);
     if (err != TIDE_OK)
         return err;
     set_text(&asking->url, endpoint, "/latest/meta-data/iam/security-credentials/");
-    set_text(&asking->header, "X-aws-ec2-metadata-token: ", (const char *)asking->answer.ptr);
+    set_text(&asking->header, "X-aws-ec2-metadata-token: ", (const char *)asking->response.ptr);
     err = ask_word(asking, NULL, "the name of a role", diag);
     if (err != TIDE_OK)
         return err;
     asking->url.len--; /* The name follows in place of the NUL. */
-    tide__s3_encode(&asking->url, (const char *)asking->answer.ptr, false);
+    tide__s3_encode(&asking->url, (const char *)asking->response.ptr, false);
     tide_buf_byte(&asking->url, '\0');
     err = ask(asking, NULL, diag);
     return err == TIDE_OK ? read_json(asking, out, diag) : err;
 }
 
-enum tide_err tide__s3_fetch_keys(struct tide__s3 *s3, struct tide__s3_keys **out,
-                                  struct tide_diag *diag)
+enum tide_err tide__s3_fetch_credentials(struct tide__s3 *s3, struct tide__s3_credentials **out,
+                                         struct tide_diag *diag)
 {
     struct asking asking = {.s3 = s3};
     enum tide_err err;

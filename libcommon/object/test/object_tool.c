@@ -23,7 +23,7 @@
 struct session {
     struct tide_objects *store;
     struct tide_blob blob;
-    struct tide_buf answer;
+    struct tide_buf response;
 };
 
 static bool set_option(struct tide_objects_options *options, const char *text)
@@ -161,7 +161,7 @@ static enum tide_err obey(struct session *session, char *line, struct tide_diag 
         return tide_objects_remove(session->store, words[1], diag);
     if (strcmp(words[0], "list") == 0 && count <= 2)
         return tide_objects_list(session->store, count == 2 ? words[1] : "", add_object,
-                                 &session->answer, diag);
+                                 &session->response, diag);
     if (strcmp(words[0], "open") == 0 && (count == 2 || count == 3)) {
         enum tide_err err;
 
@@ -170,7 +170,7 @@ static enum tide_err obey(struct session *session, char *line, struct tide_diag 
                                      count == 3 ? strtoull(words[2], NULL, 10) : 0, &session->blob,
                                      diag);
         if (err == TIDE_OK)
-            tide_buf_printf(&session->answer, " %llu", (unsigned long long)session->blob.size);
+            tide_buf_printf(&session->response, " %llu", (unsigned long long)session->blob.size);
         return err;
     }
     if (strcmp(words[0], "read") == 0 && count == 4 && session->blob.close != NULL)
@@ -179,20 +179,20 @@ static enum tide_err obey(struct session *session, char *line, struct tide_diag 
     if (strcmp(words[0], "readers") == 0 && count == 3 && session->blob.close != NULL)
         return run_readers(session, atoi(words[1]), atoi(words[2]), diag);
     if (strcmp(words[0], "metrics") == 0) {
-        add_metrics(&session->answer);
+        add_metrics(&session->response);
         return TIDE_OK;
     }
     return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "no such command");
 }
 
-static void answer(struct session *session, enum tide_err err, const struct tide_diag *diag)
+static void response(struct session *session, enum tide_err err, const struct tide_diag *diag)
 {
     if (err == TIDE_OK)
-        printf("ok%.*s\n", TIDE_SLICE_ARGS(tide_buf_view(&session->answer)));
+        printf("ok%.*s\n", TIDE_SLICE_ARGS(tide_buf_view(&session->response)));
     else
         printf("%s %s\n", tide_err_name(err), diag->text);
     fflush(stdout);
-    session->answer.len = 0;
+    session->response.len = 0;
 }
 
 int main(int argc, char **argv)
@@ -216,13 +216,13 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     options.url = argv[1];
     err = tide_objects_open(&options, &session.store, &diag);
-    answer(&session, err, &diag);
+    response(&session, err, &diag);
     while (err == TIDE_OK && fgets(line, sizeof(line), stdin) != NULL) {
         diag.text[0] = '\0';
-        answer(&session, obey(&session, line, &diag), &diag);
+        response(&session, obey(&session, line, &diag), &diag);
     }
     tide_blob_close(&session.blob);
-    tide_buf_deinit(&session.answer);
+    tide_buf_deinit(&session.response);
     tide_objects_close(session.store);
     return err == TIDE_OK ? 0 : 1;
 }

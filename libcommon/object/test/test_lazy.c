@@ -17,7 +17,7 @@ static char folder[64], mounted[96], away[96], temp[96];
 static int setup(void **state)
 {
     (void)state;
-    snprintf(folder, sizeof(folder), "/tmp/tide_late_XXXXXX");
+    snprintf(folder, sizeof(folder), "/tmp/tide_lazy_XXXXXX");
     assert_non_null(mkdtemp(folder));
     snprintf(mounted, sizeof(mounted), "%s/mounted", folder);
     snprintf(away, sizeof(away), "%s/away", folder);
@@ -50,19 +50,19 @@ static void test_lazy__serves_from_the_moment_it_can(void **state)
     struct tide_blob blob;
 
     (void)state;
-    assert_int_equal(tide_objects_late(&objects), TIDE_OK);
-    assert_false(tide_objects_exist(objects));
+    assert_int_equal(tide_objects_lazy(&objects), TIDE_OK);
+    assert_false(tide_objects_is_configured(objects));
     assert_int_equal(tide_objects_get(objects, "a", &blob, &diag), TIDE_ERR_IO);
     assert_non_null(strstr(diag.text, "blocks.store"));
     /* No key is in the environment of tests. */
     assert_int_equal(
-        tide_objects_late_set(objects, &(struct tide_objects_options){.url = "s3://some"}),
+        tide_objects_lazy_set(objects, &(struct tide_objects_options){.url = "s3://some"}),
         TIDE_OK);
-    assert_true(tide_objects_exist(objects));
+    assert_true(tide_objects_is_configured(objects));
     diag.text[0] = 0;
     assert_int_equal(tide_objects_get(objects, "a", &blob, &diag), TIDE_ERR_IO);
     assert_non_null(strstr(diag.text, "key"));
-    assert_int_equal(tide_objects_late_set(objects, &(struct tide_objects_options){.url = mounted}),
+    assert_int_equal(tide_objects_lazy_set(objects, &(struct tide_objects_options){.url = mounted}),
                      TIDE_OK);
     assert_int_not_equal(access(mounted, F_OK), 0); /* Made by the first object only. */
     make_file(temp);
@@ -76,33 +76,33 @@ static void test_lazy__serves_from_the_moment_it_can(void **state)
 
 static void test_lazy__a_cluster_has_a_store_of_its_own(void **state)
 {
-    const struct tide_store_owner owner = {.identity = 0xabc};
+    const struct tide_objects_owner owner = {.identity = 0xabc};
     struct tide_objects *objects, *cluster;
     uint64_t mark = 0;
     struct tide_diag diag = {""};
     struct tide_blob blob;
 
     (void)state;
-    assert_int_equal(tide_objects_late(&objects), TIDE_OK);
+    assert_int_equal(tide_objects_lazy(&objects), TIDE_OK);
     assert_int_equal(
-        tide_objects_late_set(objects, &(struct tide_objects_options){.url = TIDE_OBJECTS_CLUSTER}),
+        tide_objects_lazy_set(objects, &(struct tide_objects_options){.url = TIDE_OBJECTS_CLUSTER}),
         TIDE_OK);
-    assert_true(tide_objects_exist(objects) && tide_objects_own(objects));
+    assert_true(tide_objects_is_configured(objects) && tide_objects_is_peerstore(objects));
     /* Nobody else can use such a store, so it needs no mark. */
-    assert_int_equal(tide_store_prove(objects, &owner, &mark, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, NULL), TIDE_OK);
     assert_int_not_equal(mark, 0);
     assert_int_equal(tide_objects_get(objects, "a", &blob, &diag), TIDE_ERR_IO);
     assert_non_null(strstr(diag.text, "cluster"));
     assert_int_equal(tide_objects_open(&(struct tide_objects_options){.url = away}, &cluster, NULL),
                      TIDE_OK);
-    tide_objects_late_cluster(objects, cluster);
+    tide_objects_lazy_set_peerstore(objects, cluster);
     make_file(temp);
     assert_int_equal(tide_objects_put(objects, "a", temp, NULL), TIDE_OK);
     assert_int_equal(tide_objects_get(cluster, "a", &blob, NULL), TIDE_OK);
     tide_blob_close(&blob);
-    assert_int_equal(tide_objects_late_set(objects, &(struct tide_objects_options){.url = mounted}),
+    assert_int_equal(tide_objects_lazy_set(objects, &(struct tide_objects_options){.url = mounted}),
                      TIDE_OK);
-    assert_false(tide_objects_own(objects));
+    assert_false(tide_objects_is_peerstore(objects));
     assert_int_equal(tide_objects_get(objects, "a", &blob, NULL), TIDE_ERR_NOT_FOUND);
     tide_objects_close(objects);
     tide_objects_close(cluster);
@@ -110,7 +110,7 @@ static void test_lazy__a_cluster_has_a_store_of_its_own(void **state)
 
 static void test_mark__only_the_store_that_was_used_before(void **state)
 {
-    struct tide_store_owner owner = {.identity = 0xabc}, other = {.identity = 0xdef, .mark = 5};
+    struct tide_objects_owner owner = {.identity = 0xabc}, other = {.identity = 0xdef, .mark = 5};
     struct tide_objects_options options = {.url = mounted};
     struct tide_diag diag = {""};
     struct tide_objects *objects;
@@ -118,28 +118,28 @@ static void test_mark__only_the_store_that_was_used_before(void **state)
 
     (void)state;
     assert_int_equal(tide_objects_open(&options, &objects, &diag), TIDE_OK);
-    assert_int_equal(tide_store_prove(objects, &owner, &mark, &diag), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_ERR_NOT_FOUND);
     owner.mark = 9;
-    assert_int_equal(tide_store_mark(objects, &owner, temp, &diag), TIDE_OK);
-    assert_int_equal(tide_store_prove(objects, &owner, &mark, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_claim(objects, &owner, temp, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
     /* Another ingester began at the same moment: who remembers none takes the lowest. */
     owner.mark = 3;
-    assert_int_equal(tide_store_mark(objects, &owner, temp, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_claim(objects, &owner, temp, &diag), TIDE_OK);
     owner.mark = 0;
-    assert_int_equal(tide_store_prove(objects, &owner, &mark, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
     assert_true(mark == 3);
     owner.mark = 9;
-    assert_int_equal(tide_store_prove(objects, &owner, &mark, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
     assert_true(mark == 9);
     /* The mount is gone. */
     assert_int_equal(rename(mounted, away), 0);
     diag.text[0] = 0;
-    assert_int_equal(tide_store_prove(objects, &owner, &mark, &diag), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_ERR_NOT_FOUND);
     assert_non_null(strstr(diag.text, "mounted?"));
     assert_int_equal(rename(away, mounted), 0);
-    assert_int_equal(tide_store_prove(objects, &owner, &mark, &diag), TIDE_OK);
+    assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
     diag.text[0] = 0;
-    assert_int_equal(tide_store_prove(objects, &other, &mark, &diag), TIDE_ERR_EXISTS);
+    assert_int_equal(tide_objects_check_owner(objects, &other, &mark, &diag), TIDE_ERR_EXISTS);
     assert_non_null(strstr(diag.text, mounted));
     tide_objects_close(objects);
 }

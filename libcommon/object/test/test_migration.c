@@ -15,17 +15,17 @@
 #include "tide/object/migration.h"
 
 static char folder[64], before[96], after[96], temp[96];
-static struct tide_objects *pair;
+static struct tide_objects *migration;
 
 static int setup(void **state)
 {
     (void)state;
-    snprintf(folder, sizeof(folder), "/tmp/tide_pair_XXXXXX");
+    snprintf(folder, sizeof(folder), "/tmp/tide_migration_XXXXXX");
     assert_non_null(mkdtemp(folder));
     snprintf(before, sizeof(before), "%s/before", folder);
     snprintf(after, sizeof(after), "%s/after", folder);
     snprintf(temp, sizeof(temp), "%s/temp", folder);
-    assert_int_equal(tide_objects_pair(&pair), TIDE_OK);
+    assert_int_equal(tide_objects_migration(&migration), TIDE_OK);
     return 0;
 }
 
@@ -34,29 +34,30 @@ static int teardown(void **state)
     char line[100];
 
     (void)state;
-    tide_objects_close(pair);
+    tide_objects_close(migration);
     snprintf(line, sizeof(line), "rm -rf '%s'", folder);
     return system(line);
 }
 
-static void set(const char *newest, const char *former, uint64_t mark)
+static void set(const char *current, const char *previous, uint64_t mark)
 {
-    assert_int_equal(tide_objects_pair_set(pair, &(struct tide_objects_options){.url = newest},
-                                           &(struct tide_objects_options){.url = former}, mark),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_objects_migration_set(migration, &(struct tide_objects_options){.url = current},
+                                   &(struct tide_objects_options){.url = previous}, mark),
+        TIDE_OK);
 }
 
 static void put(const char *name)
 {
     assert_int_equal(tide_file_save(temp, tide_slice_str(name), NULL), TIDE_OK);
-    assert_int_equal(tide_objects_put(pair, name, temp, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_put(migration, name, temp, NULL), TIDE_OK);
     (void)remove(temp);
 }
 
 static enum tide_err get(const char *name)
 {
     struct tide_blob blob;
-    const enum tide_err err = tide_objects_get(pair, name, &blob, NULL);
+    const enum tide_err err = tide_objects_get(migration, name, &blob, NULL);
 
     if (err == TIDE_OK)
         tide_blob_close(&blob);
@@ -73,7 +74,7 @@ static size_t listed(void)
 {
     size_t objects = 0;
 
-    assert_int_equal(tide_objects_list(pair, "", count, &objects, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_list(migration, "", count, &objects, NULL), TIDE_OK);
     return objects;
 }
 
@@ -82,15 +83,15 @@ static void test_migration__has_what_either_store_has(void **state)
     uint64_t mark = 0;
 
     (void)state;
-    assert_false(tide_objects_exist(pair));
+    assert_false(tide_objects_is_configured(migration));
     set(before, NULL, 0);
-    assert_true(tide_objects_exist(pair));
+    assert_true(tide_objects_is_configured(migration));
     put("a/1");
     put("a/2");
-    assert_null(tide_objects_former(pair, &mark));
+    assert_null(tide_objects_previous(migration, &mark));
 
     set(after, before, 7);
-    assert_non_null(tide_objects_former(pair, &mark));
+    assert_non_null(tide_objects_previous(migration, &mark));
     assert_int_equal(mark, 7);
     put("a/3");
     assert_int_equal(get("a/1"), TIDE_OK);
@@ -98,7 +99,7 @@ static void test_migration__has_what_either_store_has(void **state)
     assert_int_equal(get("a/4"), TIDE_ERR_NOT_FOUND);
     assert_int_equal(listed(), 1);
     /* The former store may be needed again, so nothing is removed there. */
-    assert_int_equal(tide_objects_remove(pair, "a/1", NULL), TIDE_OK);
+    assert_int_equal(tide_objects_remove(migration, "a/1", NULL), TIDE_OK);
     assert_int_equal(get("a/1"), TIDE_OK);
 
     /* Only new objects are in the newest store. */
@@ -127,7 +128,7 @@ static void test_migration__an_unavailable_store_hides_no_object_of_the_other(vo
     assert_int_equal(get("a/1"), TIDE_OK);
     put("a/3");
     /* It may be in the store that does not answer, so it is not called missing. */
-    assert_int_equal(tide_objects_get(pair, "a/2", &blob, &diag), TIDE_ERR_IO);
+    assert_int_equal(tide_objects_get(migration, "a/2", &blob, &diag), TIDE_ERR_IO);
     assert_non_null(strstr(diag.text, "former store"));
 }
 

@@ -22,7 +22,7 @@ static struct tide_objects_options good(void)
                                          .endpoint = "https://there.example",
                                          .access_key = "key",
                                          .secret_key = "secret",
-                                         .unproven = true};
+                                         .skip_check = true};
 }
 
 static int clear_environment(void **state)
@@ -97,7 +97,7 @@ static void test_open__finds_the_bucket(void **state)
 
 static void test_open__asks_the_environment(void **state)
 {
-    const struct tide_objects_options options = {.url = "s3://bucket", .unproven = true};
+    const struct tide_objects_options options = {.url = "s3://bucket", .skip_check = true};
     struct tide_objects_options own_keys = good();
     struct tide_objects *store = NULL;
     const struct tide__s3 *s3;
@@ -137,7 +137,7 @@ static void refused(struct tide_objects_options options, const char *text)
 static enum tide__s3_role role_at(const char *endpoint)
 {
     const struct tide_objects_options options = {
-        .url = "s3://bucket", .endpoint = endpoint, .unproven = true};
+        .url = "s3://bucket", .endpoint = endpoint, .skip_check = true};
     struct tide_objects *store = NULL;
     const enum tide__s3_role role = opened(&options, &store)->role;
 
@@ -153,11 +153,11 @@ static void test_open__finds_who_gives_out_keys(void **state)
         "https://bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com:443"};
     static const char *const others[] = {"https://amazonaws.com.example", "https://xamazonaws.com",
                                          "http://there:9000/.amazonaws.com"};
-    struct tide_objects_options options = {.url = "s3://bucket", .unproven = true};
+    struct tide_objects_options options = {.url = "s3://bucket", .skip_check = true};
 
     (void)state;
     for (size_t i = 0; i < sizeof(amazon) / sizeof(amazon[0]); i++)
-        assert_int_equal(role_at(amazon[i]), TIDE__S3_ROLE_MACHINE);
+        assert_int_equal(role_at(amazon[i]), TIDE__S3_ROLE_INSTANCE);
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
         options.endpoint = others[i];
         refused(options, "AWS_ACCESS_KEY_ID");
@@ -270,7 +270,7 @@ static void test_cancel__ends_calls_that_wait(void **state)
 /* One call waits for keys from the metadata service, others for the same keys. */
 static void test_cancel__ends_calls_that_wait_for_keys(void **state)
 {
-    const struct tide_objects_options options = {.url = "s3://bucket", .unproven = true};
+    const struct tide_objects_options options = {.url = "s3://bucket", .skip_check = true};
     char endpoint[64];
     int fd = listen_silently(endpoint, sizeof(endpoint));
 

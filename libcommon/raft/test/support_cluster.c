@@ -99,7 +99,7 @@ static void deliver_locked(struct cluster *cluster)
     free(frame);
 }
 
-static void *courier_main(void *context)
+static void *network_main(void *context)
 {
     struct cluster *cluster = context;
 
@@ -365,7 +365,7 @@ void cluster_open(struct cluster *cluster, uint32_t node_count, uint32_t voters,
     cluster->random = 88172645463325252u;
     pthread_mutex_init(&cluster->lock, NULL);
     pthread_cond_init(&cluster->posted, NULL);
-    assert_int_equal(pthread_create(&cluster->courier, NULL, courier_main, cluster), 0);
+    assert_int_equal(pthread_create(&cluster->network_thread, NULL, network_main, cluster), 0);
     for (uint32_t node = 0; node < node_count; node++) {
         test_dir_make(cluster->dirs[node]);
         for (uint32_t group = 0; group < group_count; group++) {
@@ -389,7 +389,7 @@ void cluster_close(struct cluster *cluster)
     cluster->stopping = true;
     pthread_cond_signal(&cluster->posted);
     pthread_mutex_unlock(&cluster->lock);
-    pthread_join(cluster->courier, NULL);
+    pthread_join(cluster->network_thread, NULL);
     for (uint32_t node = 0; node < cluster->node_count; node++) {
         test_dir_remove(cluster->dirs[node]);
         for (uint32_t group = 0; group < cluster->group_count; group++) {

@@ -49,7 +49,7 @@ struct cluster {
     struct tide_raft_group *groups[CLUSTER_NODES_MAX][CLUSTER_GROUPS_MAX];
     struct cluster_app apps[CLUSTER_NODES_MAX][CLUSTER_GROUPS_MAX];
 
-    pthread_t courier;
+    pthread_t network_thread;
     pthread_mutex_t lock; /* Guards all below. */
     pthread_cond_t posted;
     struct cluster_frame *frames;

@@ -152,12 +152,12 @@ static void test_apply_failures__entries_wait_for_memory(void **state)
     test_app_init(&app);
     node = test_node_open(dir, 1);
     group = test_group_open(node, 1, &app);
-    tide_mem_short_set(true);
+    tide_mem_pressure_set(true);
     test_propose(group, 1, 0);
     cluster_sleep_ms(100);
     assert_int_equal(app.count, 0);
     assert_int_equal(app.failures, 0);
-    tide_mem_short_set(false);
+    tide_mem_pressure_set(false);
     assert_true(test_app_wait(&app, 1));
     assert_int_equal(app.count, 1);
     tide_raft_node_close(node);
@@ -277,7 +277,7 @@ static void test_apply_failures__a_restored_log_that_conflicts_is_given_up(void 
 
     /* Its old data can be saved, and another replica replaces it. */
     snprintf(saved, sizeof(saved), "%s-saved", cluster.dirs[2]);
-    assert_int_equal(tide_raft_group_save(cluster.groups[2][0], saved, &diag), TIDE_OK);
+    assert_int_equal(tide_raft_group_dump(cluster.groups[2][0], saved, &diag), TIDE_OK);
     assert_int_equal(unlink(saved), 0);
     assert_int_equal(tide_raft_group_destroy(cluster.groups[2][0], &diag), TIDE_OK);
     cluster_group_start(&cluster, 2, 0, TIDE_RAFT_REPLICA(3, 2), 0);

@@ -96,14 +96,14 @@ static void test_cluster__replicates_every_write(void **state)
     cluster_close(&cluster);
 }
 
-static bool is_late(struct cluster *cluster, uint32_t leader, uint32_t node)
+static bool is_lagging(struct cluster *cluster, uint32_t leader, uint32_t node)
 {
     struct tide_raft_members members;
 
     assert_int_equal(tide_raft_members(cluster->groups[leader][0], &members), TIDE_OK);
     for (uint32_t i = 0; i < members.count; i++)
         if (members.list[i].replica == cluster_replica(node))
-            return members.list[i].late;
+            return members.list[i].lagging;
     fail();
     return false;
 }
@@ -122,12 +122,12 @@ static void test_cluster__tells_who_stays_behind(void **state)
     other = (leader + 2) % 3;
     cluster_cut(&cluster, deaf, true, true);
     write_all(&cluster, 0, 10, 10);
-    assert_false(is_late(&cluster, leader, deaf)); /* Not yet. */
-    for (uint64_t i = 0; !is_late(&cluster, leader, deaf); i++)
+    assert_false(is_lagging(&cluster, leader, deaf)); /* Not yet. */
+    for (uint64_t i = 0; !is_lagging(&cluster, leader, deaf); i++)
         write_all(&cluster, 0, 20 + i, 1);
-    assert_false(is_late(&cluster, leader, other));
+    assert_false(is_lagging(&cluster, leader, other));
     cluster_heal(&cluster);
-    while (is_late(&cluster, leader, deaf))
+    while (is_lagging(&cluster, leader, deaf))
         cluster_sleep_ms(10);
     cluster_close(&cluster);
 }
@@ -319,7 +319,7 @@ static void test_cluster__moves_a_replica_by_fetching_a_checkpoint(void **state)
 static void test_cluster__one_replica_can_continue_alone(void **state)
 {
     static struct cluster cluster;
-    struct tide_raft_end end, old;
+    struct tide_raft_log_end end, old;
     const uint64_t fresh = cluster_replica(3);
 
     (void)state;
@@ -327,15 +327,15 @@ static void test_cluster__one_replica_can_continue_alone(void **state)
     write_all(&cluster, 0, 0, 50);
     for (uint32_t node = 0; node < 3; node++)
         cluster_wait_count(&cluster, node, 0, 50);
-    assert_int_equal(tide_raft_end(cluster.nodes[0], 7, &end), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(tide_raft_log_end(cluster.nodes[0], 7, &end), TIDE_ERR_NOT_FOUND);
     do
-        assert_int_equal(tide_raft_end(cluster.nodes[0], 0, &end), TIDE_OK);
+        assert_int_equal(tide_raft_log_end(cluster.nodes[0], 0, &end), TIDE_OK);
     while (end.leader == 0);
     assert_int_equal(tide_raft_recover(cluster.nodes[0], 0, &end), TIDE_ERR_INVALID);
     cluster_node_stop(&cluster, 1);
     cluster_node_stop(&cluster, 2);
     while (end.leader != 0)
-        assert_int_equal(tide_raft_end(cluster.nodes[0], 0, &end), TIDE_OK);
+        assert_int_equal(tide_raft_log_end(cluster.nodes[0], 0, &end), TIDE_OK);
     assert_int_equal(end.members.count, 3);
     old = end;
     old.last_index--;
@@ -366,7 +366,7 @@ static void test_cluster__stops_leading_while_its_log_is_broken(void **state)
     cluster_open(&cluster, 3, 3, 1);
     write_all(&cluster, 0, 0, 20);
     leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
-    tide__wal_fail(cluster.nodes[leader]->wal, tide__wal_life(cluster.nodes[leader]->wal));
+    tide__wal_fail(cluster.nodes[leader]->wal, tide__wal_generation(cluster.nodes[leader]->wal));
     next = cluster_leader(&cluster, 0, leader);
     assert_int_equal(cluster_write(&cluster, next, 0, 20), TIDE_OK);
     write_all(&cluster, 0, 21, 20);
@@ -596,7 +596,7 @@ static void storm_act(struct storm *storm)
         storm_restart(storm, node);
         break;
     case 2:
-        tide__wal_fail(wal, tide__wal_life(wal));
+        tide__wal_fail(wal, tide__wal_generation(wal));
         break;
     case 3:
         cluster_cut(cluster, node, true, true);

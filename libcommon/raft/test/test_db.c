@@ -171,7 +171,7 @@ static size_t value_at(const struct tide_buf *bytes, uint32_t group, uint64_t in
 }
 
 /* Flips one bit of the value of an entry. */
-static void spoil(const char *dir, uint32_t group, uint64_t index, size_t byte)
+static void corrupt_byte(const char *dir, uint32_t group, uint64_t index, size_t byte)
 {
     struct tide_buf bytes = file_read(dir, 1);
 
@@ -423,7 +423,7 @@ static void test_db__drops_an_incomplete_batch_at_the_end(void **state)
         assert_int_equal(try_open(dir, &last), TIDE_OK);
         assert_int_equal(last, 3);
         file_write(dir, 1, tide_buf_view(&bytes));
-        spoil(dir, 5, 4, (len - newest) % 16);
+        corrupt_byte(dir, 5, 4, (len - newest) % 16);
         db = db_open(dir);
         append(db, 5, 4, 1, false, 1, again);
         tide__db_close(db);
@@ -650,7 +650,7 @@ static void spoiled_entry(size_t pad, bool found_at_open)
     }
     index = app.indexes[10];
     tide_raft_node_close(node);
-    spoil(dir, 1, index, 60);
+    corrupt_byte(dir, 1, index, 60);
     test_app_deinit(&app);
     test_app_init(&app);
     hooks = test_app_hooks(&app);

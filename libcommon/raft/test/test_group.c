@@ -38,9 +38,9 @@ static void hook_persist(void *context, struct tide__op *op)
     world->next = &op->next;
 }
 
-static void hook_send(void *context, const struct tide__message *message, uint64_t gate)
+static void hook_send(void *context, const struct tide__message *message, uint64_t after_seq)
 {
-    (void)context, (void)message, (void)gate;
+    (void)context, (void)message, (void)after_seq;
     fail_msg("there is no one to send to");
 }
 
@@ -143,7 +143,7 @@ static enum tide_err world_open(struct world *world, uint64_t applied, uint64_t 
                   .dead = hook_dead},
         .id = 1,
         .replica = 1,
-        .rules = TIDE__RULES_ALL,
+        .patches = TIDE__PATCHES_ALL,
         .epoch = 1,
         .applied = applied,
         .apply_bytes_max = apply_bytes_max,
@@ -196,20 +196,20 @@ static void test_group__leads_at_once_in_a_new_term(void **state)
 
     (void)state;
     world_init(&world);
-    for (uint64_t life = 1; life <= 3; life++) {
+    for (uint64_t generation = 1; generation <= 3; generation++) {
         assert_int_equal(world_open(&world, 0, 1 << 20), TIDE_OK);
         tide__group_status(world.group, &status);
         assert_int_equal(status.state, TIDE__LEADER);
-        assert_int_equal(status.term, life + 1);
+        assert_int_equal(status.term, generation + 1);
         assert_false(status.own_term_committed);
         world_sync(&world);
-        assert_int_equal(world.term, life + 1);
+        assert_int_equal(world.term, generation + 1);
         assert_int_equal(world.vote, 1);
         tide__group_status(world.group, &status);
         assert_true(status.own_term_committed);
         /* The configuration, then the barrier of each life. */
-        assert_int_equal(status.applied_index, life + 1);
-        assert_int_equal(world.applied_count, life + 1);
+        assert_int_equal(status.applied_index, generation + 1);
+        assert_int_equal(world.applied_count, generation + 1);
         tide__group_close(world.group);
         world.group = NULL;
     }

@@ -378,7 +378,7 @@ static void test_node__leaks_nothing_over_many_lives(void **state)
     (void)state;
     test_dir_make(dir);
     test_app_init(&app);
-    for (uint64_t life = 0; life < 8; life++) {
+    for (uint64_t generation = 0; generation < 8; generation++) {
         struct tide_raft_node *node = test_node_open(dir, 2);
         struct tide_raft_group *group = test_group_open(node, 1, &app);
 
@@ -386,8 +386,8 @@ static void test_node__leaks_nothing_over_many_lives(void **state)
         for (uint64_t i = 0; i < 50; i++)
             test_propose(group, i, 100);
         tide_raft_node_close(node);
-        assert_int_equal(app.tokens + app.failures, (life + 1) * 50);
-        if (life == 0)
+        assert_int_equal(app.tokens + app.failures, (generation + 1) * 50);
+        if (generation == 0)
             live = tide_test_mem_live();
         assert_int_equal(tide_test_mem_live(), live);
     }
@@ -504,7 +504,7 @@ static void test_node__answers_reads_alone_even_while_its_log_is_broken(void **s
         assert_int_equal(read_now(group, &applied), TIDE_OK);
         assert_int_equal(applied, app.indexes[i]);
     }
-    tide__wal_fail(node->wal, tide__wal_life(node->wal));
+    tide__wal_fail(node->wal, tide__wal_generation(node->wal));
     for (int i = 0; i < 100; i++) {
         assert_int_equal(read_now(group, &applied), TIDE_OK);
         assert_true(applied >= app.indexes[49]);

@@ -21,13 +21,13 @@ static void write_until_taken(struct cluster *cluster, uint32_t group, uint64_t 
 }
 
 /* Waits until all replicas of all groups on these nodes rest. */
-static void wait_rest(struct cluster *cluster, uint32_t node_count)
+static void wait_quiescent(struct cluster *cluster, uint32_t node_count)
 {
     struct tide_raft_members members;
 
     for (uint32_t node = 0; node < node_count; node++)
         for (uint32_t group = 0; group < cluster->group_count; group++)
-            while (!tide__rest_members(cluster->groups[node][group], &members))
+            while (!tide__quiesce_members(cluster->groups[node][group], &members))
                 cluster_sleep_ms(5);
 }
 
@@ -54,16 +54,16 @@ static bool all_recent(struct cluster *cluster, uint32_t group)
 }
 
 /* Opens three nodes whose groups have one entry, and waits until all of them rest. */
-static void open_at_rest(struct cluster *cluster)
+static void open_quiescent(struct cluster *cluster)
 {
     cluster_open(cluster, 3, 3, GROUPS);
     for (uint32_t group = 0; group < GROUPS; group++)
         write_until_taken(cluster, group, 1);
-    wait_rest(cluster, 3);
+    wait_quiescent(cluster, 3);
 }
 
 /* The followers of resting groups still know that they are complete. A write wakes a group. */
-static void test_quiescence__groups_rest_until_somebody_writes(void **state)
+static void test_quiescence__groups_quiesce_until_somebody_writes(void **state)
 {
     static struct cluster cluster;
     uint32_t leader, other;
@@ -71,7 +71,7 @@ static void test_quiescence__groups_rest_until_somebody_writes(void **state)
     size_t count;
 
     (void)state;
-    open_at_rest(&cluster);
+    open_quiescent(&cluster);
     rested_ms = (uint64_t)tide_clock_mono_ms();
     for (uint32_t group = 0; group < GROUPS; group++) {
         leader = cluster_leader(&cluster, group, CLUSTER_NONE);
@@ -87,7 +87,7 @@ static void test_quiescence__groups_rest_until_somebody_writes(void **state)
         for (uint32_t node = 0; node < 3; node++)
             cluster_wait_count(&cluster, node, group, 2);
     }
-    wait_rest(&cluster, 3);
+    wait_quiescent(&cluster, 3);
     cluster_close(&cluster);
 }
 
@@ -100,7 +100,7 @@ static void test_quiescence__another_replica_leads_when_the_leader_is_gone(void 
     uint32_t leader, next;
 
     (void)state;
-    open_at_rest(&cluster);
+    open_quiescent(&cluster);
     rested_ms = (uint64_t)tide_clock_mono_ms();
     leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
     for (uint32_t node = 0; node < 3; node++)
@@ -110,7 +110,7 @@ static void test_quiescence__another_replica_leads_when_the_leader_is_gone(void 
     next = cluster_leader(&cluster, 0, leader);
     assert_true(complete_ms(&cluster, next, 0) >= known_ms[next]);
     cluster_heal(&cluster);
-    wait_rest(&cluster, 3);
+    wait_quiescent(&cluster, 3);
     next = cluster_leader(&cluster, 0, CLUSTER_NONE);
     cluster_node_stop(&cluster, next);
     for (uint32_t group = 0; group < GROUPS; group++)
@@ -125,17 +125,17 @@ static void test_quiescence__another_replica_leads_when_a_log_fails(void **state
     uint32_t leader;
 
     (void)state;
-    open_at_rest(&cluster);
+    open_quiescent(&cluster);
     leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
-    tide__wal_fail(cluster.nodes[leader]->wal, tide__wal_life(cluster.nodes[leader]->wal));
+    tide__wal_fail(cluster.nodes[leader]->wal, tide__wal_generation(cluster.nodes[leader]->wal));
     (void)cluster_leader(&cluster, 0, leader);
-    wait_rest(&cluster, 3);
+    wait_quiescent(&cluster, 3);
     cluster_close(&cluster);
 }
 
 /* Without a member the leader does not rest. If another one rested alone, the digests of their
  * nodes would differ, and wake all groups that they share. */
-static void test_quiescence__nobody_rests_while_a_member_is_gone(void **state)
+static void test_quiescence__nobody_quiescent_while_a_member_is_gone(void **state)
 {
     static struct cluster cluster;
     struct tide_raft_members members;
@@ -145,7 +145,7 @@ static void test_quiescence__nobody_rests_while_a_member_is_gone(void **state)
     (void)state;
     cluster_open(&cluster, 3, 3, 1);
     write_until_taken(&cluster, 0, 1);
-    wait_rest(&cluster, 3);
+    wait_quiescent(&cluster, 3);
     leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
     gone = (leader + 1) % 3;
     cluster_node_stop(&cluster, gone);
@@ -153,7 +153,7 @@ static void test_quiescence__nobody_rests_while_a_member_is_gone(void **state)
     for (uint32_t awake = 0; awake < 100; awake++) {
         assert_true(tide_clock_mono_ms() < until_ms);
         for (uint32_t node = 0; node < 3; node++)
-            if (node != gone && tide__rest_members(cluster.groups[node][0], &members))
+            if (node != gone && tide__quiesce_members(cluster.groups[node][0], &members))
                 awake = 0;
         cluster_sleep_ms(5);
     }
@@ -170,7 +170,7 @@ static void hang(void *context, uint64_t applied)
     (void)applied;
     while (*other != NULL && tide_clock_mono_ms() < until_ms) {
         cluster_sleep_ms(5);
-        if (!tide__rest_members(*other, &members))
+        if (!tide__quiesce_members(*other, &members))
             *other = NULL;
     }
 }
@@ -192,11 +192,11 @@ static void test_quiescence__leaders_wake_while_another_loop_hangs(void **state)
     node = test_node_open(dir, 2);
     group = test_group_open(node, 0, &apps[0]);
     other = woken = test_group_open(node, 1, &apps[1]);
-    while (!tide__rest_members(other, &members))
+    while (!tide__quiesce_members(other, &members))
         cluster_sleep_ms(5);
     assert_int_equal(tide_raft_group_call(group, hang, &woken), TIDE_OK);
     assert_null(woken);
-    while (!tide__rest_members(other, &members))
+    while (!tide__quiesce_members(other, &members))
         cluster_sleep_ms(5);
     tide_raft_node_close(node);
     test_app_deinit(&apps[0]);
@@ -206,28 +206,30 @@ static void test_quiescence__leaders_wake_while_another_loop_hangs(void **state)
 
 static void test_quiescence__digests_are_rarer_only_while_all_is_still(void **state)
 {
-    struct tide__pulse list[] = {{.node = 2, .count = 1, .digest = 7, .changed_ms = 5000},
-                                 {.node = 3, .count = 1, .digest = 8}};
-    struct tide__pulses pulses = {.list = list, .count = 2};
+    struct tide__heartbeat list[] = {{.node = 2, .count = 1, .digest = 7, .changed_ms = 5000},
+                                     {.node = 3, .count = 1, .digest = 8}};
+    struct tide__heartbeats heartbeats = {.list = list, .count = 2};
 
     (void)state;
-    tide__pulses_take(&pulses, 2, 7, 5900, true);
-    tide__pulses_take(&pulses, 3, 8, 5900, true);
-    assert_false(tide__pulses_are_still(&pulses, 5999, 1000)); /* A digest has just changed. */
-    assert_true(tide__pulses_are_still(&pulses, 6100, 1000));
-    tide__pulses_take(&pulses, 2, 7, 6100, true);
-    tide__pulses_take(&pulses, 3, 9, 6100, true);
-    assert_false(tide__pulses_are_still(&pulses, 6200, 1000)); /* Node 3 has another digest. */
+    tide__heartbeats_receive(&heartbeats, 2, 7, 5900, true);
+    tide__heartbeats_receive(&heartbeats, 3, 8, 5900, true);
+    assert_false(
+        tide__heartbeats_are_stable(&heartbeats, 5999, 1000)); /* A digest has just changed. */
+    assert_true(tide__heartbeats_are_stable(&heartbeats, 6100, 1000));
+    tide__heartbeats_receive(&heartbeats, 2, 7, 6100, true);
+    tide__heartbeats_receive(&heartbeats, 3, 9, 6100, true);
+    assert_false(
+        tide__heartbeats_are_stable(&heartbeats, 6200, 1000)); /* Node 3 has another digest. */
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_quiescence__digests_are_rarer_only_while_all_is_still),
-        cmocka_unit_test(test_quiescence__groups_rest_until_somebody_writes),
+        cmocka_unit_test(test_quiescence__groups_quiesce_until_somebody_writes),
         cmocka_unit_test(test_quiescence__another_replica_leads_when_the_leader_is_gone),
         cmocka_unit_test(test_quiescence__another_replica_leads_when_a_log_fails),
-        cmocka_unit_test(test_quiescence__nobody_rests_while_a_member_is_gone),
+        cmocka_unit_test(test_quiescence__nobody_quiescent_while_a_member_is_gone),
         cmocka_unit_test(test_quiescence__leaders_wake_while_another_loop_hangs),
     };
 

@@ -79,7 +79,7 @@ static void assert_message(const struct tide__message *a, const struct tide__mes
     assert_int_equal(a->with_index, b->with_index);
     assert_int_equal(a->pre_vote, b->pre_vote);
     assert_int_equal(a->granted, b->granted);
-    assert_int_equal(a->rests, b->rests);
+    assert_int_equal(a->quiescent, b->quiescent);
     assert_int_equal(a->disrupt, b->disrupt);
     assert_int_equal(a->entry_count, b->entry_count);
     for (uint32_t i = 0; i < a->entry_count; i++) {
@@ -128,22 +128,22 @@ static void test_wire__brings_every_kind_of_message(void **state)
     sent[count] = base(TIDE__TIMEOUT_NOW);
     sent[count].log_index = 3;
     sent[count++].log_term = 1;
-    sent[count] = base(TIDE__READ_ASK);
+    sent[count] = base(TIDE__READ_REQUEST);
     sent[count++].round = 1u << 30;
-    sent[count] = base(TIDE__READ_ANSWER);
+    sent[count] = base(TIDE__READ_RESPONSE);
     sent[count++].round = 77;
-    sent[count] = base(TIDE__READ_ASK);
+    sent[count] = base(TIDE__READ_REQUEST);
     sent[count].with_index = true;
     sent[count++].round = 78;
-    sent[count] = base(TIDE__READ_ANSWER);
+    sent[count] = base(TIDE__READ_RESPONSE);
     sent[count].with_index = true;
     sent[count].log_index = 4711;
     sent[count++].round = 78;
     sent[count] = base(TIDE__APPEND);
-    sent[count++].rests = true;
+    sent[count++].quiescent = true;
     sent[count] = base(TIDE__APPEND_RESULT);
-    sent[count++].rests = true;
-    sent[count] = base(TIDE__PULSE);
+    sent[count++].quiescent = true;
+    sent[count] = base(TIDE__COALESCED_HEARTBEAT);
     sent[count++].round = UINT64_MAX;
     for (size_t i = 0; i < count; i++) {
         uint32_t entry = 0;

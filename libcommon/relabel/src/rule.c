@@ -59,7 +59,7 @@ static bool needs_target(enum tide__relabel_action action)
 }
 
 /* Returns what is wrong with a rule for its action, or NULL. */
-static const char *fault_of(const struct tide_relabel_rule *rule, enum tide__relabel_action action)
+static const char *error_of(const struct tide_relabel_rule *rule, enum tide__relabel_action action)
 {
     const bool has_target = or_default(rule->target_label, "")[0] != '\0';
     const bool others_default = !differs(rule->separator, ";") && rule->modulus == NULL &&
@@ -152,7 +152,7 @@ static enum tide_err compile(const struct tide_relabel_rule *rule, size_t number
     err = tide_regex_new(tide_slice_str(or_default(rule->regex, "(.*)")), &out->regex, &cause);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "rule %zu: 'regex' is invalid: %s", number, cause.text);
-    fault = fault_of(rule, out->action);
+    fault = error_of(rule, out->action);
     if (fault != NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "rule %zu: the action %s %s", number,
                              actions[out->action], fault);

@@ -6,14 +6,14 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-/* The texts are NULL or empty like those of struct tide_sieve_tenant. */
+/* The texts are NULL or empty like those of struct tide_tenant_relabel_config. */
 struct settings {
     char *tenant;
     struct tide_relabel *rules; /* NULL: there are none. */
     char *replica_label, *cluster_label;
 };
 
-struct tide_sieve {
+struct tide_tenant_relabel {
     atomic_uint refs;
     struct settings all;
     size_t count;
@@ -28,12 +28,12 @@ static void settings_free(struct settings *s)
     tide_mem_free(s->cluster_label);
 }
 
-static void sieve_free(struct tide_sieve *sieve)
+static void tenant_relabel_free(struct tide_tenant_relabel *tenant_relabel)
 {
-    settings_free(&sieve->all);
-    for (size_t i = 0; i < sieve->count; i++)
-        settings_free(&sieve->own[i]);
-    tide_mem_free(sieve);
+    settings_free(&tenant_relabel->all);
+    for (size_t i = 0; i < tenant_relabel->count; i++)
+        settings_free(&tenant_relabel->own[i]);
+    tide_mem_free(tenant_relabel);
 }
 
 static int by_tenant(const void *a, const void *b)
@@ -56,8 +56,8 @@ static enum tide_err copy_text(const char *text, char **out)
     return TIDE_OK;
 }
 
-static enum tide_err settings_read(const struct tide_sieve_tenant *from, struct settings *out,
-                                   struct tide_diag *diag)
+static enum tide_err settings_read(const struct tide_tenant_relabel_config *from,
+                                   struct settings *out, struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
     enum tide_err err = copy_text(from->name, &out->tenant);
@@ -73,66 +73,72 @@ static enum tide_err settings_read(const struct tide_sieve_tenant *from, struct 
     return tide_diag_err(diag, err, "tenant %s, %s", from->name, cause.text);
 }
 
-static bool does_something(const struct tide_sieve_tenant *s)
+static bool does_something(const struct tide_tenant_relabel_config *s)
 {
     return s->count > 0 || s->replica_label != NULL;
 }
 
-enum tide_err tide_sieve_new(const struct tide_sieve_tenant *all,
-                             const struct tide_sieve_tenant *tenants, size_t tenant_count,
-                             struct tide_sieve **out, struct tide_diag *diag)
+enum tide_err tide_tenant_relabel_new(const struct tide_tenant_relabel_config *all,
+                                      const struct tide_tenant_relabel_config *tenants,
+                                      size_t tenant_count, struct tide_tenant_relabel **out,
+                                      struct tide_diag *diag)
 {
-    struct tide_sieve *sieve = tide_mem_new(sizeof(*sieve) + tenant_count * sizeof(sieve->own[0]));
+    struct tide_tenant_relabel *tenant_relabel =
+        tide_mem_new(sizeof(*tenant_relabel) + tenant_count * sizeof(tenant_relabel->own[0]));
     enum tide_err err;
 
-    if (sieve == NULL)
+    if (tenant_relabel == NULL)
         return TIDE_ERR_NO_MEMORY;
-    atomic_init(&sieve->refs, 1);
-    err = settings_read(all, &sieve->all, diag);
+    atomic_init(&tenant_relabel->refs, 1);
+    err = settings_read(all, &tenant_relabel->all, diag);
     for (size_t i = 0; err == TIDE_OK && i < tenant_count; i++)
         if (does_something(&tenants[i]))
-            err = settings_read(&tenants[i], &sieve->own[sieve->count++], diag);
-    if (err != TIDE_OK || (!does_something(all) && sieve->count == 0)) {
-        sieve_free(sieve);
-        sieve = NULL;
+            err = settings_read(&tenants[i], &tenant_relabel->own[tenant_relabel->count++], diag);
+    if (err != TIDE_OK || (!does_something(all) && tenant_relabel->count == 0)) {
+        tenant_relabel_free(tenant_relabel);
+        tenant_relabel = NULL;
     } else {
-        qsort(sieve->own, sieve->count, sizeof(sieve->own[0]), by_tenant);
+        qsort(tenant_relabel->own, tenant_relabel->count, sizeof(tenant_relabel->own[0]),
+              by_tenant);
     }
     if (err == TIDE_OK)
-        *out = sieve;
+        *out = tenant_relabel;
     return err;
 }
 
-struct tide_sieve *tide_sieve_ref(struct tide_sieve *sieve)
+struct tide_tenant_relabel *tide_tenant_relabel_ref(struct tide_tenant_relabel *tenant_relabel)
 {
-    if (sieve != NULL) /* Relaxed: the caller has a reference, so nobody frees it meanwhile. */
-        atomic_fetch_add_explicit(&sieve->refs, 1, memory_order_relaxed);
-    return sieve;
+    if (tenant_relabel !=
+        NULL) /* Relaxed: the caller has a reference, so nobody frees it meanwhile. */
+        atomic_fetch_add_explicit(&tenant_relabel->refs, 1, memory_order_relaxed);
+    return tenant_relabel;
 }
 
-void tide_sieve_unref(struct tide_sieve *sieve)
+void tide_tenant_relabel_unref(struct tide_tenant_relabel *tenant_relabel)
 {
     unsigned before;
 
-    if (sieve == NULL)
+    if (tenant_relabel == NULL)
         return;
     /* acq_rel: the thread that drops the last reference sees what all others did before. */
-    before = atomic_fetch_sub_explicit(&sieve->refs, 1, memory_order_acq_rel);
+    before = atomic_fetch_sub_explicit(&tenant_relabel->refs, 1, memory_order_acq_rel);
     TIDE_ASSERT(before > 0);
     if (before == 1)
-        sieve_free(sieve);
+        tenant_relabel_free(tenant_relabel);
 }
 
-static const struct settings *find_own(const struct tide_sieve *sieve, struct tide_slice tenant)
+static const struct settings *find_own(const struct tide_tenant_relabel *tenant_relabel,
+                                       struct tide_slice tenant)
 {
-    size_t low = 0, high = sieve->count;
+    size_t low = 0, high = tenant_relabel->count;
 
     while (low < high) {
         const size_t middle = (low + high) / 2;
-        const int order = tide_slice_cmp(tide_slice_str(sieve->own[middle].tenant), tenant);
+        const int order =
+            tide_slice_cmp(tide_slice_str(tenant_relabel->own[middle].tenant), tenant);
 
         if (order == 0)
-            return &sieve->own[middle];
+            return &tenant_relabel->own[middle];
         if (order < 0)
             low = middle + 1;
         else
@@ -146,33 +152,34 @@ static struct tide_slice text_of(const char *text)
     return text == NULL ? (struct tide_slice){NULL, 0} : tide_slice_str(text);
 }
 
-struct tide_sieve_lists tide_sieve_find(const struct tide_sieve *sieve, struct tide_slice tenant)
+struct tide_tenant_relabel_rules
+tide_tenant_relabel_find(const struct tide_tenant_relabel *tenant_relabel, struct tide_slice tenant)
 {
-    struct tide_sieve_lists out = {.count = 0};
+    struct tide_tenant_relabel_rules out = {.count = 0};
     const struct settings *own, *names;
 
-    if (sieve == NULL)
+    if (tenant_relabel == NULL)
         return out;
-    own = find_own(sieve, tenant);
-    names = own != NULL && own->replica_label != NULL ? own : &sieve->all;
+    own = find_own(tenant_relabel, tenant);
+    names = own != NULL && own->replica_label != NULL ? own : &tenant_relabel->all;
     out.replica_label = text_of(names->replica_label);
     out.cluster_label = text_of(names->cluster_label);
-    if (sieve->all.rules != NULL)
-        out.lists[out.count++] = sieve->all.rules;
+    if (tenant_relabel->all.rules != NULL)
+        out.lists[out.count++] = tenant_relabel->all.rules;
     if (own != NULL && own->rules != NULL)
         out.lists[out.count++] = own->rules;
     return out;
 }
 
 /* Removes the replica label from *labels if the series has several senders. */
-static enum tide_err remove_replica(const struct tide_sieve_lists *lists, struct tide_arena *arena,
-                                    struct tide_labels *labels)
+static enum tide_err remove_replica(const struct tide_tenant_relabel_rules *lists,
+                                    struct tide_arena *arena, struct tide_labels *labels)
 {
     const struct tide_slice replica = tide_labels_get(*labels, lists->replica_label);
     struct tide_label *pairs;
     size_t count = 0;
 
-    if (!tide_sieve_is_shared(lists, replica, tide_labels_get(*labels, lists->cluster_label)))
+    if (!tide_tenant_relabel_is_ha(lists, replica, tide_labels_get(*labels, lists->cluster_label)))
         return TIDE_OK;
     pairs = tide_arena_alloc(arena, labels->count * sizeof(*pairs));
     if (pairs == NULL)
@@ -184,8 +191,9 @@ static enum tide_err remove_replica(const struct tide_sieve_lists *lists, struct
     return TIDE_OK;
 }
 
-enum tide_err tide_sieve_apply(const struct tide_sieve_lists *lists, struct tide_labels labels,
-                               struct tide_arena *arena, struct tide_labels *out)
+enum tide_err tide_tenant_relabel_apply(const struct tide_tenant_relabel_rules *lists,
+                                        struct tide_labels labels, struct tide_arena *arena,
+                                        struct tide_labels *out)
 {
     enum tide_err err =
         lists->replica_label.len == 0 ? TIDE_OK : remove_replica(lists, arena, &labels);

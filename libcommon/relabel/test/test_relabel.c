@@ -201,12 +201,13 @@ static void test_relabel__md5_and_letters_of_all_lengths(void **state)
     tide_buf_deinit(&upper);
 }
 
-static void test_sieve__tenants_have_rules_of_their_own(void **state)
+static void test_tenant_relabel__tenants_have_rules_of_their_own(void **state)
 {
     const struct tide_relabel_rule all = {.target_label = "by", .replacement = "all"};
     const struct tide_relabel_rule own = {FROM(by), .target_label = "by", .replacement = "$1,own"};
-    const struct tide_sieve_tenant everybody = {.rules = &all, .count = 1}, nobody = {.count = 0};
-    const struct tide_sieve_tenant tenants[] = {
+    const struct tide_tenant_relabel_config everybody = {.rules = &all, .count = 1},
+                                            nobody = {.count = 0};
+    const struct tide_tenant_relabel_config tenants[] = {
         {"c", &own, 1, NULL, NULL}, {"a", &own, 1, NULL, NULL}, {"b", &own, 0, NULL, NULL}};
     static const struct {
         struct tide_slice tenant;
@@ -215,49 +216,54 @@ static void test_sieve__tenants_have_rules_of_their_own(void **state)
     const struct tide_labels labels = {given, sizeof(given) / sizeof(given[0])};
     struct tide_relabel_rule bad = {.action = "x"};
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_sieve *sieve = NULL;
+    struct tide_tenant_relabel *tenant_relabel = NULL;
     struct tide_diag diag = {{0}};
 
     (void)state;
-    assert_int_equal(tide_sieve_new(&everybody, tenants, 3, &sieve, NULL), TIDE_OK);
+    assert_int_equal(tide_tenant_relabel_new(&everybody, tenants, 3, &tenant_relabel, NULL),
+                     TIDE_OK);
     for (size_t i = 0; i < 3; i++) {
-        const struct tide_sieve_lists lists = tide_sieve_find(sieve, cases[i].tenant);
+        const struct tide_tenant_relabel_rules lists =
+            tide_tenant_relabel_find(tenant_relabel, cases[i].tenant);
         struct tide_labels out;
 
-        assert_int_equal(tide_sieve_apply(&lists, labels, arena, &out), TIDE_OK);
+        assert_int_equal(tide_tenant_relabel_apply(&lists, labels, arena, &out), TIDE_OK);
         assert_true(
             tide_slice_eq(tide_labels_get(out, TIDE_SLICE("by")), tide_slice_str(cases[i].by)));
     }
-    tide_sieve_unref(sieve);
+    tide_tenant_relabel_unref(tenant_relabel);
     tide_arena_free(arena);
 
-    assert_int_equal(
-        tide_sieve_new(&nobody, &(struct tide_sieve_tenant){.name = "b"}, 1, &sieve, NULL),
-        TIDE_OK);
-    assert_null(sieve);
-    assert_int_equal(tide_sieve_find(NULL, TIDE_SLICE("a")).count, 0);
-    assert_int_equal(
-        tide_sieve_new(&nobody,
-                       &(struct tide_sieve_tenant){.name = "team", .rules = &bad, .count = 1}, 1,
-                       &sieve, &diag),
-        TIDE_ERR_INVALID);
+    assert_int_equal(tide_tenant_relabel_new(&nobody,
+                                             &(struct tide_tenant_relabel_config){.name = "b"}, 1,
+                                             &tenant_relabel, NULL),
+                     TIDE_OK);
+    assert_null(tenant_relabel);
+    assert_int_equal(tide_tenant_relabel_find(NULL, TIDE_SLICE("a")).count, 0);
+    assert_int_equal(tide_tenant_relabel_new(&nobody,
+                                             &(struct tide_tenant_relabel_config){
+                                                 .name = "team", .rules = &bad, .count = 1},
+                                             1, &tenant_relabel, &diag),
+                     TIDE_ERR_INVALID);
     assert_string_equal(diag.text, "tenant team, rule 1: unknown action \"x\"");
 }
 
 /* Returns what becomes of x{cluster="eu",replica="a"}. */
-static const char *merged(const struct tide_sieve *sieve, const char *tenant, bool with_cluster)
+static const char *merged(const struct tide_tenant_relabel *tenant_relabel, const char *tenant,
+                          bool with_cluster)
 {
     const struct tide_label pairs[] = {
         {TEXT("__name__"), TEXT("x")}, {TEXT("replica"), TEXT("a")}, {TEXT("site"), TEXT("eu")}};
-    const struct tide_sieve_lists lists = tide_sieve_find(sieve, tide_slice_str(tenant));
+    const struct tide_tenant_relabel_rules lists =
+        tide_tenant_relabel_find(tenant_relabel, tide_slice_str(tenant));
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf text = {0};
     static char out[100];
     struct tide_labels labels;
 
-    assert_int_equal(
-        tide_sieve_apply(&lists, (struct tide_labels){pairs, with_cluster ? 3 : 2}, arena, &labels),
-        TIDE_OK);
+    assert_int_equal(tide_tenant_relabel_apply(
+                         &lists, (struct tide_labels){pairs, with_cluster ? 3 : 2}, arena, &labels),
+                     TIDE_OK);
     tide_labels_print(labels, &text);
     snprintf(out, sizeof(out), "%.*s", TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
@@ -265,22 +271,23 @@ static const char *merged(const struct tide_sieve *sieve, const char *tenant, bo
     return out;
 }
 
-static void test_sieve__removes_the_replica_label_of_shared_series(void **state)
+static void test_tenant_relabel__removes_the_replica_label_of_shared_series(void **state)
 {
-    const struct tide_sieve_tenant all = {.replica_label = "replica", .cluster_label = "site"};
-    const struct tide_sieve_tenant own[] = {
+    const struct tide_tenant_relabel_config all = {.replica_label = "replica",
+                                                   .cluster_label = "site"};
+    const struct tide_tenant_relabel_config own[] = {
         {.name = "alone", .replica_label = ""},
         {.name = "anywhere", .replica_label = "replica"},
     };
-    struct tide_sieve *sieve = NULL;
+    struct tide_tenant_relabel *tenant_relabel = NULL;
 
     (void)state;
-    assert_int_equal(tide_sieve_new(&all, own, 2, &sieve, NULL), TIDE_OK);
-    assert_string_equal(merged(sieve, "t", true), "x{site=\"eu\"}");
-    assert_string_equal(merged(sieve, "t", false), "x{replica=\"a\"}");
-    assert_string_equal(merged(sieve, "alone", true), "x{replica=\"a\", site=\"eu\"}");
-    assert_string_equal(merged(sieve, "anywhere", false), "x");
-    tide_sieve_unref(sieve);
+    assert_int_equal(tide_tenant_relabel_new(&all, own, 2, &tenant_relabel, NULL), TIDE_OK);
+    assert_string_equal(merged(tenant_relabel, "t", true), "x{site=\"eu\"}");
+    assert_string_equal(merged(tenant_relabel, "t", false), "x{replica=\"a\"}");
+    assert_string_equal(merged(tenant_relabel, "alone", true), "x{replica=\"a\", site=\"eu\"}");
+    assert_string_equal(merged(tenant_relabel, "anywhere", false), "x");
+    tide_tenant_relabel_unref(tenant_relabel);
 }
 
 static void test_relabel__survives_each_failed_allocation(void **state)
@@ -325,8 +332,8 @@ int main(void)
         cmocka_unit_test(test_relabel__growth_is_bounded),
         cmocka_unit_test(test_relabel_new__names_rule_and_fault),
         cmocka_unit_test(test_relabel__md5_and_letters_of_all_lengths),
-        cmocka_unit_test(test_sieve__tenants_have_rules_of_their_own),
-        cmocka_unit_test(test_sieve__removes_the_replica_label_of_shared_series),
+        cmocka_unit_test(test_tenant_relabel__tenants_have_rules_of_their_own),
+        cmocka_unit_test(test_tenant_relabel__removes_the_replica_label_of_shared_series),
         cmocka_unit_test(test_relabel__survives_each_failed_allocation),
     };
 

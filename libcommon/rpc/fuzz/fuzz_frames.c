@@ -68,22 +68,22 @@ static void check(struct tide_slice input)
     const struct tide_slice bytes = {input.ptr + 1, input.len - 1};
     const size_t step = (input.ptr[0] >> 1) + 1u + bytes.len / 4096;
     /* A loop without a thread: this one does its work. */
-    struct tide__direct_loop loop = {.epoll = -1, .event = -1, .lock = PTHREAD_MUTEX_INITIALIZER};
-    struct tide__direct *stream = tide__direct_new(env);
-    struct tide__directs owner = {.first = stream};
+    struct tide__tcp_loop loop = {.epoll = -1, .event = -1, .lock = PTHREAD_MUTEX_INITIALIZER};
+    struct tide__tcp_stream *stream = tide__tcp_new(env);
+    struct tide__tcp_streams owner = {.first = stream};
     struct tide_buf expected = {0};
     struct seen seen = {.closed = 0};
     int fds[2];
 
     TIDE_ASSERT(stream != NULL && socketpair(AF_UNIX, SOCK_STREAM, 0, fds) == 0);
-    tide__directs_init(&owner);
+    tide__tcp_streams_init(&owner);
     stream->owner = &owner;
     stream->loop = &loop;
     stream->channel = (input.ptr[0] & 1) != 0 ? channel : NULL;
     stream->handler = &handler;
     stream->context = &seen;
     stream->socket.fd = fds[0];
-    tide__direct_opened_locked(stream);
+    tide__tcp_opened_locked(stream);
     for (size_t at = 0; at < bytes.len && seen.closed == 0; at += step) {
         const size_t len = bytes.len - at < step ? bytes.len - at : step;
 
@@ -96,13 +96,13 @@ static void check(struct tide_slice input)
         stream->socket.ready(&stream->socket, EPOLLIN);
     TIDE_ASSERT(loop.kicked == stream);
     stream->is_kicked = false;
-    tide__direct_work(stream, 0); /* Frees it. */
+    tide__tcp_work(stream, 0); /* Frees it. */
     TIDE_ASSERT(seen.closed == 1 && owner.first == NULL);
     model(bytes, &expected);
     TIDE_ASSERT(tide_slice_eq(tide_buf_view(&seen.messages), tide_buf_view(&expected)));
 
     close(fds[1]);
-    tide__directs_deinit(&owner);
+    tide__tcp_streams_deinit(&owner);
     tide_buf_deinit(&seen.messages);
     tide_buf_deinit(&expected);
 }

@@ -18,7 +18,7 @@
 struct tide_rpc_channel {
     struct tide_rpc_env *env;
     char *target;
-    struct tide__direct_way way;
+    struct tide__tcp_route route;
 
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t idle;  /* Signalled when outgoing becomes empty. */
@@ -150,9 +150,9 @@ enum tide_err tide_rpc_channel_new(struct tide_rpc_env *env, const char *address
     }
     pthread_mutex_init(&channel->lock, NULL);
     pthread_cond_init(&channel->idle, NULL);
-    channel->way.env = env;
-    host_of(address, channel->way.host);
-    tide__directs_init(&channel->way.streams);
+    channel->route.env = env;
+    host_of(address, channel->route.host);
+    tide__tcp_streams_init(&channel->route.streams);
     atomic_fetch_add_explicit(&env->in_use, 1, memory_order_relaxed);
     *out = channel;
     return TIDE_OK;
@@ -162,14 +162,14 @@ void tide_rpc_channel_free(struct tide_rpc_channel *channel)
 {
     if (channel == NULL)
         return;
-    tide__directs_cancel(&channel->way.streams);
+    tide__tcp_streams_cancel(&channel->route.streams);
     pthread_mutex_lock(&channel->lock);
     for (struct tide__rpc_outgoing *o = channel->outgoing; o != NULL; o = o->next)
         grpc_call_cancel(o->call, NULL);
     while (channel->outgoing != NULL)
         pthread_cond_wait(&channel->idle, &channel->lock);
     pthread_mutex_unlock(&channel->lock);
-    tide__directs_deinit(&channel->way.streams);
+    tide__tcp_streams_deinit(&channel->route.streams);
     connection_unref(channel->connection);
     atomic_fetch_sub_explicit(&channel->env->in_use, 1, memory_order_relaxed);
     pthread_cond_destroy(&channel->idle);
@@ -178,9 +178,9 @@ void tide_rpc_channel_free(struct tide_rpc_channel *channel)
     tide_mem_free(channel);
 }
 
-struct tide__direct_way *tide__direct_way(struct tide_rpc_channel *channel)
+struct tide__tcp_route *tide__tcp_route(struct tide_rpc_channel *channel)
 {
-    return &channel->way;
+    return &channel->route;
 }
 
 void tide_rpc_channel_wake(struct tide_rpc_channel *channel)

@@ -131,7 +131,7 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
     }
     env->quota = grpc_resource_quota_create("server");
     grpc_resource_quota_resize(env->quota, SERVER_BYTES_MAX);
-    env->direct_port = options->direct_port;
+    env->tcp_port = options->tcp_port;
     env->admits = options->admits;
     env->admits_context = options->admits_context;
     gpr_set_log_function(log_grpc);
@@ -139,7 +139,7 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
     tide__rpc_metrics_register();
     err = start_pollers(env, pollers);
     if (err == TIDE_OK)
-        err = tide__direct_loop_new(&env->direct);
+        err = tide__tcp_loop_new(&env->tcp);
     if (err != TIDE_OK) {
         tide_rpc_env_free(env);
         return tide_diag_err(diag, err, "cannot start the threads of RPC");
@@ -157,7 +157,7 @@ void tide_rpc_env_free(struct tide_rpc_env *env)
     TIDE_ASSERT(atomic_load_explicit(&env->in_use, memory_order_relaxed) == 0);
     for (uint32_t i = 0; i < env->poller_count; i++)
         stop_poller(&env->pollers[i]);
-    tide__direct_loop_free(env->direct);
+    tide__tcp_loop_free(env->tcp);
     grpc_resource_quota_unref(env->quota);
     tide__rpc_token_deinit(env);
     grpc_shutdown();

@@ -13,7 +13,7 @@
 /* Shortest time between two attempts to replace a stream over gRPC by a direct one. */
 #define PROBE_MS 10000
 /* The same error of the same node is logged again only after this time. */
-#define TELL_MS 30000
+#define LOG_INTERVAL_MS 30000
 
 /* ---- Events of the stream ---- */
 
@@ -36,13 +36,14 @@ static void on_drained(void *context, struct tide_rpc_stream *stream)
     pthread_mutex_unlock(link->lock);
 }
 
-static void tell(struct tide_rpc_link *link, enum tide_err err, const char *detail, int64_t now_ms)
+static void log_closed(struct tide_rpc_link *link, enum tide_err err, const char *detail,
+                       int64_t now_ms)
 {
     if (link->node == 0 || err == TIDE_OK || err == TIDE_ERR_CANCELED ||
-        (err == link->told && now_ms - link->told_ms < TELL_MS))
+        (err == link->logged_err && now_ms - link->logged_ms < LOG_INTERVAL_MS))
         return;
-    link->told = err;
-    link->told_ms = now_ms;
+    link->logged_err = err;
+    link->logged_ms = now_ms;
     tide_log(TIDE_LOG_WARN, "rpc", "lost the stream to a node, opening another",
              "node=%u method=%s error=%s", link->node, link->owner->method,
              detail[0] != '\0' ? detail : tide_err_text(err));
@@ -58,11 +59,11 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     pthread_mutex_lock(lock);
     link->stream = NULL;
     link->busy = false;
-    if (link->direct && err == TIDE_ERR_UNSUPPORTED) { /* The next one goes over gRPC. */
+    if (link->tcp && err == TIDE_ERR_UNSUPPORTED) { /* The next one goes over gRPC. */
         link->retry_ms = 0;
     } else {
         link->retry_ms = now_ms + (refused ? PAUSE_REFUSED_MS : PAUSE_MS);
-        tell(link, err, detail, now_ms);
+        log_closed(link, err, detail, now_ms);
     }
     if (link->owner->closed != NULL)
         link->owner->closed(link->context, err, detail);
@@ -83,7 +84,7 @@ static void on_probed(void *context, enum tide_err err, const char *detail)
     (void)detail;
     pthread_mutex_lock(lock);
     link->probe = NULL;
-    if (err == TIDE_OK && !link->direct) {
+    if (err == TIDE_OK && !link->tcp) {
         tide_log(TIDE_LOG_INFO, "rpc",
                  "a node can be reached directly again, replacing the stream over gRPC",
                  "node=%u method=%s", link->node, link->owner->method);
@@ -100,10 +101,10 @@ static void probe(struct tide_rpc_link *link)
     static const struct tide_rpc_stream_handler probing = {.closed = on_probed};
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (link->probe != NULL || now_ms < link->probe_ms || !tide__direct_may(link->channel))
+    if (link->probe != NULL || now_ms < link->probe_ms || !tide__tcp_should_try(link->channel))
         return;
     link->probe_ms = now_ms + PROBE_MS;
-    if (tide__direct_open(link->channel, link->owner->method, &probing, link, NULL, &link->probe) !=
+    if (tide__tcp_open(link->channel, link->owner->method, &probing, link, NULL, &link->probe) !=
         TIDE_OK)
         link->probe = NULL;
 }
@@ -146,7 +147,7 @@ bool tide_rpc_link_open(struct tide_rpc_link *link)
     int64_t now_ms;
 
     if (link->stream != NULL) {
-        if (link->owner->direct && !link->direct)
+        if (link->owner->tcp && !link->tcp)
             probe(link);
         return true;
     }
@@ -155,11 +156,11 @@ bool tide_rpc_link_open(struct tide_rpc_link *link)
         return false;
     link->retry_ms = now_ms + PAUSE_MS;
     link->channel = link->owner->open(link->context, &hello);
-    link->direct = link->channel != NULL && link->owner->direct && tide__direct_may(link->channel);
+    link->tcp = link->channel != NULL && link->owner->tcp && tide__tcp_should_try(link->channel);
     /* Callbacks that come before this returns wait for the lock. */
-    if (link->direct)
-        link->busy = tide__direct_open(link->channel, link->owner->method, &handler, link, &hello,
-                                       &link->stream) == TIDE_OK;
+    if (link->tcp)
+        link->busy = tide__tcp_open(link->channel, link->owner->method, &handler, link, &hello,
+                                    &link->stream) == TIDE_OK;
     else if (link->channel != NULL)
         link->busy = tide_rpc_stream_open(link->channel, link->owner->method, 0, &handler, link,
                                           &hello, false, &link->stream) == TIDE_OK;

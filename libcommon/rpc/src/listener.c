@@ -42,7 +42,7 @@
 #define ACCEPTS_AT_ONCE 64
 
 struct connection {
-    struct tide__direct_socket socket; /* Must be the first member. */
+    struct tide__tcp_socket socket; /* Must be the first member. */
     struct tide__rpc_listener *listener;
     struct connection *next; /* The next older one. */
     char address[TIDE__RPC_ADDRESS_BYTES];
@@ -53,9 +53,9 @@ struct connection {
 };
 
 struct tide__rpc_listener {
-    struct tide__direct_socket socket; /* Must be the first member. */
-    struct tide__direct_socket timer;
-    struct tide__direct_loop *loop;
+    struct tide__tcp_socket socket; /* Must be the first member. */
+    struct tide__tcp_socket timer;
+    struct tide__tcp_loop *loop;
     void *acceptor;
 
     pthread_mutex_t lock; /* Guards what follows, and is_untrusted of the connections. */
@@ -65,7 +65,7 @@ struct tide__rpc_listener {
 };
 
 static bool watch(const struct tide__rpc_listener *listener, int operation,
-                  struct tide__direct_socket *socket, uint32_t events)
+                  struct tide__tcp_socket *socket, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = socket};
 
@@ -127,7 +127,7 @@ static void remove_connection(struct connection *connection)
 }
 
 /* Called when bytes arrive on an untrusted connection, and when a connection ends. */
-static void on_connection(struct tide__direct_socket *socket, uint32_t events)
+static void on_connection(struct tide__tcp_socket *socket, uint32_t events)
 {
     struct connection *connection = (struct connection *)(void *)socket;
     struct tide__rpc_listener *listener = connection->listener;
@@ -194,7 +194,7 @@ static bool add(struct tide__rpc_listener *listener, int fd, const struct sockad
     if (connection == NULL)
         return false;
     connection->listener = listener;
-    connection->socket = (struct tide__direct_socket){on_connection, fd};
+    connection->socket = (struct tide__tcp_socket){on_connection, fd};
     connection->is_untrusted = true;
     pthread_mutex_lock(&listener->lock);
     fits = listener->count < CONNECTIONS_MAX && name_peer(connection, peer, peer_len) &&
@@ -237,7 +237,7 @@ static void set_options(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
 }
 
-static void on_client(struct tide__direct_socket *socket, uint32_t events)
+static void on_client(struct tide__tcp_socket *socket, uint32_t events)
 {
     struct tide__rpc_listener *listener = (struct tide__rpc_listener *)(void *)socket;
 
@@ -282,7 +282,7 @@ static int64_t bytes_read(int fd)
     return (int64_t)info.tcpi_bytes_received - unread;
 }
 
-static void on_tick(struct tide__direct_socket *timer, uint32_t events)
+static void on_tick(struct tide__tcp_socket *timer, uint32_t events)
 {
     struct tide__rpc_listener *listener =
         (struct tide__rpc_listener *)(void *)((char *)timer -
@@ -317,9 +317,9 @@ enum tide_err tide__rpc_listener_new(struct tide_rpc_env *env, const char *addre
 
     if (listener == NULL)
         return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "no memory to listen on %s", address);
-    listener->loop = env->direct;
-    listener->socket = (struct tide__direct_socket){on_client, -1};
-    listener->timer = (struct tide__direct_socket){
+    listener->loop = env->tcp;
+    listener->socket = (struct tide__tcp_socket){on_client, -1};
+    listener->timer = (struct tide__tcp_socket){
         on_tick, timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
     pthread_mutex_init(&listener->lock, NULL);
     err = listener->timer.fd >= 0 ? tide_listen(address, &listener->socket.fd, port, diag)
@@ -347,7 +347,7 @@ void tide__rpc_listener_shut(struct tide__rpc_listener *listener)
         return;
     (void)watch(listener, EPOLL_CTL_DEL, &listener->socket, 0);
     (void)watch(listener, EPOLL_CTL_DEL, &listener->timer, 0);
-    tide__direct_loop_wait(listener->loop); /* Its thread may be accepting a connection. */
+    tide__tcp_loop_wait(listener->loop); /* Its thread may be accepting a connection. */
     (void)close(listener->socket.fd);
     listener->socket.fd = -1;
 }
@@ -361,7 +361,7 @@ void tide__rpc_listener_free(struct tide__rpc_listener *listener)
     for (struct connection *at = listener->newest; at != NULL; at = at->next)
         (void)watch(listener, EPOLL_CTL_DEL, &at->socket, 0);
     pthread_mutex_unlock(&listener->lock);
-    tide__direct_loop_wait(listener->loop); /* Its thread may be in on_connection(). */
+    tide__tcp_loop_wait(listener->loop); /* Its thread may be in on_connection(). */
     for (struct connection *at = listener->newest, *next; at != NULL; at = next) {
         next = at->next;
         connection_free(at);

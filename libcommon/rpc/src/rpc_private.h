@@ -54,11 +54,11 @@ struct tide__rpc_poller {
 };
 
 struct tide_rpc_env {
-    struct tide__direct_loop *direct;
+    struct tide__tcp_loop *tcp;
     struct tide__rpc_poller pollers[TIDE__RPC_POLLERS_MAX];
     uint32_t poller_count;
     int message_bytes_max;
-    uint16_t direct_port;       /* See tide_rpc_options. */
+    uint16_t tcp_port;          /* See tide_rpc_options. */
     struct tide__rpc_tls *tls;  /* NULL: no TLS. */
     grpc_resource_quota *quota; /* Bounds the memory of servers. */
     /* Copied from the options. */
@@ -200,55 +200,55 @@ grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *t
 
 /* ---- Direct streams: connect.c ---- */
 
-struct tide__direct;
+struct tide__tcp_stream;
 
 /* The direct streams of a channel or a server. */
-struct tide__directs {
+struct tide__tcp_streams {
     pthread_mutex_t lock; /* Guards what follows. Locks of streams may be taken under it. */
     pthread_cond_t idle;  /* Signalled when the last one is gone. */
-    struct tide__direct *first;
+    struct tide__tcp_stream *first;
 };
 
-void tide__directs_init(struct tide__directs *directs);
-void tide__directs_cancel(struct tide__directs *directs);
+void tide__tcp_streams_init(struct tide__tcp_streams *streams);
+void tide__tcp_streams_cancel(struct tide__tcp_streams *streams);
 /* Cancels them all and waits for their end. */
-void tide__directs_deinit(struct tide__directs *directs);
+void tide__tcp_streams_deinit(struct tide__tcp_streams *streams);
 
-struct tide__direct_door;
+struct tide__tcp_listener;
 /* Lets clients of the server open direct streams. Call it before the server is started: it adds a
  * method. */
-TIDE_CHECK_RESULT enum tide_err tide__direct_door_new(struct tide_rpc_server *server,
-                                                      struct tide_rpc_env *env, const char *address,
-                                                      struct tide__direct_door **out,
-                                                      struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server,
+                                                       struct tide_rpc_env *env,
+                                                       const char *address,
+                                                       struct tide__tcp_listener **out,
+                                                       struct tide_diag *diag);
 /* Stops accepting connections. */
-void tide__direct_door_shut(struct tide__direct_door *door);
-void tide__direct_door_cancel(struct tide__direct_door *door);
-void tide__direct_door_free(struct tide__direct_door *door);
+void tide__tcp_listener_shut(struct tide__tcp_listener *tcp_listener);
+void tide__tcp_listener_cancel(struct tide__tcp_listener *tcp_listener);
+void tide__tcp_listener_free(struct tide__tcp_listener *tcp_listener);
 
 /* Returns whether a direct stream to the other side of the channel is worth a try. */
-bool tide__direct_may(struct tide_rpc_channel *channel);
+bool tide__tcp_should_try(struct tide_rpc_channel *channel);
 /* Opens a direct stream, and takes ownership of `first`, its first message. If the server cannot be
- * reached directly, closed() gets TIDE_ERR_UNSUPPORTED, and tide__direct_may() returns false for a
- * while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK as soon as
- * the server has answered. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
-TIDE_CHECK_RESULT enum tide_err tide__direct_open(struct tide_rpc_channel *channel,
-                                                  const char *method,
-                                                  const struct tide_rpc_stream_handler *handler,
-                                                  void *context, struct tide_buf *first,
-                                                  struct tide_rpc_stream **out);
+ * reached directly, closed() gets TIDE_ERR_UNSUPPORTED, and tide__tcp_should_try() returns false
+ * for a while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK as
+ * soon as the server has answered. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
+TIDE_CHECK_RESULT enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
+                                               const struct tide_rpc_stream_handler *handler,
+                                               void *context, struct tide_buf *first,
+                                               struct tide_rpc_stream **out);
 
 /* ---- Client: channel.c ---- */
 
 #define TIDE__HOST_BYTES 256
 /* The part of a channel that direct streams use. */
-struct tide__direct_way {
+struct tide__tcp_route {
     struct tide_rpc_env *env;
-    struct tide__directs streams;
+    struct tide__tcp_streams streams;
     atomic_int_fast64_t blocked_ms; /* No direct stream is tried before this time. Relaxed. */
     char host[TIDE__HOST_BYTES];    /* The name of the other side, for its certificate. */
 };
-struct tide__direct_way *tide__direct_way(struct tide_rpc_channel *channel);
+struct tide__tcp_route *tide__tcp_route(struct tide_rpc_channel *channel);
 
 /* Does the same as tide_rpc_call(), and writes the IP address of the other side to peer before
  * done() is called. */

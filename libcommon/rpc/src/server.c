@@ -45,8 +45,8 @@ struct tide_rpc_server {
     struct tide__rpc_listener *listener;
     void *acceptor; /* Set and owned by gRPC. */
     uint16_t port;
-    uint64_t tls_generation;        /* Guarded by gRPC's credentials. */
-    struct tide__direct_door *door; /* NULL: all streams are calls. */
+    uint64_t tls_generation;                 /* Guarded by gRPC's credentials. */
+    struct tide__tcp_listener *tcp_listener; /* NULL: all streams are calls. */
     struct tide__rpc_tag stopped_tag;
 
     pthread_mutex_t lock; /* Guards the fields below. */
@@ -250,7 +250,7 @@ struct tide__rpc_method *tide__rpc_method_find(struct tide_rpc_server *server,
                                                struct tide_slice name)
 {
     for (struct tide__rpc_method *m = server->methods; m != NULL; m = m->next)
-        if (m->is_stream && m->streaming.direct && tide_slice_eq(name, tide_slice_str(m->name)))
+        if (m->is_stream && m->streaming.tcp && tide_slice_eq(name, tide_slice_str(m->name)))
             return m;
     return NULL;
 }
@@ -486,7 +486,8 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
     err = tide__rpc_listener_new(server->env, address, &server->port, &server->listener, diag);
     if (err != TIDE_OK)
         return err;
-    if (tide__direct_door_new(server, server->env, address, &server->door, &cause) != TIDE_OK)
+    if (tide__tcp_listener_new(server, server->env, address, &server->tcp_listener, &cause) !=
+        TIDE_OK)
         tide_log(TIDE_LOG_WARN, "rpc", "all streams go over gRPC, which takes more CPU time",
                  "error=%s", cause.text);
     create(server);
@@ -539,7 +540,7 @@ static void stop(struct tide_rpc_server *server, int64_t grace_ms)
     server->stopped_tag.owner = server;
     tide__rpc_tag_release(&server->stopped_tag);
     tide__rpc_listener_shut(server->listener);
-    tide__direct_door_shut(server->door);
+    tide__tcp_listener_shut(server->tcp_listener);
     grpc_server_shutdown_and_notify(server->server, server->env->pollers[0].queue,
                                     &server->stopped_tag);
     pthread_mutex_lock(&server->lock);
@@ -548,7 +549,7 @@ static void stop(struct tide_rpc_server *server, int64_t grace_ms)
     if (!is_over_locked(server)) {
         pthread_mutex_unlock(&server->lock);
         grpc_server_cancel_all_calls(server->server);
-        tide__direct_door_cancel(server->door);
+        tide__tcp_listener_cancel(server->tcp_listener);
         pthread_mutex_lock(&server->lock);
         while (!is_over_locked(server))
             pthread_cond_wait(&server->changed, &server->lock);
@@ -564,7 +565,7 @@ void tide_rpc_server_stop(struct tide_rpc_server *server, int64_t grace_ms)
     if (server->server != NULL)
         stop(server, grace_ms < 0 ? 0 : grace_ms);
     tide__rpc_listener_free(server->listener);
-    tide__direct_door_free(server->door);
+    tide__tcp_listener_free(server->tcp_listener);
     while (server->methods != NULL) {
         struct tide__rpc_method *method = server->methods;
 

@@ -252,15 +252,11 @@ void rig_listen(struct rig *rig, uint16_t port)
         {.method = "/test.Rig/Left", .handle = left, .context = rig},
     };
     const struct tide_rpc_streaming streaming[] = {
-        {.method = "/test.Rig/Echoes", .open = open_echoes, .context = rig, .direct = true},
-        {.method = "/test.Rig/Count", .open = open_count, .context = rig, .direct = true},
-        {.method = "/test.Rig/Sink",
-         .open = open_sink,
-         .context = rig,
-         .open_max = 2,
-         .direct = true},
+        {.method = "/test.Rig/Echoes", .open = open_echoes, .context = rig, .tcp = true},
+        {.method = "/test.Rig/Count", .open = open_count, .context = rig, .tcp = true},
+        {.method = "/test.Rig/Sink", .open = open_sink, .context = rig, .open_max = 2, .tcp = true},
         {.method = "/test.Rig/OnlyCalls", .open = open_echoes, .context = rig},
-        {.method = "/test.Rig/Refuse", .open = open_nothing, .context = rig, .direct = true},
+        {.method = "/test.Rig/Refuse", .open = open_nothing, .context = rig, .tcp = true},
     };
     char address[64];
     struct tide_diag diag = {0};
@@ -323,7 +319,7 @@ enum tide_err rig_call(struct rig *rig, const char *method, struct tide_slice re
     return tide_rpc_call_wait(rig->channel, method, &message, timeout_ms, response, diag);
 }
 
-uint16_t rig_ask(struct rig *rig, const char *method, uint8_t *greeting)
+uint16_t rig_request_ticket(struct rig *rig, const char *method, uint8_t *greeting)
 {
     struct tide_buf answer = {0};
     struct tide_reader r;
@@ -398,9 +394,9 @@ void rig_client_open(struct rig_client *client, struct rig *rig, const char *met
     *client = (struct rig_client){0};
     rig_gate_init(&client->gate);
     pthread_mutex_lock(&client->gate.lock);
-    if (rig->direct)
-        TIDE_ASSERT(tide__direct_open(rig->channel, method, &handler, client, NULL,
-                                      &client->stream) == TIDE_OK);
+    if (rig->tcp)
+        TIDE_ASSERT(tide__tcp_open(rig->channel, method, &handler, client, NULL, &client->stream) ==
+                    TIDE_OK);
     else
         TIDE_ASSERT(tide_rpc_stream_open(rig->channel, method, timeout_ms, &handler, client, NULL,
                                          false, &client->stream) == TIDE_OK);

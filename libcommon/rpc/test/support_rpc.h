@@ -24,7 +24,7 @@ struct rig {
     struct tide_rpc_server *server;
     struct tide_rpc_channel *channel;
     uint16_t port;
-    bool direct; /* Streams of clients have connections of their own. */
+    bool tcp; /* Streams of clients have connections of their own. */
 
     struct rig_gate gate; /* Guards what follows. */
     struct tide_rpc_call *held[64];
@@ -53,7 +53,7 @@ enum tide_err rig_call(struct rig *rig, const char *method, struct tide_slice re
 
 /* Asks for a ticket for a direct stream. Fills what a client sends first, TIDE__GREETING_BYTES, and
  * returns the port. */
-uint16_t rig_ask(struct rig *rig, const char *method, uint8_t *greeting);
+uint16_t rig_request_ticket(struct rig *rig, const char *method, uint8_t *greeting);
 int rig_connect(uint16_t port);
 
 /* The client's side of a stream. */

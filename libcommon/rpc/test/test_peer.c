@@ -190,7 +190,7 @@ static void open_both(struct rig_client streams[2], int idle_ms)
 
         assert_in_range(tries, 0, TRIES_MAX - 1);
         for (int i = 0; i < 2; i++) {
-            rig.direct = i == 1;
+            rig.tcp = i == 1;
             rig_client_open(&streams[i], &rig, "/test.Rig/Echoes", 0);
             last = echoes(&streams[i], "one") && last;
         }

@@ -24,10 +24,10 @@ static int start(void **state)
 }
 
 /* The same with streams that do not go over gRPC. */
-static int start_direct(void **state)
+static int start_tcp(void **state)
 {
     (void)start(state);
-    rig.direct = true;
+    rig.tcp = true;
     return 0;
 }
 
@@ -450,5 +450,5 @@ int main(void)
 
     return cmocka_run_group_tests_name("over gRPC", tests, start, stop) +
            cmocka_run_group_tests_name("over gRPC, with a deadline", calls_only, start, stop) +
-           cmocka_run_group_tests_name("direct", tests, start_direct, stop);
+           cmocka_run_group_tests_name("direct", tests, start_tcp, stop);
 }

@@ -47,11 +47,11 @@ static void test_tcp__a_ticket_works_once(void **state)
 
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){0});
-    port = rig_ask(&rig, "/test.Rig/Echoes", bytes);
+    port = rig_request_ticket(&rig, "/test.Rig/Echoes", bytes);
     memcpy(bytes + TIDE__GREETING_BYTES, "\3\0\0\0\1abc", 8); /* A message, which comes back. */
     assert_int_equal(visit(port, sent, PING_BYTES + 8), PING_BYTES + 8);
     assert_int_equal(visit(port, sent, 8), 0);
-    (void)rig_ask(&rig, "/test.Rig/Echoes", bytes);
+    (void)rig_request_ticket(&rig, "/test.Rig/Echoes", bytes);
     bytes[TIDE__GREETING_BYTES - 1] ^= 1;
     assert_int_equal(visit(port, sent, 8), 0);
     bytes[TIDE__GREETING_BYTES - 1] ^= 1;
@@ -72,7 +72,7 @@ static void test_tcp__a_wrong_frame_ends_the_stream(void **state)
     rig_start(&rig, &(struct tide_rpc_options){0});
     for (size_t i = 0; i < sizeof(frames) / sizeof(frames[0]); i++) {
         uint8_t bytes[TIDE__GREETING_BYTES + 5];
-        const uint16_t port = rig_ask(&rig, "/test.Rig/Echoes", bytes);
+        const uint16_t port = rig_request_ticket(&rig, "/test.Rig/Echoes", bytes);
 
         memcpy(bytes + TIDE__GREETING_BYTES, frames[i], 5);
         assert_int_equal(visit(port, (struct tide_slice){bytes, sizeof(bytes)}, PING_BYTES + 1),
@@ -92,7 +92,7 @@ static void test_tcp__who_may_not_call_gets_no_ticket(void **state)
 
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){.tokens = "right"});
-    rig.direct = true;
+    rig.tcp = true;
     rig_client_open(&client, &rig, "/test.Rig/Echoes", 0);
     assert_int_equal(rig_client_send(&client, TIDE_SLICE("stop"), SIZE_MAX), TIDE_OK);
     rig_client_wait_closed(&client);
@@ -182,7 +182,7 @@ static enum tide_err take(void *context, struct tide_buf *message)
 static int streams_needed(struct rig *rig, const char *method)
 {
     const struct tide_rpc_link_owner kind = {
-        .method = method, .direct = true, .open = open_link, .next = next, .message = take};
+        .method = method, .tcp = true, .open = open_link, .next = next, .message = take};
     struct owner owner = {.channel = rig->channel};
     struct tide_rpc_link link = {0};
 
@@ -209,11 +209,11 @@ static void test_tcp__a_link_uses_gRPC_if_it_must(void **state)
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){0});
     assert_int_equal(streams_needed(&rig, "/test.Rig/Echoes"), 1);
-    assert_true(tide__direct_may(rig.channel));
+    assert_true(tide__tcp_should_try(rig.channel));
     assert_int_equal(streams_needed(&rig, "/test.Rig/OnlyCalls"), 2);
-    assert_false(tide__direct_may(rig.channel));
+    assert_false(tide__tcp_should_try(rig.channel));
     /* A rolling update may replace the server soon. */
-    assert_true(atomic_load(&tide__direct_way(rig.channel)->blocked_ms) <=
+    assert_true(atomic_load(&tide__tcp_route(rig.channel)->blocked_ms) <=
                 tide_clock_mono_ms() + 120000);
     assert_int_equal(streams_needed(&rig, "/test.Rig/OnlyCalls"), 1);
     rig_stop(&rig);
@@ -223,7 +223,7 @@ static void test_tcp__a_link_uses_gRPC_if_it_must(void **state)
 static void test_tcp__a_link_comes_back_from_gRPC(void **state)
 {
     const struct tide_rpc_link_owner kind = {.method = "/test.Rig/Echoes",
-                                             .direct = true,
+                                             .tcp = true,
                                              .open = open_link,
                                              .next = next,
                                              .message = take};
@@ -234,17 +234,17 @@ static void test_tcp__a_link_comes_back_from_gRPC(void **state)
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){0});
     owner.channel = rig.channel;
-    atomic_store(&tide__direct_way(rig.channel)->blocked_ms, INT64_MAX);
+    atomic_store(&tide__tcp_route(rig.channel)->blocked_ms, INT64_MAX);
     rig_gate_init(&owner.gate);
     pthread_mutex_lock(&owner.gate.lock);
     tide_rpc_link_init(&link, &kind, &owner, &owner.gate.lock, 0);
-    for (int pauses = 0; !(owner.answered && link.direct); pauses++) {
+    for (int pauses = 0; !(owner.answered && link.tcp); pauses++) {
         assert_in_range(pauses, 0, 60000);
         (void)tide_rpc_link_open(&link);
-        if (!link.direct) {
+        if (!link.tcp) {
             link.probe_ms = 0; /* A busy machine may let a probe fail. */
             if (owner.answered)
-                atomic_store(&tide__direct_way(rig.channel)->blocked_ms, 0);
+                atomic_store(&tide__tcp_route(rig.channel)->blocked_ms, 0);
         }
         pthread_mutex_unlock(&owner.gate.lock);
         rig_sleep_ms(1);
@@ -267,7 +267,7 @@ static void test_tcp__a_link_uses_gRPC_if_the_server_lets_nobody_in(void **state
 
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){0});
-    port = rig_ask(&rig, "/test.Rig/Echoes", greeting);
+    port = rig_request_ticket(&rig, "/test.Rig/Echoes", greeting);
     for (size_t i = 0; i < 64; i++)
         guests[i] = rig_connect(port);
     assert_in_range(streams_needed(&rig, "/test.Rig/Echoes"), 1, 2);
@@ -283,7 +283,7 @@ static void test_tcp__a_taken_port_means_gRPC(void **state)
     struct tide_rpc_options options = {0};
 
     (void)state;
-    assert_int_equal(tide_listen("127.0.0.1:0", &other, &options.direct_port, NULL), TIDE_OK);
+    assert_int_equal(tide_listen("127.0.0.1:0", &other, &options.tcp_port, NULL), TIDE_OK);
     rig_start(&rig, &options);
     assert_int_equal(streams_needed(&rig, "/test.Rig/Echoes"), 2);
     rig_stop(&rig);
@@ -294,7 +294,7 @@ static void test_tcp__a_taken_port_means_gRPC(void **state)
 
 struct pair {
     struct rig rig;
-    struct tide__direct *stream;
+    struct tide__tcp_stream *stream;
     int other;
 };
 
@@ -304,12 +304,12 @@ static void pair_start(struct pair *pair)
     int fds[2];
 
     rig_start(&pair->rig, &(struct tide_rpc_options){0});
-    pair->stream = tide__direct_new(pair->rig.env);
+    pair->stream = tide__tcp_new(pair->rig.env);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
     pair->stream->socket.fd = fds[0];
     pair->other = fds[1];
     pair->stream->listed = true;
-    pair->stream->state = TIDE__DIRECT_OPEN;
+    pair->stream->state = TIDE__TCP_OPEN;
 }
 
 static void pair_stop(struct pair *pair)
@@ -331,7 +331,7 @@ static void test_tcp__a_ping_that_waits_refuses_no_message(void **state)
     pair_start(&pair);
     while (send(pair.stream->socket.fd, "", 1, MSG_NOSIGNAL) == 1)
         ;
-    tide__direct_ping_locked(pair.stream, TIDE__RPC_KEEPALIVE_MS);
+    tide__tcp_ping_locked(pair.stream, TIDE__RPC_KEEPALIVE_MS);
     assert_true(tide_rpc_stream_sending(&pair.stream->base));
     tide_buf_str(&message, "a message");
     assert_int_equal(tide_rpc_stream_send(&pair.stream->base, &message, 0), TIDE_OK);
@@ -349,8 +349,8 @@ static void test_tcp__what_was_not_read_is_a_sign_of_life(void **state)
     (void)state;
     pair_start(&pair);
     assert_int_equal(send(pair.other, "", 1, MSG_NOSIGNAL), 1);
-    tide__direct_work(pair.stream, 60000);
-    assert_int_equal(pair.stream->state, TIDE__DIRECT_OPEN);
+    tide__tcp_work(pair.stream, 60000);
+    assert_int_equal(pair.stream->state, TIDE__TCP_OPEN);
     pair_stop(&pair);
 }
 
@@ -371,20 +371,20 @@ static void test_tcp__is_canceled_before_there_is_a_ticket(void **state)
     static const struct tide_rpc_stream_handler handler = {.closed = note_closed};
     struct rig rig;
     struct owner owner = {0};
-    struct tide__directs directs = {0};
-    struct tide__direct *stream;
+    struct tide__tcp_streams streams = {0};
+    struct tide__tcp_stream *stream;
 
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){0});
     rig_gate_init(&owner.gate);
-    tide__directs_init(&directs);
-    stream = tide__direct_new(rig.env);
+    tide__tcp_streams_init(&streams);
+    stream = tide__tcp_new(rig.env);
     stream->channel = rig.channel;
     stream->handler = &handler;
     stream->context = &owner;
-    stream->asking = true;
-    stream->owner = &directs;
-    directs.first = stream;
+    stream->awaits_ticket = true;
+    stream->owner = &streams;
+    streams.first = stream;
     tide_rpc_stream_cancel(&stream->base);
     pthread_mutex_lock(&owner.gate.lock);
     while (!owner.answered)
@@ -392,10 +392,10 @@ static void test_tcp__is_canceled_before_there_is_a_ticket(void **state)
     pthread_mutex_unlock(&owner.gate.lock);
 
     pthread_mutex_lock(&stream->lock); /* The answer comes. */
-    stream->asking = false;
-    tide__direct_kick(stream);
+    stream->awaits_ticket = false;
+    tide__tcp_schedule(stream);
     pthread_mutex_unlock(&stream->lock);
-    tide__directs_deinit(&directs);
+    tide__tcp_streams_deinit(&streams);
     rig_gate_deinit(&owner.gate);
     rig_stop(&rig);
 }

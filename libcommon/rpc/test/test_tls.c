@@ -218,7 +218,7 @@ static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *o
     snprintf(address, sizeof(address), "127.0.0.1:%u", (unsigned)rig->port);
     assert_int_equal(tide_rpc_env_new(options, &env, NULL), TIDE_OK);
     assert_int_equal(tide_rpc_channel_new(env, address, &rig->channel), TIDE_OK);
-    rig->direct = true;
+    rig->tcp = true;
     rig_client_open(&client, rig, "/test.Rig/Echoes", 0);
     (void)rig_client_send(&client, TIDE_SLICE("stop"), SIZE_MAX);
     rig_client_wait_closed(&client);
@@ -235,7 +235,7 @@ static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *o
 static bool gets_in(struct rig *rig, const struct tide_rpc_tls *files, const char *host)
 {
     uint8_t bytes[TIDE__GREETING_BYTES + 6];
-    const uint16_t port = rig_ask(rig, "/test.Rig/Echoes", bytes);
+    const uint16_t port = rig_request_ticket(rig, "/test.Rig/Echoes", bytes);
     const int fd = rig_connect(port);
     struct tide__rpc_tls *tls = NULL;
     SSL *ssl = NULL;
@@ -259,7 +259,7 @@ static bool gets_in(struct rig *rig, const struct tide_rpc_tls *files, const cha
     return in;
 }
 
-static void test_tls__direct_streams_have_it_too(void **state)
+static void test_tls__tcp_streams_have_it_too(void **state)
 {
     struct rig rig;
     struct paths paths;
@@ -282,7 +282,7 @@ static void test_tls__direct_streams_have_it_too(void **state)
 }
 
 /* gRPC takes any certificate in the file as an authority, not only those that signed themselves. */
-static void test_tls__direct_streams_trust_an_authority_under_another(void **state)
+static void test_tls__tcp_streams_trust_an_authority_under_another(void **state)
 {
     struct rig rig;
     struct paths paths;
@@ -387,8 +387,8 @@ int main(void)
         cmocka_unit_test(test_tls__lets_in_whom_the_authority_has_signed),
         cmocka_unit_test(test_tls__keeps_out_everybody_else),
         cmocka_unit_test(test_tls__keeps_out_clients_without_a_certificate),
-        cmocka_unit_test(test_tls__direct_streams_have_it_too),
-        cmocka_unit_test(test_tls__direct_streams_trust_an_authority_under_another),
+        cmocka_unit_test(test_tls__tcp_streams_have_it_too),
+        cmocka_unit_test(test_tls__tcp_streams_trust_an_authority_under_another),
         cmocka_unit_test(test_tls__names_the_file_that_cannot_be_used),
         cmocka_unit_test(test_tls__takes_all_three_files_or_none),
         cmocka_unit_test(test_tls__new_connections_use_new_certificates),

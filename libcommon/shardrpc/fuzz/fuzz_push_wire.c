@@ -15,7 +15,7 @@ static void check_frame(struct tide_slice sent)
     enum tide_err err;
 
     tide_buf_slice(&whole, sent);
-    err = tide__push_frame_unpack(&whole);
+    err = tide__push_frame_decompress(&whole);
     bytes = tide_buf_view(&whole);
     if (err == TIDE_OK)
         err = tide__push_frame_open(bytes, &frame);
@@ -45,28 +45,28 @@ static void check_same(const struct tide_push_result *a, const struct tide_push_
     TIDE_ASSERT(a->exemplar_reject_count == b->exemplar_reject_count);
 }
 
-static void check_answers(struct tide_slice bytes)
+static void check_responses(struct tide_slice bytes)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide__push_answers answers;
+    struct tide__push_responses responses;
     struct tide_push_result result;
     uint64_t id;
-    enum tide_err err = tide__push_answers_open(bytes, &answers);
+    enum tide_err err = tide__push_responses_open(bytes, &responses);
 
     while (err == TIDE_OK) {
-        err = tide__push_answers_next(&answers, arena, &id, &result);
+        err = tide__push_responses_next(&responses, arena, &id, &result);
         if (err == TIDE_OK) {
-            struct tide__push_answers again;
+            struct tide__push_responses again;
             struct tide_push_result same;
             struct tide_buf encoded = {0};
             uint64_t last = 0, same_id;
 
-            tide__push_answer_add(&encoded, &last, id, &result);
-            TIDE_ASSERT(tide__push_answers_open(tide_buf_view(&encoded), &again) == TIDE_OK);
-            TIDE_ASSERT(tide__push_answers_next(&again, arena, &same_id, &same) == TIDE_OK);
+            tide__push_response_add(&encoded, &last, id, &result);
+            TIDE_ASSERT(tide__push_responses_open(tide_buf_view(&encoded), &again) == TIDE_OK);
+            TIDE_ASSERT(tide__push_responses_next(&again, arena, &same_id, &same) == TIDE_OK);
             TIDE_ASSERT(same_id == id);
             check_same(&result, &same);
-            TIDE_ASSERT(tide__push_answers_next(&again, arena, &same_id, &same) == TIDE_END);
+            TIDE_ASSERT(tide__push_responses_next(&again, arena, &same_id, &same) == TIDE_END);
             tide_buf_deinit(&encoded);
         }
     }
@@ -77,6 +77,6 @@ static void check_answers(struct tide_slice bytes)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     check_frame((struct tide_slice){data, size});
-    check_answers((struct tide_slice){data, size});
+    check_responses((struct tide_slice){data, size});
     return 0;
 }

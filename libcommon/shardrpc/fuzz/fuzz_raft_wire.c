@@ -9,21 +9,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_frames(struct tide_slice bytes)
 {
     struct tide_reader reader = tide_reader(bytes);
-    struct tide_reader second;
+    struct tide_reader hedge;
     struct tide_buf again = {0};
     struct tide_slice frame, other;
     enum tide_err err;
 
-    while ((err = tide__peers_frame_next(&reader, &frame)) == TIDE_OK)
-        tide__peers_frame_add(&again, frame);
+    while ((err = tide__raft_wire_frame_next(&reader, &frame)) == TIDE_OK)
+        tide__raft_wire_frame_add(&again, frame);
     TIDE_ASSERT(err == TIDE_END || err == TIDE_ERR_CORRUPT);
     reader = tide_reader(bytes);
-    second = tide_reader(tide_buf_view(&again));
-    while (tide__peers_frame_next(&second, &other) == TIDE_OK) {
-        TIDE_ASSERT(tide__peers_frame_next(&reader, &frame) == TIDE_OK);
+    hedge = tide_reader(tide_buf_view(&again));
+    while (tide__raft_wire_frame_next(&hedge, &other) == TIDE_OK) {
+        TIDE_ASSERT(tide__raft_wire_frame_next(&reader, &frame) == TIDE_OK);
         TIDE_ASSERT(tide_slice_eq(frame, other));
     }
-    TIDE_ASSERT(second.rest.len == 0);
+    TIDE_ASSERT(hedge.rest.len == 0);
     tide_buf_deinit(&again);
 }
 
@@ -35,11 +35,11 @@ static void check_packed(struct tide_slice bytes)
 
     tide_buf_slice(&message, bytes);
     if (bytes.len > 0 && bytes.ptr[0] != 0) {
-        tide__peers_message_pack(&message);
-        TIDE_ASSERT(tide__peers_message_unpack(&message) == TIDE_OK);
+        tide__raft_wire_compress(&message);
+        TIDE_ASSERT(tide__raft_wire_decompress(&message) == TIDE_OK);
         TIDE_ASSERT(tide_slice_eq(tide_buf_view(&message), bytes));
     } else {
-        err = tide__peers_message_unpack(&message);
+        err = tide__raft_wire_decompress(&message);
         TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_CORRUPT);
     }
     tide_buf_deinit(&message);

@@ -14,9 +14,9 @@ static void check_err(enum tide_err err)
 
 static void check_request(struct tide_slice bytes, struct tide_arena *arena)
 {
-    struct tide_question question, same;
+    struct tide_source_request question, same;
     const Read__Request *request;
-    const struct tide__read_terms terms = {.timeout_ms = 1};
+    const struct tide__read_call_options call_options = {.timeout_ms = 1};
     struct tide_buf again = {0};
     enum tide_err err = tide__read_request_read(bytes, arena, &question, &request, NULL);
 
@@ -24,10 +24,10 @@ static void check_request(struct tide_slice bytes, struct tide_arena *arena)
                 err == TIDE_ERR_UNSUPPORTED);
     if (err != TIDE_OK)
         return;
-    TIDE_ASSERT(tide__read_request_write(&question, NULL, &terms, &again) == TIDE_OK);
+    TIDE_ASSERT(tide__read_request_write(&question, NULL, &call_options, &again) == TIDE_OK);
     TIDE_ASSERT(tide__read_request_read(tide_buf_view(&again), arena, &same, &request, NULL) ==
                 TIDE_OK);
-    TIDE_ASSERT(same.ask == question.ask);
+    TIDE_ASSERT(same.kind == question.kind);
     TIDE_ASSERT(same.select.shard_count == question.select.shard_count);
     TIDE_ASSERT(same.select.matcher_count == question.select.matcher_count);
     for (size_t i = 0; i < question.select.matcher_count; i++)
@@ -57,29 +57,29 @@ static void check_labels(struct tide_slice bytes, struct tide_arena *arena)
 
 static void check_samples(struct tide_slice bytes, struct tide_arena *arena)
 {
-    struct tide__read_samples answer, second;
+    struct tide__read_samples response, hedge;
     struct tide_batch batch = {.arena = arena};
     struct tide_series_samples *same;
     struct tide_buf again = {0};
     size_t done;
-    enum tide_err err = tide__read_samples_open(bytes, &answer);
+    enum tide_err err = tide__read_samples_open(bytes, &response);
 
     check_err(err);
     if (err != TIDE_OK)
         return;
-    batch.count = answer.series_count;
+    batch.count = response.series_count;
     batch.series = tide_arena_new_array(arena, batch.count, sizeof(*batch.series));
     same = tide_arena_new_array(arena, batch.count, sizeof(*same));
     TIDE_ASSERT(batch.series != NULL && same != NULL);
-    err = tide__read_samples_decode(&answer, arena, batch.series);
+    err = tide__read_samples_decode(&response, arena, batch.series);
     check_err(err);
     if (err != TIDE_OK)
         return;
-    TIDE_ASSERT(tide__read_batch_encode(answer.id, &batch, &again, &done) == TIDE_OK);
+    TIDE_ASSERT(tide__read_batch_encode(response.id, &batch, &again, &done) == TIDE_OK);
     TIDE_ASSERT(tide__read_samples_open((struct tide_slice){again.ptr + 1, again.len - 1},
-                                        &second) == TIDE_OK);
-    TIDE_ASSERT(second.series_count == done);
-    TIDE_ASSERT(tide__read_samples_decode(&second, arena, same) == TIDE_OK);
+                                        &hedge) == TIDE_OK);
+    TIDE_ASSERT(hedge.series_count == done);
+    TIDE_ASSERT(tide__read_samples_decode(&hedge, arena, same) == TIDE_OK);
     for (size_t i = 0; i < done; i++) {
         const struct tide_series_samples *a = &batch.series[i];
 
@@ -96,11 +96,11 @@ static void check_samples(struct tide_slice bytes, struct tide_arena *arena)
 static void check_catalog(struct tide_slice catalog)
 {
     struct tide_buf again = {0}, third = {0};
-    const struct tide_catalog_sink sink = tide_catalog_gather(&again);
-    const struct tide_catalog_sink next = tide_catalog_gather(&third);
+    const struct tide_catalog_sink sink = tide_catalog_encoder(&again);
+    const struct tide_catalog_sink next = tide_catalog_encoder(&third);
 
-    check_err(tide_catalog_tell(catalog, &sink));
-    TIDE_ASSERT(tide_catalog_tell(tide_buf_view(&again), &next) == TIDE_OK);
+    check_err(tide_catalog_decode(catalog, &sink));
+    TIDE_ASSERT(tide_catalog_decode(tide_buf_view(&again), &next) == TIDE_OK);
     TIDE_ASSERT(tide_slice_eq(tide_buf_view(&again), tide_buf_view(&third)));
     tide_buf_deinit(&again);
     tide_buf_deinit(&third);
@@ -120,17 +120,18 @@ static void check_found(struct tide_slice bytes, struct tide_arena *arena)
     }
     if (found->found_case == READ__FOUND__FOUND_CATALOG)
         check_catalog(tide_proto_slice(found->catalog));
-    for (unsigned ask = TIDE_ASK_LABELS; ask <= TIDE_ASK_ARRIVALS; ask++) {
-        union tide_answer answer;
+    for (unsigned ask = TIDE_REQUEST_LABELS; ask <= TIDE_REQUEST_ARRIVALS; ask++) {
+        union tide_source_response response;
 
-        if (ask == TIDE_ASK_PARTS) /* Its answers look like those to LABELS. */
+        if (ask == TIDE_REQUEST_PUSHDOWN) /* Its answers look like those to LABELS. */
             continue;
-        err = tide__read_answer_of((enum tide_ask)ask, found, arena, &answer);
+        err = tide__read_response_of((enum tide_request_kind)ask, found, arena, &response);
         check_err(err);
         if (err != TIDE_OK)
             continue;
         questions++;
-        TIDE_ASSERT(tide__read_answer_write((enum tide_ask)ask, &answer, arena, &again) == TIDE_OK);
+        TIDE_ASSERT(tide__read_response_write((enum tide_request_kind)ask, &response, arena,
+                                              &again) == TIDE_OK);
     }
     TIDE_ASSERT(questions <= 1);
     tide_buf_deinit(&again);

@@ -4,20 +4,20 @@
 
 /* Shorter messages mostly have samples without labels, which do not shrink. LZ4 takes a microsecond
  * to find that out, however short they are. */
-#define PACK_BYTES_MIN 4096
+#define COMPRESS_BYTES_MIN 4096
 /* The longest message that RPC accepts. */
-#define UNPACKED_BYTES_MAX ((size_t)80 << 20)
+#define DECOMPRESSED_BYTES_MAX ((size_t)80 << 20)
 /* LZ4 makes at most 255 bytes of one. */
 #define RATIO_MAX 255
 /* Repeated bytes stand close together in messages. Searching harder costs more time than it saves
  * bytes. */
 #define ACCELERATION 2
 /* For messages from this length on, a part from the middle is compressed first
- * (tide__wire_shrinks()). */
+ * (tide__is_compressible()). */
 #define LONG_BYTES ((size_t)64 << 10)
 #define PROBE_BYTES 8192
 
-bool tide__wire_shrinks(struct tide_slice message)
+bool tide__is_compressible(struct tide_slice message)
 {
     char packed[PROBE_BYTES / 2];
 
@@ -26,14 +26,14 @@ bool tide__wire_shrinks(struct tide_slice message)
                              sizeof(packed), ACCELERATION) > 0;
 }
 
-void tide__wire_pack(struct tide_buf *message, uint8_t mark)
+void tide__compress(struct tide_buf *message, uint8_t mark)
 {
     const size_t raw = message->len;
     struct tide_buf packed = {0};
     size_t worth;
     int bytes;
 
-    if (raw < PACK_BYTES_MIN || raw > UNPACKED_BYTES_MAX || tide_buf_ok(message) != TIDE_OK)
+    if (raw < COMPRESS_BYTES_MIN || raw > DECOMPRESSED_BYTES_MAX || tide_buf_ok(message) != TIDE_OK)
         return;
     tide_buf_byte(&packed, mark);
     tide_buf_uvarint(&packed, raw);
@@ -54,7 +54,7 @@ void tide__wire_pack(struct tide_buf *message, uint8_t mark)
     *message = packed;
 }
 
-enum tide_err tide__wire_unpack(struct tide_buf *message, uint8_t mark)
+enum tide_err tide__decompress(struct tide_buf *message, uint8_t mark)
 {
     struct tide_reader r = tide_reader(tide_buf_view(message));
     struct tide_buf raw = {0};
@@ -64,8 +64,8 @@ enum tide_err tide__wire_unpack(struct tide_buf *message, uint8_t mark)
     if (message->len == 0 || tide_get_byte(&r) != mark)
         return TIDE_OK;
     len = tide_get_uvarint(&r);
-    if (len == 0 || len > UNPACKED_BYTES_MAX || len / RATIO_MAX > r.rest.len ||
-        r.rest.len > UNPACKED_BYTES_MAX)
+    if (len == 0 || len > DECOMPRESSED_BYTES_MAX || len / RATIO_MAX > r.rest.len ||
+        r.rest.len > DECOMPRESSED_BYTES_MAX)
         return TIDE_ERR_CORRUPT;
     room = tide_buf_reserve(&raw, (size_t)len);
     if (room == NULL)

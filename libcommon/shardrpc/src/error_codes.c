@@ -15,7 +15,7 @@ static const enum tide_err wire_errs[] = {
     WIRE_ERR(OUT_OF_ORDER), WIRE_ERR(EXISTS)};
 #define WIRE_ERR_COUNT (sizeof(wire_errs) / sizeof(wire_errs[0]))
 
-uint32_t tide__wire_err_number(enum tide_err err)
+uint32_t tide__error_code(enum tide_err err)
 {
     uint32_t number = WIRE_ERR_COUNT - 1;
 
@@ -24,17 +24,17 @@ uint32_t tide__wire_err_number(enum tide_err err)
     return number;
 }
 
-enum tide_err tide__wire_err_of(uint64_t number)
+enum tide_err tide__error_of_code(uint64_t number)
 {
     return wire_errs[number < WIRE_ERR_COUNT ? number : 0];
 }
 
-void tide__wire_err_add(struct tide_buf *out, enum tide_err err)
+void tide__error_code_append(struct tide_buf *out, enum tide_err err)
 {
-    tide_buf_uvarint(out, tide__wire_err_number(err));
+    tide_buf_uvarint(out, tide__error_code(err));
 }
 
-enum tide_err tide__wire_err_get(struct tide_reader *r)
+enum tide_err tide__error_code_read(struct tide_reader *r)
 {
-    return tide__wire_err_of(tide_get_uvarint(r));
+    return tide__error_of_code(tide_get_uvarint(r));
 }

@@ -6,11 +6,11 @@
 
 /* Convert an error other than TIDE_OK to its number, and back. Unknown numbers become
  * TIDE_ERR_INTERNAL. */
-uint32_t tide__wire_err_number(enum tide_err err);
-enum tide_err tide__wire_err_of(uint64_t number);
+uint32_t tide__error_code(enum tide_err err);
+enum tide_err tide__error_of_code(uint64_t number);
 
 /* Append and read that number as a uvarint. */
-void tide__wire_err_add(struct tide_buf *out, enum tide_err err);
-enum tide_err tide__wire_err_get(struct tide_reader *r);
+void tide__error_code_append(struct tide_buf *out, enum tide_err err);
+enum tide_err tide__error_code_read(struct tide_reader *r);
 
 #endif

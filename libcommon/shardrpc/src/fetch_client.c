@@ -25,11 +25,11 @@
 /* After a delay, at most this much time is made up for. */
 #define BURST_NS 20000000
 /* How often *stop is checked. */
-#define LOOK_MS 50
+#define POLL_MS 50
 
-TIDE_COUNTER(received_bytes, "tide_remote_fetch_received_bytes_total", "",
+TIDE_COUNTER(received_bytes, "tide_file_transfer_received_bytes_total", "",
              "Bytes of files fetched from other nodes.");
-TIDE_COUNTER(broken, "tide_remote_fetch_broken_total", "",
+TIDE_COUNTER(broken, "tide_file_transfer_interruptions_total", "",
              "Connections that ended before their file was complete.");
 
 /* One file, which may take several streams. */
@@ -58,7 +58,7 @@ struct attempt {
 
 /* ---- The stream ---- */
 
-static void came(void *context, struct tide_rpc_stream *stream, struct tide_buf *message)
+static void on_message(void *context, struct tide_rpc_stream *stream, struct tide_buf *message)
 {
     struct attempt *a = context;
 
@@ -75,7 +75,7 @@ static void came(void *context, struct tide_rpc_stream *stream, struct tide_buf 
     pthread_mutex_unlock(&a->lock);
 }
 
-static void ended(void *context, enum tide_err err, const char *detail)
+static void on_closed(void *context, enum tide_err err, const char *detail)
 {
     struct attempt *a = context;
 
@@ -97,7 +97,7 @@ static enum tide_err next_message(struct attempt *a, int64_t stall_ms, const _At
 
     pthread_mutex_lock(&a->lock);
     while (err == TIDE_OK && a->queue_count == 0 && a->stream != NULL) {
-        tide_cond_wait_ms(&a->changed, &a->lock, LOOK_MS);
+        tide_cond_wait_ms(&a->changed, &a->lock, POLL_MS);
         if (atomic_load_explicit(stop, memory_order_relaxed))
             err = TIDE_ERR_CANCELED;
         else if (tide_clock_mono_ms() >= until)
@@ -162,8 +162,8 @@ static enum tide_err take_piece(struct fetch *f, struct tide_slice message, stru
 
 /* Decides what the end of a stream means for the file. Returns TIDE_ERR_UNAVAILABLE if another
  * attempt may succeed; *diag then says what stopped this one. */
-static enum tide_err judge(const struct fetch *f, enum tide_err err, const char *detail,
-                           struct tide_diag *diag)
+static enum tide_err check_attempt(const struct fetch *f, enum tide_err err, const char *detail,
+                                   struct tide_diag *diag)
 {
     switch (err) {
     case TIDE_OK:
@@ -195,15 +195,15 @@ static void sleep_until(int64_t until_ms, const _Atomic bool *stop)
     for (; left_ms > 0 && !atomic_load_explicit(stop, memory_order_relaxed);
          left_ms = until_ms - tide_clock_mono_ms()) {
         const struct timespec pause = {.tv_nsec =
-                                           (long)(left_ms < LOOK_MS ? left_ms : LOOK_MS) * 1000000};
+                                           (long)(left_ms < POLL_MS ? left_ms : POLL_MS) * 1000000};
 
         nanosleep(&pause, NULL);
     }
 }
 
 /* Waits after a piece of this many bytes, so that the whole file keeps the rate. */
-static void keep_rate(struct fetch *f, uint64_t bytes, uint64_t bytes_per_s,
-                      const _Atomic bool *stop)
+static void throttle(struct fetch *f, uint64_t bytes, uint64_t bytes_per_s,
+                     const _Atomic bool *stop)
 {
     const int64_t now_ns = tide_clock_mono_ns();
 
@@ -216,7 +216,7 @@ static void keep_rate(struct fetch *f, uint64_t bytes, uint64_t bytes_per_s,
 }
 
 static enum tide_err take_messages(struct fetch *f, struct attempt *a,
-                                   const struct tide__fetch_patience *patience,
+                                   const struct tide__fetch_limits *limits,
                                    const _Atomic bool *stop, struct tide_diag *diag)
 {
     bool first = true;
@@ -224,12 +224,12 @@ static enum tide_err take_messages(struct fetch *f, struct attempt *a,
     for (;;) {
         const uint64_t before = f->request.offset;
         struct tide_buf message = {0};
-        enum tide_err err = next_message(a, patience->stall_ms, stop, &message);
+        enum tide_err err = next_message(a, limits->stall_ms, stop, &message);
 
         if (err == TIDE_END)
-            return judge(f, a->err, a->detail, diag);
+            return check_attempt(f, a->err, a->detail, diag);
         if (err == TIDE_ERR_TIMEOUT)
-            return judge(f, err, "nothing comes", diag);
+            return check_attempt(f, err, "nothing comes", diag);
         if (err != TIDE_OK)
             return tide_diag_err(diag, err, "told to stop");
         err = first ? take_size(f, tide_buf_view(&message), diag)
@@ -238,7 +238,7 @@ static enum tide_err take_messages(struct fetch *f, struct attempt *a,
         if (err != TIDE_OK)
             return err;
         first = false;
-        keep_rate(f, f->request.offset - before, patience->bytes_per_s, stop);
+        throttle(f, f->request.offset - before, limits->bytes_per_s, stop);
     }
 }
 
@@ -260,16 +260,17 @@ static void attempt_end(struct attempt *a)
 }
 
 static enum tide_err try_once(struct fetch *f, struct tide_rpc_channel *channel,
-                              const struct tide__fetch_patience *patience, const _Atomic bool *stop,
+                              const struct tide__fetch_limits *limits, const _Atomic bool *stop,
                               struct tide_diag *diag)
 {
-    static const struct tide_rpc_stream_handler handler = {.message = came, .closed = ended};
+    static const struct tide_rpc_stream_handler handler = {.message = on_message,
+                                                           .closed = on_closed};
     struct attempt a = {.err = TIDE_OK};
     struct tide_buf request = {0};
     enum tide_err err;
 
     if (channel == NULL)
-        return judge(f, TIDE_ERR_UNAVAILABLE, "no such node", diag);
+        return check_attempt(f, TIDE_ERR_UNAVAILABLE, "no such node", diag);
     pthread_mutex_init(&a.lock, NULL);
     tide_cond_init(&a.changed);
     tide__fetch_request_write(&request, &f->request);
@@ -278,16 +279,16 @@ static enum tide_err try_once(struct fetch *f, struct tide_rpc_channel *channel,
     pthread_mutex_unlock(&a.lock);
     tide_buf_deinit(&request);
     if (err == TIDE_OK)
-        err = take_messages(f, &a, patience, stop, diag);
+        err = take_messages(f, &a, limits, stop, diag);
     else
-        err = judge(f, err, "", diag);
+        err = check_attempt(f, err, "", diag);
     attempt_end(&a);
     return err;
 }
 
-static enum tide_err bring(struct fetch *f, struct tide_cluster_view *view,
-                           const struct tide__fetch_patience *patience, const _Atomic bool *stop,
-                           struct tide_diag *diag)
+static enum tide_err fetch_with_retries(struct fetch *f, struct tide_cluster_view *view,
+                                        const struct tide__fetch_limits *limits,
+                                        const _Atomic bool *stop, struct tide_diag *diag)
 {
     int64_t progress_ms = tide_clock_mono_ms();
 
@@ -295,7 +296,7 @@ static enum tide_err bring(struct fetch *f, struct tide_cluster_view *view,
         const uint64_t before = f->request.offset;
         struct tide_diag why = {0};
         enum tide_err err =
-            try_once(f, tide_cluster_view_channel(view, f->node), patience, stop, &why);
+            try_once(f, tide_cluster_view_channel(view, f->node), limits, stop, &why);
 
         if (f->request.offset > before)
             progress_ms = tide_clock_mono_ms();
@@ -304,7 +305,7 @@ static enum tide_err bring(struct fetch *f, struct tide_cluster_view *view,
             sleep_until(tide_clock_mono_ms() + PAUSE_MS, stop);
             if (atomic_load_explicit(stop, memory_order_relaxed))
                 err = TIDE_ERR_CANCELED;
-            else if (tide_clock_mono_ms() - progress_ms < patience->give_up_ms)
+            else if (tide_clock_mono_ms() - progress_ms < limits->give_up_ms)
                 continue;
         }
         if (err != TIDE_OK)
@@ -315,7 +316,7 @@ static enum tide_err bring(struct fetch *f, struct tide_cluster_view *view,
 
 enum tide_err tide__fetch(struct tide_cluster_view *view, uint32_t node, uint32_t shard,
                           const char *name, const char *path,
-                          const struct tide__fetch_patience *patience, const _Atomic bool *stop,
+                          const struct tide__fetch_limits *limits, const _Atomic bool *stop,
                           struct tide_diag *diag)
 {
     struct fetch f = {.node = node, .request.shard = shard};
@@ -327,19 +328,19 @@ enum tide_err tide__fetch(struct tide_cluster_view *view, uint32_t node, uint32_
     err = tide_file_writer_begin(path, &f.writer, diag);
     if (err != TIDE_OK)
         return err;
-    err = bring(&f, view, patience, stop, diag);
+    err = fetch_with_retries(&f, view, limits, stop, diag);
     if (err == TIDE_OK)
         return tide_file_writer_commit(f.writer, diag);
     tide_file_writer_abort(f.writer);
     return err;
 }
 
-enum tide_err tide_remote_fetch(struct tide_cluster_view *view, uint32_t node, uint32_t shard,
-                                const char *name, const char *path, uint64_t bytes_per_s,
-                                const _Atomic bool *stop, struct tide_diag *diag)
+enum tide_err tide_fetch(struct tide_cluster_view *view, uint32_t node, uint32_t shard,
+                         const char *name, const char *path, uint64_t bytes_per_s,
+                         const _Atomic bool *stop, struct tide_diag *diag)
 {
-    const struct tide__fetch_patience patience = {
+    const struct tide__fetch_limits limits = {
         .stall_ms = 10000, .give_up_ms = 60000, .bytes_per_s = bytes_per_s};
 
-    return tide__fetch(view, node, shard, name, path, &patience, stop, diag);
+    return tide__fetch(view, node, shard, name, path, &limits, stop, diag);
 }

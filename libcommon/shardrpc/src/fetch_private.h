@@ -4,7 +4,7 @@
 #include "tide/shardrpc/fetch.h"
 
 /* The time that a client takes. */
-struct tide__fetch_patience {
+struct tide__fetch_limits {
     int64_t stall_ms;   /* A connection that brings nothing for this long is replaced. */
     int64_t give_up_ms; /* The fetch fails when no connection has brought anything for this long. */
     uint64_t bytes_per_s; /* Not faster than this. 0: no limit. */
@@ -12,7 +12,7 @@ struct tide__fetch_patience {
 
 TIDE_CHECK_RESULT enum tide_err tide__fetch(struct tide_cluster_view *view, uint32_t node,
                                             uint32_t shard, const char *name, const char *path,
-                                            const struct tide__fetch_patience *patience,
+                                            const struct tide__fetch_limits *limits,
                                             const _Atomic bool *stop, struct tide_diag *diag);
 
 #endif

@@ -26,12 +26,12 @@
 /* After a pause, at most this much time is made up for. */
 #define BURST_NS 20000000
 
-TIDE_COUNTER(sent_bytes, "tide_remote_fetch_sent_bytes_total", "",
+TIDE_COUNTER(sent_bytes, "tide_file_transfer_sent_bytes_total", "",
              "Bytes of files read to be sent to other nodes.");
 
 struct transfer {
     struct transfer *next;
-    struct tide_remote_fetch_server *server;
+    struct tide_fetch_server *server;
     struct tide_rpc_stream *stream; /* NULL: closed. */
     struct tide__fetch_request request;
     bool asked;
@@ -43,8 +43,8 @@ struct transfer {
     uint64_t offset; /* Where the next piece is read. */
 };
 
-struct tide_remote_fetch_server {
-    tide_remote_file_open open;
+struct tide_fetch_server {
+    tide_fetch_open_func open;
     void *context;
     struct tide_worker *worker;
     int64_t next_ns; /* The worker's own: when the rate lets the next piece be read; monotonic. */
@@ -59,7 +59,7 @@ struct tide_remote_fetch_server {
 
 static void append_locked(struct transfer *t)
 {
-    struct tide_remote_fetch_server *server = t->server;
+    struct tide_fetch_server *server = t->server;
 
     t->next = NULL;
     if (server->last == NULL)
@@ -70,7 +70,7 @@ static void append_locked(struct transfer *t)
 }
 
 /* Removes the first transfer with something to do from the list. Returns NULL if there is none. */
-static struct transfer *take_locked(struct tide_remote_fetch_server *server)
+static struct transfer *take_locked(struct tide_fetch_server *server)
 {
     struct transfer *before = NULL;
 
@@ -100,7 +100,7 @@ static void transfer_free(struct transfer *t)
 
 static enum tide_err open_file(struct transfer *t, struct tide_diag *diag)
 {
-    struct tide_remote_fetch_server *server = t->server;
+    struct tide_fetch_server *server = t->server;
     enum tide_err err =
         server->open(server->context, t->request.shard, t->request.name, &t->fd, &t->size);
 
@@ -155,7 +155,7 @@ static enum tide_err prepare(struct transfer *t, struct tide_diag *diag)
     return t->offset == t->size ? TIDE_OK : read_piece(t, diag);
 }
 
-static void hand_on_locked(struct transfer *t, enum tide_err err, const struct tide_diag *diag)
+static void send_locked(struct transfer *t, enum tide_err err, const struct tide_diag *diag)
 {
     if (err == TIDE_OK && t->piece.len > 0) {
         err = tide_rpc_stream_send(t->stream, &t->piece, STREAM_BYTES_MAX);
@@ -169,7 +169,7 @@ static void hand_on_locked(struct transfer *t, enum tide_err err, const struct t
 
 /* Serves one transfer. Returns how many bytes of its file were read. The lock is released while the
  * disk works. */
-static size_t turn_locked(struct tide_remote_fetch_server *server, struct transfer *t)
+static size_t turn_locked(struct tide_fetch_server *server, struct transfer *t)
 {
     const uint64_t before = t->offset;
     const bool was_open = t->fd >= 0;
@@ -186,13 +186,13 @@ static size_t turn_locked(struct tide_remote_fetch_server *server, struct transf
     err = prepare(t, &diag);
     pthread_mutex_lock(&server->lock);
     if (t->stream != NULL)
-        hand_on_locked(t, err, &diag);
+        send_locked(t, err, &diag);
     append_locked(t);
     return was_open ? (size_t)(t->offset - before) : 0;
 }
 
 /* Computes when the next piece may be read, after one of this many bytes. */
-static void pace_locked(struct tide_remote_fetch_server *server, size_t bytes)
+static void throttle_locked(struct tide_fetch_server *server, size_t bytes)
 {
     const int64_t now_ns = tide_clock_mono_ns();
 
@@ -205,11 +205,11 @@ static void pace_locked(struct tide_remote_fetch_server *server, size_t bytes)
 
 static int64_t send_piece(void *context)
 {
-    struct tide_remote_fetch_server *server = context;
+    struct tide_fetch_server *server = context;
     const int64_t early_ns = server->next_ns - tide_clock_mono_ns();
     struct transfer *t;
 
-    tide_thread_gives_way();
+    tide_thread_lower_priority();
     if (tide_worker_stopping(server->worker))
         return TIDE_WORKER_IDLE;
     if (early_ns > 0)
@@ -217,7 +217,7 @@ static int64_t send_piece(void *context)
     pthread_mutex_lock(&server->lock);
     t = take_locked(server);
     if (t != NULL)
-        pace_locked(server, turn_locked(server, t));
+        throttle_locked(server, turn_locked(server, t));
     pthread_mutex_unlock(&server->lock);
     return t == NULL ? TIDE_WORKER_IDLE : 0;
 }
@@ -227,7 +227,7 @@ static int64_t send_piece(void *context)
 static void message(void *context, struct tide_rpc_stream *stream, struct tide_buf *bytes)
 {
     struct transfer *t = context;
-    struct tide_remote_fetch_server *server = t->server;
+    struct tide_fetch_server *server = t->server;
     struct tide__fetch_request request;
     enum tide_err err = tide__fetch_request_read(tide_buf_view(bytes), &request);
 
@@ -258,7 +258,7 @@ static void drained(void *context, struct tide_rpc_stream *stream)
 static void closed(void *context, enum tide_err err, const char *detail)
 {
     struct transfer *t = context;
-    struct tide_remote_fetch_server *server = t->server;
+    struct tide_fetch_server *server = t->server;
 
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
         tide_log(TIDE_LOG_INFO, "remote", "cannot send a file", "error=%s",
@@ -274,7 +274,7 @@ static void *opened(void *context, struct tide_rpc_stream *stream,
 {
     static const struct tide_rpc_stream_handler transfers = {
         .message = message, .drained = drained, .closed = closed};
-    struct tide_remote_fetch_server *server = context;
+    struct tide_fetch_server *server = context;
     struct transfer *t = tide_mem_new(sizeof(*t));
 
     if (t == NULL)
@@ -291,40 +291,40 @@ static void *opened(void *context, struct tide_rpc_stream *stream,
 
 /* ---- From the outside ---- */
 
-enum tide_err tide_remote_fetch_serve(struct tide_rpc_server *rpc, tide_remote_file_open open,
-                                      void *context, struct tide_remote_fetch_server **out)
+enum tide_err tide_fetch_serve(struct tide_rpc_server *rpc, tide_fetch_open_func open,
+                               void *context, struct tide_fetch_server **out)
 {
-    struct tide_remote_fetch_server *server = tide_mem_new(sizeof(*server));
+    struct tide_fetch_server *server = tide_mem_new(sizeof(*server));
     const struct tide_rpc_streaming streaming = {
         .method = METHOD, .open = opened, .context = server, .open_max = TRANSFERS_MAX};
     enum tide_err err;
 
     if (server == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide_metrics_register("tide_remote_fetch_");
+    tide_metrics_register("tide_file_transfer_");
     server->open = open;
     server->context = context;
-    server->rate = TIDE_REMOTE_FETCH_RATE;
+    server->rate = TIDE_FETCH_BYTES_PER_S_DEFAULT;
     pthread_mutex_init(&server->lock, NULL);
     err = tide_worker_new(send_piece, server, 1, &server->worker);
     if (err == TIDE_OK)
         err = tide_rpc_server_streaming(rpc, &streaming);
     if (err != TIDE_OK) {
-        tide_remote_fetch_server_free(server);
+        tide_fetch_server_free(server);
         return err;
     }
     *out = server;
     return TIDE_OK;
 }
 
-void tide_remote_fetch_rate(struct tide_remote_fetch_server *server, uint64_t bytes_per_second)
+void tide_fetch_server_rate_set(struct tide_fetch_server *server, uint64_t bytes_per_second)
 {
     pthread_mutex_lock(&server->lock);
     server->rate = bytes_per_second;
     pthread_mutex_unlock(&server->lock);
 }
 
-void tide_remote_fetch_server_free(struct tide_remote_fetch_server *server)
+void tide_fetch_server_free(struct tide_fetch_server *server)
 {
     if (server == NULL)
         return;

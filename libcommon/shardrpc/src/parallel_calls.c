@@ -8,13 +8,13 @@
 #include <stdio.h>
 
 /* How often *stop is checked. */
-#define LOOK_MS 50
+#define POLL_MS 50
 
 struct slot {
     struct tide__calls *calls;
     bool under_way;
     bool ended; /* The answer waits to be taken. */
-    struct tide__answer answer;
+    struct tide__response response;
 };
 
 struct tide__calls {
@@ -50,7 +50,7 @@ static void unuse(struct tide__calls *calls)
     if (!last)
         return;
     for (uint32_t i = 0; i < calls->count; i++)
-        tide_buf_deinit(&calls->slots[i].answer.bytes);
+        tide_buf_deinit(&calls->slots[i].response.bytes);
     pthread_cond_destroy(&calls->changed);
     pthread_mutex_destroy(&calls->lock);
     tide_mem_free(calls);
@@ -62,8 +62,7 @@ void tide__calls_free(struct tide__calls *calls)
         unuse(calls);
 }
 
-static void answered(void *context, enum tide_err err, const char *detail,
-                     struct tide_buf *response)
+static void answered(void *context, enum tide_err err, const char *detail, struct tide_buf *reply)
 {
     struct slot *slot = context;
     struct tide__calls *calls = slot->calls;
@@ -71,11 +70,11 @@ static void answered(void *context, enum tide_err err, const char *detail,
     pthread_mutex_lock(&calls->lock);
     slot->under_way = false;
     slot->ended = true;
-    slot->answer.err = err;
-    snprintf(slot->answer.why, sizeof(slot->answer.why), "%s", detail);
+    slot->response.err = err;
+    snprintf(slot->response.why, sizeof(slot->response.why), "%s", detail);
     if (err == TIDE_OK) {
-        slot->answer.bytes = *response;
-        *response = (struct tide_buf){0};
+        slot->response.bytes = *reply;
+        *reply = (struct tide_buf){0};
     }
     pthread_cond_signal(&calls->changed);
     pthread_mutex_unlock(&calls->lock);
@@ -99,7 +98,7 @@ void tide__calls_begin(struct tide__calls *calls, uint32_t slot, struct tide_rpc
 }
 
 enum tide_err tide__calls_next(struct tide__calls *calls, int64_t until_ms, const atomic_bool *stop,
-                               uint32_t *slot, struct tide__answer *answer)
+                               uint32_t *slot, struct tide__response *response)
 {
     enum tide_err err =
         atomic_load_explicit(stop, memory_order_relaxed) ? TIDE_ERR_CANCELED : TIDE_ERR_TIMEOUT;
@@ -113,8 +112,8 @@ enum tide_err tide__calls_next(struct tide__calls *calls, int64_t until_ms, cons
                 continue;
             calls->slots[i].ended = false;
             *slot = i;
-            *answer = calls->slots[i].answer;
-            calls->slots[i].answer.bytes = (struct tide_buf){0};
+            *response = calls->slots[i].response;
+            calls->slots[i].response.bytes = (struct tide_buf){0};
             err = TIDE_OK;
         }
         if (err == TIDE_OK || now_ms >= until_ms)
@@ -123,7 +122,7 @@ enum tide_err tide__calls_next(struct tide__calls *calls, int64_t until_ms, cons
             err = TIDE_ERR_CANCELED;
         else
             tide_cond_wait_until(&calls->changed, &calls->lock,
-                                 until_ms < now_ms + LOOK_MS ? until_ms : now_ms + LOOK_MS);
+                                 until_ms < now_ms + POLL_MS ? until_ms : now_ms + POLL_MS);
     }
     pthread_mutex_unlock(&calls->lock);
     return err;

@@ -9,7 +9,7 @@
 
 struct tide__calls;
 
-struct tide__answer {
+struct tide__response {
     enum tide_err err;
     char why[256];         /* Text of an error. */
     struct tide_buf bytes; /* The taker frees them. */
@@ -28,6 +28,6 @@ void tide__calls_begin(struct tide__calls *calls, uint32_t slot, struct tide_rpc
  * (monotonic); TIDE_ERR_CANCELED, *stop was set. */
 TIDE_CHECK_RESULT enum tide_err tide__calls_next(struct tide__calls *calls, int64_t until_ms,
                                                  const atomic_bool *stop, uint32_t *slot,
-                                                 struct tide__answer *answer);
+                                                 struct tide__response *response);
 
 #endif

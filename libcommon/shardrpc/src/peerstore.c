@@ -18,92 +18,93 @@
 /* A node that did not answer is asked after all others for this long. */
 #define SUSPECT_MS 10000
 
-enum tide_err tide_remote_blocks_new(const struct tide_remote_blocks_options *options,
-                                     struct tide_remote_blocks **out, struct tide_diag *diag)
+enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,
+                                 struct tide_peerstore **out, struct tide_diag *diag)
 {
     const char *path = options->folder == NULL ? "" : options->folder;
-    const struct tide_objects_options folder = {.url = path, .unproven = true};
-    struct tide_remote_blocks *blocks = tide_mem_new(sizeof(*blocks) + strlen(path) + 1);
+    const struct tide_objects_options folder = {.url = path, .skip_check = true};
+    struct tide_peerstore *blocks = tide_mem_new(sizeof(*blocks) + strlen(path) + 1);
     enum tide_err err = TIDE_OK;
 
     if (blocks == NULL)
         return TIDE_ERR_NO_MEMORY;
-    pthread_mutex_init(&blocks->doubt_lock, NULL);
+    pthread_mutex_init(&blocks->suspect_lock, NULL);
     if (options->folder != NULL)
         err = tide_objects_open(&folder, &blocks->folder, diag);
     if (err != TIDE_OK) {
-        tide_remote_blocks_free(blocks);
+        tide_peerstore_free(blocks);
         return err;
     }
     memcpy(blocks->path, path, strlen(path) + 1);
-    tide_metrics_register("tide_remote_blocks_");
-    blocks->store.kind = &tide__blocks_kind;
+    tide_metrics_register("tide_peerstore_");
+    blocks->store.kind = &tide__peerstore_kind;
     blocks->view = options->view;
     blocks->disk_free_bytes_min = options->disk_free_bytes_min;
-    blocks->patience_ms = PATIENCE_MS;
+    blocks->stall_ms = PATIENCE_MS;
     blocks->grace_ms = GRACE_MS;
     *out = blocks;
     return TIDE_OK;
 }
 
-void tide_remote_blocks_free(struct tide_remote_blocks *blocks)
+void tide_peerstore_free(struct tide_peerstore *blocks)
 {
     if (blocks == NULL)
         return;
-    tide__blocks_service_free(blocks->service);
+    tide__peerstore_service_free(blocks->service);
     tide_objects_close(blocks->folder);
-    pthread_mutex_destroy(&blocks->doubt_lock);
+    pthread_mutex_destroy(&blocks->suspect_lock);
     tide_mem_free(blocks);
 }
 
-void tide_remote_blocks_doubt_set(struct tide_remote_blocks *blocks,
-                                  void (*doubt)(void *context, const char *name), void *context)
+void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,
+                                        void (*doubt)(void *context, const char *name),
+                                        void *context)
 {
-    pthread_mutex_lock(&blocks->doubt_lock);
+    pthread_mutex_lock(&blocks->suspect_lock);
     blocks->doubt = doubt;
-    blocks->doubt_context = context;
-    pthread_mutex_unlock(&blocks->doubt_lock);
+    blocks->suspect_context = context;
+    pthread_mutex_unlock(&blocks->suspect_lock);
 }
 
-void tide__blocks_doubt(struct tide_remote_blocks *blocks, const char *name)
+void tide__peerstore_report_suspect(struct tide_peerstore *blocks, const char *name)
 {
-    pthread_mutex_lock(&blocks->doubt_lock);
+    pthread_mutex_lock(&blocks->suspect_lock);
     if (blocks->doubt != NULL)
-        blocks->doubt(blocks->doubt_context, name);
-    pthread_mutex_unlock(&blocks->doubt_lock);
+        blocks->doubt(blocks->suspect_context, name);
+    pthread_mutex_unlock(&blocks->suspect_lock);
 }
 
-struct tide_objects *tide_remote_blocks_store(struct tide_remote_blocks *blocks)
+struct tide_objects *tide_peerstore_objects(struct tide_peerstore *blocks)
 {
     return &blocks->store;
 }
 
-struct tide_objects *tide_remote_blocks_folder(struct tide_remote_blocks *blocks)
+struct tide_objects *tide_peerstore_local(struct tide_peerstore *blocks)
 {
     return blocks->folder;
 }
 
-void tide_remote_blocks_node_set(struct tide_remote_blocks *blocks, uint32_t node)
+void tide_peerstore_node_set(struct tide_peerstore *blocks, uint32_t node)
 {
     atomic_store(&blocks->node, node);
 }
 
-void tide__blocks_answered(struct tide_remote_blocks *blocks, uint32_t node, enum tide_err err)
+void tide__peerstore_record_result(struct tide_peerstore *blocks, uint32_t node, enum tide_err err)
 {
     const bool silent = err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_TIMEOUT;
 
-    atomic_store_explicit(&blocks->suspect_ms[node % TIDE__BLOCKS_SUSPECTS],
+    atomic_store_explicit(&blocks->suspect_ms[node % TIDE__PEERSTORE_NODE_SLOTS],
                           silent ? tide_clock_mono_ms() + SUSPECT_MS : 0, memory_order_relaxed);
 }
 
-bool tide__blocks_suspect(struct tide_remote_blocks *blocks, uint32_t node)
+bool tide__peerstore_is_unreachable(struct tide_peerstore *blocks, uint32_t node)
 {
-    return atomic_load_explicit(&blocks->suspect_ms[node % TIDE__BLOCKS_SUSPECTS],
+    return atomic_load_explicit(&blocks->suspect_ms[node % TIDE__PEERSTORE_NODE_SLOTS],
                                 memory_order_relaxed) > tide_clock_mono_ms();
 }
 
-enum tide_err tide_remote_blocks_open(struct tide_remote_blocks *blocks, const char *name, int *fd,
-                                      uint64_t *size)
+enum tide_err tide_peerstore_open(struct tide_peerstore *blocks, const char *name, int *fd,
+                                  uint64_t *size)
 {
     char path[4096];
     struct stat info;

@@ -26,15 +26,15 @@
 #define BUSY_PASSES_MAX 20
 #define LIST_TIMEOUT_MS 30000
 
-TIDE_COUNTER(passed_over, "tide_remote_blocks_passed_over_total", "",
+TIDE_COUNTER(passed_over, "tide_peerstore_read_failovers_total", "",
              "Reads of a block that a node did not answer, so that another one was asked.");
 
-TIDE_COUNTER(damaged_reads, "tide_remote_blocks_damaged_total", "",
+TIDE_COUNTER(damaged_reads, "tide_peerstore_corrupted_reads_total", "",
              "Reads that found a copy of a block damaged, so that another one was read.");
 
-static struct tide_remote_blocks *blocks_of(struct tide_objects *store)
+static struct tide_peerstore *blocks_of(struct tide_objects *store)
 {
-    return (struct tide_remote_blocks *)store;
+    return (struct tide_peerstore *)store;
 }
 
 /* ---- Nodes ---- */
@@ -63,15 +63,15 @@ static int by_rank(const void *a, const void *b)
 static uint64_t rank_of(const struct node *node, const struct tide_cluster_shard *shard,
                         const char *name)
 {
-    const bool is_replica = shard != NULL && tide_cluster_shard_on(shard, node->id) != NULL;
+    const bool is_replica = shard != NULL && tide_cluster_shard_replica_on(shard, node->id) != NULL;
 
     return (uint64_t)node->suspect << 63 | (uint64_t)!is_replica << 62 |
            tide_hash64(tide_slice_str(name), node->id) >> 2;
 }
 
 /* Finds the nodes that may have an object. Without a name, their order has no meaning. */
-static enum tide_err nodes_find(struct tide_remote_blocks *blocks, const char *name,
-                                struct nodes *out, struct tide_diag *diag)
+static enum tide_err nodes_find(struct tide_peerstore *blocks, const char *name, struct nodes *out,
+                                struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(blocks->view);
     const uint32_t here = atomic_load(&blocks->node);
@@ -88,7 +88,7 @@ static enum tide_err nodes_find(struct tide_remote_blocks *blocks, const char *n
         if (map->nodes[i].state == TIDE_NODE_REMOVED || map->nodes[i].id == here)
             continue;
         node->id = map->nodes[i].id;
-        node->suspect = tide__blocks_suspect(blocks, node->id);
+        node->suspect = tide__peerstore_is_unreachable(blocks, node->id);
         node->rank = rank_of(node, has_shard ? &map->shards[shard] : NULL, name);
         out->count++;
     }
@@ -100,13 +100,13 @@ static enum tide_err nodes_find(struct tide_remote_blocks *blocks, const char *n
 
 /* Calls a node and waits for its answer, which the caller frees. Takes over the bytes of request.
  * The thread's waiter may end the wait; this says nothing about the node. */
-static enum tide_err ask(struct tide_remote_blocks *blocks, const struct node *node,
-                         const char *method, struct tide_buf *request, int64_t timeout_ms,
-                         struct tide_buf *out, struct tide_diag *diag)
+static enum tide_err ask(struct tide_peerstore *blocks, const struct node *node, const char *method,
+                         struct tide_buf *request, int64_t timeout_ms, struct tide_buf *out,
+                         struct tide_diag *diag)
 {
     struct tide_rpc_channel *channel = tide_cluster_view_channel(blocks->view, node->id);
     struct tide__calls *calls = tide__calls_new(1);
-    struct tide__answer answer = {.err = TIDE_OK};
+    struct tide__response response = {.err = TIDE_OK};
     uint32_t slot;
     enum tide_err err;
 
@@ -118,18 +118,18 @@ static enum tide_err ask(struct tide_remote_blocks *blocks, const struct node *n
     do
         err = tide__calls_next(calls,
                                tide_waiter_deadline(tide_clock_mono_ms() + TIDE_WAITER_POLL_MS),
-                               &blocks->canceled, &slot, &answer);
+                               &blocks->canceled, &slot, &response);
     while (err == TIDE_ERR_TIMEOUT && tide_waiter_check(false) == TIDE_OK);
     tide__calls_free(calls);
     if (err != TIDE_OK)
         return err;
-    tide__blocks_answered(blocks, node->id, answer.err);
-    if (answer.err == TIDE_ERR_UNAVAILABLE && channel != NULL)
+    tide__peerstore_record_result(blocks, node->id, response.err);
+    if (response.err == TIDE_ERR_UNAVAILABLE && channel != NULL)
         tide_rpc_channel_wake(channel); /* It may be back. */
-    if (answer.err != TIDE_OK)
-        return tide_diag_err(diag, answer.err, "node %u: %s", node->id,
-                             answer.why[0] != '\0' ? answer.why : tide_err_text(answer.err));
-    *out = answer.bytes;
+    if (response.err != TIDE_OK)
+        return tide_diag_err(diag, response.err, "node %u: %s", node->id,
+                             response.why[0] != '\0' ? response.why : tide_err_text(response.err));
+    *out = response.bytes;
     return TIDE_OK;
 }
 
@@ -143,13 +143,13 @@ struct range {
     uint64_t size; /* Size of the object, once a node has answered. */
 };
 
-static enum tide_err take_range(struct range *range, struct tide_slice answer, struct tide_buf *out,
-                                struct tide_diag *diag)
+static enum tide_err take_range(struct range *range, struct tide_slice response,
+                                struct tide_buf *out, struct tide_diag *diag)
 {
     struct tide_arena *arena;
     enum tide_err err;
     const Blocks__Range *got =
-        tide_proto_read_new(&blocks__range__descriptor, answer, &arena, &err);
+        tide_proto_read_new(&blocks__range__descriptor, response, &arena, &err);
 
     if (got != NULL &&
         (got->bytes.len != range->len || tide_crc32c(0, tide_proto_slice(got->bytes)) != got->crc))
@@ -166,22 +166,22 @@ static enum tide_err take_range(struct range *range, struct tide_slice answer, s
     return err;
 }
 
-static enum tide_err read_at(struct tide_remote_blocks *blocks, const struct node *node,
+static enum tide_err read_at(struct tide_peerstore *blocks, const struct node *node,
                              int64_t timeout_ms, struct range *range, struct tide_buf *out,
                              struct tide_diag *diag)
 {
     Blocks__Read read = BLOCKS__READ__INIT;
-    struct tide_buf request = {0}, answer = {0};
+    struct tide_buf request = {0}, response = {0};
     enum tide_err err;
 
     read.name = tide_proto_bytes(tide_slice_str(range->name));
     read.offset = range->offset;
     read.len = range->len;
     tide_proto_write(&read, &request);
-    err = ask(blocks, node, TIDE__BLOCKS_READ, &request, timeout_ms, &answer, diag);
+    err = ask(blocks, node, TIDE__PEERSTORE_READ, &request, timeout_ms, &response, diag);
     if (err == TIDE_OK)
-        err = take_range(range, tide_buf_view(&answer), out, diag);
-    tide_buf_deinit(&answer);
+        err = take_range(range, tide_buf_view(&response), out, diag);
+    tide_buf_deinit(&response);
     return err;
 }
 
@@ -202,7 +202,7 @@ static _Thread_local uint32_t last_node;
 
 /* Reads a range from the first node that has it. Returns TIDE_ERR_NOT_FOUND if all nodes have said
  * that they lack the object. */
-static enum tide_err read_anywhere(struct tide_remote_blocks *blocks, struct origin *origin,
+static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin *origin,
                                    struct range *range, struct tide_buf *out,
                                    struct tide_diag *diag)
 {
@@ -266,7 +266,7 @@ static enum tide_err read_anywhere(struct tide_remote_blocks *blocks, struct ori
 
 /* An open object. */
 struct object {
-    struct tide_remote_blocks *blocks;
+    struct tide_peerstore *blocks;
     struct tide_blob own;    /* On the disk of this node; read is NULL if it is not there. */
     atomic_bool own_damaged; /* Relaxed. */
     struct origin origin;    /* Where else it is read. */
@@ -299,7 +299,7 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
     if (tide_buf_reserve(out, len) == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (err = TIDE_OK; err == TIDE_OK && len > 0; len -= range.len) {
-        range.len = len < TIDE__BLOCKS_PIECE_BYTES ? len : TIDE__BLOCKS_PIECE_BYTES;
+        range.len = len < TIDE__PEERSTORE_PIECE_BYTES ? len : TIDE__PEERSTORE_PIECE_BYTES;
         err = read_anywhere(object->blocks, &object->origin, &range, out, diag);
         range.offset += range.len;
     }
@@ -308,20 +308,20 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
 
 /* Tells a node that its copy may be damaged. If it does not hear of it, its own checks find the
  * damage later. */
-static void tell_doubt(struct tide_remote_blocks *blocks, uint32_t id, const char *name)
+static void report_suspect(struct tide_peerstore *blocks, uint32_t id, const char *name)
 {
     const struct node node = {.id = id};
-    Blocks__Doubt doubt = BLOCKS__DOUBT__INIT;
-    struct tide_buf request = {0}, answer = {0};
+    Blocks__Suspect doubt = BLOCKS__SUSPECT__INIT;
+    struct tide_buf request = {0}, response = {0};
 
     doubt.name = tide_proto_bytes(tide_slice_str(name));
     tide_proto_write(&doubt, &request);
-    (void)!ask(blocks, &node, TIDE__BLOCKS_DOUBT, &request, READ_TIMEOUT_MS, &answer, NULL);
-    tide_buf_deinit(&answer);
+    (void)!ask(blocks, &node, TIDE__PEERSTORE_SUSPECT, &request, READ_TIMEOUT_MS, &response, NULL);
+    tide_buf_deinit(&response);
 }
 
 /* Implements tide_blob.doubt. */
-static bool object_doubt(void *context, uint64_t *size)
+static bool object_suspect(void *context, uint64_t *size)
 {
     struct object *object = context;
     struct range range = {.name = object->name};
@@ -332,9 +332,9 @@ static bool object_doubt(void *context, uint64_t *size)
         damaged = atomic_fetch_or_explicit(&object->origin.damaged, bit_of(last_node),
                                            memory_order_relaxed);
         if ((damaged & bit_of(last_node)) == 0)
-            tell_doubt(object->blocks, last_node, object->name);
+            report_suspect(object->blocks, last_node, object->name);
     } else if (!atomic_exchange_explicit(&object->own_damaged, true, memory_order_relaxed)) {
-        tide__blocks_doubt(object->blocks, object->name);
+        tide__peerstore_report_suspect(object->blocks, object->name);
     }
     /* Another thread may find a copy damaged while this one asks for it. Then there may be others.
      */
@@ -368,7 +368,7 @@ static void object_close(void *context)
 static enum tide_err blocks_get(struct tide_objects *store, const char *name, struct tide_blob *out,
                                 struct tide_diag *diag)
 {
-    struct tide_remote_blocks *blocks = blocks_of(store);
+    struct tide_peerstore *blocks = blocks_of(store);
     struct range range = {.name = name};
     struct object *object = tide_mem_new(sizeof(*object) + strlen(name) + 1);
     enum tide_err err = TIDE_ERR_NOT_FOUND;
@@ -393,7 +393,7 @@ static enum tide_err blocks_get(struct tide_objects *store, const char *name, st
     *out = (struct tide_blob){.context = object,
                               .size = range.size,
                               .read = object_read,
-                              .doubt = object_doubt,
+                              .doubt = object_suspect,
                               .gone = object_gone,
                               .close = object_close,
                               .name = object->name,
@@ -406,7 +406,7 @@ static enum tide_err blocks_get(struct tide_objects *store, const char *name, st
 static enum tide_err blocks_remove(struct tide_objects *store, const char *name,
                                    struct tide_diag *diag)
 {
-    struct tide_remote_blocks *blocks = blocks_of(store);
+    struct tide_peerstore *blocks = blocks_of(store);
     struct nodes nodes;
     enum tide_err err = nodes_find(blocks, name, &nodes, diag);
     bool answered = false;
@@ -418,16 +418,16 @@ static enum tide_err blocks_remove(struct tide_objects *store, const char *name,
     answered = blocks->folder != NULL;
     for (uint32_t i = 0; i < nodes.count && err != TIDE_ERR_CANCELED; i++) {
         Blocks__Remove removal = BLOCKS__REMOVE__INIT;
-        struct tide_buf request = {0}, answer = {0};
+        struct tide_buf request = {0}, response = {0};
 
         if (nodes.list[i].suspect)
             continue;
         removal.name = tide_proto_bytes(tide_slice_str(name));
         tide_proto_write(&removal, &request);
-        err = ask(blocks, &nodes.list[i], TIDE__BLOCKS_REMOVE, &request, LAST_TIMEOUT_MS, &answer,
-                  diag);
+        err = ask(blocks, &nodes.list[i], TIDE__PEERSTORE_REMOVE, &request, LAST_TIMEOUT_MS,
+                  &response, diag);
         answered = answered || err == TIDE_OK;
-        tide_buf_deinit(&answer);
+        tide_buf_deinit(&response);
     }
     if (err == TIDE_ERR_CANCELED || answered)
         return err == TIDE_ERR_CANCELED ? err : TIDE_OK;
@@ -450,7 +450,7 @@ struct listing {
 };
 
 /* Implements tide_objects_sink. */
-static bool note(void *context, const char *name, uint64_t size, int64_t modified_ms)
+static bool add_listed(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
     struct listing *listing = context;
     const char *copy = tide_arena_printf(listing->arena, "%s", name);
@@ -466,13 +466,13 @@ static bool note(void *context, const char *name, uint64_t size, int64_t modifie
 
 /* Takes an answer. Sets *more if the node has further objects behind `after`, which becomes the
  * last one. */
-static enum tide_err take_page(struct listing *listing, struct tide_slice answer,
+static enum tide_err take_page(struct listing *listing, struct tide_slice response,
                                char after[TIDE_OBJECT_NAME_BYTES_MAX + 1], bool *more)
 {
     struct tide_arena *arena;
     enum tide_err err;
     const Blocks__Names *names =
-        tide_proto_read_new(&blocks__names__descriptor, answer, &arena, &err);
+        tide_proto_read_new(&blocks__names__descriptor, response, &arena, &err);
 
     for (size_t i = 0; err == TIDE_OK && i < names->n_blocks; i++) {
         char name[TIDE_OBJECT_NAME_BYTES_MAX + 1];
@@ -480,7 +480,7 @@ static enum tide_err take_page(struct listing *listing, struct tide_slice answer
         if (!tide__name_read(tide_proto_slice(names->blocks[i]->name), name) ||
             strcmp(name, after) <= 0)
             err = TIDE_ERR_CORRUPT;
-        else if (!note(listing, name, names->blocks[i]->size, names->blocks[i]->modified_ms))
+        else if (!add_listed(listing, name, names->blocks[i]->size, names->blocks[i]->modified_ms))
             err = listing->err;
         else
             memcpy(after, name, sizeof(name));
@@ -490,7 +490,7 @@ static enum tide_err take_page(struct listing *listing, struct tide_slice answer
     return err;
 }
 
-static enum tide_err list_node(struct tide_remote_blocks *blocks, const struct node *node,
+static enum tide_err list_node(struct tide_peerstore *blocks, const struct node *node,
                                const char *prefix, struct listing *listing, struct tide_diag *diag)
 {
     char after[TIDE_OBJECT_NAME_BYTES_MAX + 1] = "";
@@ -499,15 +499,15 @@ static enum tide_err list_node(struct tide_remote_blocks *blocks, const struct n
 
     while (err == TIDE_OK && more) {
         Blocks__List list = BLOCKS__LIST__INIT;
-        struct tide_buf request = {0}, answer = {0};
+        struct tide_buf request = {0}, response = {0};
 
         list.prefix = tide_proto_bytes(tide_slice_str(prefix));
         list.after = tide_proto_bytes(tide_slice_str(after));
         tide_proto_write(&list, &request);
-        err = ask(blocks, node, TIDE__BLOCKS_LIST, &request, LIST_TIMEOUT_MS, &answer, diag);
+        err = ask(blocks, node, TIDE__PEERSTORE_LIST, &request, LIST_TIMEOUT_MS, &response, diag);
         if (err == TIDE_OK)
-            err = take_page(listing, tide_buf_view(&answer), after, &more);
-        tide_buf_deinit(&answer);
+            err = take_page(listing, tide_buf_view(&response), after, &more);
+        tide_buf_deinit(&response);
     }
     return err;
 }
@@ -523,7 +523,7 @@ static int by_name(const void *a, const void *b)
 }
 
 /* Tells each object once, with the time when a node stored it last. */
-static void tell(struct listing *listing, tide_objects_sink sink, void *context)
+static void emit_listing(struct listing *listing, tide_objects_sink sink, void *context)
 {
     if (listing->count > 1)
         qsort(listing->list, listing->count, sizeof(*listing->list), by_name);
@@ -540,7 +540,7 @@ static void tell(struct listing *listing, tide_objects_sink sink, void *context)
 static enum tide_err blocks_list(struct tide_objects *store, const char *prefix,
                                  tide_objects_sink sink, void *context, struct tide_diag *diag)
 {
-    struct tide_remote_blocks *blocks = blocks_of(store);
+    struct tide_peerstore *blocks = blocks_of(store);
     struct listing listing = {.arena = tide_arena_new(0)};
     struct nodes nodes;
     bool answered = false;
@@ -548,7 +548,7 @@ static enum tide_err blocks_list(struct tide_objects *store, const char *prefix,
         listing.arena == NULL ? TIDE_ERR_NO_MEMORY : nodes_find(blocks, "", &nodes, diag);
 
     if (err == TIDE_OK && blocks->folder != NULL) {
-        err = tide_objects_list(blocks->folder, prefix, note, &listing, diag);
+        err = tide_objects_list(blocks->folder, prefix, add_listed, &listing, diag);
         answered = err == TIDE_OK;
     }
     for (uint32_t i = 0; err == TIDE_OK && listing.err == TIDE_OK && i < nodes.count; i++) {
@@ -564,7 +564,7 @@ static enum tide_err blocks_list(struct tide_objects *store, const char *prefix,
     if (err == TIDE_OK && !answered)
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "no ingester lists its blocks");
     if (err == TIDE_OK)
-        tell(&listing, sink, context);
+        emit_listing(&listing, sink, context);
     tide_mem_free(listing.list);
     tide_arena_free(listing.arena);
     return err;
@@ -577,7 +577,7 @@ static void blocks_cancel(struct tide_objects *store)
     atomic_store(&blocks_of(store)->canceled, true);
 }
 
-/* tide_remote_blocks_free() frees the store. */
+/* tide_peerstore_free() frees the store. */
 static void blocks_close(struct tide_objects *store)
 {
     (void)store;
@@ -589,11 +589,11 @@ static bool always(struct tide_objects *store)
     return true;
 }
 
-const struct tide_objects_kind tide__blocks_kind = {.put = tide__blocks_put,
-                                                    .get = blocks_get,
-                                                    .remove = blocks_remove,
-                                                    .list = blocks_list,
-                                                    .cancel = blocks_cancel,
-                                                    .close = blocks_close,
-                                                    .own = always,
-                                                    .remote = always};
+const struct tide_objects_backend tide__peerstore_kind = {.put = tide__peerstore_put,
+                                                          .get = blocks_get,
+                                                          .remove = blocks_remove,
+                                                          .list = blocks_list,
+                                                          .cancel = blocks_cancel,
+                                                          .close = blocks_close,
+                                                          .own = always,
+                                                          .remote = always};

@@ -23,7 +23,7 @@
 /* A node that cannot take a piece is asked again after a pause. */
 #define PAUSE_MS 200
 
-TIDE_COUNTER(left_out, "tide_remote_blocks_left_out_total", "",
+TIDE_COUNTER(left_out, "tide_peerstore_replica_write_failures_total", "",
              "Replicas that did not get a new block with the others, and have to fetch it.");
 
 /* A replica that is to have the block. */
@@ -40,7 +40,7 @@ struct target {
 };
 
 struct put {
-    struct tide_remote_blocks *blocks;
+    struct tide_peerstore *blocks;
     const char *name;
     struct tide_blob file;
     uint64_t upload;
@@ -63,7 +63,8 @@ static enum tide_err send_piece(struct put *put, uint32_t slot, struct tide_diag
 {
     struct target *target = &put->targets[slot];
     const uint64_t left = put->file.size - target->offset;
-    const size_t len = left < TIDE__BLOCKS_PIECE_BYTES ? (size_t)left : TIDE__BLOCKS_PIECE_BYTES;
+    const size_t len =
+        left < TIDE__PEERSTORE_PIECE_BYTES ? (size_t)left : TIDE__PEERSTORE_PIECE_BYTES;
     Blocks__Write write = BLOCKS__WRITE__INIT;
     struct tide_buf piece = {0}, request = {0};
     int64_t timeout_ms = PIECE_TIMEOUT_MS;
@@ -86,19 +87,20 @@ static enum tide_err send_piece(struct put *put, uint32_t slot, struct tide_diag
         target->under_way = true;
         tide__calls_begin(put->calls, slot,
                           tide_cluster_view_channel(put->blocks->view, target->node),
-                          TIDE__BLOCKS_WRITE, &request, timeout_ms);
+                          TIDE__PEERSTORE_WRITE, &request, timeout_ms);
     }
     tide_buf_deinit(&piece);
     return err;
 }
 
-static void take_answer(struct put *put, struct target *target, const struct tide__answer *answer)
+static void take_response(struct put *put, struct target *target,
+                          const struct tide__response *response)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    tide__blocks_answered(put->blocks, target->node, answer->err);
+    tide__peerstore_record_result(put->blocks, target->node, response->err);
     target->under_way = false;
-    switch (answer->err) {
+    switch (response->err) {
     case TIDE_OK:
         target->offset = target->next;
         target->crc = target->next_crc;
@@ -119,12 +121,12 @@ static void take_answer(struct put *put, struct target *target, const struct tid
     case TIDE_ERR_NO_MEMORY:
         break;
     default:
-        fail(put, target, answer->why[0] != '\0' ? answer->why : tide_err_text(answer->err));
+        fail(put, target, response->why[0] != '\0' ? response->why : tide_err_text(response->err));
         return;
     }
     target->retry_ms = now_ms + PAUSE_MS;
-    if (now_ms - target->progress_ms >= put->blocks->patience_ms)
-        fail(put, target, answer->why[0] != '\0' ? answer->why : tide_err_text(answer->err));
+    if (now_ms - target->progress_ms >= put->blocks->stall_ms)
+        fail(put, target, response->why[0] != '\0' ? response->why : tide_err_text(response->err));
 }
 
 /* ---- All of them ---- */
@@ -171,19 +173,19 @@ static bool is_sending(const struct put *put)
 
     for (uint32_t i = 0; i < put->count; i++)
         sending = sending || (put->targets[i].state == SENDING &&
-                              !tide__blocks_suspect(put->blocks, put->targets[i].node));
+                              !tide__peerstore_is_unreachable(put->blocks, put->targets[i].node));
     return sending;
 }
 
 /* Leaves the others out. They have to fetch the block. */
-static void leave_out(const struct put *put)
+static void skip_target(const struct put *put)
 {
     for (uint32_t i = 0; i < put->count; i++) {
         const struct target *target = &put->targets[i];
 
         tide_metric_add(&left_out, target->state != STORED);
         if (target->state == SENDING && target->under_way && target->offset == 0)
-            tide__blocks_answered(put->blocks, target->node, TIDE_ERR_TIMEOUT);
+            tide__peerstore_record_result(put->blocks, target->node, TIDE_ERR_TIMEOUT);
     }
 }
 
@@ -221,7 +223,7 @@ static enum tide_err send_pieces(struct put *put, struct tide_diag *diag)
 
 /* Sends the pieces until most of the voters have the block, and the others have it or have had time
  * for it. */
-static enum tide_err spread(struct put *put, const char *path, struct tide_diag *diag)
+static enum tide_err replicate(struct put *put, const char *path, struct tide_diag *diag)
 {
     const int64_t begin_ms = tide_clock_mono_ms();
     const int64_t grace_ms = put->blocks->grace_ms;
@@ -234,7 +236,7 @@ static enum tide_err spread(struct put *put, const char *path, struct tide_diag 
     while (err == TIDE_OK) {
         const int64_t now_ms = tide_clock_mono_ms();
         const int64_t look_ms = now_ms + PAUSE_MS;
-        struct tide__answer answer;
+        struct tide__response response;
         uint32_t slot;
 
         if (voters_in(put, STORED) >= most && end_ms == INT64_MAX)
@@ -246,10 +248,10 @@ static enum tide_err spread(struct put *put, const char *path, struct tide_diag 
                                  "%s: %u of %u replicas have stored it, too few: %s", put->name,
                                  voters_in(put, STORED), put->voters, put->why.text);
         err = tide__calls_next(put->calls, look_ms < end_ms ? look_ms : end_ms,
-                               &put->blocks->canceled, &slot, &answer);
+                               &put->blocks->canceled, &slot, &response);
         if (err == TIDE_OK) {
-            take_answer(put, &put->targets[slot], &answer);
-            tide_buf_deinit(&answer.bytes);
+            take_response(put, &put->targets[slot], &response);
+            tide_buf_deinit(&response.bytes);
         }
         if (err == TIDE_OK || err == TIDE_ERR_TIMEOUT)
             err = send_pieces(put, diag);
@@ -257,10 +259,10 @@ static enum tide_err spread(struct put *put, const char *path, struct tide_diag 
     return err;
 }
 
-enum tide_err tide__blocks_put(struct tide_objects *store, const char *name, const char *path,
-                               struct tide_diag *diag)
+enum tide_err tide__peerstore_put(struct tide_objects *store, const char *name, const char *path,
+                                  struct tide_diag *diag)
 {
-    struct put put = {.blocks = (struct tide_remote_blocks *)store, .name = name};
+    struct put put = {.blocks = (struct tide_peerstore *)store, .name = name};
     enum tide_err err = targets_find(&put, diag);
 
     if (err == TIDE_OK)
@@ -270,9 +272,9 @@ enum tide_err tide__blocks_put(struct tide_objects *store, const char *name, con
     if (err != TIDE_OK)
         return err;
     put.calls = tide__calls_new(put.count);
-    err = put.calls == NULL ? TIDE_ERR_NO_MEMORY : spread(&put, path, diag);
+    err = put.calls == NULL ? TIDE_ERR_NO_MEMORY : replicate(&put, path, diag);
     if (err == TIDE_OK)
-        leave_out(&put);
+        skip_target(&put);
     tide__calls_free(put.calls);
     tide_blob_close(&put.file);
     return err;

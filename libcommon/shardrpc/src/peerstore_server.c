@@ -32,9 +32,9 @@
 enum { READERS, WRITERS, LANES };
 static const uint32_t lane_threads[LANES] = {4, 4};
 
-TIDE_COUNTER(read_bytes, "tide_remote_blocks_read_bytes_total", "",
+TIDE_COUNTER(read_bytes, "tide_peerstore_read_bytes_total", "",
              "Bytes of this node's blocks that other processes have read.");
-TIDE_COUNTER(written_bytes, "tide_remote_blocks_written_bytes_total", "",
+TIDE_COUNTER(written_bytes, "tide_peerstore_written_bytes_total", "",
              "Bytes of blocks that other processes have sent to this node.");
 
 struct method {
@@ -43,7 +43,7 @@ struct method {
     uint32_t in_flight_max;
     int lane;
     /* Appends the answer to out. */
-    enum tide_err (*carry_out)(struct tide_remote_blocks *blocks, const void *request,
+    enum tide_err (*carry_out)(struct tide_peerstore *blocks, const void *request,
                                struct tide_buf *out, struct tide_diag *diag);
 };
 
@@ -55,7 +55,7 @@ struct job {
 };
 
 struct lane {
-    struct tide_remote_blocks *blocks;
+    struct tide_peerstore *blocks;
     struct tide_worker *worker;
     pthread_mutex_t lock; /* Guards the jobs. */
     struct job *first, *last;
@@ -68,7 +68,7 @@ static enum tide_err bad_name(struct tide_diag *diag)
     return tide_diag_err(diag, TIDE_ERR_INVALID, "a block cannot have this name");
 }
 
-static enum tide_err read_range(struct tide_remote_blocks *blocks, const void *request,
+static enum tide_err read_range(struct tide_peerstore *blocks, const void *request,
                                 struct tide_buf *out, struct tide_diag *diag)
 {
     const Blocks__Read *read = request;
@@ -83,7 +83,7 @@ static enum tide_err read_range(struct tide_remote_blocks *blocks, const void *r
     err = tide_objects_get(blocks->folder, name, &blob, diag);
     if (err != TIDE_OK)
         return err;
-    if (read->len > TIDE__BLOCKS_PIECE_BYTES || read->offset > blob.size ||
+    if (read->len > TIDE__PEERSTORE_PIECE_BYTES || read->offset > blob.size ||
         read->len > blob.size - read->offset)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s has %llu bytes, not %llu at %llu", name,
                             (unsigned long long)blob.size, (unsigned long long)read->len,
@@ -102,16 +102,16 @@ static enum tide_err read_range(struct tide_remote_blocks *blocks, const void *r
     return err;
 }
 
-static enum tide_err doubt_block(struct tide_remote_blocks *blocks, const void *request,
-                                 struct tide_buf *out, struct tide_diag *diag)
+static enum tide_err handle_suspect(struct tide_peerstore *blocks, const void *request,
+                                    struct tide_buf *out, struct tide_diag *diag)
 {
-    const Blocks__Doubt *doubt = request;
+    const Blocks__Suspect *doubt = request;
     char name[TIDE_OBJECT_NAME_BYTES_MAX + 1];
 
     (void)out;
     if (!tide__name_read(tide_proto_slice(doubt->name), name))
         return bad_name(diag);
-    tide__blocks_doubt(blocks, name);
+    tide__peerstore_report_suspect(blocks, name);
     return TIDE_OK;
 }
 
@@ -136,7 +136,7 @@ static void remove_abandoned(const char *folder)
 
 /* Prepares the folder for a new upload. Returns TIDE_ERR_DISK_FULL if the block would use space
  * that is kept free. */
-static enum tide_err upload_begin(const struct tide_remote_blocks *blocks, const char *folder,
+static enum tide_err upload_begin(const struct tide_peerstore *blocks, const char *folder,
                                   uint64_t size, struct tide_diag *diag)
 {
     const uint64_t keep = blocks->disk_free_bytes_min;
@@ -194,7 +194,8 @@ static enum tide_err check_file(const char *path, const Blocks__Write *write,
 
         piece.len = 0;
         err = file.read(file.context, at,
-                        left < TIDE__BLOCKS_PIECE_BYTES ? (size_t)left : TIDE__BLOCKS_PIECE_BYTES,
+                        left < TIDE__PEERSTORE_PIECE_BYTES ? (size_t)left
+                                                           : TIDE__PEERSTORE_PIECE_BYTES,
                         &piece, diag);
         if (err == TIDE_OK)
             crc = tide_crc32c(crc, tide_buf_view(&piece));
@@ -208,7 +209,7 @@ static enum tide_err check_file(const char *path, const Blocks__Write *write,
 
 /* Sets *has to whether there is a block with this name and size. Returns TIDE_ERR_INVALID if it has
  * another size: blocks never change. */
-static enum tide_err has_block(struct tide_remote_blocks *blocks, const char *name, uint64_t size,
+static enum tide_err has_block(struct tide_peerstore *blocks, const char *name, uint64_t size,
                                bool *has, struct tide_diag *diag)
 {
     struct tide_blob blob;
@@ -229,7 +230,7 @@ static enum tide_err check_piece(const Blocks__Write *write, struct tide_diag *d
 {
     const struct tide_slice piece = tide_proto_slice(write->piece);
 
-    if (piece.len > TIDE__BLOCKS_PIECE_BYTES || write->size > INT64_MAX ||
+    if (piece.len > TIDE__PEERSTORE_PIECE_BYTES || write->size > INT64_MAX ||
         write->offset > write->size || piece.len > write->size - write->offset ||
         (piece.len == 0 && write->size > 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "a piece does not lie in its block");
@@ -238,7 +239,7 @@ static enum tide_err check_piece(const Blocks__Write *write, struct tide_diag *d
     return TIDE_OK;
 }
 
-static enum tide_err write_piece(struct tide_remote_blocks *blocks, const void *request,
+static enum tide_err write_piece(struct tide_peerstore *blocks, const void *request,
                                  struct tide_buf *out, struct tide_diag *diag)
 {
     const Blocks__Write *write = request;
@@ -274,7 +275,7 @@ static enum tide_err write_piece(struct tide_remote_blocks *blocks, const void *
     return err;
 }
 
-static enum tide_err remove_block(struct tide_remote_blocks *blocks, const void *request,
+static enum tide_err remove_block(struct tide_peerstore *blocks, const void *request,
                                   struct tide_buf *out, struct tide_diag *diag)
 {
     const Blocks__Remove *wanted = request;
@@ -359,7 +360,7 @@ static enum tide_err page_write(const struct page *page, struct tide_buf *out)
     return tide_buf_ok(out);
 }
 
-static enum tide_err list_blocks(struct tide_remote_blocks *blocks, const void *request,
+static enum tide_err list_blocks(struct tide_peerstore *blocks, const void *request,
                                  struct tide_buf *out, struct tide_diag *diag)
 {
     const Blocks__List *wanted = request;
@@ -385,26 +386,26 @@ static enum tide_err list_blocks(struct tide_remote_blocks *blocks, const void *
 
 static const struct method methods[] = {
     /* Each process that reads may have TIDE_THREAD_IO_MAX calls under way. */
-    {TIDE__BLOCKS_READ, &blocks__read__descriptor, 512, READERS, read_range},
-    {TIDE__BLOCKS_DOUBT, &blocks__doubt__descriptor, 64, READERS, doubt_block},
-    {TIDE__BLOCKS_LIST, &blocks__list__descriptor, 64, READERS, list_blocks},
-    {TIDE__BLOCKS_WRITE, &blocks__write__descriptor, 32, WRITERS, write_piece},
-    {TIDE__BLOCKS_REMOVE, &blocks__remove__descriptor, 64, WRITERS, remove_block},
+    {TIDE__PEERSTORE_READ, &blocks__read__descriptor, 512, READERS, read_range},
+    {TIDE__PEERSTORE_SUSPECT, &blocks__suspect__descriptor, 64, READERS, handle_suspect},
+    {TIDE__PEERSTORE_LIST, &blocks__list__descriptor, 64, READERS, list_blocks},
+    {TIDE__PEERSTORE_WRITE, &blocks__write__descriptor, 32, WRITERS, write_piece},
+    {TIDE__PEERSTORE_REMOVE, &blocks__remove__descriptor, 64, WRITERS, remove_block},
 };
 #define METHOD_COUNT (sizeof(methods) / sizeof(methods[0]))
 
-struct tide__blocks_service {
+struct tide__peerstore_service {
     struct lane lanes[LANES];
     struct entry {
-        struct tide__blocks_service *service;
+        struct tide__peerstore_service *service;
         const struct method *method;
     } entries[METHOD_COUNT];
 };
 
-static void job_end(struct tide_remote_blocks *blocks, struct job *job)
+static void job_end(struct tide_peerstore *blocks, struct job *job)
 {
     struct tide_arena *arena = NULL;
-    struct tide_buf answer = {0};
+    struct tide_buf response = {0};
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_ERR_TIMEOUT;
     const void *request = NULL;
@@ -413,11 +414,11 @@ static void job_end(struct tide_remote_blocks *blocks, struct job *job)
         request =
             tide_proto_read_new(job->method->request, tide_buf_view(&job->request), &arena, &err);
     if (request != NULL)
-        err = job->method->carry_out(blocks, request, &answer, &diag);
+        err = job->method->carry_out(blocks, request, &response, &diag);
     if (err == TIDE_OK)
-        err = tide_buf_ok(&answer);
-    tide_rpc_reply(job->call, err, diag.text, &answer);
-    tide_buf_deinit(&answer);
+        err = tide_buf_ok(&response);
+    tide_rpc_reply(job->call, err, diag.text, &response);
+    tide_buf_deinit(&response);
     tide_arena_free(arena);
     tide_buf_deinit(&job->request);
     tide_mem_free(job);
@@ -461,10 +462,9 @@ static void handle(void *context, struct tide_rpc_call *call, struct tide_buf *r
     tide_worker_wake(lane->worker);
 }
 
-enum tide_err tide_remote_blocks_serve(struct tide_remote_blocks *blocks,
-                                       struct tide_rpc_server *server)
+enum tide_err tide_peerstore_serve(struct tide_peerstore *blocks, struct tide_rpc_server *server)
 {
-    struct tide__blocks_service *service = tide_mem_new(sizeof(*service));
+    struct tide__peerstore_service *service = tide_mem_new(sizeof(*service));
     enum tide_err err = TIDE_OK;
 
     if (service == NULL)
@@ -489,7 +489,7 @@ enum tide_err tide_remote_blocks_serve(struct tide_remote_blocks *blocks,
     return err;
 }
 
-void tide__blocks_service_free(struct tide__blocks_service *service)
+void tide__peerstore_service_free(struct tide__peerstore_service *service)
 {
     if (service == NULL)
         return;

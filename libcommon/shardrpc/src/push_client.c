@@ -30,23 +30,24 @@
  * seconds. */
 #define BUSY_MS 500
 
-TIDE_COUNTER(sent_pushes, "tide_remote_pushes_sent_total", "",
+TIDE_COUNTER(sent_pushes, "tide_shardrpc_pushes_sent_total", "",
              "Pushes sent to shards of other processes, each time they are sent.");
-TIDE_COUNTER(sent_bytes, "tide_remote_pushes_sent_bytes_total", "",
+TIDE_COUNTER(sent_bytes, "tide_shardrpc_pushes_sent_bytes_total", "",
              "Bytes of pushes sent to shards of other processes.");
-TIDE_COUNTER(retries, "tide_remote_pushes_retried_total", "",
+TIDE_COUNTER(retries, "tide_shardrpc_pushes_retried_total", "",
              "Pushes that had to be sent again: there was no leader, the connection broke or the "
              "node refused them.");
-TIDE_COUNTER(failures, "tide_remote_pushes_failed_total", "",
+TIDE_COUNTER(failures, "tide_shardrpc_pushes_failed_total", "",
              "Pushes that failed because no leader accepted them in time.");
-TIDE_GAUGE(in_flight, "tide_remote_pushes_bytes", "", "Bytes of pushes that are not yet answered.");
+TIDE_GAUGE(in_flight, "tide_shardrpc_pushes_in_flight_bytes", "",
+           "Bytes of pushes that are not yet answered.");
 
 enum place { PARKED, WAITING, SENT, LOCAL };
 
 struct link;
 
 struct push {
-    struct tide_remote_sink *sink;
+    struct tide_push_client *sink;
     struct push *all_before, *all_next; /* All pushes of the sink, oldest first, which is also the
                                            order of their deadlines. */
     struct push *before, *next;         /* Neighbours in the list of its place. */
@@ -77,7 +78,7 @@ struct shard_state {
 /* The link to one node. Lives as long as the sink. */
 struct link {
     struct tide_rpc_link rpc;
-    struct tide_remote_sink *sink;
+    struct tide_push_client *sink;
     struct link *next;
     uint32_t node;
     struct push_list waiting;
@@ -86,13 +87,13 @@ struct link {
     struct push **slots;      /* Sent pushes by id modulo slot_count; NULL: answered or given up. */
     size_t slot_count;        /* A power of two. */
     uint64_t oldest_id;       /* No lower id is in slots. */
-    int64_t looked_ms;        /* When take_back() last ran. */
-    struct tide_arena *arena; /* Memory for answers; only take_answers() uses it. */
+    int64_t looked_ms;        /* When requeue() last ran. */
+    struct tide_arena *arena; /* Memory for answers; only take_responses() uses it. */
 };
 
-struct tide_remote_sink {
+struct tide_push_client {
     struct tide_push_sink sink;
-    struct tide_remote_sink_options options;
+    struct tide_push_client_options options;
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line, pushes and links. */
     struct push *all_first, *all_last;
@@ -103,7 +104,8 @@ struct tide_remote_sink {
     struct push_list over; /* Pushes that failed; the timer calls their done(). */
     bool asleep;           /* The timer does nothing until it is woken. */
     bool stopping;
-    int64_t until_ms; /* No push waits longer: tide_remote_sink_end(). INT64_MAX: not called yet. */
+    int64_t until_ms; /* No push waits longer: tide_push_client_shutdown(). INT64_MAX: not called
+                         yet. */
 
     pthread_cond_t ended; /* The last local push was answered. */
     struct tide_worker *timer;
@@ -134,7 +136,7 @@ static void list_remove(struct push_list *list, struct push *push)
         list->last = push->before;
 }
 
-static void all_add(struct tide_remote_sink *sink, struct push *push)
+static void all_add(struct tide_push_client *sink, struct push *push)
 {
     push->all_before = sink->all_last;
     if (sink->all_last != NULL)
@@ -148,7 +150,7 @@ static void all_add(struct tide_remote_sink *sink, struct push *push)
 
 static void all_remove(struct push *push)
 {
-    struct tide_remote_sink *sink = push->sink;
+    struct tide_push_client *sink = push->sink;
 
     if (push->all_before != NULL)
         push->all_before->all_next = push->all_next;
@@ -220,12 +222,12 @@ static void park(struct push *push, enum tide_err why, int64_t now_ms)
     push->why = why;
     if (shard->parked.first == NULL) {
         shard->failures++;
-        shard->next_try_ms = now_ms + tide__push_pause_ms(shard->failures);
+        shard->next_try_ms = now_ms + tide__retry_delay_ms(shard->failures);
     }
     list_add(&shard->parked, push);
 }
 
-static void wake_timer(struct tide_remote_sink *sink)
+static void wake_timer(struct tide_push_client *sink)
 {
     if (sink->asleep)
         tide_worker_wake(sink->timer);
@@ -247,7 +249,7 @@ static void push_free(struct push *push)
 }
 
 /* Calls done() of failed pushes. The lock is not held. */
-static void tell_failed(struct push_list *over)
+static void complete_failed(struct push_list *over)
 {
     while (over->first != NULL) {
         struct push *push = over->first;
@@ -264,14 +266,14 @@ static void tell_failed(struct push_list *over)
  * result, and false if it was parked to be tried again. */
 static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
 {
-    struct tide_remote_sink *sink = push->sink;
+    struct tide_push_client *sink = push->sink;
 
     if (err == TIDE_OK)
         sink->shards[push->shard].failures = 0;
     if (err == TIDE_ERR_DISK_FULL && push->full_since_ms == 0)
         push->full_since_ms = now_ms;
     if (!sink->stopping && now_ms < push->deadline_ms &&
-        tide__push_goes_again(err, push->full_since_ms == 0 ? 0 : now_ms - push->full_since_ms)) {
+        tide__push_is_retryable(err, push->full_since_ms == 0 ? 0 : now_ms - push->full_since_ms)) {
         tide_metric_add(&retries, 1);
         push->rest_ms = err == TIDE_ERR_BUSY ? now_ms + BUSY_MS : 0;
         park(push, err, now_ms);
@@ -302,16 +304,16 @@ static void next_frame(void *context, struct tide_buf *out)
         tide_metric_add(&sent_pushes, 1);
         tide_metric_add(&sent_bytes, (int64_t)push->bytes.len);
     }
-    tide__push_frame_pack(out);
+    tide__push_frame_compress(out);
 }
 
-static enum tide_err take_answers(void *context, struct tide_buf *message)
+static enum tide_err take_responses(void *context, struct tide_buf *message)
 {
     struct link *link = context;
-    struct tide_remote_sink *sink = link->sink;
+    struct tide_push_client *sink = link->sink;
     const int64_t now_ms = tide_clock_mono_ms();
-    struct tide__push_answers answers;
-    enum tide_err err = tide__push_answers_open(tide_buf_view(message), &answers);
+    struct tide__push_responses responses;
+    enum tide_err err = tide__push_responses_open(tide_buf_view(message), &responses);
 
     tide_arena_reset(link->arena);
     while (err == TIDE_OK) {
@@ -319,7 +321,7 @@ static enum tide_err take_answers(void *context, struct tide_buf *message)
         struct push *push = NULL;
         uint64_t id;
 
-        err = tide__push_answers_next(&answers, link->arena, &id, &result);
+        err = tide__push_responses_next(&responses, link->arena, &id, &result);
         if (err != TIDE_OK)
             break;
         pthread_mutex_lock(&sink->lock);
@@ -355,10 +357,10 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     }
 }
 
-static struct tide_rpc_channel *say_hello(void *context, struct tide_buf *hello)
+static struct tide_rpc_channel *send_hello(void *context, struct tide_buf *hello)
 {
     const struct link *link = context;
-    const struct tide_remote_sink_options *options = &link->sink->options;
+    const struct tide_push_client_options *options = &link->sink->options;
 
     if (!tide__hello_write(options->view, options->local_node, link->node, hello))
         return NULL;
@@ -366,10 +368,10 @@ static struct tide_rpc_channel *say_hello(void *context, struct tide_buf *hello)
 }
 
 static const struct tide_rpc_link_owner link_owner = {.method = "/tide.Push/Stream",
-                                                      .direct = true,
-                                                      .open = say_hello,
+                                                      .tcp = true,
+                                                      .open = send_hello,
                                                       .next = next_frame,
-                                                      .message = take_answers,
+                                                      .message = take_responses,
                                                       .closed = on_closed};
 
 static void link_free(struct link *link)
@@ -379,7 +381,7 @@ static void link_free(struct link *link)
     tide_mem_free(link);
 }
 
-static struct link *link_new(struct tide_remote_sink *sink, uint32_t node)
+static struct link *link_new(struct tide_push_client *sink, uint32_t node)
 {
     struct link *link = tide_mem_new(sizeof(*link));
 
@@ -400,7 +402,7 @@ static struct link *link_new(struct tide_remote_sink *sink, uint32_t node)
 
 /* Returns the link to node if its stream is open or can be opened, otherwise NULL. The lock is
  * held. */
-static struct link *link_to(struct tide_remote_sink *sink, uint32_t node)
+static struct link *link_to(struct tide_push_client *sink, uint32_t node)
 {
     struct link *link = sink->links;
 
@@ -416,7 +418,7 @@ static struct link *link_to(struct tide_remote_sink *sink, uint32_t node)
 static void local_done(void *context, const struct tide_push_result *result)
 {
     struct push *push = context;
-    struct tide_remote_sink *sink = push->sink;
+    struct tide_push_client *sink = push->sink;
     bool over;
 
     pthread_mutex_lock(&sink->lock);
@@ -434,10 +436,10 @@ static void local_done(void *context, const struct tide_push_result *result)
 
 /* Finds the next place of a push: the link to the leader of its shard, or the sink of this process
  * if that leads the shard. If neither is there, parks the push. Pushes for the sink of this process
- * are added to local, for tell_local() after the lock is released. The lock is held. */
+ * are added to local, for dispatch_local() after the lock is released. The lock is held. */
 static void route(struct push *push, int64_t now_ms, struct push_list *local)
 {
-    struct tide_remote_sink *sink = push->sink;
+    struct tide_push_client *sink = push->sink;
     const uint32_t node = tide_cluster_view_leader(sink->options.view, push->shard, NULL);
 
     if (node != 0 && node == sink->options.local_node && sink->options.local != NULL) {
@@ -457,7 +459,7 @@ static void route(struct push *push, int64_t now_ms, struct push_list *local)
 }
 
 /* Sends what waits at links. The lock is held. */
-static void flush_all(struct tide_remote_sink *sink)
+static void flush_all(struct tide_push_client *sink)
 {
     for (struct link *link = sink->links; link != NULL; link = link->next)
         if (link->waiting.first != NULL)
@@ -466,7 +468,7 @@ static void flush_all(struct tide_remote_sink *sink)
 
 /* Hands pushes to the sink of this process. It gets copies, because a push goes elsewhere if this
  * process does not lead its shard any more. The lock is not held. */
-static void tell_local(struct tide_remote_sink *sink, struct push_list *local)
+static void dispatch_local(struct tide_push_client *sink, struct push_list *local)
 {
     const struct tide_push_sink *here = sink->options.local;
 
@@ -485,7 +487,7 @@ static void tell_local(struct tide_remote_sink *sink, struct push_list *local)
 }
 
 /* Lets the sink of this process begin with the pushes that it got. The lock is not held. */
-static void flush_local(const struct tide_remote_sink *sink)
+static void flush_local(const struct tide_push_client *sink)
 {
     const struct tide_push_sink *here = sink->options.local;
 
@@ -496,7 +498,7 @@ static void flush_local(const struct tide_remote_sink *sink)
 /* ---- The timer ---- */
 
 /* Fails pushes whose deadline has passed. */
-static void expire(struct tide_remote_sink *sink, int64_t now_ms)
+static void expire(struct tide_push_client *sink, int64_t now_ms)
 {
     struct push *next;
 
@@ -512,7 +514,7 @@ static void expire(struct tide_remote_sink *sink, int64_t now_ms)
 }
 
 /* Tries the parked pushes of each shard whose pause is over. */
-static void try_again(struct tide_remote_sink *sink, int64_t now_ms, struct push_list *local)
+static void retry_push(struct tide_push_client *sink, int64_t now_ms, struct push_list *local)
 {
     for (uint32_t i = 0; i < sink->sink.shard_count; i++) {
         struct shard_state *shard = &sink->shards[i];
@@ -545,7 +547,7 @@ static void try_again(struct tide_remote_sink *sink, int64_t now_ms, struct push
 
 /* Parks the pushes of a list that have been at the link for a while, if their shard has another
  * leader by now. */
-static void take_back(struct link *link, const struct push_list *list, int64_t now_ms)
+static void requeue(struct link *link, const struct push_list *list, int64_t now_ms)
 {
     struct push *next;
 
@@ -566,35 +568,35 @@ static void take_back(struct link *link, const struct push_list *list, int64_t n
 
 /* If a node hangs its streams stay open, but its shards get other leaders. Parks pushes that such a
  * node has had for a while, so that they go to the new leaders. */
-static void look_for_suspects(struct tide_remote_sink *sink, int64_t now_ms)
+static void check_stalled_leaders(struct tide_push_client *sink, int64_t now_ms)
 {
     for (struct link *link = sink->links; link != NULL; link = link->next) {
         if (now_ms - link->looked_ms < SUSPECT_MS / 2)
             continue;
         link->looked_ms = now_ms;
-        take_back(link, &link->sent, now_ms);
-        take_back(link, &link->waiting, now_ms);
+        requeue(link, &link->sent, now_ms);
+        requeue(link, &link->waiting, now_ms);
     }
 }
 
 static int64_t timer_turn(void *context)
 {
-    struct tide_remote_sink *sink = context;
+    struct tide_push_client *sink = context;
     const int64_t now_ms = tide_clock_mono_ms();
     struct push_list over, local = {0};
     bool idle;
 
     pthread_mutex_lock(&sink->lock);
     expire(sink, now_ms);
-    look_for_suspects(sink, now_ms);
-    try_again(sink, now_ms, &local);
+    check_stalled_leaders(sink, now_ms);
+    retry_push(sink, now_ms, &local);
     flush_all(sink);
     over = sink->over;
     sink->over = (struct push_list){0};
     idle = sink->asleep = sink->all_first == NULL;
     pthread_mutex_unlock(&sink->lock);
-    tell_failed(&over);
-    tell_local(sink, &local);
+    complete_failed(&over);
+    dispatch_local(sink, &local);
     flush_local(sink);
     return idle ? TIDE_WORKER_IDLE : TICK_MS;
 }
@@ -604,7 +606,7 @@ static int64_t timer_turn(void *context)
 static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                       void *done_context)
 {
-    struct tide_remote_sink *sink = context;
+    struct tide_push_client *sink = context;
     struct push *push = tide_mem_new(sizeof(*push));
     const int64_t now_ms = tide_clock_mono_ms();
     struct push_list local = {0};
@@ -644,12 +646,12 @@ static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
         done(done_context, &(struct tide_push_result){.err = err});
         push_free(push);
     }
-    tell_local(sink, &local);
+    dispatch_local(sink, &local);
 }
 
 static void sink_flush(void *context)
 {
-    struct tide_remote_sink *sink = context;
+    struct tide_push_client *sink = context;
 
     pthread_mutex_lock(&sink->lock);
     flush_all(sink);
@@ -657,11 +659,11 @@ static void sink_flush(void *context)
     flush_local(sink);
 }
 
-enum tide_err tide_remote_sink_new(const struct tide_remote_sink_options *options,
-                                   struct tide_remote_sink **out)
+enum tide_err tide_push_client_new(const struct tide_push_client_options *options,
+                                   struct tide_push_client **out)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(options->view);
-    struct tide_remote_sink *sink;
+    struct tide_push_client *sink;
 
     if (map == NULL)
         return TIDE_ERR_UNAVAILABLE;
@@ -693,12 +695,12 @@ enum tide_err tide_remote_sink_new(const struct tide_remote_sink_options *option
         tide_mem_free(sink);
         return TIDE_ERR_NO_MEMORY;
     }
-    tide_metrics_register("tide_remote_push");
+    tide_metrics_register("tide_shardrpc_push");
     *out = sink;
     return TIDE_OK;
 }
 
-void tide_remote_sink_end(struct tide_remote_sink *sink, int64_t wait_ms)
+void tide_push_client_shutdown(struct tide_push_client *sink, int64_t wait_ms)
 {
     const int64_t until_ms = tide_clock_mono_ms() + wait_ms;
 
@@ -710,7 +712,7 @@ void tide_remote_sink_end(struct tide_remote_sink *sink, int64_t wait_ms)
     pthread_mutex_unlock(&sink->lock);
 }
 
-void tide_remote_sink_free(struct tide_remote_sink *sink)
+void tide_push_client_free(struct tide_push_client *sink)
 {
     struct push *next;
 
@@ -736,7 +738,7 @@ void tide_remote_sink_free(struct tide_remote_sink *sink)
     while (sink->local_out > 0)
         pthread_cond_wait(&sink->ended, &sink->lock);
     pthread_mutex_unlock(&sink->lock);
-    tell_failed(&sink->over);
+    complete_failed(&sink->over);
     while (sink->links != NULL) {
         struct link *link = sink->links;
 
@@ -749,7 +751,7 @@ void tide_remote_sink_free(struct tide_remote_sink *sink)
     tide_mem_free(sink);
 }
 
-const struct tide_push_sink *tide_remote_sink(const struct tide_remote_sink *sink)
+const struct tide_push_sink *tide_push_client_sink(const struct tide_push_client *sink)
 {
     return &sink->sink;
 }

@@ -1,5 +1,5 @@
 /* Receives pushes from other processes and hands them to the sink of this process. Answers are
- * gathered until tide_remote_push_server_flush(), and while a message is being sent. So a process
+ * gathered until tide_push_server_flush(), and while a message is being sent. So a process
  * gets few messages, although its pushes went to many shards. */
 #include "tide/shardrpc/push.h"
 
@@ -17,15 +17,15 @@
  * answered. */
 #define UNANSWERED_BYTES_MAX ((size_t)64 << 20)
 /* When this many bytes of answers wait for a peer that does not read them, its stream is ended. */
-#define ANSWERS_BYTES_MAX ((size_t)16 << 20)
+#define RESPONSES_BYTES_MAX ((size_t)16 << 20)
 
-TIDE_COUNTER(received, "tide_remote_pushes_received_total", "",
+TIDE_COUNTER(received, "tide_shardrpc_pushes_received_total", "",
              "Pushes that other processes sent to shards of this one.");
 
-TIDE_COUNTER(cut_off, "tide_remote_push_peers_cut_off_total", "",
+TIDE_COUNTER(cut_off, "tide_shardrpc_push_streams_aborted_total", "",
              "Streams of pushes that were ended because too many answers waited to be read.");
 
-struct tide_remote_push_server {
+struct tide_push_server {
     const struct tide_push_sink *sink;
     struct tide_cluster_view *view;
     pthread_mutex_t lock;
@@ -37,12 +37,12 @@ struct tide_remote_push_server {
 
 /* One stream. Freed when it is closed and all its pushes are answered. */
 struct peer {
-    struct tide_remote_push_server *server;
+    struct tide_push_server *server;
     bool known;  /* It has said hello. Only on_message() uses it. */
     bool places; /* Its answers tell the places of pushes in the log. Set before the first push. */
     pthread_mutex_t lock;
     struct tide_rpc_stream *stream; /* NULL: closed. */
-    struct tide_buf answers;        /* Not sent yet. */
+    struct tide_buf responses;      /* Not sent yet. */
     uint64_t last_id;               /* Id of the last answer in answers. */
     bool sending;                   /* A message is being sent; on_drained() sends the next. */
     bool listed;                    /* It is in the server's list. */
@@ -63,14 +63,14 @@ struct taken {
 /* Unlocks the peer, and frees it if nothing refers to it any more. */
 static void peer_unlock(struct peer *peer)
 {
-    struct tide_remote_push_server *server = peer->server;
+    struct tide_push_server *server = peer->server;
     const bool last = peer->stream == NULL && peer->unanswered == 0 && !peer->listed;
 
     pthread_mutex_unlock(&peer->lock);
     if (!last)
         return;
     pthread_mutex_destroy(&peer->lock);
-    tide_buf_deinit(&peer->answers);
+    tide_buf_deinit(&peer->responses);
     tide_mem_free(peer);
     pthread_mutex_lock(&server->lock);
     if (--server->peers == 0)
@@ -82,18 +82,18 @@ static void peer_unlock(struct peer *peer)
 static void end_locked(struct peer *peer)
 {
     peer->ending = true;
-    tide_buf_deinit(&peer->answers);
+    tide_buf_deinit(&peer->responses);
     tide_rpc_stream_cancel(peer->stream);
 }
 
 /* Sends the answers that wait, unless a message is being sent: then on_drained() does it. */
-static void send_answers_locked(struct peer *peer)
+static void send_responses_locked(struct peer *peer)
 {
     enum tide_err err;
 
-    if (peer->stream == NULL || peer->sending || peer->answers.len == 0)
+    if (peer->stream == NULL || peer->sending || peer->responses.len == 0)
         return;
-    err = tide_rpc_stream_send(peer->stream, &peer->answers, 0);
+    err = tide_rpc_stream_send(peer->stream, &peer->responses, 0);
     peer->sending = tide_rpc_stream_sending(peer->stream);
     peer->last_id = 0;
     if (err != TIDE_OK)
@@ -104,7 +104,7 @@ static void send_answers_locked(struct peer *peer)
  * server's. */
 static void list_locked(struct peer *peer)
 {
-    struct tide_remote_push_server *server = peer->server;
+    struct tide_push_server *server = peer->server;
 
     if (peer->listed || peer->sending)
         return; /* In the second case on_drained() sends them. */
@@ -120,7 +120,7 @@ static void list_locked(struct peer *peer)
 }
 
 /* Removes the first peer that has answers from the list and returns it; NULL: none has. */
-static struct peer *unlist(struct tide_remote_push_server *server)
+static struct peer *unlist(struct tide_push_server *server)
 {
     struct peer *peer;
 
@@ -134,14 +134,14 @@ static struct peer *unlist(struct tide_remote_push_server *server)
     return peer;
 }
 
-void tide_remote_push_server_flush(struct tide_remote_push_server *server)
+void tide_push_server_flush(struct tide_push_server *server)
 {
     struct peer *peer;
 
     while ((peer = unlist(server)) != NULL) {
         pthread_mutex_lock(&peer->lock);
         peer->listed = false;
-        send_answers_locked(peer);
+        send_responses_locked(peer);
         peer_unlock(peer);
     }
 }
@@ -159,10 +159,10 @@ static void answered(void *context, const struct tide_push_result *result)
     peer->unanswered--;
     peer->unanswered_bytes -= taken->bytes;
     if (peer->stream != NULL && !peer->ending) {
-        tide__push_answer_add(&peer->answers, &peer->last_id, taken->id, &told);
-        if (peer->answers.len > ANSWERS_BYTES_MAX)
+        tide__push_response_add(&peer->responses, &peer->last_id, taken->id, &told);
+        if (peer->responses.len > RESPONSES_BYTES_MAX)
             tide_metric_add(&cut_off, 1);
-        if (tide_buf_ok(&peer->answers) == TIDE_OK && peer->answers.len <= ANSWERS_BYTES_MAX)
+        if (tide_buf_ok(&peer->responses) == TIDE_OK && peer->responses.len <= RESPONSES_BYTES_MAX)
             list_locked(peer);
         else
             end_locked(peer);
@@ -227,7 +227,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
             tide_rpc_stream_finish(stream, err, diag.text);
         return;
     }
-    err = tide__push_frame_unpack(message);
+    err = tide__push_frame_decompress(message);
     if (err == TIDE_OK)
         err = tide__push_frame_open(tide_buf_view(message), &frame);
 
@@ -235,7 +235,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
         err = take(peer, &item);
     if (sink->flush != NULL)
         sink->flush(sink->context);
-    tide_remote_push_server_flush(peer->server); /* Some pushes may have been refused at once. */
+    tide_push_server_flush(peer->server); /* Some pushes may have been refused at once. */
     if (err == TIDE_END)
         return;
     tide_log(TIDE_LOG_WARN, "remote", "rejected pushes from another process", "error=%s",
@@ -256,7 +256,7 @@ static void on_drained(void *context, struct tide_rpc_stream *stream)
     (void)stream;
     pthread_mutex_lock(&peer->lock);
     peer->sending = false;
-    send_answers_locked(peer);
+    send_responses_locked(peer);
     pthread_mutex_unlock(&peer->lock);
 }
 
@@ -277,7 +277,7 @@ static const struct tide_rpc_stream_handler handler = {
 static void *on_open(void *context, struct tide_rpc_stream *stream,
                      const struct tide_rpc_stream_handler **out)
 {
-    struct tide_remote_push_server *server = context;
+    struct tide_push_server *server = context;
     struct peer *peer = tide_mem_new(sizeof(*peer));
 
     if (peer == NULL)
@@ -292,13 +292,12 @@ static void *on_open(void *context, struct tide_rpc_stream *stream,
     return peer;
 }
 
-enum tide_err tide_remote_push_serve(struct tide_rpc_server *server, struct tide_cluster_view *view,
-                                     const struct tide_push_sink *sink,
-                                     struct tide_remote_push_server **out)
+enum tide_err tide_push_serve(struct tide_rpc_server *server, struct tide_cluster_view *view,
+                              const struct tide_push_sink *sink, struct tide_push_server **out)
 {
-    struct tide_remote_push_server *push = tide_mem_new(sizeof(*push));
+    struct tide_push_server *push = tide_mem_new(sizeof(*push));
     struct tide_rpc_streaming streaming = {
-        .method = "/tide.Push/Stream", .open = on_open, .context = push, .direct = true};
+        .method = "/tide.Push/Stream", .open = on_open, .context = push, .tcp = true};
     enum tide_err err;
 
     if (push == NULL)
@@ -307,21 +306,21 @@ enum tide_err tide_remote_push_serve(struct tide_rpc_server *server, struct tide
     push->view = view;
     pthread_mutex_init(&push->lock, NULL);
     pthread_cond_init(&push->idle, NULL);
-    tide_metrics_register("tide_remote_push");
+    tide_metrics_register("tide_shardrpc_push");
     err = tide_rpc_server_streaming(server, &streaming);
     if (err != TIDE_OK) {
-        tide_remote_push_server_free(push);
+        tide_push_server_free(push);
         return err;
     }
     *out = push;
     return TIDE_OK;
 }
 
-void tide_remote_push_server_free(struct tide_remote_push_server *server)
+void tide_push_server_free(struct tide_push_server *server)
 {
     if (server == NULL)
         return;
-    tide_remote_push_server_flush(server); /* Peers in the list are not freed. */
+    tide_push_server_flush(server); /* Peers in the list are not freed. */
     pthread_mutex_lock(&server->lock);
     while (server->peers > 0) /* The sink answers all their pushes. */
         pthread_cond_wait(&server->idle, &server->lock);

@@ -7,10 +7,10 @@
 
 #define WIRE_VERSION 1
 /* This byte in place of the version marks a frame that is compressed as an LZ4 block. */
-#define WIRE_PACKED 2
+#define WIRE_COMPRESSED 2
 
 /* This byte says what follows in an answer. */
-enum { ANSWER_STORED = 0, ANSWER_DETAILS = 1, ANSWER_FAILED = 2, ANSWER_PLACE = 3 };
+enum { RESPONSE_STORED = 0, RESPONSE_DETAILS = 1, RESPONSE_FAILED = 2, RESPONSE_PLACE = 3 };
 
 /* ---- Frames ---- */
 
@@ -26,14 +26,14 @@ void tide__push_frame_add(struct tide_buf *frame, uint32_t shard, struct tide_sl
     tide_buf_bytes(frame, push);
 }
 
-void tide__push_frame_pack(struct tide_buf *frame)
+void tide__push_frame_compress(struct tide_buf *frame)
 {
-    tide__wire_pack(frame, WIRE_PACKED);
+    tide__compress(frame, WIRE_COMPRESSED);
 }
 
-enum tide_err tide__push_frame_unpack(struct tide_buf *frame)
+enum tide_err tide__push_frame_decompress(struct tide_buf *frame)
 {
-    return tide__wire_unpack(frame, WIRE_PACKED);
+    return tide__decompress(frame, WIRE_COMPRESSED);
 }
 
 static enum tide_err read_version(struct tide_reader *r)
@@ -85,42 +85,42 @@ static void add_details(struct tide_buf *out, const struct tide_push_result *res
     for (uint32_t i = 0; i < result->reject_count; i++) {
         TIDE_ASSERT(result->rejects[i].index >= before);
         tide_buf_uvarint(out, result->rejects[i].index - before);
-        tide__wire_err_add(out, result->rejects[i].why);
+        tide__error_code_append(out, result->rejects[i].why);
         before = result->rejects[i].index;
     }
     tide_buf_uvarint(out, result->exemplar_reject_count);
 }
 
-void tide__push_answer_add(struct tide_buf *message, uint64_t *last_id, uint64_t id,
-                           const struct tide_push_result *result)
+void tide__push_response_add(struct tide_buf *message, uint64_t *last_id, uint64_t id,
+                             const struct tide_push_result *result)
 {
     if (message->len == 0)
         tide_buf_byte(message, WIRE_VERSION);
     tide_buf_varint(message, (int64_t)(id - *last_id));
     *last_id = id;
     if (result->index != 0) {
-        tide_buf_byte(message, ANSWER_PLACE);
+        tide_buf_byte(message, RESPONSE_PLACE);
         tide_buf_uvarint(message, result->index);
     }
     if (result->err != TIDE_OK) {
-        tide_buf_byte(message, ANSWER_FAILED);
-        tide__wire_err_add(message, result->err);
+        tide_buf_byte(message, RESPONSE_FAILED);
+        tide__error_code_append(message, result->err);
     } else if (result->new_ref_count == 0 && result->reject_count == 0 &&
                result->exemplar_reject_count == 0) {
-        tide_buf_byte(message, ANSWER_STORED);
+        tide_buf_byte(message, RESPONSE_STORED);
     } else {
-        tide_buf_byte(message, ANSWER_DETAILS);
+        tide_buf_byte(message, RESPONSE_DETAILS);
         add_details(message, result);
     }
 }
 
-enum tide_err tide__push_answers_open(struct tide_slice bytes, struct tide__push_answers *out)
+enum tide_err tide__push_responses_open(struct tide_slice bytes, struct tide__push_responses *out)
 {
-    struct tide__push_answers answers = {.rest = tide_reader(bytes)};
-    enum tide_err err = read_version(&answers.rest);
+    struct tide__push_responses responses = {.rest = tide_reader(bytes)};
+    enum tide_err err = read_version(&responses.rest);
 
     if (err == TIDE_OK)
-        *out = answers;
+        *out = responses;
     return err;
 }
 
@@ -174,18 +174,19 @@ static enum tide_err read_rejects(struct tide_reader *r, struct tide_arena *aren
             return TIDE_ERR_CORRUPT;
         index += gap;
         rejects[i].index = (uint32_t)index;
-        rejects[i].why = tide__wire_err_get(r);
+        rejects[i].why = tide__error_code_read(r);
     }
     out->rejects = rejects;
     out->reject_count = (uint32_t)count;
     return tide_get_ok(r);
 }
 
-enum tide_err tide__push_answers_next(struct tide__push_answers *answers, struct tide_arena *arena,
-                                      uint64_t *id, struct tide_push_result *out)
+enum tide_err tide__push_responses_next(struct tide__push_responses *responses,
+                                        struct tide_arena *arena, uint64_t *id,
+                                        struct tide_push_result *out)
 {
     struct tide_push_result result = {.err = TIDE_OK};
-    struct tide_reader *r = &answers->rest;
+    struct tide_reader *r = &responses->rest;
     int64_t step;
     uint8_t kind;
     enum tide_err err = TIDE_OK;
@@ -193,36 +194,36 @@ enum tide_err tide__push_answers_next(struct tide__push_answers *answers, struct
     if (r->rest.len == 0)
         return TIDE_END;
     step = tide_get_varint(r);
-    kind = tide_get_kind(r, ANSWER_PLACE);
-    if (kind == ANSWER_PLACE) {
+    kind = tide_get_kind(r, RESPONSE_PLACE);
+    if (kind == RESPONSE_PLACE) {
         result.index = tide_get_uvarint(r);
-        kind = tide_get_kind(r, ANSWER_FAILED);
+        kind = tide_get_kind(r, RESPONSE_FAILED);
     }
     switch (kind) {
-    case ANSWER_STORED:
+    case RESPONSE_STORED:
         break;
-    case ANSWER_DETAILS:
+    case RESPONSE_DETAILS:
         err = read_new_refs(r, arena, &result);
         if (err == TIDE_OK)
             err = read_rejects(r, arena, &result);
         result.exemplar_reject_count = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
         break;
     default:
-        result.err = tide__wire_err_get(r);
+        result.err = tide__error_code_read(r);
     }
     if (err == TIDE_OK)
         err = tide_get_ok(r);
     if (err != TIDE_OK)
         return err;
-    answers->last_id += (uint64_t)step;
-    *id = answers->last_id;
+    responses->last_id += (uint64_t)step;
+    *id = responses->last_id;
     *out = result;
     return TIDE_OK;
 }
 
 /* ---- Verdicts ---- */
 
-bool tide__push_goes_again(enum tide_err err, int64_t full_ms)
+bool tide__push_is_retryable(enum tide_err err, int64_t full_ms)
 {
     switch (err) {
     case TIDE_ERR_NOT_LEADER:
@@ -238,7 +239,7 @@ bool tide__push_goes_again(enum tide_err err, int64_t full_ms)
     }
 }
 
-int64_t tide__push_pause_ms(uint32_t failures)
+int64_t tide__retry_delay_ms(uint32_t failures)
 {
     /* From 20 ms up to 100 ms, since an election takes some hundred milliseconds. */
     return failures > 4 ? 100 : 20 * (int64_t)(failures == 0 ? 1 : failures);

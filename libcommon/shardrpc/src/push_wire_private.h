@@ -11,10 +11,10 @@ void tide__push_frame_begin(struct tide_buf *frame, uint64_t first_id);
 void tide__push_frame_add(struct tide_buf *frame, uint32_t shard, struct tide_slice push);
 
 /* Compresses a complete frame, if that makes it smaller. */
-void tide__push_frame_pack(struct tide_buf *frame);
+void tide__push_frame_compress(struct tide_buf *frame);
 /* Decompresses a frame. One that is not compressed does not change. Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__push_frame_unpack(struct tide_buf *frame);
+TIDE_CHECK_RESULT enum tide_err tide__push_frame_decompress(struct tide_buf *frame);
 
 struct tide__push_frame_item {
     uint64_t id;
@@ -37,20 +37,20 @@ TIDE_CHECK_RESULT enum tide_err tide__push_frame_next(struct tide__push_frame *f
 
 /* Appends one answer to a message, which may be empty. The caller keeps *last_id, and sets it to 0
  * before each message. */
-void tide__push_answer_add(struct tide_buf *message, uint64_t *last_id, uint64_t id,
-                           const struct tide_push_result *result);
+void tide__push_response_add(struct tide_buf *message, uint64_t *last_id, uint64_t id,
+                             const struct tide_push_result *result);
 
-struct tide__push_answers {
+struct tide__push_responses {
     struct tide_reader rest;
     uint64_t last_id;
 };
-TIDE_CHECK_RESULT enum tide_err tide__push_answers_open(struct tide_slice bytes,
-                                                        struct tide__push_answers *out);
+TIDE_CHECK_RESULT enum tide_err tide__push_responses_open(struct tide_slice bytes,
+                                                          struct tide__push_responses *out);
 /* Gets the next answer. Arrays of *out are in arena. Returns TIDE_END after the last one. Errors:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__push_answers_next(struct tide__push_answers *answers,
-                                                        struct tide_arena *arena, uint64_t *id,
-                                                        struct tide_push_result *out);
+TIDE_CHECK_RESULT enum tide_err tide__push_responses_next(struct tide__push_responses *responses,
+                                                          struct tide_arena *arena, uint64_t *id,
+                                                          struct tide_push_result *out);
 
 /* ---- What an answer means for its push ---- */
 
@@ -60,8 +60,8 @@ TIDE_CHECK_RESULT enum tide_err tide__push_answers_next(struct tide__push_answer
 
 /* Returns whether a push that was answered with err is sent again. full_ms: for how long its
  * leader's disk has been full; 0: this is the first answer that says so. */
-bool tide__push_goes_again(enum tide_err err, int64_t full_ms);
+bool tide__push_is_retryable(enum tide_err err, int64_t full_ms);
 /* Returns how long a shard waits before it is tried again, after this many failures in a row. */
-int64_t tide__push_pause_ms(uint32_t failures);
+int64_t tide__retry_delay_ms(uint32_t failures);
 
 #endif

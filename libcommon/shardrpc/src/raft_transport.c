@@ -28,16 +28,16 @@
 #define CLOCK_MS 1000
 #define CLOCK_OLD_MS 10000
 
-TIDE_COUNTER(frames_sent, "tide_remote_raft_frames_sent_total", "",
+TIDE_COUNTER(frames_sent, "tide_replication_frames_sent_total", "",
              "Raft frames handed to streams of other nodes.");
-TIDE_COUNTER(messages_sent, "tide_remote_raft_messages_sent_total", "",
+TIDE_COUNTER(messages_sent, "tide_replication_messages_sent_total", "",
              "Messages in which Raft frames were sent.");
-TIDE_COUNTER(frames_dropped, "tide_remote_raft_frames_dropped_total", "",
+TIDE_COUNTER(frames_dropped, "tide_replication_frames_dropped_total", "",
              "Raft frames that were dropped: their node could not be reached, or did not keep up.");
-TIDE_COUNTER(frames_received, "tide_remote_raft_frames_received_total", "",
+TIDE_COUNTER(frames_received, "tide_replication_frames_received_total", "",
              "Raft frames taken from other nodes.");
 TIDE_COUNTER(
-    refused, "tide_remote_raft_streams_refused_total", "",
+    refused, "tide_replication_streams_refused_total", "",
     "Refused streams of Raft frames: from another cluster, for another node, or unreadable.");
 
 struct batch {
@@ -49,7 +49,7 @@ struct batch {
 /* A node that frames are sent to. Lives as long as peers. */
 struct peer {
     struct peer *next;
-    struct tide_remote_peers *peers;
+    struct tide_raft_rpc *peers;
     uint32_t node;
 
     pthread_mutex_t lock; /* Guards what follows; then the stream's own lock. */
@@ -62,11 +62,11 @@ struct peer {
     int64_t clock_offset_ms; /* The node's wall clock, less our monotonic one. */
 };
 
-struct tide_remote_peers {
+struct tide_raft_rpc {
     struct tide_rpc_channels *channels; /* Used for frames only, so that heartbeats never wait
                                            behind pushes or queries. */
     struct tide_cluster_view *view;
-    tide_remote_receive receive;
+    tide_raft_rpc_receive_func receive;
     void *context;
     atomic_uint_fast32_t node; /* This node; 0: not known yet. Relaxed: it orders nothing else. */
 
@@ -108,7 +108,7 @@ static bool gather_locked(struct peer *peer, struct tide_slice frame)
         peer->last = batch;
     }
     before = batch->bytes.len;
-    tide__peers_frame_add(&batch->bytes, frame);
+    tide__raft_wire_frame_add(&batch->bytes, frame);
     batch->frames++;
     peer->queued += batch->bytes.len - before;
     return true;
@@ -120,7 +120,7 @@ static void clock_add_locked(struct peer *peer, struct tide_buf *message)
 
     if (peer->clock_sent_ms != 0 && now - peer->clock_sent_ms < CLOCK_MS)
         return;
-    tide__peers_clock_add(message, tide_clock_wall_ms());
+    tide__raft_wire_clock_add(message, tide_clock_wall_ms());
     peer->clock_sent_ms = now;
 }
 
@@ -143,7 +143,7 @@ static void next_batch(void *context, struct tide_buf *out)
     *out = batch->bytes;
     tide_mem_free(batch);
     clock_add_locked(peer, out);
-    tide__peers_message_pack(out);
+    tide__raft_wire_compress(out);
 }
 
 static enum tide_err refuse_message(void *context, struct tide_buf *message)
@@ -160,10 +160,10 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     drop_all_locked(context);
 }
 
-static struct tide_rpc_channel *say_hello(void *context, struct tide_buf *hello)
+static struct tide_rpc_channel *send_hello(void *context, struct tide_buf *hello)
 {
     const struct peer *peer = context;
-    struct tide_remote_peers *peers = peer->peers;
+    struct tide_raft_rpc *peers = peer->peers;
     const uint32_t from = (uint32_t)atomic_load_explicit(&peers->node, memory_order_relaxed);
     char address[TIDE_CLUSTER_ADDRESS_BYTES];
 
@@ -174,15 +174,15 @@ static struct tide_rpc_channel *say_hello(void *context, struct tide_buf *hello)
 }
 
 static const struct tide_rpc_link_owner link_owner = {.method = METHOD,
-                                                      .direct = true,
-                                                      .open = say_hello,
+                                                      .tcp = true,
+                                                      .open = send_hello,
                                                       .next = next_batch,
                                                       .message = refuse_message,
                                                       .closed = on_closed};
 
 /* ---- Sending ---- */
 
-static struct peer *peer_of(struct tide_remote_peers *peers, uint32_t node, bool make)
+static struct peer *peer_of(struct tide_raft_rpc *peers, uint32_t node, bool make)
 {
     struct peer *peer;
 
@@ -222,14 +222,14 @@ static void send_frame(void *context, uint32_t node, struct tide_buf *frame)
 
 /* ---- The server's side ---- */
 
-struct visitor {
-    struct tide_remote_peers *peers;
+struct inbound {
+    struct tide_raft_rpc *peers;
     uint32_t from; /* 0: it has not said hello yet. */
 };
 
 /* A node that was away has connected to us, so connect to it at once. It would stand for election
  * if its first heartbeat had to wait for the next attempt. */
-static void node_is_there(struct tide_remote_peers *peers, uint32_t node)
+static void node_is_there(struct tide_raft_rpc *peers, uint32_t node)
 {
     struct peer *peer = peer_of(peers, node, false);
 
@@ -240,10 +240,10 @@ static void node_is_there(struct tide_remote_peers *peers, uint32_t node)
     pthread_mutex_unlock(&peer->lock);
 }
 
-static enum tide_err welcome(struct visitor *visitor, struct tide_slice message,
-                             struct tide_diag *diag)
+static enum tide_err accept_hello(struct inbound *inbound, struct tide_slice message,
+                                  struct tide_diag *diag)
 {
-    struct tide_remote_peers *peers = visitor->peers;
+    struct tide_raft_rpc *peers = inbound->peers;
     const uint32_t us = (uint32_t)atomic_load_explicit(&peers->node, memory_order_relaxed);
     const struct tide_cluster_map *map;
     const struct tide_cluster_node *node;
@@ -267,13 +267,13 @@ static enum tide_err welcome(struct visitor *visitor, struct tide_slice message,
             tide_diag_err(diag, TIDE_ERR_INVALID, "node %u cannot be a peer of %u", hello.from, us);
     tide_cluster_view_release(peers->view, map);
     if (err == TIDE_OK)
-        visitor->from = hello.from;
+        inbound->from = hello.from;
     return err;
 }
 
-static void take_clock(const struct visitor *visitor, int64_t clock_ms)
+static void take_clock(const struct inbound *inbound, int64_t clock_ms)
 {
-    struct peer *peer = peer_of(visitor->peers, visitor->from, true);
+    struct peer *peer = peer_of(inbound->peers, inbound->from, true);
     const int64_t now = tide_clock_mono_ms();
 
     if (peer == NULL)
@@ -284,28 +284,28 @@ static void take_clock(const struct visitor *visitor, int64_t clock_ms)
     pthread_mutex_unlock(&peer->lock);
 }
 
-static enum tide_err take_frames(const struct visitor *visitor, struct tide_buf *message)
+static enum tide_err take_frames(const struct inbound *inbound, struct tide_buf *message)
 {
-    const struct tide_remote_peers *peers = visitor->peers;
+    const struct tide_raft_rpc *peers = inbound->peers;
     struct tide_reader reader;
     struct tide_slice frame;
-    enum tide_err err = tide__peers_message_unpack(message);
+    enum tide_err err = tide__raft_wire_decompress(message);
 
     if (err != TIDE_OK)
         return err;
     reader = tide_reader(tide_buf_view(message));
-    while ((err = tide__peers_frame_next(&reader, &frame)) == TIDE_OK) {
+    while ((err = tide__raft_wire_frame_next(&reader, &frame)) == TIDE_OK) {
         struct tide_buf copy = {0};
         int64_t clock_ms;
 
-        if (tide__peers_clock_read(frame, &clock_ms)) {
-            take_clock(visitor, clock_ms);
+        if (tide__raft_wire_clock_read(frame, &clock_ms)) {
+            take_clock(inbound, clock_ms);
             continue;
         }
         tide_buf_slice(&copy, frame);
         tide_metric_add(&frames_received, 1);
         if (tide_buf_ok(&copy) == TIDE_OK)
-            peers->receive(peers->context, visitor->from, &copy);
+            peers->receive(peers->context, inbound->from, &copy);
         tide_buf_deinit(&copy);
     }
     return err == TIDE_END ? TIDE_OK : err;
@@ -313,18 +313,18 @@ static enum tide_err take_frames(const struct visitor *visitor, struct tide_buf 
 
 static void server_message(void *context, struct tide_rpc_stream *stream, struct tide_buf *message)
 {
-    struct visitor *visitor = context;
+    struct inbound *inbound = context;
     struct tide_diag diag = {0};
     enum tide_err err;
 
-    if (visitor->from != 0) {
-        err = take_frames(visitor, message);
+    if (inbound->from != 0) {
+        err = take_frames(inbound, message);
         if (err != TIDE_OK)
             tide_diag_set(&diag, "cannot read the Raft frames");
     } else {
-        err = welcome(visitor, tide_buf_view(message), &diag);
+        err = accept_hello(inbound, tide_buf_view(message), &diag);
         if (err == TIDE_OK)
-            node_is_there(visitor->peers, visitor->from);
+            node_is_there(inbound->peers, inbound->from);
     }
     if (err == TIDE_OK)
         return;
@@ -353,28 +353,28 @@ static void *server_open(void *context, struct tide_rpc_stream *stream,
 {
     static const struct tide_rpc_stream_handler server_handler = {
         .message = server_message, .end = server_end, .closed = server_closed};
-    struct visitor *visitor = tide_mem_new(sizeof(*visitor));
+    struct inbound *inbound = tide_mem_new(sizeof(*inbound));
 
     (void)stream;
-    if (visitor == NULL)
+    if (inbound == NULL)
         return NULL;
-    visitor->peers = context;
+    inbound->peers = context;
     *handler = &server_handler;
-    return visitor;
+    return inbound;
 }
 
 /* ---- From the outside ---- */
 
-enum tide_err tide_remote_peers_new(struct tide_rpc_env *env, struct tide_cluster_view *view,
-                                    tide_remote_receive receive, void *context,
-                                    struct tide_remote_peers **out)
+enum tide_err tide_raft_rpc_new(struct tide_rpc_env *env, struct tide_cluster_view *view,
+                                tide_raft_rpc_receive_func receive, void *context,
+                                struct tide_raft_rpc **out)
 {
-    struct tide_remote_peers *peers = tide_mem_new(sizeof(*peers));
+    struct tide_raft_rpc *peers = tide_mem_new(sizeof(*peers));
     enum tide_err err;
 
     if (peers == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide_metrics_register("tide_remote_raft_");
+    tide_metrics_register("tide_replication_");
     err = tide_rpc_channels_new(env, &peers->channels);
     if (err != TIDE_OK) {
         tide_mem_free(peers);
@@ -388,24 +388,22 @@ enum tide_err tide_remote_peers_new(struct tide_rpc_env *env, struct tide_cluste
     return TIDE_OK;
 }
 
-enum tide_err tide_remote_peers_serve(struct tide_rpc_server *server,
-                                      struct tide_remote_peers *peers)
+enum tide_err tide_raft_rpc_serve(struct tide_rpc_server *server, struct tide_raft_rpc *peers)
 {
     const struct tide_rpc_streaming streaming = {
-        .method = METHOD, .open = server_open, .context = peers, .direct = true};
+        .method = METHOD, .open = server_open, .context = peers, .tcp = true};
 
     return tide_rpc_server_streaming(server, &streaming);
 }
 
-struct tide_raft_transport tide_remote_peers_transport(struct tide_remote_peers *peers,
-                                                       uint32_t node)
+struct tide_raft_transport tide_raft_rpc_transport(struct tide_raft_rpc *peers, uint32_t node)
 {
     TIDE_ASSERT(node != 0);
     atomic_store_explicit(&peers->node, node, memory_order_relaxed);
     return (struct tide_raft_transport){.context = peers, .send = send_frame};
 }
 
-bool tide_remote_peers_clock(struct tide_remote_peers *peers, uint32_t node, int64_t *clock_ms)
+bool tide_raft_rpc_clock(struct tide_raft_rpc *peers, uint32_t node, int64_t *clock_ms)
 {
     const int64_t now = tide_clock_mono_ms();
     struct peer *peer = peer_of(peers, node, false);
@@ -420,7 +418,7 @@ bool tide_remote_peers_clock(struct tide_remote_peers *peers, uint32_t node, int
     return known;
 }
 
-void tide_remote_peers_free(struct tide_remote_peers *peers)
+void tide_raft_rpc_free(struct tide_raft_rpc *peers)
 {
     if (peers == NULL)
         return;

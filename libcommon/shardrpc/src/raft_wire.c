@@ -4,15 +4,15 @@
 
 /* First byte of a compressed message. Other messages begin with the length of a frame, which is
  * never 0. */
-#define PACKED 0
+#define COMPRESSED 0
 #define CLOCK_MAGIC "TRC"
 
-void tide__peers_frame_add(struct tide_buf *message, struct tide_slice frame)
+void tide__raft_wire_frame_add(struct tide_buf *message, struct tide_slice frame)
 {
     tide_buf_bytes(message, frame);
 }
 
-enum tide_err tide__peers_frame_next(struct tide_reader *message, struct tide_slice *frame)
+enum tide_err tide__raft_wire_frame_next(struct tide_reader *message, struct tide_slice *frame)
 {
     if (message->rest.len == 0)
         return TIDE_END;
@@ -20,14 +20,14 @@ enum tide_err tide__peers_frame_next(struct tide_reader *message, struct tide_sl
     return tide_get_ok(message);
 }
 
-void tide__peers_clock_add(struct tide_buf *message, int64_t clock_ms)
+void tide__raft_wire_clock_add(struct tide_buf *message, int64_t clock_ms)
 {
     tide_buf_uvarint(message, sizeof(CLOCK_MAGIC) - 1 + sizeof(uint64_t));
     tide_buf_slice(message, TIDE_SLICE(CLOCK_MAGIC));
     tide_buf_u64(message, (uint64_t)clock_ms);
 }
 
-bool tide__peers_clock_read(struct tide_slice frame, int64_t *clock_ms)
+bool tide__raft_wire_clock_read(struct tide_slice frame, int64_t *clock_ms)
 {
     struct tide_reader r = tide_reader(frame);
     const struct tide_slice magic = tide_get_slice(&r, sizeof(CLOCK_MAGIC) - 1);
@@ -39,12 +39,12 @@ bool tide__peers_clock_read(struct tide_slice frame, int64_t *clock_ms)
     return true;
 }
 
-void tide__peers_message_pack(struct tide_buf *message)
+void tide__raft_wire_compress(struct tide_buf *message)
 {
-    tide__wire_pack(message, PACKED);
+    tide__compress(message, COMPRESSED);
 }
 
-enum tide_err tide__peers_message_unpack(struct tide_buf *message)
+enum tide_err tide__raft_wire_decompress(struct tide_buf *message)
 {
-    return tide__wire_unpack(message, PACKED);
+    return tide__decompress(message, COMPRESSED);
 }

@@ -5,19 +5,19 @@
 #include "tide/base/slice.h"
 
 /* Appends a frame to a message. */
-void tide__peers_frame_add(struct tide_buf *message, struct tide_slice frame);
+void tide__raft_wire_frame_add(struct tide_buf *message, struct tide_slice frame);
 /* Gets the next frame, which borrows from the message. Returns TIDE_END after the last one. Errors:
  * TIDE_ERR_CORRUPT. */
-TIDE_CHECK_RESULT enum tide_err tide__peers_frame_next(struct tide_reader *message,
-                                                       struct tide_slice *frame);
+TIDE_CHECK_RESULT enum tide_err tide__raft_wire_frame_next(struct tide_reader *message,
+                                                           struct tide_slice *frame);
 /* Appends the sender's wall clock as a frame that no Raft frame can look like. */
-void tide__peers_clock_add(struct tide_buf *message, int64_t clock_ms);
+void tide__raft_wire_clock_add(struct tide_buf *message, int64_t clock_ms);
 /* Returns whether the frame has a clock, and gets it. */
-bool tide__peers_clock_read(struct tide_slice frame, int64_t *clock_ms);
+bool tide__raft_wire_clock_read(struct tide_slice frame, int64_t *clock_ms);
 /* Compresses a complete message, if that makes it smaller. */
-void tide__peers_message_pack(struct tide_buf *message);
+void tide__raft_wire_compress(struct tide_buf *message);
 /* Decompresses a message. One that is not compressed does not change. Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__peers_message_unpack(struct tide_buf *message);
+TIDE_CHECK_RESULT enum tide_err tide__raft_wire_decompress(struct tide_buf *message);
 
 #endif

@@ -56,7 +56,7 @@ void tide__read_session_leave(struct tide__read_session *session)
 
 void tide__read_session_wait_locked(struct tide__read_session *session)
 {
-    tide_cond_wait_ms(&session->moved, &session->lock, TIDE__READ_LOOK_MS);
+    tide_cond_wait_ms(&session->moved, &session->lock, TIDE__READ_POLL_MS);
 }
 
 /* ---- Messages ---- */
@@ -164,20 +164,20 @@ static enum tide_err on_batch_locked(struct tide__read_call *call,
 {
     const struct tide_slice bytes = {message->bytes.ptr + 1, message->bytes.len - 1};
     struct tide__read_piece *piece = call->pieces;
-    struct tide__read_samples answer;
-    enum tide_err err = tide__read_samples_open(bytes, &answer);
+    struct tide__read_samples response;
+    enum tide_err err = tide__read_samples_open(bytes, &response);
 
-    while (err == TIDE_OK && piece != NULL && piece->range.id != answer.id)
+    while (err == TIDE_OK && piece != NULL && piece->range.id != response.id)
         piece = piece->next;
-    if (err == TIDE_OK && (piece == NULL || answer.series_count > piece->range.count))
+    if (err == TIDE_OK && (piece == NULL || response.series_count > piece->range.count))
         err = TIDE_ERR_CORRUPT;
     if (err != TIDE_OK) {
         tide__read_messages_free(message);
         return err;
     }
     message_add(&piece->first, &piece->last, message);
-    piece->range.first += answer.series_count;
-    piece->range.count -= answer.series_count;
+    piece->range.first += response.series_count;
+    piece->range.count -= response.series_count;
     if (piece->range.count > 0)
         err = send_range(call, &piece->range);
     if (err != TIDE_OK || piece->range.count == 0)
@@ -284,7 +284,7 @@ static void probed(void *context, enum tide_err err, const char *detail, struct 
     pthread_mutex_lock(&call->session->lock);
     /* Any answer shows that it is alive. Old versions do not know the method. */
     if ((err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_UNAVAILABLE) && call->first == NULL) {
-        call->given_up = true;
+        call->is_abandoned = true;
         pthread_cond_broadcast(&call->session->moved);
     }
     call_unlock_unref(call);
@@ -320,8 +320,9 @@ static int64_t timeout_of(const struct tide_query_limits *limits)
 
 enum tide_err tide__read_call_open(struct tide__read_session *session,
                                    struct tide_rpc_channel *channel, uint32_t node,
-                                   const struct tide_question *question,
-                                   struct tide__read_terms terms, struct tide__read_call **out)
+                                   const struct tide_source_request *question,
+                                   struct tide__read_call_options call_options,
+                                   struct tide__read_call **out)
 {
     const size_t shards_bytes = question->select.shard_count * sizeof(uint32_t);
     const int64_t timeout_ms = timeout_of(session->limits);
@@ -334,8 +335,8 @@ enum tide_err tide__read_call_open(struct tide__read_session *session,
     call->shards = tide_mem_alloc(shards_bytes);
     if (call->shards != NULL) {
         memcpy(call->shards, question->select.shards, shards_bytes);
-        terms.timeout_ms = (uint64_t)timeout_ms;
-        err = tide__read_request_write(question, session->limits, &terms, &message);
+        call_options.timeout_ms = (uint64_t)timeout_ms;
+        err = tide__read_request_write(question, session->limits, &call_options, &message);
     }
     call->shard_count = question->select.shard_count;
     call->session = session;
@@ -346,7 +347,7 @@ enum tide_err tide__read_call_open(struct tide__read_session *session,
     pthread_mutex_lock(&session->lock);
     if (err == TIDE_OK)
         err = tide_rpc_stream_open(channel, "/tide.Read/Stream", timeout_ms, &handler, call,
-                                   &message, question->ask != TIDE_ASK_SERIES, &call->stream);
+                                   &message, question->kind != TIDE_REQUEST_SERIES, &call->stream);
     if (err == TIDE_OK)
         session->refs++;
     pthread_mutex_unlock(&session->lock);

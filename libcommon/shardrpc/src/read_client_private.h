@@ -11,7 +11,7 @@
 #include <pthread.h>
 
 /* A waiting thread wakes this often to check the deadline and whether the query was canceled. */
-#define TIDE__READ_LOOK_MS 20
+#define TIDE__READ_POLL_MS 20
 
 /* ---- One node ---- */
 
@@ -25,7 +25,7 @@ struct tide__read_session {
 };
 struct tide__read_session *tide__read_session_new(struct tide_query_limits *limits);
 void tide__read_session_leave(struct tide__read_session *session);
-/* Waits for moved, at most TIDE__READ_LOOK_MS. The caller holds the lock. */
+/* Waits for moved, at most TIDE__READ_POLL_MS. The caller holds the lock. */
 void tide__read_session_wait_locked(struct tide__read_session *session);
 
 struct tide__read_message {
@@ -53,13 +53,13 @@ struct tide__read_call {
     uint32_t node;
     uint32_t *shards; /* In rising order. */
     size_t shard_count;
-    bool selected;  /* All label sets have come. */
-    bool over;      /* The stream was closed. */
-    bool given_up;  /* We asked other nodes for its shards. */
-    bool has_voted; /* It has not proven that it leads its shards; the votes of all nodes may. */
-    struct tide__read_call *first_try; /* A slow call for whose shards this one asks, too. */
-    bool has_second;                   /* Other calls ask for its shards, too. */
-    bool loses;                        /* The other side has answered. */
+    bool selected;     /* All label sets have come. */
+    bool over;         /* The stream was closed. */
+    bool is_abandoned; /* We asked other nodes for its shards. */
+    bool has_voted;    /* It has not proven that it leads its shards; the votes of all nodes may. */
+    struct tide__read_call *primary; /* A slow call for whose shards this one asks, too. */
+    bool is_hedged;                  /* Other calls ask for its shards, too. */
+    bool loses;                      /* The other side has answered. */
     enum tide_err err;
     char detail[256];
     uint64_t bytes; /* Charged to the query: for the messages, later for the table. */
@@ -77,8 +77,8 @@ struct tide__read_call {
  * TIDE_ERR_UNAVAILABLE. */
 TIDE_CHECK_RESULT enum tide_err
 tide__read_call_open(struct tide__read_session *session, struct tide_rpc_channel *channel,
-                     uint32_t node, const struct tide_question *question,
-                     struct tide__read_terms terms, struct tide__read_call **out);
+                     uint32_t node, const struct tide_source_request *question,
+                     struct tide__read_call_options call_options, struct tide__read_call **out);
 /* Gives the call up unless the node soon says that it is alive. Does nothing if it was asked less
  * than a second ago. The caller holds the session's lock. */
 void tide__read_call_probe_locked(struct tide__read_call *call);
@@ -97,7 +97,7 @@ void tide__read_piece_drop_locked(struct tide__read_piece *piece);
 /* ---- Votes (read_votes.c) ---- */
 
 struct tide__read_votes {
-    struct tide_raft_vote *list;
+    struct tide_raft_read_vote *list;
     size_t count, capacity;
 };
 /* Returns whether a majority of the voters of a shard are on these nodes. */
@@ -117,17 +117,17 @@ bool tide__read_votes_prove(const struct tide__read_votes *votes,
  * answer for a shard, another one is asked before the caller gets an error. */
 struct tide__read_local {
     struct tide_query_limits limits;
-    struct tide_series_set *set; /* TIDE_ASK_SERIES only. */
+    struct tide_series_set *set; /* TIDE_REQUEST_SERIES only. */
     uint32_t *shards;
     size_t shard_count;
     struct tide__read_local *next;
 };
 
-struct tide__read_fan {
-    const struct tide_remote_source_options *options;
-    const struct tide_question *question; /* select.shards NULL: all. */
+struct tide__read_fanout {
+    const struct tide_cluster_source_options *options;
+    const struct tide_source_request *question; /* select.shards NULL: all. */
     struct tide_query_limits *limits;
-    struct tide_answer_sink sink; /* Unused for TIDE_ASK_SERIES. */
+    struct tide_response_sink sink; /* Unused for TIDE_REQUEST_SERIES. */
     struct tide_diag *diag;
     uint64_t given; /* Answers that the sink has got. */
     bool stopped;   /* It has had enough. */
@@ -142,14 +142,14 @@ struct tide__read_fan {
  * answers are handed on only after its stream has ended well: if it broke in the middle, the next
  * leader gives all answers again, and some would count twice. The caller calls deinit in any case.
  */
-TIDE_CHECK_RESULT enum tide_err tide__read_fan_run(struct tide__read_fan *fan);
-void tide__read_fan_deinit(struct tide__read_fan *fan);
+TIDE_CHECK_RESULT enum tide_err tide__read_fanout_run(struct tide__read_fanout *fan);
+void tide__read_fanout_deinit(struct tide__read_fanout *fan);
 
 /* ---- The selection ---- */
 
 /* Makes a set of the series that were selected, and takes over what fan holds. Errors:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
-TIDE_CHECK_RESULT enum tide_err tide__read_set_new(struct tide__read_fan *fan,
+TIDE_CHECK_RESULT enum tide_err tide__read_set_new(struct tide__read_fanout *fan,
                                                    struct tide_series_set **out);
 
 #endif

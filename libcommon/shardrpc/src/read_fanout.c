@@ -23,13 +23,13 @@
  * Others answer for one that is not. */
 #define PROBE_MS 50
 
-TIDE_COUNTER(calls_sent, "tide_remote_reads_sent_total", "",
+TIDE_COUNTER(calls_sent, "tide_shardrpc_reads_sent_total", "",
              "Selections and other reads sent to other processes.");
-TIDE_COUNTER(shards_retried, "tide_remote_read_shards_retried_total", "",
+TIDE_COUNTER(shards_retried, "tide_shardrpc_read_shards_retried_total", "",
              "Shards that had to be asked for again: there was no leader, another leader or a "
              "broken connection.");
 
-static struct tide__read_wanted *wanted_of(struct tide__read_round *round, uint32_t shard)
+static struct tide__read_shard *wanted_of(struct tide__read_round *round, uint32_t shard)
 {
     size_t low = 0, high = round->wanted_count;
 
@@ -38,7 +38,7 @@ static struct tide__read_wanted *wanted_of(struct tide__read_round *round, uint3
                                                                           : NULL;
 }
 
-static void not_answered(struct tide__read_wanted *wanted, enum tide_err why,
+static void mark_missing(struct tide__read_shard *wanted, enum tide_err why,
                          struct tide_slice detail)
 {
     wanted->answered = false;
@@ -49,7 +49,7 @@ static void not_answered(struct tide__read_wanted *wanted, enum tide_err why,
 }
 
 /* Returns whether another node may answer, or the same node later. */
-static bool may_change(enum tide_err err)
+static bool is_retryable(enum tide_err err)
 {
     return err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_CANCELED ||
            err == TIDE_ERR_BUSY;
@@ -63,12 +63,12 @@ static size_t gather(struct tide__read_round *round, uint32_t node)
     size_t count = 0;
 
     for (size_t i = 0; i < round->wanted_count; i++) {
-        struct tide__read_wanted *wanted = &round->wanted[i];
+        struct tide__read_shard *wanted = &round->wanted[i];
 
         if (wanted->answered || wanted->asked || wanted->node != node)
             continue;
         wanted->asked = true;
-        wanted->answered = true; /* not_answered() takes it back. */
+        wanted->answered = true; /* mark_missing() takes it back. */
         round->shards[count++] = wanted->shard;
     }
     return count;
@@ -76,31 +76,31 @@ static size_t gather(struct tide__read_round *round, uint32_t node)
 
 /* Returns how much memory a node may use, so that all that work for the query keep to its limit
  * together. */
-static uint64_t memory_part(const struct tide__read_round *round)
+static uint64_t memory_share(const struct tide__read_round *round)
 {
     const struct tide_query_limits *limits = round->fan->limits;
     const uint64_t most = limits == NULL ? 0 : limits->memory_bytes_max;
     const uint64_t used = limits == NULL ? 0 : atomic_load(&limits->memory_bytes);
     const uint64_t part =
-        (most > used ? most - used : 0) / (round->in_turn ? 1 : round->node_count);
+        (most > used ? most - used : 0) / (round->sequential ? 1 : round->node_count);
 
     return most == 0 ? 0 : part == 0 ? 1 : part;
 }
 
 /* Returns whether a node that has failed may be asked again with more memory. */
-static bool had_a_part(struct tide__read_round *round, enum tide_err err)
+static bool retry_sequentially(struct tide__read_round *round, enum tide_err err)
 {
-    if (err != TIDE_ERR_LIMIT || round->in_turn || round->node_count < 2)
+    if (err != TIDE_ERR_LIMIT || round->sequential || round->node_count < 2)
         return false;
-    round->in_turn = round->goes_on = true;
+    round->sequential = round->goes_on = true;
     return true;
 }
 
-enum tide_err tide__read_ask(struct tide__read_round *round, uint32_t node, size_t count,
-                             struct tide__read_call *first_try)
+enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, size_t count,
+                              struct tide__read_call *primary)
 {
-    struct tide__read_fan *fan = round->fan;
-    struct tide_question question = *fan->question;
+    struct tide__read_fanout *fan = round->fan;
+    struct tide_source_request question = *fan->question;
     struct tide_rpc_channel *channel = tide_cluster_view_channel(fan->options->view, node);
     struct tide__read_call *call;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
@@ -110,14 +110,14 @@ enum tide_err tide__read_ask(struct tide__read_round *round, uint32_t node, size
     if (channel != NULL)
         err = tide__read_call_open(
             fan->session, channel, node, &question,
-            (struct tide__read_terms){.memory_bytes_max = memory_part(round),
-                                      .votes = round->by_votes && first_try == NULL,
-                                      .anywhere = first_try != NULL},
+            (struct tide__read_call_options){.memory_bytes_max = memory_share(round),
+                                             .votes = round->by_votes && primary == NULL,
+                                             .anywhere = primary != NULL},
             &call);
     if (err != TIDE_OK)
         return TIDE_ERR_UNAVAILABLE;
     tide_metric_add(&calls_sent, 1);
-    call->first_try = first_try;
+    call->primary = primary;
     err = tide_mem_grow((void **)&fan->calls, &fan->call_capacity, fan->call_count + 1,
                         sizeof(struct tide__read_call *));
     if (err != TIDE_OK)
@@ -127,44 +127,44 @@ enum tide_err tide__read_ask(struct tide__read_round *round, uint32_t node, size
     return err;
 }
 
-static enum tide_err ask_node(struct tide__read_round *round, uint32_t node, size_t count)
+static enum tide_err send_to_node(struct tide__read_round *round, uint32_t node, size_t count)
 {
-    const enum tide_err err = tide__read_ask(round, node, count, NULL);
+    const enum tide_err err = tide__read_send(round, node, count, NULL);
 
     if (err != TIDE_ERR_UNAVAILABLE)
         return err;
     for (size_t i = 0; i < count; i++)
-        not_answered(wanted_of(round, round->shards[i]), TIDE_ERR_UNAVAILABLE,
+        mark_missing(wanted_of(round, round->shards[i]), TIDE_ERR_UNAVAILABLE,
                      TIDE_SLICE("its leader cannot be reached"));
     return TIDE_OK;
 }
 
 static void on_local_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
 {
-    struct tide__read_wanted *wanted = wanted_of(context, shard);
+    struct tide__read_shard *wanted = wanted_of(context, shard);
 
     if (wanted != NULL)
-        not_answered(wanted, why, tide_slice_str(detail == NULL ? "" : detail));
+        mark_missing(wanted, why, tide_slice_str(detail == NULL ? "" : detail));
 }
 
 /* Hands an answer to the caller's sink. */
-static bool give(void *context, const union tide_answer *answer)
+static bool give(void *context, const union tide_source_response *response)
 {
-    struct tide__read_fan *fan = context;
+    struct tide__read_fanout *fan = context;
 
     fan->given++;
-    fan->stopped = fan->stopped || !fan->sink.take(fan->sink.context, answer);
+    fan->stopped = fan->stopped || !fan->sink.take(fan->sink.context, response);
     return !fan->stopped;
 }
 
 /* Asks the source of this process. */
-static enum tide_err ask_local(struct tide__read_round *round, size_t count)
+static enum tide_err run_local(struct tide__read_round *round, size_t count)
 {
-    struct tide__read_fan *fan = round->fan;
+    struct tide__read_fanout *fan = round->fan;
     struct tide__read_local *local = tide_mem_new(sizeof(*local));
     const struct tide_source *source = fan->options->local;
     const uint64_t given = fan->given;
-    struct tide_question question = *fan->question;
+    struct tide_source_request question = *fan->question;
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
@@ -182,39 +182,39 @@ static enum tide_err ask_local(struct tide__read_round *round, size_t count)
     local->limits.whole = fan->limits;
     if (fan->limits != NULL) {
         local->limits.deadline_mono_ms = fan->limits->deadline_mono_ms;
-        local->limits.memory_bytes_max = memory_part(round);
+        local->limits.memory_bytes_max = memory_share(round);
         local->limits.series_max = fan->limits->series_max;
         local->limits.budget = fan->limits->budget;
-        local->limits.fresh = fan->limits->fresh;
+        local->limits.read_consistency = fan->limits->read_consistency;
     }
     local->limits.missing = on_local_missing;
     local->limits.missing_context = round;
     err =
-        question.ask == TIDE_ASK_SERIES
+        question.kind == TIDE_REQUEST_SERIES
             ? source->select(source->context, &question.select, &local->limits, &local->set, &diag)
-            : source->ask(source->context, &question, &local->limits,
-                          (struct tide_answer_sink){fan, give}, &diag);
+            : source->request(source->context, &question, &local->limits,
+                              (struct tide_response_sink){fan, give}, &diag);
     local->limits.missing = NULL;
     if (err == TIDE_OK)
         return TIDE_OK;
-    if (!may_change(err) && (fan->given > given || !had_a_part(round, err)))
+    if (!is_retryable(err) && (fan->given > given || !retry_sequentially(round, err)))
         return tide_diag_err(fan->diag, err, "%s", diag.text);
     for (size_t i = 0; i < count; i++)
-        not_answered(wanted_of(round, local->shards[i]), err, tide_slice_str(diag.text));
+        mark_missing(wanted_of(round, local->shards[i]), err, tide_slice_str(diag.text));
     return TIDE_OK;
 }
 
-static enum tide_err ask_all(struct tide__read_round *round)
+static enum tide_err send_all(struct tide__read_round *round)
 {
-    const struct tide_remote_source_options *options = round->fan->options;
+    const struct tide_cluster_source_options *options = round->fan->options;
     enum tide_err err = TIDE_OK;
     bool local = false;
 
     round->first_call = round->fan->call_count;
     round->goes_on = false;
-    tide__read_choose(round);
+    tide__read_choose_replicas(round);
     for (size_t i = 0; err == TIDE_OK && i < round->wanted_count; i++) {
-        const struct tide__read_wanted *wanted = &round->wanted[i];
+        const struct tide__read_shard *wanted = &round->wanted[i];
         uint32_t node;
 
         if (wanted->answered || wanted->asked)
@@ -225,17 +225,17 @@ static enum tide_err ask_all(struct tide__read_round *round)
             continue;
         }
         if (node == 0)
-            not_answered(&round->wanted[i], TIDE_ERR_UNAVAILABLE, TIDE_SLICE("no leader is known"));
+            mark_missing(&round->wanted[i], TIDE_ERR_UNAVAILABLE, TIDE_SLICE("no leader is known"));
         else
-            err = ask_node(round, node, gather(round, node));
-        if (round->in_turn && node != 0)
+            err = send_to_node(round, node, gather(round, node));
+        if (round->sequential && node != 0)
             return err;
     }
     if (err == TIDE_OK && local) { /* Meanwhile the other nodes work. */
         const size_t count = gather(round, options->local_node);
 
         if (count > 0)
-            err = ask_local(round, count);
+            err = run_local(round, count);
     }
     return err;
 }
@@ -243,7 +243,7 @@ static enum tide_err ask_all(struct tide__read_round *round)
 /* ---- Answers ---- */
 
 /* Returns whether one of the call's shards has another leader now. */
-static bool is_left(struct tide__read_round *round, const struct tide__read_call *call)
+static bool leader_changed(struct tide__read_round *round, const struct tide__read_call *call)
 {
     for (size_t i = 0; i < call->shard_count; i++) {
         const uint32_t leader =
@@ -257,7 +257,7 @@ static bool is_left(struct tide__read_round *round, const struct tide__read_call
 
 static enum tide_err wait_all(struct tide__read_round *round)
 {
-    struct tide__read_fan *fan = round->fan;
+    struct tide__read_fanout *fan = round->fan;
     const int64_t start_ms = tide_clock_mono_ms();
     enum tide_err err = TIDE_OK;
     int64_t waited_ms;
@@ -266,20 +266,20 @@ static enum tide_err wait_all(struct tide__read_round *round)
     for (size_t i = round->first_call; err == TIDE_OK && i < fan->call_count;) {
         struct tide__read_call *call = fan->calls[i];
 
-        if (tide__read_is_settled_locked(round, call)) {
+        if (tide__read_is_done_locked(round, call)) {
             i++;
             continue;
         }
         if (tide__read_is_slow_locked(round, call)) {
             pthread_mutex_unlock(&fan->session->lock);
-            err = tide__read_second_try(round, call);
+            err = tide__read_hedge(round, call);
             pthread_mutex_lock(&fan->session->lock);
             continue;
         }
         waited_ms = tide_clock_mono_ms() - start_ms;
-        if (call->first == NULL && !call->given_up && waited_ms > SUSPECT_MS &&
-            !tide__read_any_replica(fan) && is_left(round, call)) {
-            call->given_up = true;
+        if (call->first == NULL && !call->is_abandoned && waited_ms > SUSPECT_MS &&
+            !tide__read_any_replica(fan) && leader_changed(round, call)) {
+            call->is_abandoned = true;
             continue;
         }
         if (call->first == NULL && waited_ms > PROBE_MS && tide__read_any_replica(fan))
@@ -295,28 +295,29 @@ static enum tide_err wait_all(struct tide__read_round *round)
 static enum tide_err take_found(struct tide__read_round *round, const Read__Found *found,
                                 struct tide_arena *arena)
 {
-    const struct tide_question *question = round->fan->question;
-    struct tide__read_wanted *wanted;
-    union tide_answer answer;
+    const struct tide_source_request *question = round->fan->question;
+    struct tide__read_shard *wanted;
+    union tide_source_response response;
     enum tide_err err;
 
     switch (found->found_case) {
     case READ__FOUND__FOUND_MISSING:
         wanted = wanted_of(round, found->missing->shard);
         if (wanted != NULL)
-            not_answered(wanted, tide__wire_err_of(found->missing->error),
+            mark_missing(wanted, tide__error_of_code(found->missing->error),
                          tide_slice_str(found->missing->detail));
         return TIDE_OK;
     case READ__FOUND__FOUND_CATALOG:
         return question->select.catalog == NULL
                    ? TIDE_ERR_CORRUPT
-                   : tide_catalog_tell(tide_proto_slice(found->catalog), question->select.catalog);
+                   : tide_catalog_decode(tide_proto_slice(found->catalog),
+                                         question->select.catalog);
     case READ__FOUND__FOUND_VOTE:
         return TIDE_OK;
     default:
-        err = tide__read_answer_of(question->ask, found, arena, &answer);
+        err = tide__read_response_of(question->kind, found, arena, &response);
         if (err == TIDE_OK && !round->fan->stopped)
-            give(round->fan, &answer);
+            give(round->fan, &response);
         return err;
     }
 }
@@ -366,13 +367,13 @@ static enum tide_err take_message(struct tide__read_round *round, struct tide__r
 /* Reads what a node has answered, and frees the messages. */
 static enum tide_err take_call(struct tide__read_round *round, struct tide__read_call *call)
 {
-    struct tide__read_fan *fan = round->fan;
+    struct tide__read_fanout *fan = round->fan;
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     int64_t bytes;
 
     for (struct tide__read_message *m = call->first; err == TIDE_OK && m != NULL; m = m->next) {
-        err = tide__wire_unpack(&m->bytes, TIDE__READ_PACKED);
+        err = tide__decompress(&m->bytes, TIDE__READ_PACKED);
         if (err == TIDE_OK)
             err = take_message(round, call, tide_buf_view(&m->bytes), arena);
         if (err == TIDE_OK)
@@ -396,8 +397,8 @@ static bool has_answered(struct tide__read_call *call, enum tide_err *err)
     bool ok;
 
     pthread_mutex_lock(&call->session->lock);
-    *err = call->given_up ? TIDE_ERR_UNAVAILABLE : call->err;
-    ok = !call->given_up && (call->selected || (call->over && call->err == TIDE_OK));
+    *err = call->is_abandoned ? TIDE_ERR_UNAVAILABLE : call->err;
+    ok = !call->is_abandoned && (call->selected || (call->over && call->err == TIDE_OK));
     pthread_mutex_unlock(&call->session->lock);
     return ok;
 }
@@ -405,7 +406,7 @@ static bool has_answered(struct tide__read_call *call, enum tide_err *err)
 /* Gathers the votes of this round. They count only for its answers. */
 static enum tide_err take_votes(struct tide__read_round *round)
 {
-    const struct tide__read_fan *fan = round->fan;
+    const struct tide__read_fanout *fan = round->fan;
     enum tide_err err = TIDE_OK, why;
 
     round->votes.count = 0;
@@ -417,9 +418,9 @@ static enum tide_err take_votes(struct tide__read_round *round)
 }
 
 /* Reads the answers of this round. Calls that failed are released. */
-static enum tide_err take_answers(struct tide__read_round *round)
+static enum tide_err take_responses(struct tide__read_round *round)
 {
-    struct tide__read_fan *fan = round->fan;
+    struct tide__read_fanout *fan = round->fan;
     size_t kept = round->first_call;
     enum tide_err err = take_votes(round);
 
@@ -432,24 +433,24 @@ static enum tide_err take_answers(struct tide__read_round *round)
             ok = false;
             call_err = TIDE_ERR_UNAVAILABLE;
             round->unproven = round->goes_on = true;
-        } else if (!ok && had_a_part(round, call_err)) {
+        } else if (!ok && retry_sequentially(round, call_err)) {
             call_err = TIDE_ERR_UNAVAILABLE;
         }
         if (ok && err == TIDE_OK)
             err = take_call(round, call);
         if (ok) {
             fan->calls[kept++] = call;
-            round->goes_on = round->goes_on || round->in_turn;
+            round->goes_on = round->goes_on || round->sequential;
             continue;
         }
-        if (err == TIDE_OK && !may_change(call_err))
+        if (err == TIDE_OK && !is_retryable(call_err))
             err = tide_diag_err(fan->diag, call_err, "%s",
                                 call->detail[0] != '\0' ? call->detail : tide_err_text(call_err));
         for (size_t k = 0; k < call->shard_count; k++)
-            not_answered(wanted_of(round, call->shards[k]),
+            mark_missing(wanted_of(round, call->shards[k]),
                          call_err == TIDE_ERR_NOT_LEADER ? call_err : TIDE_ERR_UNAVAILABLE,
-                         call->given_up ? TIDE_SLICE("its node does not answer")
-                                        : tide_slice_str(call->detail));
+                         call->is_abandoned ? TIDE_SLICE("its node does not answer")
+                                            : tide_slice_str(call->detail));
         tide__read_call_release(call);
     }
     fan->call_count = kept;
@@ -471,8 +472,8 @@ static size_t unanswered(const struct tide__read_round *round)
 static bool pause_before_next(const struct tide__read_round *round, uint32_t rounds,
                               enum tide_err *err)
 {
-    const struct tide__read_fan *fan = round->fan;
-    const int64_t end_ms = tide_clock_mono_ms() + tide__push_pause_ms(rounds);
+    const struct tide__read_fanout *fan = round->fan;
+    const int64_t end_ms = tide_clock_mono_ms() + tide__retry_delay_ms(rounds);
 
     if (end_ms > round->until_ms)
         return false;
@@ -488,7 +489,7 @@ static bool pause_before_next(const struct tide__read_round *round, uint32_t rou
 
 /* Sets until when shards are asked for again: for some seconds, but at most for half of the time
  * that the deadline leaves. */
-static void settle_patience(struct tide__read_round *round)
+static void set_retry_deadline(struct tide__read_round *round)
 {
     const struct tide_query_limits *limits = round->fan->limits;
     const int64_t now_ms = tide_clock_mono_ms();
@@ -498,16 +499,16 @@ static void settle_patience(struct tide__read_round *round)
         (limits->deadline_mono_ms - now_ms) / 2 < ms)
         ms = (limits->deadline_mono_ms - now_ms) / 2;
     round->until_ms = now_ms + ms;
-    round->patient = ms == RETRY_MS_MAX;
+    round->waited_long = ms == RETRY_MS_MAX;
 }
 
 static enum tide_err fail_for(const struct tide__read_round *round,
-                              const struct tide__read_wanted *wanted)
+                              const struct tide__read_shard *wanted)
 {
-    const struct tide__read_fan *fan = round->fan;
+    const struct tide__read_fanout *fan = round->fan;
 
-    if (round->patient && fan->limits != NULL &&
-        tide_cluster_view_lost(fan->options->view, wanted->shard)) {
+    if (round->waited_long && fan->limits != NULL &&
+        tide_cluster_view_lost_quorum(fan->options->view, wanted->shard)) {
         atomic_store(&fan->limits->shard_lost, true);
         return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE,
                              "shard %u: it has no leader, since most of its ingesters are silent",
@@ -517,12 +518,12 @@ static enum tide_err fail_for(const struct tide__read_round *round,
                          wanted->detail[0] != '\0' ? wanted->detail : tide_err_text(wanted->why));
 }
 
-static enum tide_err tell_missing(const struct tide__read_round *round)
+static enum tide_err report_missing(const struct tide__read_round *round)
 {
-    const struct tide__read_fan *fan = round->fan;
+    const struct tide__read_fanout *fan = round->fan;
 
     for (size_t i = 0; i < round->wanted_count; i++) {
-        const struct tide__read_wanted *wanted = &round->wanted[i];
+        const struct tide__read_shard *wanted = &round->wanted[i];
 
         if (wanted->answered)
             continue;
@@ -538,18 +539,18 @@ static enum tide_err run_rounds(struct tide__read_round *round)
 {
     enum tide_err err = TIDE_OK;
 
-    settle_patience(round);
+    set_retry_deadline(round);
     for (uint32_t rounds = 1;; rounds++) {
-        err = ask_all(round);
+        err = send_all(round);
         if (err == TIDE_OK)
             err = wait_all(round);
         if (err == TIDE_OK) {
-            tide__read_second_end(round);
-            err = take_answers(round);
+            tide__read_hedges_resolve(round);
+            err = take_responses(round);
         }
         if (err != TIDE_OK || unanswered(round) == 0)
             return err;
-        if (!round->goes_on && !tide__read_has_choice(round) &&
+        if (!round->goes_on && !tide__read_has_untried_replica(round) &&
             !pause_before_next(round, rounds, &err))
             break;
         tide_metric_add(&shards_retried, (int64_t)unanswered(round));
@@ -557,13 +558,13 @@ static enum tide_err run_rounds(struct tide__read_round *round)
     if (err == TIDE_OK && round->fan->limits != NULL)
         err = tide_query_check(
             round->fan->limits); /* A passed deadline comes before the errors of calls. */
-    return err == TIDE_OK ? tell_missing(round) : err;
+    return err == TIDE_OK ? report_missing(round) : err;
 }
 
 static int shard_order(const void *a, const void *b)
 {
-    const uint32_t x = ((const struct tide__read_wanted *)a)->shard;
-    const uint32_t y = ((const struct tide__read_wanted *)b)->shard;
+    const uint32_t x = ((const struct tide__read_shard *)a)->shard;
+    const uint32_t y = ((const struct tide__read_shard *)b)->shard;
 
     return (x > y) - (x < y);
 }
@@ -598,7 +599,7 @@ static enum tide_err wanted_init(struct tide__read_round *round)
     return TIDE_OK;
 }
 
-enum tide_err tide__read_fan_run(struct tide__read_fan *fan)
+enum tide_err tide__read_fanout_run(struct tide__read_fanout *fan)
 {
     struct tide__read_round round = {.fan = fan};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
@@ -614,7 +615,7 @@ enum tide_err tide__read_fan_run(struct tide__read_fan *fan)
     return err;
 }
 
-void tide__read_fan_deinit(struct tide__read_fan *fan)
+void tide__read_fanout_deinit(struct tide__read_fanout *fan)
 {
     for (size_t i = 0; i < fan->call_count; i++)
         tide__read_call_release(fan->calls[i]);

@@ -14,34 +14,34 @@
 #define SLOW_TIMES 3
 #define SLOW_MS 250
 
-TIDE_COUNTER(second_tries, "tide_remote_read_second_tries_total", "",
+TIDE_COUNTER(hedged_reads, "tide_shardrpc_reads_hedged_total", "",
              "Nodes that were slow, so that other replicas were asked for their shards, too.");
-TIDE_COUNTER(second_successes, "tide_remote_read_second_wins_total", "",
+TIDE_COUNTER(hedge_successes, "tide_shardrpc_reads_hedged_won_total", "",
              "Second tries that had an answer before the first.");
 
 static bool is_good(const struct tide__read_call *call)
 {
-    return !call->given_up && (call->selected || (call->over && call->err == TIDE_OK));
+    return !call->is_abandoned && (call->selected || (call->over && call->err == TIDE_OK));
 }
 
 bool tide__read_is_slow_locked(const struct tide__read_round *round,
                                const struct tide__read_call *call)
 {
-    const struct tide__read_fan *fan = round->fan;
+    const struct tide__read_fanout *fan = round->fan;
     const int64_t now_ms = tide_clock_mono_ms();
     int64_t usual_ms = -1;
 
     /* Whoever tells how samples arrive remembers what is late from then on, so the leader has to.
      */
-    if (call->first_try != NULL || call->has_second || tide__read_any_replica(fan) ||
-        fan->question->ask == TIDE_ASK_ARRIVALS)
+    if (call->primary != NULL || call->is_hedged || tide__read_any_replica(fan) ||
+        fan->question->kind == TIDE_REQUEST_ARRIVALS)
         return false;
     for (size_t i = round->first_call; i < fan->call_count; i++) {
         const struct tide__read_call *other = fan->calls[i];
         const int64_t ms = (other->done_ms - other->begun_ms) * (int64_t)call->shard_count /
                            (int64_t)other->shard_count;
 
-        if (other != call && other->first_try == NULL && is_good(other) && ms > usual_ms)
+        if (other != call && other->primary == NULL && is_good(other) && ms > usual_ms)
             usual_ms = ms;
     }
     return usual_ms >= 0 && now_ms - call->begun_ms > SLOW_TIMES * usual_ms + SLOW_MS;
@@ -98,22 +98,22 @@ static bool choose_nodes(const struct tide__read_round *round, const struct tide
 /* Leaves the shards of the slow call to it alone. Those who were asked already have only some. */
 static void give_up(const struct tide__read_round *round, const struct tide__read_call *slow)
 {
-    const struct tide__read_fan *fan = round->fan;
+    const struct tide__read_fanout *fan = round->fan;
 
     pthread_mutex_lock(&fan->session->lock);
     for (size_t i = round->first_call; i < fan->call_count; i++)
-        if (fan->calls[i]->first_try == slow)
-            fan->calls[i]->given_up = true;
+        if (fan->calls[i]->primary == slow)
+            fan->calls[i]->is_abandoned = true;
     pthread_mutex_unlock(&fan->session->lock);
 }
 
-enum tide_err tide__read_second_try(struct tide__read_round *round, struct tide__read_call *slow)
+enum tide_err tide__read_hedge(struct tide__read_round *round, struct tide__read_call *slow)
 {
     uint32_t *nodes = tide_mem_array(slow->shard_count, sizeof(*nodes));
     enum tide_err err = nodes == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     bool all = err == TIDE_OK && choose_nodes(round, slow, nodes);
 
-    slow->has_second = true;
+    slow->is_hedged = true;
     for (size_t i = 0; all && err == TIDE_OK && i < slow->shard_count; i++) {
         size_t count = 0;
 
@@ -122,14 +122,14 @@ enum tide_err tide__read_second_try(struct tide__read_round *round, struct tide_
         for (size_t k = i; k < slow->shard_count; k++)
             if (nodes[k] == nodes[i])
                 round->shards[count++] = slow->shards[k];
-        err = tide__read_ask(round, nodes[i], count, slow);
+        err = tide__read_send(round, nodes[i], count, slow);
         if (err == TIDE_ERR_UNAVAILABLE) {
             give_up(round, slow);
             err = TIDE_OK;
             all = false;
         }
     }
-    tide_metric_add(&second_tries, all);
+    tide_metric_add(&hedged_reads, all);
     tide_mem_free(nodes);
     return err;
 }
@@ -159,31 +159,30 @@ static bool names_missing(struct tide_slice message)
 static bool is_whole(struct tide__read_call *call)
 {
     for (struct tide__read_message *m = call->first; m != NULL; m = m->next)
-        if (tide__wire_unpack(&m->bytes, TIDE__READ_PACKED) != TIDE_OK ||
+        if (tide__decompress(&m->bytes, TIDE__READ_PACKED) != TIDE_OK ||
             names_missing(tide_buf_view(&m->bytes)))
             return false;
     return true;
 }
 
-bool tide__read_is_settled_locked(struct tide__read_round *round,
-                                  const struct tide__read_call *call)
+bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide__read_call *call)
 {
-    const struct tide__read_fan *fan = round->fan;
-    const bool done = call->over || call->selected || call->given_up;
+    const struct tide__read_fanout *fan = round->fan;
+    const bool done = call->over || call->selected || call->is_abandoned;
     bool any = false, all = true;
 
-    if (call->first_try != NULL) /* Its first try decides. */
+    if (call->primary != NULL) /* Its first try decides. */
         return true;
-    if (!call->has_second || is_good(call))
+    if (!call->is_hedged || is_good(call))
         return done;
     for (size_t i = round->first_call; i < fan->call_count; i++) {
-        const struct tide__read_call *second = fan->calls[i];
+        const struct tide__read_call *hedge = fan->calls[i];
 
-        if (second->first_try != call)
+        if (hedge->primary != call)
             continue;
         any = true;
-        if (!is_good(second)) {
-            if (second->over || second->given_up)
+        if (!is_good(hedge)) {
+            if (hedge->over || hedge->is_abandoned)
                 return done;
             all = false;
         }
@@ -191,10 +190,10 @@ bool tide__read_is_settled_locked(struct tide__read_round *round,
     if (!any) /* Nobody else could be asked. */
         return done;
     for (size_t i = round->first_call; all && i < fan->call_count; i++) {
-        struct tide__read_call *second = fan->calls[i];
+        struct tide__read_call *hedge = fan->calls[i];
 
-        if (second->first_try == call && !is_whole(second)) {
-            second->given_up = true;
+        if (hedge->primary == call && !is_whole(hedge)) {
+            hedge->is_abandoned = true;
             return done;
         }
     }
@@ -202,16 +201,16 @@ bool tide__read_is_settled_locked(struct tide__read_round *round,
 }
 
 /* Returns whether the second try for a call has succeeded, and the call has not. */
-static bool second_wins(const struct tide__read_round *round, const struct tide__read_call *call)
+static bool hedge_wins(const struct tide__read_round *round, const struct tide__read_call *call)
 {
-    const struct tide__read_fan *fan = round->fan;
+    const struct tide__read_fanout *fan = round->fan;
     size_t count = 0;
     bool wins;
 
     pthread_mutex_lock(&fan->session->lock);
     wins = !is_good(call);
     for (size_t i = round->first_call; wins && i < fan->call_count; i++)
-        if (fan->calls[i]->first_try == call) {
+        if (fan->calls[i]->primary == call) {
             wins = is_good(fan->calls[i]);
             count++;
         }
@@ -219,20 +218,20 @@ static bool second_wins(const struct tide__read_round *round, const struct tide_
     return wins && count > 0;
 }
 
-void tide__read_second_end(struct tide__read_round *round)
+void tide__read_hedges_resolve(struct tide__read_round *round)
 {
-    struct tide__read_fan *fan = round->fan;
+    struct tide__read_fanout *fan = round->fan;
     size_t kept = round->first_call;
 
     for (size_t i = round->first_call; i < fan->call_count; i++) {
         struct tide__read_call *first = fan->calls[i];
 
-        if (!first->has_second)
+        if (!first->is_hedged)
             continue;
-        first->loses = second_wins(round, first);
-        tide_metric_add(&second_successes, first->loses);
+        first->loses = hedge_wins(round, first);
+        tide_metric_add(&hedge_successes, first->loses);
         for (size_t k = round->first_call; k < fan->call_count; k++)
-            if (fan->calls[k]->first_try == first)
+            if (fan->calls[k]->primary == first)
                 fan->calls[k]->loses = !first->loses;
     }
     for (size_t i = round->first_call; i < fan->call_count; i++) {

@@ -11,7 +11,7 @@ static bool is_chosen(const struct tide__read_round *round, size_t count, uint32
     return false;
 }
 
-static bool may_answer(const struct tide_cluster_replica *replica)
+static bool may_response(const struct tide_cluster_replica *replica)
 {
     return replica->state == TIDE_REPLICA_VOTER || replica->state == TIDE_REPLICA_INITIAL;
 }
@@ -20,7 +20,7 @@ static bool may_answer(const struct tide_cluster_replica *replica)
  * that is asked anyway comes first, then the leader if another replica has failed, and then the
  * others in turn. */
 static uint32_t untried(const struct tide__read_round *round, size_t chosen,
-                        const struct tide__read_wanted *wanted,
+                        const struct tide__read_shard *wanted,
                         const struct tide_cluster_shard *shard, uint32_t turn)
 {
     const uint32_t leader = wanted->tried == 0 ? 0
@@ -34,7 +34,7 @@ static uint32_t untried(const struct tide__read_round *round, size_t chosen,
         const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[at].id);
         const unsigned rank = node == leader ? 3 : is_chosen(round, chosen, node) ? 2 : 1;
 
-        if ((wanted->tried >> at & 1) != 0 || !may_answer(&shard->replicas[at]) ||
+        if ((wanted->tried >> at & 1) != 0 || !may_response(&shard->replicas[at]) ||
             rank <= best_rank)
             continue;
         best = at;
@@ -44,7 +44,7 @@ static uint32_t untried(const struct tide__read_round *round, size_t chosen,
 }
 
 static uint32_t choose_replica(const struct tide__read_round *round, size_t chosen,
-                               struct tide__read_wanted *wanted,
+                               struct tide__read_shard *wanted,
                                const struct tide_cluster_shard *shard, uint32_t turn)
 {
     uint32_t at = untried(round, chosen, wanted, shard, turn);
@@ -65,7 +65,7 @@ static bool votes_suffice(const struct tide__read_round *round, size_t chosen,
     const uint32_t here = round->fan->options->local_node;
 
     for (size_t i = 0; i < round->wanted_count; i++) {
-        const struct tide__read_wanted *wanted = &round->wanted[i];
+        const struct tide__read_shard *wanted = &round->wanted[i];
 
         if (!wanted->answered && wanted->node != 0 && wanted->node != here &&
             !tide__read_votes_suffice(&map->shards[wanted->shard], round->shards, chosen))
@@ -74,10 +74,10 @@ static bool votes_suffice(const struct tide__read_round *round, size_t chosen,
     return true;
 }
 
-void tide__read_choose(struct tide__read_round *round)
+void tide__read_choose_replicas(struct tide__read_round *round)
 {
     static atomic_uint turns; /* Relaxed: any number will do. */
-    const struct tide_remote_source_options *options = round->fan->options;
+    const struct tide_cluster_source_options *options = round->fan->options;
     const struct tide_cluster_map *map = tide_cluster_view_map(options->view);
     const bool any = map != NULL && tide__read_any_replica(round->fan);
     const uint32_t turn = any ? atomic_fetch_add_explicit(&turns, 1, memory_order_relaxed) : 0;
@@ -85,7 +85,7 @@ void tide__read_choose(struct tide__read_round *round)
     bool here = false;
 
     for (size_t i = 0; i < round->wanted_count; i++) {
-        struct tide__read_wanted *wanted = &round->wanted[i];
+        struct tide__read_shard *wanted = &round->wanted[i];
 
         wanted->asked = false;
         if (wanted->answered)
@@ -99,21 +99,21 @@ void tide__read_choose(struct tide__read_round *round)
             round->shards[chosen++] = wanted->node;
     }
     round->node_count = chosen + here;
-    round->by_votes = !any && !round->unproven && !round->in_turn && map != NULL &&
+    round->by_votes = !any && !round->unproven && !round->sequential && map != NULL &&
                       votes_suffice(round, chosen, map);
     round->unproven = false;
     if (map != NULL)
         tide_cluster_view_release(options->view, map);
 }
 
-bool tide__read_has_choice(const struct tide__read_round *round)
+bool tide__read_has_untried_replica(const struct tide__read_round *round)
 {
     struct tide_cluster_view *view = round->fan->options->view;
     const struct tide_cluster_map *map = tide_cluster_view_map(view);
     bool found = false;
 
     for (size_t i = 0; map != NULL && !found && i < round->wanted_count; i++) {
-        const struct tide__read_wanted *wanted = &round->wanted[i];
+        const struct tide__read_shard *wanted = &round->wanted[i];
         const struct tide_cluster_shard *shard = &map->shards[wanted->shard];
 
         found = !wanted->answered && wanted->tried != 0 &&

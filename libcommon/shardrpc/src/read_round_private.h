@@ -4,7 +4,7 @@
 
 #include "read_client_private.h"
 
-struct tide__read_wanted {
+struct tide__read_shard {
     uint32_t shard;
     uint32_t node; /* The node that is asked in this round; 0: none. */
     unsigned
@@ -16,42 +16,42 @@ struct tide__read_wanted {
 };
 
 struct tide__read_round {
-    struct tide__read_fan *fan;
-    struct tide__read_wanted *wanted;
+    struct tide__read_fanout *fan;
+    struct tide__read_shard *wanted;
     size_t wanted_count;
     uint32_t *shards;  /* Scratch: room for all wanted shards. */
     size_t first_call; /* Calls before it belong to earlier rounds. */
     int64_t until_ms;  /* No round begins after it. */
-    bool patient;      /* There was time enough for a lost ingester to come back. */
+    bool waited_long;  /* There was time enough for a lost ingester to come back. */
     bool by_votes;     /* The votes of the nodes prove who leads, not the nodes themselves. */
     bool unproven;     /* They did not suffice. */
     size_t node_count; /* Nodes that are asked in this round. */
     /* A node needed more than its part of the query's memory. From then on one node is asked after
      * the other, and may use all that is left. */
-    bool in_turn;
+    bool sequential;
     bool goes_on; /* The next round need not wait. */
     struct tide__read_votes votes;
 };
 
 /* Returns whether any replica may answer, and not only the leader of a shard. */
-static inline bool tide__read_any_replica(const struct tide__read_fan *fan)
+static inline bool tide__read_any_replica(const struct tide__read_fanout *fan)
 {
-    return fan->limits != NULL && fan->limits->fresh != NULL &&
-           fan->limits->fresh->consistency != TIDE_STRONG;
+    return fan->limits != NULL && fan->limits->read_consistency != NULL &&
+           fan->limits->read_consistency->consistency != TIDE_CONSISTENCY_STRONG;
 }
 
 /* Chooses the node that is asked for each unanswered shard, and whether votes can prove that these
  * nodes lead. If any replica may answer, queries take turns among the nodes, and each asks as few
  * of them as possible. */
-void tide__read_choose(struct tide__read_round *round);
+void tide__read_choose_replicas(struct tide__read_round *round);
 /* Returns whether an unanswered shard has a replica that was not asked yet, so that there is no
  * need to wait. */
-bool tide__read_has_choice(const struct tide__read_round *round);
+bool tide__read_has_untried_replica(const struct tide__read_round *round);
 
-/* Asks a node for the first count shards of round->shards. first_try: a slow call for the same
+/* Asks a node for the first count shards of round->shards. primary: a slow call for the same
  * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be asked; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__read_ask(struct tide__read_round *round, uint32_t node,
-                                               size_t count, struct tide__read_call *first_try);
+TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node,
+                                                size_t count, struct tide__read_call *primary);
 
 /* ---- Second tries (read_hedge.c) ---- */
 
@@ -61,13 +61,12 @@ bool tide__read_is_slow_locked(const struct tide__read_round *round,
                                const struct tide__read_call *call);
 /* Returns whether there is nothing more to wait for: the node has answered or failed, or a second
  * try has an answer. */
-bool tide__read_is_settled_locked(struct tide__read_round *round,
-                                  const struct tide__read_call *call);
+bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide__read_call *call);
 /* Asks other replicas for the shards of a slow call, if each shard has one. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__read_second_try(struct tide__read_round *round,
-                                                      struct tide__read_call *slow);
+TIDE_CHECK_RESULT enum tide_err tide__read_hedge(struct tide__read_round *round,
+                                                 struct tide__read_call *slow);
 /* Keeps the side of each second try that has an answer, and ends the other one. */
-void tide__read_second_end(struct tide__read_round *round);
+void tide__read_hedges_resolve(struct tide__read_round *round);
 
 #endif

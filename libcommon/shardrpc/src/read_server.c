@@ -34,17 +34,17 @@
 #define SHARED_SERIES_BACK 64u
 #define THREADS_MAX 64u
 
-TIDE_COUNTER(calls_total, "tide_remote_reads_served_total", "",
+TIDE_COUNTER(calls_total, "tide_shardrpc_reads_served_total", "",
              "Selections and other reads by other processes.");
-TIDE_COUNTER(batches_total, "tide_remote_read_batches_served_total", "",
+TIDE_COUNTER(batches_total, "tide_shardrpc_read_batches_served_total", "",
              "Batches of samples sent to other processes.");
-TIDE_COUNTER(refused_total, "tide_remote_reads_refused_total", "",
+TIDE_COUNTER(refused_total, "tide_shardrpc_reads_refused_total", "",
              "Reads by other processes that were refused because the queue was full.");
-TIDE_GAUGE(calls_open, "tide_remote_reads_open", "",
+TIDE_GAUGE(calls_open, "tide_shardrpc_reads_in_flight", "",
            "Reads by other processes that are in progress. A selection counts until it is freed.");
 
-struct tide_remote_read_server {
-    struct tide_remote_read_options options;
+struct tide_read_server {
+    struct tide_read_server_options options;
     struct tide_query_budget budget;
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
@@ -61,7 +61,7 @@ struct tide_remote_read_server {
 
 /* One stream. It is freed once the stream is closed and all its tasks are done. */
 struct call {
-    struct tide_remote_read_server *server;
+    struct tide_read_server *server;
     struct tide_query_limits limits;
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
@@ -75,8 +75,8 @@ struct call {
 
     struct tide_series_set *set;
     struct tide_arena *arena; /* Holds the question. */
-    struct tide_question question;
-    struct tide_freshness fresh;
+    struct tide_source_request question;
+    struct tide_read_consistency read_consistency;
     struct tide_trace_span span; /* Below that of the querier. */
 };
 
@@ -94,15 +94,15 @@ static void end_span(const struct call *call)
 
     if (tide_trace_is_recorded(&call->span.trace))
         tide_trace_end(&call->span,
-                       call->question.ask == TIDE_ASK_PARTS    ? "evaluate parts of a query"
-                       : call->question.ask == TIDE_ASK_SERIES ? "read series"
-                                                               : "answer a question",
+                       call->question.kind == TIDE_REQUEST_PUSHDOWN ? "evaluate parts of a query"
+                       : call->question.kind == TIDE_REQUEST_SERIES ? "read series"
+                                                                    : "answer a question",
                        TIDE_TRACE_SERVER, call->failed, (struct tide_labels){&tenant, 1});
 }
 
 static void call_free(struct call *call)
 {
-    struct tide_remote_read_server *server = call->server;
+    struct tide_read_server *server = call->server;
 
     end_span(call);
     if (call->set != NULL)
@@ -173,8 +173,8 @@ static enum tide_err send_packed(struct call *call, struct tide_buf *message, bo
     enum tide_err err = tide_buf_ok(message);
 
     if (err == TIDE_OK) {
-        if (tide__wire_shrinks(tide_buf_view(message)))
-            tide__wire_pack(message, TIDE__READ_PACKED);
+        if (tide__is_compressible(tide_buf_view(message)))
+            tide__compress(message, TIDE__READ_PACKED);
         err = call_send(call, message, last);
     }
     tide_buf_deinit(message);
@@ -198,17 +198,17 @@ static void on_missing(void *context, uint32_t shard, enum tide_err why, const c
     found.found_case = READ__FOUND__FOUND_MISSING;
     found.missing = &missing;
     missing.shard = shard;
-    missing.error = tide__wire_err_number(why);
+    missing.error = tide__error_code(why);
     missing.detail = (char *)(uintptr_t)(detail == NULL ? "" : detail);
     tide_proto_write_sized(&found, found_message(context));
 }
 
-static void on_vote(void *context, const struct tide_raft_vote *vote)
+static void on_vote(void *context, const struct tide_raft_read_vote *vote)
 {
     tide__read_vote_write(vote, found_message(context));
 }
 
-static bool take_answer(void *context, const union tide_answer *answer)
+static bool take_response(void *context, const union tide_source_response *response)
 {
     struct finder *finder = context;
     struct call *call = finder->call;
@@ -216,8 +216,8 @@ static bool take_answer(void *context, const union tide_answer *answer)
     if (finder->err == TIDE_OK)
         finder->err = tide_query_check(&call->limits);
     if (finder->err == TIDE_OK)
-        finder->err = tide__read_answer_write(call->question.ask, answer, finder->arena,
-                                              found_message(finder));
+        finder->err = tide__read_response_write(call->question.kind, response, finder->arena,
+                                                found_message(finder));
     tide_arena_reset(finder->arena);
     if (finder->err == TIDE_OK && finder->message.len >= CHUNK_BYTES)
         finder->err = send_packed(call, &finder->message, false);
@@ -353,8 +353,8 @@ static enum tide_err run_question(struct finder *finder, struct tide_diag *diag)
 {
     struct call *call = finder->call;
     const struct tide_source *source = call->server->options.source;
-    enum tide_err err = source->ask(source->context, &call->question, &call->limits,
-                                    (struct tide_answer_sink){finder, take_answer}, diag);
+    enum tide_err err = source->request(source->context, &call->question, &call->limits,
+                                        (struct tide_response_sink){finder, take_response}, diag);
 
     return err == TIDE_OK ? found_send(finder, true) : err;
 }
@@ -370,7 +370,7 @@ static void limits_set(struct call *call, const Read__Request *request)
     call->limits.samples_max = request->samples_max;
     call->limits.series_max = request->series_max;
     call->limits.budget = &call->server->budget;
-    call->limits.fresh = &call->fresh;
+    call->limits.read_consistency = &call->read_consistency;
 }
 
 static void begin_span(struct call *call, const Read__Request *request)
@@ -380,13 +380,13 @@ static void begin_span(struct call *call, const Read__Request *request)
     if (request->n_trace != 3)
         return;
     tide_trace_begin(&call->span,
-                     &(struct tide_trace){.id = {trace[0], trace[1]}, .span = trace[2]});
+                     &(struct tide_trace_context){.id = {trace[0], trace[1]}, .span = trace[2]});
 }
 
 static void run_open(struct call *call, struct tide_slice message)
 {
     struct finder finder = {.call = call, .arena = tide_arena_new(0)};
-    const struct tide_catalog_sink catalog = tide_catalog_gather(&finder.catalog);
+    const struct tide_catalog_sink catalog = tide_catalog_encoder(&finder.catalog);
     const Read__Request *request;
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
@@ -396,7 +396,7 @@ static void run_open(struct call *call, struct tide_slice message)
     if (call->arena != NULL && finder.arena != NULL)
         err = tide__read_request_read(message, call->arena, &call->question, &request, &diag);
     if (err == TIDE_OK)
-        err = tide__read_freshness(request, call->arena, &call->fresh);
+        err = tide__read_freshness(request, call->arena, &call->read_consistency);
     if (err == TIDE_OK) {
         begin_span(call, request);
         limits_set(call, request);
@@ -406,12 +406,12 @@ static void run_open(struct call *call, struct tide_slice message)
         call->limits.proven = request->votes && call->server->options.votes != NULL;
         if (call->limits.proven) /* Before the source looks at its data. */
             call->server->options.votes(call->server->options.votes_context,
-                                        (struct tide_raft_vote_sink){&finder, on_vote});
+                                        (struct tide_raft_read_vote_sink){&finder, on_vote});
         /* Without any vote the querier takes it that the source proves that it leads. */
         call->limits.proven = finder.message.len > 0;
         call->question.select.catalog = request->catalog ? &catalog : NULL;
-        err = call->question.ask == TIDE_ASK_SERIES ? run_select(&finder, &diag)
-                                                    : run_question(&finder, &diag);
+        err = call->question.kind == TIDE_REQUEST_SERIES ? run_select(&finder, &diag)
+                                                         : run_question(&finder, &diag);
     }
     call->question.select.catalog = NULL;
     tide_arena_free(finder.arena);
@@ -522,10 +522,10 @@ static void run_task(struct tide__read_task *task, struct reader *reader)
 
 static void *thread_main(void *context)
 {
-    struct tide_remote_read_server *server = context;
+    struct tide_read_server *server = context;
     struct reader reader = {.batch.arena = NULL};
 
-    tide_thread_gives_way(); /* Writes come first. */
+    tide_thread_lower_priority(); /* Writes come first. */
     pthread_mutex_lock(&server->lock);
     for (;;) {
         struct tide__read_task *task = tide__read_queue_take(&server->queue, server->tenant_max);
@@ -562,7 +562,7 @@ static void *thread_main(void *context)
 
 /* ---- Streams ---- */
 
-static bool task_add(struct tide_remote_read_server *server, struct tide__read_task *task)
+static bool task_add(struct tide_read_server *server, struct tide__read_task *task)
 {
     bool fits;
 
@@ -654,7 +654,7 @@ static const struct tide_rpc_stream_handler handler = {
 static void *on_open(void *context, struct tide_rpc_stream *stream,
                      const struct tide_rpc_stream_handler **out)
 {
-    struct tide_remote_read_server *server = context;
+    struct tide_read_server *server = context;
     struct call *call = tide_mem_new(sizeof(*call));
 
     if (call == NULL)
@@ -681,7 +681,7 @@ static void alive(void *context, struct tide_rpc_call *call, struct tide_buf *re
 
 /* ---- Life ---- */
 
-static void threads_stop(struct tide_remote_read_server *server)
+static void threads_stop(struct tide_read_server *server)
 {
     pthread_mutex_lock(&server->lock);
     server->stopping = true;
@@ -691,11 +691,11 @@ static void threads_stop(struct tide_remote_read_server *server)
         pthread_join(server->threads[i], NULL);
 }
 
-enum tide_err tide_remote_read_serve(struct tide_rpc_server *server,
-                                     const struct tide_remote_read_options *options,
-                                     struct tide_remote_read_server **out)
+enum tide_err tide_read_serve(struct tide_rpc_server *server,
+                              const struct tide_read_server_options *options,
+                              struct tide_read_server **out)
 {
-    struct tide_remote_read_server *read = tide_mem_new(sizeof(*read));
+    struct tide_read_server *read = tide_mem_new(sizeof(*read));
     struct tide_rpc_streaming streaming = {
         .method = "/tide.Read/Stream", .open = on_open, .context = read};
     const long cores = sysconf(_SC_NPROCESSORS_ONLN);
@@ -717,21 +717,21 @@ enum tide_err tide_remote_read_serve(struct tide_rpc_server *server,
         else
             err = TIDE_ERR_NO_MEMORY;
     }
-    tide_metrics_register("tide_remote_read");
+    tide_metrics_register("tide_shardrpc_read");
     if (err == TIDE_OK)
         err = tide_rpc_server_streaming(server, &streaming);
     if (err == TIDE_OK)
         err = tide_rpc_server_unary(
             server, &(struct tide_rpc_unary){.method = "/tide.Read/Alive", .handle = alive});
     if (err != TIDE_OK) {
-        tide_remote_read_server_free(read);
+        tide_read_server_free(read);
         return err;
     }
     *out = read;
     return TIDE_OK;
 }
 
-void tide_remote_read_server_free(struct tide_remote_read_server *server)
+void tide_read_server_free(struct tide_read_server *server)
 {
     if (server == NULL)
         return;

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 /* How many runs are asked for ahead. They are as long as the last one. */
-#define AHEAD_RUNS ((size_t)4)
+#define PREFETCH_RUNS ((size_t)4)
 /* In a run of so few series, a node is asked once for those of all its shards. Each shard then
  * decodes the whole answer. */
 #define JOIN_SERIES 128u
@@ -47,16 +47,16 @@ struct fetch {
 struct set {
     struct tide_series_set base;
     struct tide_query_limits *limits;
-    struct tide__read_fan fan; /* The calls that selected the series. */
+    struct tide__read_fanout fan; /* The calls that selected the series. */
     struct part *parts;
     size_t part_count;
 
     /* Guarded by the session's lock. */
     struct fetch *fetches;
     /* The progress of the readers, which tells which runs they need next. */
-    int64_t way_mint_ms, way_maxt_ms;
-    size_t way_next; /* All series before it were asked for. */
-    size_t way_run;  /* Length of the longest run. */
+    int64_t scan_mint_ms, scan_maxt_ms;
+    size_t scan_next; /* All series before it were asked for. */
+    size_t scan_run;  /* Length of the longest run. */
 };
 
 static struct part *part_of(const struct set *set, size_t i)
@@ -124,7 +124,7 @@ static void fetch_drop_locked(struct fetch *fetch)
 
 /* Asks a node for the series of item i, and for those of later items that it has if the run is
  * short. They follow each other in the node's set. */
-static enum tide_err ask_for_locked(struct fetch *fetch, size_t i)
+static enum tide_err request_page_locked(struct fetch *fetch, size_t i)
 {
     struct fetched *item = &fetch->pieces[i];
     size_t count = item->count;
@@ -175,7 +175,7 @@ static struct fetch *fetch_start_locked(struct set *set, size_t first, size_t co
     }
     for (size_t i = 0; fetch->err == TIDE_OK && i < fetch->piece_count; i++)
         if (fetch->pieces[i].part->call != NULL && !fetch->pieces[i].borrows)
-            fetch->err = ask_for_locked(fetch, i);
+            fetch->err = request_page_locked(fetch, i);
     return fetch;
 }
 
@@ -239,33 +239,34 @@ static bool fetch_ahead_locked(struct set *set, size_t first, size_t count, int6
                                int64_t maxt_ms)
 {
     const size_t after = first + count;
-    const size_t run = count > set->way_run ? count : set->way_run;
+    const size_t run = count > set->scan_run ? count : set->scan_run;
     /* Several readers arrive in roughly this order. */
-    const bool goes_on = set->way_next > 0 && set->way_mint_ms == mint_ms &&
-                         set->way_maxt_ms == maxt_ms && first <= set->way_next + AHEAD_RUNS * run &&
-                         set->way_next <= after + 2 * AHEAD_RUNS * run;
+    const bool goes_on = set->scan_next > 0 && set->scan_mint_ms == mint_ms &&
+                         set->scan_maxt_ms == maxt_ms &&
+                         first <= set->scan_next + PREFETCH_RUNS * run &&
+                         set->scan_next <= after + 2 * PREFETCH_RUNS * run;
 
     if (goes_on) {
-        set->way_run = run;
+        set->scan_run = run;
     } else {
         fetches_drop_locked(set, true);
-        set->way_mint_ms = mint_ms;
-        set->way_maxt_ms = maxt_ms;
-        set->way_next = after;
-        set->way_run = count;
+        set->scan_mint_ms = mint_ms;
+        set->scan_maxt_ms = maxt_ms;
+        set->scan_next = after;
+        set->scan_run = count;
     }
-    if (set->way_next < after)
-        set->way_next = after;
+    if (set->scan_next < after)
+        set->scan_next = after;
     if (!fetch_run_locked(set, first, count, mint_ms, maxt_ms))
         return false;
-    while (goes_on && set->way_next < set->base.count &&
-           set->way_next < after + AHEAD_RUNS * count) {
-        const size_t left = set->base.count - set->way_next;
+    while (goes_on && set->scan_next < set->base.count &&
+           set->scan_next < after + PREFETCH_RUNS * count) {
+        const size_t left = set->base.count - set->scan_next;
         const size_t here = left < count ? left : count;
 
-        if (!fetch_run_locked(set, set->way_next, here, mint_ms, maxt_ms))
+        if (!fetch_run_locked(set, set->scan_next, here, mint_ms, maxt_ms))
             break; /* A reader will ask for it. */
-        set->way_next += here;
+        set->scan_next += here;
     }
     return true;
 }
@@ -292,35 +293,35 @@ static enum tide_err fetch_wait_locked(struct set *set, const struct fetch *fetc
 /* ---- Samples ---- */
 
 /* Takes count series into a batch, after skipping some. */
-struct taking {
+struct copy_state {
     size_t skip, count;
     struct tide_series_samples *out;
     struct tide_arena *arena;
 };
 
 /* Decodes one message and takes the wanted series. */
-static enum tide_err take_message(struct taking *t, struct tide_slice bytes)
+static enum tide_err take_message(struct copy_state *t, struct tide_slice bytes)
 {
-    struct tide__read_samples answer;
+    struct tide__read_samples response;
     struct tide_series_samples *all;
     size_t count;
-    enum tide_err err = tide__read_samples_open(bytes, &answer);
+    enum tide_err err = tide__read_samples_open(bytes, &response);
 
     if (err != TIDE_OK)
         return err;
-    if (t->skip >= answer.series_count) {
-        t->skip -= answer.series_count;
+    if (t->skip >= response.series_count) {
+        t->skip -= response.series_count;
         return TIDE_OK;
     }
-    if (t->skip == 0 && answer.series_count <= t->count) {
+    if (t->skip == 0 && response.series_count <= t->count) {
         all = t->out;
     } else {
-        all = tide_arena_new_array(t->arena, answer.series_count, sizeof(*all));
+        all = tide_arena_new_array(t->arena, response.series_count, sizeof(*all));
         if (all == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    err = tide__read_samples_decode(&answer, t->arena, all);
-    count = answer.series_count - t->skip < t->count ? answer.series_count - t->skip : t->count;
+    err = tide__read_samples_decode(&response, t->arena, all);
+    count = response.series_count - t->skip < t->count ? response.series_count - t->skip : t->count;
     if (err == TIDE_OK && all != t->out)
         memcpy(t->out, all + t->skip, count * sizeof(*all));
     t->skip = 0;
@@ -331,7 +332,7 @@ static enum tide_err take_message(struct taking *t, struct tide_slice bytes)
 
 /* Takes series of this process into a batch with series of other nodes. They are encoded and
  * decoded, so that all of the batch is in one arena. */
-static enum tide_err take_local(struct taking *t, const struct tide__read_local *local,
+static enum tide_err take_local(struct copy_state *t, const struct tide__read_local *local,
                                 size_t first, size_t count, int64_t mint_ms, int64_t maxt_ms)
 {
     struct tide_batch own = {.arena = tide_arena_new(0)};
@@ -359,11 +360,11 @@ static enum tide_err take_local(struct taking *t, const struct tide__read_local 
 }
 
 /* Takes the series of one item from its complete piece. */
-static enum tide_err take_piece(struct taking *t, const struct fetched *item)
+static enum tide_err take_piece(struct copy_state *t, const struct fetched *item)
 {
     const size_t left = item->count - t->skip;
     const size_t count = left < t->count ? left : t->count;
-    struct taking own = {
+    struct copy_state own = {
         .skip = item->skip + t->skip, .count = count, .out = t->out, .arena = t->arena};
     enum tide_err err = TIDE_OK;
 
@@ -379,7 +380,7 @@ static enum tide_err take_piece(struct taking *t, const struct fetched *item)
 }
 
 /* Takes series from a complete fetch. */
-static enum tide_err take_fetch(const struct fetch *fetch, struct taking *t)
+static enum tide_err take_fetch(const struct fetch *fetch, struct copy_state *t)
 {
     enum tide_err err = TIDE_OK;
 
@@ -416,7 +417,7 @@ static enum tide_err take_run_locked(struct set *set, size_t first, size_t count
 
     for (size_t at = first; err == TIDE_OK && at < end;) {
         struct fetch *fetch = fetch_of_locked(set, at, mint_ms, maxt_ms);
-        struct taking t = {.out = &batch->series[at - first], .arena = batch->arena};
+        struct copy_state t = {.out = &batch->series[at - first], .arena = batch->arena};
         size_t here;
 
         if (fetch == NULL) { /* Another reader has dropped it. */
@@ -497,7 +498,7 @@ static void set_free(struct tide_series_set *base)
         fetches_drop_locked(set, true);
         pthread_mutex_unlock(&set->fan.session->lock);
     }
-    tide__read_fan_deinit(&set->fan);
+    tide__read_fanout_deinit(&set->fan);
     tide_mem_free(set->parts);
     tide_mem_free(set);
 }
@@ -681,7 +682,7 @@ static enum tide_err split_all(struct set *set)
     return tide_query_count_series(set->limits, total);
 }
 
-enum tide_err tide__read_set_new(struct tide__read_fan *fan, struct tide_series_set **out)
+enum tide_err tide__read_set_new(struct tide__read_fanout *fan, struct tide_series_set **out)
 {
     struct set *set = tide_mem_new(sizeof(*set));
     size_t parts_max = 0;

@@ -33,7 +33,7 @@ enum tide_err tide__read_votes_take(struct tide__read_votes *votes, struct tide_
     struct tide_arena *arena;
     struct tide_reader r;
     enum tide_err err =
-        first == NULL ? TIDE_OK : tide__wire_unpack(&first->bytes, TIDE__READ_PACKED);
+        first == NULL ? TIDE_OK : tide__decompress(&first->bytes, TIDE__READ_PACKED);
 
     if (err != TIDE_OK || first == NULL ||
         (first->bytes.ptr[0] != TIDE__READ_FOUND && first->bytes.ptr[0] != TIDE__READ_SMALL))
@@ -70,11 +70,11 @@ bool tide__read_votes_prove(const struct tide__read_votes *votes,
         bool proven = false;
 
         for (size_t i = 0; !proven && i < votes->count; i++) {
-            const struct tide_raft_vote *vote = &votes->list[i];
+            const struct tide_raft_read_vote *vote = &votes->list[i];
 
             proven = vote->group == call->shards[s] && vote->leads &&
                      TIDE_RAFT_NODE_OF(vote->replica) == call->node &&
-                     tide_raft_votes_prove(votes->list, votes->count, vote);
+                     tide_raft_read_votes_confirm_leader(votes->list, votes->count, vote);
         }
         if (!proven)
             return false;

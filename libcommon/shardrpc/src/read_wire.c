@@ -3,32 +3,35 @@
 
 #define MATCHERS_MAX 1024
 
-_Static_assert((int)READ__REQUEST__ASK__ARRIVALS == TIDE_ASK_ARRIVALS,
+_Static_assert((int)READ__REQUEST__KIND__ARRIVALS == TIDE_REQUEST_ARRIVALS,
                "the message has the same numbers");
 _Static_assert((int)READ__METADATA__KIND__STATESET == TIDE_KIND_STATESET,
                "the message has the same numbers");
 
 /* ---- Requests ---- */
 
-static bool freshness_write(const struct tide_freshness *fresh, const struct tide_select *select,
-                            struct tide_arena *arena, Read__Request *out)
+static bool freshness_write(const struct tide_read_consistency *read_consistency,
+                            const struct tide_select *select, struct tide_arena *arena,
+                            Read__Request *out)
 {
-    out->consistency = fresh->consistency;
-    out->behind_ms_max = (uint64_t)fresh->behind_ms_max;
-    if (fresh->after_count == 0)
+    out->consistency = read_consistency->consistency;
+    out->staleness_ms_max = (uint64_t)read_consistency->staleness_ms_max;
+    if (read_consistency->after_count == 0)
         return true;
     out->n_after = select->shard_count;
     out->after = tide_arena_new_array(arena, select->shard_count, sizeof(*out->after));
     for (size_t i = 0; out->after != NULL && i < select->shard_count; i++)
-        out->after[i] = tide_freshness_index(fresh, select->shards[i]);
+        out->after[i] = tide_read_consistency_index(read_consistency, select->shards[i]);
     return out->after != NULL;
 }
 
-enum tide_err tide__read_request_write(const struct tide_question *question,
+enum tide_err tide__read_request_write(const struct tide_source_request *question,
                                        const struct tide_query_limits *limits,
-                                       const struct tide__read_terms *terms, struct tide_buf *out)
+                                       const struct tide__read_call_options *call_options,
+                                       struct tide_buf *out)
 {
-    const struct tide_trace none = {.span = 0}, *from = limits == NULL ? &none : &limits->trace;
+    const struct tide_trace_context none = {.span = 0},
+                                    *from = limits == NULL ? &none : &limits->trace;
     const struct tide_select *select = &question->select;
     uint64_t trace[3] = {from->id[0], from->id[1], from->span};
     struct tide_arena *arena = tide_arena_new(0);
@@ -42,7 +45,7 @@ enum tide_err tide__read_request_write(const struct tide_question *question,
         return TIDE_ERR_NO_MEMORY;
     }
     request.n_matchers = select->matcher_count;
-    request.ask = (Read__Request__Ask)question->ask;
+    request.kind = (Read__Request__Kind)question->kind;
     request.name = tide_proto_bytes(question->name);
     request.tenant = tide_proto_bytes(select->tenant);
     request.n_shards = select->shard_count;
@@ -52,10 +55,10 @@ enum tide_err tide__read_request_write(const struct tide_question *question,
     request.present = select->present;
     request.limit = select->limit;
     request.catalog = select->catalog != NULL;
-    request.timeout_ms = terms->timeout_ms;
-    request.memory_bytes_max = terms->memory_bytes_max;
-    request.votes = terms->votes;
-    request.anywhere = terms->anywhere;
+    request.timeout_ms = call_options->timeout_ms;
+    request.memory_bytes_max = call_options->memory_bytes_max;
+    request.votes = call_options->votes;
+    request.anywhere = call_options->anywhere;
     request.columns = question->columns;
     request.n_trace = tide_trace_is_recorded(from) ? 3 : 0;
     request.trace = trace;
@@ -63,8 +66,8 @@ enum tide_err tide__read_request_write(const struct tide_question *question,
         request.series_max = limits->series_max;
         request.samples_max = limits->samples_max;
     }
-    if (limits != NULL && limits->fresh != NULL &&
-        !freshness_write(limits->fresh, select, arena, &request)) {
+    if (limits != NULL && limits->read_consistency != NULL &&
+        !freshness_write(limits->read_consistency, select, arena, &request)) {
         tide_arena_free(arena);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -75,23 +78,23 @@ enum tide_err tide__read_request_write(const struct tide_question *question,
 
 static enum tide_err request_check(const Read__Request *request, struct tide_diag *diag)
 {
-    if ((unsigned)request->ask > TIDE_ASK_ARRIVALS)
+    if ((unsigned)request->kind > TIDE_REQUEST_ARRIVALS)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "question %u is not known",
-                             (unsigned)request->ask);
+                             (unsigned)request->kind);
     if (request->n_shards == 0 || request->n_matchers > MATCHERS_MAX)
         return TIDE_ERR_CORRUPT;
     for (size_t i = 1; i < request->n_shards; i++)
         if (request->shards[i] <= request->shards[i - 1])
             return TIDE_ERR_CORRUPT;
-    if (request->consistency > TIDE_ANY || request->behind_ms_max > INT64_MAX ||
+    if (request->consistency > TIDE_CONSISTENCY_ANY || request->staleness_ms_max > INT64_MAX ||
         (request->n_after != 0 && request->n_after != request->n_shards))
         return TIDE_ERR_CORRUPT;
     return TIDE_OK;
 }
 
 enum tide_err tide__read_request_read(struct tide_slice bytes, struct tide_arena *arena,
-                                      struct tide_question *question, const Read__Request **out,
-                                      struct tide_diag *diag)
+                                      struct tide_source_request *question,
+                                      const Read__Request **out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
     const Read__Request *request = tide_proto_read(&read__request__descriptor, bytes, arena, &err);
@@ -105,8 +108,8 @@ enum tide_err tide__read_request_read(struct tide_slice bytes, struct tide_arena
                                           diag);
     if (err != TIDE_OK)
         return err;
-    *question = (struct tide_question){
-        .ask = (enum tide_ask)request->ask,
+    *question = (struct tide_source_request){
+        .kind = (enum tide_request_kind)request->kind,
         .select = {.tenant = tide_proto_slice(request->tenant),
                    .matchers = matchers,
                    .matcher_count = request->n_matchers,
@@ -123,19 +126,20 @@ enum tide_err tide__read_request_read(struct tide_slice bytes, struct tide_arena
 }
 
 enum tide_err tide__read_freshness(const Read__Request *request, struct tide_arena *arena,
-                                   struct tide_freshness *out)
+                                   struct tide_read_consistency *out)
 {
-    struct tide_log_place *after =
-        tide_arena_new_array(arena, request->n_after, sizeof(struct tide_log_place));
+    struct tide_log_position *after =
+        tide_arena_new_array(arena, request->n_after, sizeof(struct tide_log_position));
 
     if (after == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < request->n_after; i++)
-        after[i] = (struct tide_log_place){request->shards[i], request->after[i]};
-    *out = (struct tide_freshness){.consistency = (enum tide_consistency)request->consistency,
-                                   .behind_ms_max = (int64_t)request->behind_ms_max,
-                                   .after = after,
-                                   .after_count = request->n_after};
+        after[i] = (struct tide_log_position){request->shards[i], request->after[i]};
+    *out =
+        (struct tide_read_consistency){.consistency = (enum tide_consistency)request->consistency,
+                                       .staleness_ms_max = (int64_t)request->staleness_ms_max,
+                                       .after = after,
+                                       .after_count = request->n_after};
     return TIDE_OK;
 }
 
@@ -185,7 +189,7 @@ static bool arrivals_write(const struct tide_arrivals *from, struct tide_arena *
         late[i].metric = from->late[i].metric;
         late[i].min_ms = from->late[i].min_ms;
         late[i].max_ms = from->late[i].max_ms;
-        late[i].from_senders = from->late[i].from_senders;
+        late[i].from_clients = from->late[i].from_clients;
         out->late[i] = &late[i];
     }
     return true;
@@ -200,7 +204,7 @@ static enum tide_err arrivals_of(const Read__Arrivals *from, struct tide_arena *
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < from->n_late; i++)
         late[i] = (struct tide_late_samples){from->late[i]->metric, from->late[i]->min_ms,
-                                             from->late[i]->max_ms, from->late[i]->from_senders};
+                                             from->late[i]->max_ms, from->late[i]->from_clients};
     *out = (struct tide_arrivals){.memory = from->memory,
                                   .place = from->place,
                                   .delays = from->delays,
@@ -209,10 +213,11 @@ static enum tide_err arrivals_of(const Read__Arrivals *from, struct tide_arena *
     return TIDE_OK;
 }
 
-enum tide_err tide__read_answer_write(enum tide_ask ask, const union tide_answer *answer,
-                                      struct tide_arena *arena, struct tide_buf *out)
+enum tide_err tide__read_response_write(enum tide_request_kind ask,
+                                        const union tide_source_response *response,
+                                        struct tide_arena *arena, struct tide_buf *out)
 {
-    const struct tide_exemplar *e = &answer->exemplar.exemplar;
+    const struct tide_exemplar *e = &response->exemplar.exemplar;
     Read__Found found = READ__FOUND__INIT;
     Read__Exemplar exemplar = READ__EXEMPLAR__INIT;
     Read__Metadata metadata = READ__METADATA__INIT;
@@ -221,64 +226,65 @@ enum tide_err tide__read_answer_write(enum tide_ask ask, const union tide_answer
     Read__Arrivals arrivals;
 
     switch (ask) {
-    case TIDE_ASK_LABELS:
-    case TIDE_ASK_PARTS:
+    case TIDE_REQUEST_LABELS:
+    case TIDE_REQUEST_PUSHDOWN:
         found.found_case = READ__FOUND__FOUND_TEXT;
-        found.text = tide_proto_bytes(answer->text);
+        found.text = tide_proto_bytes(response->text);
         break;
-    case TIDE_ASK_EXEMPLARS:
+    case TIDE_REQUEST_EXEMPLARS:
         found.found_case = READ__FOUND__FOUND_EXEMPLAR;
         found.exemplar = &exemplar;
-        exemplar.series = texts_of(answer->exemplar.series, arena, &exemplar.n_series);
+        exemplar.series = texts_of(response->exemplar.series, arena, &exemplar.n_series);
         exemplar.labels = texts_of(e->labels, arena, &exemplar.n_labels);
         exemplar.time_ms = e->ts_ms;
         exemplar.value = tide_value(e->bits);
         if (exemplar.series == NULL || exemplar.labels == NULL)
             return TIDE_ERR_NO_MEMORY;
         break;
-    case TIDE_ASK_METADATA:
+    case TIDE_REQUEST_METADATA:
         found.found_case = READ__FOUND__FOUND_METADATA;
         found.metadata = &metadata;
-        metadata.kind = (Read__Metadata__Kind)answer->metadata.kind;
-        metadata.metric = tide_proto_bytes(answer->metadata.metric);
-        metadata.help = tide_proto_bytes(answer->metadata.help);
-        metadata.unit = tide_proto_bytes(answer->metadata.unit);
+        metadata.kind = (Read__Metadata__Kind)response->metadata.kind;
+        metadata.metric = tide_proto_bytes(response->metadata.metric);
+        metadata.help = tide_proto_bytes(response->metadata.help);
+        metadata.unit = tide_proto_bytes(response->metadata.unit);
         break;
-    case TIDE_ASK_STATS:
+    case TIDE_REQUEST_STATS:
         found.found_case = READ__FOUND__FOUND_STATS;
         found.stats = &stats;
-        stats.series = answer->stats.series;
-        stats.samples = answer->stats.samples;
-        stats.chunks = answer->stats.chunks;
-        stats.min_ms = answer->stats.min_ms;
-        stats.max_ms = answer->stats.max_ms;
+        stats.series = response->stats.series;
+        stats.samples = response->stats.samples;
+        stats.chunks = response->stats.chunks;
+        stats.min_ms = response->stats.min_ms;
+        stats.max_ms = response->stats.max_ms;
         break;
-    case TIDE_ASK_ARRIVALS:
+    case TIDE_REQUEST_ARRIVALS:
         found.found_case = READ__FOUND__FOUND_ARRIVALS;
         found.arrivals = &arrivals;
-        if (!arrivals_write(&answer->arrivals, arena, &arrivals))
+        if (!arrivals_write(&response->arrivals, arena, &arrivals))
             return TIDE_ERR_NO_MEMORY;
         break;
     default:
         found.found_case = READ__FOUND__FOUND_PAIR;
         found.pair = &pair;
-        pair.name = tide_proto_bytes(answer->pair.pair.name);
-        pair.value = tide_proto_bytes(answer->pair.pair.value);
-        pair.series = answer->pair.series;
+        pair.name = tide_proto_bytes(response->pair.pair.name);
+        pair.value = tide_proto_bytes(response->pair.pair.value);
+        pair.series = response->pair.series;
     }
     tide_proto_write_sized(&found, out);
     return tide_buf_ok(out);
 }
 
-enum tide_err tide__read_answer_of(enum tide_ask ask, const Read__Found *found,
-                                   struct tide_arena *arena, union tide_answer *out)
+enum tide_err tide__read_response_of(enum tide_request_kind ask, const Read__Found *found,
+                                     struct tide_arena *arena, union tide_source_response *out)
 {
     enum tide_err err;
 
     switch (found->found_case) {
     case READ__FOUND__FOUND_TEXT:
         out->text = tide_proto_slice(found->text);
-        return ask == TIDE_ASK_LABELS || ask == TIDE_ASK_PARTS ? TIDE_OK : TIDE_ERR_CORRUPT;
+        return ask == TIDE_REQUEST_LABELS || ask == TIDE_REQUEST_PUSHDOWN ? TIDE_OK
+                                                                          : TIDE_ERR_CORRUPT;
     case READ__FOUND__FOUND_EXEMPLAR:
         out->exemplar.exemplar.ts_ms = found->exemplar->time_ms;
         out->exemplar.exemplar.bits = tide_value_bits(found->exemplar->value);
@@ -287,13 +293,13 @@ enum tide_err tide__read_answer_of(enum tide_ask ask, const Read__Found *found,
         if (err == TIDE_OK)
             err = labels_of(found->exemplar->labels, found->exemplar->n_labels, arena,
                             &out->exemplar.exemplar.labels);
-        return err == TIDE_OK && ask != TIDE_ASK_EXEMPLARS ? TIDE_ERR_CORRUPT : err;
+        return err == TIDE_OK && ask != TIDE_REQUEST_EXEMPLARS ? TIDE_ERR_CORRUPT : err;
     case READ__FOUND__FOUND_METADATA:
         out->metadata = (struct tide_metadata){.metric = tide_proto_slice(found->metadata->metric),
                                                .kind = (enum tide_metric_kind)found->metadata->kind,
                                                .help = tide_proto_slice(found->metadata->help),
                                                .unit = tide_proto_slice(found->metadata->unit)};
-        return ask == TIDE_ASK_METADATA && (unsigned)found->metadata->kind < TIDE_KIND_COUNT
+        return ask == TIDE_REQUEST_METADATA && (unsigned)found->metadata->kind < TIDE_KIND_COUNT
                    ? TIDE_OK
                    : TIDE_ERR_CORRUPT;
     case READ__FOUND__FOUND_STATS:
@@ -302,21 +308,21 @@ enum tide_err tide__read_answer_of(enum tide_ask ask, const Read__Found *found,
                                                 .chunks = found->stats->chunks,
                                                 .min_ms = found->stats->min_ms,
                                                 .max_ms = found->stats->max_ms};
-        return ask == TIDE_ASK_STATS ? TIDE_OK : TIDE_ERR_CORRUPT;
+        return ask == TIDE_REQUEST_STATS ? TIDE_OK : TIDE_ERR_CORRUPT;
     case READ__FOUND__FOUND_PAIR:
         out->pair = (struct tide_pair_count){
             {tide_proto_slice(found->pair->name), tide_proto_slice(found->pair->value)},
             found->pair->series};
-        return ask == TIDE_ASK_PAIRS ? TIDE_OK : TIDE_ERR_CORRUPT;
+        return ask == TIDE_REQUEST_PAIRS ? TIDE_OK : TIDE_ERR_CORRUPT;
     case READ__FOUND__FOUND_ARRIVALS:
-        return ask == TIDE_ASK_ARRIVALS ? arrivals_of(found->arrivals, arena, &out->arrivals)
-                                        : TIDE_ERR_CORRUPT;
+        return ask == TIDE_REQUEST_ARRIVALS ? arrivals_of(found->arrivals, arena, &out->arrivals)
+                                            : TIDE_ERR_CORRUPT;
     default:
         return TIDE_ERR_CORRUPT;
     }
 }
 
-void tide__read_vote_write(const struct tide_raft_vote *vote, struct tide_buf *out)
+void tide__read_vote_write(const struct tide_raft_read_vote *vote, struct tide_buf *out)
 {
     Read__Found found = READ__FOUND__INIT;
     Read__Vote message = READ__VOTE__INIT;
@@ -331,12 +337,12 @@ void tide__read_vote_write(const struct tide_raft_vote *vote, struct tide_buf *o
     tide_proto_write_sized(&found, out);
 }
 
-bool tide__read_vote_of(const Read__Vote *from, struct tide_raft_vote *out)
+bool tide__read_vote_of(const Read__Vote *from, struct tide_raft_read_vote *out)
 {
-    *out = (struct tide_raft_vote){.group = from->shard,
-                                   .replica = from->replica,
-                                   .term = from->term,
-                                   .leads = from->n_voters > 0};
+    *out = (struct tide_raft_read_vote){.group = from->shard,
+                                        .replica = from->replica,
+                                        .term = from->term,
+                                        .leads = from->n_voters > 0};
     if (from->n_voters > TIDE_RAFT_MEMBERS_MAX)
         return false;
     out->voter_count = (uint32_t)from->n_voters;

@@ -13,7 +13,7 @@
 /* The first byte of a server's message says what follows and in which layout. A new layout gets a
  * new number. */
 enum tide__read_kind {
-    TIDE__READ_PACKED,   /* One of the next two, compressed by tide__wire_pack(). */
+    TIDE__READ_PACKED,   /* One of the next two, compressed by tide__compress(). */
     TIDE__READ_FOUND,    /* read.Found messages, each behind its length. */
     TIDE__READ_LABELS,   /* Label sets of series of a selection, in order. */
     TIDE__READ_SELECTED, /* Nothing: all label sets were sent. */
@@ -24,48 +24,48 @@ enum tide__read_kind {
 };
 
 /* The part of a request that is neither question nor limit. */
-struct tide__read_terms {
+struct tide__read_call_options {
     uint64_t timeout_ms;
     uint64_t memory_bytes_max; /* The ingester's part of the memory of the query; 0: no limit. */
     bool votes;                /* The ingester adds its votes, and proves nothing. */
     bool anywhere;             /* It need not lead. */
 };
 /* Appends the read.Request for a question. limits may be NULL. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__read_request_write(const struct tide_question *question,
-                                                         const struct tide_query_limits *limits,
-                                                         const struct tide__read_terms *terms,
-                                                         struct tide_buf *out);
+TIDE_CHECK_RESULT enum tide_err
+tide__read_request_write(const struct tide_source_request *question,
+                         const struct tide_query_limits *limits,
+                         const struct tide__read_call_options *call_options, struct tide_buf *out);
 /* Reads a request into arena and fills in *question, except select.catalog. On TIDE_OK the caller
  * releases the matchers later. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY; with diag
  * TIDE_ERR_INVALID, a pattern, and TIDE_ERR_UNSUPPORTED, a question that this version does not
  * know. */
 TIDE_CHECK_RESULT enum tide_err tide__read_request_read(struct tide_slice bytes,
                                                         struct tide_arena *arena,
-                                                        struct tide_question *question,
+                                                        struct tide_source_request *question,
                                                         const Read__Request **out,
                                                         struct tide_diag *diag);
 
 /* Gets how recent the data must be. Its token is in arena. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_freshness(const Read__Request *request,
                                                      struct tide_arena *arena,
-                                                     struct tide_freshness *out);
+                                                     struct tide_read_consistency *out);
 
 /* Appends an answer to ask as a read.Found behind its length. arena is only used during the call.
  * Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__read_answer_write(enum tide_ask ask,
-                                                        const union tide_answer *answer,
-                                                        struct tide_arena *arena,
-                                                        struct tide_buf *out);
+TIDE_CHECK_RESULT enum tide_err
+tide__read_response_write(enum tide_request_kind ask, const union tide_source_response *response,
+                          struct tide_arena *arena, struct tide_buf *out);
 /* Fills in *out with the answer to ask in found; it borrows from found and arena. Errors:
  * TIDE_ERR_CORRUPT: it answers something else; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__read_answer_of(enum tide_ask ask, const Read__Found *found,
-                                                     struct tide_arena *arena,
-                                                     union tide_answer *out);
+TIDE_CHECK_RESULT enum tide_err tide__read_response_of(enum tide_request_kind ask,
+                                                       const Read__Found *found,
+                                                       struct tide_arena *arena,
+                                                       union tide_source_response *out);
 
 /* Appends a vote as a read.Found behind its length. */
-void tide__read_vote_write(const struct tide_raft_vote *vote, struct tide_buf *out);
+void tide__read_vote_write(const struct tide_raft_read_vote *vote, struct tide_buf *out);
 /* Returns false if the vote has too many voters. */
-bool tide__read_vote_of(const Read__Vote *from, struct tide_raft_vote *out);
+bool tide__read_vote_of(const Read__Vote *from, struct tide_raft_read_vote *out);
 
 /* ---- Samples ---- */
 
@@ -85,7 +85,7 @@ TIDE_CHECK_RESULT enum tide_err tide__read_samples_open(struct tide_slice bytes,
                                                         struct tide__read_samples *out);
 /* Decodes the series_count series to out. Their arrays are in arena. Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__read_samples_decode(const struct tide__read_samples *answer,
+TIDE_CHECK_RESULT enum tide_err tide__read_samples_decode(const struct tide__read_samples *response,
                                                           struct tide_arena *arena,
                                                           struct tide_series_samples *out);
 

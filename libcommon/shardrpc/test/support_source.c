@@ -69,10 +69,10 @@ static struct tide_slice fake_label(struct tide_series_set *base, size_t i, stru
 static struct tide_histogram *make_histogram(struct tide_arena *arena, uint32_t number)
 {
     struct tide_histogram *h = tide_arena_new_array(arena, 1, sizeof(*h));
-    struct tide_span *span = tide_arena_new_array(arena, 1, sizeof(*span));
+    struct tide_bucket_span *span = tide_arena_new_array(arena, 1, sizeof(*span));
     double *counts = tide_arena_new_array(arena, 2, sizeof(*counts));
 
-    *span = (struct tide_span){(int32_t)(number % 5), 2};
+    *span = (struct tide_bucket_span){(int32_t)(number % 5), 2};
     counts[0] = number;
     counts[1] = 1;
     h->schema = 2;
@@ -313,8 +313,8 @@ static enum tide_err fake_select(void *context, const struct tide_select *select
 }
 
 /* Answers with what a series has. Returns whether more is wanted. */
-static bool answer_for(const struct fake_source *fake, const struct tide_question *question,
-                       size_t i, struct tide_answer_sink sink)
+static bool response_for(const struct fake_source *fake, const struct tide_source_request *question,
+                         size_t i, struct tide_response_sink sink)
 {
     static const struct tide_label trace = {{(const uint8_t *)"trace", 5},
                                             {(const uint8_t *)"t1", 2}};
@@ -330,21 +330,24 @@ static bool answer_for(const struct fake_source *fake, const struct tide_questio
 
         if (question->name.len > 0 && !tide_slice_eq(pair->name, question->name))
             continue;
-        if (question->ask == TIDE_ASK_LABELS)
-            more = tide_answer_text(&sink, question->name.len > 0 ? pair->value : pair->name);
-        if (question->ask == TIDE_ASK_PAIRS)
-            more = sink.take(sink.context, &(union tide_answer){.pair = {*pair, i}});
+        if (question->kind == TIDE_REQUEST_LABELS)
+            more = tide_response_text(&sink, question->name.len > 0 ? pair->value : pair->name);
+        if (question->kind == TIDE_REQUEST_PAIRS)
+            more = sink.take(sink.context, &(union tide_source_response){.pair = {*pair, i}});
     }
-    for (size_t k = 0; more && question->ask == TIDE_ASK_EXEMPLARS && i % 10 == 0 && k < 2; k++)
-        more = sink.take(sink.context, &(union tide_answer){.exemplar = {labels, exemplars[k]}});
-    if (question->ask == TIDE_ASK_STATS)
-        more = sink.take(sink.context, &(union tide_answer){.stats = stats});
+    for (size_t k = 0; more && question->kind == TIDE_REQUEST_EXEMPLARS && i % 10 == 0 && k < 2;
+         k++)
+        more = sink.take(sink.context,
+                         &(union tide_source_response){.exemplar = {labels, exemplars[k]}});
+    if (question->kind == TIDE_REQUEST_STATS)
+        more = sink.take(sink.context, &(union tide_source_response){.stats = stats});
     return more;
 }
 
 /* Each shard has one metric. */
-static void answer_metadata(const struct fake_source *fake, const struct tide_question *question,
-                            struct tide_answer_sink sink)
+static void response_metadata(const struct fake_source *fake,
+                              const struct tide_source_request *question,
+                              struct tide_response_sink sink)
 {
     bool more = true;
 
@@ -356,12 +359,12 @@ static void answer_metadata(const struct fake_source *fake, const struct tide_qu
         m.metric = tide_slice_str(name);
         if (wants(&question->select, shard) && atomic_load(&fake->leads[shard]) &&
             (question->name.len == 0 || tide_slice_eq(question->name, m.metric)))
-            more = sink.take(sink.context, &(union tide_answer){.metadata = m});
+            more = sink.take(sink.context, &(union tide_source_response){.metadata = m});
     }
 }
 
-static enum tide_err fake_ask(void *context, const struct tide_question *question,
-                              struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err fake_ask(void *context, const struct tide_source_request *question,
+                              struct tide_query_limits *limits, struct tide_response_sink sink,
                               struct tide_diag *diag)
 {
     struct fake_source *fake = context;
@@ -369,11 +372,11 @@ static enum tide_err fake_ask(void *context, const struct tide_question *questio
     bool more = true;
 
     atomic_fetch_add(&fake->asks, 1);
-    if (err == TIDE_OK && question->ask == TIDE_ASK_METADATA)
-        answer_metadata(fake, question, sink);
+    if (err == TIDE_OK && question->kind == TIDE_REQUEST_METADATA)
+        response_metadata(fake, question, sink);
     for (size_t i = 0; err == TIDE_OK && more && i < fake->series_count; i++)
         if (matches(fake, &question->select, i))
-            more = answer_for(fake, question, i, sink);
+            more = response_for(fake, question, i, sink);
     return err;
 }
 
@@ -385,10 +388,10 @@ void fake_source_lead_all(struct fake_source *fake, bool leads)
 
 void fake_source_init(struct fake_source *fake, size_t series_count, uint32_t shard_count)
 {
-    *fake =
-        (struct fake_source){.source = {.context = fake, .select = fake_select, .ask = fake_ask},
-                             .series_count = series_count,
-                             .shard_count = shard_count};
+    *fake = (struct fake_source){
+        .source = {.context = fake, .select = fake_select, .request = fake_ask},
+        .series_count = series_count,
+        .shard_count = shard_count};
     fake->series = tide_mem_array(series_count + 1, sizeof(*fake->series));
     for (size_t i = 0; i < series_count; i++) {
         struct fake_series *s = &fake->series[i];

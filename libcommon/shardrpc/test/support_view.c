@@ -104,7 +104,7 @@ uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard
     return node;
 }
 
-bool tide_cluster_view_lost(struct tide_cluster_view *view, uint32_t shard)
+bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard)
 {
     (void)view;
     (void)shard;

@@ -26,7 +26,7 @@
 static char dir[] = "/tmp/tide-remote-fetch-XXXXXX";
 static struct tide_cluster_view *view;
 static struct tide_rpc_server *rpc;
-static struct tide_remote_fetch_server *files;
+static struct tide_fetch_server *files;
 static uint16_t port;
 static atomic_bool never;
 
@@ -64,7 +64,7 @@ static void serve(void)
     char address[64];
 
     assert_int_equal(tide_rpc_server_new(view->env, &rpc), TIDE_OK);
-    assert_int_equal(tide_remote_fetch_serve(rpc, open_file, NULL, &files), TIDE_OK);
+    assert_int_equal(tide_fetch_serve(rpc, open_file, NULL, &files), TIDE_OK);
     snprintf(address, sizeof(address), "127.0.0.1:%u", port);
     assert_int_equal(tide_rpc_server_start(rpc, address, NULL), TIDE_OK);
     port = tide_rpc_server_port(rpc);
@@ -73,7 +73,7 @@ static void serve(void)
 static void unserve(void)
 {
     tide_rpc_server_stop(rpc, 0);
-    tide_remote_fetch_server_free(files);
+    tide_fetch_server_free(files);
     rpc = NULL;
     files = NULL;
 }
@@ -151,7 +151,7 @@ static enum tide_err fetch(const char *name, const char *as, struct tide_diag *d
 {
     char path[256];
 
-    return tide_remote_fetch(view, NODE, SHARD, name, at(path, as), 0, &never, diag);
+    return tide_fetch(view, NODE, SHARD, name, at(path, as), 0, &never, diag);
 }
 
 static double sent_bytes(void)
@@ -162,9 +162,9 @@ static double sent_bytes(void)
 
     tide_metrics_write(&text);
     tide_buf_byte(&text, '\0');
-    at_value = strstr((char *)text.ptr, "\ntide_remote_fetch_sent_bytes_total ");
+    at_value = strstr((char *)text.ptr, "\ntide_file_transfer_sent_bytes_total ");
     assert_non_null(at_value);
-    value = strtod(at_value + strlen("\ntide_remote_fetch_sent_bytes_total "), NULL);
+    value = strtod(at_value + strlen("\ntide_file_transfer_sent_bytes_total "), NULL);
     tide_buf_deinit(&text);
     return value;
 }
@@ -227,7 +227,7 @@ struct background {
     pthread_t thread;
     const char *name;
     const char *as;
-    const struct tide__fetch_patience *patience;
+    const struct tide__fetch_limits *limits;
     atomic_bool stop;
     enum tide_err err;
     struct tide_diag diag;
@@ -239,7 +239,7 @@ static void *fetch_in_background(void *context)
     char path[256];
 
     b->err =
-        tide__fetch(view, NODE, SHARD, b->name, at(path, b->as), b->patience, &b->stop, &b->diag);
+        tide__fetch(view, NODE, SHARD, b->name, at(path, b->as), b->limits, &b->stop, &b->diag);
     return NULL;
 }
 
@@ -258,25 +258,25 @@ static void wait_sent(double bytes)
     }
 }
 
-static const struct tide__fetch_patience patience = {.stall_ms = 5000, .give_up_ms = 10000};
+static const struct tide__fetch_limits limits = {.stall_ms = 5000, .give_up_ms = 10000};
 
 static void test_fetch__goes_on_where_the_connection_broke(void **state)
 {
     const size_t size = 8 << 20;
-    struct background b = {.name = "source", .as = "copy", .patience = &patience};
+    struct background b = {.name = "source", .as = "copy", .limits = &limits};
     struct tide_buf content = {0};
     double before = sent_bytes();
 
     (void)state;
     make_file("source", size, &content);
-    tide_remote_fetch_rate(files, 16 << 20);
+    tide_fetch_server_rate_set(files, 16 << 20);
     start_fetch(&b);
     for (int round = 1; round <= 2; round++) {
         wait_sent(before + round * (double)(2 << 20));
         unserve();
         sleep_ms(50);
         serve();
-        tide_remote_fetch_rate(files, 16 << 20);
+        tide_fetch_server_rate_set(files, 16 << 20);
     }
     pthread_join(b.thread, NULL);
     assert_string_equal(b.diag.text, "");
@@ -289,13 +289,13 @@ static void test_fetch__goes_on_where_the_connection_broke(void **state)
 
 static void test_fetch__stops_when_told(void **state)
 {
-    struct background b = {.name = "source", .as = "copy", .patience = &patience};
+    struct background b = {.name = "source", .as = "copy", .limits = &limits};
     struct tide_buf content = {0};
     double before = sent_bytes();
 
     (void)state;
     make_file("source", 8 << 20, &content);
-    tide_remote_fetch_rate(files, 1 << 20);
+    tide_fetch_server_rate_set(files, 1 << 20);
     start_fetch(&b);
     wait_sent(before + 1);
     atomic_store(&b.stop, true);
@@ -317,14 +317,14 @@ static void test_fetch__stops_when_told(void **state)
 
 static void test_fetch__keeps_the_rate_over_all_files(void **state)
 {
-    struct background b[2] = {{.name = "source", .as = "copy0", .patience = &patience},
-                              {.name = "source", .as = "copy1", .patience = &patience}};
+    struct background b[2] = {{.name = "source", .as = "copy0", .limits = &limits},
+                              {.name = "source", .as = "copy1", .limits = &limits}};
     struct tide_buf content = {0};
     int64_t since = tide_clock_mono_ms();
 
     (void)state;
     make_file("source", 2 << 20, &content);
-    tide_remote_fetch_rate(files, 8 << 20);
+    tide_fetch_server_rate_set(files, 8 << 20);
     start_fetch(&b[0]);
     start_fetch(&b[1]);
     for (int i = 0; i < 2; i++) {
@@ -338,15 +338,15 @@ static void test_fetch__keeps_the_rate_over_all_files(void **state)
 
 static void test_fetch__the_receiver_has_a_rate_of_its_own(void **state)
 {
-    static const struct tide__fetch_patience slow = {
+    static const struct tide__fetch_limits slow = {
         .stall_ms = 5000, .give_up_ms = 10000, .bytes_per_s = 4 << 20};
-    struct background b = {.name = "source", .as = "copy", .patience = &slow};
+    struct background b = {.name = "source", .as = "copy", .limits = &slow};
     struct tide_buf content = {0};
     const int64_t since = tide_clock_mono_ms();
 
     (void)state;
     make_file("source", 2 << 20, &content);
-    tide_remote_fetch_rate(files, 0);
+    tide_fetch_server_rate_set(files, 0);
     start_fetch(&b);
     pthread_join(b.thread, NULL);
     assert_int_equal(b.err, TIDE_OK);
@@ -409,7 +409,7 @@ static void *open_lie(void *context, struct tide_rpc_stream *stream,
 
 static void test_fetch__takes_nothing_that_is_wrong(void **state)
 {
-    static const struct tide__fetch_patience short_patience = {.stall_ms = 150, .give_up_ms = 500};
+    static const struct tide__fetch_limits short_patience = {.stall_ms = 150, .give_up_ms = 500};
     static const struct {
         const char *what;
         enum tide_err err;

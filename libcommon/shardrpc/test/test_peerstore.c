@@ -34,11 +34,11 @@ static struct tide_cluster_view *view;
 static struct tide_cluster_node map_nodes[NODES_MAX];
 static struct node {
     struct tide_rpc_server *rpc;
-    struct tide_remote_blocks *blocks;
+    struct tide_peerstore *blocks;
     uint16_t port;
 } nodes[NODES_MAX + 1];
-static struct tide_remote_blocks *outside; /* Of a process that is no ingester. */
-static struct tide_objects *store;         /* Its store. */
+static struct tide_peerstore *outside; /* Of a process that is no ingester. */
+static struct tide_objects *store;     /* Its store. */
 static struct tide_buf content;
 
 /* ---- A cluster ---- */
@@ -53,15 +53,15 @@ static void node_start(uint32_t number, uint64_t disk_free_bytes_min)
 {
     struct node *node = &nodes[number];
     char folder[600], address[64];
-    const struct tide_remote_blocks_options options = {.view = view,
-                                                       .folder = at(folder, number, "blocks"),
-                                                       .disk_free_bytes_min = disk_free_bytes_min};
+    const struct tide_peerstore_options options = {.view = view,
+                                                   .folder = at(folder, number, "blocks"),
+                                                   .disk_free_bytes_min = disk_free_bytes_min};
 
-    assert_int_equal(tide_remote_blocks_new(&options, &node->blocks, NULL), TIDE_OK);
-    node->blocks->patience_ms = 300;
-    tide_remote_blocks_node_set(node->blocks, number);
+    assert_int_equal(tide_peerstore_new(&options, &node->blocks, NULL), TIDE_OK);
+    node->blocks->stall_ms = 300;
+    tide_peerstore_node_set(node->blocks, number);
     assert_int_equal(tide_rpc_server_new(view->env, &node->rpc), TIDE_OK);
-    assert_int_equal(tide_remote_blocks_serve(node->blocks, node->rpc), TIDE_OK);
+    assert_int_equal(tide_peerstore_serve(node->blocks, node->rpc), TIDE_OK);
     snprintf(address, sizeof(address), "127.0.0.1:%u", node->port);
     assert_int_equal(tide_rpc_server_start(node->rpc, address, NULL), TIDE_OK);
     if (node->port == 0)
@@ -74,14 +74,14 @@ static void node_stop(uint32_t number)
     struct node *node = &nodes[number];
 
     tide_rpc_server_stop(node->rpc, 0);
-    tide_remote_blocks_free(node->blocks);
+    tide_peerstore_free(node->blocks);
     node->rpc = NULL;
     node->blocks = NULL;
 }
 
 static int start(void **state)
 {
-    struct tide_remote_blocks_options options = {.folder = NULL};
+    struct tide_peerstore_options options = {.folder = NULL};
 
     (void)state;
     view = fake_view_new(1);
@@ -96,9 +96,9 @@ static int start(void **state)
     for (uint32_t i = 1; i <= NODES_MAX; i++)
         node_start(i, 0);
     options.view = view;
-    assert_int_equal(tide_remote_blocks_new(&options, &outside, NULL), TIDE_OK);
-    outside->patience_ms = 300;
-    store = tide_remote_blocks_store(outside);
+    assert_int_equal(tide_peerstore_new(&options, &outside, NULL), TIDE_OK);
+    outside->stall_ms = 300;
+    store = tide_peerstore_objects(outside);
     return 0;
 }
 
@@ -141,7 +141,7 @@ static int stop(void **state)
         node_stop(i);
         nodes[i].port = 0;
     }
-    tide_remote_blocks_free(outside);
+    tide_peerstore_free(outside);
     fake_view_free(view);
     snprintf(command, sizeof(command), "rm -rf %s/*", dir);
     return system(command);
@@ -186,8 +186,7 @@ static bool is_on(uint32_t node, const char *name)
 {
     struct tide_blob blob;
 
-    if (tide_objects_get(tide_remote_blocks_folder(nodes[node].blocks), name, &blob, NULL) !=
-        TIDE_OK)
+    if (tide_objects_get(tide_peerstore_local(nodes[node].blocks), name, &blob, NULL) != TIDE_OK)
         return false;
     assert_int_equal(blob.size, BLOCK_BYTES);
     tide_blob_close(&blob);
@@ -227,9 +226,9 @@ static uint64_t listed(void)
 }
 
 /* For puts that must reach all running nodes, however slow the machine is. */
-static void be_patient(struct tide_remote_blocks *blocks)
+static void be_patient(struct tide_peerstore *blocks)
 {
-    blocks->patience_ms = blocks->grace_ms = 120000;
+    blocks->stall_ms = blocks->grace_ms = 120000;
 }
 
 /* ---- Tests ---- */
@@ -246,7 +245,7 @@ static void test_peerstore__are_on_all_replicas(void **state)
     for (uint32_t i = 1; i <= NODES_MAX; i++)
         assert_int_equal(is_on(i, BLOCK), i <= REPLICAS);
     /* A leader puts its blocks, too: the first copy is its own. */
-    assert_int_equal(put_in(tide_remote_blocks_store(nodes[2].blocks), "tenant/0/b.block", NULL),
+    assert_int_equal(put_in(tide_peerstore_objects(nodes[2].blocks), "tenant/0/b.block", NULL),
                      TIDE_OK);
     assert_true(is_on(1, "tenant/0/b.block") && is_on(2, "tenant/0/b.block") &&
                 is_on(3, "tenant/0/b.block"));
@@ -303,7 +302,7 @@ static void test_peerstore__a_former_replica_still_has_them(void **state)
     struct tide_blob blob;
 
     (void)state;
-    assert_int_equal(put_in(tide_remote_blocks_folder(nodes[4].blocks), BLOCK, NULL), TIDE_OK);
+    assert_int_equal(put_in(tide_peerstore_local(nodes[4].blocks), BLOCK, NULL), TIDE_OK);
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
     expect_range(&blob, 0, 10);
     tide_blob_close(&blob);
@@ -348,7 +347,7 @@ static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
     (void)state;
     assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
     for (uint32_t i = 1; i <= REPLICAS; i++)
-        tide_remote_blocks_doubt_set(nodes[i].blocks, hear, &heard[i]);
+        tide_peerstore_suspect_handler_set(nodes[i].blocks, hear, &heard[i]);
     damage(1);
     damage(3);
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
@@ -358,8 +357,8 @@ static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
     assert_int_equal(heard[2], 0);
     tide_blob_close(&blob);
     /* A node's own copy is damaged. */
-    assert_int_equal(
-        tide_objects_get(tide_remote_blocks_store(nodes[1].blocks), BLOCK, &blob, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_get(tide_peerstore_objects(nodes[1].blocks), BLOCK, &blob, NULL),
+                     TIDE_OK);
     heard[1] = heard[3] = 0;
     for (doubts = 0; !is_sound(&blob); doubts++)
         assert_true(blob.doubt(blob.context, &size));
@@ -392,8 +391,8 @@ static void test_peerstore__a_full_disk_hinders_no_other(void **state)
 static void replace(uint32_t number, void (*handle)(void *context, struct tide_rpc_call *call,
                                                     struct tide_buf *request))
 {
-    const struct tide_rpc_unary read = {.method = TIDE__BLOCKS_READ, .handle = handle};
-    const struct tide_rpc_unary write = {.method = TIDE__BLOCKS_WRITE, .handle = handle};
+    const struct tide_rpc_unary read = {.method = TIDE__PEERSTORE_READ, .handle = handle};
+    const struct tide_rpc_unary write = {.method = TIDE__PEERSTORE_WRITE, .handle = handle};
     char address[64];
 
     node_stop(number);
@@ -488,7 +487,8 @@ static void test_peerstore__a_node_that_hangs_is_not_waited_for(void **state)
     hold_set(true);
     replace(3, hold);
     assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
-    assert_true(tide__blocks_suspect(outside, 3)); /* The next puts do not wait for it at all. */
+    assert_true(
+        tide__peerstore_is_unreachable(outside, 3)); /* The next puts do not wait for it at all. */
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
     expect_range(&blob, 0, 10);
     tide_blob_close(&blob);
@@ -552,10 +552,10 @@ static void test_peerstore__no_name_leads_out_of_the_folder(void **state)
         write.piece = tide_proto_bytes(TIDE_SLICE("x"));
         write.size = 1;
         write.crc = tide_crc32c(0, TIDE_SLICE("x"));
-        assert_int_equal(say(TIDE__BLOCKS_READ, &read), TIDE_ERR_INVALID);
-        assert_int_equal(say(TIDE__BLOCKS_WRITE, &write), TIDE_ERR_INVALID);
-        assert_int_equal(say(TIDE__BLOCKS_REMOVE, &removal), TIDE_ERR_INVALID);
-        assert_int_equal(tide_remote_blocks_open(nodes[1].blocks, names[i], &fd, &size),
+        assert_int_equal(say(TIDE__PEERSTORE_READ, &read), TIDE_ERR_INVALID);
+        assert_int_equal(say(TIDE__PEERSTORE_WRITE, &write), TIDE_ERR_INVALID);
+        assert_int_equal(say(TIDE__PEERSTORE_REMOVE, &removal), TIDE_ERR_INVALID);
+        assert_int_equal(tide_peerstore_open(nodes[1].blocks, names[i], &fd, &size),
                          TIDE_ERR_INVALID);
     }
 }
@@ -589,14 +589,14 @@ static void test_peerstore__pieces_must_fit(void **state)
         write.offset = cases[i].offset;
         write.piece = tide_proto_bytes(TIDE_SLICE("piece"));
         write.crc = cases[i].crc;
-        assert_int_equal(say(TIDE__BLOCKS_WRITE, &write), cases[i].err);
+        assert_int_equal(say(TIDE__PEERSTORE_WRITE, &write), cases[i].err);
     }
 }
 
 static void test_peerstore__lists_come_in_pages(void **state)
 {
     char source[600], name[256], path[600];
-    struct tide_objects *folder = tide_remote_blocks_folder(nodes[1].blocks);
+    struct tide_objects *folder = tide_peerstore_local(nodes[1].blocks);
     uint64_t count = 0;
 
     (void)state;

@@ -21,7 +21,7 @@
 enum mood {
     MOOD_STORES,
     MOOD_HOLDS, /* Answers nothing until it is told to. */
-    MOOD_ANSWERS_ERR
+    MOOD_RESPONSES_ERR
 };
 
 struct held {
@@ -34,7 +34,7 @@ struct held {
 struct node {
     struct tide_rpc_env *env;
     struct tide_rpc_server *rpc;
-    struct tide_remote_push_server *server;
+    struct tide_push_server *server;
     struct tide_push_sink sink;
     pthread_mutex_t lock;
     enum mood mood;
@@ -45,7 +45,7 @@ struct node {
     _Atomic uint64_t bytes;
 };
 
-static void answer(const struct node *node, tide_push_done done, void *context, enum tide_err err)
+static void response(const struct node *node, tide_push_done done, void *context, enum tide_err err)
 {
     static const uint32_t refs[] = {41, 42};
     static const struct tide_push_reject rejects[] = {{3, TIDE_ERR_TOO_OLD}};
@@ -87,7 +87,7 @@ static void node_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
     if (mood == MOOD_HOLDS)
         return;
     tide_buf_deinit(bytes);
-    answer(node, done, done_context, err);
+    response(node, done, done_context, err);
 }
 
 static void node_release(struct node *node)
@@ -102,12 +102,12 @@ static void node_release(struct node *node)
     while (held != NULL) {
         struct held *next = held->next;
 
-        answer(node, held->done, held->context, TIDE_OK);
+        response(node, held->done, held->context, TIDE_OK);
         tide_buf_deinit(&held->bytes);
         tide_mem_free(held);
         held = next;
     }
-    tide_remote_push_server_flush(node->server);
+    tide_push_server_flush(node->server);
 }
 
 static void check_last(struct node *node, const char *text)
@@ -134,7 +134,7 @@ static void node_start(struct node *node, struct tide_cluster_view *view, uint32
     pthread_mutex_init(&node->lock, NULL);
     assert_int_equal(tide_rpc_env_new(&options, &node->env, &diag), TIDE_OK);
     assert_int_equal(tide_rpc_server_new(node->env, &node->rpc), TIDE_OK);
-    assert_int_equal(tide_remote_push_serve(node->rpc, view, &node->sink, &node->server), TIDE_OK);
+    assert_int_equal(tide_push_serve(node->rpc, view, &node->sink, &node->server), TIDE_OK);
     assert_int_equal(tide_rpc_server_start(node->rpc, "127.0.0.1:0", &diag), TIDE_OK);
     fake_view_address(view, id, tide_rpc_server_port(node->rpc));
 }
@@ -144,7 +144,7 @@ static void node_stop(struct node *node)
 {
     tide_rpc_server_stop(node->rpc, 0);
     node_release(node);
-    tide_remote_push_server_free(node->server);
+    tide_push_server_free(node->server);
     tide_rpc_env_free(node->env);
     pthread_mutex_destroy(&node->lock);
     node->rpc = NULL;
@@ -173,10 +173,10 @@ static void on_done(void *context, const struct tide_push_result *result)
     atomic_fetch_add(&outcome->times, 1);
 }
 
-static void send_push(const struct tide_remote_sink *remote, uint32_t shard, struct tide_slice text,
+static void send_push(const struct tide_push_client *remote, uint32_t shard, struct tide_slice text,
                       struct outcome *outcome)
 {
-    const struct tide_push_sink *sink = tide_remote_sink(remote);
+    const struct tide_push_sink *sink = tide_push_client_sink(remote);
     struct tide_buf bytes = {0};
 
     *outcome = (struct outcome){.err = TIDE_ERR_INTERNAL};
@@ -186,13 +186,13 @@ static void send_push(const struct tide_remote_sink *remote, uint32_t shard, str
     assert_null(bytes.ptr);
 }
 
-static struct tide_remote_sink *client_new(struct tide_cluster_view *view, int64_t timeout_ms)
+static struct tide_push_client *client_new(struct tide_cluster_view *view, int64_t timeout_ms)
 {
-    const struct tide_remote_sink_options options = {.view = view, .timeout_ms = timeout_ms};
-    struct tide_remote_sink *remote;
+    const struct tide_push_client_options options = {.view = view, .timeout_ms = timeout_ms};
+    struct tide_push_client *remote;
 
-    assert_int_equal(tide_remote_sink_new(&options, &remote), TIDE_OK);
-    assert_int_equal(tide_remote_sink(remote)->shard_count, SHARDS);
+    assert_int_equal(tide_push_client_new(&options, &remote), TIDE_OK);
+    assert_int_equal(tide_push_client_sink(remote)->shard_count, SHARDS);
     return remote;
 }
 
@@ -202,7 +202,7 @@ static void test_push__results_come_back_from_the_leader(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
     struct node nodes[2];
-    struct tide_remote_sink *remote = client_new(view, 0);
+    struct tide_push_client *remote = client_new(view, 0);
     struct outcome outcome;
 
     (void)state;
@@ -220,14 +220,14 @@ static void test_push__results_come_back_from_the_leader(void **state)
     wait_count(&outcome.times, 1);
     check_last(&nodes[1], "four");
     assert_int_equal(atomic_load(&nodes[0].count), 1);
-    node_mood(&nodes[0], MOOD_ANSWERS_ERR, TIDE_ERR_CORRUPT);
+    node_mood(&nodes[0], MOOD_RESPONSES_ERR, TIDE_ERR_CORRUPT);
     send_push(remote, 3, TIDE_SLICE("bad"), &outcome);
     wait_count(&outcome.times, 1);
     assert_int_equal(outcome.err, TIDE_ERR_CORRUPT);
     assert_int_equal(atomic_load(&nodes[0].count), 2); /* It was not tried again. */
     send_push(remote, SHARDS, TIDE_SLICE("no such shard"), &outcome);
     assert_int_equal(outcome.err, TIDE_ERR_INVALID);
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&nodes[0]);
     node_stop(&nodes[1]);
     fake_view_free(view);
@@ -238,7 +238,7 @@ static void test_push__many_at_once_are_each_answered_once(void **state)
     enum { COUNT = 5000 };
     struct tide_cluster_view *view = fake_view_new(SHARDS);
     struct outcome *outcomes = tide_mem_array(COUNT, sizeof(*outcomes));
-    struct tide_remote_sink *remote = client_new(view, 0);
+    struct tide_push_client *remote = client_new(view, 0);
     struct node node;
 
     (void)state;
@@ -250,7 +250,7 @@ static void test_push__many_at_once_are_each_answered_once(void **state)
         wait_count(&outcomes[i].times, 1);
         assert_int_equal(outcomes[i].err, TIDE_OK);
     }
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     for (uint32_t i = 0; i < COUNT; i++)
         assert_int_equal(atomic_load(&outcomes[i].times), 1);
     assert_int_equal(atomic_load(&node.count), COUNT);
@@ -262,7 +262,7 @@ static void test_push__many_at_once_are_each_answered_once(void **state)
 static void test_push__follows_the_leader(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 0);
+    struct tide_push_client *remote = client_new(view, 0);
     struct node nodes[2];
     struct outcome outcome;
 
@@ -273,7 +273,7 @@ static void test_push__follows_the_leader(void **state)
     send_push(remote, 5, TIDE_SLICE("follow"), &outcome);
     sleep_ms(50);
     assert_int_equal(atomic_load(&outcome.times), 0);
-    node_mood(&nodes[0], MOOD_ANSWERS_ERR, TIDE_ERR_NOT_LEADER);
+    node_mood(&nodes[0], MOOD_RESPONSES_ERR, TIDE_ERR_NOT_LEADER);
     fake_view_lead(view, 5, 1);
     wait_count(&nodes[0].count, 2);
     assert_int_equal(atomic_load(&outcome.times), 0);
@@ -282,7 +282,7 @@ static void test_push__follows_the_leader(void **state)
     assert_int_equal(outcome.err, TIDE_OK);
     assert_int_equal(atomic_load(&nodes[1].count), 1);
     check_last(&nodes[1], "follow");
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&nodes[0]);
     node_stop(&nodes[1]);
     fake_view_free(view);
@@ -291,7 +291,7 @@ static void test_push__follows_the_leader(void **state)
 static void test_push__a_leader_that_dies_is_left(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 0);
+    struct tide_push_client *remote = client_new(view, 0);
     struct outcome outcomes[20];
     struct node nodes[2];
 
@@ -312,7 +312,7 @@ static void test_push__a_leader_that_dies_is_left(void **state)
         assert_int_equal(outcomes[i].err, TIDE_OK);
     }
     assert_int_equal(atomic_load(&nodes[1].count), 20);
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&nodes[1]);
     fake_view_free(view);
 }
@@ -322,7 +322,7 @@ static void test_push__a_leader_that_dies_is_left(void **state)
 static void test_push__a_leader_that_hangs_is_left(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 0);
+    struct tide_push_client *remote = client_new(view, 0);
     struct node nodes[2];
     struct outcome outcome, later;
     int64_t start_ms;
@@ -344,7 +344,7 @@ static void test_push__a_leader_that_hangs_is_left(void **state)
     send_push(remote, 1, TIDE_SLICE("later"), &later);
     wait_count(&later.times, 1);
     assert_int_equal(atomic_load(&outcome.times), 1);
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&nodes[0]);
     node_stop(&nodes[1]);
     fake_view_free(view);
@@ -353,7 +353,7 @@ static void test_push__a_leader_that_hangs_is_left(void **state)
 static void test_push__ends_when_nobody_takes_it(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 300);
+    struct tide_push_client *remote = client_new(view, 300);
     struct node node;
     struct outcome none, refused, held;
     int64_t start_ms = tide_clock_mono_ms();
@@ -362,7 +362,7 @@ static void test_push__ends_when_nobody_takes_it(void **state)
     node_start(&node, view, 1);
     fake_view_lead(view, 1, 1);
     send_push(remote, 0, TIDE_SLICE("no leader"), &none);
-    node_mood(&node, MOOD_ANSWERS_ERR, TIDE_ERR_UNAVAILABLE);
+    node_mood(&node, MOOD_RESPONSES_ERR, TIDE_ERR_UNAVAILABLE);
     send_push(remote, 1, TIDE_SLICE("refused"), &refused);
     wait_count(&none.times, 1);
     wait_count(&refused.times, 1);
@@ -374,7 +374,7 @@ static void test_push__ends_when_nobody_takes_it(void **state)
     send_push(remote, 1, TIDE_SLICE("held"), &held);
     wait_count(&held.times, 1);
     assert_int_equal(held.err, TIDE_ERR_UNAVAILABLE);
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&node);
     fake_view_free(view);
 }
@@ -383,36 +383,36 @@ static void test_push__ends_when_nobody_takes_it(void **state)
 static void test_push__the_end_does_not_wait_for_a_leader(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 3600000);
+    struct tide_push_client *remote = client_new(view, 3600000);
     struct outcome before, after;
 
     (void)state;
     send_push(remote, 1, TIDE_SLICE("before"), &before);
-    tide_remote_sink_end(remote, 1);
+    tide_push_client_shutdown(remote, 1);
     send_push(remote, 2, TIDE_SLICE("after"), &after);
     wait_count(&before.times, 1);
     wait_count(&after.times, 1);
     assert_int_equal(before.err, TIDE_ERR_UNAVAILABLE);
     assert_int_equal(after.err, TIDE_ERR_UNAVAILABLE);
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     fake_view_free(view);
 }
 
 static void test_push__a_full_disk_is_told_early(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 60000);
+    struct tide_push_client *remote = client_new(view, 60000);
     struct node node;
     struct outcome outcome;
 
     (void)state;
     node_start(&node, view, 1);
     fake_view_lead_all(view, 1);
-    node_mood(&node, MOOD_ANSWERS_ERR, TIDE_ERR_DISK_FULL);
+    node_mood(&node, MOOD_RESPONSES_ERR, TIDE_ERR_DISK_FULL);
     send_push(remote, 1, TIDE_SLICE("x"), &outcome);
     wait_count(&outcome.times, 1);
     assert_int_equal(outcome.err, TIDE_ERR_DISK_FULL);
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&node);
     fake_view_free(view);
 }
@@ -422,19 +422,19 @@ static void test_push__a_full_disk_is_told_early(void **state)
 static void test_push__a_busy_shard_is_asked_now_and_then(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 1200);
+    struct tide_push_client *remote = client_new(view, 1200);
     struct node node;
     struct outcome old;
 
     (void)state;
     node_start(&node, view, 1);
     fake_view_lead_all(view, 1);
-    node_mood(&node, MOOD_ANSWERS_ERR, TIDE_ERR_BUSY);
+    node_mood(&node, MOOD_RESPONSES_ERR, TIDE_ERR_BUSY);
     send_push(remote, 1, TIDE_SLICE("old"), &old);
     wait_count(&old.times, 1);
     assert_int_not_equal(old.err, TIDE_OK);
     assert_in_range(atomic_load(&node.count), 0, 3); /* It waits for 1.2 seconds. */
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&node);
     fake_view_free(view);
 }
@@ -442,18 +442,18 @@ static void test_push__a_busy_shard_is_asked_now_and_then(void **state)
 static void test_push__what_is_in_flight_is_bounded(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    const struct tide_remote_sink_options options = {.view = view, .in_flight_bytes_max = 10};
-    struct tide_remote_sink *remote;
-    struct outcome first, second;
+    const struct tide_push_client_options options = {.view = view, .in_flight_bytes_max = 10};
+    struct tide_push_client *remote;
+    struct outcome first, hedge;
 
     (void)state;
-    assert_int_equal(tide_remote_sink_new(&options, &remote), TIDE_OK);
+    assert_int_equal(tide_push_client_new(&options, &remote), TIDE_OK);
     send_push(remote, 0, TIDE_SLICE("sixsix"), &first);
-    send_push(remote, 0, TIDE_SLICE("fives"), &second);
-    assert_int_equal(atomic_load(&second.times), 1);
-    assert_int_equal(second.err, TIDE_ERR_UNAVAILABLE);
+    send_push(remote, 0, TIDE_SLICE("fives"), &hedge);
+    assert_int_equal(atomic_load(&hedge.times), 1);
+    assert_int_equal(hedge.err, TIDE_ERR_UNAVAILABLE);
     assert_int_equal(atomic_load(&first.times), 0);
-    tide_remote_sink_free(remote); /* Answers what is under way. */
+    tide_push_client_free(remote); /* Answers what is under way. */
     assert_int_equal(atomic_load(&first.times), 1);
     assert_int_equal(first.err, TIDE_ERR_UNAVAILABLE);
     fake_view_free(view);
@@ -463,8 +463,8 @@ static void test_push__shards_led_here_are_reached_directly(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
     struct node here = {.sink = {.context = &here, .shard_count = SHARDS, .push = node_push}};
-    struct tide_remote_sink_options options = {.view = view, .local = &here.sink, .local_node = 2};
-    struct tide_remote_sink *remote;
+    struct tide_push_client_options options = {.view = view, .local = &here.sink, .local_node = 2};
+    struct tide_push_client *remote;
     struct node node;
     struct outcome outcome;
 
@@ -472,19 +472,19 @@ static void test_push__shards_led_here_are_reached_directly(void **state)
     pthread_mutex_init(&here.lock, NULL);
     node_start(&node, view, 1);
     fake_view_lead_all(view, 2);
-    assert_int_equal(tide_remote_sink_new(&options, &remote), TIDE_OK);
+    assert_int_equal(tide_push_client_new(&options, &remote), TIDE_OK);
     send_push(remote, 0, TIDE_SLICE("direct"), &outcome);
     wait_count(&outcome.times, 1);
     check_last(&here, "direct");
     /* Leadership is lost while it is here. */
-    node_mood(&here, MOOD_ANSWERS_ERR, TIDE_ERR_NOT_LEADER);
+    node_mood(&here, MOOD_RESPONSES_ERR, TIDE_ERR_NOT_LEADER);
     send_push(remote, 0, TIDE_SLICE("moves"), &outcome);
     wait_count(&here.count, 3);
     fake_view_lead_all(view, 1);
     wait_count(&outcome.times, 1);
     assert_int_equal(outcome.err, TIDE_OK);
     check_last(&node, "moves");
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&node);
     pthread_mutex_destroy(&here.lock);
     fake_view_free(view);
@@ -496,7 +496,7 @@ static void test_push__a_slow_server_slows_its_peer(void **state)
 {
     enum { COUNT = 40, BYTES = 4 << 20 };
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 60000);
+    struct tide_push_client *remote = client_new(view, 60000);
     struct outcome *outcomes = tide_mem_array(COUNT, sizeof(*outcomes));
     uint8_t *bytes = tide_mem_new(BYTES);
     struct node node;
@@ -515,7 +515,7 @@ static void test_push__a_slow_server_slows_its_peer(void **state)
         wait_count(&outcomes[i].times, 1);
         assert_int_equal(outcomes[i].err, TIDE_OK);
     }
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&node);
     tide_mem_free(outcomes);
     tide_mem_free(bytes);
@@ -527,7 +527,7 @@ static void test_push__another_cluster_is_refused(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
     struct tide_cluster_view *other = fake_view_new(SHARDS);
-    struct tide_remote_sink *remote = client_new(view, 300);
+    struct tide_push_client *remote = client_new(view, 300);
     struct node node;
     struct outcome outcome;
 
@@ -540,7 +540,7 @@ static void test_push__another_cluster_is_refused(void **state)
     wait_count(&outcome.times, 1);
     assert_int_equal(outcome.err, TIDE_ERR_UNAVAILABLE);
     assert_int_equal(atomic_load(&node.count), 0);
-    tide_remote_sink_free(remote);
+    tide_push_client_free(remote);
     node_stop(&node);
     fake_view_free(view);
     fake_view_free(other);

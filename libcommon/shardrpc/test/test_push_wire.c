@@ -40,14 +40,14 @@ static void test_push_wire__frames_are_packed_when_it_pays(void **state)
     (void)state;
     tide__push_frame_begin(&bytes, 5);
     tide__push_frame_add(&bytes, 3, TIDE_SLICE("one"));
-    tide__push_frame_pack(&bytes);
+    tide__push_frame_compress(&bytes);
     assert_int_equal(bytes.ptr[0], 1); /* Too short. */
     for (uint32_t i = 0; i < 200; i++)
         tide__push_frame_add(&bytes, i, TIDE_SLICE("the same labels as before"));
-    tide__push_frame_pack(&bytes);
+    tide__push_frame_compress(&bytes);
     assert_int_equal(bytes.ptr[0], 2);
     assert_in_range(bytes.len, 20, 200 * 8);
-    assert_int_equal(tide__push_frame_unpack(&bytes), TIDE_OK);
+    assert_int_equal(tide__push_frame_decompress(&bytes), TIDE_OK);
     assert_int_equal(tide__push_frame_open(tide_buf_view(&bytes), &frame), TIDE_OK);
     for (uint32_t i = 0; i < 201; i++)
         assert_int_equal(tide__push_frame_next(&frame, &item), TIDE_OK);
@@ -57,10 +57,10 @@ static void test_push_wire__frames_are_packed_when_it_pays(void **state)
     /* A length that so few bytes cannot have, and bytes that are no block. */
     bytes.len = 0;
     tide_buf_add(&bytes, (const uint8_t[]){2, 0xff, 0xff, 0xff, 0x7f, 1, 2}, 7);
-    assert_int_equal(tide__push_frame_unpack(&bytes), TIDE_ERR_CORRUPT);
+    assert_int_equal(tide__push_frame_decompress(&bytes), TIDE_ERR_CORRUPT);
     bytes.len = 0;
     tide_buf_add(&bytes, (const uint8_t[]){2, 20, 0xf0, 1, 2, 3}, 6);
-    assert_int_equal(tide__push_frame_unpack(&bytes), TIDE_ERR_CORRUPT);
+    assert_int_equal(tide__push_frame_decompress(&bytes), TIDE_ERR_CORRUPT);
     tide_buf_deinit(&bytes);
 }
 
@@ -83,10 +83,10 @@ static void encode_some(struct tide_buf *out)
                                           .index = UINT64_MAX};
     uint64_t last = 0;
 
-    tide__push_answer_add(out, &last, 12, &stored);
-    tide__push_answer_add(out, &last, 11, &told);
-    tide__push_answer_add(out, &last, UINT64_MAX, &failed);
-    tide__push_answer_add(out, &last, 13, &stored);
+    tide__push_response_add(out, &last, 12, &stored);
+    tide__push_response_add(out, &last, 11, &told);
+    tide__push_response_add(out, &last, UINT64_MAX, &failed);
+    tide__push_response_add(out, &last, 13, &stored);
 }
 
 static void check_told(const struct tide_push_result *result)
@@ -103,31 +103,31 @@ static void check_told(const struct tide_push_result *result)
     assert_true(result->index == UINT64_MAX);
 }
 
-static void test_push_wire__answers_come_back(void **state)
+static void test_push_wire__responses_come_back(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf bytes = {0};
-    struct tide__push_answers answers;
+    struct tide__push_responses responses;
     struct tide_push_result result;
     uint64_t id;
 
     (void)state;
     encode_some(&bytes);
-    assert_int_equal(tide__push_answers_open(tide_buf_view(&bytes), &answers), TIDE_OK);
-    assert_int_equal(tide__push_answers_next(&answers, arena, &id, &result), TIDE_OK);
+    assert_int_equal(tide__push_responses_open(tide_buf_view(&bytes), &responses), TIDE_OK);
+    assert_int_equal(tide__push_responses_next(&responses, arena, &id, &result), TIDE_OK);
     assert_int_equal(id, 12);
     assert_int_equal(result.err, TIDE_OK);
     assert_int_equal(result.new_ref_count, 0);
-    assert_int_equal(tide__push_answers_next(&answers, arena, &id, &result), TIDE_OK);
+    assert_int_equal(tide__push_responses_next(&responses, arena, &id, &result), TIDE_OK);
     assert_int_equal(id, 11);
     check_told(&result);
-    assert_int_equal(tide__push_answers_next(&answers, arena, &id, &result), TIDE_OK);
+    assert_int_equal(tide__push_responses_next(&responses, arena, &id, &result), TIDE_OK);
     assert_true(id == UINT64_MAX);
     assert_int_equal(result.err, TIDE_ERR_INTERNAL);
-    assert_int_equal(tide__push_answers_next(&answers, arena, &id, &result), TIDE_OK);
+    assert_int_equal(tide__push_responses_next(&responses, arena, &id, &result), TIDE_OK);
     assert_int_equal(id, 13);
     assert_int_equal(result.index, 0);
-    assert_int_equal(tide__push_answers_next(&answers, arena, &id, &result), TIDE_END);
+    assert_int_equal(tide__push_responses_next(&responses, arena, &id, &result), TIDE_END);
     tide_buf_deinit(&bytes);
     tide_arena_free(arena);
 }
@@ -135,18 +135,18 @@ static void test_push_wire__answers_come_back(void **state)
 static enum tide_err read_all(struct tide_slice bytes)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide__push_answers answers;
+    struct tide__push_responses responses;
     struct tide_push_result result;
     uint64_t id;
-    enum tide_err err = tide__push_answers_open(bytes, &answers);
+    enum tide_err err = tide__push_responses_open(bytes, &responses);
 
     while (err == TIDE_OK)
-        err = tide__push_answers_next(&answers, arena, &id, &result);
+        err = tide__push_responses_next(&responses, arena, &id, &result);
     tide_arena_free(arena);
     return err;
 }
 
-static void test_push_wire__a_cut_is_corrupt_or_ends_between_answers(void **state)
+static void test_push_wire__a_cut_is_corrupt_or_ends_between_responses(void **state)
 {
     struct tide_buf bytes = {0};
     size_t ends = 0;
@@ -191,11 +191,14 @@ static void test_push_wire__errors_keep_their_numbers(void **state)
     uint64_t last = 0;
 
     (void)state;
-    tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_NOT_LEADER});
-    tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_DISK_FULL});
-    tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_EXISTS});
+    tide__push_response_add(&bytes, &last, 0,
+                            &(struct tide_push_result){.err = TIDE_ERR_NOT_LEADER});
+    tide__push_response_add(&bytes, &last, 0,
+                            &(struct tide_push_result){.err = TIDE_ERR_DISK_FULL});
+    tide__push_response_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_EXISTS});
     /* This one has no number. */
-    tide__push_answer_add(&bytes, &last, 0, &(struct tide_push_result){.err = TIDE_ERR_EXECUTION});
+    tide__push_response_add(&bytes, &last, 0,
+                            &(struct tide_push_result){.err = TIDE_ERR_EXECUTION});
     assert_int_equal(bytes.len, 13);
     assert_memory_equal(bytes.ptr, ((const uint8_t[]){1, 0, 2, 15, 0, 2, 16, 0, 2, 25, 0, 2, 0}),
                         13);
@@ -205,13 +208,13 @@ static void test_push_wire__errors_keep_their_numbers(void **state)
 static void test_push_wire__errors_of_a_newer_peer_are_internal(void **state)
 {
     static const uint8_t bytes[] = {1, 2, 2, 0xff, 0x7f};
-    struct tide__push_answers answers;
+    struct tide__push_responses responses;
     struct tide_push_result result;
     uint64_t id;
 
     (void)state;
-    assert_int_equal(tide__push_answers_open((struct tide_slice){bytes, 5}, &answers), TIDE_OK);
-    assert_int_equal(tide__push_answers_next(&answers, NULL, &id, &result), TIDE_OK);
+    assert_int_equal(tide__push_responses_open((struct tide_slice){bytes, 5}, &responses), TIDE_OK);
+    assert_int_equal(tide__push_responses_next(&responses, NULL, &id, &result), TIDE_OK);
     assert_int_equal(result.err, TIDE_ERR_INTERNAL);
 }
 
@@ -220,23 +223,23 @@ static void test_push_wire__errors_of_a_newer_peer_are_internal(void **state)
 static void test_push_wire__only_what_may_change_is_sent_again(void **state)
 {
     (void)state;
-    assert_true(tide__push_goes_again(TIDE_ERR_NOT_LEADER, 0));
-    assert_true(tide__push_goes_again(TIDE_ERR_UNAVAILABLE, 0));
-    assert_false(tide__push_goes_again(TIDE_OK, 0));
-    assert_false(tide__push_goes_again(TIDE_ERR_CORRUPT, 0));
-    assert_false(tide__push_goes_again(TIDE_ERR_TOO_LARGE, 0));
-    assert_false(tide__push_goes_again(TIDE_ERR_LIMIT, 0));
-    assert_false(tide__push_goes_again(TIDE_ERR_INVALID, 0));
-    assert_true(tide__push_goes_again(TIDE_ERR_DISK_FULL, 0));
-    assert_false(tide__push_goes_again(TIDE_ERR_DISK_FULL, TIDE__PUSH_DISK_FULL_MS));
+    assert_true(tide__push_is_retryable(TIDE_ERR_NOT_LEADER, 0));
+    assert_true(tide__push_is_retryable(TIDE_ERR_UNAVAILABLE, 0));
+    assert_false(tide__push_is_retryable(TIDE_OK, 0));
+    assert_false(tide__push_is_retryable(TIDE_ERR_CORRUPT, 0));
+    assert_false(tide__push_is_retryable(TIDE_ERR_TOO_LARGE, 0));
+    assert_false(tide__push_is_retryable(TIDE_ERR_LIMIT, 0));
+    assert_false(tide__push_is_retryable(TIDE_ERR_INVALID, 0));
+    assert_true(tide__push_is_retryable(TIDE_ERR_DISK_FULL, 0));
+    assert_false(tide__push_is_retryable(TIDE_ERR_DISK_FULL, TIDE__PUSH_DISK_FULL_MS));
 }
 
 static void test_push_wire__pauses_grow_to_a_tenth_of_a_second(void **state)
 {
     (void)state;
-    assert_int_equal(tide__push_pause_ms(1), 20);
-    assert_int_equal(tide__push_pause_ms(3), 60);
-    assert_int_equal(tide__push_pause_ms(UINT32_MAX), 100);
+    assert_int_equal(tide__retry_delay_ms(1), 20);
+    assert_int_equal(tide__retry_delay_ms(3), 60);
+    assert_int_equal(tide__retry_delay_ms(UINT32_MAX), 100);
 }
 
 int main(void)
@@ -244,8 +247,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_push_wire__frames_come_back),
         cmocka_unit_test(test_push_wire__frames_are_packed_when_it_pays),
-        cmocka_unit_test(test_push_wire__answers_come_back),
-        cmocka_unit_test(test_push_wire__a_cut_is_corrupt_or_ends_between_answers),
+        cmocka_unit_test(test_push_wire__responses_come_back),
+        cmocka_unit_test(test_push_wire__a_cut_is_corrupt_or_ends_between_responses),
         cmocka_unit_test(test_push_wire__refuses_what_cannot_be),
         cmocka_unit_test(test_push_wire__errors_keep_their_numbers),
         cmocka_unit_test(test_push_wire__errors_of_a_newer_peer_are_internal),

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 struct node {
-    struct tide_remote_peers *peers;
+    struct tide_raft_rpc *peers;
     struct tide_rpc_server *server;
     struct tide_raft_transport transport;
     uint32_t id;
@@ -44,7 +44,7 @@ static void receive(void *context, uint32_t from, struct tide_buf *frame)
 static void listen_on(struct node *node, struct tide_cluster_view *of)
 {
     assert_int_equal(tide_rpc_server_new(of->env, &node->server), TIDE_OK);
-    assert_int_equal(tide_remote_peers_serve(node->server, node->peers), TIDE_OK);
+    assert_int_equal(tide_raft_rpc_serve(node->server, node->peers), TIDE_OK);
     assert_int_equal(tide_rpc_server_start(node->server, "127.0.0.1:0", NULL), TIDE_OK);
     fake_view_address(view, node->id, tide_rpc_server_port(node->server));
 }
@@ -54,15 +54,15 @@ static void node_start(struct node *node, struct tide_cluster_view *of, uint32_t
 {
     *node = (struct node){.id = id};
     atomic_store(&node->expects, expects);
-    assert_int_equal(tide_remote_peers_new(of->env, of, receive, node, &node->peers), TIDE_OK);
+    assert_int_equal(tide_raft_rpc_new(of->env, of, receive, node, &node->peers), TIDE_OK);
     listen_on(node, of);
-    node->transport = tide_remote_peers_transport(node->peers, id);
+    node->transport = tide_raft_rpc_transport(node->peers, id);
 }
 
 static void node_stop(struct node *node)
 {
     tide_rpc_server_stop(node->server, 0);
-    tide_remote_peers_free(node->peers);
+    tide_raft_rpc_free(node->peers);
 }
 
 /* Bytes that do not pack, or hardly anything would cross. Made once: an instrumented build takes
@@ -154,8 +154,8 @@ static void test_raft_transport__tell_each_other_their_clocks(void **state)
     (void)state;
     node_start(&a, view, 1, 2);
     node_start(&b, view, 2, 1);
-    assert_false(tide_remote_peers_clock(b.peers, 1, &clock_ms));
-    for (uint64_t number = 0; !tide_remote_peers_clock(b.peers, 1, &clock_ms);) {
+    assert_false(tide_raft_rpc_clock(b.peers, 1, &clock_ms));
+    for (uint64_t number = 0; !tide_raft_rpc_clock(b.peers, 1, &clock_ms);) {
         assert_true(tide_clock_mono_ms() < until_ms);
         number = send_until_received(&a, &b, number);
     }
@@ -216,24 +216,24 @@ static void test_raft_transport__drop_what_is_for_a_node_without_an_address(void
 
     (void)state;
     node_start(&a, view, 1, 2);
-    before = metric("tide_remote_raft_frames_dropped_total");
+    before = metric("tide_replication_frames_dropped_total");
     for (uint64_t i = 0; i < 100; i++)
         send_frame(&a, 4, i, 1000);
     node_stop(&a);
-    assert_true(metric("tide_remote_raft_frames_dropped_total") - before == 100);
+    assert_true(metric("tide_replication_frames_dropped_total") - before == 100);
 }
 
 /* Sends for half a second; nothing may come. */
 static void expect_refused(struct node *from, struct node *to, uint32_t id)
 {
-    double before = metric("tide_remote_raft_streams_refused_total");
+    double before = metric("tide_replication_streams_refused_total");
 
     for (uint64_t i = 0; i < 50; i++) {
         send_frame(from, id, i, 8);
         sleep_ms(10);
     }
     assert_int_equal(atomic_load(&to->received), 0);
-    assert_true(metric("tide_remote_raft_streams_refused_total") > before);
+    assert_true(metric("tide_replication_streams_refused_total") > before);
 }
 
 static void test_raft_transport__refuse_nodes_of_another_cluster(void **state)
@@ -269,18 +269,18 @@ static void test_raft_transport__refuse_a_node_that_was_removed(void **state)
 {
     struct tide_cluster_node removed = {.id = 1, .state = TIDE_NODE_REMOVED};
     struct tide_cluster_node draining = {.id = 1, .state = TIDE_NODE_DRAINING};
-    struct tide_cluster_map first = view->map, second = view->map;
+    struct tide_cluster_map first = view->map, hedge = view->map;
     struct node a, b;
 
     (void)state;
     first.nodes = &removed;
-    second.nodes = &draining;
-    first.node_count = second.node_count = 1;
+    hedge.nodes = &draining;
+    first.node_count = hedge.node_count = 1;
     fake_view_show(view, &first);
     node_start(&a, view, 1, 2);
     node_start(&b, view, 2, 1);
     expect_refused(&a, &b, 2);
-    fake_view_show(view, &second);
+    fake_view_show(view, &hedge);
     send_until_received(&a, &b, 0);
     node_stop(&a);
     node_stop(&b);
@@ -292,7 +292,7 @@ static void test_raft_transport__take_nothing_before_they_have_a_name(void **sta
     struct node a, b = {.id = 2};
 
     (void)state;
-    assert_int_equal(tide_remote_peers_new(view->env, view, receive, &b, &b.peers), TIDE_OK);
+    assert_int_equal(tide_raft_rpc_new(view->env, view, receive, &b, &b.peers), TIDE_OK);
     atomic_store(&b.expects, 1);
     listen_on(&b, view);
     node_start(&a, view, 1, 2);
@@ -301,7 +301,7 @@ static void test_raft_transport__take_nothing_before_they_have_a_name(void **sta
         sleep_ms(10);
     }
     assert_int_equal(atomic_load(&b.received), 0);
-    b.transport = tide_remote_peers_transport(b.peers, 2);
+    b.transport = tide_raft_rpc_transport(b.peers, 2);
     send_until_received(&a, &b, 1000);
     node_stop(&a);
     node_stop(&b);
@@ -346,11 +346,11 @@ static void test_raft_transport__are_bounded_and_never_wait(void **state)
     assert_int_equal(tide_rpc_server_streaming(server, &paused), TIDE_OK);
     assert_int_equal(tide_rpc_server_start(server, "127.0.0.1:0", NULL), TIDE_OK);
     fake_view_address(view, 2, tide_rpc_server_port(server));
-    before = metric("tide_remote_raft_frames_dropped_total");
+    before = metric("tide_replication_frames_dropped_total");
     /* One that waited would wait for ever: nobody reads. */
     for (uint64_t i = 0; i < 64; i++)
         send_frame(&a, 2, i, 1 << 20);
-    assert_true(metric("tide_remote_raft_frames_dropped_total") - before >= 20);
+    assert_true(metric("tide_replication_frames_dropped_total") - before >= 20);
     tide_rpc_server_stop(server, 0);
     node_stop(&a);
 }

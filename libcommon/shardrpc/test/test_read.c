@@ -29,7 +29,7 @@ struct node {
     _Atomic uint64_t term; /* Its votes have this term; 0: it does not vote. */
     struct tide_rpc_env *env;
     struct tide_rpc_server *rpc;
-    struct tide_remote_read_server *server;
+    struct tide_read_server *server;
     struct fake_source fake;
 };
 
@@ -37,14 +37,14 @@ struct cluster {
     struct tide_cluster_view *view;
     struct node nodes[2];
     struct fake_source here;
-    struct tide_remote_source *remote;
+    struct tide_cluster_source *remote;
     const struct tide_source *source;
 };
 
-static void node_votes(void *context, struct tide_raft_vote_sink sink)
+static void node_votes(void *context, struct tide_raft_read_vote_sink sink)
 {
     struct node *node = context;
-    struct tide_raft_vote vote = {
+    struct tide_raft_read_vote vote = {
         .replica = TIDE_RAFT_REPLICA(node->id, 1),
         .term = atomic_load(&node->term),
         .voter_count = 2,
@@ -60,7 +60,7 @@ static void node_votes(void *context, struct tide_raft_vote_sink sink)
 
 static void node_start(struct node *node, struct tide_cluster_view *view, uint32_t id)
 {
-    const struct tide_remote_read_options options = {
+    const struct tide_read_server_options options = {
         .source = &node->fake.source, .votes = node_votes, .votes_context = node, .threads = 2};
     const struct tide_rpc_options rpc_options = {0};
     struct tide_diag diag = {{0}};
@@ -71,7 +71,7 @@ static void node_start(struct node *node, struct tide_cluster_view *view, uint32
     fake_source_init(&node->fake, series_count, SHARDS);
     assert_int_equal(tide_rpc_env_new(&rpc_options, &node->env, &diag), TIDE_OK);
     assert_int_equal(tide_rpc_server_new(node->env, &node->rpc), TIDE_OK);
-    assert_int_equal(tide_remote_read_serve(node->rpc, &options, &node->server), TIDE_OK);
+    assert_int_equal(tide_read_serve(node->rpc, &options, &node->server), TIDE_OK);
     assert_int_equal(tide_rpc_server_start(node->rpc, "127.0.0.1:0", &diag), TIDE_OK);
     fake_view_address(view, id, tide_rpc_server_port(node->rpc));
 }
@@ -81,7 +81,7 @@ static void node_stop(struct node *node)
     if (node->rpc == NULL)
         return;
     tide_rpc_server_stop(node->rpc, 0);
-    tide_remote_read_server_free(node->server);
+    tide_read_server_free(node->server);
     tide_rpc_env_free(node->env);
     fake_source_deinit(&node->fake);
     node->rpc = NULL;
@@ -90,7 +90,7 @@ static void node_stop(struct node *node)
 /* Shards with an even number are led by node 1, the others by node 2; some by us when local. */
 static void cluster_start(struct cluster *c, bool local)
 {
-    struct tide_remote_source_options options = {.local_node = 0};
+    struct tide_cluster_source_options options = {.local_node = 0};
 
     *c = (struct cluster){.view = fake_view_new(SHARDS)};
     c->view->map.identity_seed = FAKE_SEED;
@@ -104,13 +104,13 @@ static void cluster_start(struct cluster *c, bool local)
         options.local = &c->here.source;
         options.local_node = 3;
     }
-    assert_int_equal(tide_remote_source_new(&options, &c->remote), TIDE_OK);
-    c->source = tide_remote_source(c->remote);
+    assert_int_equal(tide_cluster_source_new(&options, &c->remote), TIDE_OK);
+    c->source = tide_cluster_source(c->remote);
 }
 
 static void cluster_stop(struct cluster *c)
 {
-    tide_remote_source_free(c->remote);
+    tide_cluster_source_free(c->remote);
     node_stop(&c->nodes[0]);
     node_stop(&c->nodes[1]);
     fake_view_free(c->view);
@@ -321,10 +321,10 @@ static void same_told(struct told *a, struct told *b)
         assert_string_equal(a->lines[i], b->lines[i]);
 }
 
-static bool ignore_answer(void *context, const union tide_answer *answer)
+static bool ignore_response(void *context, const union tide_source_response *response)
 {
     (void)context;
-    (void)answer;
+    (void)response;
     return true;
 }
 
@@ -355,11 +355,12 @@ static void check_same(bool local)
     same_told(&told_there, &told_here);
     told_there.count = 0;
     select.catalog = &catalog_there;
-    assert_int_equal(
-        c.source->ask(c.source->context,
-                      &(struct tide_question){.ask = TIDE_ASK_LABELS, .select = select}, &limits,
-                      (struct tide_answer_sink){NULL, ignore_answer}, &diag),
-        TIDE_OK);
+    assert_int_equal(c.source->request(c.source->context,
+                                       &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
+                                                                     .select = select},
+                                       &limits, (struct tide_response_sink){NULL, ignore_response},
+                                       &diag),
+                     TIDE_OK);
     same_told(&told_there, &told_here);
     for (size_t i = 0; i < SERIES; i++)
         same_labels(there, here, i, arena);
@@ -562,13 +563,13 @@ static void check_second_try(bool complete)
     cluster_stop(&c);
 }
 
-static void test_read__other_replicas_answer_for_a_slow_node(void **state)
+static void test_read__other_replicas_response_for_a_slow_node(void **state)
 {
     (void)state;
     check_second_try(true);
 }
 
-static void test_read__a_slow_node_answers_if_the_others_cannot(void **state)
+static void test_read__a_slow_node_responses_if_the_others_cannot(void **state)
 {
     (void)state;
     check_second_try(false);
@@ -608,7 +609,7 @@ static void test_read__waits_if_another_replica_cannot_be_asked(void **state)
     check_waits(2, 3);
 }
 
-static void test_read__the_shard_that_cannot_answer_is_named(void **state)
+static void test_read__the_shard_that_cannot_response_is_named(void **state)
 {
     struct cluster c;
     struct tide_query_limits limits = {0};
@@ -812,13 +813,14 @@ static void test_read__votes_prove_who_leads(void **state)
 /* Asks for all labels, and returns how often the nodes were asked. */
 static uint64_t ask_labels(struct cluster *c, struct tide_query_limits *limits, enum tide_err err)
 {
-    const struct tide_question question = {.ask = TIDE_ASK_LABELS, .select = select_all()};
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS,
+                                                 .select = select_all()};
     const uint64_t before =
         atomic_load(&c->nodes[0].fake.asks) + atomic_load(&c->nodes[1].fake.asks);
     struct tide_diag diag = {{0}};
 
-    assert_int_equal(c->source->ask(c->source->context, &question, limits,
-                                    (struct tide_answer_sink){NULL, ignore_answer}, &diag),
+    assert_int_equal(c->source->request(c->source->context, &question, limits,
+                                        (struct tide_response_sink){NULL, ignore_response}, &diag),
                      err);
     return atomic_load(&c->nodes[0].fake.asks) + atomic_load(&c->nodes[1].fake.asks) - before;
 }
@@ -844,10 +846,10 @@ static void test_read__nodes_share_the_memory_of_a_query(void **state)
     cluster_stop(&c);
 }
 
-static void test_read__any_replica_answers_if_it_may(void **state)
+static void test_read__any_replica_responses_if_it_may(void **state)
 {
-    const struct tide_freshness fresh = {.consistency = TIDE_ANY};
-    struct tide_query_limits limits = {.fresh = &fresh};
+    const struct tide_read_consistency read_consistency = {.consistency = TIDE_CONSISTENCY_ANY};
+    struct tide_query_limits limits = {.read_consistency = &read_consistency};
     struct cluster c;
 
     (void)state;
@@ -880,8 +882,8 @@ static void *unblock_soon(void *context)
 
 static void test_read__a_follower_may_take_its_time(void **state)
 {
-    const struct tide_freshness fresh = {.consistency = TIDE_ANY};
-    struct tide_query_limits limits = {.fresh = &fresh};
+    const struct tide_read_consistency read_consistency = {.consistency = TIDE_CONSISTENCY_ANY};
+    struct tide_query_limits limits = {.read_consistency = &read_consistency};
     struct cluster c;
     uint64_t asks = 0;
 
@@ -910,29 +912,29 @@ struct found {
     struct tide_source_stats stats;
 };
 
-static bool find_text(void *context, const union tide_answer *answer)
+static bool find_text(void *context, const union tide_source_response *response)
 {
     struct found *found = context;
 
-    found->sum += tide_hash64(answer->text, 0);
+    found->sum += tide_hash64(response->text, 0);
     return ++found->count != found->stop_after;
 }
 
-static bool find_exemplar(void *context, const union tide_answer *answer)
+static bool find_exemplar(void *context, const union tide_source_response *response)
 {
-    const struct tide_exemplar *exemplar = &answer->exemplar.exemplar;
+    const struct tide_exemplar *exemplar = &response->exemplar.exemplar;
     struct found *found = context;
 
     found->sum += exemplar->bits * (uint64_t)exemplar->ts_ms +
                   tide_labels_identity((struct tide_slice){0}, exemplar->labels, 1).lo +
-                  tide_labels_identity((struct tide_slice){0}, answer->exemplar.series, 1).lo;
+                  tide_labels_identity((struct tide_slice){0}, response->exemplar.series, 1).lo;
     found->count++;
     return true;
 }
 
-static bool find_metadata(void *context, const union tide_answer *answer)
+static bool find_metadata(void *context, const union tide_source_response *response)
 {
-    const struct tide_metadata *m = &answer->metadata;
+    const struct tide_metadata *m = &response->metadata;
     struct found *found = context;
 
     assert_int_equal(m->kind, TIDE_KIND_COUNTER);
@@ -941,47 +943,49 @@ static bool find_metadata(void *context, const union tide_answer *answer)
     return true;
 }
 
-static bool find_stats(void *context, const union tide_answer *answer)
+static bool find_stats(void *context, const union tide_source_response *response)
 {
     struct found *found = context;
 
-    tide_source_stats_add(&found->stats, &answer->stats);
+    tide_source_stats_add(&found->stats, &response->stats);
     return true;
 }
 
-static bool find_pair(void *context, const union tide_answer *answer)
+static bool find_pair(void *context, const union tide_source_response *response)
 {
     struct found *found = context;
 
-    found->sum += tide_hash64(answer->pair.pair.name, 0) + tide_hash64(answer->pair.pair.value, 1);
-    found->count += answer->pair.series;
+    found->sum +=
+        tide_hash64(response->pair.pair.name, 0) + tide_hash64(response->pair.pair.value, 1);
+    found->count += response->pair.series;
     return true;
 }
 
 static const struct {
-    enum tide_ask ask;
+    enum tide_request_kind kind;
     const char *name;
-    bool (*take)(void *context, const union tide_answer *answer);
+    bool (*take)(void *context, const union tide_source_response *response);
 } questions[] = {
-    {TIDE_ASK_LABELS, "", find_text},        {TIDE_ASK_LABELS, "instance", find_text},
-    {TIDE_ASK_EXEMPLARS, "", find_exemplar}, {TIDE_ASK_METADATA, "", find_metadata},
-    {TIDE_ASK_STATS, "", find_stats},        {TIDE_ASK_METADATA, "metric_3", find_metadata},
-    {TIDE_ASK_PAIRS, "", find_pair},         {TIDE_ASK_PAIRS, "job", find_pair},
+    {TIDE_REQUEST_LABELS, "", find_text},        {TIDE_REQUEST_LABELS, "instance", find_text},
+    {TIDE_REQUEST_EXEMPLARS, "", find_exemplar}, {TIDE_REQUEST_METADATA, "", find_metadata},
+    {TIDE_REQUEST_STATS, "", find_stats},        {TIDE_REQUEST_METADATA, "metric_3", find_metadata},
+    {TIDE_REQUEST_PAIRS, "", find_pair},         {TIDE_REQUEST_PAIRS, "job", find_pair},
 };
 #define QUESTIONS (sizeof(questions) / sizeof(questions[0]))
 
 static void ask(const struct tide_source *source, size_t i, struct found *found)
 {
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
-    const struct tide_question question = {
-        .ask = questions[i].ask, .select = select_all(), .name = tide_slice_str(questions[i].name)};
-    const struct tide_answer_sink sink = {found, questions[i].take};
+    const struct tide_source_request question = {.kind = questions[i].kind,
+                                                 .select = select_all(),
+                                                 .name = tide_slice_str(questions[i].name)};
+    const struct tide_response_sink sink = {found, questions[i].take};
 
-    assert_int_equal(source->ask(source->context, &question, &limits, sink, NULL), TIDE_OK);
+    assert_int_equal(source->request(source->context, &question, &limits, sink, NULL), TIDE_OK);
     assert_int_equal(atomic_load(&limits.memory_bytes), 0);
 }
 
-static void check_answers(bool local)
+static void check_responses(bool local)
 {
     struct cluster c;
 
@@ -997,11 +1001,11 @@ static void check_answers(bool local)
     cluster_stop(&c);
 }
 
-static void test_read__answers_are_as_in_one_process(void **state)
+static void test_read__responses_are_as_in_one_process(void **state)
 {
     (void)state;
-    check_answers(false);
-    check_answers(true);
+    check_responses(false);
+    check_responses(true);
 }
 
 static void test_read__a_sink_may_stop(void **state)
@@ -1026,11 +1030,11 @@ int main(void)
         cmocka_unit_test(test_read__matchers_and_shards_travel),
         cmocka_unit_test(test_read__follows_leaders_inside_a_call),
         cmocka_unit_test(test_read__a_node_that_hangs_is_left),
-        cmocka_unit_test(test_read__other_replicas_answer_for_a_slow_node),
-        cmocka_unit_test(test_read__a_slow_node_answers_if_the_others_cannot),
+        cmocka_unit_test(test_read__other_replicas_response_for_a_slow_node),
+        cmocka_unit_test(test_read__a_slow_node_responses_if_the_others_cannot),
         cmocka_unit_test(test_read__waits_if_a_shard_has_one_replica),
         cmocka_unit_test(test_read__waits_if_another_replica_cannot_be_asked),
-        cmocka_unit_test(test_read__the_shard_that_cannot_answer_is_named),
+        cmocka_unit_test(test_read__the_shard_that_cannot_response_is_named),
         cmocka_unit_test(test_read__goes_on_without_shards_when_it_may),
         cmocka_unit_test(test_read__a_node_that_dies_later_fails_reads),
         cmocka_unit_test(test_read__a_canceled_call_ends_on_both_sides),
@@ -1038,9 +1042,9 @@ int main(void)
         cmocka_unit_test(test_read__limits_travel),
         cmocka_unit_test(test_read__votes_prove_who_leads),
         cmocka_unit_test(test_read__nodes_share_the_memory_of_a_query),
-        cmocka_unit_test(test_read__any_replica_answers_if_it_may),
+        cmocka_unit_test(test_read__any_replica_responses_if_it_may),
         cmocka_unit_test(test_read__a_follower_may_take_its_time),
-        cmocka_unit_test(test_read__answers_are_as_in_one_process),
+        cmocka_unit_test(test_read__responses_are_as_in_one_process),
         cmocka_unit_test(test_read__a_sink_may_stop),
     };
 

@@ -23,9 +23,10 @@ static void test_read_wire__requests_come_back(void **state)
 {
     static const uint32_t shards[] = {0, 3, 4095};
     struct tide_arena *arena = tide_arena_new(0);
-    const struct tide__read_terms terms = {1234, UINT64_MAX, true, false};
+    const struct tide__read_call_options call_options = {1234, UINT64_MAX, true, false};
     const struct tide_query_limits limits = {.series_max = 1, .samples_max = 2};
-    struct tide_question question = {.ask = TIDE_ASK_LABELS, .name = TIDE_SLICE("job")}, same;
+    struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS, .name = TIDE_SLICE("job")},
+                               same;
     const Read__Request *request;
     struct tide_matcher matcher;
     struct tide_buf bytes = {0};
@@ -42,10 +43,10 @@ static void test_read_wire__requests_come_back(void **state)
                                            .matcher_count = 1,
                                            .shards = shards,
                                            .shard_count = 3};
-    assert_int_equal(tide__read_request_write(&question, &limits, &terms, &bytes), TIDE_OK);
+    assert_int_equal(tide__read_request_write(&question, &limits, &call_options, &bytes), TIDE_OK);
     assert_int_equal(tide__read_request_read(tide_buf_view(&bytes), arena, &same, &request, NULL),
                      TIDE_OK);
-    assert_int_equal(same.ask, TIDE_ASK_LABELS);
+    assert_int_equal(same.kind, TIDE_REQUEST_LABELS);
     assert_true(tide_slice_eq(same.name, TIDE_SLICE("job")));
     assert_true(tide_slice_eq(same.select.tenant, TIDE_SLICE("team")));
     assert_int_equal(request->timeout_ms, 1234);
@@ -68,13 +69,13 @@ static void test_read_wire__impossible_requests_are_refused(void **state)
 {
     static const struct {
         uint32_t shards[2];
-        unsigned ask, op;
+        unsigned kind, op;
         const char *pattern;
         enum tide_err err;
-    } cases[] = {{{1, 2}, TIDE_ASK_PAIRS, TIDE_MATCH_RE, "a.*b", TIDE_OK},
+    } cases[] = {{{1, 2}, TIDE_REQUEST_PAIRS, TIDE_MATCH_RE, "a.*b", TIDE_OK},
                  {{2, 2}, 0, 0, "", TIDE_ERR_CORRUPT},
                  {{2, 1}, 0, 0, "", TIDE_ERR_CORRUPT},
-                 {{1, 2}, TIDE_ASK_ARRIVALS + 1, 0, "", TIDE_ERR_UNSUPPORTED},
+                 {{1, 2}, TIDE_REQUEST_ARRIVALS + 1, 0, "", TIDE_ERR_UNSUPPORTED},
                  {{1, 2}, UINT32_MAX, 0, "", TIDE_ERR_UNSUPPORTED},
                  {{1, 2}, 0, TIDE_MATCH_NRE + 1, "", TIDE_ERR_CORRUPT},
                  {{1, 2}, 0, UINT32_MAX, "", TIDE_ERR_CORRUPT},
@@ -87,13 +88,13 @@ static void test_read_wire__impossible_requests_are_refused(void **state)
         struct tide_arena *arena = tide_arena_new(0);
         const Read__Request *read;
         struct tide_buf bytes = {0};
-        struct tide_question question;
+        struct tide_source_request question;
         enum tide_err err;
 
         request.n_shards = request.n_matchers = 2;
         request.shards = (uint32_t *)(uintptr_t)cases[i].shards;
         request.matchers = matchers;
-        request.ask = (Read__Request__Ask)cases[i].ask;
+        request.kind = (Read__Request__Kind)cases[i].kind;
         good.op = STORE__MATCHER__OP__RE;
         good.value = tide_proto_bytes(TIDE_SLICE("x[ab]*c"));
         matcher.op = (Store__Matcher__Op)cases[i].op;
@@ -110,40 +111,42 @@ static void test_read_wire__impossible_requests_are_refused(void **state)
 
 /* ---- Answers ---- */
 
-static void test_read_wire__answers_are_to_their_question(void **state)
+static void test_read_wire__responses_are_to_their_question(void **state)
 {
     static const struct tide_label pairs[] = {
         {{(const uint8_t *)"a", 1}, {(const uint8_t *)"1", 1}},
         {{(const uint8_t *)"b", 1}, {NULL, 0}}};
-    const union tide_answer answer = {.exemplar = {{pairs, 2}, {{pairs, 1}, -5, TIDE_STALE_BITS}}};
+    const union tide_source_response response = {
+        .exemplar = {{pairs, 2}, {{pairs, 1}, -5, TIDE_STALE_BITS}}};
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf bytes = {0};
-    union tide_answer same;
+    union tide_source_response same;
     struct tide_reader r;
     struct tide_slice message;
     Read__Found *found;
     enum tide_err err;
 
     (void)state;
-    assert_int_equal(tide__read_answer_write(TIDE_ASK_EXEMPLARS, &answer, arena, &bytes), TIDE_OK);
+    assert_int_equal(tide__read_response_write(TIDE_REQUEST_EXEMPLARS, &response, arena, &bytes),
+                     TIDE_OK);
     r = tide_reader(tide_buf_view(&bytes));
     message = tide_get_bytes(&r);
     assert_int_equal(tide_get_end(&r), TIDE_OK);
     found = tide_proto_read(&read__found__descriptor, message, arena, &err);
     assert_non_null(found);
-    assert_int_equal(tide__read_answer_of(TIDE_ASK_EXEMPLARS, found, arena, &same), TIDE_OK);
-    assert_true(tide_labels_eq(same.exemplar.series, answer.exemplar.series));
-    assert_true(tide_labels_eq(same.exemplar.exemplar.labels, answer.exemplar.exemplar.labels));
+    assert_int_equal(tide__read_response_of(TIDE_REQUEST_EXEMPLARS, found, arena, &same), TIDE_OK);
+    assert_true(tide_labels_eq(same.exemplar.series, response.exemplar.series));
+    assert_true(tide_labels_eq(same.exemplar.exemplar.labels, response.exemplar.exemplar.labels));
     assert_true(same.exemplar.exemplar.ts_ms == -5);
     assert_true(same.exemplar.exemplar.bits == TIDE_STALE_BITS);
-    for (unsigned ask = TIDE_ASK_SERIES; ask <= TIDE_ASK_ARRIVALS; ask++)
-        assert_int_equal(tide__read_answer_of((enum tide_ask)ask, found, arena, &same),
-                         ask == TIDE_ASK_EXEMPLARS ? TIDE_OK : TIDE_ERR_CORRUPT);
+    for (unsigned kind = TIDE_REQUEST_SERIES; kind <= TIDE_REQUEST_ARRIVALS; kind++)
+        assert_int_equal(tide__read_response_of((enum tide_request_kind)kind, found, arena, &same),
+                         kind == TIDE_REQUEST_EXEMPLARS ? TIDE_OK : TIDE_ERR_CORRUPT);
     found->exemplar->n_labels--; /* A name without a value. */
-    assert_int_equal(tide__read_answer_of(TIDE_ASK_EXEMPLARS, found, arena, &same),
+    assert_int_equal(tide__read_response_of(TIDE_REQUEST_EXEMPLARS, found, arena, &same),
                      TIDE_ERR_CORRUPT);
     found->found_case = READ__FOUND__FOUND__NOT_SET; /* A part that this version does not know. */
-    assert_int_equal(tide__read_answer_of(TIDE_ASK_EXEMPLARS, found, arena, &same),
+    assert_int_equal(tide__read_response_of(TIDE_REQUEST_EXEMPLARS, found, arena, &same),
                      TIDE_ERR_CORRUPT);
     tide_buf_deinit(&bytes);
     tide_arena_free(arena);
@@ -214,7 +217,7 @@ static void test_read_wire__shared_columns_stay_shared(void **state)
     struct tide_batch batch = {.series = series, .count = 5};
     struct tide_series_samples same[5];
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide__read_samples answer;
+    struct tide__read_samples response;
     struct tide_buf bytes = {0};
     size_t done;
 
@@ -222,10 +225,10 @@ static void test_read_wire__shared_columns_stay_shared(void **state)
     assert_int_equal(tide__read_batch_encode(42, &batch, &bytes, &done), TIDE_OK);
     assert_int_equal(done, 5);
     assert_int_equal(bytes.ptr[0], TIDE__READ_SAMPLES);
-    assert_int_equal(tide__read_samples_open(behind_kind(&bytes), &answer), TIDE_OK);
-    assert_int_equal(answer.id, 42);
-    assert_int_equal(answer.series_count, 5);
-    assert_int_equal(tide__read_samples_decode(&answer, arena, same), TIDE_OK);
+    assert_int_equal(tide__read_samples_open(behind_kind(&bytes), &response), TIDE_OK);
+    assert_int_equal(response.id, 42);
+    assert_int_equal(response.series_count, 5);
+    assert_int_equal(tide__read_samples_decode(&response, arena, same), TIDE_OK);
     for (size_t i = 0; i < 5; i++) {
         assert_int_equal(same[i].count, series[i].count);
         if (series[i].count > 0) {
@@ -240,9 +243,9 @@ static void test_read_wire__shared_columns_stay_shared(void **state)
         enum tide_err err;
 
         memcpy(copy, bytes.ptr + 1, len - 1);
-        err = tide__read_samples_open((struct tide_slice){copy, len - 1}, &answer);
+        err = tide__read_samples_open((struct tide_slice){copy, len - 1}, &response);
         if (err == TIDE_OK)
-            err = tide__read_samples_decode(&answer, arena, same);
+            err = tide__read_samples_decode(&response, arena, same);
         assert_int_equal(err, TIDE_ERR_CORRUPT);
         tide_mem_free(copy);
     }
@@ -284,9 +287,9 @@ static void test_read_wire__long_messages_are_tried_before_they_are_packed(void 
         noise[i] = v ^ v >> 29;
         text[i] = i / 3;
     }
-    assert_true(tide__wire_shrinks((struct tide_slice){(const uint8_t *)text, sizeof(text)}));
-    assert_false(tide__wire_shrinks((struct tide_slice){(const uint8_t *)noise, sizeof(noise)}));
-    assert_true(tide__wire_shrinks((struct tide_slice){(const uint8_t *)noise, 1000}));
+    assert_true(tide__is_compressible((struct tide_slice){(const uint8_t *)text, sizeof(text)}));
+    assert_false(tide__is_compressible((struct tide_slice){(const uint8_t *)noise, sizeof(noise)}));
+    assert_true(tide__is_compressible((struct tide_slice){(const uint8_t *)noise, 1000}));
 }
 
 int main(void)
@@ -294,7 +297,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_read_wire__requests_come_back),
         cmocka_unit_test(test_read_wire__impossible_requests_are_refused),
-        cmocka_unit_test(test_read_wire__answers_are_to_their_question),
+        cmocka_unit_test(test_read_wire__responses_are_to_their_question),
         cmocka_unit_test(test_read_wire__label_sets_come_back_in_parts),
         cmocka_unit_test(test_read_wire__shared_columns_stay_shared),
         cmocka_unit_test(test_read_wire__a_batch_that_is_too_large_is_told_in_parts),

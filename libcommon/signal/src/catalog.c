@@ -191,7 +191,7 @@ static void gather_tombstone(void *context, const struct tide_tombstone *tombsto
     tide_arena_free(arena);
 }
 
-struct tide_catalog_sink tide_catalog_gather(struct tide_buf *out)
+struct tide_catalog_sink tide_catalog_encoder(struct tide_buf *out)
 {
     return (struct tide_catalog_sink){out, gather_block, gather_tombstone};
 }
@@ -220,7 +220,7 @@ static enum tide_err tell(const Store__Catalog *catalog, struct tide_arena *aren
     return err;
 }
 
-enum tide_err tide_catalog_tell(struct tide_slice bytes, const struct tide_catalog_sink *sink)
+enum tide_err tide_catalog_decode(struct tide_slice bytes, const struct tide_catalog_sink *sink)
 {
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = TIDE_ERR_NO_MEMORY;

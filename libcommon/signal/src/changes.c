@@ -11,19 +11,19 @@
  * So the lock orders them, and the operations can be relaxed. */
 static _Atomic uint64_t moment = 1;
 
-uint64_t tide_moment_now(void)
+uint64_t tide_epoch_current(void)
 {
     return atomic_load_explicit(&moment, memory_order_relaxed);
 }
 
-uint64_t tide_moment_end(void)
+uint64_t tide_epoch_end(void)
 {
     return atomic_fetch_add_explicit(&moment, 1, memory_order_relaxed);
 }
 
 void tide_changes_init(struct tide_changes *changes)
 {
-    *changes = (struct tide_changes){.first = tide_moment_now()};
+    *changes = (struct tide_changes){.first = tide_epoch_current()};
 }
 
 void tide_changes_deinit(struct tide_changes *changes)
@@ -76,11 +76,11 @@ static bool replace(struct tide_changes *changes, size_t first, size_t end,
     return true;
 }
 
-void tide_changes_note(struct tide_changes *changes, int64_t min_ms, int64_t max_ms)
+void tide_changes_mark(struct tide_changes *changes, int64_t min_ms, int64_t max_ms)
 {
     const int64_t from_ms = min_ms & -TIDE_CHANGES_BUCKET_MS;
     const int64_t last_ms = max_ms | (TIDE_CHANGES_BUCKET_MS - 1);
-    const uint64_t now = tide_moment_now();
+    const uint64_t now = tide_epoch_current();
     size_t first = place_after(changes, from_ms), end = place_after(changes, last_ms), count = 0;
     const uint64_t after = moment_before(changes, end);
     struct tide_change items[2];

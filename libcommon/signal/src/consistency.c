@@ -22,8 +22,8 @@ static uint32_t cluster_number(const struct tide_token_cluster *cluster)
     return (uint32_t)tide_hash64(TIDE_SLICE("token"), cluster->identity_seed);
 }
 
-void tide_token_write(const struct tide_token_cluster *cluster, const struct tide_log_place *places,
-                      size_t count, struct tide_buf *out)
+void tide_token_write(const struct tide_token_cluster *cluster,
+                      const struct tide_log_position *places, size_t count, struct tide_buf *out)
 {
     number_write(cluster_number(cluster), out);
     tide_buf_byte(out, '.');
@@ -64,11 +64,11 @@ static bool number_read(struct tide_reader *r, char end, uint64_t max, uint64_t 
 }
 
 enum tide_err tide_token_read(const struct tide_token_cluster *cluster, struct tide_slice text,
-                              struct tide_arena *arena, const struct tide_log_place **places,
+                              struct tide_arena *arena, const struct tide_log_position **places,
                               size_t *count)
 {
     struct tide_reader r = tide_reader(text);
-    struct tide_log_place *list;
+    struct tide_log_position *list;
     uint64_t number;
     size_t read = 0;
 
@@ -79,13 +79,13 @@ enum tide_err tide_token_read(const struct tide_token_cluster *cluster, struct t
     if (!number_read(&r, '.', UINT32_MAX, &number) || number != cluster_number(cluster) ||
         r.rest.len == 0 || text.ptr[text.len - 1] == ',')
         return TIDE_ERR_INVALID;
-    list = tide_arena_new_array(arena, TIDE_TOKEN_PLACES_MAX, sizeof(*list));
+    list = tide_arena_new_array(arena, TIDE_TOKEN_POSITIONS_MAX, sizeof(*list));
     if (list == NULL)
         return TIDE_ERR_NO_MEMORY;
     while (r.rest.len > 0) {
         uint64_t shard;
 
-        if (read == TIDE_TOKEN_PLACES_MAX || !number_read(&r, ':', UINT32_MAX, &shard) ||
+        if (read == TIDE_TOKEN_POSITIONS_MAX || !number_read(&r, ':', UINT32_MAX, &shard) ||
             !number_read(&r, ',', UINT64_MAX, &list[read].index) || shard >= cluster->shard_count ||
             (read > 0 && shard <= list[read - 1].shard))
             return TIDE_ERR_INVALID;
@@ -96,10 +96,11 @@ enum tide_err tide_token_read(const struct tide_token_cluster *cluster, struct t
     return TIDE_OK;
 }
 
-uint64_t tide_freshness_index(const struct tide_freshness *fresh, uint32_t shard)
+uint64_t tide_read_consistency_index(const struct tide_read_consistency *read_consistency,
+                                     uint32_t shard)
 {
-    for (size_t i = 0; i < fresh->after_count; i++)
-        if (fresh->after[i].shard == shard)
-            return fresh->after[i].index;
+    for (size_t i = 0; i < read_consistency->after_count; i++)
+        if (read_consistency->after[i].shard == shard)
+            return read_consistency->after[i].index;
     return 0;
 }

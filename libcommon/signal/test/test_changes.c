@@ -48,12 +48,12 @@ static const struct report *changed_since(const struct tide_changes *changes, ui
 static void test_changes__a_new_list_has_changed_everywhere(void **state)
 {
     struct tide_changes changes;
-    const uint64_t before = tide_moment_end();
+    const uint64_t before = tide_epoch_end();
 
     (void)state;
     tide_changes_init(&changes);
     assert_true(changed_since(&changes, before, INT64_MIN, INT64_MAX)->changed[0]);
-    assert_int_equal(changed_since(&changes, tide_moment_end(), INT64_MIN, INT64_MAX)->calls, 0);
+    assert_int_equal(changed_since(&changes, tide_epoch_end(), INT64_MIN, INT64_MAX)->calls, 0);
     tide_changes_deinit(&changes);
 }
 
@@ -69,7 +69,7 @@ static void test_changes__no_change_is_missed(void **state)
     (void)state;
     tide_changes_init(&changes);
     for (size_t i = 0; i < BUCKETS; i++)
-        model[i] = tide_moment_now();
+        model[i] = tide_epoch_current();
     for (size_t round = 0; round < 20000; round++) {
         size_t from, to;
         uint64_t since;
@@ -81,16 +81,16 @@ static void test_changes__no_change_is_missed(void **state)
         if (random >> 60 == 0)
             from = (size_t)(random >> 20) % BUCKETS;
         to = random >> 56 == 1 ? from + (size_t)(random >> 30) % (BUCKETS - from) : from;
-        tide_changes_note(&changes, bucket_ms(from) + (int64_t)(random >> 40) % 100,
+        tide_changes_mark(&changes, bucket_ms(from) + (int64_t)(random >> 40) % 100,
                           bucket_ms(to) + 5000);
         for (size_t i = from; i <= to; i++)
-            model[i] = tide_moment_now();
+            model[i] = tide_epoch_current();
         assert_true(changes.count <= TIDE_CHANGES_MAX);
         if (round % 3 == 0)
-            (void)tide_moment_end();
+            (void)tide_epoch_end();
         if (round % 50 != 0)
             continue;
-        since = tide_moment_now() - (random >> 35) % 100;
+        since = tide_epoch_current() - (random >> 35) % 100;
         report = changed_since(&changes, since, bucket_ms(0), bucket_ms(BUCKETS) - 1);
         for (size_t i = 0; i < BUCKETS; i++) {
             assert_true(model[i] <= since || report->changed[i]);
@@ -115,8 +115,8 @@ static void test_changes__recent_times_are_kept_apart(void **state)
     (void)state;
     tide_changes_init(&changes);
     for (size_t i = 0; i < BUCKETS; i++) {
-        since = tide_moment_end();
-        tide_changes_note(&changes, bucket_ms(i), bucket_ms(i));
+        since = tide_epoch_end();
+        tide_changes_mark(&changes, bucket_ms(i), bucket_ms(i));
     }
     report = changed_since(&changes, since - 10, INT64_MIN, INT64_MAX);
     for (size_t i = 0; i < BUCKETS; i++)
@@ -131,9 +131,9 @@ static void test_changes__without_memory_everything_has_changed(void **state)
 
     (void)state;
     tide_changes_init(&changes);
-    since = tide_moment_end();
+    since = tide_epoch_end();
     tide_test_mem_fail_nth(1);
-    tide_changes_note(&changes, bucket_ms(5), bucket_ms(5));
+    tide_changes_mark(&changes, bucket_ms(5), bucket_ms(5));
     assert_true(tide_test_mem_fired());
     assert_true(changed_since(&changes, since, bucket_ms(0), bucket_ms(9))->changed[0]);
     assert_int_equal(tide_test_mem_live(), 0);

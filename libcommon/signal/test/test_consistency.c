@@ -11,7 +11,7 @@ static const struct tide_token_cluster cluster = {.identity_seed = 7, .shard_cou
 
 static enum tide_err read_token(struct tide_slice text, struct tide_arena *arena)
 {
-    const struct tide_log_place *places;
+    const struct tide_log_position *places;
     size_t count;
 
     return tide_token_read(&cluster, text, arena, &places, &count);
@@ -19,10 +19,10 @@ static enum tide_err read_token(struct tide_slice text, struct tide_arena *arena
 
 static void test_token__comes_back(void **state)
 {
-    static const struct tide_log_place places[] = {
+    static const struct tide_log_position places[] = {
         {0, 100}, {3, 0}, {35, 36}, {4095, UINT64_MAX}, {UINT32_MAX - 1, 1}};
     const size_t count = sizeof(places) / sizeof(places[0]);
-    struct tide_freshness fresh = {.consistency = TIDE_ANY};
+    struct tide_read_consistency read_consistency = {.consistency = TIDE_CONSISTENCY_ANY};
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf text = {0};
 
@@ -32,13 +32,14 @@ static void test_token__comes_back(void **state)
     assert_string_equal(strchr((const char *)text.ptr, '.'),
                         ".0:2s,3:0,z:10,35r:3w5e11264sgsf,1z141z2:1");
     text.len--;
-    assert_int_equal(
-        tide_token_read(&cluster, tide_buf_view(&text), arena, &fresh.after, &fresh.after_count),
-        TIDE_OK);
-    assert_int_equal(fresh.after_count, count);
+    assert_int_equal(tide_token_read(&cluster, tide_buf_view(&text), arena, &read_consistency.after,
+                                     &read_consistency.after_count),
+                     TIDE_OK);
+    assert_int_equal(read_consistency.after_count, count);
     for (size_t i = 0; i < count; i++)
-        assert_true(tide_freshness_index(&fresh, places[i].shard) == places[i].index);
-    assert_true(tide_freshness_index(&fresh, 1) == 0);
+        assert_true(tide_read_consistency_index(&read_consistency, places[i].shard) ==
+                    places[i].index);
+    assert_true(tide_read_consistency_index(&read_consistency, 1) == 0);
     tide_buf_deinit(&text);
     tide_arena_free(arena);
 }
@@ -80,7 +81,7 @@ static void test_token__what_is_none_is_refused(void **state)
     }
     text.len = 0;
     token_of("0:1", &text);
-    for (uint32_t i = 1; i <= TIDE_TOKEN_PLACES_MAX; i++) {
+    for (uint32_t i = 1; i <= TIDE_TOKEN_POSITIONS_MAX; i++) {
         assert_int_equal(read_token(tide_buf_view(&text), arena), TIDE_OK);
         tide_buf_printf(&text, ",10%c%c:1", 'a' + (int)(i / 26), 'a' + (int)(i % 26));
     }
@@ -92,9 +93,9 @@ static void test_token__what_is_none_is_refused(void **state)
 static void test_token__of_another_cluster_is_refused(void **state)
 {
     static const struct tide_token_cluster others[] = {{8, UINT32_MAX}, {7, 3}, {7, 4}};
-    const struct tide_log_place place = {3, 1};
+    const struct tide_log_position place = {3, 1};
     struct tide_arena *arena = tide_arena_new(0);
-    const struct tide_log_place *places;
+    const struct tide_log_position *places;
     struct tide_buf text = {0};
     size_t count;
 

@@ -23,8 +23,8 @@ struct tide_limits {
     struct content content;
 };
 
-static const struct tide_limits_of *find(const struct tide_limits_table *table,
-                                         struct tide_slice tenant)
+static const struct tide_limits_override *find(const struct tide_limits_table *table,
+                                               struct tide_slice tenant)
 {
     size_t low = 0, high = table->count;
 
@@ -45,7 +45,7 @@ static const struct tide_limits_of *find(const struct tide_limits_table *table,
 const struct tide_tenant_limits *tide_limits_find(const struct tide_limits_table *table,
                                                   struct tide_slice tenant)
 {
-    const struct tide_limits_of *found = find(table, tenant);
+    const struct tide_limits_override *found = find(table, tenant);
 
     return found == NULL ? &table->others : &found->limits;
 }
@@ -120,7 +120,7 @@ static bool is_common(const struct tide_blocked_queries *blocked,
 
 static enum tide_err copy(const struct tide_limits_table *table, struct content *out)
 {
-    struct tide_limits_of *tenants;
+    struct tide_limits_override *tenants;
     enum tide_err err;
 
     *out = (struct content){.table = *table, .arena = tide_arena_new(0)};
@@ -178,12 +178,12 @@ struct tide_tenant_limits tide_limits_get(struct tide_limits *limits, struct tid
 static const struct tide_blocked_queries *blocked_of(const struct tide_limits *limits,
                                                      struct tide_slice tenant)
 {
-    const struct tide_limits_of *found = find(&limits->content.table, tenant);
+    const struct tide_limits_override *found = find(&limits->content.table, tenant);
 
     return found == NULL ? &limits->content.table.blocked : &found->blocked;
 }
 
-bool tide_limits_block_some(struct tide_limits *limits, struct tide_slice tenant)
+bool tide_limits_has_blocked_queries(struct tide_limits *limits, struct tide_slice tenant)
 {
     bool some;
 
@@ -201,8 +201,8 @@ static bool matches(const struct tide_blocked_query *blocked, struct tide_slice 
                                   : tide_regex_found(blocked->regex, query);
 }
 
-bool tide_limits_block(struct tide_limits *limits, struct tide_slice tenant,
-                       struct tide_slice query, struct tide_diag *diag)
+bool tide_limits_is_query_blocked(struct tide_limits *limits, struct tide_slice tenant,
+                                  struct tide_slice query, struct tide_diag *diag)
 {
     const struct tide_blocked_queries *blocked;
     bool found = false;

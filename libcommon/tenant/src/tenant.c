@@ -26,10 +26,11 @@ enum tide_err tide_tenant_check(const char *what, struct tide_slice name, struct
 
 enum tide_err tide_tenant_writable(struct tide_slice name, struct tide_diag *diag)
 {
-    if (!tide_slice_eq(name, TIDE_SLICE(TIDE_TENANT_OWN)))
+    if (!tide_slice_eq(name, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
         return TIDE_OK;
     return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
-                         "the tenant " TIDE_TENANT_OWN " has the metrics of Tidemark itself, and "
+                         "the tenant " TIDE_TENANT_INTERNAL
+                         " has the metrics of Tidemark itself, and "
                          "can only be read");
 }
 

@@ -23,9 +23,9 @@ struct entry {
     double samples_per_s, bytes_per_s;
     double left;  /* So many samples the tenant may still send now. Below 0 if it has sent more. */
     double share; /* The part of the limit that this process may use. */
-    bool is_told; /* It has one of the places for tide_usage_tell(). */
+    bool is_told; /* It has one of the places for tide_usage_list(). */
     uint32_t refusal_count;
-    struct tide_refusals *refusals; /* NULL: none yet. */
+    struct tide_rejections *refusals; /* NULL: none yet. */
 };
 
 struct tide_usage {
@@ -89,10 +89,10 @@ static struct entry **find(struct tide_usage *usage, struct tide_slice tenant)
     return link;
 }
 
-/* Gives a tenant a place for tide_usage_tell(), if one is free. */
+/* Gives a tenant a place for tide_usage_list(), if one is free. */
 static struct entry *take_place(struct tide_usage *usage, struct entry *entry)
 {
-    if (!entry->is_told && usage->told_count < TIDE_USAGE_TOLD_MAX) {
+    if (!entry->is_told && usage->told_count < TIDE_USAGE_LISTED_MAX) {
         entry->is_told = true;
         usage->told_count++;
     }
@@ -175,7 +175,7 @@ void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, uint64_t
 }
 
 /* Returns where refusals by this limit are noted, or NULL if there is no memory. */
-static struct tide_refusals *refusals_of(struct entry *entry, const char *limit)
+static struct tide_rejections *refusals_of(struct entry *entry, const char *limit)
 {
     if (entry->refusals == NULL)
         entry->refusals = tide_mem_array(TIDE_USAGE_LIMITS_MAX, sizeof(*entry->refusals));
@@ -188,11 +188,11 @@ static struct tide_refusals *refusals_of(struct entry *entry, const char *limit)
     return &entry->refusals[entry->refusal_count++];
 }
 
-void tide_usage_refuse(struct tide_usage *usage, struct tide_slice tenant, const char *limit,
+void tide_usage_reject(struct tide_usage *usage, struct tide_slice tenant, const char *limit,
                        uint64_t count, const char *text, int64_t now_ms)
 {
     struct entry *entry;
-    struct tide_refusals *refusals;
+    struct tide_rejections *refusals;
 
     pthread_mutex_lock(&usage->lock);
     entry = find_or_add(usage, tenant, now_ms);
@@ -206,18 +206,18 @@ void tide_usage_refuse(struct tide_usage *usage, struct tide_slice tenant, const
     pthread_mutex_unlock(&usage->lock);
 }
 
-void tide_usage_tell(struct tide_usage *usage, struct tide_slice tenant, int64_t now_ms,
+void tide_usage_list(struct tide_usage *usage, struct tide_slice tenant, int64_t now_ms,
                      tide_usage_sink sink, void *context)
 {
     pthread_mutex_lock(&usage->lock);
     for (size_t i = 0; i < BUCKETS; i++)
         for (const struct entry *entry = usage->buckets[i]; entry != NULL; entry = entry->next) {
             const double fade = faded(entry, now_ms);
-            const struct tide_usage_of of = {.tenant = entry->tenant,
-                                             .samples_per_s = entry->samples_per_s * fade,
-                                             .bytes_per_s = entry->bytes_per_s * fade,
-                                             .refusals = entry->refusals,
-                                             .refusal_count = entry->refusal_count};
+            const struct tide_tenant_usage of = {.tenant = entry->tenant,
+                                                 .samples_per_s = entry->samples_per_s * fade,
+                                                 .bytes_per_s = entry->bytes_per_s * fade,
+                                                 .refusals = entry->refusals,
+                                                 .refusal_count = entry->refusal_count};
 
             if (tenant.len == 0 ? entry->is_told : tide_slice_eq(tenant, entry->tenant))
                 sink(context, &of);

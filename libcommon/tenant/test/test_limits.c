@@ -16,7 +16,7 @@ static uint32_t value_of(struct tide_limits *limits, const char *tenant)
 
 static void test_limits__a_tenant_has_its_own_or_those_of_all(void **state)
 {
-    struct tide_limits_of tenants[] = {
+    struct tide_limits_override tenants[] = {
         {.tenant = TIDE_SLICE("a"), .limits.label_value_bytes_max = 1},
         {.tenant = TIDE_SLICE("ab"), .limits.label_value_bytes_max = 2},
         {.tenant = TIDE_SLICE("c"), .limits.label_value_bytes_max = 3}};
@@ -44,7 +44,7 @@ static void test_limits__a_tenant_has_its_own_or_those_of_all(void **state)
 static void test_limits__keep_the_last_table_without_memory(void **state)
 {
     const struct tide_blocked_query blocked = {.pattern = TIDE_SLICE("x.*"), .is_regex = true};
-    const struct tide_limits_of tenant = {
+    const struct tide_limits_override tenant = {
         .tenant = TIDE_SLICE("a"), .limits.label_value_bytes_max = 1, .blocked = {&blocked, 1}};
     struct tide_limits *limits;
 
@@ -69,9 +69,10 @@ static void test_limits__block_queries_by_pattern(void **state)
     const struct tide_blocked_query all[] = {{.pattern = TIDE_SLICE("sum(a)")},
                                              {.pattern = TIDE_SLICE("b.c"), .is_regex = true}};
     const struct tide_blocked_query bad = {.pattern = TIDE_SLICE("("), .is_regex = true};
-    const struct tide_limits_of tenants[] = {{.tenant = TIDE_SLICE("as-all"), .blocked = {all, 2}},
-                                             {.tenant = TIDE_SLICE("own"), .blocked = {all, 1}},
-                                             {.tenant = TIDE_SLICE("without")}};
+    const struct tide_limits_override tenants[] = {
+        {.tenant = TIDE_SLICE("as-all"), .blocked = {all, 2}},
+        {.tenant = TIDE_SLICE("own"), .blocked = {all, 1}},
+        {.tenant = TIDE_SLICE("without")}};
     const struct tide_limits_table table = {.tenants = tenants, .count = 3, .blocked = {all, 2}};
     static const struct {
         const char *tenant, *query, *pattern;
@@ -82,19 +83,19 @@ static void test_limits__block_queries_by_pattern(void **state)
     struct tide_limits *limits;
 
     (void)state;
-    assert_false(tide_limits_block_some(NULL, TIDE_SLICE("a")));
+    assert_false(tide_limits_has_blocked_queries(NULL, TIDE_SLICE("a")));
     assert_int_equal(tide_limits_new(&limits), TIDE_OK);
-    assert_false(tide_limits_block_some(limits, TIDE_SLICE("a")));
+    assert_false(tide_limits_has_blocked_queries(limits, TIDE_SLICE("a")));
     assert_int_equal(tide_limits_set(limits, &table), TIDE_OK);
     assert_int_equal(tide_limits_set(limits, &(struct tide_limits_table){.blocked = {&bad, 1}}),
                      TIDE_ERR_INVALID);
-    assert_true(tide_limits_block_some(limits, TIDE_SLICE("a")));
-    assert_false(tide_limits_block_some(limits, TIDE_SLICE("without")));
+    assert_true(tide_limits_has_blocked_queries(limits, TIDE_SLICE("a")));
+    assert_false(tide_limits_has_blocked_queries(limits, TIDE_SLICE("without")));
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct tide_diag diag = {{0}};
 
-        assert_int_equal(tide_limits_block(limits, tide_slice_str(cases[i].tenant),
-                                           tide_slice_str(cases[i].query), &diag),
+        assert_int_equal(tide_limits_is_query_blocked(limits, tide_slice_str(cases[i].tenant),
+                                                      tide_slice_str(cases[i].query), &diag),
                          cases[i].pattern != NULL);
         assert_string_equal(diag.text, cases[i].pattern == NULL ? "" : cases[i].pattern);
     }

@@ -67,35 +67,35 @@ static void test_usage__without_a_limit_nothing_is_refused(void **state)
     assert_false(tide_usage_admit(usage, A, &hundred, 1, 101));
 }
 
-static void keep(void *context, const struct tide_usage_of *of)
+static void keep(void *context, const struct tide_tenant_usage *of)
 {
-    *(struct tide_usage_of *)context = *of;
+    *(struct tide_tenant_usage *)context = *of;
 }
 
 static void test_usage__tells_rates_and_refusals(void **state)
 {
     struct tide_usage *usage = *state;
-    struct tide_usage_of of = {.refusal_count = 0};
+    struct tide_tenant_usage of = {.refusal_count = 0};
 
     for (int64_t ms = 0; ms < 300000; ms += 1000) {
         assert_true(tide_usage_admit(usage, A, &(struct tide_tenant_limits){0}, 5000, ms));
         tide_usage_add(usage, A, 70);
     }
-    tide_usage_refuse(usage, A, "series_max", 3, "first", 300000);
-    tide_usage_refuse(usage, A, "series_max", 4, "second", 300001);
-    tide_usage_tell(usage, TIDE_SLICE("b"), 300001, keep, &of);
+    tide_usage_reject(usage, A, "series_max", 3, "first", 300000);
+    tide_usage_reject(usage, A, "series_max", 4, "second", 300001);
+    tide_usage_list(usage, TIDE_SLICE("b"), 300001, keep, &of);
     assert_null(of.tenant.ptr);
-    tide_usage_tell(usage, A, 300001, keep, &of);
+    tide_usage_list(usage, A, 300001, keep, &of);
     assert_in_range((uint64_t)of.samples_per_s, 65, 75);
     assert_in_range((uint64_t)of.bytes_per_s, 4700, 5300);
     assert_int_equal(of.refusal_count, 1);
     assert_int_equal(of.refusals[0].count, 7);
     assert_string_equal(of.refusals[0].text, "second");
-    tide_usage_tell(usage, A, 600000, keep, &of);
+    tide_usage_list(usage, A, 600000, keep, &of);
     assert_int_equal((uint64_t)of.samples_per_s, 0);
 }
 
-static void count(void *context, const struct tide_usage_of *of)
+static void count(void *context, const struct tide_tenant_usage *of)
 {
     uint32_t *counts = context;
 
@@ -109,23 +109,23 @@ static void test_usage__tells_of_a_bounded_number_of_tenants(void **state)
     struct tide_usage *usage = *state;
     const struct tide_slice all = {NULL, 0};
     uint32_t first[2] = {0}, later[2] = {0};
-    struct tide_usage_of of = {.refusal_count = 0};
+    struct tide_tenant_usage of = {.refusal_count = 0};
 
     (void)send(usage, A, 0, 10);
-    for (uint32_t i = 0; i < 3 * TIDE_USAGE_TOLD_MAX; i++)
+    for (uint32_t i = 0; i < 3 * TIDE_USAGE_LISTED_MAX; i++)
         (void)send(usage, (struct tide_slice){(const uint8_t *)&i, sizeof(i)}, 0, 10);
-    tide_usage_tell(usage, all, 10, count, first);
-    assert_int_equal(first[0], TIDE_USAGE_TOLD_MAX);
+    tide_usage_list(usage, all, 10, count, first);
+    assert_int_equal(first[0], TIDE_USAGE_LISTED_MAX);
     assert_int_equal(first[1], 1);
-    tide_usage_refuse(usage, A, "series_max", 1, "", 10);
-    tide_usage_tell(usage, A, 10, keep, &of);
+    tide_usage_reject(usage, A, "series_max", 1, "", 10);
+    tide_usage_list(usage, A, 10, keep, &of);
     assert_int_equal(of.refusal_count, 1);
-    tide_usage_refuse(usage, TIDE_SLICE("late"), "series_max", 1, "", 10);
-    tide_usage_tell(usage, TIDE_SLICE("late"), 10, keep, &of);
+    tide_usage_reject(usage, TIDE_SLICE("late"), "series_max", 1, "", 10);
+    tide_usage_list(usage, TIDE_SLICE("late"), 10, keep, &of);
     assert_int_equal(of.refusal_count, 0);
     /* Hours later there is room again. */
     (void)send(usage, TIDE_SLICE("b"), 10000000, 10000010);
-    tide_usage_tell(usage, all, 10000010, count, later);
+    tide_usage_list(usage, all, 10000010, count, later);
     assert_int_equal(later[0], 1);
 }
 

@@ -18,9 +18,9 @@
 /* How long the last request may take. */
 #define STOP_MS 1000
 
-TIDE_COUNTER(spans_sent, "tide_trace_spans_total", "outcome=\"sent\"",
+TIDE_COUNTER(spans_sent, "tide_tracing_spans_total", "outcome=\"sent\"",
              "Recorded spans, by what became of them.");
-TIDE_COUNTER(spans_dropped, "tide_trace_spans_total", "outcome=\"dropped\"",
+TIDE_COUNTER(spans_dropped, "tide_tracing_spans_total", "outcome=\"dropped\"",
              "Recorded spans, by what became of them.");
 
 static struct {
@@ -168,7 +168,7 @@ enum tide_err tide_tracing_start(const struct tide_tracing_options *options)
     if (exporter.headers == NULL || exporter.curl == NULL ||
         tide_buf_ok(&exporter.resource) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-    tide_metrics_register("tide_trace_");
+    tide_metrics_register("tide_tracing_");
     tide__spans_setup(options->sample_percent, seed);
     err = tide_worker_new(turn, NULL, 1, &exporter.worker);
     atomic_store(&tide__tracing, err == TIDE_OK);

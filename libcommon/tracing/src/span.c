@@ -45,7 +45,7 @@ static bool read_hex(const uint8_t *digits, size_t count, uint64_t *out)
     return true;
 }
 
-bool tide__traceparent_read(struct tide_slice text, struct tide_trace *parent)
+bool tide__traceparent_read(struct tide_slice text, struct tide_trace_context *parent)
 {
     const uint8_t *p = text.ptr;
     uint64_t version, flags;
@@ -64,7 +64,7 @@ bool tide__traceparent_read(struct tide_slice text, struct tide_trace *parent)
 
 /* ---- Spans ---- */
 
-void tide__span_of_parent(struct tide_trace_span *span, const struct tide_trace *parent)
+void tide__span_of_parent(struct tide_trace_span *span, const struct tide_trace_context *parent)
 {
     span->trace = *parent;
     span->trace.span = draw();
@@ -74,7 +74,7 @@ void tide__span_of_parent(struct tide_trace_span *span, const struct tide_trace 
 
 void tide__span_of_request(struct tide_trace_span *span, struct tide_slice traceparent)
 {
-    struct tide_trace parent;
+    struct tide_trace_context parent;
 
     if (traceparent.len > 0 && tide__traceparent_read(traceparent, &parent)) {
         if (tide_trace_is_recorded(&parent))
@@ -83,7 +83,7 @@ void tide__span_of_request(struct tide_trace_span *span, struct tide_slice trace
     }
     if (draw() % 100 >= percent)
         return;
-    parent = (struct tide_trace){.id = {draw(), draw()}};
+    parent = (struct tide_trace_context){.id = {draw(), draw()}};
     tide__span_of_parent(span, &parent);
 }
 

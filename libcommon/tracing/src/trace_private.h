@@ -15,6 +15,6 @@ void tide__trace_attribute(struct tide_json *json, struct tide_slice key, struct
 
 /* Reads a header. Returns false if it is invalid. Sets parent->span to 0 if the request is not to
  * be recorded. */
-bool tide__traceparent_read(struct tide_slice text, struct tide_trace *parent);
+bool tide__traceparent_read(struct tide_slice text, struct tide_trace_context *parent);
 
 #endif

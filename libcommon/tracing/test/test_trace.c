@@ -27,7 +27,7 @@ static void test_traceparent__is_read_if_it_is_valid(void **state)
         "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01-x",
         "01-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01x",
         "00_0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"};
-    struct tide_trace parent;
+    struct tide_trace_context parent;
 
     (void)state;
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
@@ -91,10 +91,10 @@ static void test_tracing__drops_spans_if_the_collector_hangs(void **state)
         assert_true(child.trace.id[0] == span.trace.id[0] && child.parent == span.trace.span);
         tide_trace_end(&child, "work", TIDE_TRACE_INTERNAL, false, (struct tide_labels){&pair, 1});
     }
-    assert_true(metric("tide_trace_spans_total{outcome=\"dropped\"}") > 0);
+    assert_true(metric("tide_tracing_spans_total{outcome=\"dropped\"}") > 0);
     tide_tracing_stop();
-    assert_int_equal(metric("tide_trace_spans_total{outcome=\"dropped\"}"), 24000);
-    assert_int_equal(metric("tide_trace_spans_total{outcome=\"sent\"}"), 0);
+    assert_int_equal(metric("tide_tracing_spans_total{outcome=\"dropped\"}"), 24000);
+    assert_int_equal(metric("tide_tracing_spans_total{outcome=\"sent\"}"), 0);
     close(fd);
 }
 

@@ -74,7 +74,7 @@ static enum tide_err delete_next(struct call *call, size_t *at, struct tide_tomb
     const bool first = *at == 0;
     enum tide_err err;
 
-    if (tide_http_gone(call->x))
+    if (tide_http_disconnected(call->x))
         return TIDE_ERR_CANCELED;
     if (!tide_http_param_next(call->x, "match[]", at, &text))
         return !first

@@ -4,13 +4,13 @@
 
 #include "tide/base/assert.h"
 
-static void answer_json(struct call *call, const char *data)
+static void respond_json(struct call *call, const char *data)
 {
-    struct answer answer;
+    struct response response;
 
-    tide__answer_begin(&answer, call);
-    tide_json_raw(&answer.json, tide_slice_str(data));
-    tide__answer_end(&answer, NULL, 0, NULL, 0);
+    tide__response_begin(&response, call);
+    tide_json_raw(&response.json, tide_slice_str(data));
+    tide__response_end(&response, NULL, 0, NULL, 0);
 }
 
 void tide__handle_unused(void *context, struct tide_http_exchange *x)
@@ -35,7 +35,7 @@ void tide__handle_unused(void *context, struct tide_http_exchange *x)
         return;
     for (i = 0; !tide_slice_eq(tide_http_path(x), tide_slice_str(answers[i].path)); i++)
         TIDE_ASSERT(i + 1 < sizeof(answers) / sizeof(answers[0])); /* Each route has an answer. */
-    answer_json(&call, answers[i].data);
+    respond_json(&call, answers[i].data);
     tide__call_finish(&call);
 }
 
@@ -62,7 +62,7 @@ void tide__handle_targets_metadata(void *context, struct tide_http_exchange *x)
         return;
     err = tide__param_limit(&call, "limit", &limit);
     if (err == TIDE_OK)
-        answer_json(&call, "[]");
+        respond_json(&call, "[]");
     else
         tide__call_fail(&call, err);
     tide__call_finish(&call);
@@ -141,5 +141,5 @@ static void write_all_features(const struct tide_querier *querier, struct tide_j
 
 void tide__handle_features(void *context, struct tide_http_exchange *x)
 {
-    tide__answer_object(context, x, write_all_features);
+    tide__respond_object(context, x, write_all_features);
 }

@@ -344,14 +344,14 @@ static void put_family(const struct latest *item, bool utf8, struct tide_buf *ou
         tide_buf_reset(&value);
         spell(item->labels.pairs[i].name, false, utf8, &name);
         put_value(item->labels, i, utf8, put_as_it_is, &value);
-        tide__family_label(&metric, tide_buf_view(&name), tide_buf_view(&value));
+        tide__metric_family_label(&metric, tide_buf_view(&name), tide_buf_view(&value));
     }
     if (tide_labels_get(item->labels, TIDE_SLICE("instance")).len == 0)
-        tide__family_label(&metric, TIDE_SLICE("instance"), (struct tide_slice){NULL, 0});
+        tide__metric_family_label(&metric, TIDE_SLICE("instance"), (struct tide_slice){NULL, 0});
     tide_buf_reset(&name);
     spell(metric_of(item), true, utf8, &name);
-    tide__family_write(tide_buf_view(&name), &metric, item->ts_ms, item->value, item->histogram,
-                       out);
+    tide__metric_family_write(tide_buf_view(&name), &metric, item->ts_ms, item->value,
+                              item->histogram, out);
     out->failed = out->failed || metric.failed || name.failed || value.failed;
     tide_buf_deinit(&metric);
     tide_buf_deinit(&name);
@@ -369,7 +369,7 @@ static const char *content_type(bool families, bool utf8)
 }
 
 /* Sends the samples, which are sorted. */
-static void answer(const struct list *items)
+static void response(const struct list *items)
 {
     struct tide_http_exchange *x = items->call->x;
     const bool utf8 = tide_slice_find(tide_http_header(x, "Accept"),
@@ -392,7 +392,7 @@ static void answer(const struct list *items)
         }
     }
     tide_buf_deinit(&out);
-    tide__answer_count(err == TIDE_OK);
+    tide__response_count(err == TIDE_OK);
     tide_http_end(x, err == TIDE_OK);
 }
 
@@ -406,10 +406,10 @@ void tide__handle_federate(void *context, struct tide_http_exchange *x)
         return;
     do
         err = gather_all(&items);
-    while (tide__call_again(&call, &err));
+    while (tide__call_retry(&call, &err));
     if (err == TIDE_END) {
         tide__list_sort(&items, compare, true);
-        answer(&items);
+        response(&items);
     } else {
         tide__call_fail(&call, err);
     }

@@ -7,9 +7,9 @@
 
 /* ---- metadata ---- */
 
-static bool take_metadata(void *context, const union tide_answer *answer)
+static bool take_metadata(void *context, const union tide_source_response *response)
 {
-    const struct tide_metadata *m = &answer->metadata;
+    const struct tide_metadata *m = &response->metadata;
     const struct tide_metadata copy = {.metric = tide__list_text(context, m->metric),
                                        .kind = m->kind,
                                        .help = tide__list_text(context, m->help),
@@ -27,13 +27,13 @@ static int compare_metadata(const void *a, const void *b)
 static void write_metadata(struct list *list, uint64_t limit, uint64_t per_metric)
 {
     const struct tide_metadata *items;
-    struct answer answer;
-    struct tide_json *json = &answer.json;
+    struct response response;
+    struct tide_json *json = &response.json;
     uint64_t metrics = 0;
 
     tide__list_sort(list, compare_metadata, false);
     items = list->items;
-    tide__answer_begin(&answer, list->call);
+    tide__response_begin(&response, list->call);
     tide_json_object_begin(json);
     for (size_t i = 0; i < list->count && (limit == 0 || metrics < limit); metrics++) {
         const struct tide_slice metric = items[i].metric;
@@ -51,17 +51,17 @@ static void write_metadata(struct list *list, uint64_t limit, uint64_t per_metri
             tide_json_object_end(json);
         }
         tide_json_array_end(json);
-        tide__answer_flush(&answer);
+        tide__response_flush(&response);
     }
     tide_json_object_end(json);
-    tide__answer_end(&answer, NULL, 0, NULL, 0);
+    tide__response_end(&response, NULL, 0, NULL, 0);
 }
 
 void tide__handle_metadata(void *context, struct tide_http_exchange *x)
 {
     struct call call;
     struct list list = {.call = &call, .item_bytes = sizeof(struct tide_metadata)};
-    struct tide_question question = {.ask = TIDE_ASK_METADATA};
+    struct tide_source_request question = {.kind = TIDE_REQUEST_METADATA};
     uint64_t limit, per_metric;
     enum tide_err err;
 
@@ -76,8 +76,8 @@ void tide__handle_metadata(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do {
             tide__list_empty(&list);
-            err = tide__list_ask(&list, &question, take_metadata);
-        } while (tide__call_again(&call, &err));
+            err = tide__list_fetch(&list, &question, take_metadata);
+        } while (tide__call_retry(&call, &err));
     }
     if (err == TIDE_OK)
         write_metadata(&list, limit, per_metric);
@@ -89,13 +89,13 @@ void tide__handle_metadata(void *context, struct tide_http_exchange *x)
 
 /* ---- exemplars ---- */
 
-static bool take_exemplar(void *context, const union tide_answer *answer)
+static bool take_exemplar(void *context, const union tide_source_response *response)
 {
     const struct list *list = context;
     const struct tide_series_exemplar *before =
         list->count == 0 ? NULL
                          : (const struct tide_series_exemplar *)list->items + list->count - 1;
-    struct tide_series_exemplar copy = answer->exemplar;
+    struct tide_series_exemplar copy = response->exemplar;
 
     /* Exemplars of one series come together and share a copy of its labels. */
     copy.series = before != NULL && tide_labels_eq(before->series, copy.series)
@@ -132,13 +132,13 @@ static void write_exemplar(struct tide_json *json, const struct tide_exemplar *e
 static void write_exemplars(struct list *list)
 {
     const struct tide_series_exemplar *items;
-    struct answer answer;
-    struct tide_json *json = &answer.json;
+    struct response response;
+    struct tide_json *json = &response.json;
 
     /* Several selectors of the query may have found the same exemplar. */
     tide__list_sort(list, compare_exemplars, true);
     items = list->items;
-    tide__answer_begin(&answer, list->call);
+    tide__response_begin(&response, list->call);
     tide_json_array_begin(json);
     for (size_t i = 0; i < list->count;) {
         const struct tide_labels series = items[i].series;
@@ -151,10 +151,10 @@ static void write_exemplars(struct list *list)
             write_exemplar(json, &items[i].exemplar);
         tide_json_array_end(json);
         tide_json_object_end(json);
-        tide__answer_flush(&answer);
+        tide__response_flush(&response);
     }
     tide_json_array_end(json);
-    tide__answer_end(&answer, NULL, 0, NULL, 0);
+    tide__response_end(&response, NULL, 0, NULL, 0);
 }
 
 /* Gathers the exemplars of all series that the query selects. */
@@ -165,15 +165,15 @@ static enum tide_err gather_exemplars(const struct tide_promql *query, int64_t s
 
     tide__list_empty(list);
     for (size_t i = 0; err == TIDE_OK && i < query->selector_count; i++) {
-        const struct tide_question question = {
-            .ask = TIDE_ASK_EXEMPLARS,
+        const struct tide_source_request question = {
+            .kind = TIDE_REQUEST_EXEMPLARS,
             .select = {.tenant = list->call->tenant,
                        .matchers = query->selectors[i]->u.selector.matchers,
                        .matcher_count = query->selectors[i]->u.selector.matcher_count,
                        .mint_ms = start_ms,
                        .maxt_ms = end_ms}};
 
-        err = tide__list_ask(list, &question, take_exemplar);
+        err = tide__list_fetch(list, &question, take_exemplar);
     }
     return err;
 }
@@ -194,7 +194,7 @@ void tide__handle_exemplars(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do
             err = gather_exemplars(&query, start_ms, end_ms, &list);
-        while (tide__call_again(&call, &err));
+        while (tide__call_retry(&call, &err));
     }
     if (err == TIDE_OK)
         write_exemplars(&list);
@@ -211,7 +211,7 @@ void tide__handle_format(void *context, struct tide_http_exchange *x)
 {
     struct tide_promql query = {.root = NULL};
     struct tide_buf formatted = {0};
-    struct answer answer;
+    struct response response;
     struct call call;
     enum tide_err err;
 
@@ -223,10 +223,10 @@ void tide__handle_format(void *context, struct tide_http_exchange *x)
         err = tide_buf_ok(&formatted);
     }
     if (err == TIDE_OK) {
-        tide__answer_begin(&answer, &call);
-        tide_json_string(&answer.json, tide_buf_view(&formatted));
+        tide__response_begin(&response, &call);
+        tide_json_string(&response.json, tide_buf_view(&formatted));
         tide_buf_deinit(&formatted); /* The client may take long, and only the answer is charged. */
-        tide__answer_end(&answer, NULL, 0, NULL, 0);
+        tide__response_end(&response, NULL, 0, NULL, 0);
     } else {
         tide__call_fail(&call, err);
     }

@@ -34,9 +34,9 @@ static void put_message(struct tide_buf *out, uint32_t field, struct tide_buf *m
 
 /* ---- Histograms ---- */
 
-static void put_buckets(struct tide_buf *out, uint32_t span_field, const struct tide_span *spans,
-                        uint32_t span_count, uint32_t count_field, const double *counts,
-                        uint32_t count)
+static void put_buckets(struct tide_buf *out, uint32_t span_field,
+                        const struct tide_bucket_span *spans, uint32_t span_count,
+                        uint32_t count_field, const double *counts, uint32_t count)
 {
     struct tide_buf span = {0};
 
@@ -69,7 +69,8 @@ static void put_histogram(struct tide_buf *out, const struct tide_histogram *h)
 
 /* ---- Families ---- */
 
-void tide__family_label(struct tide_buf *metric, struct tide_slice name, struct tide_slice value)
+void tide__metric_family_label(struct tide_buf *metric, struct tide_slice name,
+                               struct tide_slice value)
 {
     struct tide_buf label = {0};
 
@@ -79,8 +80,9 @@ void tide__family_label(struct tide_buf *metric, struct tide_slice name, struct 
     tide_buf_deinit(&label);
 }
 
-void tide__family_write(struct tide_slice name, struct tide_buf *metric, int64_t ts_ms,
-                        double value, const struct tide_histogram *histogram, struct tide_buf *out)
+void tide__metric_family_write(struct tide_slice name, struct tide_buf *metric, int64_t ts_ms,
+                               double value, const struct tide_histogram *histogram,
+                               struct tide_buf *out)
 {
     const uint64_t type = histogram == NULL                      ? TYPE_UNTYPED
                           : histogram->reset == TIDE_RESET_GAUGE ? TYPE_GAUGE_HISTOGRAM

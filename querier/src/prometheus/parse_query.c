@@ -5,7 +5,7 @@
 #include "tide/base/number.h"
 
 struct tree {
-    struct answer *answer;
+    struct response *response;
     const struct tide_node_plan *plans; /* Plans of all nodes by id, or NULL. */
     const struct tide_node_stats *stats;
 };
@@ -238,7 +238,7 @@ static void write_node(const struct tree *tree, const struct tide_expr *expr)
         [TIDE_EXPR_SUBQUERY] = "subquery",       [TIDE_EXPR_CALL] = "call",
         [TIDE_EXPR_AGGREGATE] = "aggregation",   [TIDE_EXPR_BINARY] = "binaryExpr",
         [TIDE_EXPR_UNARY] = "unaryExpr",         [TIDE_EXPR_PAREN] = "parenExpr"};
-    struct tide_json json = tide_json(&tree->answer->buf);
+    struct tide_json json = tide_json(&tree->response->buf);
 
     tide_json_object_begin(&json);
     tide_json_field_str(&json, "type", types[expr->kind]);
@@ -248,21 +248,21 @@ static void write_node(const struct tree *tree, const struct tide_expr *expr)
         write_stats(&json, &tree->stats[expr->id]);
     write_fields(&json, expr, tree);
     tide_json_object_end(&json);
-    tide__answer_flush(
-        tree->answer); /* A tree is more than a hundred times as long as its query. */
+    tide__response_flush(
+        tree->response); /* A tree is more than a hundred times as long as its query. */
 }
 
-void tide__write_tree(struct answer *answer, const struct tide_expr *root,
+void tide__write_tree(struct response *response, const struct tide_expr *root,
                       const struct tide_node_plan *plans, const struct tide_node_stats *stats)
 {
-    tide_json_raw(&answer->json, (struct tide_slice){NULL, 0});
-    write_node(&(struct tree){answer, plans, stats}, root);
+    tide_json_raw(&response->json, (struct tide_slice){NULL, 0});
+    write_node(&(struct tree){response, plans, stats}, root);
 }
 
 void tide__handle_parse(void *context, struct tide_http_exchange *x)
 {
     struct tide_promql query = {.root = NULL};
-    struct answer answer;
+    struct response response;
     struct call call;
     enum tide_err err;
 
@@ -270,9 +270,9 @@ void tide__handle_parse(void *context, struct tide_http_exchange *x)
         return;
     err = tide__param_query(&call, &query);
     if (err == TIDE_OK) {
-        tide__answer_begin(&answer, &call);
-        tide__write_tree(&answer, query.root, NULL, NULL);
-        tide__answer_end(&answer, NULL, 0, NULL, 0);
+        tide__response_begin(&response, &call);
+        tide__write_tree(&response, query.root, NULL, NULL);
+        tide__response_end(&response, NULL, 0, NULL, 0);
     } else {
         tide__call_fail(&call, err);
     }

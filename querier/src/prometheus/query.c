@@ -5,9 +5,9 @@
 
 #include <stdio.h>
 
-TIDE_HISTOGRAM_SECONDS(instant_seconds, "tide_querier_query_seconds", "kind=\"instant\"",
+TIDE_HISTOGRAM_SECONDS(instant_seconds, "tide_querier_query_duration_seconds", "kind=\"instant\"",
                        "Time to evaluate a query, without sending the answer.");
-TIDE_HISTOGRAM_SECONDS(range_seconds, "tide_querier_query_seconds", "kind=\"range\"",
+TIDE_HISTOGRAM_SECONDS(range_seconds, "tide_querier_query_duration_seconds", "kind=\"range\"",
                        "Time to evaluate a query, without sending the answer.");
 TIDE_COUNTER(samples_read, "tide_querier_samples_read_total", "", "Samples that queries read.");
 
@@ -30,10 +30,10 @@ static size_t count_floats(const struct tide_result_series *series, size_t i)
 }
 
 /* Writes the float points of a series, or its histograms. Without any there is no key. */
-static void write_points(struct answer *answer, const struct tide_result_series *series,
+static void write_points(struct response *response, const struct tide_result_series *series,
                          bool matrix, bool histograms)
 {
-    struct tide_json *json = &answer->json;
+    struct tide_json *json = &response->json;
     bool any = false;
 
     for (size_t i = 0, count; i < series->count; i += count) {
@@ -58,17 +58,17 @@ static void write_points(struct answer *answer, const struct tide_result_series 
         tide_json_array_end(json);
 }
 
-static void write_series(struct answer *answer, const struct tide_result_series *series,
+static void write_series(struct response *response, const struct tide_result_series *series,
                          bool matrix)
 {
-    struct tide_json *json = &answer->json;
+    struct tide_json *json = &response->json;
 
     tide_json_object_begin(json);
     tide_json_key_str(json, "metric");
     tide__json_labels(json, series->labels);
-    write_points(answer, series, matrix, false);
+    write_points(response, series, matrix, false);
     if (series->histograms != NULL)
-        write_points(answer, series, matrix, true);
+        write_points(response, series, matrix, true);
     tide_json_object_end(json);
 }
 
@@ -92,10 +92,10 @@ static void write_result(struct call *call, const struct tide_engine_result *res
                                                                              : result->series_count;
     const struct tide_slice *warnings = result->warnings;
     size_t warning_count = result->warning_count;
-    struct answer answer;
-    struct tide_json *json = &answer.json;
+    struct response response;
+    struct tide_json *json = &response.json;
 
-    tide__answer_begin(&answer, call);
+    tide__response_begin(&response, call);
     tide_json_object_begin(json);
     tide_json_field_str(json, "resultType", types[result->kind]);
     tide_json_key_str(json, "result");
@@ -109,13 +109,13 @@ static void write_result(struct call *call, const struct tide_engine_result *res
     } else {
         tide_json_array_begin(json);
         for (size_t i = 0; i < count; i++) {
-            write_series(&answer, &result->series[i], result->kind == TIDE_RESULT_MATRIX);
-            tide__answer_flush(&answer);
+            write_series(&response, &result->series[i], result->kind == TIDE_RESULT_MATRIX);
+            tide__response_flush(&response);
         }
         tide_json_array_end(json);
     }
-    if (run->params.counts_usage)
-        tide__write_stats(&answer, &run->params, &result->stats, run->queue_ns, run->eval_ns);
+    if (run->params.wants_sample_stats)
+        tide__write_stats(&response, &run->params, &result->stats, run->queue_ns, run->eval_ns);
     tide_json_object_end(json);
     if (count < result->series_count) {
         struct tide_slice *more =
@@ -128,16 +128,16 @@ static void write_result(struct call *call, const struct tide_engine_result *res
             warnings = more;
         }
     }
-    tide__answer_end(&answer, warnings, warning_count, result->infos, result->info_count);
+    tide__response_end(&response, warnings, warning_count, result->infos, result->info_count);
 }
 
 /* Writes what the query would do. */
 static void write_plan(struct call *call, const struct tide_engine_plan *plan)
 {
-    struct answer answer;
-    struct tide_json *json = &answer.json;
+    struct response response;
+    struct tide_json *json = &response.json;
 
-    tide__answer_begin(&answer, call);
+    tide__response_begin(&response, call);
     tide_json_object_begin(json);
     tide_json_field_u64(json, "steps", plan->steps);
     tide_json_field_u64(json, "seriesMax", plan->series);
@@ -145,9 +145,9 @@ static void write_plan(struct call *call, const struct tide_engine_plan *plan)
     tide_json_field_u64(json, "bytesMax", plan->bytes);
     tide_json_field_u64(json, "memoryBytesMax", plan->memory_bytes);
     tide_json_key_str(json, "tree");
-    tide__write_tree(&answer, plan->root, plan->nodes, NULL);
+    tide__write_tree(&response, plan->root, plan->nodes, NULL);
     tide_json_object_end(json);
-    tide__answer_end(&answer, NULL, 0, NULL, 0);
+    tide__response_end(&response, NULL, 0, NULL, 0);
 }
 
 static void evaluate(struct call *call, struct run *run)
@@ -166,7 +166,7 @@ static void evaluate(struct call *call, struct run *run)
         diag.text[0] = '\0';
         err = tide_engine_query(call->querier->options.engine, params,
                                 call->querier->options.source, &call->limits, &result, &diag);
-    } while (tide__call_again(call, &err));
+    } while (tide__call_retry(call, &err));
     run->eval_ns = tide_clock_mono_ns() - start_ns;
     tide_metric_observe(params->instant ? &instant_seconds : &range_seconds,
                         (double)run->eval_ns / 1e9);
@@ -183,7 +183,7 @@ static void evaluate(struct call *call, struct run *run)
         else
             call->diag = diag;
         if (err == TIDE_ERR_LIMIT)
-            tide__call_add_bill(call);
+            tide__call_explain_memory(call);
         tide__call_fail(call, err);
         return;
     }
@@ -197,16 +197,17 @@ static void evaluate(struct call *call, struct run *run)
 }
 
 /* Reads how coarse downsampled data may be. The name is that of Thanos, whose clients know it. */
-static enum tide_err source_resolution(struct call *call, int64_t *row_max_ms)
+static enum tide_err source_resolution(struct call *call, int64_t *resolution_max_ms)
 {
     static const char name[] = "max_source_resolution";
     struct tide_slice text;
 
     if (tide_http_param(call->x, name, &text) && tide_slice_eq(text, TIDE_SLICE("auto"))) {
-        *row_max_ms = tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1];
+        *resolution_max_ms = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
         return TIDE_OK;
     }
-    return tide__param_duration(call, name, false, call->bounds.row_max_ms, row_max_ms);
+    return tide__param_duration(call, name, false, call->bounds.resolution_max_ms,
+                                resolution_max_ms);
 }
 
 static enum tide_err common_params(struct call *call, struct run *run)
@@ -215,19 +216,19 @@ static enum tide_err common_params(struct call *call, struct run *run)
     enum tide_err err = tide__param_limit(call, "limit", &run->limit);
 
     run->queue_ns = tide_http_waited_ms(call->x) * 1000000;
-    params->counts_usage = tide__stats_wanted(call);
-    params->counts_nodes = tide__stats_all(call);
+    params->wants_sample_stats = tide__stats_wanted(call);
+    params->wants_node_stats = tide__stats_all(call);
 
     if (err == TIDE_OK)
         err = tide__call_partial(call);
     if (err == TIDE_OK)
         err = tide__param_duration(call, "lookback_delta", false, 0, &params->lookback_ms);
     if (err == TIDE_OK)
-        err = source_resolution(call, &params->row_max_ms);
+        err = source_resolution(call, &params->resolution_max_ms);
     if (err == TIDE_OK)
         err = tide__param_bool(call, "nocache", &params->no_cache);
     if (err == TIDE_OK)
-        err = tide__param_bool(call, "browse", &params->browses);
+        err = tide__param_bool(call, "browse", &params->is_exploratory);
     if (params->lookback_ms <= 0)
         params->lookback_ms = call->bounds.lookback_ms;
     if (err == TIDE_OK && !tide_http_param(call->x, "query", &params->expr))
@@ -277,7 +278,7 @@ static void handle(struct tide_querier *querier, struct tide_http_exchange *x, s
         params->end_ms = params->start_ms;
     }
     if (err == TIDE_OK)
-        err = tide__query_permit(&call, params);
+        err = tide__query_admit(&call, params);
     if (params->explains) /* Queries that read too much can be explained, too. */
         call.limits.series_max = call.limits.samples_max = 0;
     if (err == TIDE_OK)

@@ -40,7 +40,7 @@ static void write_parts(struct tide_json *json, const struct tide_engine_stats *
 
     tide_json_field_array(json, "parts");
     for (size_t i = 0; i <= stats->part_count; i++) {
-        const struct tide_part_stats *part = i < stats->part_count ? &stats->parts[i] : NULL;
+        const struct tide_pushdown_stats *part = i < stats->part_count ? &stats->parts[i] : NULL;
 
         tide_json_object_begin(json);
         tide_json_field_str(json, "place", part == NULL ? "querier" : "ingesters");
@@ -70,28 +70,28 @@ bool tide__stats_all(const struct call *call)
     return tide_http_param(call->x, "stats", &wanted) && tide_slice_eq(wanted, TIDE_SLICE("all"));
 }
 
-void tide__write_stats(struct answer *answer, const struct tide_engine_params *params,
+void tide__write_stats(struct response *response, const struct tide_engine_params *params,
                        const struct tide_engine_stats *stats, int64_t queue_ns, int64_t eval_ns)
 {
-    struct tide_json *json = &answer->json;
+    struct tide_json *json = &response->json;
 
     tide_json_field_object(json, "stats");
     write_timings(json, stats, queue_ns, eval_ns);
     tide_json_field_object(json, "samples");
-    if (params->counts_nodes)
+    if (params->wants_node_stats)
         write_steps(json, params, stats);
     tide_json_field_u64(json, "totalQueryableSamples", stats->loaded);
     tide_json_field_u64(json, "peakSamples", stats->loaded_peak);
     tide_json_field_u64(json, "seriesRead", stats->series);
     tide_json_field_u64(json, "samplesRead", stats->samples);
-    if (params->counts_nodes)
+    if (params->wants_node_stats)
         tide_json_field_u64(json, "bytesRead", stats->bytes);
     tide_json_field_u64(json, "peakMemoryBytes", stats->memory_peak_bytes);
     tide_json_object_end(json);
     write_parts(json, stats);
-    if (params->counts_nodes) {
+    if (params->wants_node_stats) {
         tide_json_key_str(json, "tree");
-        tide__write_tree(answer, stats->root, NULL, stats->nodes);
+        tide__write_tree(response, stats->root, NULL, stats->nodes);
     }
     tide_json_object_end(json);
 }

@@ -198,12 +198,12 @@ static enum tide_err read_query(struct reading *r, size_t query)
     enum tide_err err = TIDE_OK;
 
     if (asked->start_ms <= asked->end_ms) {
-        err = tide__range_permit(call, asked->end_ms - asked->start_ms);
+        err = tide__range_check(call, asked->end_ms - asked->start_ms);
         if (err != TIDE_OK)
             return err;
         err = source->select(source->context, &select, &call->limits, &set, &call->diag);
         if (err != TIDE_OK) {
-            tide__call_add_bill(call);
+            tide__call_explain_memory(call);
             return err;
         }
         err = read_series(r, set, query);
@@ -229,7 +229,7 @@ static void send_samples(struct reading *r, struct tide_buf *body)
 
     tide_http_add_header(x, "Content-Encoding", "snappy");
     if (body->len < FLUSH_BYTES) {
-        tide__answer_count(true);
+        tide__response_count(true);
         tide_http_respond(x, 200, type, body);
         return;
     }
@@ -238,12 +238,12 @@ static void send_samples(struct reading *r, struct tide_buf *body)
     (void)!recharge(r->call, body->len, &r->out_charged); /* It was more. */
     tide_http_begin(x, 200, type);
     err = tide_http_write(x, tide_buf_view(body));
-    tide__answer_count(err == TIDE_OK);
+    tide__response_count(err == TIDE_OK);
     tide_http_end(x, err == TIDE_OK);
     tide_buf_deinit(body);
 }
 
-static void answer(struct reading *r)
+static void response(struct reading *r)
 {
     struct call *call = r->call;
     struct tide_buf body = {0};
@@ -251,15 +251,15 @@ static void answer(struct reading *r)
 
     do {
         r->out.len = r->result.len = 0;
-        r->out_charged = r->batch_charged = 0; /* tide__call_again() has given it back. */
+        r->out_charged = r->batch_charged = 0; /* tide__call_retry() has given it back. */
         err = TIDE_OK;
         for (size_t i = 0; err == TIDE_OK && i < r->request.query_count; i++)
             err = read_query(r, i);
-    } while (!r->streaming && tide__call_again(call, &err));
+    } while (!r->streaming && tide__call_retry(call, &err));
     if (err == TIDE_OK && r->request.streamed)
         err = flush(r);
     if (r->streaming) {
-        tide__answer_count(err == TIDE_OK);
+        tide__response_count(err == TIDE_OK);
         tide_http_end(call->x, err == TIDE_OK);
         return;
     }
@@ -278,7 +278,7 @@ static void answer(struct reading *r)
     send_samples(r, &body);
 }
 
-void tide__handle_read(void *context, struct tide_http_exchange *x)
+void tide__handle_remote_read(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
     struct call call;
@@ -295,7 +295,7 @@ void tide__handle_read(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK)
         err = tide_read_request_parse(tide_buf_view(&body), call.arena, &r.request, &call.diag);
     if (err == TIDE_OK) {
-        answer(&r);
+        response(&r);
         tide_read_request_release(&r.request);
     } else {
         tide__call_fail(&call, err);

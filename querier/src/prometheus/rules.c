@@ -128,17 +128,17 @@ static void release_selectors(const struct tide_rules_filter *filter)
 /* ---- Answers ---- */
 
 /* Answers with what was written to data, which it frees, or with the error. */
-static void answer(struct call *call, enum tide_err err, struct tide_buf *data)
+static void response(struct call *call, enum tide_err err, struct tide_buf *data)
 {
-    struct answer answer;
+    struct response response;
 
     if (err == TIDE_OK)
         err = tide_buf_ok(data);
     if (err == TIDE_OK) {
-        tide__answer_begin(&answer, call);
-        tide_json_raw(&answer.json, tide_buf_view(data));
+        tide__response_begin(&response, call);
+        tide_json_raw(&response.json, tide_buf_view(data));
         tide_buf_deinit(data); /* The client may take long, and only the answer is charged. */
-        tide__answer_end(&answer, NULL, 0, NULL, 0);
+        tide__response_end(&response, NULL, 0, NULL, 0);
     } else {
         tide__call_fail(call, err);
     }
@@ -167,7 +167,7 @@ void tide__handle_rules(void *context, struct tide_http_exchange *x)
     else if (err == TIDE_OK)
         err = rules->groups(rules->context, &filter, &json, &call.diag);
     release_selectors(&filter);
-    answer(&call, err, &data);
+    response(&call, err, &data);
 }
 
 void tide__handle_alerts(void *context, struct tide_http_exchange *x)
@@ -186,7 +186,7 @@ void tide__handle_alerts(void *context, struct tide_http_exchange *x)
         tide_buf_str(&data, "{\"alerts\":[]}");
     else if (err == TIDE_OK)
         err = rules->alerts(rules->context, call.tenant, &json, &call.diag);
-    answer(&call, err, &data);
+    response(&call, err, &data);
 }
 
 void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x)
@@ -204,5 +204,5 @@ void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x)
         tide_buf_str(&data, "{\"activeAlertmanagers\":[],\"droppedAlertmanagers\":[]}");
     else
         err = rules->alertmanagers(rules->context, &json, &call.diag);
-    answer(&call, err, &data);
+    response(&call, err, &data);
 }

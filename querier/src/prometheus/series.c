@@ -65,16 +65,16 @@ static enum tide_err gather_series(struct series_list *series, const struct tide
 static void write_series(struct series_list *series, uint64_t limit)
 {
     const size_t count = limit > 0 && limit < series->count ? (size_t)limit : series->count;
-    struct answer answer;
+    struct response response;
 
-    tide__answer_begin(&answer, series->call);
-    tide_json_array_begin(&answer.json);
+    tide__response_begin(&response, series->call);
+    tide_json_array_begin(&response.json);
     for (size_t i = 0; i < count; i++) {
-        tide__series_list_write(series, i, &answer.json);
-        tide__answer_flush(&answer);
+        tide__series_list_write(series, i, &response.json);
+        tide__response_flush(&response);
     }
-    tide_json_array_end(&answer.json);
-    tide__answer_end(&answer, &truncated, count < series->count ? 1 : 0, NULL, 0);
+    tide_json_array_end(&response.json);
+    tide__response_end(&response, &truncated, count < series->count ? 1 : 0, NULL, 0);
 }
 
 /* Gathers the series of all selections. Returns TIDE_END when that went well. */
@@ -115,7 +115,7 @@ void tide__handle_series(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do
             err = gather_all(start_ms, end_ms, limit, &series);
-        while (tide__call_again(&call, &err));
+        while (tide__call_retry(&call, &err));
     }
     if (err == TIDE_END)
         err = tide__series_list_sort(&series);
@@ -135,16 +135,16 @@ static void write_strings(struct list *strings, uint64_t limit)
 {
     const struct tide_slice *items = tide__list_sort_texts(strings);
     const size_t count = limit > 0 && limit < strings->count ? (size_t)limit : strings->count;
-    struct answer answer;
+    struct response response;
 
-    tide__answer_begin(&answer, strings->call);
-    tide_json_array_begin(&answer.json);
+    tide__response_begin(&response, strings->call);
+    tide_json_array_begin(&response.json);
     for (size_t i = 0; i < count; i++) {
-        tide_json_string(&answer.json, items[i]);
-        tide__answer_flush(&answer);
+        tide_json_string(&response.json, items[i]);
+        tide__response_flush(&response);
     }
-    tide_json_array_end(&answer.json);
-    tide__answer_end(&answer, &truncated, count < strings->count ? 1 : 0, NULL, 0);
+    tide_json_array_end(&response.json);
+    tide__response_end(&response, &truncated, count < strings->count ? 1 : 0, NULL, 0);
 }
 
 /* Gathers the values of the label name, or all label names when it is empty, of all selections.
@@ -161,16 +161,17 @@ static enum tide_err gather_strings(struct tide_slice name, int64_t start_ms, in
         err = tide__selection_begin(strings->call, &at, start_ms, end_ms, false, &selection);
         if (err != TIDE_OK)
             break;
-        err = tide__list_ask(strings,
-                             &(struct tide_question){
-                                 .ask = TIDE_ASK_LABELS, .select = selection.select, .name = name},
-                             tide__take_text);
+        err = tide__list_fetch(strings,
+                               &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
+                                                             .select = selection.select,
+                                                             .name = name},
+                               tide__take_text);
         tide__selection_end(&selection);
     }
     return err;
 }
 
-static void answer_strings(struct call *call, struct tide_slice name)
+static void respond_strings(struct call *call, struct tide_slice name)
 {
     struct list strings = {.call = call, .item_bytes = sizeof(struct tide_slice)};
     int64_t start_ms, end_ms;
@@ -184,7 +185,7 @@ static void answer_strings(struct call *call, struct tide_slice name)
     if (err == TIDE_OK) {
         do
             err = gather_strings(name, start_ms, end_ms, &strings);
-        while (tide__call_again(call, &err));
+        while (tide__call_retry(call, &err));
     }
     if (err == TIDE_END)
         write_strings(&strings, limit);
@@ -199,7 +200,7 @@ void tide__handle_labels(void *context, struct tide_http_exchange *x)
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
-    answer_strings(&call, (struct tide_slice){NULL, 0});
+    respond_strings(&call, (struct tide_slice){NULL, 0});
     tide__call_finish(&call);
 }
 
@@ -273,7 +274,7 @@ void tide__handle_label_values(void *context, struct tide_http_exchange *x)
                       (int)(name.len > 200 ? 200 : name.len), (const char *)name.ptr);
         tide__call_fail(&call, TIDE_ERR_INVALID);
     } else {
-        answer_strings(&call, name);
+        respond_strings(&call, name);
     }
     tide__call_finish(&call);
 }

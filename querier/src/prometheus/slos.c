@@ -170,21 +170,21 @@ static void write_slo(struct tide_json *json, const struct tide_result_series *c
 
 static void write_slos(struct call *call, const struct tide_result_series **series, size_t count)
 {
-    struct answer answer;
+    struct response response;
 
-    tide__answer_begin(&answer, call);
-    tide_json_object_begin(&answer.json);
-    tide_json_field_array(&answer.json, "slos");
+    tide__response_begin(&response, call);
+    tide_json_object_begin(&response.json);
+    tide_json_field_array(&response.json, "slos");
     for (size_t start = 0, end; start < count; start = end) {
         for (end = start + 1; end < count; end++)
             if (compare_slos(series[start], series[end]) != 0)
                 break;
-        write_slo(&answer.json, series + start, end - start);
-        tide__answer_flush(&answer);
+        write_slo(&response.json, series + start, end - start);
+        tide__response_flush(&response);
     }
-    tide_json_array_end(&answer.json);
-    tide_json_object_end(&answer.json);
-    tide__answer_end(&answer, NULL, 0, NULL, 0);
+    tide_json_array_end(&response.json);
+    tide_json_object_end(&response.json);
+    tide__response_end(&response, NULL, 0, NULL, 0);
 }
 
 /* ---- The call ---- */
@@ -207,12 +207,12 @@ static enum tide_err ask(struct call *call, struct tide_engine_result **out)
         call->diag.text[0] = '\0';
         err = tide_engine_query(options->engine, &params, options->source, &call->limits, out,
                                 &call->diag);
-    } while (tide__call_again(call, &err));
+    } while (tide__call_retry(call, &err));
     return err;
 }
 
 /* Sorts the series and answers. */
-static enum tide_err answer(struct call *call, const struct tide_engine_result *result)
+static enum tide_err response(struct call *call, const struct tide_engine_result *result)
 {
     const size_t item_bytes = sizeof(struct tide_result_series *);
     const struct tide_result_series **series =
@@ -241,7 +241,7 @@ void tide__handle_slos(void *context, struct tide_http_exchange *x)
         return;
     err = ask(&call, &result);
     if (err == TIDE_OK)
-        err = answer(&call, result);
+        err = response(&call, result);
     if (err != TIDE_OK)
         tide__call_fail(&call, err);
     tide_engine_result_free(result);

@@ -9,22 +9,23 @@
 
 /* ---- status/tsdb ---- */
 
-static bool take_pair(void *context, const union tide_answer *answer)
+static bool take_pair(void *context, const union tide_source_response *response)
 {
-    const struct tide_label *pair = &answer->pair.pair;
+    const struct tide_label *pair = &response->pair.pair;
     const struct tide_pair_count copy = {
         {tide__list_text(context, pair->name), tide__list_text(context, pair->value)},
-        answer->pair.series};
+        response->pair.series};
 
     return tide__list_add(context, &copy);
 }
 
 /* Adds the name of a metric, which is the value of its label __name__, without a value. */
-static bool take_metric(void *context, const union tide_answer *answer)
+static bool take_metric(void *context, const union tide_source_response *response)
 {
-    const struct tide_pair_count metric = {{.name = answer->pair.pair.value}, answer->pair.series};
+    const struct tide_pair_count metric = {{.name = response->pair.pair.value},
+                                           response->pair.series};
 
-    return take_pair(context, &(union tide_answer){.pair = metric});
+    return take_pair(context, &(union tide_source_response){.pair = metric});
 }
 
 static int compare_pairs(const void *a, const void *b)
@@ -62,9 +63,10 @@ static void merge(struct list *list)
 }
 
 /* Writes each pair as name=value, or only the name if there is no value. */
-static void write_counted(struct answer *answer, const char *key, struct list *list, uint64_t limit)
+static void write_counted(struct response *response, const char *key, struct list *list,
+                          uint64_t limit)
 {
-    struct tide_json *json = &answer->json;
+    struct tide_json *json = &response->json;
     const struct tide_pair_count *items;
 
     merge(list);
@@ -87,19 +89,20 @@ static void write_counted(struct answer *answer, const char *key, struct list *l
 }
 
 /* Writes how many series each metric has, or each label pair. */
-static enum tide_err write_pairs(struct answer *answer, const char *key, bool metrics,
+static enum tide_err write_pairs(struct response *response, const char *key, bool metrics,
                                  uint64_t limit)
 {
-    struct call *call = answer->call;
+    struct call *call = response->call;
     struct list list = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
-    struct tide_question question = {.ask = TIDE_ASK_PAIRS, .select.tenant = call->tenant};
+    struct tide_source_request question = {.kind = TIDE_REQUEST_PAIRS,
+                                           .select.tenant = call->tenant};
     enum tide_err err;
 
     if (metrics)
         question.name = TIDE_SLICE(TIDE_LABEL_METRIC);
-    err = tide__list_ask(&list, &question, metrics ? take_metric : take_pair);
+    err = tide__list_fetch(&list, &question, metrics ? take_metric : take_pair);
     if (err == TIDE_OK)
-        write_counted(answer, key, &list, limit);
+        write_counted(response, key, &list, limit);
     tide__list_deinit(&list);
     return err;
 }
@@ -108,12 +111,12 @@ static enum tide_err write_pairs(struct answer *answer, const char *key, bool me
  * values, so the values are gathered, not their numbers added. */
 static enum tide_err count_values(struct call *call, struct list *counts, struct list *bytes)
 {
-    struct tide_question question = {
-        .ask = TIDE_ASK_LABELS,
+    struct tide_source_request question = {
+        .kind = TIDE_REQUEST_LABELS,
         .select = {
             .tenant = call->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX, .present = true}};
     struct list names = {.call = call, .item_bytes = sizeof(struct tide_slice)};
-    enum tide_err err = tide__list_ask(&names, &question, tide__take_text);
+    enum tide_err err = tide__list_fetch(&names, &question, tide__take_text);
     const struct tide_slice *name = tide__list_sort_texts(&names);
 
     for (size_t i = 0; err == TIDE_OK && i < names.count; i++) {
@@ -122,7 +125,7 @@ static enum tide_err count_values(struct call *call, struct list *counts, struct
         struct tide_pair_count sum = {.pair.name = name[i]};
 
         question.name = name[i];
-        err = tide__list_ask(&values, &question, tide__take_text);
+        err = tide__list_fetch(&values, &question, tide__take_text);
         value = tide__list_sort_texts(&values);
         for (size_t v = 0; v < values.count; v++)
             sum.series += value[v].len;
@@ -137,9 +140,9 @@ static enum tide_err count_values(struct call *call, struct list *counts, struct
     return err;
 }
 
-static bool take_stats(void *context, const union tide_answer *answer)
+static bool take_stats(void *context, const union tide_source_response *response)
 {
-    tide_source_stats_add(context, &answer->stats);
+    tide_source_stats_add(context, &response->stats);
     return true;
 }
 
@@ -165,10 +168,11 @@ struct tsdb {
 static enum tide_err gather_tsdb(struct call *call, struct tsdb *tsdb)
 {
     const struct tide_source *source = call->querier->options.source;
-    const struct tide_question question = {.ask = TIDE_ASK_STATS, .select.tenant = call->tenant};
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
+                                                 .select.tenant = call->tenant};
     enum tide_err err =
-        source->ask(source->context, &question, &call->limits,
-                    (struct tide_answer_sink){&tsdb->stats, take_stats}, &call->diag);
+        source->request(source->context, &question, &call->limits,
+                        (struct tide_response_sink){&tsdb->stats, take_stats}, &call->diag);
 
     return err == TIDE_OK ? count_values(call, &tsdb->values, &tsdb->bytes) : err;
 }
@@ -177,29 +181,29 @@ static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t l
 {
     const struct tide_pair_count *values = tsdb->values.items;
     uint64_t label_pairs = 0;
-    struct answer answer;
+    struct response response;
     enum tide_err err;
 
     for (size_t i = 0; i < tsdb->values.count; i++)
         label_pairs += values[i].series;
-    tide__answer_begin(&answer, call);
-    tide_json_object_begin(&answer.json);
-    write_head_stats(&answer.json, &tsdb->stats, label_pairs);
-    err = write_pairs(&answer, "seriesCountByMetricName", true, limit);
-    write_counted(&answer, "labelValueCountByLabelName", &tsdb->values, limit);
-    write_counted(&answer, "memoryInBytesByLabelName", &tsdb->bytes, limit);
+    tide__response_begin(&response, call);
+    tide_json_object_begin(&response.json);
+    write_head_stats(&response.json, &tsdb->stats, label_pairs);
+    err = write_pairs(&response, "seriesCountByMetricName", true, limit);
+    write_counted(&response, "labelValueCountByLabelName", &tsdb->values, limit);
+    write_counted(&response, "memoryInBytesByLabelName", &tsdb->bytes, limit);
     if (err == TIDE_OK)
-        err = write_pairs(&answer, "seriesCountByLabelValuePair", false, limit);
-    tide_json_object_end(&answer.json);
+        err = write_pairs(&response, "seriesCountByLabelValuePair", false, limit);
+    tide_json_object_end(&response.json);
     if (err == TIDE_OK)
-        tide__answer_end(&answer, NULL, 0, NULL, 0);
+        tide__response_end(&response, NULL, 0, NULL, 0);
     else
-        tide_buf_deinit(&answer.buf);
+        tide_buf_deinit(&response.buf);
     return err;
 }
 
 /* Answers, unless it returns an error. */
-static enum tide_err answer_tsdb(struct call *call, uint64_t limit)
+static enum tide_err respond_tsdb(struct call *call, uint64_t limit)
 {
     const struct list none = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
     struct tsdb tsdb = {.stats = TIDE_SOURCE_STATS_NONE, .values = none, .bytes = none};
@@ -226,8 +230,8 @@ void tide__handle_tsdb(void *context, struct tide_http_exchange *x)
         err = tide_diag_err(&call.diag, TIDE_ERR_INVALID, "limit must be a positive number");
     if (err == TIDE_OK) {
         do
-            err = answer_tsdb(&call, limit == 0 ? 10 : limit);
-        while (tide__call_again(&call, &err));
+            err = respond_tsdb(&call, limit == 0 ? 10 : limit);
+        while (tide__call_retry(&call, &err));
     }
     if (err != TIDE_OK)
         tide__call_fail(&call, err);
@@ -256,7 +260,7 @@ static void write_buildinfo(const struct tide_querier *querier, struct tide_json
 
 void tide__handle_buildinfo(void *context, struct tide_http_exchange *x)
 {
-    tide__answer_object(context, x, write_buildinfo);
+    tide__respond_object(context, x, write_buildinfo);
 }
 
 /* Answers without the envelope, as Prometheus does at this path. */
@@ -284,5 +288,5 @@ static void write_runtimeinfo(const struct tide_querier *querier, struct tide_js
 
 void tide__handle_runtimeinfo(void *context, struct tide_http_exchange *x)
 {
-    tide__answer_object(context, x, write_runtimeinfo);
+    tide__respond_object(context, x, write_runtimeinfo);
 }

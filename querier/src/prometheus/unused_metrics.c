@@ -112,14 +112,14 @@ static enum tide_err look_up(struct call *call, struct tide_slice tenant, struct
     return err;
 }
 
-static bool take_metric(void *list, const union tide_answer *answer)
+static bool take_metric(void *list, const union tide_source_response *response)
 {
     struct list *metrics = list;
     struct tide_buf pattern = {0};
-    struct metric metric = {.series = answer->pair.series};
+    struct metric metric = {.series = response->pair.series};
 
     tide_buf_byte(&pattern, TIDE__USE_NAME);
-    tide_buf_slice(&pattern, answer->pair.pair.value);
+    tide_buf_slice(&pattern, response->pair.pair.value);
     if (tide_buf_ok(&pattern) == TIDE_OK)
         metric.pattern = tide__list_text(metrics, tide_buf_view(&pattern));
     else
@@ -161,14 +161,14 @@ static void merge(struct list *metrics)
 
 static enum tide_err gather(struct call *call, struct list *metrics, int64_t *since_ms)
 {
-    const struct tide_question question = {.ask = TIDE_ASK_PAIRS,
-                                           .select.tenant = call->tenant,
-                                           .name = TIDE_SLICE(TIDE_LABEL_METRIC)};
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_PAIRS,
+                                                 .select.tenant = call->tenant,
+                                                 .name = TIDE_SLICE(TIDE_LABEL_METRIC)};
     struct tide_slice tenants = call->tenant, tenant;
     enum tide_err err;
 
     tide__list_empty(metrics);
-    err = tide__list_ask(metrics, &question, take_metric);
+    err = tide__list_fetch(metrics, &question, take_metric);
     merge(metrics);
     while (err == TIDE_OK && tide_tenant_next(&tenants, &tenant))
         err = look_up(call, tenant, metrics, since_ms);
@@ -182,10 +182,10 @@ static void write_metrics(struct call *call, const struct list *metrics, uint64_
     const struct tide_slice truncated = TIDE_SLICE("results truncated due to limit");
     const struct metric *items = metrics->items;
     const size_t count = limit > 0 && limit < metrics->count ? (size_t)limit : metrics->count;
-    struct answer answer;
-    struct tide_json *json = &answer.json;
+    struct response response;
+    struct tide_json *json = &response.json;
 
-    tide__answer_begin(&answer, call);
+    tide__response_begin(&response, call);
     tide_json_object_begin(json);
     tide_json_key_str(json, "since");
     tide_json_timestamp(json, since_ms);
@@ -203,11 +203,11 @@ static void write_metrics(struct call *call, const struct list *metrics, uint64_
             strftime(day, sizeof(day), "%Y-%m-%d", &tm) > 0)
             tide_json_field_str(json, "lastQuery", day);
         tide_json_object_end(json);
-        tide__answer_flush(&answer);
+        tide__response_flush(&response);
     }
     tide_json_array_end(json);
     tide_json_object_end(json);
-    tide__answer_end(&answer, &truncated, count < metrics->count ? 1 : 0, NULL, 0);
+    tide__response_end(&response, &truncated, count < metrics->count ? 1 : 0, NULL, 0);
 }
 
 void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x)
@@ -224,7 +224,7 @@ void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         do
             err = gather(&call, &metrics, &since_ms);
-        while (tide__call_again(&call, &err));
+        while (tide__call_retry(&call, &err));
     }
     if (err == TIDE_OK)
         write_metrics(&call, &metrics, limit, since_ms);

@@ -63,8 +63,8 @@ static enum tide_err read_names(const struct tide_ruler *ruler, const struct tid
 
 /* ---- Answers ---- */
 
-void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
-                        const struct tide_diag *diag)
+void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
+                              const struct tide_diag *diag)
 {
     const int status = tide_err_http_status(err);
     struct tide_buf body = {0};
@@ -75,7 +75,7 @@ void tide__answer_error(struct tide_http_exchange *x, enum tide_err err,
     tide_http_respond(x, status, TEXT_TYPE, &body);
 }
 
-static void answer_change(struct tide_http_exchange *x, enum tide_err err, struct names *names)
+static void respond_to_change(struct tide_http_exchange *x, enum tide_err err, struct names *names)
 {
     struct tide_buf body = {0};
 
@@ -86,7 +86,7 @@ static void answer_change(struct tide_http_exchange *x, enum tide_err err, struc
         tide_buf_str(&body, "{\"status\":\"success\"}");
         tide_http_respond(x, 202, "application/json", &body);
     } else {
-        tide__answer_error(x, err, &names->diag);
+        tide__respond_text_error(x, err, &names->diag);
     }
     names_deinit(names);
 }
@@ -113,7 +113,7 @@ static void handle_get(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         tide_http_respond(x, 200, YAML_TYPE, &body);
     } else {
-        tide__answer_error(x, err, &names.diag);
+        tide__respond_text_error(x, err, &names.diag);
         tide_buf_deinit(&body);
     }
     names_deinit(&names);
@@ -128,7 +128,7 @@ static void handle_post(void *context, struct tide_http_exchange *x)
 
     if (err == TIDE_OK)
         err = tide__managed_put(ruler, names.tenant, names.file, tide_http_body(x), &names.diag);
-    answer_change(x, err, &names);
+    respond_to_change(x, err, &names);
 }
 
 static void handle_delete(void *context, struct tide_http_exchange *x)
@@ -139,7 +139,7 @@ static void handle_delete(void *context, struct tide_http_exchange *x)
 
     if (err == TIDE_OK)
         err = tide__managed_remove(ruler, names.tenant, names.file, names.name, &names.diag);
-    answer_change(x, err, &names);
+    respond_to_change(x, err, &names);
 }
 
 size_t tide_ruler_routes(struct tide_ruler *ruler,

@@ -57,8 +57,8 @@ static void field_labels(struct tide_json *json, const char *key, struct tide_la
     tide_json_object_end(json);
 }
 
-static void field_texts(struct tide_json *json, const char *key, const struct tide__text *texts,
-                        size_t count)
+static void field_texts(struct tide_json *json, const char *key,
+                        const struct tide__named_text *texts, size_t count)
 {
     tide_json_field_object(json, key);
     for (size_t i = 0; i < count; i++) {
@@ -150,7 +150,7 @@ static int compare_wanted(const void *a, const void *b)
     return strcmp(((const struct wanted *)a)->key, ((const struct wanted *)b)->key);
 }
 
-static void take_state(void *context, const struct tide_document *document)
+static void take_state(void *context, const struct tide_kv_entry *document)
 {
     struct states *states = context;
     const Ruler__Group *state = NULL;
@@ -178,7 +178,7 @@ static enum tide_err get_states(struct tide_ruler *ruler, struct tide_slice tena
                                 struct tide_arena *arena, struct states *out,
                                 struct tide_diag *diag)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     enum tide_err err;
 
     *out = (struct states){.arena = arena,
@@ -435,7 +435,7 @@ static enum tide_err call_alertmanagers(void *context, struct tide_json *json,
 
     (void)diag;
     tide_json_object_begin(json);
-    tide__discovery_show(ruler->discovery, json);
+    tide__discovery_write_json(ruler->discovery, json);
     tide_json_object_end(json);
     return tide_buf_ok(json->out);
 }
@@ -473,7 +473,7 @@ static void write_link(const struct tide_ruler_settings *settings, struct tide_s
 /* Makes the labels with which an alert is sent: with external labels where it has none of this
  * name, and after alert_relabel_configs, which see the tenant, too. */
 static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
-                                 const struct tide__manager_config *config,
+                                 const struct tide__alertmanager_config *config,
                                  struct tide_slice tenant, struct tide_labels labels,
                                  struct tide_arena *arena, struct tide_labels *out)
 {
@@ -504,7 +504,7 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
 }
 
 bool tide__alert_write(const struct tide_ruler_settings *settings,
-                       const struct tide__manager_config *config, struct tide_slice tenant,
+                       const struct tide__alertmanager_config *config, struct tide_slice tenant,
                        const struct tide__rule *rule, const struct tide__alert *alert,
                        struct tide_buf *out, struct tide_hash128 *key)
 {

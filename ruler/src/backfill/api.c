@@ -52,15 +52,15 @@ static bool selects_group(const struct request *request, const struct tide__grou
     return false;
 }
 
-static void begin_answer(struct tide_json *json)
+static void begin_response(struct tide_json *json)
 {
     tide_json_object_begin(json);
     tide_json_field_str(json, "status", "success");
     tide_json_field_object(json, "data");
 }
 
-static void end_answer(struct tide_http_exchange *x, enum tide_err err, struct tide_json *json,
-                       const struct tide_diag *diag)
+static void end_response(struct tide_http_exchange *x, enum tide_err err, struct tide_json *json,
+                         const struct tide_diag *diag)
 {
     tide_json_object_end(json);
     tide_json_object_end(json);
@@ -69,7 +69,7 @@ static void end_answer(struct tide_http_exchange *x, enum tide_err err, struct t
     if (err == TIDE_OK)
         tide_http_respond(x, 200, "application/json", json->out);
     else
-        tide__answer_error(x, err, diag);
+        tide__respond_text_error(x, err, diag);
     tide_buf_deinit(json->out);
 }
 
@@ -132,12 +132,12 @@ void tide__backfill_list(void *context, struct tide_http_exchange *x)
     struct request request;
     enum tide_err err = read_request(ruler, x, &request);
 
-    begin_answer(&json);
+    begin_response(&json);
     tide__ruler_read_begin(ruler);
     if (err == TIDE_OK)
         err = write_groups(&ruler->set, &request, &json);
     tide__ruler_read_end(ruler);
-    end_answer(x, err, &json, &request.diag);
+    end_response(x, err, &json, &request.diag);
 }
 
 /* ---- Steps ---- */
@@ -154,7 +154,7 @@ static enum tide_err read_time(const struct tide_http_exchange *x, const char *n
 }
 
 /* Leaves the moments to the ruler that it is about to evaluate. It waits for their samples. */
-static void take_state(void *context, const struct tide_document *document)
+static void take_state(void *context, const struct tide_kv_entry *document)
 {
     struct tide__group_state *state = context;
     struct tide_arena *arena;
@@ -162,46 +162,47 @@ static void take_state(void *context, const struct tide_document *document)
     const Ruler__Group *stored =
         tide_proto_read_new(&ruler__group__descriptor, document->value, &arena, &err);
 
-    if (stored != NULL && !stored->is_retired && stored->moment_ns < state->moment_ns &&
-        stored->moment_ns > state->moment_ns - TIDE__CATCH_UP_NS)
-        state->moment_ns = stored->moment_ns;
+    if (stored != NULL && !stored->is_retired && stored->eval_time_ns < state->eval_time_ns &&
+        stored->eval_time_ns > state->eval_time_ns - TIDE__CATCH_UP_NS)
+        state->eval_time_ns = stored->eval_time_ns;
     tide_arena_free(arena);
 }
 
 /* Fills a first part of the times, and removes it from them. */
 static enum tide_err fill(struct tide_ruler *ruler, struct request *request,
                           struct tide__quota *quota, struct tide__group_state *state,
-                          struct tide__span *times)
+                          struct tide__time_range *times)
 {
-    const struct tide_documents *documents = ruler->options.documents;
+    const struct tide_kv *documents = ruler->options.documents;
     const struct tide__group *group = state->group;
     const int64_t until_ms = tide_clock_mono_ms() + STEP_MS;
-    struct tide__environment env = tide__quota_environment(ruler, quota);
+    struct tide__eval_context env = tide__quota_eval_context(ruler, quota);
     char key[TIDE__STATE_KEY_BYTES];
     int64_t last_ms, next_ms = times->from_ms;
     enum tide_err err;
 
     env.whole = &ruler->backfills;
     env.waits_for_memory = true;
-    state->moment_ns = tide__rule_group_moment(group, tide_clock_wall_ms() * NS_MS);
+    state->eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
     tide__state_key(group, key);
     err =
         documents->get(documents->context, tide_slice_str(key), take_state, state, &request->diag);
-    last_ms = state->moment_ns / NS_MS - group->offset_ms;
+    last_ms = state->eval_time_ns / NS_MS - group->offset_ms;
     for (size_t i = 0; i < group->rule_count; i++)
         if (selects_rule(request, &group->rules[i])) {
-            tide__spans_add(&state->rules[i].wrong, times->from_ms,
-                            times->to_ms <= last_ms ? times->to_ms : last_ms + 1);
-            state->rules[i].foreign = state->rules[i].wrong;
+            tide__time_ranges_add(&state->rules[i].outdated, times->from_ms,
+                                  times->to_ms <= last_ms ? times->to_ms : last_ms + 1);
+            state->rules[i].foreign = state->rules[i].outdated;
         }
     while (err == TIDE_OK && next_ms < times->to_ms &&
            (next_ms == times->from_ms || tide_clock_mono_ms() < until_ms)) {
-        if (tide__rule_group_is_wrong(state))
-            err = tide__rule_group_repair(state, &env, INT64_MAX, &request->diag);
+        if (tide__rule_group_is_outdated(state))
+            err = tide__rule_group_recompute(state, &env, INT64_MAX, &request->diag);
         next_ms = times->to_ms;
         for (size_t i = 0; i < group->rule_count; i++)
-            if (state->rules[i].wrong.count > 0 && state->rules[i].wrong.list[0].from_ms < next_ms)
-                next_ms = state->rules[i].wrong.list[0].from_ms;
+            if (state->rules[i].outdated.count > 0 &&
+                state->rules[i].outdated.list[0].from_ms < next_ms)
+                next_ms = state->rules[i].outdated.list[0].from_ms;
     }
     times->from_ms = next_ms;
     return err == TIDE_ERR_CANCELED
@@ -211,7 +212,7 @@ static enum tide_err fill(struct tide_ruler *ruler, struct request *request,
 
 /* The caller reads the set. */
 static enum tide_err step(struct tide_ruler *ruler, struct request *request,
-                          struct tide__span times, struct tide_json *json)
+                          struct tide__time_range times, struct tide_json *json)
 {
     const size_t at =
         tide__rule_set_find(&ruler->set, request->tenant, request->file, request->group);
@@ -225,10 +226,10 @@ static enum tide_err step(struct tide_ruler *ruler, struct request *request,
     if (err == TIDE_OK)
         err = fill(ruler, request, ruler->runs[at]->quota, &state, &times);
     tide_json_field_i64(json, "nextMs", times.from_ms);
-    tide_json_field_u64(json, "written", state.repaired.written);
-    tide_json_field_u64(json, "refused", state.repaired.refused);
-    tide_json_field_u64(json, "failed", state.repaired.failed);
-    if (state.repaired.failed > 0)
+    tide_json_field_u64(json, "written", state.recomputed.written);
+    tide_json_field_u64(json, "refused", state.recomputed.refused);
+    tide_json_field_u64(json, "failed", state.recomputed.failed);
+    if (state.recomputed.failed > 0)
         tide_json_field_str(
             json, "lastError",
             request->diag.text[0] != '\0'
@@ -243,7 +244,7 @@ void tide__backfill_step(void *context, struct tide_http_exchange *x)
     struct tide_ruler *ruler = context;
     struct tide_buf body = {0};
     struct tide_json json = tide_json(&body);
-    struct tide__span times = {0, 0};
+    struct tide__time_range times = {0, 0};
     struct request request;
     enum tide_err err = read_request(ruler, x, &request);
 
@@ -253,10 +254,10 @@ void tide__backfill_step(void *context, struct tide_http_exchange *x)
         err = read_time(x, "end", &times.to_ms, &request.diag);
     if (err == TIDE_OK && times.from_ms >= times.to_ms)
         err = tide_diag_err(&request.diag, TIDE_ERR_INVALID, "the start must be before the end");
-    begin_answer(&json);
+    begin_response(&json);
     tide__ruler_read_begin(ruler);
     if (err == TIDE_OK)
         err = step(ruler, &request, times, &json);
     tide__ruler_read_end(ruler);
-    end_answer(x, err, &json, &request.diag);
+    end_response(x, err, &json, &request.diag);
 }

@@ -11,37 +11,37 @@
 /* If an alert has lacked samples within this time, it probably lacks them again. */
 #define INCOMPLETE_NS (60000 * NS_MS)
 /* After this time other groups may need the thread. */
-#define REPAIR_MS_MAX 1000
+#define RECOMPUTE_MS_MAX 1000
 
 TIDE_COUNTER(partial_evaluations, "tide_ruler_group_evaluations_partial_total", "",
              "Moments that were evaluated before all samples could be there.");
 
 TIDE_COUNTER(
-    moved_evaluations, "tide_ruler_group_evaluations_repeated_total", "",
+    moved_evaluations, "tide_ruler_group_evaluations_retried_total", "",
     "Evaluations that were repeated before alerts changed, because samples came meanwhile.");
 
-static int64_t data_ms(const struct tide__group *group, int64_t moment_ns)
+static int64_t data_ms(const struct tide__group *group, int64_t eval_time_ns)
 {
-    return moment_ns / NS_MS - group->offset_ms;
+    return eval_time_ns / NS_MS - group->offset_ms;
 }
 
-enum tide_err tide__run_watch(const struct tide_ruler *ruler, struct tide__run *run)
+enum tide_err tide__run_track_arrivals(const struct tide_ruler *ruler, struct tide__run *run)
 {
     struct tide__group_state *state = &run->state;
     const struct tide__group *group = state->group;
-    const int64_t next_ms = data_ms(group, state->moment_ns) + 1;
+    const int64_t next_ms = data_ms(group, state->eval_time_ns) + 1;
 
-    run->watch = tide__watch_of(ruler->watches, group->tenant);
-    if (run->watch == NULL)
+    run->tracker = tide__arrival_tracker_of(ruler->trackers, group->tenant);
+    if (run->tracker == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (state->owner != ruler->id)
-        state->late_seen = tide__watch_recent(run->watch);
+        state->late_seen = tide__arrivals_recent(run->tracker);
     /* After a start the first evaluation waits for senders. Until they are asked, shards do not
      * note which metrics come, so imported results would pass for those of the rules. If this
      * fails, tide__run_begin() asks again. */
-    if (!state->recalled && state->owner != ruler->id)
-        (void)!tide__watch_begin(run->watch, ruler->environment.source, next_ms - 1, ASK_TIMEOUT_MS,
-                                 NULL);
+    if (!state->series_restored && state->owner != ruler->id)
+        (void)!tide__arrivals_begin(run->tracker, ruler->environment.source, next_ms - 1,
+                                    ASK_TIMEOUT_MS, NULL);
     run->is_trimmed = false;
     for (size_t i = 0; i < group->rule_count; i++) {
         struct tide__rule_state *rule = &state->rules[i];
@@ -50,44 +50,47 @@ enum tide_err tide__run_watch(const struct tide_ruler *ruler, struct tide__run *
             continue;
         /* Without a past, the long windows of a new objective would only have its first minutes. */
         rule->since_ms =
-            next_ms - (group->is_slo && !rule->is_known ? ruler->environment.repair_ms : 0);
-        tide__spans_add(&rule->wrong, rule->since_ms, next_ms);
-        rule->foreign = rule->wrong;
+            next_ms -
+            (group->is_slo && !rule->is_known ? ruler->environment.backfill_window_ms : 0);
+        tide__time_ranges_add(&rule->outdated, rule->since_ms, next_ms);
+        rule->foreign = rule->outdated;
         rule->edited_ms = data_ms(group, tide_clock_wall_ms() * NS_MS);
     }
     return TIDE_OK;
 }
 
 int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run *run,
-                         int64_t moment_ns, int64_t now_ns)
+                         int64_t eval_time_ns, int64_t now_ns)
 {
     const int64_t offset_ms = run->state.group->offset_ms;
     bool is_partial;
-    const int64_t wait_ms = tide__watch_wait_ms(run->watch, ruler->settings->wait_ms, &is_partial);
-    const int64_t due_ns = moment_ns + (wait_ms > offset_ms ? wait_ms - offset_ms : 0) * NS_MS;
-    const int64_t pause_ms = tide__watch_pause_ms(run->watch, data_ms(run->state.group, moment_ns));
+    const int64_t wait_ms =
+        tide__arrivals_wait_ms(run->tracker, ruler->settings->wait_ms, &is_partial);
+    const int64_t due_ns = eval_time_ns + (wait_ms > offset_ms ? wait_ms - offset_ms : 0) * NS_MS;
+    const int64_t pause_ms =
+        tide__arrivals_pause_ms(run->tracker, data_ms(run->state.group, eval_time_ns));
 
     return due_ns > now_ns || pause_ms == 0 ? due_ns : now_ns + pause_ms * NS_MS;
 }
 
 /* Notes that all recording rules have to be evaluated again from from_ms until before to_ms. */
-static void note_wrong(struct tide__group_state *state, int64_t from_ms, int64_t to_ms)
+static void mark_outdated(struct tide__group_state *state, int64_t from_ms, int64_t to_ms)
 {
     for (size_t i = 0; i < state->group->rule_count; i++) {
         struct tide__rule_state *rule = &state->rules[i];
 
         if (!state->group->rules[i].alerts)
-            tide__spans_add(&rule->wrong, from_ms > rule->since_ms ? from_ms : rule->since_ms,
-                            to_ms);
+            tide__time_ranges_add(&rule->outdated,
+                                  from_ms > rule->since_ms ? from_ms : rule->since_ms, to_ms);
     }
 }
 
 enum tide_err tide__run_begin(const struct tide_ruler *ruler, struct tide__run *run,
-                              int64_t moment_ns)
+                              int64_t eval_time_ns)
 {
-    const struct tide__environment *env = &ruler->environment;
+    const struct tide__eval_context *env = &ruler->environment;
     const struct tide__group *group = run->state.group;
-    const int64_t time_ms = data_ms(group, moment_ns);
+    const int64_t time_ms = data_ms(group, eval_time_ns);
     struct tide_buf late = {0};
     const struct tide_late_samples *list;
     size_t count;
@@ -96,15 +99,15 @@ enum tide_err tide__run_begin(const struct tide_ruler *ruler, struct tide__run *
 
     /* If this fails, rules are evaluated all the same: some of them may be alerts about the reason.
      */
-    if (tide__watch_begin(run->watch, env->source, time_ms, ASK_TIMEOUT_MS, NULL) != TIDE_OK) {
-        run->unwatched_ms = run->unwatched_ms != 0 ? run->unwatched_ms : time_ms;
-    } else if (run->unwatched_ms != 0) {
-        note_wrong(&run->state, run->unwatched_ms, time_ms);
-        run->unwatched_ms = 0;
+    if (tide__arrivals_begin(run->tracker, env->source, time_ms, ASK_TIMEOUT_MS, NULL) != TIDE_OK) {
+        run->untracked_ms = run->untracked_ms != 0 ? run->untracked_ms : time_ms;
+    } else if (run->untracked_ms != 0) {
+        mark_outdated(&run->state, run->untracked_ms, time_ms);
+        run->untracked_ms = 0;
     }
-    (void)tide__watch_wait_ms(run->watch, ruler->settings->wait_ms, &is_partial);
+    (void)tide__arrivals_wait_ms(run->tracker, ruler->settings->wait_ms, &is_partial);
     tide_metric_add(&partial_evaluations, is_partial);
-    tide__watch_late(run->watch, &run->state.late_seen, &late);
+    tide__arrivals_late(run->tracker, &run->state.late_seen, &late);
     list = (const struct tide_late_samples *)(const void *)late.ptr;
     count = late.len / sizeof(*list);
     for (size_t i = 0; i < count; i++) /* It may reach back to before the first sample. */
@@ -114,14 +117,14 @@ enum tide_err tide__run_begin(const struct tide_ruler *ruler, struct tide__run *
         err = tide__rule_group_late(&run->state, env, list, count);
     /* The store keeps the results that it has. They are compared with new ones afterwards. */
     if (run->repeats)
-        note_wrong(&run->state, time_ms, time_ms + 1);
+        mark_outdated(&run->state, time_ms, time_ms + 1);
     for (size_t i = 0; i < group->rule_count; i++) {
         struct tide__rule_state *rule = &run->state.rules[i];
 
         rule->is_incomplete =
-            is_partial && rule->late_ns != 0 && moment_ns - rule->late_ns <= INCOMPLETE_NS;
+            is_partial && rule->late_ns != 0 && eval_time_ns - rule->late_ns <= INCOMPLETE_NS;
     }
-    run->moved_seen = run->state.late_seen;
+    run->new_samples_seen = run->state.late_seen;
     tide_buf_deinit(&late);
     return err;
 }
@@ -137,20 +140,20 @@ static bool sees(const struct tide__group_state *state, const struct tide_late_s
 
         if (late->metric == tide__rule_metric(rule))
             return false; /* It is a result of the group itself. */
-        sees = sees || tide__rule_sees(rule, &state->reads->rules[i], late, time_ms);
+        sees = sees || tide__rule_depends_on_late(rule, &state->reads->rules[i], late, time_ms);
     }
     return sees;
 }
 
-bool tide__run_has_moved(void *context, const struct tide__environment *env, int64_t time_ms)
+bool tide__run_has_new_samples(void *context, const struct tide__eval_context *env, int64_t time_ms)
 {
     struct tide__run *run = context;
     struct tide_buf late = {0};
     bool moved = false;
 
-    if (tide__watch_again(run->watch, env->source, ASK_TIMEOUT_MS, NULL) != TIDE_OK)
+    if (tide__arrivals_refresh(run->tracker, env->source, ASK_TIMEOUT_MS, NULL) != TIDE_OK)
         return false;
-    tide__watch_late(run->watch, &run->moved_seen, &late);
+    tide__arrivals_late(run->tracker, &run->new_samples_seen, &late);
     for (size_t i = 0; i < late.len && !moved; i += sizeof(struct tide_late_samples))
         moved = sees(&run->state, (const struct tide_late_samples *)(const void *)(late.ptr + i),
                      time_ms);
@@ -161,7 +164,7 @@ bool tide__run_has_moved(void *context, const struct tide__environment *env, int
 
 /* ---- Repairs ---- */
 
-static bool take_stats(void *context, const union tide_answer *answer)
+static bool take_stats(void *context, const union tide_source_response *answer)
 {
     tide_source_stats_add(context, &answer->stats);
     return true;
@@ -173,37 +176,37 @@ static enum tide_err trim(const struct tide_ruler *ruler, struct tide__run *run,
                           struct tide_diag *diag)
 {
     const struct tide_source *source = ruler->environment.source;
-    const struct tide_question question = {
-        .ask = TIDE_ASK_STATS,
+    const struct tide_source_request question = {
+        .kind = TIDE_REQUEST_STATS,
         .select = {.tenant = run->state.group->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + ASK_TIMEOUT_MS};
     struct tide_source_stats stats = TIDE_SOURCE_STATS_NONE;
-    enum tide_err err = source->ask(source->context, &question, &limits,
-                                    (struct tide_answer_sink){&stats, take_stats}, diag);
+    enum tide_err err = source->request(source->context, &question, &limits,
+                                        (struct tide_response_sink){&stats, take_stats}, diag);
 
     for (size_t i = 0; i < run->state.group->rule_count && err == TIDE_OK; i++)
-        tide__spans_remove(&run->state.rules[i].wrong, INT64_MIN, stats.min_ms);
+        tide__time_ranges_remove(&run->state.rules[i].outdated, INT64_MIN, stats.min_ms);
     run->is_trimmed = err == TIDE_OK;
     return err;
 }
 
-void tide__run_repair(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms)
+void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms)
 {
     const int64_t until_ms =
-        tide_clock_mono_ms() + (pause_ms < REPAIR_MS_MAX ? pause_ms : REPAIR_MS_MAX);
-    const struct tide__environment env = tide__run_environment(ruler, run);
+        tide_clock_mono_ms() + (pause_ms < RECOMPUTE_MS_MAX ? pause_ms : RECOMPUTE_MS_MAX);
+    const struct tide__eval_context env = tide__run_eval_context(ruler, run);
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_OK;
 
     if (tide_format() < TIDE_FORMAT_RESULTS) { /* Once the cluster can, it is done. */
-        run->repairs = false;
+        run->recomputes = false;
         return;
     }
     if (!run->is_trimmed && run->state.group->is_slo)
         err = trim(ruler, run, &diag);
     if (err == TIDE_OK)
-        err = tide__rule_group_repair(&run->state, &env, until_ms, &diag);
-    run->repairs = err == TIDE_OK && tide__rule_group_is_wrong(&run->state);
+        err = tide__rule_group_recompute(&run->state, &env, until_ms, &diag);
+    run->recomputes = err == TIDE_OK && tide__rule_group_is_outdated(&run->state);
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
         tide_log(TIDE_LOG_DEBUG, "ruler", "cannot correct old results of rules: trying again",
                  "file=%.*s group=%.*s error=%s", TIDE_SLICE_ARGS(run->state.group->file),

@@ -9,23 +9,23 @@
 #include "tide/base/metrics.h"
 
 /* Moments that are computed at once, unless they have more values than this together. */
-#define MOMENTS_MAX 128u
+#define STEPS_MAX 128u
 #define VALUES_MAX 1000000u
 /* Series that are read at once. */
 #define BATCH 256u
 
-TIDE_COUNTER(repaired_moments, "tide_ruler_rule_repairs_total", "",
+TIDE_COUNTER(recomputed_evaluations, "tide_ruler_rule_backfills_total", "",
              "Moments for which recording rules were evaluated again, because samples came late, "
              "or were backfilled.");
 
 /* Returns the moment that has data of this time, or SIZE_MAX. */
-static size_t moment_at(const struct tide__repair *r, int64_t time_ms)
+static size_t step_at(const struct tide__recompute *r, int64_t time_ms)
 {
     const int64_t after_ms = time_ms - r->first_ms;
     const int64_t interval_ms = r->group->interval_ms;
 
     return after_ms >= 0 && after_ms % interval_ms == 0 &&
-                   after_ms / interval_ms < (int64_t)r->moments
+                   after_ms / interval_ms < (int64_t)r->steps
                ? (size_t)(after_ms / interval_ms)
                : SIZE_MAX;
 }
@@ -33,7 +33,7 @@ static size_t moment_at(const struct tide__repair *r, int64_t time_ms)
 /* ---- Columns ---- */
 
 /* Makes room for `count` columns. */
-static enum tide_err make_columns(struct tide__repair *r, size_t count)
+static enum tide_err make_columns(struct tide__recompute *r, size_t count)
 {
     r->slot_count = 16;
     while (r->slot_count < 2 * count)
@@ -44,7 +44,7 @@ static enum tide_err make_columns(struct tide__repair *r, size_t count)
 }
 
 /* Returns the column of a series, which is added if it is new; NULL if there is no memory. */
-static struct tide__column *find_column(struct tide__repair *r, struct tide_labels labels)
+static struct tide__column *find_column(struct tide__recompute *r, struct tide_labels labels)
 {
     const struct tide_hash128 identity =
         tide_labels_identity(r->group->tenant, labels, r->env->store.identity_seed);
@@ -56,10 +56,10 @@ static struct tide__column *find_column(struct tide__repair *r, struct tide_labe
             return &r->columns[r->slots[at] - 1];
     column = &r->columns[r->column_count];
     column->identity = identity;
-    column->flags = tide_arena_new_array(r->arena, r->moments, 1);
-    column->bits = tide_arena_new_array(r->arena, r->moments, sizeof(*column->bits));
+    column->flags = tide_arena_new_array(r->arena, r->steps, 1);
+    column->bits = tide_arena_new_array(r->arena, r->steps, sizeof(*column->bits));
     column->histograms =
-        tide_arena_new_array(r->arena, r->moments, sizeof(const struct tide_histogram *));
+        tide_arena_new_array(r->arena, r->steps, sizeof(const struct tide_histogram *));
     if (column->flags == NULL || column->bits == NULL || column->histograms == NULL ||
         tide_labels_copy(r->arena, labels, &column->labels) != TIDE_OK)
         return NULL;
@@ -69,7 +69,7 @@ static struct tide__column *find_column(struct tide__repair *r, struct tide_labe
 
 /* ---- New results ---- */
 
-static enum tide_err add_result(struct tide__repair *r, struct tide_labels from,
+static enum tide_err add_result(struct tide__recompute *r, struct tide_labels from,
                                 const struct tide_result_series *series)
 {
     const uint32_t limit = r->group->limit;
@@ -81,9 +81,9 @@ static enum tide_err add_result(struct tide__repair *r, struct tide_labels from,
         column = find_column(r, labels);
     if (column == NULL)
         return TIDE_ERR_NO_MEMORY;
-    is_possible = tide_push_takes_labels(labels);
+    is_possible = tide_push_labels_are_valid(labels);
     for (size_t i = 0; i < series->count; i++) {
-        const size_t m = moment_at(r, series->times_ms[i]);
+        const size_t m = step_at(r, series->times_ms[i]);
 
         if (m == SIZE_MAX || !tide_result_has(series, i))
             continue;
@@ -99,7 +99,7 @@ static enum tide_err add_result(struct tide__repair *r, struct tide_labels from,
     return TIDE_OK;
 }
 
-static enum tide_err add_results(struct tide__repair *r, const struct tide_engine_result *result)
+static enum tide_err add_results(struct tide__recompute *r, const struct tide_engine_result *result)
 {
     enum tide_err err = TIDE_OK;
 
@@ -117,11 +117,11 @@ static enum tide_err add_results(struct tide__repair *r, const struct tide_engin
 /* ---- Stored results ---- */
 
 /* Compares a stored sample with the result of its moment. */
-static enum tide_err see_sample(const struct tide__repair *r, struct tide__column *column,
+static enum tide_err see_sample(const struct tide__recompute *r, struct tide__column *column,
                                 const struct tide_series_samples *s, size_t i)
 {
     const struct tide_histogram *h = s->histograms == NULL ? NULL : s->histograms[i];
-    const size_t m = moment_at(r, s->times_ms[i]);
+    const size_t m = step_at(r, s->times_ms[i]);
     const bool is_marker = tide__sample_is_marker(s, i);
     struct tide_histogram *copy;
 
@@ -166,7 +166,7 @@ static bool is_regular_step(const struct tide_series_samples *s, size_t i)
 
 /* Marks the moments for which a stored series has results, also if these have other milliseconds or
  * a longer interval. More results there would change sums over time. */
-static void see_cover(const struct tide__repair *r, struct tide__column *column,
+static void see_cover(const struct tide__recompute *r, struct tide__column *column,
                       const struct tide_series_samples *s)
 {
     const int64_t interval_ms = r->group->interval_ms;
@@ -179,15 +179,15 @@ static void see_cover(const struct tide__repair *r, struct tide__column *column,
             continue;
         if (i + 1 < s->count && s->times_ms[i + 1] > end_ms && is_regular_step(s, i))
             end_ms = s->times_ms[i + 1];
-        for (; m < r->moments && tide__repair_time(r, m) < end_ms; m++)
-            if (tide__repair_time(r, m) > s->times_ms[i] - interval_ms) {
+        for (; m < r->steps && tide__recompute_time(r, m) < end_ms; m++)
+            if (tide__recompute_time(r, m) > s->times_ms[i] - interval_ms) {
                 column->flags[m] |= TIDE__IS_COVERED;
                 *r->has_others = true;
             }
     }
 }
 
-static enum tide_err see_series(struct tide__repair *r, struct tide_labels labels,
+static enum tide_err see_series(struct tide__recompute *r, struct tide_labels labels,
                                 const struct tide_series_samples *s)
 {
     struct tide__column *column = find_column(r, labels);
@@ -201,28 +201,28 @@ static enum tide_err see_series(struct tide__repair *r, struct tide_labels label
 }
 
 /* Returns the times of the stored samples that matter for the moments. */
-static struct tide__span stored_times(const struct tide__repair *r)
+static struct tide__time_range stored_times(const struct tide__recompute *r)
 {
     const int64_t around_ms =
         r->group->interval_ms + (r->is_foreign ? tide_engine_lookback_ms(r->env->engine) : 0);
 
-    return (struct tide__span){r->first_ms - around_ms,
-                               tide__repair_time(r, r->moments - 1) + around_ms};
+    return (struct tide__time_range){r->first_ms - around_ms,
+                                     tide__recompute_time(r, r->steps - 1) + around_ms};
 }
 
 /* Returns whether others have written a stored series. */
-static bool is_foreign(struct tide__repair *r, struct tide_labels labels)
+static bool is_foreign(struct tide__recompute *r, struct tide_labels labels)
 {
-    const struct tide_label *label = tide__names_lack(&r->state->outputs.names, labels);
+    const struct tide_label *label = tide__names_find_unknown(&r->state->outputs.names, labels);
 
     if (label != NULL)
         tide__names_add(&r->foreign_names, (struct tide_labels){label, 1});
     return label != NULL;
 }
 
-static enum tide_err see_stored(struct tide__repair *r, struct tide_series_set *set)
+static enum tide_err see_stored(struct tide__recompute *r, struct tide_series_set *set)
 {
-    const struct tide__span times = stored_times(r);
+    const struct tide__time_range times = stored_times(r);
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < r->column_count; i++)
@@ -250,10 +250,9 @@ static enum tide_err see_stored(struct tide__repair *r, struct tide_series_set *
 }
 
 /* The next evaluation has to know which series the last moment has now. */
-static enum tide_err remember_last(const struct tide__repair *r)
+static enum tide_err remember_last(const struct tide__recompute *r)
 {
-    const size_t last =
-        moment_at(r, (r->state->stored_ns - r->group->offset_ms * 1000000) / 1000000);
+    const size_t last = step_at(r, (r->state->stored_ns - r->group->offset_ms * 1000000) / 1000000);
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; last != SIZE_MAX && i < r->column_count && err == TIDE_OK; i++)
@@ -265,19 +264,19 @@ static enum tide_err remember_last(const struct tide__repair *r)
 
 /* ---- Rules ---- */
 
-static enum tide_err compare_and_write(struct tide__repair *r,
+static enum tide_err compare_and_write(struct tide__recompute *r,
                                        const struct tide_engine_result *result)
 {
     const struct tide__rule *rule = &r->group->rules[r->rule];
-    const struct tide__span times = stored_times(r);
+    const struct tide__time_range times = stored_times(r);
     struct tide__written written;
     enum tide_err err = tide__written_open(&written, r->group, rule, r->env, times.from_ms,
                                            times.to_ms - 1, r->diag);
 
     /* The rule may have had more results then than it has now. */
-    if (err == TIDE_OK && r->moments > 1 && written.set->count > VALUES_MAX / r->moments * 4)
+    if (err == TIDE_OK && r->steps > 1 && written.set->count > VALUES_MAX / r->steps * 4)
         err = TIDE_ERR_TOO_LARGE;
-    r->result_counts = tide_arena_new_array(r->arena, r->moments, sizeof(*r->result_counts));
+    r->result_counts = tide_arena_new_array(r->arena, r->steps, sizeof(*r->result_counts));
     if (err == TIDE_OK && r->result_counts == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
@@ -287,127 +286,130 @@ static enum tide_err compare_and_write(struct tide__repair *r,
     if (err == TIDE_OK)
         err = see_stored(r, written.set);
     if (err == TIDE_OK)
-        err = tide__repair_write(r);
-    if (err == TIDE_OK && tide__writes_alone(r->group, r->rule))
+        err = tide__recompute_write(r);
+    if (err == TIDE_OK && tide__rule_is_sole_writer(r->group, r->rule))
         err = remember_last(r);
     tide_buf_deinit(&r->foreign_names);
     tide__written_close(&written);
     return err;
 }
 
-static enum tide_err repair_moments(const struct tide__repair *of, int64_t first_ms,
-                                    size_t moments);
+static enum tide_err recompute_steps(const struct tide__recompute *of, int64_t first_ms,
+                                     size_t steps);
 
 /* Evaluates each half of the moments by itself. */
-static enum tide_err repair_halves(const struct tide__repair *of, int64_t first_ms, size_t moments)
+static enum tide_err recompute_halves(const struct tide__recompute *of, int64_t first_ms,
+                                      size_t steps)
 {
-    const size_t half = moments / 2;
-    enum tide_err err = repair_moments(of, first_ms, half);
+    const size_t half = steps / 2;
+    enum tide_err err = recompute_steps(of, first_ms, half);
 
-    return err == TIDE_OK ? repair_moments(of, first_ms + (int64_t)half * of->group->interval_ms,
-                                           moments - half)
+    return err == TIDE_OK ? recompute_steps(of, first_ms + (int64_t)half * of->group->interval_ms,
+                                            steps - half)
                           : err;
 }
 
 /* Returns how long a query may take. Those of a single moment may take as long as any evaluation,
  * since they cannot be made smaller. */
-static int64_t timeout_of(const struct tide__repair *r, size_t moments)
+static int64_t timeout_of(const struct tide__recompute *r, size_t steps)
 {
     const int64_t left_ms = r->until_ms - tide_clock_mono_ms();
 
-    return moments == 1 || left_ms > r->env->timeout_ms ? r->env->timeout_ms : left_ms;
+    return steps == 1 || left_ms > r->env->timeout_ms ? r->env->timeout_ms : left_ms;
 }
 
 /* Leaves the results of a moment as they are, because the rule fails there. */
-static enum tide_err skip_moment(const struct tide__repair *r)
+static enum tide_err skip_step(const struct tide__recompute *r)
 {
     r->counts->failed++;
     *r->has_others = true;
     return TIDE_OK;
 }
 
-static enum tide_err repair_moments(const struct tide__repair *of, int64_t first_ms, size_t moments)
+static enum tide_err recompute_steps(const struct tide__recompute *of, int64_t first_ms,
+                                     size_t steps)
 {
     const struct tide__rule *rule = &of->group->rules[of->rule];
-    struct tide__environment env = *of->env;
-    struct tide__repair r = *of;
-    struct tide__earlier earlier;
+    struct tide__eval_context env = *of->env;
+    struct tide__recompute r = *of;
+    struct tide__masked_source masked;
     struct tide_query_limits limits = {0};
     struct tide_engine_result *result = NULL;
     struct tide_engine_params params = {.expr = rule->query,
                                         .tenant = of->group->tenant,
-                                        .instant = moments == 1,
+                                        .instant = steps == 1,
                                         .start_ms = first_ms,
                                         .step_ms = of->group->interval_ms,
                                         .no_cache = true};
     enum tide_err err;
 
-    env.timeout_ms = timeout_of(of, moments);
-    env.waits_for_memory = env.waits_for_memory && moments == 1; /* Fewer moments need less. */
-    if (moments > 1 && env.timeout_ms <= 0)
+    env.timeout_ms = timeout_of(of, steps);
+    env.waits_for_memory = env.waits_for_memory && steps == 1; /* Fewer moments need less. */
+    if (steps > 1 && env.timeout_ms <= 0)
         return TIDE_ERR_TIMEOUT;
     r.first_ms = first_ms;
-    r.moments = moments;
-    params.end_ms = tide__repair_time(&r, moments - 1);
-    tide__earlier_init(&earlier, r.env->source, r.group, r.rule, first_ms);
-    err = tide__rule_query(&env, &params, moments == 1 ? &earlier.source : r.env->source, &limits,
+    r.steps = steps;
+    params.end_ms = tide__recompute_time(&r, steps - 1);
+    tide__masked_source_init(&masked, r.env->source, r.group, r.rule, first_ms);
+    err = tide__rule_query(&env, &params, steps == 1 ? &masked.source : r.env->source, &limits,
                            &result, r.diag);
-    if (tide__rule_error_passes(err) || err == TIDE_ERR_IO ||
-        (err == TIDE_ERR_TIMEOUT && moments > 1))
+    if (tide__rule_error_is_transient(err) || err == TIDE_ERR_IO ||
+        (err == TIDE_ERR_TIMEOUT && steps > 1))
         return err;
     /* A rule may fail at some of the moments only. */
-    if (err != TIDE_OK && moments > 1)
-        return repair_halves(of, first_ms, moments);
-    if (err == TIDE_OK && moments == 1 && result->kind != TIDE_RESULT_VECTOR &&
+    if (err != TIDE_OK && steps > 1)
+        return recompute_halves(of, first_ms, steps);
+    if (err == TIDE_OK && steps == 1 && result->kind != TIDE_RESULT_VECTOR &&
         result->kind != TIDE_RESULT_SCALAR) {
         tide__rule_query_end(&limits, result);
         err = tide_diag_err(r.diag, TIDE_ERR_EXECUTION, "rule result is not a vector or scalar");
     }
     if (err != TIDE_OK)
-        return skip_moment(&r);
+        return skip_step(&r);
     r.arena = tide_arena_new(0);
-    r.failed = r.arena == NULL ? NULL : tide_arena_new_array(r.arena, moments, sizeof(*r.failed));
+    r.failed = r.arena == NULL ? NULL : tide_arena_new_array(r.arena, steps, sizeof(*r.failed));
     err = r.failed == NULL ? TIDE_ERR_NO_MEMORY : compare_and_write(&r, result);
-    for (size_t m = 0; m < moments && err == TIDE_OK; m++)
+    for (size_t m = 0; m < steps && err == TIDE_OK; m++)
         r.counts->failed += r.failed[m];
     tide_arena_free(r.arena);
     tide__rule_query_end(&limits, result);
     if (err == TIDE_ERR_TOO_LARGE)
-        return moments > 1 ? repair_halves(of, first_ms, moments) : skip_moment(&r);
-    tide_metric_add(&repaired_moments, (int64_t)moments);
+        return steps > 1 ? recompute_halves(of, first_ms, steps) : skip_step(&r);
+    tide_metric_add(&recomputed_evaluations, (int64_t)steps);
     return err;
 }
 
 /* ---- Groups ---- */
 
-static int64_t data_ms(const struct tide__group *group, int64_t moment_ns)
+static int64_t data_ms(const struct tide__group *group, int64_t eval_time_ns)
 {
-    return (moment_ns - group->offset_ms * 1000000) / 1000000;
+    return (eval_time_ns - group->offset_ms * 1000000) / 1000000;
 }
 
 /* Returns the first moment whose data is not before a time. */
-static int64_t moment_from(const struct tide__group *group, int64_t time_ms)
+static int64_t eval_time_from(const struct tide__group *group, int64_t time_ms)
 {
-    return tide__rule_group_moment(group, (time_ms + group->offset_ms) * 1000000 - 1) +
+    return tide__rule_group_eval_time(group, (time_ms + group->offset_ms) * 1000000 - 1) +
            group->interval_ms * 1000000;
 }
 
 /* Notes what late samples mean for the results of recording rule i. */
-static void note_late(struct tide__group_state *state, size_t i, int64_t repair_ms,
+static void note_late(struct tide__group_state *state, size_t i, int64_t backfill_window_ms,
                       const struct tide_late_samples *late)
 {
     const struct tide__group *group = state->group;
-    const struct tide__rule_reads *reads = &state->reads->rules[i];
+    const struct tide__rule_deps *reads = &state->reads->rules[i];
     struct tide__rule_state *rule = &state->rules[i];
-    const int64_t last_ms = data_ms(group, state->moment_ns);
-    const int64_t oldest_ms =
-        last_ms - repair_ms > rule->since_ms ? last_ms - repair_ms : rule->since_ms;
+    const int64_t last_ms = data_ms(group, state->eval_time_ns);
+    const int64_t oldest_ms = last_ms - backfill_window_ms > rule->since_ms
+                                  ? last_ms - backfill_window_ms
+                                  : rule->since_ms;
     int64_t from_ms = late->min_ms, to_ms = late->max_ms;
 
     /* Somebody has imported results, for example. */
-    if (late->from_senders && late->metric == tide__rule_metric(&group->rules[i]) &&
+    if (late->from_clients && late->metric == tide__rule_metric(&group->rules[i]) &&
         to_ms < INT64_MAX)
-        tide__spans_add(&rule->foreign, from_ms > oldest_ms ? from_ms : oldest_ms, to_ms + 1);
+        tide__time_ranges_add(&rule->foreign, from_ms > oldest_ms ? from_ms : oldest_ms, to_ms + 1);
     if (from_ms > last_ms + reads->needs.after_ms || to_ms < from_ms ||
         !tide__rule_reads(&group->rules[i], late->metric))
         return;
@@ -418,70 +420,71 @@ static void note_late(struct tide__group_state *state, size_t i, int64_t repair_
                 ? last_ms
                 : to_ms + reads->needs.before_ms + group->interval_ms;
     from_ms -= reads->needs.after_ms;
-    tide__spans_add(&rule->wrong, from_ms > oldest_ms ? from_ms : oldest_ms,
-                    (to_ms < last_ms ? to_ms : last_ms) + 1);
+    tide__time_ranges_add(&rule->outdated, from_ms > oldest_ms ? from_ms : oldest_ms,
+                          (to_ms < last_ms ? to_ms : last_ms) + 1);
 }
 
 enum tide_err tide__rule_group_late(struct tide__group_state *state,
-                                    const struct tide__environment *env,
+                                    const struct tide__eval_context *env,
                                     const struct tide_late_samples *late, size_t count)
 {
     const struct tide__group *group = state->group;
-    const int64_t last_ms = data_ms(group, state->moment_ns);
-    const enum tide_err err = count == 0 ? TIDE_OK : tide__rule_group_reads(state, env);
+    const int64_t last_ms = data_ms(group, state->eval_time_ns);
+    const enum tide_err err = count == 0 ? TIDE_OK : tide__rule_group_find_deps(state, env);
 
     for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++)
         for (size_t k = 0; k < count; k++) {
-            if (!group->rules[i].alerts && env->repair_ms > 0)
-                note_late(state, i, env->repair_ms, &late[k]);
+            if (!group->rules[i].alerts && env->backfill_window_ms > 0)
+                note_late(state, i, env->backfill_window_ms, &late[k]);
             else if (group->rules[i].alerts &&
-                     tide__rule_sees(&group->rules[i], &state->reads->rules[i], &late[k], last_ms))
-                state->rules[i].late_ns = state->moment_ns;
+                     tide__rule_depends_on_late(&group->rules[i], &state->reads->rules[i], &late[k],
+                                                last_ms))
+                state->rules[i].late_ns = state->eval_time_ns;
         }
     return err;
 }
 
 /* Returns the newest times for which any rule has to be evaluated again. */
-static struct tide__span newest_wrong(const struct tide__group_state *state)
+static struct tide__time_range newest_outdated(const struct tide__group_state *state)
 {
-    struct tide__spans all = {.count = 0};
+    struct tide__time_ranges all = {.count = 0};
 
     for (size_t i = 0; i < state->group->rule_count; i++)
-        for (size_t k = 0; k < state->rules[i].wrong.count; k++)
-            tide__spans_add(&all, state->rules[i].wrong.list[k].from_ms,
-                            state->rules[i].wrong.list[k].to_ms);
-    return all.count == 0 ? (struct tide__span){0, 0} : all.list[all.count - 1];
+        for (size_t k = 0; k < state->rules[i].outdated.count; k++)
+            tide__time_ranges_add(&all, state->rules[i].outdated.list[k].from_ms,
+                                  state->rules[i].outdated.list[k].to_ms);
+    return all.count == 0 ? (struct tide__time_range){0, 0} : all.list[all.count - 1];
 }
 
-bool tide__rule_group_is_wrong(const struct tide__group_state *state)
+bool tide__rule_group_is_outdated(const struct tide__group_state *state)
 {
     for (size_t i = 0; i < state->group->rule_count; i++)
-        if (state->rules[i].wrong.count > 0)
+        if (state->rules[i].outdated.count > 0)
             return true;
     return false;
 }
 
-static bool has_time(const struct tide__spans *spans, int64_t time_ms)
+static bool has_time(const struct tide__time_ranges *spans, int64_t time_ms)
 {
-    return tide__spans_overlap(spans, time_ms, time_ms + 1);
+    return tide__time_ranges_overlap(spans, time_ms, time_ms + 1);
 }
 
 /* Returns how many moments from the first one on are wrong, and as foreign as the first one. */
-static size_t moments_alike(const struct tide__repair *r, size_t moments)
+static size_t steps_alike(const struct tide__recompute *r, size_t steps)
 {
     size_t count = 1;
 
-    while (count < moments && has_time(&r->state->wrong, tide__repair_time(r, count)) &&
-           has_time(&r->state->foreign, tide__repair_time(r, count)) == r->is_foreign)
+    while (count < steps && has_time(&r->state->outdated, tide__recompute_time(r, count)) &&
+           has_time(&r->state->foreign, tide__recompute_time(r, count)) == r->is_foreign)
         count++;
     return count;
 }
 
 /* Evaluates those rules again whose results may be wrong at these moments, in their order. Returns
  * TIDE_END if the time is over before all is done. */
-static enum tide_err repair_rules(struct tide__group_state *state,
-                                  const struct tide__environment *env, int64_t first_ms,
-                                  size_t moments, int64_t until_ms, struct tide_diag *diag)
+static enum tide_err recompute_rules(struct tide__group_state *state,
+                                     const struct tide__eval_context *env, int64_t first_ms,
+                                     size_t steps, int64_t until_ms, struct tide_diag *diag)
 {
     const struct tide__group *group = state->group;
     const int64_t interval_ms = group->interval_ms;
@@ -489,35 +492,35 @@ static enum tide_err repair_rules(struct tide__group_state *state,
 
     for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++) {
         bool has_others;
-        struct tide__repair r = {.env = env,
-                                 .group = group,
-                                 .rule = i,
-                                 .state = &state->rules[i],
-                                 .has_others = &has_others,
-                                 .counts = &state->repaired,
-                                 .until_ms = until_ms,
-                                 .diag = diag};
+        struct tide__recompute r = {.env = env,
+                                    .group = group,
+                                    .rule = i,
+                                    .state = &state->rules[i],
+                                    .has_others = &has_others,
+                                    .counts = &state->recomputed,
+                                    .until_ms = until_ms,
+                                    .diag = diag};
         size_t step = 1;
 
-        for (size_t m = 0; m < moments && err == TIDE_OK; m += step) {
+        for (size_t m = 0; m < steps && err == TIDE_OK; m += step) {
             int64_t to_ms;
 
             r.first_ms = first_ms + (int64_t)m * interval_ms;
             step = 1;
-            if (!has_time(&r.state->wrong, r.first_ms))
+            if (!has_time(&r.state->outdated, r.first_ms))
                 continue;
             r.is_foreign = has_time(&r.state->foreign, r.first_ms);
-            step = state->reads->rules[i].is_steady ? moments_alike(&r, moments - m) : 1;
-            to_ms = tide__repair_time(&r, step - 1) + 1;
+            step = state->reads->rules[i].is_steady ? steps_alike(&r, steps - m) : 1;
+            to_ms = tide__recompute_time(&r, step - 1) + 1;
             has_others = false;
-            err = repair_moments(&r, r.first_ms, step);
+            err = recompute_steps(&r, r.first_ms, step);
             if (err != TIDE_OK)
                 break;
             /* Finished repairs are kept if the rest has to wait. */
-            tide__spans_remove(&r.state->wrong, r.first_ms - interval_ms + 1, to_ms);
+            tide__time_ranges_remove(&r.state->outdated, r.first_ms - interval_ms + 1, to_ms);
             if (r.is_foreign &&
                 !has_others) /* From now on, all results there are those of the rule. */
-                tide__spans_remove(&r.state->foreign, r.first_ms - interval_ms + 1, to_ms);
+                tide__time_ranges_remove(&r.state->foreign, r.first_ms - interval_ms + 1, to_ms);
             if (tide_clock_mono_ms() >= until_ms)
                 err = TIDE_END;
         }
@@ -527,53 +530,53 @@ static enum tide_err repair_rules(struct tide__group_state *state,
 
 /* Returns how many moments to compute at once: fewer if the rules have many results, or are slow.
  */
-static size_t moments_at_once(const struct tide__group_state *state)
+static size_t steps_per_batch(const struct tide__group_state *state)
 {
-    const size_t moments_max = MOMENTS_MAX >> state->repair_halvings;
+    const size_t steps_max = STEPS_MAX >> state->recompute_halvings;
     size_t most = 1;
 
     for (size_t i = 0; i < state->group->rule_count; i++)
         if (state->rules[i].outputs.count > most)
             most = state->rules[i].outputs.count;
-    return VALUES_MAX / most >= moments_max ? moments_max : VALUES_MAX / most + 1;
+    return VALUES_MAX / most >= steps_max ? steps_max : VALUES_MAX / most + 1;
 }
 
-enum tide_err tide__rule_group_repair(struct tide__group_state *state,
-                                      const struct tide__environment *env, int64_t until_ms,
-                                      struct tide_diag *diag)
+enum tide_err tide__rule_group_recompute(struct tide__group_state *state,
+                                         const struct tide__eval_context *env, int64_t until_ms,
+                                         struct tide_diag *diag)
 {
     const struct tide__group *group = state->group;
     const int64_t interval_ms = group->interval_ms;
-    const struct tide__span wrong = newest_wrong(state);
-    const int64_t first_ms = data_ms(group, moment_from(group, wrong.from_ms));
-    const int64_t end_ms = wrong.to_ms < data_ms(group, state->moment_ns) + 1
-                               ? wrong.to_ms
-                               : data_ms(group, state->moment_ns) + 1;
-    size_t moments = first_ms < end_ms ? (size_t)((end_ms - 1 - first_ms) / interval_ms) + 1 : 0;
-    int64_t done_ms = wrong.to_ms;
-    enum tide_err err = tide__rule_group_reads(state, env);
+    const struct tide__time_range outdated = newest_outdated(state);
+    const int64_t first_ms = data_ms(group, eval_time_from(group, outdated.from_ms));
+    const int64_t end_ms = outdated.to_ms < data_ms(group, state->eval_time_ns) + 1
+                               ? outdated.to_ms
+                               : data_ms(group, state->eval_time_ns) + 1;
+    size_t steps = first_ms < end_ms ? (size_t)((end_ms - 1 - first_ms) / interval_ms) + 1 : 0;
+    int64_t done_ms = outdated.to_ms;
+    enum tide_err err = tide__rule_group_find_deps(state, env);
 
-    if (moments > moments_at_once(state)) {
-        moments = moments_at_once(state);
-        done_ms = first_ms + (int64_t)moments * interval_ms;
+    if (steps > steps_per_batch(state)) {
+        steps = steps_per_batch(state);
+        done_ms = first_ms + (int64_t)steps * interval_ms;
     }
-    if (err == TIDE_OK && moments > 0) {
+    if (err == TIDE_OK && steps > 0) {
         /* Rules that read later results need all results of one moment before the next. */
-        const size_t step = state->reads->reads_back ? 1 : moments;
+        const size_t step = state->reads->reads_back ? 1 : steps;
 
-        for (size_t m = 0; m < moments && err == TIDE_OK; m += step)
-            err =
-                repair_rules(state, env, first_ms + (int64_t)m * interval_ms, step, until_ms, diag);
+        for (size_t m = 0; m < steps && err == TIDE_OK; m += step)
+            err = recompute_rules(state, env, first_ms + (int64_t)m * interval_ms, step, until_ms,
+                                  diag);
     }
     if (err == TIDE_END)
         return TIDE_OK;
-    if (err == TIDE_ERR_TIMEOUT && MOMENTS_MAX >> state->repair_halvings > 1) {
-        state->repair_halvings++;
+    if (err == TIDE_ERR_TIMEOUT && STEPS_MAX >> state->recompute_halvings > 1) {
+        state->recompute_halvings++;
         return TIDE_OK;
     }
-    if (err == TIDE_OK && state->repair_halvings > 0)
-        state->repair_halvings--;
+    if (err == TIDE_OK && state->recompute_halvings > 0)
+        state->recompute_halvings--;
     for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++)
-        tide__spans_remove(&state->rules[i].wrong, wrong.from_ms, done_ms);
+        tide__time_ranges_remove(&state->rules[i].outdated, outdated.from_ms, done_ms);
     return err;
 }

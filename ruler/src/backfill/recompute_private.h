@@ -25,18 +25,18 @@ struct tide__column {
 };
 
 /* The repair of one rule at some moments. */
-struct tide__repair {
-    const struct tide__environment *env;
+struct tide__recompute {
+    const struct tide__eval_context *env;
     const struct tide__group *group;
     size_t rule; /* Index in the group. */
     struct tide__rule_state *state;
     int64_t first_ms; /* The first moment. All times are those of the data. */
-    size_t moments;
+    size_t steps;
     /* Results may be stored for these moments that are not those of the rule. So only gaps are
      * filled. */
     bool is_foreign;
     bool *has_others; /* Set if there are such results, or if this is not known. */
-    struct tide__repair_counts *counts;
+    struct tide__recompute_counts *counts;
     struct tide_arena *arena;
     struct tide__column *columns;
     size_t column_count;
@@ -50,14 +50,14 @@ struct tide__repair {
     struct tide_diag *diag;
 };
 
-static inline int64_t tide__repair_time(const struct tide__repair *r, size_t moment)
+static inline int64_t tide__recompute_time(const struct tide__recompute *r, size_t step)
 {
-    return r->first_ms + (int64_t)moment * r->group->interval_ms;
+    return r->first_ms + (int64_t)step * r->group->interval_ms;
 }
 
 /* Writes the differences between the results and what is stored. Errors: those of pushes;
  * TIDE_ERR_MEMORY_SHORT and TIDE_ERR_SERIES_SCARCE, some new series have to wait. After an error,
  * some differences may be left. */
-TIDE_CHECK_RESULT enum tide_err tide__repair_write(const struct tide__repair *r);
+TIDE_CHECK_RESULT enum tide_err tide__recompute_write(const struct tide__recompute *r);
 
 #endif

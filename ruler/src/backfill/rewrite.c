@@ -12,7 +12,7 @@ enum change { KEEP, SET, END };
 
 /* Returns what must be done with a series at a moment.
  * had_value  It had a value at the last moment without a failure. */
-static enum change change_of(const struct tide__repair *r, const struct tide__column *column,
+static enum change change_of(const struct tide__recompute *r, const struct tide__column *column,
                              size_t m, bool had_value)
 {
     const uint8_t flags = column->flags[m];
@@ -33,13 +33,14 @@ static bool is_held_by_blocks(const struct tide__column *column, size_t m, enum 
 }
 
 struct writing {
-    const struct tide__repair *r;
+    const struct tide__recompute *r;
     uint8_t *changes;                   /* enum change: each column has all moments. */
     uint32_t shard_count;               /* The following have an item for each shard. */
     struct tide_push_builder *builders; /* The pushes. */
     int64_t *old_ms; /* Blocks may have other results up to this time; INT64_MIN: they have none. */
-    struct tide_push_span *spans; /* Results that are written again. step_ms is 0 if none are. */
-    enum tide_err waits;          /* Why some results have to wait. */
+    struct tide_push_rule_range
+        *spans;          /* Results that are written again. step_ms is 0 if none are. */
+    enum tide_err waits; /* Why some results have to wait. */
 };
 
 static uint32_t shard_of(const struct writing *w, const struct tide__column *column)
@@ -49,9 +50,9 @@ static uint32_t shard_of(const struct writing *w, const struct tide__column *col
 
 static enum tide_err begin(struct writing *w)
 {
-    const struct tide__repair *r = w->r;
+    const struct tide__recompute *r = w->r;
 
-    w->changes = tide_arena_new_array(r->arena, r->column_count + 1, r->moments);
+    w->changes = tide_arena_new_array(r->arena, r->column_count + 1, r->steps);
     w->builders = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->builders));
     w->old_ms = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->old_ms));
     w->spans = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->spans));
@@ -63,10 +64,10 @@ static enum tide_err begin(struct writing *w)
         const struct tide__column *column = &r->columns[i];
         bool had_value = column->had_value;
 
-        for (size_t m = 0; m < r->moments; m++) {
+        for (size_t m = 0; m < r->steps; m++) {
             const enum change change = change_of(r, column, m, had_value);
 
-            w->changes[i * r->moments + m] = (uint8_t)change;
+            w->changes[i * r->steps + m] = (uint8_t)change;
             r->counts->written += change == SET;
             if (!r->failed[m])
                 had_value =
@@ -95,7 +96,7 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
     for (size_t i = 0; i < result->reject_count; i++) {
         const enum tide_err why = result->rejects[i].why;
 
-        if (tide__push_has_to_wait(why)) {
+        if (tide__push_error_is_transient(why)) {
             w->waits = why;
         } else if (why == TIDE_ERR_EXISTS || why == TIDE_ERR_DUPLICATE_TIMESTAMP) {
             const int64_t ts_ms = sample_time(&w->builders[shard], result->rejects[i].index);
@@ -111,14 +112,14 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
  * adds the stored samples that stay. */
 static void add_column(const struct writing *w, size_t i, size_t first, size_t last, bool all)
 {
-    const struct tide__repair *r = w->r;
+    const struct tide__recompute *r = w->r;
     const struct tide__column *column = &r->columns[i];
     struct tide_push_builder *builder = &w->builders[shard_of(w, column)];
     uint32_t ref = 0;
 
     for (size_t m = first; m <= last; m++) {
-        const enum change change = (enum change)w->changes[i * r->moments + m];
-        const int64_t time_ms = tide__repair_time(r, m);
+        const enum change change = (enum change)w->changes[i * r->steps + m];
+        const int64_t time_ms = tide__recompute_time(r, m);
         const bool is_value =
             change == SET || (change == KEEP && (column->flags[m] & TIDE__IS_MARKER) == 0);
 
@@ -137,19 +138,19 @@ static void add_column(const struct writing *w, size_t i, size_t first, size_t l
 /* ---- Results in blocks ---- */
 
 /* Finds the times for which blocks keep a wrong result. Returns whether there are any. */
-static bool find_spans(const struct writing *w)
+static bool find_ranges(const struct writing *w)
 {
-    const struct tide__repair *r = w->r;
+    const struct tide__recompute *r = w->r;
     bool some = false;
 
     for (size_t i = 0; i < r->column_count; i++) {
         const uint32_t shard = shard_of(w, &r->columns[i]);
-        struct tide_push_span *span = &w->spans[shard];
+        struct tide_push_rule_range *span = &w->spans[shard];
 
-        for (size_t m = 0; m < r->moments && tide__repair_time(r, m) <= w->old_ms[shard]; m++) {
-            const int64_t time_ms = tide__repair_time(r, m);
+        for (size_t m = 0; m < r->steps && tide__recompute_time(r, m) <= w->old_ms[shard]; m++) {
+            const int64_t time_ms = tide__recompute_time(r, m);
 
-            if (!is_held_by_blocks(&r->columns[i], m, (enum change)w->changes[i * r->moments + m]))
+            if (!is_held_by_blocks(&r->columns[i], m, (enum change)w->changes[i * r->steps + m]))
                 continue;
             if (span->step_ms == 0 || time_ms < span->min_ms)
                 span->min_ms = time_ms;
@@ -163,7 +164,7 @@ static bool find_spans(const struct writing *w)
 }
 
 /* Gets the labels that all series of the rule have. */
-static enum tide_err span_labels(const struct tide__repair *r, struct tide_labels *out)
+static enum tide_err span_labels(const struct tide__recompute *r, struct tide_labels *out)
 {
     const struct tide__rule *rule = &r->group->rules[r->rule];
     const struct tide_reader foreign = tide_reader(tide_buf_view(&r->foreign_names));
@@ -185,9 +186,9 @@ static enum tide_err span_labels(const struct tide__repair *r, struct tide_label
     return TIDE_OK;
 }
 
-static enum tide_err write_spans(struct writing *w)
+static enum tide_err write_ranges(struct writing *w)
 {
-    const struct tide__repair *r = w->r;
+    const struct tide__recompute *r = w->r;
     struct tide_labels labels;
     enum tide_err err = span_labels(r, &labels);
 
@@ -196,10 +197,10 @@ static enum tide_err write_spans(struct writing *w)
     for (uint32_t s = 0; s < w->shard_count; s++) {
         tide_push_builder_reset(&w->builders[s]);
         w->spans[s].labels = labels;
-        w->builders[s].span = &w->spans[s];
+        w->builders[s].rule_range = &w->spans[s];
     }
     for (size_t i = 0; i < r->column_count; i++) {
-        const struct tide_push_span *span = &w->spans[shard_of(w, &r->columns[i])];
+        const struct tide_push_rule_range *span = &w->spans[shard_of(w, &r->columns[i])];
         const int64_t interval_ms = r->group->interval_ms;
 
         if (span->step_ms != 0)
@@ -211,7 +212,7 @@ static enum tide_err write_spans(struct writing *w)
 
 /* ---- All of it ---- */
 
-enum tide_err tide__repair_write(const struct tide__repair *r)
+enum tide_err tide__recompute_write(const struct tide__recompute *r)
 {
     struct writing w = {.r = r, .shard_count = r->env->store.sink->shard_count};
     enum tide_err err = begin(&w);
@@ -219,12 +220,12 @@ enum tide_err tide__repair_write(const struct tide__repair *r)
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < r->column_count; i++)
-        add_column(&w, i, 0, r->moments - 1, false);
+        add_column(&w, i, 0, r->steps - 1, false);
     err = tide__push_all(&r->env->store, r->group->tenant, true, w.builders, take_result, &w);
     /* Below this format level, only results in memory can be replaced. */
     if (err == TIDE_OK && !r->is_foreign && tide_format() >= TIDE_FORMAT_SPANS &&
-        tide__names_complete(&r->foreign_names) && find_spans(&w))
-        err = write_spans(&w);
+        tide__names_complete(&r->foreign_names) && find_ranges(&w))
+        err = write_ranges(&w);
     for (uint32_t s = 0; s < w.shard_count; s++)
         tide_push_builder_deinit(&w.builders[s]);
     return err == TIDE_OK ? w.waits : err;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 /* Joins spans i and i + 1. */
-static void join(struct tide__span *list, size_t *count, size_t i)
+static void join(struct tide__time_range *list, size_t *count, size_t i)
 {
     if (list[i + 1].to_ms > list[i].to_ms)
         list[i].to_ms = list[i + 1].to_ms;
@@ -11,9 +11,9 @@ static void join(struct tide__span *list, size_t *count, size_t i)
     memmove(&list[i + 1], &list[i + 2], (*count - i - 1) * sizeof(*list));
 }
 
-void tide__spans_add(struct tide__spans *spans, int64_t from_ms, int64_t to_ms)
+void tide__time_ranges_add(struct tide__time_ranges *spans, int64_t from_ms, int64_t to_ms)
 {
-    struct tide__span list[TIDE__SPANS_MAX + 1];
+    struct tide__time_range list[TIDE__TIME_RANGES_MAX + 1];
     size_t count = spans->count, at = 0;
 
     if (from_ms >= to_ms)
@@ -22,14 +22,14 @@ void tide__spans_add(struct tide__spans *spans, int64_t from_ms, int64_t to_ms)
     while (at < count && list[at].from_ms < from_ms)
         at++;
     memmove(&list[at + 1], &list[at], (count - at) * sizeof(*list));
-    list[at] = (struct tide__span){from_ms, to_ms};
+    list[at] = (struct tide__time_range){from_ms, to_ms};
     count++;
     for (size_t i = 0; i + 1 < count;)
         if (list[i + 1].from_ms <= list[i].to_ms)
             join(list, &count, i);
         else
             i++;
-    if (count > TIDE__SPANS_MAX) {
+    if (count > TIDE__TIME_RANGES_MAX) {
         size_t closest = 0;
 
         for (size_t i = 1; i + 1 < count; i++)
@@ -42,20 +42,21 @@ void tide__spans_add(struct tide__spans *spans, int64_t from_ms, int64_t to_ms)
     spans->count = count;
 }
 
-void tide__spans_remove(struct tide__spans *spans, int64_t from_ms, int64_t to_ms)
+void tide__time_ranges_remove(struct tide__time_ranges *spans, int64_t from_ms, int64_t to_ms)
 {
-    const struct tide__spans old = *spans;
+    const struct tide__time_ranges old = *spans;
 
     spans->count = 0;
     for (size_t i = 0; i < old.count; i++) {
-        const struct tide__span span = old.list[i];
+        const struct tide__time_range span = old.list[i];
 
-        tide__spans_add(spans, span.from_ms, span.to_ms < from_ms ? span.to_ms : from_ms);
-        tide__spans_add(spans, span.from_ms > to_ms ? span.from_ms : to_ms, span.to_ms);
+        tide__time_ranges_add(spans, span.from_ms, span.to_ms < from_ms ? span.to_ms : from_ms);
+        tide__time_ranges_add(spans, span.from_ms > to_ms ? span.from_ms : to_ms, span.to_ms);
     }
 }
 
-bool tide__spans_overlap(const struct tide__spans *spans, int64_t from_ms, int64_t to_ms)
+bool tide__time_ranges_overlap(const struct tide__time_ranges *spans, int64_t from_ms,
+                               int64_t to_ms)
 {
     for (size_t i = 0; i < spans->count; i++)
         if (spans->list[i].from_ms < to_ms && spans->list[i].to_ms > from_ms)

@@ -13,7 +13,7 @@
 #define RECENT "1d"
 
 struct lint {
-    const struct tide_lint_store *store;
+    const struct tide_lint_source *store;
     const struct tide__rule_set *set;
     const struct tide__group *group;
     size_t rule_index;
@@ -414,7 +414,7 @@ static void check_rule(struct lint *l, const struct tide__rule *rule)
 }
 
 enum tide_err tide_ruler_lint(const struct tide_ruler_settings *settings,
-                              const struct tide_lint_store *store, struct tide_buf *report,
+                              const struct tide_lint_source *store, struct tide_buf *report,
                               uint64_t *faults, struct tide_diag *diag)
 {
     struct tide__rule_set set = {.files = NULL};

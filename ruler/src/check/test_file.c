@@ -213,8 +213,8 @@ struct series_node {
 static enum tide_err read_series(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"series", tide_yaml_text, offsetof(struct series_node, series)},
-        {"values", tide_yaml_text, offsetof(struct series_node, values)},
+        {"series", tide_yaml_string, offsetof(struct series_node, series)},
+        {"values", tide_yaml_string, offsetof(struct series_node, values)},
     };
     struct series_node from = {TIDE_SLICE(""), TIDE_SLICE("")};
     struct tide__test_series *series = out;
@@ -235,7 +235,7 @@ static enum tide_err read_series(struct tide_yaml *yaml, const yaml_node_t *node
 static enum tide_err read_eval_time(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     struct tide_slice text = {0};
-    const enum tide_err err = tide_yaml_text(yaml, node, &text);
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err == TIDE_OK && text.len > 0 && !tide_duration_parse(text, out))
         return tide_yaml_fail(yaml, node, "not a valid duration string: \"%.*s\"",
@@ -296,7 +296,7 @@ static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < from.labels.count; i++) {
-        const struct tide__text *label = &from.labels.list[i];
+        const struct tide__named_text *label = &from.labels.list[i];
 
         if (!tide_slice_eq(label->name, TIDE_SLICE("alertname")))
             pairs[count++] = (struct tide_label){label->name, label->text};
@@ -321,7 +321,7 @@ static enum tide_err read_alert_check(struct tide_yaml *yaml, const yaml_node_t 
 {
     static const struct tide_yaml_key keys[] = {
         {"eval_time", read_eval_time, offsetof(struct alert_check_node, time_ms)},
-        {"alertname", tide_yaml_text, offsetof(struct alert_check_node, name)},
+        {"alertname", tide_yaml_string, offsetof(struct alert_check_node, name)},
         {"exp_alerts", tide_yaml_node, offsetof(struct alert_check_node, alerts)},
     };
     struct alert_check_node from = {.time_ms = 0};
@@ -354,9 +354,9 @@ struct sample_node {
 static enum tide_err read_sample(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"labels", tide_yaml_text, offsetof(struct sample_node, labels)},
-        {"value", tide_yaml_text, offsetof(struct sample_node, value)},
-        {"histogram", tide_yaml_text, offsetof(struct sample_node, histogram)},
+        {"labels", tide_yaml_string, offsetof(struct sample_node, labels)},
+        {"value", tide_yaml_string, offsetof(struct sample_node, value)},
+        {"histogram", tide_yaml_string, offsetof(struct sample_node, histogram)},
     };
     struct sample_node from = {.labels = {0}};
     struct tide__expected_sample *sample = out;
@@ -401,7 +401,7 @@ static enum tide_err read_query_check(struct tide_yaml *yaml, const yaml_node_t 
 {
     static const struct tide_yaml_key keys[] = {
         {"eval_time", read_eval_time, offsetof(struct query_node, time_ms)},
-        {"expr", tide_yaml_text, offsetof(struct query_node, expr)},
+        {"expr", tide_yaml_string, offsetof(struct query_node, expr)},
         {"exp_samples", tide_yaml_node, offsetof(struct query_node, samples)},
     };
     struct query_node from = {.time_ms = 0};
@@ -432,7 +432,7 @@ static enum tide_err read_time(struct tide_yaml *yaml, const yaml_node_t *node, 
 {
     struct tide_slice text = {0};
     int64_t *ms = out;
-    const enum tide_err err = tide_yaml_text(yaml, node, &text);
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err != TIDE_OK || text.len == 0)
         return err;
@@ -470,14 +470,14 @@ static void drop_repeated_series(struct tide__unit_test *test)
 static enum tide_err read_test(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"name", tide_yaml_text, offsetof(struct test_node, name)},
+        {"name", tide_yaml_string, offsetof(struct test_node, name)},
         {"interval", tide__yaml_duration, offsetof(struct test_node, interval_ms)},
         {"start_timestamp", read_time, offsetof(struct test_node, start_ms)},
         {"input_series", tide_yaml_node, offsetof(struct test_node, series)},
         {"alert_rule_test", tide_yaml_node, offsetof(struct test_node, alerts)},
         {"promql_expr_test", tide_yaml_node, offsetof(struct test_node, queries)},
         {"external_labels", tide__yaml_labels, offsetof(struct test_node, external_labels)},
-        {"external_url", tide_yaml_text, offsetof(struct test_node, external_url)},
+        {"external_url", tide_yaml_string, offsetof(struct test_node, external_url)},
     };
     struct test_node from = {.interval_ms = 0};
     struct tide__unit_test *test = out;
@@ -503,7 +503,7 @@ static enum tide_err read_test(struct tide_yaml *yaml, const yaml_node_t *node, 
 }
 
 struct file_node {
-    struct tide_yaml_texts rule_files, group_order;
+    struct tide_yaml_strings rule_files, group_order;
     const yaml_node_t *tests, *fuzzy;
     int64_t interval_ms;
 };
@@ -513,7 +513,7 @@ static enum tide_err read_file(struct tide_yaml *yaml, const yaml_node_t *root,
 {
     /* Values may always differ in their last digits, so fuzzy_compare changes nothing. */
     static const struct tide_yaml_key keys[] = {
-        {"rule_files", tide_yaml_patterns, offsetof(struct file_node, rule_files)},
+        {"rule_files", tide_yaml_globs, offsetof(struct file_node, rule_files)},
         {"evaluation_interval", tide__yaml_duration, offsetof(struct file_node, interval_ms)},
         {"group_eval_order", tide_yaml_list, offsetof(struct file_node, group_order)},
         {"fuzzy_compare", tide_yaml_node, offsetof(struct file_node, fuzzy)},

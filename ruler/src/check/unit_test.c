@@ -34,7 +34,7 @@ struct run {
     const char *path;
     size_t number; /* In the file, from 1. */
     struct tide_slice tenant;
-    struct tide__environment env;
+    struct tide__eval_context env;
     struct tide__rule_set set;
     struct tide__group_state *groups; /* In the order in which they are evaluated. */
     size_t group_count;

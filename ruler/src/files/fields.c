@@ -10,7 +10,7 @@ static enum tide_err read_duration(struct tide_yaml *yaml, const yaml_node_t *no
                                    int64_t *out)
 {
     struct tide_slice text = {0};
-    enum tide_err err = tide_yaml_text(yaml, node, &text);
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err == TIDE_OK && text.len > 0 && !tide_duration_parse(text, out))
         return tide_yaml_fail(yaml, node, "not a valid duration string: \"%.*s\"",
@@ -33,8 +33,8 @@ enum tide_err tide__yaml_long_duration(struct tide_yaml *yaml, const yaml_node_t
 
 static int compare_texts(const void *a, const void *b)
 {
-    return tide_slice_cmp(((const struct tide__text *)a)->name,
-                          ((const struct tide__text *)b)->name);
+    return tide_slice_cmp(((const struct tide__named_text *)a)->name,
+                          ((const struct tide__named_text *)b)->name);
 }
 
 enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
@@ -51,11 +51,11 @@ enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const yaml_node_t *
     for (size_t i = 0; i < count; i++) {
         const yaml_node_t *key;
         const yaml_node_t *value = tide_yaml_pair(yaml, node, i, &key);
-        struct tide__text *text = &texts->list[texts->count++];
+        struct tide__named_text *text = &texts->list[texts->count++];
 
-        err = tide_yaml_text(yaml, key, &text->name);
+        err = tide_yaml_string(yaml, key, &text->name);
         if (err == TIDE_OK)
-            err = tide_yaml_text(yaml, value, &text->text);
+            err = tide_yaml_string(yaml, value, &text->text);
         if (err != TIDE_OK)
             return err;
         if (text->name.len == 0 || tide_slice_eq(text->name, TIDE_SLICE(TIDE_LABEL_METRIC)))
@@ -93,7 +93,7 @@ enum tide_err tide__named_texts_join(struct tide_yaml *yaml, const struct tide__
                                      struct tide__named_texts *inner)
 {
     const size_t total = outer->count + inner->count;
-    struct tide__text *list;
+    struct tide__named_text *list;
     size_t count = 0, o = 0, i = 0;
     const enum tide_err err = tide_yaml_charge(yaml, total * sizeof(*list));
 

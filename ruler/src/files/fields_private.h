@@ -12,7 +12,7 @@
 
 /* Labels or annotations: names and texts, by rising name. */
 struct tide__named_texts {
-    struct tide__text *list;
+    struct tide__named_text *list;
     size_t count;
 };
 /* Adds the texts of outer to those of inner, which go before others of the same name. Errors, with

@@ -179,9 +179,9 @@ static enum tide_err read_rule(struct reader *r, const yaml_node_t *node,
                                const struct tide__named_texts *group_labels, struct tide__rule *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"record", tide_yaml_text, offsetof(struct rule_node, record)},
-        {"alert", tide_yaml_text, offsetof(struct rule_node, alert)},
-        {"expr", tide_yaml_text, offsetof(struct rule_node, expr)},
+        {"record", tide_yaml_string, offsetof(struct rule_node, record)},
+        {"alert", tide_yaml_string, offsetof(struct rule_node, alert)},
+        {"expr", tide_yaml_string, offsetof(struct rule_node, expr)},
         {"for", tide__yaml_long_duration, offsetof(struct rule_node, for_ms)},
         {"keep_firing_for", tide__yaml_long_duration, offsetof(struct rule_node, keep_firing_ms)},
         {"labels", tide__yaml_named_texts, offsetof(struct rule_node, labels)},
@@ -238,7 +238,7 @@ static enum tide_err read_limit(struct tide_yaml *yaml, const yaml_node_t *node,
 {
     struct tide_slice text = {0};
     double value = 0;
-    const enum tide_err err = tide_yaml_text(yaml, node, &text);
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err == TIDE_OK && text.len > 0 &&
         (!tide_yaml_parse_number(text, &value) || value != trunc(value) || fabs(value) > 0x1p63))
@@ -250,7 +250,7 @@ static enum tide_err read_limit(struct tide_yaml *yaml, const yaml_node_t *node,
 static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struct tide__group *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"name", tide_yaml_text, offsetof(struct group_node, name)},
+        {"name", tide_yaml_string, offsetof(struct group_node, name)},
         {"interval", tide__yaml_duration, offsetof(struct group_node, interval_ms)},
         {"query_offset", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
         {"evaluation_delay", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
@@ -410,7 +410,7 @@ static void add_sized(struct tide_buf *to, struct tide_slice text)
     tide_buf_slice(to, text);
 }
 
-int64_t tide__rule_group_moment(const struct tide__group *group, int64_t now_ns)
+int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns)
 {
     const int64_t interval_ns = group->interval_ms * 1000000;
     struct tide_buf key = {0};

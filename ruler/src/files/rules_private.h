@@ -9,7 +9,7 @@
 #define TIDE__RULES_MAX 100000u
 
 /* A label or an annotation. */
-struct tide__text {
+struct tide__named_text {
     struct tide_slice name;
     struct tide_slice text;
     struct tide_template *t; /* NULL: the text is no template. */
@@ -27,9 +27,9 @@ struct tide__rule {
     bool any_metric; /* It may read others, too. */
     int64_t for_ms;
     int64_t keep_firing_ms;
-    struct tide__text *labels; /* With those of the group, by rising name. */
+    struct tide__named_text *labels; /* With those of the group, by rising name. */
     size_t label_count;
-    struct tide__text *annotations;
+    struct tide__named_text *annotations;
     size_t annotation_count;
 };
 
@@ -77,6 +77,6 @@ void tide__rule_file_deinit(struct tide__rule_file *file);
 
 /* Returns the last moment up to now_ns at which the group is evaluated. Prometheus spreads its
  * groups over the interval in the same way, so both record at the same milliseconds. */
-int64_t tide__rule_group_moment(const struct tide__group *group, int64_t now_ns);
+int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns);
 
 #endif

@@ -57,17 +57,18 @@ enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const yaml_node_t
 /* ---- Lookups ---- */
 
 static enum tide_err read_dns(struct tide_yaml *yaml, const yaml_node_t *node,
-                              struct tide__lookup *out)
+                              struct tide__sd_config *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"names", tide_yaml_list, offsetof(struct tide__lookup, names)},
-        {"type", tide_yaml_text, offsetof(struct tide__lookup, type)},
-        {"port", tide_yaml_number, offsetof(struct tide__lookup, port)},
-        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__lookup, refresh_ms)},
+        {"names", tide_yaml_list, offsetof(struct tide__sd_config, names)},
+        {"type", tide_yaml_string, offsetof(struct tide__sd_config, type)},
+        {"port", tide_yaml_number, offsetof(struct tide__sd_config, port)},
+        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__sd_config, refresh_ms)},
     };
     enum tide_err err;
 
-    *out = (struct tide__lookup){.type = TIDE_SLICE("SRV"), .refresh_ms = DNS_REFRESH_MS_DEFAULT};
+    *out =
+        (struct tide__sd_config){.type = TIDE_SLICE("SRV"), .refresh_ms = DNS_REFRESH_MS_DEFAULT};
     err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
     if (err != TIDE_OK)
         return err;
@@ -84,15 +85,15 @@ static enum tide_err read_dns(struct tide_yaml *yaml, const yaml_node_t *node,
 }
 
 static enum tide_err read_files(struct tide_yaml *yaml, const yaml_node_t *node,
-                                struct tide__lookup *out)
+                                struct tide__sd_config *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"files", tide_yaml_patterns, offsetof(struct tide__lookup, files)},
-        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__lookup, refresh_ms)},
+        {"files", tide_yaml_globs, offsetof(struct tide__sd_config, files)},
+        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__sd_config, refresh_ms)},
     };
     enum tide_err err;
 
-    *out = (struct tide__lookup){.refresh_ms = FILE_REFRESH_MS_MAX};
+    *out = (struct tide__sd_config){.refresh_ms = FILE_REFRESH_MS_MAX};
     err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
     if (err == TIDE_OK && out->files.count == 0)
         return tide_yaml_fail(yaml, node, "file_sd_configs: there are no files");
@@ -105,20 +106,20 @@ static enum tide_err read_files(struct tide_yaml *yaml, const yaml_node_t *node,
 
 /* Keys whose values need more than one step to read. */
 struct config_node {
-    struct tide__manager_config config;
+    struct tide__alertmanager_config config;
     struct tide_slice api_version;
     bool follow_redirects, http2;
     const yaml_node_t *files, *dns;
 };
 
-#define AT(member) offsetof(struct tide__manager_config, member)
+#define AT(member) offsetof(struct tide__alertmanager_config, member)
 
 static enum tide_err read_basic_auth(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"username", tide_yaml_text, AT(username.text)},
+        {"username", tide_yaml_string, AT(username.text)},
         {"username_file", tide_yaml_path, AT(username.path)},
-        {"password", tide_yaml_text, AT(password.text)},
+        {"password", tide_yaml_string, AT(password.text)},
         {"password_file", tide_yaml_path, AT(password.path)},
     };
 
@@ -128,8 +129,8 @@ static enum tide_err read_basic_auth(struct tide_yaml *yaml, const yaml_node_t *
 static enum tide_err read_authorization(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"type", tide_yaml_text, AT(credentials_type)},
-        {"credentials", tide_yaml_text, AT(credentials.text)},
+        {"type", tide_yaml_string, AT(credentials_type)},
+        {"credentials", tide_yaml_string, AT(credentials.text)},
         {"credentials_file", tide_yaml_path, AT(credentials.path)},
     };
 
@@ -140,7 +141,7 @@ static enum tide_err read_tls_version(struct tide_yaml *yaml, const yaml_node_t 
 {
     static const char *const versions[] = {"TLS10", "TLS11", "TLS12", "TLS13"};
     struct tide_slice *text = out;
-    enum tide_err err = tide_yaml_text(yaml, node, out);
+    enum tide_err err = tide_yaml_string(yaml, node, out);
 
     for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]) && err == TIDE_OK; i++)
         if (tide_slice_eq(*text, tide_slice_str(versions[i])))
@@ -152,13 +153,13 @@ static enum tide_err read_tls_version(struct tide_yaml *yaml, const yaml_node_t 
 static enum tide_err read_tls(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"ca", tide_yaml_text, AT(ca.text)},
+        {"ca", tide_yaml_string, AT(ca.text)},
         {"ca_file", tide_yaml_path, AT(ca.path)},
-        {"cert", tide_yaml_text, AT(certificate.text)},
+        {"cert", tide_yaml_string, AT(certificate.text)},
         {"cert_file", tide_yaml_path, AT(certificate.path)},
-        {"key", tide_yaml_text, AT(key.text)},
+        {"key", tide_yaml_string, AT(key.text)},
         {"key_file", tide_yaml_path, AT(key.path)},
-        {"server_name", tide_yaml_text, AT(server_name)},
+        {"server_name", tide_yaml_string, AT(server_name)},
         {"insecure_skip_verify", tide_yaml_bool, AT(insecure)},
         {"min_version", read_tls_version, AT(tls_min)},
         {"max_version", read_tls_version, AT(tls_max)},
@@ -167,7 +168,7 @@ static enum tide_err read_tls(struct tide_yaml *yaml, const yaml_node_t *node, v
     return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
 }
 
-static bool is_given(const struct tide__material *material)
+static bool is_given(const struct tide__secret *material)
 {
     return material->text.len > 0 || material->path.len > 0;
 }
@@ -175,10 +176,10 @@ static bool is_given(const struct tide__material *material)
 static enum tide_err check_config(struct tide_yaml *yaml, const yaml_node_t *node,
                                   const struct config_node *from)
 {
-    const struct tide__manager_config *c = &from->config;
+    const struct tide__alertmanager_config *c = &from->config;
     const struct {
         const char *name;
-        const struct tide__material *material;
+        const struct tide__secret *material;
     } materials[] = {{"username", &c->username},       {"password", &c->password},
                      {"credentials", &c->credentials}, {"ca", &c->ca},
                      {"cert", &c->certificate},        {"key", &c->key}};
@@ -198,7 +199,7 @@ static enum tide_err check_config(struct tide_yaml *yaml, const yaml_node_t *nod
         return tide_yaml_fail(yaml, node, "only one of basic_auth and authorization may be set");
     if (is_given(&c->certificate) != is_given(&c->key))
         return tide_yaml_fail(yaml, node, "cert and key must be set together");
-    if (c->statics.count == 0 && c->lookup_count == 0)
+    if (c->static_configs.count == 0 && c->lookup_count == 0)
         return tide_yaml_fail(yaml, node,
                               "there are no addresses: set static_configs, dns_sd_configs or "
                               "file_sd_configs");
@@ -207,7 +208,7 @@ static enum tide_err check_config(struct tide_yaml *yaml, const yaml_node_t *nod
 
 static enum tide_err read_lookups(struct tide_yaml *yaml, struct config_node *from)
 {
-    struct tide__manager_config *c = &from->config;
+    struct tide__alertmanager_config *c = &from->config;
     size_t files = 0, names = 0;
     enum tide_err err = tide_yaml_items(yaml, from->files, &files);
 
@@ -230,27 +231,27 @@ static enum tide_err read_lookups(struct tide_yaml *yaml, struct config_node *fr
 }
 
 static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node,
-                                 struct tide__manager_config *out)
+                                 struct tide__alertmanager_config *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"scheme", tide_yaml_text, AT(scheme)},
-        {"path_prefix", tide_yaml_text, AT(path_prefix)},
+        {"scheme", tide_yaml_string, AT(scheme)},
+        {"path_prefix", tide_yaml_string, AT(path_prefix)},
         {"timeout", tide__yaml_duration, AT(timeout_ms)},
-        {"api_version", tide_yaml_text, offsetof(struct config_node, api_version)},
-        {"static_configs", tide__target_groups_read, AT(statics)},
+        {"api_version", tide_yaml_string, offsetof(struct config_node, api_version)},
+        {"static_configs", tide__target_groups_read, AT(static_configs)},
         {"file_sd_configs", tide_yaml_node, offsetof(struct config_node, files)},
         {"dns_sd_configs", tide_yaml_node, offsetof(struct config_node, dns)},
         {"relabel_configs", tide__yaml_relabel, AT(relabel)},
         {"alert_relabel_configs", tide__yaml_relabel, AT(alert_relabel)},
         {"basic_auth", read_basic_auth, 0},
         {"authorization", read_authorization, 0},
-        {"bearer_token", tide_yaml_text, AT(credentials.text)},
+        {"bearer_token", tide_yaml_string, AT(credentials.text)},
         {"bearer_token_file", tide_yaml_path, AT(credentials.path)},
         {"tls_config", read_tls, 0},
         {"follow_redirects", tide_yaml_bool, offsetof(struct config_node, follow_redirects)},
         {"enable_http2", tide_yaml_bool, offsetof(struct config_node, http2)},
-        {"proxy_url", tide_yaml_text, AT(proxy_url)},
-        {"no_proxy", tide_yaml_text, AT(no_proxy)},
+        {"proxy_url", tide_yaml_string, AT(proxy_url)},
+        {"no_proxy", tide_yaml_string, AT(no_proxy)},
         {"proxy_from_environment", tide_yaml_bool, AT(proxy_of_environment)},
     };
     struct config_node from = {
@@ -269,13 +270,13 @@ static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node
 
 /* Reads the short form, which is a URL without the path of the API. */
 static enum tide_err read_url(struct tide_yaml *yaml, const yaml_node_t *node,
-                              struct tide__manager_config *out)
+                              struct tide__alertmanager_config *out)
 {
     struct tide__target_group *group = tide_arena_new_array(yaml->arena, 1, sizeof(*group));
     struct tide_slice *target = tide_arena_new_array(yaml->arena, 1, sizeof(*target));
     struct tide_slice url = {0};
     size_t at;
-    enum tide_err err = tide_yaml_text(yaml, node, &url);
+    enum tide_err err = tide_yaml_string(yaml, node, &url);
 
     if (err != TIDE_OK || group == NULL || target == NULL)
         return err == TIDE_OK ? TIDE_ERR_NO_MEMORY : err;
@@ -293,16 +294,17 @@ static enum tide_err read_url(struct tide_yaml *yaml, const yaml_node_t *node,
         (!tide_slice_eq(out->scheme, TIDE_SLICE("http")) &&
          !tide_slice_eq(out->scheme, TIDE_SLICE("https"))))
         return bad_address(yaml, node, url, "a URL like http://host:9093");
-    group->targets = (struct tide_yaml_texts){target, 1};
-    out->statics = (struct tide__target_groups){group, 1};
+    group->targets = (struct tide_yaml_strings){target, 1};
+    out->static_configs = (struct tide__target_groups){group, 1};
     return TIDE_OK;
 }
 
 /* ---- All Alertmanagers ---- */
 
-enum tide_err tide__manager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node,
+                                              void *out)
 {
-    struct tide__manager_configs *configs = out;
+    struct tide__alertmanager_configs *configs = out;
     size_t count = 0;
     enum tide_err err = tide_yaml_items(yaml, node, &count);
 
@@ -313,18 +315,18 @@ enum tide_err tide__manager_configs_read(struct tide_yaml *yaml, const yaml_node
         return TIDE_ERR_NO_MEMORY;
     while (configs->count < count && err == TIDE_OK) {
         const yaml_node_t *item = tide_yaml_item(yaml, node, configs->count);
-        struct tide__manager_config *config = &configs->list[configs->count++];
+        struct tide__alertmanager_config *config = &configs->list[configs->count++];
 
-        *config = (struct tide__manager_config){.scheme = TIDE_SLICE("http"),
-                                                .credentials_type = TIDE_SLICE("Bearer"),
-                                                .timeout_ms = TIMEOUT_MS_DEFAULT};
+        *config = (struct tide__alertmanager_config){.scheme = TIDE_SLICE("http"),
+                                                     .credentials_type = TIDE_SLICE("Bearer"),
+                                                     .timeout_ms = TIMEOUT_MS_DEFAULT};
         err = item->type == YAML_SCALAR_NODE ? read_url(yaml, item, config)
                                              : read_config(yaml, item, config);
     }
     return err;
 }
 
-void tide__manager_configs_deinit(struct tide__manager_configs *configs)
+void tide__alertmanager_configs_deinit(struct tide__alertmanager_configs *configs)
 {
     for (size_t i = 0; i < configs->count; i++) {
         tide_relabel_free(configs->list[i].relabel);

@@ -8,14 +8,14 @@
 #include "tide/relabel/relabel.h"
 
 /* A secret or a certificate: a text, or a file that is read again for each request. */
-struct tide__material {
+struct tide__secret {
     struct tide_slice text;
     struct tide_slice path; /* Empty: the text counts. */
 };
 
 /* Addresses (HOST:PORT) that have the same labels. */
 struct tide__target_group {
-    struct tide_yaml_texts targets;
+    struct tide_yaml_strings targets;
     struct tide_labels labels;
 };
 struct tide__target_groups {
@@ -24,28 +24,28 @@ struct tide__target_groups {
 };
 
 /* Where addresses are looked up again and again. */
-struct tide__lookup {
-    struct tide_yaml_texts
+struct tide__sd_config {
+    struct tide_yaml_strings
         files; /* Patterns of paths. If there are none, DNS is asked for names. */
-    struct tide_yaml_texts names;
+    struct tide_yaml_strings names;
     struct tide_slice type; /* SRV, A or AAAA. */
     uint32_t port;          /* For A and AAAA. */
     int64_t refresh_ms;
 };
 
-struct tide__manager_config {
+struct tide__alertmanager_config {
     struct tide_slice scheme, path_prefix;
-    struct tide__target_groups statics;
-    struct tide__lookup *lookups; /* First those of files, then those of DNS. */
+    struct tide__target_groups static_configs;
+    struct tide__sd_config *lookups; /* First those of files, then those of DNS. */
     size_t lookup_count;
     struct tide_relabel *relabel;       /* For addresses; NULL: none. */
     struct tide_relabel *alert_relabel; /* For alerts, after those for all Alertmanagers. */
 
     int64_t timeout_ms;
-    struct tide__material username, password;
+    struct tide__secret username, password;
     struct tide_slice credentials_type; /* Such as Bearer. */
-    struct tide__material credentials;
-    struct tide__material ca, certificate, key; /* PEM */
+    struct tide__secret credentials;
+    struct tide__secret ca, certificate, key; /* PEM */
     struct tide_slice server_name;      /* Name in the certificate, if it differs from the host. */
     struct tide_slice tls_min, tls_max; /* Such as TLS12. */
     bool insecure;                      /* Any certificate is accepted. */
@@ -55,16 +55,17 @@ struct tide__manager_config {
     bool proxy_of_environment;
 };
 
-struct tide__manager_configs {
-    struct tide__manager_config *list;
+struct tide__alertmanager_configs {
+    struct tide__alertmanager_config *list;
     size_t count;
 };
 
 /* Reads the value of `ruler.alertmanagers`, for tide_yaml_key.read. `out` is a struct
- * tide__manager_configs. The caller calls tide__manager_configs_deinit(), also after an error. */
-enum tide_err tide__manager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node,
-                                         void *out);
-void tide__manager_configs_deinit(struct tide__manager_configs *configs);
+ * tide__alertmanager_configs. The caller calls tide__alertmanager_configs_deinit(), also after an
+ * error. */
+enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node,
+                                              void *out);
+void tide__alertmanager_configs_deinit(struct tide__alertmanager_configs *configs);
 /* Reads a list of addresses with labels, as in file_sd_config and static_configs. `out` is a struct
  * tide__target_groups. */
 enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const yaml_node_t *node, void *out);

@@ -13,7 +13,7 @@
 #include <pthread.h>
 
 /* Each Alertmanager has a thread. */
-#define MANAGERS_MAX 100u
+#define ALERTMANAGERS_MAX 100u
 #define TARGET_FILE_BYTES_MAX ((size_t)1 << 20)
 #define ALERTS_PATH "/api/v2/alerts"
 
@@ -22,7 +22,7 @@ TIDE_COUNTER(lookup_failures, "tide_ruler_discovery_failures_total", "",
 
 /* The last result of a lookup. */
 struct found {
-    const struct tide__lookup *lookup;
+    const struct tide__sd_config *lookup;
     struct tide_arena *arena; /* NULL: nothing yet. */
     struct tide__target_groups groups;
     int64_t due_ms; /* Monotonic clock. */
@@ -46,8 +46,8 @@ struct tide__discovery {
 struct collection {
     struct tide_arena *arena;
     struct tide_ruler_settings *settings;
-    const struct tide__manager_config *config;
-    struct tide__manager_target *targets;
+    const struct tide__alertmanager_config *config;
+    struct tide__alertmanager_target *targets;
     size_t count;
     struct tide_json active, dropped;
 };
@@ -118,11 +118,11 @@ static enum tide_err add_address(struct collection *c, struct tide_slice address
     url = url_of(c->arena, err == TIDE_OK ? after : before);
     if (url == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (err != TIDE_OK || c->count == MANAGERS_MAX) {
+    if (err != TIDE_OK || c->count == ALERTMANAGERS_MAX) {
         show_url(&c->dropped, url);
     } else if (!has_url(c, url)) {
         show_url(&c->active, url);
-        c->targets[c->count++] = (struct tide__manager_target){url, c->settings, c->config};
+        c->targets[c->count++] = (struct tide__alertmanager_target){url, c->settings, c->config};
     }
     return TIDE_OK;
 }
@@ -149,14 +149,14 @@ static enum tide_err publish_locked(struct tide__discovery *d)
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     if (c.arena != NULL)
-        c.targets = tide_arena_new_array(c.arena, MANAGERS_MAX, sizeof(*c.targets));
+        c.targets = tide_arena_new_array(c.arena, ALERTMANAGERS_MAX, sizeof(*c.targets));
     if (c.targets != NULL)
         err = TIDE_OK;
     tide_json_array_begin(&c.active);
     tide_json_array_begin(&c.dropped);
-    for (size_t i = 0; i < d->settings->managers.count && err == TIDE_OK; i++) {
-        c.config = &d->settings->managers.list[i];
-        err = add_groups(&c, &c.config->statics);
+    for (size_t i = 0; i < d->settings->alertmanagers.count && err == TIDE_OK; i++) {
+        c.config = &d->settings->alertmanagers.list[i];
+        err = add_groups(&c, &c.config->static_configs);
         for (size_t k = 0; k < c.config->lookup_count && err == TIDE_OK; k++)
             err = add_groups(&c, &(found++)->groups);
     }
@@ -239,7 +239,7 @@ static enum tide_err read_files(struct tide_slice pattern, struct tide_arena *ar
     return err;
 }
 
-static enum tide_err look_up(const struct tide__lookup *lookup, struct tide_arena *arena,
+static enum tide_err look_up(const struct tide__sd_config *lookup, struct tide_arena *arena,
                              struct tide__target_groups *out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
@@ -296,7 +296,7 @@ static int64_t turn(void *context)
     struct tide__discovery *d = context;
     struct tide__target_groups groups = {NULL, 0};
     struct tide_ruler_settings *settings;
-    const struct tide__lookup *lookup;
+    const struct tide__sd_config *lookup;
     struct tide_diag diag = {{0}};
     struct tide_arena *arena;
     struct found *next;
@@ -329,7 +329,7 @@ static int64_t turn(void *context)
 
 /* ---- Settings ---- */
 
-static bool is_same(const struct tide_yaml_texts *a, const struct tide_yaml_texts *b)
+static bool is_same(const struct tide_yaml_strings *a, const struct tide_yaml_strings *b)
 {
     for (size_t i = 0; i < a->count && a->count == b->count; i++)
         if (!tide_slice_eq(a->list[i], b->list[i]))
@@ -359,23 +359,24 @@ static void found_free(struct found *found, size_t count)
     tide_mem_free(found);
 }
 
-enum tide_err tide__discovery_use(struct tide__discovery *d, struct tide_ruler_settings *settings)
+enum tide_err tide__discovery_apply_config(struct tide__discovery *d,
+                                           struct tide_ruler_settings *settings)
 {
-    const struct tide__manager_configs *managers = &settings->managers;
+    const struct tide__alertmanager_configs *alertmanagers = &settings->alertmanagers;
     size_t count = 0;
     struct found *found;
     enum tide_err err;
 
-    for (size_t i = 0; i < managers->count; i++)
-        count += managers->list[i].lookup_count;
+    for (size_t i = 0; i < alertmanagers->count; i++)
+        count += alertmanagers->list[i].lookup_count;
     found = tide_mem_array(count + 1, sizeof(*found));
     if (found == NULL)
         return TIDE_ERR_NO_MEMORY;
     count = 0;
     pthread_mutex_lock(&d->lock);
-    for (size_t i = 0; i < managers->count; i++)
-        for (size_t k = 0; k < managers->list[i].lookup_count; k++) {
-            found[count].lookup = &managers->list[i].lookups[k];
+    for (size_t i = 0; i < alertmanagers->count; i++)
+        for (size_t k = 0; k < alertmanagers->list[i].lookup_count; k++) {
+            found[count].lookup = &alertmanagers->list[i].lookups[k];
             keep_found(d->found, d->found_count, &found[count++]);
         }
     found_free(d->found, d->found_count);
@@ -389,7 +390,7 @@ enum tide_err tide__discovery_use(struct tide__discovery *d, struct tide_ruler_s
     return err;
 }
 
-void tide__discovery_show(struct tide__discovery *d, struct tide_json *json)
+void tide__discovery_write_json(struct tide__discovery *d, struct tide_json *json)
 {
     pthread_mutex_lock(&d->lock);
     tide_json_key_str(json, "activeAlertmanagers");

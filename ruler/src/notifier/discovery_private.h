@@ -13,10 +13,10 @@ TIDE_CHECK_RESULT enum tide_err tide__discovery_new(struct tide__notifier *notif
 void tide__discovery_free(struct tide__discovery *discovery); /* NULL is allowed. */
 /* Goes by other settings. Addresses that were looked up before stay until they are looked up again.
  * Errors: TIDE_ERR_NO_MEMORY, and some Alertmanagers are missing. */
-TIDE_CHECK_RESULT enum tide_err tide__discovery_use(struct tide__discovery *discovery,
-                                                    struct tide_ruler_settings *settings);
+TIDE_CHECK_RESULT enum tide_err tide__discovery_apply_config(struct tide__discovery *discovery,
+                                                             struct tide_ruler_settings *settings);
 /* Appends the fields activeAlertmanagers and droppedAlertmanagers. Threads: any. */
-void tide__discovery_show(struct tide__discovery *discovery, struct tide_json *json);
+void tide__discovery_write_json(struct tide__discovery *discovery, struct tide_json *json);
 
 /* ---- dns.c ---- */
 
@@ -24,11 +24,13 @@ void tide__discovery_show(struct tide__discovery *discovery, struct tide_json *j
  * empty if the name does not exist. Blocks for some seconds at most. Errors with diag:
  * TIDE_ERR_UNAVAILABLE, no usable answer; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
-tide__dns_lookup(struct tide_slice name, const struct tide__lookup *lookup,
+tide__dns_lookup(struct tide_slice name, const struct tide__sd_config *lookup,
                  struct tide_arena *arena, struct tide__target_groups *out, struct tide_diag *diag);
 /* Reads the answer of a DNS server. *out borrows the name. Errors: as above. */
-TIDE_CHECK_RESULT enum tide_err
-tide__dns_read(struct tide_slice answer, struct tide_slice name, const struct tide__lookup *lookup,
-               struct tide_arena *arena, struct tide__target_groups *out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__dns_read(struct tide_slice answer, struct tide_slice name,
+                                               const struct tide__sd_config *lookup,
+                                               struct tide_arena *arena,
+                                               struct tide__target_groups *out,
+                                               struct tide_diag *diag);
 
 #endif

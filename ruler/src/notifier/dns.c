@@ -17,7 +17,7 @@
 
 /* ---- Answers ---- */
 
-static int type_of(const struct tide__lookup *lookup)
+static int type_of(const struct tide__sd_config *lookup)
 {
     return tide_slice_eq(lookup->type, TIDE_SLICE("SRV")) ? ns_t_srv
            : tide_slice_eq(lookup->type, TIDE_SLICE("A")) ? ns_t_a
@@ -55,7 +55,7 @@ static enum tide_err add_target(struct tide_arena *arena, struct tide_slice name
 
 /* Adds the address of a record. Others, such as aliases, are left out. */
 static enum tide_err add_record(const ns_msg *message, const ns_rr *record, struct tide_slice name,
-                                const struct tide__lookup *lookup, struct tide_arena *arena,
+                                const struct tide__sd_config *lookup, struct tide_arena *arena,
                                 struct tide__target_groups *out)
 {
     const uint8_t *data = ns_rr_rdata(*record);
@@ -81,7 +81,7 @@ static enum tide_err add_record(const ns_msg *message, const ns_rr *record, stru
 }
 
 enum tide_err tide__dns_read(struct tide_slice answer, struct tide_slice name,
-                             const struct tide__lookup *lookup, struct tide_arena *arena,
+                             const struct tide__sd_config *lookup, struct tide_arena *arena,
                              struct tide__target_groups *out, struct tide_diag *diag)
 {
     ns_msg message;
@@ -108,7 +108,7 @@ enum tide_err tide__dns_read(struct tide_slice answer, struct tide_slice name,
 
 /* ---- Queries ---- */
 
-enum tide_err tide__dns_lookup(struct tide_slice name, const struct tide__lookup *lookup,
+enum tide_err tide__dns_lookup(struct tide_slice name, const struct tide__sd_config *lookup,
                                struct tide_arena *arena, struct tide__target_groups *out,
                                struct tide_diag *diag)
 {

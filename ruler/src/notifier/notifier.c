@@ -33,16 +33,16 @@ struct pending {
     size_t len;
 };
 
-struct manager {
-    struct manager *next;
+struct alertmanager {
+    struct alertmanager *next;
     char *url; /* With the path of the API. */
     struct tide_worker *worker;
     bool wanted; /* For tide__notifier_set(). */
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
     struct tide_ruler_settings *settings;
-    const struct tide__manager_config *config; /* One of the settings. */
-    struct pending *list;                      /* By rising key. */
+    const struct tide__alertmanager_config *config; /* One of the settings. */
+    struct pending *list;                           /* By rising key. */
     size_t count, capacity;
     size_t tenant_bytes[256]; /* For each bucket. */
     uint64_t serial;
@@ -57,12 +57,12 @@ struct manager {
 
 struct tide__notifier {
     pthread_mutex_t lock; /* Guards the list. */
-    struct manager *managers;
+    struct alertmanager *alertmanagers;
 };
 
 /* ---- The list ---- */
 
-static size_t find(const struct manager *m, struct tide_hash128 key)
+static size_t find(const struct alertmanager *m, struct tide_hash128 key)
 {
     size_t low = 0, high = m->count;
 
@@ -78,7 +78,7 @@ static size_t find(const struct manager *m, struct tide_hash128 key)
     return low;
 }
 
-static bool is_at(const struct manager *m, size_t at, struct tide_hash128 key)
+static bool is_at(const struct alertmanager *m, size_t at, struct tide_hash128 key)
 {
     return at < m->count && tide_hash128_eq(m->list[at].key, key);
 }
@@ -89,21 +89,21 @@ static size_t bytes_of(struct tide__alert_origin origin, size_t len)
     return !origin.is_managed ? 0 : len > ALERT_BYTES_MIN ? len : ALERT_BYTES_MIN;
 }
 
-static void release(struct manager *m, const struct pending *p)
+static void release(struct alertmanager *m, const struct pending *p)
 {
     m->tenant_bytes[p->origin.bucket] -= bytes_of(p->origin, p->len);
     tide_mem_free(p->json);
 }
 
-static void remove_at(struct manager *m, size_t at)
+static void remove_at(struct alertmanager *m, size_t at)
 {
     release(m, &m->list[at]);
     m->count--;
     memmove(&m->list[at], &m->list[at + 1], (m->count - at) * sizeof(*m->list));
 }
 
-static bool put_locked(struct manager *m, struct tide__alert_origin origin, struct tide_hash128 key,
-                       struct tide_slice json)
+static bool put_locked(struct alertmanager *m, struct tide__alert_origin origin,
+                       struct tide_hash128 key, struct tide_slice json)
 {
     const size_t at = find(m, key);
     const size_t bytes = bytes_of(origin, json.len);
@@ -134,12 +134,13 @@ static bool put_locked(struct manager *m, struct tide__alert_origin origin, stru
     return true;
 }
 
-void tide__notifier_add(struct tide__notifier *notifier, const struct tide__manager_config *config,
+void tide__notifier_add(struct tide__notifier *notifier,
+                        const struct tide__alertmanager_config *config,
                         struct tide__alert_origin origin, struct tide_hash128 key,
                         struct tide_slice json)
 {
     pthread_mutex_lock(&notifier->lock);
-    for (struct manager *m = notifier->managers; m != NULL; m = m->next) {
+    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next) {
         bool put = true;
 
         pthread_mutex_lock(&m->lock);
@@ -155,7 +156,7 @@ void tide__notifier_add(struct tide__notifier *notifier, const struct tide__mana
 void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group)
 {
     pthread_mutex_lock(&notifier->lock);
-    for (struct manager *m = notifier->managers; m != NULL; m = m->next) {
+    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next) {
         size_t kept = 0;
 
         pthread_mutex_lock(&m->lock);
@@ -189,7 +190,7 @@ struct batch {
 };
 
 /* Takes the alerts that follow the last batch, so that each has its turn. */
-static void take_batch(struct manager *m, struct batch *batch)
+static void take_batch(struct alertmanager *m, struct batch *batch)
 {
     size_t first;
 
@@ -212,7 +213,7 @@ static void take_batch(struct manager *m, struct batch *batch)
 }
 
 /* Removes those alerts of a batch whose state is still the one that was sent. */
-static void forget_batch(struct manager *m, const struct batch *batch)
+static void forget_batch(struct alertmanager *m, const struct batch *batch)
 {
     pthread_mutex_lock(&m->lock);
     for (size_t i = 0; i < batch->count; i++) {
@@ -227,7 +228,7 @@ static void forget_batch(struct manager *m, const struct batch *batch)
 /* Ends a request when the ruler is being stopped. */
 static int on_progress(void *context, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
 {
-    const struct manager *m = context;
+    const struct alertmanager *m = context;
 
     (void)a;
     (void)b;
@@ -237,9 +238,9 @@ static int on_progress(void *context, curl_off_t a, curl_off_t b, curl_off_t c, 
 }
 
 /* Returns the HTTP status, or 0 if there was no answer; `why` has the reason then. */
-static long post(struct manager *m, struct tide_slice body, struct tide_diag *why)
+static long post(struct alertmanager *m, struct tide_slice body, struct tide_diag *why)
 {
-    struct tide__manager_target target = {.url = m->url};
+    struct tide__alertmanager_target target = {.url = m->url};
     long status;
 
     if (m->curl == NULL)
@@ -258,7 +259,7 @@ static long post(struct manager *m, struct tide_slice body, struct tide_diag *wh
     return status;
 }
 
-static int64_t pause_after_failure(struct manager *m, long status, const struct tide_diag *why)
+static int64_t pause_after_failure(struct alertmanager *m, long status, const struct tide_diag *why)
 {
     if (m->retry_ms == 0)
         tide_log(TIDE_LOG_WARN, "ruler", "an Alertmanager does not take alerts: trying again",
@@ -267,13 +268,13 @@ static int64_t pause_after_failure(struct manager *m, long status, const struct 
     if (m->retry_ms > RETRY_MS_MAX)
         m->retry_ms = RETRY_MS_MAX;
     tide_metric_add(&failed_requests, 1);
-    tide_worker_pause(m->worker, m->retry_ms);
+    tide_worker_sleep(m->worker, m->retry_ms);
     return 0;
 }
 
 /* An Alertmanager or a proxy refuses a whole request for one bad alert, or for its size. So a batch
  * is sent again in smaller ones, until only those alerts are given up that are refused alone. */
-static void take_refusal(struct manager *m, const struct batch *batch, long status)
+static void take_refusal(struct alertmanager *m, const struct batch *batch, long status)
 {
     if (batch->count > 1) {
         pthread_mutex_lock(&m->lock);
@@ -293,7 +294,7 @@ static void take_refusal(struct manager *m, const struct batch *batch, long stat
 /* Sends one batch. */
 static int64_t turn(void *context)
 {
-    struct manager *m = context;
+    struct alertmanager *m = context;
     struct batch batch = {.count = 0};
     struct tide_diag why = {{0}};
     int64_t wait_ms = 0;
@@ -323,7 +324,7 @@ static int64_t turn(void *context)
 
 /* ---- Alertmanagers ---- */
 
-static void manager_free(struct manager *m)
+static void alertmanager_free(struct alertmanager *m)
 {
     tide_worker_free(m->worker);
     curl_easy_cleanup(m->curl);
@@ -336,9 +337,10 @@ static void manager_free(struct manager *m)
     tide_mem_free(m);
 }
 
-static enum tide_err manager_new(const struct tide__manager_target *target, struct manager **out)
+static enum tide_err alertmanager_new(const struct tide__alertmanager_target *target,
+                                      struct alertmanager **out)
 {
-    struct manager *m = tide_mem_new(sizeof(*m));
+    struct alertmanager *m = tide_mem_new(sizeof(*m));
     const size_t bytes = strlen(target->url) + 1;
     enum tide_err err;
 
@@ -353,7 +355,7 @@ static enum tide_err manager_new(const struct tide__manager_target *target, stru
         memcpy(m->url, target->url, bytes);
     err = m->url == NULL ? TIDE_ERR_NO_MEMORY : tide_worker_new(turn, m, 1, &m->worker);
     if (err != TIDE_OK) {
-        manager_free(m);
+        alertmanager_free(m);
         return err;
     }
     *out = m;
@@ -361,7 +363,8 @@ static enum tide_err manager_new(const struct tide__manager_target *target, stru
 }
 
 /* Gives an Alertmanager the settings of a target. */
-static void manager_update(struct manager *m, const struct tide__manager_target *target)
+static void alertmanager_update(struct alertmanager *m,
+                                const struct tide__alertmanager_target *target)
 {
     struct tide_ruler_settings *before;
 
@@ -373,9 +376,10 @@ static void manager_update(struct manager *m, const struct tide__manager_target 
     tide_ruler_settings_free(before);
 }
 
-static struct manager *find_manager(const struct tide__notifier *notifier, const char *url)
+static struct alertmanager *find_alertmanager(const struct tide__notifier *notifier,
+                                              const char *url)
 {
-    for (struct manager *m = notifier->managers; m != NULL; m = m->next)
+    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next)
         if (strcmp(m->url, url) == 0)
             return m;
     return NULL;
@@ -400,12 +404,12 @@ enum tide_err tide__notifier_new(struct tide__notifier **out)
 }
 
 /* Removes the Alertmanagers that are not wanted from the list, and returns them. */
-static struct manager *take_unwanted_locked(struct tide__notifier *notifier)
+static struct alertmanager *take_unwanted_locked(struct tide__notifier *notifier)
 {
-    struct manager *unwanted = NULL;
+    struct alertmanager *unwanted = NULL;
 
-    for (struct manager **link = &notifier->managers; *link != NULL;) {
-        struct manager *m = *link;
+    for (struct alertmanager **link = &notifier->alertmanagers; *link != NULL;) {
+        struct alertmanager *m = *link;
 
         if (m->wanted) {
             link = &m->next;
@@ -418,42 +422,42 @@ static struct manager *take_unwanted_locked(struct tide__notifier *notifier)
     return unwanted;
 }
 
-static void free_managers(struct manager *m)
+static void free_alertmanagers(struct alertmanager *m)
 {
     while (m != NULL) {
-        struct manager *next = m->next;
+        struct alertmanager *next = m->next;
 
-        manager_free(m);
+        alertmanager_free(m);
         m = next;
     }
 }
 
 enum tide_err tide__notifier_set(struct tide__notifier *notifier,
-                                 const struct tide__manager_target *targets, size_t count)
+                                 const struct tide__alertmanager_target *targets, size_t count)
 {
-    struct manager *unwanted;
+    struct alertmanager *unwanted;
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&notifier->lock);
-    for (struct manager *m = notifier->managers; m != NULL; m = m->next)
+    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next)
         m->wanted = false;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-        struct manager *m = find_manager(notifier, targets[i].url);
+        struct alertmanager *m = find_alertmanager(notifier, targets[i].url);
 
         if (m != NULL) {
-            manager_update(m, &targets[i]);
+            alertmanager_update(m, &targets[i]);
         } else {
-            err = manager_new(&targets[i], &m);
+            err = alertmanager_new(&targets[i], &m);
             if (err != TIDE_OK)
                 break;
-            m->next = notifier->managers;
-            notifier->managers = m;
+            m->next = notifier->alertmanagers;
+            notifier->alertmanagers = m;
         }
         m->wanted = true;
     }
     unwanted = take_unwanted_locked(notifier);
     pthread_mutex_unlock(&notifier->lock);
-    free_managers(unwanted); /* Waits for their threads. */
+    free_alertmanagers(unwanted); /* Waits for their threads. */
     return err;
 }
 
@@ -461,7 +465,7 @@ void tide__notifier_free(struct tide__notifier *notifier)
 {
     if (notifier == NULL)
         return;
-    free_managers(notifier->managers);
+    free_alertmanagers(notifier->alertmanagers);
     pthread_mutex_destroy(&notifier->lock);
     tide_mem_free(notifier);
 }

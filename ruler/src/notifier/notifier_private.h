@@ -14,10 +14,10 @@
 struct tide__notifier;
 
 /* An Alertmanager, and the settings that say how it is reached. */
-struct tide__manager_target {
+struct tide__alertmanager_target {
     const char *url; /* With the path of the API. */
     struct tide_ruler_settings *settings;
-    const struct tide__manager_config *config; /* One of the settings. */
+    const struct tide__alertmanager_config *config; /* One of the settings. */
 };
 
 TIDE_CHECK_RESULT enum tide_err tide__notifier_new(struct tide__notifier **out);
@@ -27,7 +27,7 @@ void tide__notifier_free(struct tide__notifier *notifier);
 /* Sets the Alertmanagers, whose URLs differ. One that was there before keeps its list. Threads: one
  * at a time. Errors: TIDE_ERR_NO_MEMORY, and some are missing. */
 TIDE_CHECK_RESULT enum tide_err tide__notifier_set(struct tide__notifier *notifier,
-                                                   const struct tide__manager_target *targets,
+                                                   const struct tide__alertmanager_target *targets,
                                                    size_t count);
 /* The group that an alert is from. */
 struct tide__alert_origin {
@@ -40,7 +40,8 @@ struct tide__alert_origin {
  * config   Its Alertmanagers hear of the alert. NULL: all that have no alert_relabel_configs of
  *          their own.
  * Threads: any. */
-void tide__notifier_add(struct tide__notifier *notifier, const struct tide__manager_config *config,
+void tide__notifier_add(struct tide__notifier *notifier,
+                        const struct tide__alertmanager_config *config,
                         struct tide__alert_origin origin, struct tide_hash128 key,
                         struct tide_slice json);
 /* Sends no more alerts of a group, because another ruler has it now. That one sends all of them
@@ -53,7 +54,7 @@ void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group);
 /* Sends alerts to an Alertmanager. `curl` may have options that do not concern the request, such as
  * a progress function. Returns the HTTP status, or 0 if there was no answer; then `why` has the
  * reason. Blocks until the timeout of the configuration. */
-long tide__alerts_post(CURL *curl, const struct tide__manager_target *target,
+long tide__alerts_post(CURL *curl, const struct tide__alertmanager_target *target,
                        struct tide_slice body, struct tide_diag *why);
 
 #endif

@@ -2,7 +2,7 @@
 
 struct relabel_node {
     struct tide_slice separator, regex, modulus, target_label, replacement, action;
-    struct tide_yaml_texts source_labels;
+    struct tide_yaml_strings source_labels;
 };
 
 /* Returns a NUL-terminated copy, or NULL if the key was not given. */
@@ -16,12 +16,12 @@ static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const yaml_node_t
 {
     static const struct tide_yaml_key keys[] = {
         {"source_labels", tide_yaml_list, offsetof(struct relabel_node, source_labels)},
-        {"separator", tide_yaml_text, offsetof(struct relabel_node, separator)},
-        {"regex", tide_yaml_text, offsetof(struct relabel_node, regex)},
-        {"modulus", tide_yaml_text, offsetof(struct relabel_node, modulus)},
-        {"target_label", tide_yaml_text, offsetof(struct relabel_node, target_label)},
-        {"replacement", tide_yaml_text, offsetof(struct relabel_node, replacement)},
-        {"action", tide_yaml_text, offsetof(struct relabel_node, action)},
+        {"separator", tide_yaml_string, offsetof(struct relabel_node, separator)},
+        {"regex", tide_yaml_string, offsetof(struct relabel_node, regex)},
+        {"modulus", tide_yaml_string, offsetof(struct relabel_node, modulus)},
+        {"target_label", tide_yaml_string, offsetof(struct relabel_node, target_label)},
+        {"replacement", tide_yaml_string, offsetof(struct relabel_node, replacement)},
+        {"action", tide_yaml_string, offsetof(struct relabel_node, action)},
     };
     struct relabel_node from = {.source_labels = {NULL, 0}};
     enum tide_err err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);

@@ -7,7 +7,7 @@
 /* A request that is being prepared. */
 struct request {
     CURL *curl;
-    const struct tide__manager_config *config;
+    const struct tide__alertmanager_config *config;
     struct tide_arena *arena;
     struct curl_slist *headers, *connect_to;
     struct tide_diag *why;
@@ -17,7 +17,7 @@ struct request {
 
 /* Returns the text, which is NUL-terminated and without white space at its end, or NULL with `why`.
  */
-static char *read_material(const struct request *r, const struct tide__material *material)
+static char *read_secret(const struct request *r, const struct tide__secret *material)
 {
     struct tide_buf bytes = {0};
     char *text = NULL;
@@ -39,21 +39,20 @@ static char *read_material(const struct request *r, const struct tide__material 
     return text;
 }
 
-static bool is_given(const struct tide__material *material)
+static bool is_given(const struct tide__secret *material)
 {
     return material->text.len > 0 || material->path.len > 0;
 }
 
 /* Sets an option to the content of a certificate or a key. */
-static bool set_pem(const struct request *r, CURLoption option,
-                    const struct tide__material *material)
+static bool set_pem(const struct request *r, CURLoption option, const struct tide__secret *material)
 {
     struct curl_blob blob = {.flags = CURL_BLOB_COPY};
     char *text;
 
     if (!is_given(material))
         return true;
-    text = read_material(r, material);
+    text = read_secret(r, material);
     if (text == NULL)
         return false;
     blob.data = text;
@@ -74,13 +73,13 @@ static bool add_header(struct request *r, const char *text)
 
 static bool set_authorization(struct request *r)
 {
-    const struct tide__manager_config *c = r->config;
+    const struct tide__alertmanager_config *c = r->config;
     const char *secret;
 
     if (is_given(&c->username)) {
-        const char *name = read_material(r, &c->username);
+        const char *name = read_secret(r, &c->username);
 
-        secret = read_material(r, &c->password);
+        secret = read_secret(r, &c->password);
         return name != NULL && secret != NULL &&
                curl_easy_setopt(r->curl, CURLOPT_HTTPAUTH, CURLAUTH_BASIC) == CURLE_OK &&
                curl_easy_setopt(r->curl, CURLOPT_USERNAME, name) == CURLE_OK &&
@@ -88,7 +87,7 @@ static bool set_authorization(struct request *r)
     }
     if (!is_given(&c->credentials))
         return true;
-    secret = read_material(r, &c->credentials);
+    secret = read_secret(r, &c->credentials);
     if (secret == NULL)
         return false;
     if (strpbrk(secret, "\r\n") != NULL) {
@@ -107,7 +106,7 @@ static long tls_version(struct tide_slice text)
 
 static bool set_tls(struct request *r)
 {
-    const struct tide__manager_config *c = r->config;
+    const struct tide__alertmanager_config *c = r->config;
     const long versions = tls_version(c->tls_min) | tls_version(c->tls_max) << 16;
 
     if (c->insecure) {
@@ -150,7 +149,7 @@ static bool set_url(struct request *r, const char *url)
 
 static bool set_proxy(const struct request *r)
 {
-    const struct tide__manager_config *c = r->config;
+    const struct tide__alertmanager_config *c = r->config;
     const char *url = tide_arena_printf(r->arena, "%.*s", TIDE_SLICE_ARGS(c->proxy_url));
     const char *none = tide_arena_printf(r->arena, "%.*s", TIDE_SLICE_ARGS(c->no_proxy));
 
@@ -170,7 +169,7 @@ static size_t ignore_body(char *bytes, size_t size, size_t count, void *context)
 
 static bool prepare(struct request *r, const char *url, struct tide_slice body)
 {
-    const struct tide__manager_config *c = r->config;
+    const struct tide__alertmanager_config *c = r->config;
 
     if (!set_url(r, url) || !set_authorization(r) || !set_tls(r) || !set_proxy(r) ||
         !add_header(r, "Content-Type: application/json"))
@@ -192,7 +191,7 @@ static bool prepare(struct request *r, const char *url, struct tide_slice body)
     return true;
 }
 
-long tide__alerts_post(CURL *curl, const struct tide__manager_target *target,
+long tide__alerts_post(CURL *curl, const struct tide__alertmanager_target *target,
                        struct tide_slice body, struct tide_diag *why)
 {
     struct request r = {

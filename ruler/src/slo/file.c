@@ -36,7 +36,7 @@ struct slo_reader {
 static enum tide_err read_switch(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     struct tide_slice text = {0};
-    enum tide_err err = tide_yaml_text(yaml, node, &text);
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     *(bool *)out = tide_slice_eq(text, TIDE_SLICE("true"));
     if (err == TIDE_OK && !*(bool *)out && !tide_slice_eq(text, TIDE_SLICE("false")))
@@ -47,7 +47,7 @@ static enum tide_err read_switch(struct tide_yaml *yaml, const yaml_node_t *node
 static enum tide_err read_real(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
     struct tide_slice text = {0};
-    enum tide_err err = tide_yaml_text(yaml, node, &text);
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err == TIDE_OK && !tide_number_parse(text, out))
         return tide_yaml_fail(yaml, node, "expected a number");
@@ -59,7 +59,7 @@ static enum tide_err read_seconds(struct tide_yaml *yaml, const yaml_node_t *nod
 {
     struct tide_slice text = {0};
     int64_t ms = 0;
-    enum tide_err err = tide_yaml_text(yaml, node, &text);
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
 
     if (err != TIDE_OK || tide_number_parse(text, out))
         return err;
@@ -228,7 +228,7 @@ static enum tide_err read_alerting(struct tide_yaml *yaml, const yaml_node_t *no
                                    struct tide__slo *slo)
 {
     static const struct tide_yaml_key keys[] = {
-        KEY("name", tide_yaml_text, alerting_node, name),
+        KEY("name", tide_yaml_string, alerting_node, name),
         KEY("labels", tide__yaml_named_texts, alerting_node, common.labels),
         KEY("annotations", tide__yaml_named_texts, alerting_node, common.annotations),
         KEY("page_alert", tide_yaml_node, alerting_node, page),
@@ -255,14 +255,14 @@ static enum tide_err read_sli(struct tide_yaml *yaml, const yaml_node_t *node, s
         KEY("raw", tide_yaml_node, sli_node, raw),
     };
     static const struct tide_yaml_key events[] = {
-        KEY("error_query", tide_yaml_text, sli_node, errors),
-        KEY("errorQuery", tide_yaml_text, sli_node, errors),
-        KEY("total_query", tide_yaml_text, sli_node, total),
-        KEY("totalQuery", tide_yaml_text, sli_node, total),
+        KEY("error_query", tide_yaml_string, sli_node, errors),
+        KEY("errorQuery", tide_yaml_string, sli_node, errors),
+        KEY("total_query", tide_yaml_string, sli_node, total),
+        KEY("totalQuery", tide_yaml_string, sli_node, total),
     };
     static const struct tide_yaml_key raw[] = {
-        KEY("error_ratio_query", tide_yaml_text, sli_node, share),
-        KEY("errorRatioQuery", tide_yaml_text, sli_node, share),
+        KEY("error_ratio_query", tide_yaml_string, sli_node, share),
+        KEY("errorRatioQuery", tide_yaml_string, sli_node, share),
     };
     enum tide_err err = tide_yaml_keys(yaml, node, kinds, sizeof(kinds) / sizeof(kinds[0]), out);
 
@@ -293,7 +293,7 @@ static enum tide_err make_sli(struct slo_reader *r, const yaml_node_t *node,
     if (is_latency)
         err = tide__sli_latency(from->latency, from->below, arena, out, &why);
     else if (from->share.len > 0)
-        err = tide__sli_share(from->share, arena, out, &why);
+        err = tide__sli_ratio(from->share, arena, out, &why);
     else
         err = tide__sli_events(from->total, arena, &out->total, &why);
     if (err == TIDE_OK && is_errors)
@@ -309,18 +309,18 @@ static enum tide_err read_slo(struct slo_reader *r, const yaml_node_t *node,
                               const struct service_node *service)
 {
     static const struct tide_yaml_key keys[] = {
-        KEY("name", tide_yaml_text, slo_node, name),
-        KEY("description", tide_yaml_text, slo_node, description),
+        KEY("name", tide_yaml_string, slo_node, name),
+        KEY("description", tide_yaml_string, slo_node, description),
         KEY("objective", read_real, slo_node, objective),
         KEY("window", read_days, slo_node, days),
         KEY("min_events", tide_yaml_number, slo_node, events_min),
         KEY("labels", tide__yaml_named_texts, slo_node, labels),
         KEY("sli", tide_yaml_node, slo_node, sli),
         KEY("alerting", tide_yaml_node, slo_node, alerting),
-        KEY("errors", tide_yaml_text, slo_node, queries.errors),
-        KEY("good", tide_yaml_text, slo_node, queries.good),
-        KEY("total", tide_yaml_text, slo_node, queries.total),
-        KEY("latency", tide_yaml_text, slo_node, queries.latency),
+        KEY("errors", tide_yaml_string, slo_node, queries.errors),
+        KEY("good", tide_yaml_string, slo_node, queries.good),
+        KEY("total", tide_yaml_string, slo_node, queries.total),
+        KEY("latency", tide_yaml_string, slo_node, queries.latency),
         KEY("below", read_seconds, slo_node, queries.below),
     };
     struct slo_node from = {.days = service->days};
@@ -352,8 +352,8 @@ static enum tide_err read_slo(struct slo_reader *r, const yaml_node_t *node,
 static enum tide_err read_service(struct slo_reader *r, const yaml_node_t *node)
 {
     static const struct tide_yaml_key keys[] = {
-        KEY("version", tide_yaml_text, service_node, version),
-        KEY("service", tide_yaml_text, service_node, service),
+        KEY("version", tide_yaml_string, service_node, version),
+        KEY("service", tide_yaml_string, service_node, service),
         KEY("window", read_days, service_node, days),
         KEY("labels", tide__yaml_named_texts, service_node, labels),
         KEY("slos", tide_yaml_node, service_node, slos),
@@ -412,7 +412,7 @@ static enum tide_err read_metric(struct slo_reader *r, const yaml_node_t *node,
         query = tide_yaml_member(&r->yaml, node, "query");
     if (query == NULL)
         return tide_yaml_fail(&r->yaml, node, "the metric has no `query` in PromQL");
-    return tide_yaml_text(&r->yaml, query, out);
+    return tide_yaml_string(&r->yaml, query, out);
 }
 
 static enum tide_err read_ratio(struct slo_reader *r, const yaml_node_t *node,
@@ -455,14 +455,14 @@ static enum tide_err read_window(struct slo_reader *r, const yaml_node_t *list, 
     rolling = tide_yaml_member(&r->yaml, window, "isRolling");
     unit = tide_yaml_member(&r->yaml, window, "unit");
     if (rolling != NULL)
-        err = tide_yaml_text(&r->yaml, rolling, &text);
+        err = tide_yaml_string(&r->yaml, rolling, &text);
     if (err == TIDE_OK && (count > 1 || tide_yaml_member(&r->yaml, window, "calendar") != NULL ||
                            tide_slice_eq(text, TIDE_SLICE("false"))))
         return tide_yaml_fail(&r->yaml, window, "only one rolling window is supported");
     if (err == TIDE_OK && duration != NULL)
         return read_days(&r->yaml, duration, days);
     if (err == TIDE_OK && unit != NULL)
-        err = tide_yaml_text(&r->yaml, unit, &text);
+        err = tide_yaml_string(&r->yaml, unit, &text);
     if (err == TIDE_OK && (!tide_slice_eq(text, TIDE_SLICE("Day")) ||
                            (duration = tide_yaml_member(&r->yaml, window, "count")) == NULL))
         return tide_yaml_fail(&r->yaml, window, "the window must have a number of days");
@@ -506,9 +506,9 @@ static enum tide_err read_open(struct slo_reader *r, const yaml_node_t *root, co
     static const char *const ratio[] = {"spec", "ratioMetric", NULL};
     static const char *const title[] = {"metadata", "name", NULL};
     static const struct tide_yaml_key keys[] = {
-        KEY("service", tide_yaml_text, open_node, service),
-        KEY("description", tide_yaml_text, open_node, description),
-        KEY("budgetingMethod", tide_yaml_text, open_node, method),
+        KEY("service", tide_yaml_string, open_node, service),
+        KEY("description", tide_yaml_string, open_node, description),
+        KEY("budgetingMethod", tide_yaml_string, open_node, method),
         KEY("indicator", tide_yaml_node, open_node, indicator),
         KEY("timeWindow", tide_yaml_node, open_node, windows),
         KEY("timeWindows", tide_yaml_node, open_node, windows),
@@ -524,7 +524,7 @@ static enum tide_err read_open(struct slo_reader *r, const yaml_node_t *root, co
 
     if (name == NULL || node == NULL)
         return tide_yaml_fail(&r->yaml, root, "`metadata.name` and `spec` must be set");
-    err = tide_yaml_text(&r->yaml, name, &slo.name);
+    err = tide_yaml_string(&r->yaml, name, &slo.name);
     (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
                    "objective \"%.*s\": ", TIDE_SLICE_ARGS(slo.name));
     if (err == TIDE_OK)
@@ -557,9 +557,9 @@ static enum tide_err read_document(struct slo_reader *r, const yaml_node_t *root
     r->yaml.where[0] = '\0';
     if (version == NULL)
         return read_service(r, root);
-    err = tide_yaml_text(&r->yaml, version, &version_text);
+    err = tide_yaml_string(&r->yaml, version, &version_text);
     if (err == TIDE_OK && kind != NULL)
-        err = tide_yaml_text(&r->yaml, kind, &kind_text);
+        err = tide_yaml_string(&r->yaml, kind, &kind_text);
     if (err != TIDE_OK)
         return err;
     if (tide_slice_eq(version_text, TIDE_SLICE("sloth.slok.dev/v1")) &&

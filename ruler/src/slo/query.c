@@ -186,7 +186,7 @@ static struct tide_slice text_of(struct tide_slice text, const struct tide_expr 
     return (struct tide_slice){text.ptr + expr->pos.start, expr->pos.end - expr->pos.start};
 }
 
-enum tide_err tide__sli_share(struct tide_slice text, struct tide_arena *arena,
+enum tide_err tide__sli_ratio(struct tide_slice text, struct tide_arena *arena,
                               struct tide__sli *out, struct tide_diag *diag)
 {
     const struct tide_binary *division;
@@ -438,7 +438,7 @@ static enum tide_err print_query(struct tide_slice text, const char *window, con
     return tide_buf_ok(out);
 }
 
-enum tide_err tide__sli_print_share(const struct tide__sli *sli, const char *window,
+enum tide_err tide__sli_print_ratio(const struct tide__sli *sli, const char *window,
                                     struct tide_arena *arena, struct tide_buf *out)
 {
     enum tide_err err = print_query(sli->errors, window, "", arena, out);

@@ -10,7 +10,7 @@
  * number of series. That needs additive queries; others are evaluated over each whole window. */
 #define SAMPLE_WINDOWS 3u
 static const char *const share_windows[] = {"5m", "30m", "1h", "2h", "6h", "1d", "3d"};
-#define SHARE_WINDOWS (sizeof(share_windows) / sizeof(share_windows[0]))
+#define RATIO_WINDOWS (sizeof(share_windows) / sizeof(share_windows[0]))
 
 /* An alert fires if the budget is spent this many times too fast, over both windows. */
 struct burn {
@@ -68,18 +68,18 @@ static void write_texts(const char *indent, const char *key, const struct tide__
     }
 }
 
-static struct tide__text text_of(const char *name, struct tide_slice text)
+static struct tide__named_text text_of(const char *name, struct tide_slice text)
 {
-    return (struct tide__text){.name = tide_slice_str(name), .text = text};
+    return (struct tide__named_text){.name = tide_slice_str(name), .text = text};
 }
 
 /* Appends the beginning of a group: its labels are those of all of its series. more may be NULL. */
 static enum tide_err begin_group(struct writer *w, const char *prefix, const char *settings,
                                  const struct tide__named_texts *more)
 {
-    struct tide__text list[] = {text_of("sloth_id", tide_slice_str(w->id)),
-                                text_of("sloth_service", w->slo->service),
-                                text_of("sloth_slo", w->slo->name)};
+    struct tide__named_text list[] = {text_of("sloth_id", tide_slice_str(w->id)),
+                                      text_of("sloth_service", w->slo->service),
+                                      text_of("sloth_slo", w->slo->name)};
     struct tide__named_texts labels = {list, 3};
     enum tide_err err = more == NULL ? TIDE_OK : tide__named_texts_join(w->yaml, more, &labels);
 
@@ -122,18 +122,18 @@ static enum tide_err write_events(struct writer *w)
     return err;
 }
 
-static enum tide_err write_shares(struct writer *w, const char *period)
+static enum tide_err write_ratios(struct writer *w, const char *period)
 {
     const struct tide__sli *sli = &w->slo->sli;
     struct tide_buf expr = {0};
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i <= SHARE_WINDOWS && err == TIDE_OK; i++) {
-        const char *window = i < SHARE_WINDOWS ? share_windows[i] : period;
+    for (size_t i = 0; i <= RATIO_WINDOWS && err == TIDE_OK; i++) {
+        const char *window = i < RATIO_WINDOWS ? share_windows[i] : period;
 
         tide_buf_reset(&expr);
         if (i < SAMPLE_WINDOWS || !sli->is_additive)
-            err = tide__sli_print_share(sli, window, w->yaml->arena, &expr);
+            err = tide__sli_print_ratio(sli, window, w->yaml->arena, &expr);
         else
             tide_buf_printf(&expr,
                             "sum_over_time(slo:sli_error:increase1m%s[%s]) %s "
@@ -230,7 +230,7 @@ static enum tide_err annotate(const struct writer *w, const char *severity,
 {
     const struct tide__slo *slo = w->slo;
     struct tide_buf title = {0}, summary = {0};
-    struct tide__text notes[3] = {text_of("description", slo->description)};
+    struct tide__named_text notes[3] = {text_of("description", slo->description)};
     struct tide__named_texts defaults = {notes, 3};
     enum tide_err err = TIDE_OK;
 
@@ -263,7 +263,7 @@ static enum tide_err write_alert(struct writer *w, const char *severity,
                                  const char *events_window)
 {
     const uint32_t events_min = w->slo->events_min;
-    struct tide__text label = text_of("sloth_severity", tide_slice_str(severity));
+    struct tide__named_text label = text_of("sloth_severity", tide_slice_str(severity));
     struct tide__named_texts labels = {&label, 1}, annotations = alert->annotations;
     struct tide_buf expr = {0};
     enum tide_err err = tide__named_texts_join(w->yaml, &alert->labels, &labels);
@@ -297,7 +297,7 @@ static enum tide_err write_alert(struct writer *w, const char *severity,
 }
 
 /* Writes a share without the digits that only its binary form has. */
-static void print_share(double share, char out[32])
+static void print_ratio(double share, char out[32])
 {
     int len = snprintf(out, 32, "%.12f", share);
 
@@ -316,15 +316,15 @@ enum tide_err tide__slo_write(const struct tide__slo *slo, struct tide_yaml *yam
                    TIDE_SLICE_ARGS(slo->name));
     (void)snprintf(w.selector, sizeof(w.selector), "{sloth_id=\"%s\"}", w.id);
     (void)snprintf(period, sizeof(period), "%ud", slo->days);
-    print_share(slo->objective, w.objective);
-    print_share(1 - slo->objective, w.budget);
+    print_ratio(slo->objective, w.objective);
+    print_ratio(1 - slo->objective, w.budget);
     (void)snprintf(w.threshold, sizeof(w.threshold), "%.15g", slo->sli.threshold_s);
     if (slo->sli.is_total_additive)
         err = write_events(&w);
     if (err == TIDE_OK)
         err = begin_group(&w, "slo", "", &slo->labels);
     if (err == TIDE_OK)
-        err = write_shares(&w, period);
+        err = write_ratios(&w, period);
     write_budget(&w, period);
     if (slo->sli.bucket.len > 0)
         write_latency(&w);

@@ -35,7 +35,7 @@ TIDE_CHECK_RESULT enum tide_err tide__sli_events(struct tide_slice text, struct 
 TIDE_CHECK_RESULT enum tide_err tide__sli_good(struct tide_slice good, struct tide_arena *arena,
                                                struct tide__sli *sli, struct tide_diag *diag);
 /* Reads a query for the share of errors. If it is a division, its two sides are counted. */
-TIDE_CHECK_RESULT enum tide_err tide__sli_share(struct tide_slice text, struct tide_arena *arena,
+TIDE_CHECK_RESULT enum tide_err tide__sli_ratio(struct tide_slice text, struct tide_arena *arena,
                                                 struct tide__sli *out, struct tide_diag *diag);
 /* Makes the queries for events that took longer than some seconds, from a selector of a histogram
  * with classic or native buckets. */
@@ -49,7 +49,7 @@ TIDE_CHECK_RESULT enum tide_err tide__sli_analyze(struct tide__sli *sli, struct 
                                                   struct tide_diag *diag);
 
 /* Appends the share of errors over a window, such as "5m". It is never NaN. */
-TIDE_CHECK_RESULT enum tide_err tide__sli_print_share(const struct tide__sli *sli,
+TIDE_CHECK_RESULT enum tide_err tide__sli_print_ratio(const struct tide__sli *sli,
                                                       const char *window, struct tide_arena *arena,
                                                       struct tide_buf *out);
 /* Appends how many events there were since a minute ago. Each event counts in one minute only.

@@ -20,7 +20,7 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
 static void check(struct tide_slice text)
 {
     const struct tide_label pair = {TIDE_SLICE("job"), TIDE_SLICE("node")};
-    const struct tide_span span = {1, 2};
+    const struct tide_bucket_span span = {1, 2};
     const double buckets[] = {0, 0};
     const struct tide_template_histogram histogram = {.text = TIDE_SLICE("{count:0, sum:0}"),
                                                       .value = {.positive_spans = &span,

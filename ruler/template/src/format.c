@@ -11,9 +11,9 @@
 #include <stdlib.h>
 
 /* Widths and precisions above this are errors, as in Go. */
-#define SIZE_MOST 1000000
+#define WIDTH_MAX 1000000
 /* No float64 has more significant digits. */
-#define DIGITS_MOST 800
+#define DIGITS_MAX 800
 
 /* One verb of a format with its flags. */
 struct verb {
@@ -238,7 +238,7 @@ static void float_digits(const struct verb *verb, double v, struct tide_buf *out
         tide_buf_add(out, text, tide_number_format_g(v, text));
     } else if (is_verb(verb, "vgG")) {
         tide_buf_printf(out, verb->sharp ? "%#.*g" : "%.*g",
-                        verb->sharp || precision < DIGITS_MOST ? precision : DIGITS_MOST, v);
+                        verb->sharp || precision < DIGITS_MAX ? precision : DIGITS_MAX, v);
     } else if (is_verb(verb, "eE")) {
         tide_buf_printf(out, verb->sharp ? "%#.*e" : "%.*e", precision, v);
     } else if (is_verb(verb, "fF")) {
@@ -374,7 +374,7 @@ static void format_typed(const struct verb *verb, const struct tide__value *v, s
         (void)tide__value_string(v, out);
 }
 
-static void begin_mistake(const struct verb *verb, struct tide_buf *out)
+static void begin_error(const struct verb *verb, struct tide_buf *out)
 {
     tide_buf_str(out, "%!");
     tide__rune_append(verb->rune, out);
@@ -385,7 +385,7 @@ static void format_value(const struct verb *verb, const struct tide__value *v, s
     if (verb->rune == 'T') {
         pad_word(verb, tide__value_type(v), out);
     } else if (!format_string_method(verb, v, out) && !format_kind(verb, v, out)) {
-        begin_mistake(verb, out);
+        begin_error(verb, out);
         tide_buf_byte(out, '(');
         format_typed(verb, v, out);
         tide_buf_byte(out, ')');
@@ -430,13 +430,13 @@ static bool take(struct printer *p, char c)
     return found;
 }
 
-/* Reads digits. Returns -1 if there are none, and more than SIZE_MOST for any larger number. */
+/* Reads digits. Returns -1 if there are none, and more than WIDTH_MAX for any larger number. */
 static int read_digits(struct printer *p)
 {
     int number = -1;
 
     for (; p->at < p->format.len && isdigit(p->format.ptr[p->at]); p->at++)
-        if (number <= SIZE_MOST)
+        if (number <= WIDTH_MAX)
             number = (number < 0 ? 0 : number) * 10 + (p->format.ptr[p->at] - '0');
     return number;
 }
@@ -472,8 +472,8 @@ static bool take_size(struct printer *p, int *out)
 {
     const struct tide__value *arg = p->next < p->count ? &p->args[p->next++] : NULL;
 
-    if (arg == NULL || arg->kind != TIDE__VALUE_INT || arg->u.integer < -SIZE_MOST ||
-        arg->u.integer > SIZE_MOST)
+    if (arg == NULL || arg->kind != TIDE__VALUE_INT || arg->u.integer < -WIDTH_MAX ||
+        arg->u.integer > WIDTH_MAX)
         return false;
     *out = (int)arg->u.integer;
     return true;
@@ -537,7 +537,7 @@ static void print_verb(struct printer *p)
     p->has_index = p->bad_index = false;
     read_flags(p, &verb);
     read_sizes(p, &verb);
-    if (verb.width > SIZE_MOST || verb.precision > SIZE_MOST)
+    if (verb.width > WIDTH_MAX || verb.precision > WIDTH_MAX)
         p->at = p->format.len;
     if (p->at == p->format.len) {
         tide_buf_str(p->out, "%!(NOVERB)");
@@ -552,7 +552,7 @@ static void print_verb(struct printer *p)
     if (verb.rune == '%') {
         tide_buf_byte(p->out, '%');
     } else if (p->bad_index || p->next >= p->count) {
-        begin_mistake(&verb, p->out);
+        begin_error(&verb, p->out);
         tide_buf_str(p->out, p->bad_index ? "(BADINDEX)" : "(MISSING)");
     } else {
         format_value(&verb, &p->args[p->next++], p->out);

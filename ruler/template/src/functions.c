@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 /* Seconds that fit into an int64 of nanoseconds, as Go has them. */
-#define SECONDS_MOST 9.2e9
+#define SECONDS_MAX 9.2e9
 /* Most maps of args in each other. */
 #define ARGS_DEPTH_MAX 20
 /* Steps that a query counts as, so that the deadline is checked after each. */
@@ -328,7 +328,7 @@ static enum tide_err call_to_time(struct tide__run *run, const struct tide__valu
     (void)count;
     if (err != TIDE_OK)
         return err;
-    if (!(fabs(v) < SECONDS_MOST))
+    if (!(fabs(v) < SECONDS_MAX))
         return tide__run_fail(run,
                               "%g cannot be represented as a nanoseconds timestamp since it "
                               "overflows int64",
@@ -368,7 +368,7 @@ static enum tide_err call_to_duration(struct tide__run *run, const struct tide__
     (void)count;
     if (err != TIDE_OK)
         return err;
-    if (!(fabs(v) < SECONDS_MOST))
+    if (!(fabs(v) < SECONDS_MAX))
         return tide__run_fail(run,
                               "%g cannot be represented as a duration since it overflows "
                               "int64",

@@ -105,12 +105,13 @@ static struct tide__value floats_value(const double *items, size_t count)
     return (struct tide__value){.kind = TIDE__VALUE_FLOATS, .u.floats = {items, count}};
 }
 
-static struct tide__value spans_value(const struct tide_span *items, size_t count)
+static struct tide__value spans_value(const struct tide_bucket_span *items, size_t count)
 {
     return (struct tide__value){.kind = TIDE__VALUE_SPANS, .u.spans = {items, count}};
 }
 
-static const char *span_field(const struct tide_span *span, size_t i, struct tide__value *out)
+static const char *span_field(const struct tide_bucket_span *span, size_t i,
+                              struct tide__value *out)
 {
     const struct field fields[] = {{"Offset", tide__int(TIDE__INT, span->offset)},
                                    {"Length", tide__int(TIDE__INT, span->length)},

@@ -27,7 +27,7 @@ static const struct tide_label pairs[] = {
 };
 static const struct tide_label a_pairs[] = {{TEXT("instance"), TEXT("b")}};
 static const struct tide_label b_pairs[] = {{TEXT("instance"), TEXT("a")}};
-static const struct tide_span spans[] = {{0, 1}, {2, 1}};
+static const struct tide_bucket_span spans[] = {{0, 1}, {2, 1}};
 static const double buckets[] = {3, 0};
 static const struct tide_template_histogram histogram = {.text =
                                                              TEXT("{count:3, sum:4.5, (0.5,1]:3}"),

@@ -104,8 +104,8 @@ static bool runs_here(const char *url)
 }
 
 /* Sets the defaults that depend on the kind of run. churn: NAN if not given. */
-static enum tide_err settle_fleet(struct run_options *o, double churn, int64_t lifetime_ms,
-                                  struct tide_diag *diag)
+static enum tide_err configure_fleet(struct run_options *o, double churn, int64_t lifetime_ms,
+                                     struct tide_diag *diag)
 {
     struct tide_fleet *fleet = &o->fleet;
 
@@ -149,7 +149,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--interval", OPTION_DURATION, &o->fleet.interval_ms},
         {"--step", OPTION_DURATION, &o->step_ms},
         {"--services", OPTION_COUNT, &o->fleet.service_count},
-        {"--churn", OPTION_SHARE, &churn},
+        {"--churn", OPTION_FRACTION, &churn},
         {"--lifetime", OPTION_DURATION, &lifetime_ms},
         {"--history", OPTION_DURATION, &o->history_ms},
         {"--like", OPTION_TEXT, &a->like},
@@ -191,7 +191,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         o->objectives.memory_bytes = memory;
     else if (o->is_here)
         o->objectives.memory_bytes = tide_memory_limit("") / 10 * 7;
-    return settle_fleet(o, churn, lifetime_ms, diag);
+    return configure_fleet(o, churn, lifetime_ms, diag);
 }
 
 /* ---- Recordings ---- */

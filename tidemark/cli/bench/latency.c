@@ -22,7 +22,7 @@ static double middle_of(uint32_t bucket)
     return ldexp(bucket - bits * parts + (bits > 0 ? 0.5 : 0), (int)bits);
 }
 
-void latencies_note(struct latencies *to, int64_t ns)
+void latencies_observe(struct latencies *to, int64_t ns)
 {
     uint32_t bucket = bucket_of(ns < 0 ? 0 : (uint64_t)ns / 1000);
 

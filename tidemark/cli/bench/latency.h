@@ -15,7 +15,7 @@ struct latencies {
     atomic_uint_least32_t counts[LATENCY_BUCKETS]; /* Relaxed: statistics, they order nothing. */
 };
 
-void latencies_note(struct latencies *to, int64_t ns);
+void latencies_observe(struct latencies *to, int64_t ns);
 /* Adds the counts of `from`, or removes those of an earlier copy. */
 void latencies_add(struct latencies *to, const struct latencies *from);
 void latencies_remove(struct latencies *to, const struct latencies *earlier);

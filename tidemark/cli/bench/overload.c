@@ -26,7 +26,7 @@ static enum tide_err find_capacity(struct run *run, double *out, struct tide_dia
 {
     struct load load = {.connections = run->options->connections,
                         .measure_ms = CAPACITY_MS,
-                        .flat_out = true,
+                        .unthrottled = true,
                         .endures = true};
     enum tide_err err;
     char text[32];

@@ -23,19 +23,19 @@ struct panel {
     bool is_rate;
 };
 
-struct asker {
-    struct panels *panels;
+struct query_worker {
+    struct query_load *query_load;
     struct api api;
     pthread_t thread;
 };
 
-struct panels {
+struct query_load {
     struct tide_fleet fleet;
     struct panel items[PANELS_MAX];
     size_t count;
     double per_second;
     int64_t start_ms; /* There are no samples before. */
-    struct asker askers[THREADS];
+    struct query_worker askers[THREADS];
     size_t started;
 
     pthread_mutex_t lock; /* Guards the fields below and fleet. Not held during I/O. */
@@ -72,7 +72,7 @@ static double share_of(const struct tide_fleet_target *target, struct tide_slice
     return (double)found / all;
 }
 
-static void add_panel(struct panels *p, const struct tide_fleet_target *target,
+static void add_panel(struct query_load *p, const struct tide_fleet_target *target,
                       const struct panel *panel, const char *metric)
 {
     double share = share_of(target, tide_slice_str(metric));
@@ -84,7 +84,7 @@ static void add_panel(struct panels *p, const struct tide_fleet_target *target,
 }
 
 /* Rules look at all services, dashboards mostly at one. */
-static void add_built_in(struct panels *p, const struct tide_fleet_target *target)
+static void add_built_in(struct query_load *p, const struct tide_fleet_target *target)
 {
     static const struct {
         struct panel panel;
@@ -120,7 +120,7 @@ static void add_built_in(struct panels *p, const struct tide_fleet_target *targe
 }
 
 /* Metrics from all over the recording, in turn for all services and as a graph of one. */
-static void add_recorded(struct panels *p, const struct tide_fleet_target *target)
+static void add_recorded(struct query_load *p, const struct tide_fleet_target *target)
 {
     for (uint32_t i = 0; i < PANELS_MAX; i++) {
         uint32_t k = (uint32_t)((uint64_t)i * target->fleet->shape_count / PANELS_MAX);
@@ -159,8 +159,8 @@ static void put_matchers(const char *query, const char *matchers, char *out, siz
     (void)snprintf(out, size, "%.*s%s%s", (int)(gap - query), query, matchers, gap + 2);
 }
 
-static void make_question(const struct panels *p, const struct tide_fleet *fleet, uint64_t turn,
-                          struct question *out)
+static void make_panel_query(const struct query_load *p, const struct tide_fleet *fleet,
+                             uint64_t turn, struct question *out)
 {
     const struct panel *panel = &p->items[turn % p->count];
     const double now_s = (double)tide_clock_wall_ms() / 1000;
@@ -192,7 +192,7 @@ static void make_question(const struct panels *p, const struct tide_fleet *fleet
     out->samples = series * fmax(1, window_s * 1000 / (double)fleet->interval_ms);
 }
 
-static bool next_question(struct panels *p, struct question *out)
+static bool next_panel_query(struct query_load *p, struct question *out)
 {
     struct tide_fleet fleet;
     uint64_t turn;
@@ -212,11 +212,11 @@ static bool next_question(struct panels *p, struct question *out)
     fleet = p->fleet;
     pthread_mutex_unlock(&p->lock);
     if (go_on)
-        make_question(p, &fleet, turn, out);
+        make_panel_query(p, &fleet, turn, out);
     return go_on;
 }
 
-static void ask(struct panels *p, struct api *api, const struct question *question)
+static void ask(struct query_load *p, struct api *api, const struct question *question)
 {
     struct tide_diag diag = {{0}};
     int64_t start_ns = tide_clock_mono_ns();
@@ -224,7 +224,7 @@ static void ask(struct panels *p, struct api *api, const struct question *questi
 
     if (err == TIDE_ERR_CANCELED)
         return;
-    latencies_note(&p->latencies, tide_clock_mono_ns() - start_ns);
+    latencies_observe(&p->latencies, tide_clock_mono_ns() - start_ns);
     pthread_mutex_lock(&p->lock);
     p->queries++;
     p->samples_read += question->samples;
@@ -238,18 +238,18 @@ static void ask(struct panels *p, struct api *api, const struct question *questi
 
 static void *work(void *context)
 {
-    struct asker *asker = context;
+    struct query_worker *query_worker = context;
     struct question question;
 
-    while (next_question(asker->panels, &question))
-        ask(asker->panels, &asker->api, &question);
+    while (next_panel_query(query_worker->query_load, &question))
+        ask(query_worker->query_load, &query_worker->api, &question);
     return NULL;
 }
 
-enum tide_err panels_new(const struct store *store, const struct tide_fleet *fleet,
-                         double per_second, struct panels **out, struct tide_diag *diag)
+enum tide_err query_load_new(const struct store *store, const struct tide_fleet *fleet,
+                             double per_second, struct query_load **out, struct tide_diag *diag)
 {
-    struct panels *p = tide_mem_new(sizeof(*p));
+    struct query_load *p = tide_mem_new(sizeof(*p));
     struct http_client_options client = store->reader;
     struct tide_fleet_target target;
     enum tide_err err = TIDE_OK;
@@ -269,22 +269,22 @@ enum tide_err panels_new(const struct store *store, const struct tide_fleet *fle
     else
         add_recorded(p, &target);
     for (size_t i = 0; err == TIDE_OK && p->count > 0 && i < THREADS; i++) {
-        struct asker *asker = &p->askers[i];
+        struct query_worker *query_worker = &p->askers[i];
 
-        asker->panels = p;
-        err = api_open(&client, store->query_prefix, &asker->api, diag);
-        if (err == TIDE_OK && pthread_create(&asker->thread, NULL, work, asker) != 0)
+        query_worker->query_load = p;
+        err = api_open(&client, store->query_prefix, &query_worker->api, diag);
+        if (err == TIDE_OK && pthread_create(&query_worker->thread, NULL, work, query_worker) != 0)
             err = TIDE_ERR_NO_MEMORY;
         p->started += err == TIDE_OK;
     }
     if (err == TIDE_OK)
         *out = p;
     else
-        panels_free(p);
+        query_load_free(p);
     return err;
 }
 
-void panels_free(struct panels *p)
+void query_load_free(struct query_load *p)
 {
     if (p == NULL)
         return;
@@ -302,14 +302,14 @@ void panels_free(struct panels *p)
     tide_mem_free(p);
 }
 
-void panels_set_fleet(struct panels *p, const struct tide_fleet *fleet)
+void query_load_set_fleet(struct query_load *p, const struct tide_fleet *fleet)
 {
     pthread_mutex_lock(&p->lock);
     p->fleet = *fleet;
     pthread_mutex_unlock(&p->lock);
 }
 
-void panels_stats(struct panels *p, struct panels_stats *out)
+void query_load_stats(struct query_load *p, struct query_load_stats *out)
 {
     memset(out, 0, sizeof(*out));
     latencies_add(&out->latencies, &p->latencies);
@@ -320,7 +320,7 @@ void panels_stats(struct panels *p, struct panels_stats *out)
     pthread_mutex_unlock(&p->lock);
 }
 
-void panels_stats_since(struct panels_stats *stats, const struct panels_stats *earlier)
+void query_load_stats_since(struct query_load_stats *stats, const struct query_load_stats *earlier)
 {
     stats->queries -= earlier->queries;
     stats->failures -= earlier->failures;
@@ -328,7 +328,7 @@ void panels_stats_since(struct panels_stats *stats, const struct panels_stats *e
     latencies_remove(&stats->latencies, &earlier->latencies);
 }
 
-void panels_failure(struct panels *p, char text[256])
+void query_load_failure(struct query_load *p, char text[256])
 {
     pthread_mutex_lock(&p->lock);
     memcpy(text, p->failure, sizeof(p->failure));

@@ -228,7 +228,7 @@ enum tide_err ramp(struct run *run, struct tide_diag *diag)
     print_head(run);
     while (err == TIDE_OK && kept && !atomic_load(run->interrupted) && series <= o->series_max) {
         struct load load = {.connections = o->connections,
-                            .settle_ms = run->fleet.interval_ms,
+                            .warmup_ms = run->fleet.interval_ms,
                             .measure_ms = o->step_ms};
 
         run->fleet.series_count = (uint32_t)series;

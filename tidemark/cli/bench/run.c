@@ -88,7 +88,7 @@ static void show_progress(const struct run *run, const struct load *load, const 
 /* The state at the beginning of a measurement. */
 struct before {
     struct sender_stats sent;
-    struct panels_stats asked;
+    struct query_load_stats asked;
     int64_t start_ns;
     double cpu_s;
     double machine_cpu_s;
@@ -99,7 +99,7 @@ static void look(const struct run *run, struct sender *sender, const struct befo
                  struct load *load)
 {
     sender_stats(sender, &load->sent);
-    panels_stats(run->panels, &load->asked);
+    query_load_stats(run->query_load, &load->asked);
     load->seconds = (double)(tide_clock_mono_ns() - before->start_ns) / 1e9;
     load->tool_cpu_s = cpu_s() - before->cpu_s;
     load->used = processes_sum(run->processes);
@@ -109,14 +109,14 @@ static void look(const struct run *run, struct sender *sender, const struct befo
         load->others_cpu_s = 0;
     load->lag_s = fmax(load->lag_s, current_lag_s(run, &load->sent));
     sender_stats_since(&load->sent, &before->sent);
-    panels_stats_since(&load->asked, &before->asked);
+    query_load_stats_since(&load->asked, &before->asked);
 }
 
 static void begin(const struct run *run, struct sender *sender, struct before *before)
 {
     processes_mark(run->processes);
     sender_stats(sender, &before->sent);
-    panels_stats(run->panels, &before->asked);
+    query_load_stats(run->query_load, &before->asked);
     before->start_ns = tide_clock_mono_ns();
     before->cpu_s = cpu_s();
     before->machine_cpu_s = machine_cpu_s();
@@ -156,17 +156,17 @@ static bool watch(const struct run *run, struct sender *sender, const struct bef
 enum tide_err run_load(struct run *run, struct load *load, struct tide_diag *diag)
 {
     const struct run_options *o = run->options;
-    const int64_t total_ms = load->settle_ms + load->measure_ms;
+    const int64_t total_ms = load->warmup_ms + load->measure_ms;
     const struct sender_options options = {
         .fleet = run->fleet,
         .scrape_count =
-            load->flat_out ? INT32_MAX : (uint32_t)(total_ms / run->fleet.interval_ms) + 2,
+            load->unthrottled ? INT32_MAX : (uint32_t)(total_ms / run->fleet.interval_ms) + 2,
         .scrapes_at_once = 1,
         .samples_per_request = o->samples_per_request,
         .connections = load->connections,
         .client = o->store.client,
         .path = o->store.write_path,
-        .on_time = !load->flat_out,
+        .on_time = !load->unthrottled,
         .retry_for_ms = 300000,
     };
     struct sender_stats all;
@@ -177,10 +177,10 @@ enum tide_err run_load(struct run *run, struct load *load, struct tide_diag *dia
 
     if (err != TIDE_OK)
         return err;
-    panels_set_fleet(run->panels, &run->fleet);
+    query_load_set_fleet(run->query_load, &run->fleet);
     sender_go(sender, tide_clock_wall_ms());
     begin(run, sender, &before);
-    if (load->settle_ms == 0 || watch(run, sender, &before, load->settle_ms, "settling", load)) {
+    if (load->warmup_ms == 0 || watch(run, sender, &before, load->warmup_ms, "settling", load)) {
         load->lag_s = 0;
         begin(run, sender, &before);
         (void)watch(run, sender, &before, load->measure_ms, "measuring", load);
@@ -192,7 +192,7 @@ enum tide_err run_load(struct run *run, struct load *load, struct tide_diag *dia
     sender_free(sender);
     run->samples += all.samples;
     run->counted += all.counted;
-    run->fleet.scrapes_before += load->flat_out ? FLAT_OUT_SCRAPES : options.scrape_count;
+    run->fleet.scrapes_before += load->unthrottled ? FLAT_OUT_SCRAPES : options.scrape_count;
     if (isatty(STDERR_FILENO))
         fputs("\r\033[K", stderr);
     return stopped;
@@ -327,10 +327,10 @@ static enum tide_err run_live(struct run *run, struct tide_diag *diag)
     enum tide_err err = probe_new(&o->store, o->fleet.seed, &run->probe, diag);
 
     if (err == TIDE_OK)
-        err = panels_new(&o->store, &run->fleet, o->queries_per_second, &run->panels, diag);
+        err = query_load_new(&o->store, &run->fleet, o->queries_per_second, &run->query_load, diag);
     if (err == TIDE_OK)
         err = o->overload_ms > 0 ? overload(run, diag) : ramp(run, diag);
-    panels_free(run->panels);
+    query_load_free(run->query_load);
     probe_free(run->probe);
     return err;
 }

@@ -41,7 +41,7 @@ struct run {
     struct tide_fleet fleet;
     struct processes *processes;
     struct probe *probe;
-    struct panels *panels;
+    struct query_load *query_load;
     json_t *profile;
     int64_t start_ms;
     uint64_t samples; /* Acknowledged in the whole run, */
@@ -51,14 +51,14 @@ struct run {
 /* A load, and what was measured under it. */
 struct load {
     uint32_t connections;
-    int64_t settle_ms;  /* Goes before the measurement. */
+    int64_t warmup_ms;  /* Goes before the measurement. */
     int64_t measure_ms; /* It ends earlier if the lag or the memory is over its limit. */
-    bool flat_out;      /* Scrapes are sent as fast as they go, and not at their times. */
+    bool unthrottled;   /* Scrapes are sent as fast as they go, and not at their times. */
     bool endures;       /* Limits do not end it. */
 
     double seconds;
     struct sender_stats sent;
-    struct panels_stats asked;
+    struct query_load_stats asked;
     double lag_s;
     double tool_cpu_s;
     double others_cpu_s; /* Used by other programs on this machine. 0 if the store is elsewhere. */

@@ -227,7 +227,7 @@ static void send_body(struct worker *w, const struct batch *b)
             ADD(w->samples, samples);
             ADD(w->counted, (uint64_t)b->counted * b->each);
             ADD(w->bytes, b->body.len);
-            latencies_note(&w->latencies, end_ns - start_ns);
+            latencies_observe(&w->latencies, end_ns - start_ns);
             return;
         }
         if (err == TIDE_ERR_CANCELED) /* Whether the server has it is unknown. */

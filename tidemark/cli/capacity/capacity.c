@@ -114,7 +114,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--series", OPTION_COUNT, &a->series},
         {"--interval", OPTION_DURATION, &a->interval_ms},
         {"--retention", OPTION_TEXT, &retention},
-        {"--churn", OPTION_SHARE, &a->churn},
+        {"--churn", OPTION_FRACTION, &a->churn},
         {"--lifetime", OPTION_DURATION, &a->lifetime_ms},
         {"--long-range", OPTION_DURATION, &a->long_range_ms},
         {"--long-series", OPTION_COUNT, &a->long_series},
@@ -206,7 +206,7 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     load->replicas = a->replicas;
     load->zones = a->zones;
     if (a->from.count > 0)
-        err = running_read(&a->from, &a->client, a->watch_ms, asked, running, diag);
+        err = live_usage_read(&a->from, &a->client, a->watch_ms, asked, running, diag);
     if (isnan(load->samples_read))
         load->samples_read = 1000 * 3600 / load->interval_s;
     return err == TIDE_OK ? find_history(a, asked, diag) : err;

@@ -83,10 +83,10 @@ struct running {
  *
  * Errors, with diag: a server does not answer; TIDE_ERR_UNSUPPORTED, it is none of these;
  * TIDE_ERR_NOT_FOUND, they get no samples. */
-TIDE_CHECK_RESULT enum tide_err running_read(const struct option_texts *urls,
-                                             const struct http_client_options *client,
-                                             int64_t watch_ms, struct asked *asked,
-                                             struct running *out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err live_usage_read(const struct option_texts *urls,
+                                                const struct http_client_options *client,
+                                                int64_t watch_ms, struct asked *asked,
+                                                struct running *out, struct tide_diag *diag);
 
 /* ---- print.c ---- */
 

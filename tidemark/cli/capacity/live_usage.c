@@ -20,8 +20,8 @@ struct kind {
 
 static const struct kind kinds[] = {
     {"Tidemark", "tide_build_info", "tide_head_series",
-     "tide_distributor_samples_total{outcome=\"stored\"", "tide_querier_query_seconds_count",
-     "tide_querier_samples_read_total"},
+     "tide_distributor_samples_total{outcome=\"stored\"",
+     "tide_querier_query_duration_seconds_count", "tide_querier_samples_read_total"},
     {"Mimir", "mimir_build_info", NULL, NULL, NULL, NULL},
     {"Mimir", "cortex_build_info", NULL, NULL, NULL, NULL},
     {"Prometheus", "prometheus_build_info", "prometheus_tsdb_head_series",
@@ -253,8 +253,8 @@ static enum tide_err open_server(struct server *server, const char *url,
 }
 
 /* Looks at a server for the second time. */
-static enum tide_err close_look(struct server *server, struct sums *sums, struct running *running,
-                                struct tide_diag *diag)
+static enum tide_err close_sample(struct server *server, struct sums *sums, struct running *running,
+                                  struct tide_diag *diag)
 {
     const double series = sums->series;
     double full_s;
@@ -318,9 +318,9 @@ static enum tide_err settle(const struct sums *sums, struct asked *asked, struct
     return TIDE_OK;
 }
 
-enum tide_err running_read(const struct option_texts *urls,
-                           const struct http_client_options *client, int64_t watch_ms,
-                           struct asked *asked, struct running *out, struct tide_diag *diag)
+enum tide_err live_usage_read(const struct option_texts *urls,
+                              const struct http_client_options *client, int64_t watch_ms,
+                              struct asked *asked, struct running *out, struct tide_diag *diag)
 {
     struct server servers[OPTION_TEXTS_MAX] = {{.kind = NULL}};
     struct sums sums = {.series = 0};
@@ -332,7 +332,7 @@ enum tide_err running_read(const struct option_texts *urls,
     if (err == TIDE_OK)
         wait_ms(watch_ms);
     for (size_t i = 0; i < urls->count && err == TIDE_OK; i++)
-        err = close_look(&servers[i], &sums, out, diag);
+        err = close_sample(&servers[i], &sums, out, diag);
     if (err == TIDE_OK)
         err = settle(&sums, asked, diag);
     for (size_t i = 0; i < urls->count; i++)

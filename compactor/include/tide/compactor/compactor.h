@@ -33,8 +33,8 @@ struct tide_compactor_options {
     uint64_t memory_bytes_max;
     /* Returns whether to merge only what is asked for, because others merge the rest. The answer
      * may change. NULL means no. Threads: called from any thread. */
-    bool (*rests)(void *rests_context);
-    void *rests_context;
+    bool (*on_demand)(void *on_demand_context);
+    void *on_demand_context;
     /* Returns whether to downsample completed fortnights to rows of 5 minutes and of 1 hour. The
      * answer may change. NULL means no. Threads: called from any thread. */
     bool (*downsamples)(void *context);
@@ -63,9 +63,9 @@ void tide_compactor_free(struct tide_compactor *compactor);
  * deadline_mono_ms  A time of tide_clock_mono_ms().
  * Errors, with a message in diag: TIDE_ERR_TIMEOUT; TIDE_ERR_CANCELED; the error of a merge that
  * failed, after all others are done. Threads: safe to call from any thread. */
-TIDE_CHECK_RESULT enum tide_err tide_compactor_run_all(struct tide_compactor *compactor,
-                                                       int64_t deadline_mono_ms,
-                                                       struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_compactor_compact_all(struct tide_compactor *compactor,
+                                                           int64_t deadline_mono_ms,
+                                                           struct tide_diag *diag);
 
 /* Merges everything in one shard in the same way, without waiting.
  * index  0 begins: it is set to the index up to which blocks and deletions are included (see
@@ -100,7 +100,7 @@ struct tide_compactor_failure {
 };
 
 struct tide_compactor_status {
-    bool rests; /* It merges only what is asked for. */
+    bool on_demand; /* It merges only what is asked for. */
     struct tide_compactor_merge running[TIDE_COMPACTOR_THREADS_MAX];
     size_t running_count;
     /* Merges that are due in the shards of this process, as of the last check. Running merges are

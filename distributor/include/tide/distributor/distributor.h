@@ -22,7 +22,8 @@ struct tide_distributor_options {
     struct tide_write_limits limits;
     struct tide_limits *tenant_limits; /* Where tenants have others. Borrowed. NULL: nowhere. */
     struct tide_usage *usage;          /* Gets what tenants use of their limits. Borrowed. */
-    struct tide_sieve *sieve;          /* Relabelling rules, or NULL. Copied as a reference. */
+    struct tide_tenant_relabel
+        *tenant_relabel; /* Relabelling rules, or NULL. Copied as a reference. */
     uint32_t
         cache_series_max; /* Most series whose references are cached. Each takes about 32 bytes. */
     /* Limit for the bodies of all requests that are not answered yet, as they were received. When
@@ -44,7 +45,8 @@ TIDE_CHECK_RESULT enum tide_err tide_distributor_new(const struct tide_distribut
 void tide_distributor_limits_set(struct tide_distributor *distributor,
                                  const struct tide_write_limits *limits);
 /* Does the same for relabelling rules. sieve may be NULL. */
-void tide_distributor_sieve_set(struct tide_distributor *distributor, struct tide_sieve *sieve);
+void tide_distributor_relabel_set(struct tide_distributor *distributor,
+                                  struct tide_tenant_relabel *tenant_relabel);
 /* Frees the distributor. The HTTP server must have stopped, and the sink must have answered all
  * pushes. */
 void tide_distributor_free(struct tide_distributor *distributor);
@@ -70,8 +72,8 @@ void tide_distributor_influx(void *context, struct tide_http_exchange *x);
 
 /* Writes an array with what each sender of a tenant has sent, as docs/api.md describes it. Senders
  * are forgotten if there are too many. Threads: any. */
-void tide_distributor_senders_show(struct tide_distributor *distributor, struct tide_slice tenant,
-                                   struct tide_json *json);
+void tide_distributor_senders_write_json(struct tide_distributor *distributor,
+                                         struct tide_slice tenant, struct tide_json *json);
 
 /* Gets the tenant from the header X-Scope-OrgID, or "anonymous" if the request does not have it.
  * Errors: those of tide_tenant_check(). */

@@ -19,11 +19,11 @@ struct tide_retention {
     int64_t time_ms;    /* Older samples are refused and dropped. 0: kept for ever. */
     uint64_t bytes_max; /* Size limit for all its blocks. 0: none. Each shard has an equal share and
                            deletes its oldest blocks first, but keeps the newest. */
-    /* How long downsampled rows of each length in tide_row_lengths_ms are kept. 0: as long as
-     * samples; TIDE_ROWS_FOR_EVER. */
-    int64_t rows_ms[TIDE_ROW_LENGTHS];
+    /* How long downsampled rows of each length in tide_resolutions_ms are kept. 0: as long as
+     * samples; TIDE_RETENTION_FOREVER. */
+    int64_t rows_ms[TIDE_RESOLUTIONS];
 };
-#define TIDE_ROWS_FOR_EVER INT64_MAX
+#define TIDE_RETENTION_FOREVER INT64_MAX
 /* Series that are kept for a shorter time than the rest of their tenant. */
 struct tide_selector_retention {
     const struct tide_matcher *matchers; /* A series has to satisfy all of them. */
@@ -52,11 +52,11 @@ struct tide_block_file {
     uint64_t bytes;
 };
 /* Most blocks that one question is about. */
-#define TIDE_BLOCKS_HELD_MAX 1000u
+#define TIDE_BLOCKS_STATUS_MAX 1000u
 /* How a replica stands to such a block. */
-enum tide_block_claim {
-    TIDE_BLOCK_LACKING, /* Its shard has the block, and its node lacks it. */
-    TIDE_BLOCK_HELD,    /* Its node has a file of this name and size. */
+enum tide_block_presence {
+    TIDE_BLOCK_MISSING, /* Its shard has the block, and its node lacks it. */
+    TIDE_BLOCK_PRESENT, /* Its node has a file of this name and size. */
     TIDE_BLOCK_UNLISTED /* Neither. */
 };
 
@@ -73,10 +73,10 @@ struct tide_ingester_cluster {
     /* The blocks on this node's own disk, which are its part of the store "cluster" (`objects` is
      * the store of the whole cluster). Borrowed. NULL: this node keeps none. */
     struct tide_objects *own_blocks;
-    /* Calls tide_ingester_blocks_held() on a node, which may be this one. Blocks. */
-    enum tide_err (*blocks_held)(void *context, uint32_t node, uint32_t shard,
-                                 const struct tide_block_file *files, size_t count,
-                                 enum tide_block_claim *claims, struct tide_diag *diag);
+    /* Calls tide_ingester_blocks_status() on a node, which may be this one. Blocks. */
+    enum tide_err (*blocks_status)(void *context, uint32_t node, uint32_t shard,
+                                   const struct tide_block_file *files, size_t count,
+                                   enum tide_block_presence *claims, struct tide_diag *diag);
     /* Gets what the wall clock of a node shows now, also for this node. Returns false if it is not
      * known. Threads: any. */
     bool (*clock_of)(void *context, uint32_t node, int64_t *clock_ms);
@@ -86,8 +86,8 @@ struct tide_ingester_cluster {
                                 struct tide_diag *diag);
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
     uint32_t (*leader)(void *context, uint32_t shard);
-    /* Calls tide_ingester_quotas() on a node, which may be this one, or if `more` is set
-     * tide_ingester_quotas_more(). Blocks. */
+    /* Calls tide_ingester_quotas_update() on a node, which may be this one, or if `more` is set
+     * tide_ingester_quotas_demand(). Blocks. */
     enum tide_err (*quotas)(void *context, uint32_t node, bool more,
                             const struct tide_quotas *request, struct tide_arena *arena,
                             struct tide_quotas *answer, struct tide_diag *diag);
@@ -124,7 +124,7 @@ struct tide_ingester_options {
     uint32_t exemplars_max;          /* Limit for each tenant, divided among the shards. */
     struct tide_objects *objects;    /* The store of blocks, borrowed; the same for all nodes of a
                                         cluster. NULL: all samples stay in memory. */
-    int64_t archive_after_ms; /* Samples older than this go into blocks once the two hours that they
+    int64_t flush_delay_ms; /* Samples older than this go into blocks once the two hours that they
                                  belong to are over. */
     uint64_t copy_bytes_per_s; /* Limit for copying blocks from other nodes, and for reading
                                        those of this node to find damage. 0: 32 MiB. */
@@ -151,8 +151,8 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_op
  * previous retention applies for another hour. Threads: any. Errors: TIDE_ERR_NO_MEMORY: nothing
  * changes. */
 TIDE_CHECK_RESULT enum tide_err
-tide_ingester_rules_set(struct tide_ingester *ingester,
-                        const struct tide_ingester_options *options);
+tide_ingester_settings_set(struct tide_ingester *ingester,
+                           const struct tide_ingester_options *options);
 /* Takes a checkpoint of each shard, so that the next start has nothing to replay, and closes. All
  * pushes must have been answered, and all sets of the source freed. */
 void tide_ingester_close(struct tide_ingester *ingester);
@@ -170,11 +170,11 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_store_mark(const struct tide_inges
 const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester);
 const struct tide_source *tide_ingester_source(const struct tide_ingester *ingester);
 /* Passes the votes of all replicas on this node to sink, with the number of the shard as group. */
-void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_vote_sink sink);
+void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink);
 /* Returns TIDE_OK if writes are accepted, else the reason why they are refused. Cheap. */
 enum tide_err tide_ingester_health(const struct tide_ingester *ingester);
 /* Returns how many shards have stopped, because their logs need a newer version of Tidemark. */
-uint32_t tide_ingester_stopped(struct tide_ingester *ingester);
+uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester);
 /* Takes a checkpoint of every shard, and waits until all are taken. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint(struct tide_ingester *ingester,
                                                          struct tide_diag *diag);
@@ -182,8 +182,8 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint(struct tide_ingester *i
 /* Moves all samples that a shard has in memory into blocks, and waits for it. Errors:
  * TIDE_ERR_NOT_LEADER: another node leads the shard; TIDE_ERR_UNSUPPORTED: there is no store of
  * blocks; errors of the store and of the log. */
-TIDE_CHECK_RESULT enum tide_err tide_ingester_archive(struct tide_ingester *ingester,
-                                                      uint32_t shard, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t shard,
+                                                    struct tide_diag *diag);
 /* Deletes samples that a shard has now. No query sees them once this returns; merges erase those in
  * blocks later. Errors with diag: TIDE_ERR_NOT_LEADER; TIDE_ERR_LIMIT: too many deletions wait for
  * a merge; errors of the log. */
@@ -205,11 +205,11 @@ void tide_ingester_map_set(struct tide_ingester *ingester, const struct tide_clu
 /* Transfers the leadership of each shard to another replica, and waits for that for at most
  * timeout_ms. A shard without another replica that could lead keeps its leader. For a node that is
  * about to stop. */
-void tide_ingester_hand_over(struct tide_ingester *ingester, int64_t timeout_ms);
+void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t timeout_ms);
 /* Fills an initialised report (message Report of proto/cluster.proto) with memory of arena. If the
- * caller has set `number`, `shards_as` may be the number of the last such report. It stays if no
- * shard has changed since then, and the shards are left out; otherwise it becomes 0. Errors:
- * TIDE_ERR_NO_MEMORY. Threads: any; one at a time if `number` is set. */
+ * caller has set `number`, `shards_unchanged_since` may be the number of the last such report. It
+ * stays if no shard has changed since then, and the shards are left out; otherwise it becomes 0.
+ * Errors: TIDE_ERR_NO_MEMORY. Threads: any; one at a time if `number` is set. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_report(struct tide_ingester *ingester,
                                                      struct tide_arena *arena,
                                                      struct Cluster__Report *out);
@@ -221,17 +221,17 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint_file(struct tide_ingest
 /* Tells for each of these blocks whether the replica of the shard on this node needs or has it.
  * Errors with diag: TIDE_ERR_UNAVAILABLE, there is no replica here, or it is not up to date. */
 TIDE_CHECK_RESULT enum tide_err
-tide_ingester_blocks_held(struct tide_ingester *ingester, uint32_t shard,
-                          const struct tide_block_file *files, size_t count,
-                          enum tide_block_claim *claims, struct tide_diag *diag);
+tide_ingester_blocks_status(struct tide_ingester *ingester, uint32_t shard,
+                            const struct tide_block_file *files, size_t count,
+                            enum tide_block_presence *claims, struct tide_diag *diag);
 /* Tells that a reader has found this block of the node damaged. It is checked at once, and copied
  * again from another node if that is true. Threads: any. */
-void tide_ingester_block_doubt(struct tide_ingester *ingester, const char *name);
+void tide_ingester_block_suspect(struct tide_ingester *ingester, const char *name);
 /* Puts a mark into the log of a shard that this node leads. Each replica then computes the digest
  * of its whole state at that index, logs it, and keeps it for tide_ingester_digest(). For tests and
  * operators: it reads all samples in memory. */
-TIDE_CHECK_RESULT enum tide_err tide_ingester_digest_mark(struct tide_ingester *ingester,
-                                                          uint32_t shard, uint64_t *index);
+TIDE_CHECK_RESULT enum tide_err tide_ingester_digest_request(struct tide_ingester *ingester,
+                                                             uint32_t shard, uint64_t *index);
 /* Gets the last digest of a shard and its index in the log. TIDE_ERR_NOT_FOUND: there is none. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_digest(struct tide_ingester *ingester, uint32_t shard,
                                                      uint64_t *index, struct tide_hash128 *digest);

@@ -17,12 +17,14 @@ struct tide_quotas {
 /* Takes or gives quotas in the shards of request that this node leads, and waits for it. answer
  * gets what these shards have then, in memory of arena; others are left out. Errors with diag:
  * TIDE_ERR_NO_MEMORY; those of the log. */
-TIDE_CHECK_RESULT enum tide_err
-tide_ingester_quotas(struct tide_ingester *ingester, const struct tide_quotas *request,
-                     struct tide_arena *arena, struct tide_quotas *answer, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_ingester_quotas_update(struct tide_ingester *ingester,
+                                                            const struct tide_quotas *request,
+                                                            struct tide_arena *arena,
+                                                            struct tide_quotas *answer,
+                                                            struct tide_diag *diag);
 /* Notes that shards need more than their quotas. Only for the node that leads shard 0. Errors:
  * TIDE_ERR_NOT_LEADER, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_ingester_quotas_more(struct tide_ingester *ingester,
-                                                          const struct tide_quotas *request);
+TIDE_CHECK_RESULT enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
+                                                            const struct tide_quotas *request);
 
 #endif

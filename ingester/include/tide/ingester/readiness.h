@@ -6,7 +6,7 @@
 
 #include "tide/ingester/ingester.h"
 
-struct tide_ingester_gate {
+struct tide_ingester_readiness {
     _Atomic(struct tide_ingester *) ingester; /* NULL: the gate is closed. */
     enum tide_err (*admit)(struct tide_diag *diag);
     struct tide_push_sink sink; /* Both pass calls on to the ingester. */
@@ -15,12 +15,13 @@ struct tide_ingester_gate {
 
 /* Makes a closed gate. admit is asked before each push; any other answer than TIDE_OK refuses it
  * with TIDE_ERR_UNAVAILABLE. It may be NULL. */
-void tide_ingester_gate_init(struct tide_ingester_gate *gate,
-                             enum tide_err (*admit)(struct tide_diag *diag));
+void tide_ingester_readiness_init(struct tide_ingester_readiness *gate,
+                                  enum tide_err (*admit)(struct tide_diag *diag));
 /* Lets pushes and reads through to ingester, which must live until all users of the gate are gone.
  * NULL closes the gate again. */
-void tide_ingester_gate_open(struct tide_ingester_gate *gate, struct tide_ingester *ingester);
+void tide_ingester_readiness_set(struct tide_ingester_readiness *gate,
+                                 struct tide_ingester *ingester);
 /* Returns the ingester, or NULL while the gate is closed. */
-struct tide_ingester *tide_ingester_gate_inside(const struct tide_ingester_gate *gate);
+struct tide_ingester *tide_ingester_readiness_get(const struct tide_ingester_readiness *gate);
 
 #endif

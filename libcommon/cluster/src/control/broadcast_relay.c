@@ -9,7 +9,7 @@
 #define GATHER_MS 1000
 /* Limit for all answers to a question together. */
 #define BYTES_MAX ((size_t)8 << 20)
-#define QUESTIONS_MAX 8u
+#define REQUESTS_MAX 8u
 
 struct asked {
     uint64_t process;
@@ -99,7 +99,7 @@ static struct tide__gather *take_locked(struct tide_control *control, uint64_t q
     if (asked == NULL) /* The answer is too late. */
         return NULL;
     asked->is_waiting = false;
-    if (text.len <= TIDE_CLUSTER_ANSWER_BYTES_MAX && text.len <= BYTES_MAX - gather->bytes) {
+    if (text.len <= TIDE_CLUSTER_RESPONSE_BYTES_MAX && text.len <= BYTES_MAX - gather->bytes) {
         asked->text = tide_arena_copy(gather->arena, text);
         asked->has_answered = text.len == 0 || asked->text.ptr != NULL;
         gather->bytes += text.len;
@@ -136,7 +136,7 @@ static void handle_answer(void *context, struct tide_rpc_call *call, struct tide
 }
 
 /* Sends the question to all processes that watch this node. */
-static void pass_on_locked(struct tide_control *control, struct tide__gather *gather)
+static void forward_locked(struct tide_control *control, struct tide__gather *gather)
 {
     Cluster__News news;
 
@@ -159,14 +159,14 @@ static void begin(struct tide_control *control, struct tide__gather *gather)
 
     asks_itself = add(gather, &own, true);
     if (asks_itself) {
-        tide__question_answer(control->view, &question, &text);
+        tide__broadcast_respond(control->view, &question, &text);
         if (tide_buf_ok(&text) != TIDE_OK)
             tide_buf_deinit(&text);
     }
     pthread_mutex_lock(&control->watch_lock);
     ended = control->watching_ended;
     if (!ended) {
-        pass_on_locked(control, gather);
+        forward_locked(control, gather);
         gather->next = control->gathers;
         control->gathers = gather;
         tide_worker_wake(control->gatherer);
@@ -283,7 +283,7 @@ enum tide_err tide__gather_register(struct tide_control *control, struct tide_rp
     const struct tide_rpc_unary gather = {.method = TIDE__CLUSTER_GATHER,
                                           .handle = handle_gather,
                                           .context = control,
-                                          .in_flight_max = QUESTIONS_MAX};
+                                          .in_flight_max = REQUESTS_MAX};
     const struct tide_rpc_unary answer = {
         .method = TIDE__CLUSTER_ANSWER, .handle = handle_answer, .context = control};
     enum tide_err err = tide_worker_new(turn, control, 1, &control->gatherer);

@@ -45,139 +45,140 @@ static enum tide_err set_state(struct tide_cluster_map *map, uint32_t id, enum t
 }
 
 static enum tide_err decommission(struct tide_cluster_map *map,
-                                  const struct tide_cluster_order *order, tide__order_ask ask,
-                                  void *context, bool *changed, struct tide_diag *diag)
+                                  const struct tide_cluster_command *command,
+                                  tide__node_liveness_fn ask, void *context, bool *changed,
+                                  struct tide_diag *diag)
 {
-    struct tide_cluster_node *node = node_in(map, order->node);
+    struct tide_cluster_node *node = node_in(map, command->node);
 
     if (node == NULL)
-        return unknown_node(order->node, diag);
+        return unknown_node(command->node, diag);
     if (node->state == TIDE_NODE_REMOVED)
         return TIDE_OK;
     if (node->state != TIDE_NODE_DRAINED) {
-        if (!order->force)
+        if (!command->force)
             return tide_diag_err(
                 diag, TIDE_ERR_INVALID,
                 "node %u still has replicas, or blocks that other nodes need: drain it first, or "
                 "decommission it by force if it is lost",
-                order->node);
-        if (ask(context, order->node).alive)
+                command->node);
+        if (ask(context, command->node).alive)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "node %u is alive: drain it first",
-                                 order->node);
+                                 command->node);
     }
     node->state = TIDE_NODE_REMOVED;
     *changed = true;
     return TIDE_OK;
 }
 
-static enum tide_err move(struct tide_cluster_map *map, const struct tide_cluster_order *order,
+static enum tide_err move(struct tide_cluster_map *map, const struct tide_cluster_command *command,
                           bool *changed, struct tide_diag *diag)
 {
-    const struct tide_cluster_node *to = tide_cluster_map_node(map, order->to_node);
+    const struct tide_cluster_node *to = tide_cluster_map_node(map, command->to_node);
     struct tide_cluster_shard *shard;
     struct tide_cluster_replica *from = NULL;
 
-    if (order->shard >= map->shard_count)
-        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", order->shard);
+    if (command->shard >= map->shard_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", command->shard);
     if (to == NULL)
-        return unknown_node(order->to_node, diag);
-    shard = &map->shards[order->shard];
+        return unknown_node(command->to_node, diag);
+    shard = &map->shards[command->shard];
     for (uint32_t i = 0; i < shard->replica_count; i++)
-        if (TIDE_RAFT_NODE_OF(shard->replicas[i].id) == order->node &&
+        if (TIDE_RAFT_NODE_OF(shard->replicas[i].id) == command->node &&
             shard->replicas[i].state != TIDE_REPLICA_LEAVING)
             from = &shard->replicas[i];
-    if (tide_cluster_shard_on(shard, order->to_node) != NULL) {
+    if (tide_cluster_shard_replica_on(shard, command->to_node) != NULL) {
         /* The same order came twice. */
         if (from == NULL || from->replaced)
             return TIDE_OK;
         return tide_diag_err(diag, TIDE_ERR_INVALID, "shard %u has a replica on node %u already",
-                             order->shard, order->to_node);
+                             command->shard, command->to_node);
     }
     if (from == NULL)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "shard %u has no replica on node %u",
-                             order->shard, order->node);
+                             command->shard, command->node);
     for (uint32_t i = 0; i < shard->replica_count; i++)
         if (!is_voter(&shard->replicas[i]) || shard->replicas[i].replaced)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
-                                 "another replica of shard %u is being moved", order->shard);
+                                 "another replica of shard %u is being moved", command->shard);
     if (to->state != TIDE_NODE_ACTIVE)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "node %u is not active", order->to_node);
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "node %u is not active", command->to_node);
     if (shard->replica_count == TIDE_CLUSTER_REPLICAS_MAX || map->next_replica == UINT32_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "shard %u has too many replicas",
-                             order->shard);
+                             command->shard);
     from->replaced = true;
-    shard->replicas[shard->replica_count++] =
-        (struct tide_cluster_replica){.id = TIDE_RAFT_REPLICA(order->to_node, map->next_replica++),
-                                      .state = TIDE_REPLICA_JOINING};
+    shard->replicas[shard->replica_count++] = (struct tide_cluster_replica){
+        .id = TIDE_RAFT_REPLICA(command->to_node, map->next_replica++),
+        .state = TIDE_REPLICA_JOINING};
     *changed = true;
     return TIDE_OK;
 }
 
-static enum tide_err lead(struct tide_cluster_map *map, const struct tide_cluster_order *order,
+static enum tide_err lead(struct tide_cluster_map *map, const struct tide_cluster_command *command,
                           bool *changed, struct tide_diag *diag)
 {
-    const struct tide_cluster_node *node = tide_cluster_map_node(map, order->node);
+    const struct tide_cluster_node *node = tide_cluster_map_node(map, command->node);
     const struct tide_cluster_replica *replica;
 
-    if (order->shard >= map->shard_count)
-        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", order->shard);
+    if (command->shard >= map->shard_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", command->shard);
     if (node == NULL)
-        return unknown_node(order->node, diag);
-    replica = tide_cluster_shard_on(&map->shards[order->shard], order->node);
+        return unknown_node(command->node, diag);
+    replica = tide_cluster_shard_replica_on(&map->shards[command->shard], command->node);
     if (replica == NULL || !is_voter(replica) || replica->replaced ||
         node->state != TIDE_NODE_ACTIVE)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "node %u has no replica of shard %u that could lead", order->node,
-                             order->shard);
-    *changed = map->shards[order->shard].preferred != order->node;
-    map->shards[order->shard].preferred = order->node;
+                             "node %u has no replica of shard %u that could lead", command->node,
+                             command->shard);
+    *changed = map->shards[command->shard].preferred != command->node;
+    map->shards[command->shard].preferred = command->node;
     return TIDE_OK;
 }
 
 /* Sets the mark of the store of blocks. The first one counts, and later ones change nothing. */
-static enum tide_err mark(struct tide_cluster_map *map, const struct tide_cluster_order *order,
+static enum tide_err mark(struct tide_cluster_map *map, const struct tide_cluster_command *command,
                           bool *changed, struct tide_diag *diag)
 {
-    if (order->mark == 0)
+    if (command->mark == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the mark of a store must not be 0");
     if (map->store_mark != 0)
         return TIDE_OK;
-    map->store_mark = order->mark;
+    map->store_mark = command->mark;
     *changed = true;
     return TIDE_OK;
 }
 
 enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
-                                   const struct tide_cluster_order *order, tide__settle settle,
-                                   void *context, struct tide_cluster_map **out,
-                                   struct tide_diag *diag)
+                                   const struct tide_cluster_command *command,
+                                   tide__settings_validator validate_settings, void *context,
+                                   struct tide_cluster_map **out, struct tide_diag *diag)
 {
     struct tide_cluster_map *next = NULL;
     enum tide_err err;
 
-    if (order->replication >= TIDE_CLUSTER_REPLICAS_MAX ||
-        (order->replication > 0 && order->replication % 2 == 0))
+    if (command->replication >= TIDE_CLUSTER_REPLICAS_MAX ||
+        (command->replication > 0 && command->replication % 2 == 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "replication must be 1, 3, 5 or 7");
     err = tide_cluster_map_copy(map, &next);
     if (err != TIDE_OK)
         return err;
     next->settings.len = 0;
-    tide_settings_merge(tide_buf_view(&map->settings), order->settings, &next->settings);
-    next->replication = order->replication > 0 ? order->replication : map->replication;
+    tide_settings_merge(tide_buf_view(&map->settings), command->settings, &next->settings);
+    next->replication = command->replication > 0 ? command->replication : map->replication;
     next->version++;
-    if (order->force) {
-        next->store_mark = next->former_mark = 0;
-        next->former_store.len = 0;
+    if (command->force) {
+        next->store_mark = next->previous_store_mark = 0;
+        next->previous_store.len = 0;
     }
     err = tide_buf_ok(&next->settings);
-    if (err == TIDE_OK && settle != NULL)
-        err = settle(context, map, order, next, diag);
-    if (err == TIDE_OK && !tide_settings_sound(tide_buf_view(&next->settings)))
+    if (err == TIDE_OK && validate_settings != NULL)
+        err = validate_settings(context, map, command, next, diag);
+    if (err == TIDE_OK && !tide_settings_valid(tide_buf_view(&next->settings)))
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "the settings take more than %zu KiB",
                             TIDE_SETTINGS_BYTES_MAX >> 10);
     if (err != TIDE_OK ||
         (next->replication == map->replication && next->store_mark == map->store_mark &&
-         next->former_mark == map->former_mark &&
+         next->previous_store_mark == map->previous_store_mark &&
          tide_slice_eq(tide_buf_view(&next->settings), tide_buf_view(&map->settings)))) {
         tide_cluster_map_free(next);
         next = NULL;
@@ -187,10 +188,10 @@ enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
     return err;
 }
 
-enum tide_err tide__order_apply(const struct tide_cluster_map *map,
-                                const struct tide_cluster_order *order, tide__order_ask ask,
-                                void *context, struct tide_cluster_map **out,
-                                struct tide_diag *diag)
+enum tide_err tide__command_apply(const struct tide_cluster_map *map,
+                                  const struct tide_cluster_command *command,
+                                  tide__node_liveness_fn ask, void *context,
+                                  struct tide_cluster_map **out, struct tide_diag *diag)
 {
     struct tide_cluster_map *next;
     bool changed = false;
@@ -198,24 +199,24 @@ enum tide_err tide__order_apply(const struct tide_cluster_map *map,
 
     if (err != TIDE_OK)
         return err;
-    switch (order->what) {
+    switch (command->what) {
     case TIDE_CLUSTER_DRAIN:
-        err = set_state(next, order->node, TIDE_NODE_DRAINING, &changed, diag);
+        err = set_state(next, command->node, TIDE_NODE_DRAINING, &changed, diag);
         break;
     case TIDE_CLUSTER_ACTIVATE:
-        err = set_state(next, order->node, TIDE_NODE_ACTIVE, &changed, diag);
+        err = set_state(next, command->node, TIDE_NODE_ACTIVE, &changed, diag);
         break;
     case TIDE_CLUSTER_DECOMMISSION:
-        err = decommission(next, order, ask, context, &changed, diag);
+        err = decommission(next, command, ask, context, &changed, diag);
         break;
     case TIDE_CLUSTER_MOVE:
-        err = move(next, order, &changed, diag);
+        err = move(next, command, &changed, diag);
         break;
     case TIDE_CLUSTER_LEAD:
-        err = lead(next, order, &changed, diag);
+        err = lead(next, command, &changed, diag);
         break;
     case TIDE_CLUSTER_MARK:
-        err = mark(next, order, &changed, diag);
+        err = mark(next, command, &changed, diag);
         break;
     default:
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "unknown order");
@@ -224,7 +225,7 @@ enum tide_err tide__order_apply(const struct tide_cluster_map *map,
         /* Lost nodes may be alive after all, and may have changed the map on their own. If they
          * come back, this map must win. */
         next->version +=
-            order->what == TIDE_CLUSTER_DECOMMISSION && order->force ? LOST_VERSIONS : 1;
+            command->what == TIDE_CLUSTER_DECOMMISSION && command->force ? LOST_VERSIONS : 1;
         *out = next;
         return TIDE_OK;
     }
@@ -254,12 +255,12 @@ enum tide_err tide__map_renew(const struct tide_cluster_map *map, uint64_t term,
 /* Checks whether another node has the address of the one that joins. A dead one is replaced if that
  * is allowed. */
 static enum tide_err address_taken(struct tide_cluster_map *map, const Cluster__JoinRequest *join,
-                                   uint32_t self, bool dead_is_replaced, tide__order_ask ask,
+                                   uint32_t self, bool dead_is_replaced, tide__node_liveness_fn ask,
                                    void *context, struct tide_diag *diag)
 {
     for (uint32_t i = 0; i < map->node_count; i++) {
         struct tide_cluster_node *node = &map->nodes[i];
-        struct tide__order_node known;
+        struct tide__node_liveness known;
 
         if (node->id == self || node->state == TIDE_NODE_REMOVED ||
             strcmp(node->address, join->address) != 0)
@@ -288,10 +289,10 @@ static bool make_room(struct tide_cluster_map *map)
     for (uint32_t i = 0; i < map->node_count && map->node_count >= TIDE_CLUSTER_NODES_MAX; i++) {
         const uint32_t id = map->nodes[i].id;
         bool used = map->nodes[i].state != TIDE_NODE_REMOVED ||
-                    tide_cluster_shard_on(&map->control, id) != NULL;
+                    tide_cluster_shard_replica_on(&map->control, id) != NULL;
 
         for (uint32_t s = 0; s < map->shard_count && !used; s++)
-            used = tide_cluster_shard_on(&map->shards[s], id) != NULL ||
+            used = tide_cluster_shard_replica_on(&map->shards[s], id) != NULL ||
                    map->shards[s].preferred == id;
         if (used)
             continue;
@@ -315,9 +316,9 @@ static bool node_update(struct tide_cluster_node *node, const Cluster__JoinReque
 
 /* Updates a node that has an id already, or that has not received the answer to its first request.
  */
-static enum tide_err join_again(struct tide_cluster_map *map, struct tide_cluster_node *node,
-                                const Cluster__JoinRequest *join, tide__order_ask ask,
-                                void *context, bool *changed, struct tide_diag *diag)
+static enum tide_err rejoin(struct tide_cluster_map *map, struct tide_cluster_node *node,
+                            const Cluster__JoinRequest *join, tide__node_liveness_fn ask,
+                            void *context, bool *changed, struct tide_diag *diag)
 {
     enum tide_err err;
 
@@ -331,9 +332,9 @@ static enum tide_err join_again(struct tide_cluster_map *map, struct tide_cluste
     return err;
 }
 
-static enum tide_err join_anew(struct tide_cluster_map *map, const Cluster__JoinRequest *join,
-                               bool dead_is_replaced, tide__order_ask ask, void *context,
-                               struct tide_diag *diag)
+static enum tide_err join_new_node(struct tide_cluster_map *map, const Cluster__JoinRequest *join,
+                                   bool dead_is_replaced, tide__node_liveness_fn ask, void *context,
+                                   struct tide_diag *diag)
 {
     struct tide_cluster_node *node;
     enum tide_err err = address_taken(map, join, 0, dead_is_replaced, ask, context, diag);
@@ -352,7 +353,7 @@ static enum tide_err join_anew(struct tide_cluster_map *map, const Cluster__Join
 }
 
 enum tide_err tide__join_apply(const struct tide_cluster_map *map, const Cluster__JoinRequest *join,
-                               bool dead_is_replaced, tide__order_ask ask, void *context,
+                               bool dead_is_replaced, tide__node_liveness_fn ask, void *context,
                                uint32_t *node, struct tide_cluster_map **out,
                                struct tide_diag *diag)
 {
@@ -378,14 +379,14 @@ enum tide_err tide__join_apply(const struct tide_cluster_map *map, const Cluster
                             : join->token != 0 && next->nodes[i].token == join->token)
             found = &next->nodes[i];
     if (found != NULL) {
-        err = join_again(next, found, join, ask, context, &changed, diag);
+        err = rejoin(next, found, join, ask, context, &changed, diag);
         *node = found->id;
     } else if (join->node != 0) {
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "node %u is decommissioned", join->node);
     } else if (join->token == 0) {
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "a new node needs a token");
     } else {
-        err = join_anew(next, join, dead_is_replaced, ask, context, diag);
+        err = join_new_node(next, join, dead_is_replaced, ask, context, diag);
         *node = next->next_node - 1;
         changed = true;
     }

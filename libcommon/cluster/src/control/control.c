@@ -85,7 +85,7 @@ static enum tide_err check_options(const struct tide_control_options *options,
     if (options->shard_count == 0 || options->shard_count > TIDE_CLUSTER_SHARDS_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "shards must be 1 to %d",
                              TIDE_CLUSTER_SHARDS_MAX);
-    if (!tide_settings_sound(options->settings))
+    if (!tide_settings_valid(options->settings))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "settings of a cluster take at most %zu KiB",
                              TIDE_SETTINGS_BYTES_MAX >> 10);
     if (options->replication == 0 || options->replication >= TIDE_CLUSTER_REPLICAS_MAX)
@@ -103,7 +103,7 @@ static enum tide_err init(struct tide_control *control, const struct tide_contro
     control->env = options->env;
     control->shard_count = options->shard_count;
     control->replication = options->replication;
-    control->settle = options->settle;
+    control->validate_settings = options->validate_settings;
     control->placement = options->placement;
     control->dead_after_ms = options->dead_after_ms;
     control->report = options->report;
@@ -172,7 +172,7 @@ void tide__control_join_request(struct tide_control *control, Cluster__JoinReque
         (struct tide_slice){control->identity.cluster_id, sizeof(control->identity.cluster_id)});
     out->node = control->identity.node;
     out->token = control->identity.token;
-    out->level = tide_format_known();
+    out->level = tide_format_supported();
     out->address = control->advertise;
     out->zone = control->zone;
 }
@@ -188,10 +188,10 @@ enum tide_err tide_control_start(struct tide_control *control, struct tide_raft_
     err = tide_random_bytes(&control->reporter.number, sizeof(control->reporter.number), diag);
     if (err != TIDE_OK)
         return err;
-    tide__decide_metrics_register();
+    tide__reconcile_metrics_register();
     pthread_mutex_lock(&control->lock);
     control->running = true;
-    err = tide_worker_new(tide__decide, control, 1, &control->decider);
+    err = tide_worker_new(tide__reconcile, control, 1, &control->reconciler);
     pthread_mutex_unlock(&control->lock);
     if (err == TIDE_OK)
         err = tide_worker_new(tide__report, &control->reporter, 1, &control->reporter_worker);
@@ -210,9 +210,9 @@ void tide_control_stop(struct tide_control *control)
     control->running = false;
     pthread_mutex_unlock(&control->lock);
     if (running) {
-        tide_worker_stop(control->decider);
+        tide_worker_stop(control->reconciler);
         tide__jobs_refuse(control);
-        tide__group0_hand_over(control->group0);
+        tide__group0_transfer_leadership(control->group0);
         tide_worker_stop(control->reporter_worker);
     }
     tide__watch_end(control);
@@ -223,14 +223,14 @@ void tide_control_free(struct tide_control *control)
     if (control == NULL)
         return;
     tide__cluster_view_hook(control->view, NULL, NULL);
-    tide_worker_free(control->decider);
+    tide_worker_free(control->reconciler);
     tide_worker_free(control->reporter_worker);
     tide_worker_free(control->gatherer);
     pthread_mutex_lock(&control->watch_lock);
     tide__processes_forget_locked(control, 0); /* All watchers are gone by now. */
     pthread_mutex_unlock(&control->watch_lock);
     tide__group0_free(control->group0);
-    tide_cluster_map_free(control->founding);
+    tide_cluster_map_free(control->bootstrap_map);
     tide_cluster_map_free(control->found_map);
     pthread_mutex_lock(&control->lock);
     tide__reports_drop_locked(control);

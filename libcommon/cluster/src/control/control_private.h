@@ -36,46 +36,47 @@ tide__identity_save(const char *dir, const struct tide__identity *identity, stru
 TIDE_CHECK_RESULT enum tide_err tide__identity_token(const char *dir, uint64_t *out,
                                                      struct tide_diag *diag);
 /* Deletes the files that were needed only until the node had an identity. */
-void tide__identity_tidy(const char *dir);
+void tide__identity_cleanup(const char *dir);
 
 /* ---- commands.c: pure functions from a map and a request to the next map ---- */
 
 /* The state of a node, as the leader of group 0 knows it. */
-struct tide__order_node {
+struct tide__node_liveness {
     bool alive;
     bool dead; /* As in tide_placement_node. */
 };
-typedef struct tide__order_node (*tide__order_ask)(void *context, uint32_t node);
+typedef struct tide__node_liveness (*tide__node_liveness_fn)(void *context, uint32_t node);
 
 /* Makes the next map. Sets *out to NULL if the order changes nothing. Errors with diag:
  * TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__order_apply(const struct tide_cluster_map *map,
-                                                  const struct tide_cluster_order *order,
-                                                  tide__order_ask ask, void *context,
-                                                  struct tide_cluster_map **out,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__command_apply(const struct tide_cluster_map *map,
+                                                    const struct tide_cluster_command *command,
+                                                    tide__node_liveness_fn ask, void *context,
+                                                    struct tide_cluster_map **out,
+                                                    struct tide_diag *diag);
 /* Gives the map a version that no process has seen yet, for a new leader of group 0. If logs were
  * restored from copies, processes may follow a later map than the leader has, and they ignore all
  * maps with lower versions. Sets *out to NULL if the version is high enough for this term. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__map_renew(const struct tide_cluster_map *map, uint64_t term,
                                                 struct tide_cluster_map **out);
-/* The same type as tide_control_options.settle. */
-typedef enum tide_err (*tide__settle)(void *context, const struct tide_cluster_map *map,
-                                      const struct tide_cluster_order *order,
-                                      struct tide_cluster_map *next, struct tide_diag *diag);
+/* The same type as tide_control_options.validate_settings. */
+typedef enum tide_err (*tide__settings_validator)(void *context, const struct tide_cluster_map *map,
+                                                  const struct tide_cluster_command *command,
+                                                  struct tide_cluster_map *next,
+                                                  struct tide_diag *diag);
 /* Does the same for TIDE_CLUSTER_SET. */
 TIDE_CHECK_RESULT enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
-                                                     const struct tide_cluster_order *order,
-                                                     tide__settle settle, void *context,
-                                                     struct tide_cluster_map **out,
+                                                     const struct tide_cluster_command *command,
+                                                     tide__settings_validator validate_settings,
+                                                     void *context, struct tide_cluster_map **out,
                                                      struct tide_diag *diag);
 /* Does the same for a node that joins. Sets *node to the id that it has or gets. Further errors:
  * TIDE_ERR_UNAVAILABLE: the node should ask again later; TIDE_ERR_BUSY: a node that is alive has
  * its address. */
 TIDE_CHECK_RESULT enum tide_err
 tide__join_apply(const struct tide_cluster_map *map, const Cluster__JoinRequest *join,
-                 bool dead_is_replaced, tide__order_ask ask, void *context, uint32_t *node,
+                 bool dead_is_replaced, tide__node_liveness_fn ask, void *context, uint32_t *node,
                  struct tide_cluster_map **out, struct tide_diag *diag);
 
 /* ---- control.c ---- */
@@ -88,21 +89,21 @@ struct tide__job {
     /* If both are NULL, the job is an order. */
     const Cluster__JoinRequest *join;
     const Cluster__RecoverRequest *recover;
-    struct tide_cluster_order order;
+    struct tide_cluster_command command;
 };
 
 /* A report. It stays while somebody reads it, even if a newer one has come. */
-struct tide__kept {
+struct tide__shared_report {
     uint32_t refs; /* Guarded by the lock of control. */
     struct tide_arena *arena;
     const Cluster__Report *report; /* In arena. */
     /* The earlier report whose shards this one has, too; or NULL. */
-    struct tide__kept *base;
+    struct tide__shared_report *base;
 };
 struct tide__node_report {
     uint32_t node; /* 0: a free slot. */
     int64_t received_ms;
-    struct tide__kept *kept;
+    struct tide__shared_report *kept;
 };
 
 struct tide__watcher {
@@ -122,7 +123,7 @@ struct tide__gather;
 struct tide__reporter {
     struct tide_control *control;
     uint32_t turn; /* How often group 0 was asked without knowing its leader. */
-    int64_t complain_at_ms, alive_at_ms;
+    int64_t log_at_ms, alive_at_ms;
     uint64_t number; /* The number of the last report. */
     /* The report from which the leader of group 0 knows the shards of this node, and that leader.
      * 0: it does not know them. */
@@ -143,7 +144,7 @@ struct tide_control {
     uint32_t shard_count;
     uint32_t replication;
     struct tide_buf settings; /* Settings that a new cluster begins with. */
-    tide__settle settle;
+    tide__settings_validator validate_settings;
     struct tide_placement_options placement;
     int64_t dead_after_ms;
     enum tide_err (*report)(void *context, struct tide_arena *arena, Cluster__Report *out);
@@ -156,20 +157,20 @@ struct tide_control {
     /* Ends questions to other processes in time, also while this node still opens its shards. */
     struct tide_worker *gatherer;
     /* Used by the deciding worker only. Times are those of tide_clock_mono_ms(). */
-    int64_t decided_ms;     /* When its last turn was; 0: there was none. */
-    int64_t step_at_ms;     /* When it next looks whether replicas should move. */
-    uint64_t still;         /* Hash of what it saw when nothing was to be done. */
-    int64_t still_until_ms; /* Until then it does not look again while it sees the same. */
+    int64_t reconciled_ms;   /* When its last turn was; 0: there was none. */
+    int64_t step_at_ms;      /* When it next looks whether replicas should move. */
+    uint64_t stable_hash;    /* Hash of what it saw when nothing was to be done. */
+    int64_t stable_until_ms; /* Until then it does not look again while it sees the same. */
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. It is not held in calls of the
                              Raft library. */
     pthread_cond_t wake;  /* The joining thread has something to do. */
-    struct tide_worker *decider;
+    struct tide_worker *reconciler;
     bool running; /* Between start and stop. */
     bool joining; /* The joining thread is there to carry out Found. */
     Cluster__Hello__State state;
-    struct tide__identity identity;    /* When state is MEMBER. */
-    struct tide_cluster_map *founding; /* When state is PREPARED. */
+    struct tide__identity identity;         /* When state is MEMBER. */
+    struct tide_cluster_map *bootstrap_map; /* When state is PREPARED. */
     struct tide_rpc_call *found_call; /* A seed asks this one to keep found_map as the first map. */
     struct tide_cluster_map *found_map;
     struct tide__job *first_job, *last_job;
@@ -197,12 +198,12 @@ static inline bool tide__control_leads_locked(const struct tide_control *control
 /* Returns whether group 0 has had no leader for a while, since most of its replicas are down or out
  * of reach. Nodes then keep the reports that still reach them, so that people can see the state.
  * Call it without locks. */
-bool tide__control_is_lost(struct tide_control *control);
+bool tide__control_lost_quorum(struct tide_control *control);
 /* Returns whether this node has only just begun to lead group 0, and does not know yet which nodes
  * are alive. Call it without locks. */
-bool tide__control_just_began(struct tide_control *control);
+bool tide__control_is_new_leader(struct tide_control *control);
 /* Returns what is known about a node. Call it without locks. */
-struct tide__order_node tide__control_node(void *context, uint32_t node);
+struct tide__node_liveness tide__control_node_liveness(void *context, uint32_t node);
 /* Fills the request with which this node joins or tells its new address. It borrows from control.
  */
 void tide__control_join_request(struct tide_control *control, Cluster__JoinRequest *out);
@@ -241,27 +242,28 @@ void tide__join_end(struct tide_control *control);
 
 TIDE_CHECK_RESULT enum tide_err tide__services_register(struct tide_control *control,
                                                         struct tide_rpc_server *server);
-void tide__job_answer(struct tide__job *job, enum tide_err err, const char *detail,
-                      struct tide_buf *response); /* Answers the caller and frees the job. */
+void tide__job_reply(struct tide__job *job, enum tide_err err, const char *detail,
+                     struct tide_buf *response); /* Answers the caller and frees the job. */
 /* Answers a RecoverRequest, on the deciding thread. */
-void tide__recover_do(struct tide_control *control, struct tide__job *job);
+void tide__recover_handle(struct tide_control *control, struct tide__job *job);
 /* Gives an encoded JoinRequest to the deciding thread, or passes it on to the leader of group 0.
  * call gets the answer; NULL: nobody waits for one. */
-void tide__join_take(struct tide_control *control, struct tide_rpc_call *call,
-                     struct tide_slice request);
+void tide__join_submit(struct tide_control *control, struct tide_rpc_call *call,
+                       struct tide_slice request);
 /* Keeps a report as the last one of its node. Takes over the arena that holds it. Returns the
  * number of the report from which the shards of this node are known; 0: a report must tell them. */
-uint64_t tide__reports_keep(struct tide_control *control, Cluster__Report *report,
-                            struct tide_arena *arena);
-void tide__reports_unref_locked(struct tide__kept *kept);
+uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *report,
+                             struct tide_arena *arena);
+void tide__reports_unref_locked(struct tide__shared_report *kept);
 void tide__reports_drop_locked(struct tide_control *control);
 /* Fills out with what is known about each node of the map. kept holds the reports that out points
  * to, until tide__reports_release(). Returns false if this node does not lead group 0, or has only
  * just begun to. */
 bool tide__reports_known(struct tide_control *control, const struct tide_cluster_map *map,
-                         struct tide_placement_node *out, struct tide__kept **kept,
+                         struct tide_placement_node *out, struct tide__shared_report **kept,
                          int64_t *ms_ago);
-void tide__reports_release(struct tide_control *control, struct tide__kept **kept, uint32_t count);
+void tide__reports_release(struct tide_control *control, struct tide__shared_report **kept,
+                           uint32_t count);
 
 /* ---- processes.c ---- */
 
@@ -301,14 +303,15 @@ void tide__format_decided(struct tide_control *control, const struct tide_cluste
 
 /* Sets *out to the next map if the leaders of all shards say that the former store of blocks is no
  * longer needed. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__store_change_decide(const struct tide_cluster_map *map,
-                                                          const struct tide_placement_node *known,
-                                                          struct tide_cluster_map **out);
+TIDE_CHECK_RESULT enum tide_err
+tide__store_migration_decide(const struct tide_cluster_map *map,
+                             const struct tide_placement_node *known,
+                             struct tide_cluster_map **out);
 
 /* ---- reconcile.c: the deciding worker's turn ---- */
 
-void tide__decide_metrics_register(void);
-int64_t tide__decide(void *control);
+void tide__reconcile_metrics_register(void);
+int64_t tide__reconcile(void *control);
 /* Refuses all jobs that still wait. */
 void tide__jobs_refuse(struct tide_control *control);
 /* ---- reporter.c: the reporting worker's turn ---- */
@@ -322,9 +325,9 @@ void tide__group0_free(struct tide__group0 *group);
 /* Opens or destroys the replica of group 0 here, as the map asks, and cuts its log. Where it leads,
  * it also changes the members of the group. Returns whether nothing is going on: the replica rests,
  * or there is none and none is wanted. The deciding thread is woken when a rest ends. */
-bool tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map *map);
+bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster_map *map);
 /* Asks another node to lead group 0, since this one stops. Does not wait for it. */
-void tide__group0_hand_over(struct tide__group0 *group);
+void tide__group0_transfer_leadership(struct tide__group0 *group);
 /* Returns the newest map if this node leads group 0, else NULL. The caller releases it with
  * tide_cluster_map_free(). */
 struct tide_cluster_map *tide__group0_map(struct tide__group0 *group);

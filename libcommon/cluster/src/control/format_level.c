@@ -22,7 +22,7 @@ static int64_t after_ms(const struct tide_cluster_map *map)
 
 uint32_t tide__format_read_by_all(struct tide_control *control, const struct tide_cluster_map *map)
 {
-    uint32_t lowest = tide_format_known();
+    uint32_t lowest = tide_format_supported();
 
     for (uint32_t i = 0; i < map->node_count; i++)
         if (map->nodes[i].state != TIDE_NODE_REMOVED && map->nodes[i].level < lowest)
@@ -38,7 +38,7 @@ uint32_t tide__format_read_by_all(struct tide_control *control, const struct tid
 void tide__format_begin(struct tide_cluster_map *map, struct tide_format_state format)
 {
     map->format = format;
-    snprintf(map->format_program, sizeof(map->format_program), "%s", tide_format_program());
+    snprintf(map->format_program, sizeof(map->format_program), "%s", tide_format_program_version());
 }
 
 /* Returns how long the next level has waited since that was last noted in the map. Returns -1 if

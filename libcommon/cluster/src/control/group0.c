@@ -21,7 +21,7 @@
 #define PROPOSE_MS 5000
 /* A log of this size is cut by a checkpoint, which costs two fsyncs. */
 #define CHECKPOINT_LOG_BYTES ((uint64_t)4 << 20)
-#define COMPLAIN_MS 10000
+#define LOG_INTERVAL_MS 10000
 
 struct proposal {
     struct tide__group0 *group;
@@ -35,8 +35,8 @@ struct tide__group0 {
     struct tide_raft_group *raft; /* Used by the deciding thread only. NULL: not open. */
     uint64_t replica;             /* The id of the replica here, while it is open or `stats` says
                                      that it is lost. */
-    int64_t complain_at_ms;
-    atomic_bool rests; /* Set by the loop thread: group 0 exchanges no heartbeats. */
+    int64_t log_at_ms;
+    atomic_bool quiescent; /* Set by the loop thread: group 0 exchanges no heartbeats. */
 
     pthread_mutex_t lock; /* Guards the rest. No other lock is held with it. */
     pthread_cond_t ended;
@@ -162,7 +162,7 @@ static void fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
     group->fetching = true;
     group->ticket = ticket;
     pthread_mutex_unlock(&group->lock);
-    tide_worker_wake(group->control->decider);
+    tide_worker_wake(group->control->reconciler);
 }
 
 static void leadership(void *context, bool leads, uint64_t term, uint64_t leader)
@@ -178,28 +178,28 @@ static void leadership(void *context, bool leads, uint64_t term, uint64_t leader
     control->leading_since_ms = leads ? tide_clock_mono_ms() : 0;
     tide__reports_drop_locked(control);
     pthread_mutex_unlock(&control->lock);
-    tide_worker_wake(control->decider);
-    tide_control_led(control, TIDE_CLUSTER_CONTROL, term, leads);
+    tide_worker_wake(control->reconciler);
+    tide_control_set_leadership(control, TIDE_CLUSTER_CONTROL, term, leads);
 }
 
-static void rests(void *context, bool is_resting)
+static void quiescent(void *context, bool is_resting)
 {
     struct tide__group0 *group = context;
 
-    atomic_store(&group->rests, is_resting);
-    tide_worker_wake(group->control->decider);
+    atomic_store(&group->quiescent, is_resting);
+    tide_worker_wake(group->control->reconciler);
 }
 
 /* ---- Opening and destroying ---- */
 
-static void complain(struct tide__group0 *group, const char *what, enum tide_err err,
-                     const char *error)
+static void log_failure(struct tide__group0 *group, const char *what, enum tide_err err,
+                        const char *error)
 {
     int64_t now_ms = tide_clock_mono_ms();
 
-    if (now_ms < group->complain_at_ms)
+    if (now_ms < group->log_at_ms)
         return;
-    group->complain_at_ms = now_ms + COMPLAIN_MS;
+    group->log_at_ms = now_ms + LOG_INTERVAL_MS;
     tide_log(TIDE_LOG_ERROR, "cluster", what, "error=%s",
              error[0] != 0 ? error : tide_err_text(err));
 }
@@ -236,11 +236,11 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
                                          .failed = failed,
                                          .fetch = fetch,
                                          .leadership = leadership,
-                                         .rests = rests};
+                                         .quiescent = quiescent};
     err = tide_raft_group_open(group->control->node, &options, &group->raft, &diag);
     if (err != TIDE_OK) {
         group->raft = NULL;
-        complain(group, "cannot open the replica of group 0, trying again", err, diag.text);
+        log_failure(group, "cannot open the replica of group 0, trying again", err, diag.text);
         return;
     }
     pthread_mutex_lock(&group->lock);
@@ -256,8 +256,8 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
  * itself, so the cluster replaces it. */
 static void lose(struct tide__group0 *group, uint64_t replica)
 {
-    complain(group, "the replica of group 0 will be replaced", TIDE_ERR_CORRUPT,
-             "this directory is an older copy, or has lost its log");
+    log_failure(group, "the replica of group 0 will be replaced", TIDE_ERR_CORRUPT,
+                "this directory is an older copy, or has lost its log");
     pthread_mutex_lock(&group->lock);
     group->replica = replica;
     group->reports = true;
@@ -269,7 +269,7 @@ static void lose(struct tide__group0 *group, uint64_t replica)
 static void open_wanted(struct tide__group0 *group, const struct tide_cluster_map *map)
 {
     const struct tide_cluster_replica *wanted =
-        tide_cluster_shard_on(&map->control, group->control->identity.node);
+        tide_cluster_shard_replica_on(&map->control, group->control->identity.node);
     uint64_t logged = 0;
     enum tide_err err = tide_raft_node_group(group->control->node, GROUP_ID, &logged);
 
@@ -278,7 +278,7 @@ static void open_wanted(struct tide__group0 *group, const struct tide_cluster_ma
          * destroyed. */
         open_replica(group, map, logged, false, false);
     } else if (err != TIDE_ERR_NOT_FOUND) {
-        complain(group, "cannot read from the log which replica of group 0 is here", err, "");
+        log_failure(group, "cannot read from the log which replica of group 0 is here", err, "");
     } else if (wanted != NULL && wanted->state == TIDE_REPLICA_VOTER) {
         lose(group, wanted->id);
     } else if (wanted != NULL && wanted->state < TIDE_REPLICA_LEAVING) {
@@ -293,7 +293,7 @@ static void destroy(struct tide__group0 *group)
     enum tide_err err = tide_raft_group_destroy(group->raft, &diag);
 
     if (err != TIDE_OK) {
-        complain(group, "cannot destroy the replica of group 0, trying again", err, diag.text);
+        log_failure(group, "cannot destroy the replica of group 0, trying again", err, diag.text);
         return;
     }
     group->raft = NULL;
@@ -338,8 +338,9 @@ static uint32_t voters_of(const struct tide_cluster_shard *shard)
 }
 
 /* Gives the lead to another voter, so that this replica can be removed or stopped. */
-static enum tide_err hand_over(struct tide__group0 *group, const struct tide_cluster_map *map,
-                               const struct tide_raft_members *members)
+static enum tide_err transfer_leadership(struct tide__group0 *group,
+                                         const struct tide_cluster_map *map,
+                                         const struct tide_raft_members *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
         const struct tide_raft_member *member = &members->list[i];
@@ -381,7 +382,7 @@ static void change_members(struct tide__group0 *group, const struct tide_cluster
 
         if (wanted == NULL ? !is_dropped(map, replica) : wanted->state != TIDE_REPLICA_LEAVING)
             continue;
-        err = replica == group->replica ? hand_over(group, map, members)
+        err = replica == group->replica ? transfer_leadership(group, map, members)
                                         : tide_raft_change(group->raft, TIDE_RAFT_REMOVE, replica,
                                                            voters_min > 0 ? voters_min : 1);
         if (err == TIDE_OK)
@@ -419,7 +420,7 @@ static void checkpoint(struct tide__group0 *group)
         err = tide_raft_checkpoint(group->raft, taken.index, tide_buf_view(&taken.bytes));
     tide_buf_deinit(&taken.bytes);
     if (err != TIDE_OK)
-        complain(group, "cannot save a checkpoint of group 0, trying again", err, "");
+        log_failure(group, "cannot save a checkpoint of group 0, trying again", err, "");
 }
 
 static void answer_fetch(struct tide__group0 *group)
@@ -436,20 +437,20 @@ static void answer_fetch(struct tide__group0 *group)
         tide_raft_fetched(group->raft, ticket, TIDE_OK);
 }
 
-bool tide__group0_keep(struct tide__group0 *group, const struct tide_cluster_map *map)
+bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster_map *map)
 {
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
     const struct tide_cluster_map *decided;
     /* Read before the statistics: if the group rests, they then stay valid until it wakes. */
-    const bool is_resting = atomic_load(&group->rests);
+    const bool is_resting = atomic_load(&group->quiescent);
     bool leads;
 
     if (group->raft == NULL && map != NULL)
         open_wanted(group, map);
     if (group->raft == NULL)
         return map != NULL &&
-               tide_cluster_shard_on(&map->control, group->control->identity.node) == NULL;
+               tide_cluster_shard_replica_on(&map->control, group->control->identity.node) == NULL;
     answer_fetch(group);
     if (map != NULL && is_dropped(map, group->replica)) {
         destroy(group);
@@ -553,13 +554,13 @@ enum tide_err tide__group0_propose(struct tide__group0 *group, uint64_t expected
     return err;
 }
 
-void tide__group0_hand_over(struct tide__group0 *group)
+void tide__group0_transfer_leadership(struct tide__group0 *group)
 {
     struct tide_cluster_map *map = tide__group0_map(group);
     struct tide_raft_members members;
 
     if (group->raft != NULL && map != NULL && tide_raft_members(group->raft, &members) == TIDE_OK &&
-        hand_over(group, map, &members) != TIDE_OK)
+        transfer_leadership(group, map, &members) != TIDE_OK)
         tide_log(TIDE_LOG_INFO, "cluster", "no other node can take over group 0", "members=%u",
                  members.count);
     tide_cluster_map_free(map);

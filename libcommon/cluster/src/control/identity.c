@@ -145,7 +145,7 @@ enum tide_err tide__identity_token(const char *dir, uint64_t *out, struct tide_d
     return err;
 }
 
-void tide__identity_tidy(const char *dir)
+void tide__identity_cleanup(const char *dir)
 {
     char path[TIDE__PATH_BYTES];
 

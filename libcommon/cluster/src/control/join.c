@@ -32,7 +32,7 @@
 #define FOUND_MS 4000
 #define JOIN_MS 4000
 #define RETRY_MS 300
-#define SAY_MS 5000
+#define LOG_INTERVAL_MS 5000
 /* For this long a node with the same address may still count as alive, since it may just have been
  * stopped. */
 #define BUSY_MS 10000
@@ -47,11 +47,11 @@ struct joiner {
     const Cluster__Hello **hellos;      /* One for each seed. NULL: it has not answered. */
     struct tide_arena *arena;           /* Holds hellos. */
     uint32_t self; /* The index of this node among the seeds. UINT32_MAX: it is no seed. */
-    int64_t say_at_ms;
+    int64_t log_at_ms;
     int64_t busy_since_ms; /* Since when another node has had this address. 0: none has. */
 };
 
-static void founding_path(const struct tide_control *control, char out[TIDE__PATH_BYTES])
+static void bootstrap_path(const struct tide_control *control, char out[TIDE__PATH_BYTES])
 {
     snprintf(out, TIDE__PATH_BYTES, "%s/cluster.founding", control->data_dir);
 }
@@ -89,12 +89,12 @@ enum tide_err tide__join_load(struct tide_control *control, struct tide_diag *di
         control->state = CLUSTER__HELLO__STATE__MEMBER;
         tide__cluster_view_self(control->view, control->identity.node);
         tide__cluster_view_pin(control->view, control->identity.cluster_id);
-        tide__identity_tidy(control->data_dir);
+        tide__identity_cleanup(control->data_dir);
         return TIDE_OK;
     }
     if (err != TIDE_ERR_NOT_FOUND)
         return tide_diag_err(diag, err, "%s", reason.text);
-    founding_path(control, path);
+    bootstrap_path(control, path);
     reason.text[0] = 0;
     err = tide__cluster_map_load(path, &map, &reason);
     if (err == TIDE_ERR_NOT_FOUND)
@@ -103,7 +103,7 @@ enum tide_err tide__join_load(struct tide_control *control, struct tide_diag *di
         return tide_diag_err(diag, err, "%s", reason.text);
     if (is_ours(control, map)) {
         control->state = CLUSTER__HELLO__STATE__PREPARED;
-        control->founding = map;
+        control->bootstrap_map = map;
     } else {
         /* The other cluster never began: otherwise this node would have an identity. */
         tide_log(TIDE_LOG_WARN, "cluster",
@@ -120,8 +120,8 @@ static void prepared(struct tide_control *control, struct tide_cluster_map *map)
     struct tide_cluster_map *before;
 
     pthread_mutex_lock(&control->lock);
-    before = control->founding;
-    control->founding = map;
+    before = control->bootstrap_map;
+    control->bootstrap_map = map;
     control->state = CLUSTER__HELLO__STATE__PREPARED;
     pthread_mutex_unlock(&control->lock);
     tide_cluster_map_free(before);
@@ -152,7 +152,7 @@ static enum tide_err become(struct tide_control *control, const struct tide_clus
     control->state = CLUSTER__HELLO__STATE__MEMBER;
     pthread_mutex_unlock(&control->lock);
     pthread_mutex_unlock(&control->watch_lock);
-    tide__identity_tidy(control->data_dir);
+    tide__identity_cleanup(control->data_dir);
     tide_log(TIDE_LOG_INFO, "cluster", "this node is now part of the cluster",
              "node=%u cluster=%02x%02x%02x%02x", node, map->cluster_id[0], map->cluster_id[1],
              map->cluster_id[2], map->cluster_id[3]);
@@ -171,7 +171,7 @@ static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_
     (void)request;
     cluster__hello__init(&hello);
     hello.terms = control->terms;
-    hello.level = tide_format_known();
+    hello.level = tide_format_supported();
     hello.zone = control->zone;
     hello.cluster_id = tide_proto_bytes((struct tide_slice){id, sizeof(id)});
     pthread_mutex_lock(&control->lock);
@@ -181,7 +181,7 @@ static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_
         hello.node = control->identity.node;
         hello.process = tide_cluster_view_process_id(control->view);
     } else if (control->state == CLUSTER__HELLO__STATE__PREPARED) {
-        memcpy(id, control->founding->cluster_id, sizeof(id));
+        memcpy(id, control->bootstrap_map->cluster_id, sizeof(id));
     }
     pthread_mutex_unlock(&control->lock);
     tide_proto_write(&hello, &response);
@@ -277,7 +277,7 @@ static void do_found(struct tide_control *control)
     pthread_mutex_unlock(&control->lock);
     if (call == NULL)
         return;
-    founding_path(control, path);
+    bootstrap_path(control, path);
     err = tide__cluster_map_save(path, map, &diag);
     if (err == TIDE_OK)
         prepared(control, map);
@@ -288,13 +288,13 @@ static void do_found(struct tide_control *control)
 
 /* ---- Asking others ---- */
 
-static void say(struct joiner *joiner, const char *what)
+static void log_waiting(struct joiner *joiner, const char *what)
 {
     int64_t now_ms = tide_clock_mono_ms();
 
-    if (now_ms < joiner->say_at_ms)
+    if (now_ms < joiner->log_at_ms)
         return;
-    joiner->say_at_ms = now_ms + SAY_MS;
+    joiner->log_at_ms = now_ms + LOG_INTERVAL_MS;
     tide_log(TIDE_LOG_INFO, "cluster", "waiting for a cluster to join", "error=%s", what);
 }
 
@@ -310,7 +310,7 @@ static void ask_hello(struct joiner *joiner, uint32_t i, struct tide_diag *diag)
     if (err == TIDE_OK)
         hello = tide_proto_read(&cluster__hello__descriptor, tide_buf_view(&response),
                                 joiner->arena, &err);
-    if (err == TIDE_OK && !tide__hello_sound(hello))
+    if (err == TIDE_OK && !tide__hello_valid(hello))
         err = TIDE_ERR_CORRUPT;
     joiner->hellos[i] = err == TIDE_OK ? hello : NULL;
     if (err != TIDE_OK)
@@ -338,7 +338,7 @@ static enum tide_err found(struct joiner *joiner, struct tide_diag *diag)
 
     for (uint32_t i = 0; i < control->seed_count && err == TIDE_OK; i++) {
         nodes[i].id = i + 1;
-        nodes[i].level = i == joiner->self ? tide_format_known() : joiner->hellos[i]->level;
+        nodes[i].level = i == joiner->self ? tide_format_supported() : joiner->hellos[i]->level;
         snprintf(nodes[i].address, sizeof(nodes[i].address), "%s", control->seeds[i]);
         snprintf(nodes[i].zone, sizeof(nodes[i].zone), "%s",
                  i == joiner->self ? control->zone : joiner->hellos[i]->zone);
@@ -351,7 +351,7 @@ static enum tide_err found(struct joiner *joiner, struct tide_diag *diag)
         err = tide_placement_initial(nodes, control->seed_count, control->shard_count,
                                      control->replication, id, seed, &map);
     if (err == TIDE_OK) {
-        founding_path(control, path);
+        bootstrap_path(control, path);
         /* There is nothing that anybody could go back to. */
         tide__format_begin(
             map, (struct tide_format_state){.level = tide__format_read_by_all(control, map)});
@@ -380,7 +380,7 @@ static enum tide_err prepare_all(struct joiner *joiner)
 
         if (joiner->channels[i] == NULL)
             continue;
-        tide_cluster_map_encode(control->founding, &request);
+        tide_cluster_map_encode(control->bootstrap_map, &request);
         err = tide_rpc_call_wait(joiner->channels[i], TIDE__CLUSTER_FOUND, &request, FOUND_MS,
                                  &response, &why);
         tide_buf_deinit(&request);
@@ -390,7 +390,7 @@ static enum tide_err prepare_all(struct joiner *joiner)
 
             tide_diag_set(&text, "seed %s has not saved the first map: %s", control->seeds[i],
                           why.text[0] != 0 ? why.text : tide_err_text(err));
-            say(joiner, text.text);
+            log_waiting(joiner, text.text);
             return err;
         }
     }
@@ -450,7 +450,7 @@ static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide
     }
     if (err == TIDE_ERR_INVALID || err == TIDE_ERR_LIMIT)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the cluster refuses this node: %s", why.text);
-    say(joiner, why.text[0] != 0 ? why.text : tide_err_text(err));
+    log_waiting(joiner, why.text[0] != 0 ? why.text : tide_err_text(err));
     return diag != NULL && diag->text[0] != 0 ? err : TIDE_ERR_UNAVAILABLE;
 }
 
@@ -484,7 +484,7 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
         return TIDE_ERR_UNAVAILABLE;
     if (member != UINT32_MAX) {
         /* Only this thread changes the founding map. */
-        const struct tide_cluster_map *map = control->founding;
+        const struct tide_cluster_map *map = control->bootstrap_map;
 
         if (map != NULL && memcmp(map->cluster_id, joiner->hellos[member]->cluster_id.data,
                                   sizeof(map->cluster_id)) == 0)
@@ -492,23 +492,24 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
         return join_through(joiner, member, diag);
     }
     if (joiner->self == UINT32_MAX) {
-        say(joiner, missing.text[0] != 0 ? missing.text
-                                         : "no seed is in a cluster, and this node is no seed");
+        log_waiting(joiner, missing.text[0] != 0
+                                ? missing.text
+                                : "no seed is in a cluster, and this node is no seed");
         return TIDE_ERR_UNAVAILABLE;
     }
     if (missing.text[0] != 0 || !founder) {
-        say(joiner,
-            missing.text[0] != 0 ? missing.text : "the first seed has not begun the cluster yet");
+        log_waiting(joiner, missing.text[0] != 0 ? missing.text
+                                                 : "the first seed has not begun the cluster yet");
         return TIDE_ERR_UNAVAILABLE;
     }
-    if (control->founding == NULL) {
+    if (control->bootstrap_map == NULL) {
         err = found(joiner, diag);
         if (err != TIDE_OK)
             return err;
     }
     if (prepare_all(joiner) != TIDE_OK)
         return TIDE_ERR_UNAVAILABLE;
-    return become(control, control->founding, 1, 0, diag);
+    return become(control, control->bootstrap_map, 1, 0, diag);
 }
 
 static void pause_look(struct tide_control *control)
@@ -589,7 +590,7 @@ static enum tide_err find_map(struct joiner *joiner, struct tide_identity *out,
             return TIDE_ERR_CANCELED;
         if (tide_clock_mono_ms() >= until_ms)
             return lost_map(control, diag);
-        say(joiner, why.text);
+        log_waiting(joiner, why.text);
     }
     map = tide_cluster_view_map(control->view);
     self = tide_cluster_map_node(map, control->identity.node);

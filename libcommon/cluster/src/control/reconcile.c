@@ -10,9 +10,9 @@
 #include "tide/base/metrics.h"
 #include "tide/proto/proto.h"
 
-#define KEEP_MS 100
+#define MAINTAIN_MS 100
 /* The same while group 0 rests. */
-#define KEEP_RESTING_MS 500
+#define MAINTAIN_QUIESCENT_MS 500
 #define STEP_MS 200
 /* The same if the last step has changed nothing and there are many shards, which take long to look
  * through. */
@@ -20,7 +20,7 @@
 #define MANY 256
 /* With many shards, a step looks through them at least this often, also if nothing seems to have
  * changed: sizes of disks change all the time. */
-#define STILL_MS 10000
+#define STABLE_MS 10000
 /* No proposal takes this long. If it passes between two turns, the process was halted and has heard
  * no reports. */
 #define HALT_MS 8000
@@ -31,9 +31,9 @@ TIDE_COUNTER(steps_total, "tide_cluster_map_changes_total", "by=\"placement\"",
              "Changes of the cluster map made here.");
 TIDE_COUNTER(requests_total, "tide_cluster_map_changes_total", "by=\"request\"",
              "Changes of the cluster map made here.");
-TIDE_GAUGE(control_leads, "tide_cluster_control_leads", "",
+TIDE_GAUGE(control_leads, "tide_cluster_control_is_leader", "",
            "1 on the node that leads group 0 and so decides where replicas are.");
-TIDE_GAUGE(silent_nodes, "tide_cluster_silent_nodes", "",
+TIDE_GAUGE(silent_nodes, "tide_cluster_unreachable_nodes", "",
            "Nodes that do not report, as seen by the leader of group 0.");
 TIDE_GAUGE(moving_shards, "tide_cluster_moving_shards", "",
            "Shards with a replica that joins or leaves, as seen by the leader of group 0.");
@@ -45,19 +45,20 @@ static enum tide_err job_apply(struct tide_control *control, const struct tide__
                                struct tide_cluster_map **out, struct tide_diag *diag)
 {
     if (job->join == NULL) {
-        if (job->order.force && tide__control_just_began(control))
+        if (job->command.force && tide__control_is_new_leader(control))
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                                  "it is not known yet which nodes are alive");
-        if (job->order.what == TIDE_CLUSTER_SET)
-            return tide__settings_apply(map, &job->order, control->settle, control->context, out,
-                                        diag);
-        return tide__order_apply(map, &job->order, tide__control_node, control, out, diag);
+        if (job->command.what == TIDE_CLUSTER_SET)
+            return tide__settings_apply(map, &job->command, control->validate_settings,
+                                        control->context, out, diag);
+        return tide__command_apply(map, &job->command, tide__control_node_liveness, control, out,
+                                   diag);
     }
-    if (job->join->node == 0 && tide__control_just_began(control))
+    if (job->join->node == 0 && tide__control_is_new_leader(control))
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                              "it is not known yet which nodes are alive");
-    return tide__join_apply(map, job->join, control->dead_after_ms > 0, tide__control_node, control,
-                            node, out, diag);
+    return tide__join_apply(map, job->join, control->dead_after_ms > 0, tide__control_node_liveness,
+                            control, node, out, diag);
 }
 
 /* Carries out a job once. Sets *map to the map that is then in force. */
@@ -122,7 +123,7 @@ static void job_do(struct tide_control *control, struct tide__job *job)
         tide_log(TIDE_LOG_INFO, "cluster", "a node joined", "node=%u address=%s zone=%s", node,
                  job->join->address, job->join->zone);
     tide_cluster_map_free(map);
-    tide__job_answer(job, err, diag.text, &response);
+    tide__job_reply(job, err, diag.text, &response);
     tide_buf_deinit(&response);
 }
 
@@ -163,13 +164,13 @@ static void count(const struct tide_cluster_map *map, const struct tide_placemen
 static void count_lost(struct tide_control *control)
 {
     struct tide_placement_node known[TIDE_CLUSTER_NODES_MAX];
-    struct tide__kept *kept[TIDE_CLUSTER_NODES_MAX];
+    struct tide__shared_report *kept[TIDE_CLUSTER_NODES_MAX];
     int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
     const struct tide_cluster_map *map;
 
     tide_metric_set(&silent_nodes, 0);
     tide_metric_set(&moving_shards, 0);
-    if (!tide__control_is_lost(control))
+    if (!tide__control_lost_quorum(control))
         return;
     map = tide_cluster_view_map(control->view);
     if (map == NULL)
@@ -209,14 +210,14 @@ static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
 static int64_t step(struct tide_control *control)
 {
     struct tide_placement_node known[TIDE_CLUSTER_NODES_MAX];
-    struct tide__kept *kept[TIDE_CLUSTER_NODES_MAX];
+    struct tide__shared_report *kept[TIDE_CLUSTER_NODES_MAX];
     int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
     const uint64_t term = tide__group0_term(control->group0);
     struct tide_cluster_map *map = tide__group0_map(control->group0), *next = NULL;
     enum tide_err err;
     int64_t wait_ms = STEP_MS;
     uint64_t seen;
-    bool is_known, still;
+    bool is_known, stable_hash;
 
     tide_metric_set(&control_leads, map != NULL);
     if (map == NULL) {
@@ -227,18 +228,18 @@ static int64_t step(struct tide_control *control)
     }
     is_known = tide__reports_known(control, map, known, kept, ms_ago);
     seen = hash_seen(map, term, known);
-    still = map->shard_count > MANY && seen != 0 && seen == control->still &&
-            tide_clock_mono_ms() < control->still_until_ms;
-    err = still ? TIDE_OK : tide__map_renew(map, term, &next);
-    if (is_known && !still && err == TIDE_OK && next == NULL) {
+    stable_hash = map->shard_count > MANY && seen != 0 && seen == control->stable_hash &&
+                  tide_clock_mono_ms() < control->stable_until_ms;
+    err = stable_hash ? TIDE_OK : tide__map_renew(map, term, &next);
+    if (is_known && !stable_hash && err == TIDE_OK && next == NULL) {
         count(map, known);
         err = tide_placement_step(map, known, map->node_count, &control->placement, &next);
         if (err == TIDE_OK && next == NULL)
             err = tide__format_decide(control, map, &next);
         if (err == TIDE_OK && next == NULL)
-            err = tide__store_change_decide(map, known, &next);
-        control->still = err == TIDE_OK && next == NULL ? seen : 0;
-        control->still_until_ms = tide_clock_mono_ms() + STILL_MS;
+            err = tide__store_migration_decide(map, known, &next);
+        control->stable_hash = err == TIDE_OK && next == NULL ? seen : 0;
+        control->stable_until_ms = tide_clock_mono_ms() + STABLE_MS;
     }
     tide__reports_release(control, kept, map->node_count);
     if (err == TIDE_OK && next != NULL)
@@ -246,12 +247,12 @@ static int64_t step(struct tide_control *control)
     if (err == TIDE_OK && next != NULL) {
         tide_metric_add(&steps_total, 1);
         tide__format_decided(control, map, next);
-        if (map->former_mark != 0 && next->former_mark == 0)
+        if (map->previous_store_mark != 0 && next->previous_store_mark == 0)
             tide_log(TIDE_LOG_INFO, "cluster",
                      "the change of the store of blocks is complete: the former store is no longer "
                      "used",
                      "former=%.*s",
-                     TIDE_SLICE_ARGS(tide_settings_get(tide_buf_view(&map->former_store),
+                     TIDE_SLICE_ARGS(tide_settings_get(tide_buf_view(&map->previous_store),
                                                        TIDE_SLICE("blocks.store"))));
     }
     /* The next leader tries again. */
@@ -288,33 +289,33 @@ void tide__jobs_refuse(struct tide_control *control)
     struct tide__job *job;
 
     while ((job = job_next(control)) != NULL)
-        tide__job_answer(job, TIDE_ERR_UNAVAILABLE, "this node is stopping", NULL);
+        tide__job_reply(job, TIDE_ERR_UNAVAILABLE, "this node is stopping", NULL);
 }
 
 static void notice_halt(struct tide_control *control)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (control->decided_ms != 0 && now_ms - control->decided_ms > HALT_MS) {
+    if (control->reconciled_ms != 0 && now_ms - control->reconciled_ms > HALT_MS) {
         pthread_mutex_lock(&control->lock);
         if (control->leading_since_ms != 0)
             control->leading_since_ms = now_ms;
         pthread_mutex_unlock(&control->lock);
     }
-    control->decided_ms = now_ms;
+    control->reconciled_ms = now_ms;
 }
 
 /* Looks after the replica of group 0. Returns the milliseconds until that is due again. */
 static int64_t keep(struct tide_control *control)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
-    const bool is_quiet = tide__group0_keep(control->group0, map);
+    const bool is_quiet = tide__group0_maintain(control->group0, map);
 
     tide_cluster_view_release(control->view, map);
-    return is_quiet ? KEEP_RESTING_MS : KEEP_MS;
+    return is_quiet ? MAINTAIN_QUIESCENT_MS : MAINTAIN_MS;
 }
 
-void tide__decide_metrics_register(void)
+void tide__reconcile_metrics_register(void)
 {
     tide_metric_register(&steps_total);
     tide_metric_register(&requests_total);
@@ -323,19 +324,19 @@ void tide__decide_metrics_register(void)
     tide_metric_register(&moving_shards);
 }
 
-int64_t tide__decide(void *context)
+int64_t tide__reconcile(void *context)
 {
     struct tide_control *control = context;
     struct tide__job *job;
     int64_t keep_ms, step_ms;
 
-    if (tide_worker_stopping(control->decider))
-        return KEEP_MS;
+    if (tide_worker_stopping(control->reconciler))
+        return MAINTAIN_MS;
     notice_halt(control);
     keep_ms = keep(control);
     job = job_next(control);
     if (job != NULL && job->recover != NULL)
-        tide__recover_do(control, job);
+        tide__recover_handle(control, job);
     else if (job != NULL)
         job_do(control, job);
     if (tide_clock_mono_ms() >= control->step_at_ms) {

@@ -8,7 +8,7 @@
 /* Longer than an election takes. */
 #define LOST_MS 3000
 
-void tide__reports_unref_locked(struct tide__kept *kept)
+void tide__reports_unref_locked(struct tide__shared_report *kept)
 {
     if (kept == NULL || --kept->refs > 0)
         return;
@@ -27,26 +27,26 @@ void tide__reports_drop_locked(struct tide_control *control)
 
 /* Gives a report without shards those of the last report, if that is the one it refers to. Returns
  * whether the report has all shards now. */
-static bool complete_locked(struct tide__kept *kept, Cluster__Report *report,
-                            struct tide__kept *last)
+static bool complete_locked(struct tide__shared_report *kept, Cluster__Report *report,
+                            struct tide__shared_report *last)
 {
-    if (report->shards_as == 0)
+    if (report->shards_unchanged_since == 0)
         return true;
-    if (last == NULL || last->report->number != report->shards_as)
+    if (last == NULL || last->report->number != report->shards_unchanged_since)
         return false;
     kept->base = last->base != NULL ? last->base : last;
     kept->base->refs++;
     report->shards = last->report->shards;
     report->n_shards = last->report->n_shards;
-    report->number = report->shards_as;
-    report->shards_as = 0;
+    report->number = report->shards_unchanged_since;
+    report->shards_unchanged_since = 0;
     return true;
 }
 
-uint64_t tide__reports_keep(struct tide_control *control, Cluster__Report *report,
-                            struct tide_arena *arena)
+uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *report,
+                             struct tide_arena *arena)
 {
-    struct tide__kept *kept = tide_mem_new(sizeof(*kept));
+    struct tide__shared_report *kept = tide_mem_new(sizeof(*kept));
     struct tide__node_report *slot = NULL;
     uint64_t number = 0;
 
@@ -54,7 +54,7 @@ uint64_t tide__reports_keep(struct tide_control *control, Cluster__Report *repor
         tide_arena_free(arena); /* The node reports again soon. */
         return 0;
     }
-    *kept = (struct tide__kept){.refs = 1, .arena = arena, .report = report};
+    *kept = (struct tide__shared_report){.refs = 1, .arena = arena, .report = report};
     pthread_mutex_lock(&control->lock);
     for (uint32_t i = 0; i < TIDE_CLUSTER_NODES_MAX; i++) {
         struct tide__node_report *at = &control->reports[i];
@@ -90,11 +90,12 @@ static const struct tide__node_report *find_locked(const struct tide_control *co
 
 /* Returns whether a node is alive or dead. Its silence counts only from when this node began to
  * lead. */
-static struct tide__order_node state_locked(const struct tide_control *control,
-                                            const struct tide__node_report *report, int64_t now_ms)
+static struct tide__node_liveness state_locked(const struct tide_control *control,
+                                               const struct tide__node_report *report,
+                                               int64_t now_ms)
 {
     int64_t heard_ms = control->leading_since_ms;
-    struct tide__order_node out = {0};
+    struct tide__node_liveness out = {0};
 
     if (report != NULL && report->received_ms > heard_ms)
         heard_ms = report->received_ms;
@@ -104,10 +105,10 @@ static struct tide__order_node state_locked(const struct tide_control *control,
     return out;
 }
 
-struct tide__order_node tide__control_node(void *context, uint32_t node)
+struct tide__node_liveness tide__control_node_liveness(void *context, uint32_t node)
 {
     struct tide_control *control = context;
-    struct tide__order_node out;
+    struct tide__node_liveness out;
 
     pthread_mutex_lock(&control->lock);
     out = state_locked(control, find_locked(control, node), tide_clock_mono_ms());
@@ -115,7 +116,7 @@ struct tide__order_node tide__control_node(void *context, uint32_t node)
     return out;
 }
 
-bool tide__control_just_began(struct tide_control *control)
+bool tide__control_is_new_leader(struct tide_control *control)
 {
     bool began;
 
@@ -125,7 +126,7 @@ bool tide__control_just_began(struct tide_control *control)
     return began;
 }
 
-bool tide__control_is_lost(struct tide_control *control)
+bool tide__control_lost_quorum(struct tide_control *control)
 {
     const uint32_t leader = tide_cluster_view_leader(control->view, TIDE_CLUSTER_CONTROL, NULL);
     const int64_t now_ms = tide_clock_mono_ms();
@@ -140,7 +141,8 @@ bool tide__control_is_lost(struct tide_control *control)
 }
 
 bool tide__reports_known(struct tide_control *control, const struct tide_cluster_map *map,
-                         struct tide_placement_node *out, struct tide__kept **kept, int64_t *ms_ago)
+                         struct tide_placement_node *out, struct tide__shared_report **kept,
+                         int64_t *ms_ago)
 {
     int64_t now_ms = tide_clock_mono_ms();
     bool known;
@@ -150,7 +152,7 @@ bool tide__reports_known(struct tide_control *control, const struct tide_cluster
         tide__control_leads_locked(control) && now_ms - control->leading_since_ms >= TIDE__ALIVE_MS;
     for (uint32_t i = 0; i < map->node_count; i++) {
         const struct tide__node_report *report = find_locked(control, map->nodes[i].id);
-        struct tide__order_node state = state_locked(control, report, now_ms);
+        struct tide__node_liveness state = state_locked(control, report, now_ms);
 
         out[i] = (struct tide_placement_node){
             .id = map->nodes[i].id, .alive = state.alive, .dead = state.dead};
@@ -167,7 +169,8 @@ bool tide__reports_known(struct tide_control *control, const struct tide_cluster
     return known;
 }
 
-void tide__reports_release(struct tide_control *control, struct tide__kept **kept, uint32_t count)
+void tide__reports_release(struct tide_control *control, struct tide__shared_report **kept,
+                           uint32_t count)
 {
     pthread_mutex_lock(&control->lock);
     for (uint32_t i = 0; i < count; i++)

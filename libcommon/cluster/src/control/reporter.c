@@ -18,18 +18,18 @@
 /* Shortest time between two unchanged reports, and between two signs of life. With the pauses
  * above, the thread sends them every 900 ms. gRPC pings after a second of silence, so this saves
  * the pings of watchers. */
-#define AGAIN_MS 800
+#define RETRY_MS 800
 #define CALL_MS 1000
-#define COMPLAIN_MS 10000
+#define LOG_INTERVAL_MS 10000
 
-static void complain(struct tide__reporter *reporter, const char *what, enum tide_err err,
-                     const char *reason)
+static void log_failure(struct tide__reporter *reporter, const char *what, enum tide_err err,
+                        const char *reason)
 {
     int64_t now_ms = tide_clock_mono_ms();
 
-    if (now_ms < reporter->complain_at_ms)
+    if (now_ms < reporter->log_at_ms)
         return;
-    reporter->complain_at_ms = now_ms + COMPLAIN_MS;
+    reporter->log_at_ms = now_ms + LOG_INTERVAL_MS;
     tide_log(TIDE_LOG_WARN, "cluster", what, "error=%s",
              reason[0] != '\0' ? reason : tide_err_text(err));
 }
@@ -100,7 +100,8 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
 {
     struct tide_control *control = reporter->control;
     const bool leads = tide__group0_term(control->group0) != 0;
-    const uint64_t number = report->shards_as != 0 ? report->shards_as : report->number;
+    const uint64_t number =
+        report->shards_unchanged_since != 0 ? report->shards_unchanged_since : report->number;
     struct tide_rpc_channel *channel;
     struct tide_buf request = {0}, response = {0};
     struct tide_diag diag = {""};
@@ -110,9 +111,9 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
     if (!leads)
         tide_proto_write(report, &request);
     if (leads)
-        reporter->known = tide__reports_keep(control, report, arena);
-    else if (tide__control_is_lost(control))
-        (void)tide__reports_keep(control, report, arena);
+        reporter->known = tide__reports_store(control, report, arena);
+    else if (tide__control_lost_quorum(control))
+        (void)tide__reports_store(control, report, arena);
     else
         tide_arena_free(arena);
     if (leads)
@@ -125,7 +126,7 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
     if (err == TIDE_OK && number_read(tide_buf_view(&response)) == number)
         reporter->known = number;
     if (err == TIDE_ERR_INVALID)
-        complain(reporter, "the cluster refuses reports of this node", err, diag.text);
+        log_failure(reporter, "the cluster refuses reports of this node", err, diag.text);
     tide_buf_deinit(&request);
     tide_buf_deinit(&response);
 }
@@ -143,11 +144,11 @@ static enum tide_err fill(struct tide__reporter *reporter, struct tide_arena *ar
     cluster__report__init(out);
     out->number = ++reporter->number;
     if (leader == reporter->known_to && group0_state == reporter->group0_state)
-        out->shards_as = reporter->known;
+        out->shards_unchanged_since = reporter->known;
     reporter->known_to = leader;
     err = control->report(control->context, arena, out);
     out->node = control->identity.node;
-    if (err == TIDE_OK && out->shards_as != 0)
+    if (err == TIDE_OK && out->shards_unchanged_since != 0)
         return TIDE_OK;
     reporter->known = 0; /* Until this report has arrived. */
     if (err != TIDE_OK)
@@ -168,7 +169,8 @@ static int64_t report(struct tide__reporter *reporter)
     const int64_t now_ms = tide_clock_mono_ms();
     int64_t wait_ms = REPORT_MS;
 
-    if (err == TIDE_OK && (out->shards_as == 0 || now_ms - reporter->sent_ms >= AGAIN_MS)) {
+    if (err == TIDE_OK &&
+        (out->shards_unchanged_since == 0 || now_ms - reporter->sent_ms >= RETRY_MS)) {
         if (out->n_shards > MANY)
             wait_ms = REPORT_MANY_MS;
         reporter->sent_ms = now_ms;
@@ -181,7 +183,7 @@ static int64_t report(struct tide__reporter *reporter)
 }
 
 /* Tells the cluster the address of this node and what has changed with its program. */
-static void tell_address(struct tide__reporter *reporter, const struct tide_cluster_map *map)
+static void announce_address(struct tide__reporter *reporter, const struct tide_cluster_map *map)
 {
     struct tide_control *control = reporter->control;
     struct tide_buf request = {0}, response = {0};
@@ -195,19 +197,19 @@ static void tell_address(struct tide__reporter *reporter, const struct tide_clus
     err = tide_buf_ok(&request);
     channel = leader_channel(reporter, map);
     if (err == TIDE_OK && tide__group0_term(control->group0) != 0)
-        tide__join_take(control, NULL, tide_buf_view(&request));
+        tide__join_submit(control, NULL, tide_buf_view(&request));
     else if (err == TIDE_OK && channel != NULL)
         err = tide_rpc_call_wait(channel, TIDE__CLUSTER_JOIN, &request, CALL_MS, &response, &diag);
     if (err != TIDE_OK)
-        complain(reporter, "cannot tell the cluster the address of this node, trying again", err,
-                 diag.text);
+        log_failure(reporter, "cannot tell the cluster the address of this node, trying again", err,
+                    diag.text);
     tide_buf_deinit(&request);
     tide_buf_deinit(&response);
 }
 
 /* Returns whether another process that runs at this address has the identity of this one. An older
  * program does not tell. */
-static bool has_double(struct tide__reporter *reporter, const char *address)
+static bool has_duplicate(struct tide__reporter *reporter, const char *address)
 {
     const struct tide_control *control = reporter->control;
     struct tide_buf request = {0}, response = {0};
@@ -222,7 +224,7 @@ static bool has_double(struct tide__reporter *reporter, const char *address)
     if (err == TIDE_OK)
         hello = tide_proto_read_new(&cluster__hello__descriptor, tide_buf_view(&response), &arena,
                                     &err);
-    same = err == TIDE_OK && tide__hello_sound(hello) &&
+    same = err == TIDE_OK && tide__hello_valid(hello) &&
            hello->state == CLUSTER__HELLO__STATE__MEMBER && hello->node == control->identity.node &&
            hello->process != tide_cluster_view_process_id(control->view) &&
            memcmp(hello->cluster_id.data, control->identity.cluster_id,
@@ -235,7 +237,7 @@ static bool has_double(struct tide__reporter *reporter, const char *address)
 }
 
 /* Two processes with one identity would both vote and acknowledge, and could lose samples. */
-static void end_as_double(struct tide__reporter *reporter, const char *address)
+static void exit_as_duplicate(struct tide__reporter *reporter, const char *address)
 {
     struct tide_diag why = {""};
 
@@ -254,14 +256,14 @@ static void update(struct tide__reporter *reporter)
         map == NULL ? NULL : tide_cluster_map_node(map, control->identity.node);
 
     if (map != NULL && (self == NULL || self->state == TIDE_NODE_REMOVED))
-        complain(reporter, "this node is decommissioned: stop it", TIDE_ERR_INVALID, "");
+        log_failure(reporter, "this node is decommissioned: stop it", TIDE_ERR_INVALID, "");
     else if (map != NULL && strcmp(self->address, control->advertise) != 0 &&
-             has_double(reporter, self->address))
-        end_as_double(reporter, self->address);
+             has_duplicate(reporter, self->address))
+        exit_as_duplicate(reporter, self->address);
     else if (map != NULL &&
              (strcmp(self->address, control->advertise) != 0 ||
-              strcmp(self->zone, control->zone) != 0 || self->level != tide_format_known()))
-        tell_address(reporter, map);
+              strcmp(self->zone, control->zone) != 0 || self->level != tide_format_supported()))
+        announce_address(reporter, map);
     tide_cluster_view_release(control->view, map);
 }
 
@@ -274,7 +276,7 @@ int64_t tide__report(void *context)
 
     if (is_due) {
         tide__watch_alive(reporter->control);
-        reporter->alive_at_ms = now_ms + AGAIN_MS;
+        reporter->alive_at_ms = now_ms + RETRY_MS;
     }
     wait_ms = report(reporter);
     if (is_due)

@@ -50,8 +50,8 @@ static bool leads(struct tide_control *control)
 
 /* ---- Jobs ---- */
 
-void tide__job_answer(struct tide__job *job, enum tide_err err, const char *detail,
-                      struct tide_buf *response)
+void tide__job_reply(struct tide__job *job, enum tide_err err, const char *detail,
+                     struct tide_buf *response)
 {
     if (job->call != NULL)
         tide_rpc_reply(job->call, err, detail, response);
@@ -73,7 +73,7 @@ static bool job_push(struct tide_control *control, struct tide__job *job)
             control->last_job->next = job;
         control->last_job = job;
         control->job_count++;
-        tide_worker_wake(control->decider);
+        tide_worker_wake(control->reconciler);
     }
     pthread_mutex_unlock(&control->lock);
     return pushed;
@@ -96,8 +96,8 @@ static void job_take(struct tide_control *control, const struct tide__job *job,
     kept->arena = arena;
     /* The error must not look like that of a lost node, or `recover` would give this one up. */
     if (!job_push(control, kept))
-        tide__job_answer(kept, job->recover != NULL ? TIDE_ERR_BUSY : TIDE_ERR_UNAVAILABLE,
-                         "this node cannot take requests now", NULL);
+        tide__job_reply(kept, job->recover != NULL ? TIDE_ERR_BUSY : TIDE_ERR_UNAVAILABLE,
+                        "this node cannot take requests now", NULL);
 }
 
 static void refuse(struct tide_rpc_call *call, enum tide_err err, const char *detail,
@@ -108,18 +108,18 @@ static void refuse(struct tide_rpc_call *call, enum tide_err err, const char *de
     tide_arena_free(arena);
 }
 
-void tide__join_take(struct tide_control *control, struct tide_rpc_call *call,
-                     struct tide_slice request)
+void tide__join_submit(struct tide_control *control, struct tide_rpc_call *call,
+                       struct tide_slice request)
 {
     struct tide_arena *arena;
     enum tide_err err;
     Cluster__JoinRequest *join =
         tide_proto_read_new(&cluster__join_request__descriptor, request, &arena, &err);
 
-    if (join == NULL || !tide__join_sound(join)) {
+    if (join == NULL || !tide__join_valid(join)) {
         refuse(call, err, "not a request to join", arena);
-    } else if (call != NULL && !join->passed_on && !leads(control)) {
-        join->passed_on = true;
+    } else if (call != NULL && !join->forwarded && !leads(control)) {
+        join->forwarded = true;
         forward(control, call, TIDE__CLUSTER_JOIN, join, arena);
     } else {
         job_take(control, &(struct tide__job){.call = call, .join = join}, arena);
@@ -128,7 +128,7 @@ void tide__join_take(struct tide_control *control, struct tide_rpc_call *call,
 
 static void handle_join(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
-    tide__join_take(context, call, tide_buf_view(request));
+    tide__join_submit(context, call, tide_buf_view(request));
 }
 
 static void handle_admin(void *context, struct tide_rpc_call *call, struct tide_buf *request)
@@ -137,13 +137,13 @@ static void handle_admin(void *context, struct tide_rpc_call *call, struct tide_
     struct tide__job job = {.call = call};
     struct tide_arena *arena;
     enum tide_err err;
-    Cluster__Order *order =
-        tide_proto_read_new(&cluster__order__descriptor, tide_buf_view(request), &arena, &err);
+    Cluster__Command *command =
+        tide_proto_read_new(&cluster__command__descriptor, tide_buf_view(request), &arena, &err);
 
-    if (order != NULL && !order->passed_on && !leads(control)) {
-        order->passed_on = true;
-        forward(control, call, TIDE__CLUSTER_ADMIN, order, arena);
-    } else if (order == NULL || !tide__order_read(order, &job.order)) {
+    if (command != NULL && !command->forwarded && !leads(control)) {
+        command->forwarded = true;
+        forward(control, call, TIDE__CLUSTER_ADMIN, command, arena);
+    } else if (command == NULL || !tide__command_read(command, &job.command)) {
         refuse(call, err, "not an order that this version of Tidemark knows", arena);
     } else {
         job_take(control, &job, arena);
@@ -203,8 +203,8 @@ static void handle_report(void *context, struct tide_rpc_call *call, struct tide
             err = tide_diag_err(&diag, TIDE_ERR_INVALID, "this node is decommissioned");
     }
     cluster__reported__init(&reported);
-    if (err == TIDE_OK && (leading || tide__control_is_lost(control)))
-        reported.number = tide__reports_keep(control, report, arena);
+    if (err == TIDE_OK && (leading || tide__control_lost_quorum(control)))
+        reported.number = tide__reports_store(control, report, arena);
     else
         tide_arena_free(arena);
     tide_proto_write(&reported, &response);
@@ -224,7 +224,7 @@ static bool misses_reports(struct tide_control *control, const struct tide_clust
 
     for (uint32_t i = 0; i < map->node_count; i++)
         silent = silent || (map->nodes[i].state != TIDE_NODE_REMOVED && !known[i].alive);
-    return silent && tide__control_just_began(control);
+    return silent && tide__control_is_new_leader(control);
 }
 
 /* Appends a Status message. Reports are borrowed from known. */
@@ -270,7 +270,7 @@ static enum tide_err status_make(struct tide_control *control, const struct tide
                                  uint32_t leader, struct tide_buf *out)
 {
     struct tide_placement_node known[TIDE_CLUSTER_NODES_MAX];
-    struct tide__kept *kept[TIDE_CLUSTER_NODES_MAX];
+    struct tide__shared_report *kept[TIDE_CLUSTER_NODES_MAX];
     int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
     enum tide_err err = TIDE_OK;
 
@@ -293,7 +293,7 @@ static enum tide_err status_here(struct tide_control *control, struct tide_buf *
 
     if (map != NULL) {
         err = status_make(control, map, control->identity.node, out);
-    } else if (tide__control_is_lost(control)) {
+    } else if (tide__control_lost_quorum(control)) {
         seen = tide_cluster_view_map(control->view);
         err = seen == NULL ? TIDE_ERR_UNAVAILABLE : tide_cluster_map_copy(seen, &map);
         tide_cluster_view_release(control->view, seen);
@@ -309,7 +309,7 @@ enum tide_err tide_control_status(struct tide_control *control, struct tide_clus
 {
     struct tide_buf bytes = {0};
     enum tide_err err =
-        tide__control_just_began(control)
+        tide__control_is_new_leader(control)
             ? tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "it is not known yet which nodes are alive")
             : status_here(control, &bytes);
 
@@ -333,8 +333,8 @@ static void handle_status(void *context, struct tide_rpc_call *call, struct tide
         return;
     }
     err = status_here(control, &response);
-    if (err == TIDE_ERR_NOT_LEADER && !asked->passed_on) {
-        asked->passed_on = true;
+    if (err == TIDE_ERR_NOT_LEADER && !asked->forwarded) {
+        asked->forwarded = true;
         forward(control, call, TIDE__CLUSTER_STATUS, asked, arena);
         return;
     }

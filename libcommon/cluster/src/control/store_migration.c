@@ -10,7 +10,7 @@ static const Cluster__ShardReport *leader_of(const struct tide_cluster_map *map,
 
     for (uint32_t i = 0; i < map->node_count; i++) {
         const Cluster__ShardReport *report =
-            known[i].alive ? tide_report_of(known[i].report, shard) : NULL;
+            known[i].alive ? tide_report_find_shard(known[i].report, shard) : NULL;
 
         if (report != NULL && report->leads && (leader == NULL || report->term > leader->term))
             leader = report;
@@ -18,25 +18,26 @@ static const Cluster__ShardReport *leader_of(const struct tide_cluster_map *map,
     return leader;
 }
 
-enum tide_err tide__store_change_decide(const struct tide_cluster_map *map,
-                                        const struct tide_placement_node *known,
-                                        struct tide_cluster_map **out)
+enum tide_err tide__store_migration_decide(const struct tide_cluster_map *map,
+                                           const struct tide_placement_node *known,
+                                           struct tide_cluster_map **out)
 {
     enum tide_err err;
 
-    if (map->former_mark == 0)
+    if (map->previous_store_mark == 0)
         return TIDE_OK;
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
         const Cluster__ShardReport *leader = leader_of(map, known, shard);
 
-        if (leader == NULL || leader->former_mark != map->former_mark || !leader->store_done)
+        if (leader == NULL || leader->previous_store_mark != map->previous_store_mark ||
+            !leader->store_done)
             return TIDE_OK;
     }
     err = tide_cluster_map_copy(map, out);
     if (err != TIDE_OK)
         return err;
     (*out)->version++;
-    (*out)->former_mark = 0;
-    (*out)->former_store.len = 0;
+    (*out)->previous_store_mark = 0;
+    (*out)->previous_store.len = 0;
     return TIDE_OK;
 }

@@ -23,9 +23,9 @@
 /* Gets the end of a log. Errors: TIDE_ERR_BUSY, the replica is not open yet; TIDE_ERR_NOT_FOUND and
  * TIDE_ERR_CORRUPT, there is none, or none that can be used. */
 static enum tide_err find_end(const struct tide_control *control, uint32_t group,
-                              struct tide_raft_end *end, struct tide_diag *diag)
+                              struct tide_raft_log_end *end, struct tide_diag *diag)
 {
-    enum tide_err err = tide_raft_end(control->node, group, end);
+    enum tide_err err = tide_raft_log_end(control->node, group, end);
     uint64_t replica;
 
     if (err == TIDE_ERR_NOT_FOUND)
@@ -43,7 +43,7 @@ static enum tide_err answer(const struct tide_control *control,
 {
     const uint32_t group = request->shard + 1; /* Group 0 for TIDE_CLUSTER_CONTROL. */
     uint64_t voters[TIDE_RAFT_MEMBERS_MAX];
-    struct tide_raft_end end = {.replica = 0};
+    struct tide_raft_log_end end = {.replica = 0};
     Cluster__LogEnd message;
     enum tide_err err;
 
@@ -72,20 +72,20 @@ static enum tide_err answer(const struct tide_control *control,
     return tide_buf_ok(response);
 }
 
-void tide__recover_do(struct tide_control *control, struct tide__job *job)
+void tide__recover_handle(struct tide_control *control, struct tide__job *job)
 {
     struct tide_buf response = {0};
     struct tide_diag diag = {""};
     const enum tide_err err = answer(control, job->recover, &response, &diag);
 
-    tide__job_answer(job, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err), &response);
+    tide__job_reply(job, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err), &response);
     tide_buf_deinit(&response);
 }
 
 /* ---- Asking ---- */
 
 static enum tide_err ask(struct tide_cluster_view *view, const Cluster__RecoverRequest *request,
-                         struct tide_raft_end *out, struct tide_diag *diag)
+                         struct tide_raft_log_end *out, struct tide_diag *diag)
 {
     struct tide_rpc_channel *channel = tide_cluster_view_channel(view, request->node);
     struct tide_buf bytes = {0}, response = {0};
@@ -103,7 +103,7 @@ static enum tide_err ask(struct tide_cluster_view *view, const Cluster__RecoverR
         end = tide_proto_read_new(&cluster__log_end__descriptor, tide_buf_view(&response), &arena,
                                   &err);
     if (end != NULL) {
-        *out = (struct tide_raft_end){
+        *out = (struct tide_raft_log_end){
             end->replica, end->last_term, end->last_index, end->leader, {.count = 0}};
         for (size_t i = 0; i < end->n_voters && i < TIDE_RAFT_MEMBERS_MAX; i++)
             out->members.list[out->members.count++] =
@@ -116,7 +116,7 @@ static enum tide_err ask(struct tide_cluster_view *view, const Cluster__RecoverR
 }
 
 static enum tide_err ask_end(struct tide_cluster_view *view, uint32_t node, uint32_t shard,
-                             struct tide_raft_end *out, struct tide_diag *diag)
+                             struct tide_raft_log_end *out, struct tide_diag *diag)
 {
     Cluster__RecoverRequest request;
 
@@ -188,7 +188,7 @@ static bool has_majority(const struct planner *planner, const struct tide_raft_m
     return there * 2 > voters->count;
 }
 
-static bool is_better(const struct tide_raft_end *a, const struct tide_raft_end *b)
+static bool is_better(const struct tide_raft_log_end *a, const struct tide_raft_log_end *b)
 {
     return a->last_term != b->last_term ? a->last_term > b->last_term
                                         : a->last_index > b->last_index;
@@ -196,7 +196,7 @@ static bool is_better(const struct tide_raft_end *a, const struct tide_raft_end 
 
 /* Asks a node for the end of its log, until it has opened the replica. */
 static enum tide_err await_end(const struct planner *planner, uint32_t node, uint32_t shard,
-                               struct tide_raft_end *out, struct tide_diag *diag)
+                               struct tide_raft_log_end *out, struct tide_diag *diag)
 {
     const struct timespec pause = {0, POLL_MS * 1000000L};
     enum tide_err err;
@@ -221,7 +221,7 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
     for (uint32_t i = 0; i < replicas->replica_count; i++) {
         const uint32_t node = TIDE_RAFT_NODE_OF(replicas->replicas[i].id);
         struct tide_diag cause = {""};
-        struct tide_raft_end end;
+        struct tide_raft_log_end end;
         enum tide_err err;
 
         if (is_lost(planner, node))
@@ -268,7 +268,7 @@ static enum tide_err check_lost(const struct planner *planner, struct tide_diag 
 {
     for (uint32_t i = 0; i < planner->lost_count; i++) {
         const uint32_t node = planner->lost[i];
-        struct tide_raft_end end;
+        struct tide_raft_log_end end;
 
         if (tide_cluster_map_node(planner->map, node) == NULL)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "there is no node %u", node);
@@ -312,8 +312,9 @@ void tide_recovery_deinit(struct tide_recovery *recovery)
 }
 
 /* Has the replica go on alone from this end of its log. */
-static enum tide_err go_on(struct tide_cluster_view *view, const struct tide_recovery_step *step,
-                           const struct tide_raft_end *end, struct tide_diag *diag)
+static enum tide_err force_new_group(struct tide_cluster_view *view,
+                                     const struct tide_recovery_step *step,
+                                     const struct tide_raft_log_end *end, struct tide_diag *diag)
 {
     Cluster__RecoverRequest request;
     Cluster__LogEnd alone;
@@ -339,7 +340,7 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
 
     /* The replica may still take a lost one for its leader, and store its last entries. */
     do {
-        struct tide_raft_end end = {.replica = 0};
+        struct tide_raft_log_end end = {.replica = 0};
         enum tide_err err = ask_end(view, step->node, step->shard, &end, NULL);
         const bool is_alone =
             err == TIDE_OK && end.members.count == 1 && end.members.list[0].replica == end.replica;
@@ -348,7 +349,7 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
             return TIDE_OK;
         if (err == TIDE_OK && !is_alone && end.leader == 0 && !is_better(&step->end, &end)) {
             why.text[0] = '\0';
-            err = go_on(view, step, &end, &why);
+            err = force_new_group(view, step, &end, &why);
             if (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_FORBIDDEN)
                 return tide_diag_err(diag, err, "node %u: %s", step->node, why.text);
         }

@@ -217,7 +217,8 @@ void tide__watch_end(struct tide_control *control)
     tide__gathers_end(control);
 }
 
-void tide_control_led(struct tide_control *control, uint32_t shard, uint64_t term, bool leads)
+void tide_control_set_leadership(struct tide_control *control, uint32_t shard, uint64_t term,
+                                 bool leads)
 {
     const uint32_t slot = shard == TIDE_CLUSTER_CONTROL ? TIDE_CLUSTER_SHARDS_MAX : shard;
     Cluster__Lead *lead;
@@ -236,7 +237,7 @@ void tide_control_led(struct tide_control *control, uint32_t shard, uint64_t ter
         lead->shard = shard;
         lead->term = term;
         lead->leads = leads;
-        tide_cluster_view_led(control->view, shard, news.node, term, leads);
+        tide_cluster_view_set_leadership(control->view, shard, news.node, term, leads);
         for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
              watcher = watcher->next)
             if (watcher->ready)

@@ -51,13 +51,13 @@ static double free_part(const struct tide__placement_node *node, double more)
     return node->disk_bytes == 0 ? 1 : (node->room_bytes - more) / node->disk_bytes;
 }
 
-bool tide__placement_may_even(const struct tide__placement *p, double bytes, uint32_t from,
-                              uint32_t to)
+bool tide__placement_may_balance(const struct tide__placement *p, double bytes, uint32_t from,
+                                 uint32_t to)
 {
     const struct tide__placement_node *n = &p->nodes[to];
 
     return n->disk_bytes == 0 || n->room_bytes - bytes >= taken(n) + bytes ||
-           (tide__placement_has_free(p, to, bytes, TIDE__DISK_ROOMY) &&
+           (tide__placement_has_free(p, to, bytes, TIDE__DISK_FREE_PERCENT_TARGET) &&
             free_part(n, bytes) >= free_part(&p->nodes[from], 0));
 }
 
@@ -67,22 +67,22 @@ static uint32_t taker_of(const struct tide__placement *p, uint32_t number, uint3
 {
     const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
     const double bytes = p->sizes[number];
-    const uint32_t mates = tide__placement_zone_mates(p, shard, from, replica);
+    const uint32_t mates = tide__placement_replicas_in_zone(p, shard, from, replica);
     uint32_t best = UINT32_MAX;
 
     for (uint32_t n = 0; n < p->map->node_count; n++)
         if (p->nodes[n].target && p->nodes[n].joins < p->options.node_moves_max &&
-            tide_cluster_shard_on(shard, p->map->nodes[n].id) == NULL &&
-            tide__placement_has_free(p, n, bytes, TIDE__DISK_ROOMY) &&
-            tide__placement_zone_mates(p, shard, n, replica) <= mates &&
+            tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) == NULL &&
+            tide__placement_has_free(p, n, bytes, TIDE__DISK_FREE_PERCENT_TARGET) &&
+            tide__placement_replicas_in_zone(p, shard, n, replica) <= mates &&
             (best == UINT32_MAX ||
              free_part(&p->nodes[n], bytes) > free_part(&p->nodes[best], bytes)))
             best = n;
     return best;
 }
 
-bool tide__placement_relieve(const struct tide__placement *p, uint32_t *number, uint64_t *replica,
-                             uint32_t *to)
+bool tide__placement_find_disk_move(const struct tide__placement *p, uint32_t *number,
+                                    uint64_t *replica, uint32_t *to)
 {
     double most = 0;
     bool found = false;
@@ -90,11 +90,11 @@ bool tide__placement_relieve(const struct tide__placement *p, uint32_t *number, 
     for (uint32_t n = 0; n < p->map->node_count; n++) {
         /* A node gives one replica away at a time. */
         if (!p->nodes[n].usable || p->nodes[n].leaves > 0 ||
-            tide__placement_has_free(p, n, 0, TIDE__DISK_TIGHT))
+            tide__placement_has_free(p, n, 0, TIDE__DISK_FREE_PERCENT_MIN))
             continue;
         for (uint32_t s = 0; s < p->map->shard_count; s++) {
             const struct tide_cluster_replica *here =
-                tide_cluster_shard_on(&p->map->shards[s], p->map->nodes[n].id);
+                tide_cluster_shard_replica_on(&p->map->shards[s], p->map->nodes[n].id);
             uint32_t taker;
 
             if (here == NULL || (found && p->sizes[s] <= most) || !tide__placement_is_idle(p, s) ||

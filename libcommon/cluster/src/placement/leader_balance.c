@@ -48,7 +48,8 @@ static void replace_lost(struct tide__placement *p)
 {
     for (uint32_t s = 0; s < p->map->shard_count; s++) {
         const struct tide_cluster_shard *shard = &p->map->shards[s];
-        const struct tide_cluster_replica *now = tide_cluster_shard_on(shard, shard->preferred);
+        const struct tide_cluster_replica *now =
+            tide_cluster_shard_replica_on(shard, shard->preferred);
         uint32_t best = UINT32_MAX;
 
         if (shard->preferred != 0 && now != NULL && can_lead(p, s, now, false))

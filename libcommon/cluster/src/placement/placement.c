@@ -70,9 +70,9 @@ uint32_t tide__placement_wanted(const struct tide__placement *p, uint32_t shard)
                                                : TIDE__CONTROL_REPLICAS;
 }
 
-uint32_t tide__placement_zone_mates(const struct tide__placement *p,
-                                    const struct tide_cluster_shard *shard, uint32_t node,
-                                    uint64_t without)
+uint32_t tide__placement_replicas_in_zone(const struct tide__placement *p,
+                                          const struct tide_cluster_shard *shard, uint32_t node,
+                                          uint64_t without)
 {
     uint32_t count = 0;
 
@@ -183,8 +183,8 @@ static uint32_t least_needed(const struct tide__placement *p, uint32_t number)
         rank = (uint64_t)p->nodes[node].gone << 60 |
                (uint64_t)(p->map->nodes[node].state != TIDE_NODE_ACTIVE) << 59 |
                (uint64_t)!tide__placement_healthy(p, number, replica->id) << 58 |
-               (uint64_t)tide__placement_zone_mates(p, shard, node, replica->id) << 40 |
-               (uint64_t)!tide__placement_has_free(p, node, 0, TIDE__DISK_TIGHT) << 39 |
+               (uint64_t)tide__placement_replicas_in_zone(p, shard, node, replica->id) << 40 |
+               (uint64_t)!tide__placement_has_free(p, node, 0, TIDE__DISK_FREE_PERCENT_MIN) << 39 |
                (uint64_t)p->nodes[node].load << 1 | 1;
         /* Rather not the leader, which would first have to hand over. */
         if (p->leaders[number].report == NULL || p->leaders[number].report->replica != replica->id)
@@ -324,7 +324,7 @@ static void drained_progress(struct tide__placement *p)
         if (node->state != TIDE_NODE_DRAINING)
             continue;
         for (uint32_t s = 0; s <= p->map->shard_count && empty; s++)
-            empty = tide_cluster_shard_on(tide__placement_shard(p, s), node->id) == NULL;
+            empty = tide_cluster_shard_replica_on(tide__placement_shard(p, s), node->id) == NULL;
         if (empty) {
             node->state = TIDE_NODE_DRAINED;
             p->changed = true;
@@ -455,10 +455,11 @@ static void initial_shard(struct tide__placement *p, uint32_t number, uint32_t r
             /* Shards of one node should have different partners, so that many nodes share the work
              * of one that is lost. */
             uint32_t spread = ((number + 1) * 2654435761u) ^ ((n + 1) * 2246822519u);
-            uint64_t rank = (uint64_t)tide__placement_zone_mates(p, shard, n, 0) << 48 |
+            uint64_t rank = (uint64_t)tide__placement_replicas_in_zone(p, shard, n, 0) << 48 |
                             (uint64_t)p->nodes[n].load << 32 | (spread * 3266489917u) >> 8;
 
-            if (tide_cluster_shard_on(shard, p->map->nodes[n].id) != NULL || rank >= best_rank)
+            if (tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) != NULL ||
+                rank >= best_rank)
                 continue;
             best_rank = rank;
             best = n;
@@ -482,7 +483,7 @@ static void initial_all(struct tide__placement *p)
         initial_shard(p, s, wanted < map->node_count ? wanted : map->node_count);
     }
     /* Spreading over zones can make the loads uneven. Moving some replicas often mends that. */
-    while (tide__placement_even(p, false, &number, &replica, &to)) {
+    while (tide__placement_find_balancing_move(p, false, &number, &replica, &to)) {
         struct tide_cluster_shard *shard = &map->shards[number];
 
         for (uint32_t i = 0; i < shard->replica_count; i++)

@@ -63,9 +63,9 @@ struct tide_cluster_shard *tide__placement_shard(const struct tide__placement *p
 uint32_t tide__placement_wanted(const struct tide__placement *p, uint32_t shard);
 /* Returns how many replicas of the shard are in the zone of node, not counting the replica without.
  */
-uint32_t tide__placement_zone_mates(const struct tide__placement *p,
-                                    const struct tide_cluster_shard *shard, uint32_t node,
-                                    uint64_t without);
+uint32_t tide__placement_replicas_in_zone(const struct tide__placement *p,
+                                          const struct tide_cluster_shard *shard, uint32_t node,
+                                          uint64_t without);
 /* Counts loads, joins and leads of all nodes again. */
 void tide__placement_count(struct tide__placement *p);
 
@@ -79,8 +79,8 @@ bool tide__placement_is_idle(const struct tide__placement *p, uint32_t shard);
 bool tide__placement_all_healthy(const struct tide__placement *p, uint32_t shard, uint64_t without);
 /* Finds the single move that evens the loads most. Returns false if there is none. With gentle set,
  * only shards whose voters are all healthy may move. */
-bool tide__placement_even(const struct tide__placement *p, bool gentle, uint32_t *shard,
-                          uint64_t *replica, uint32_t *to);
+bool tide__placement_find_balancing_move(const struct tide__placement *p, bool gentle,
+                                         uint32_t *shard, uint64_t *replica, uint32_t *to);
 /* Chooses the preferred leader of each shard. At most paths_max changes are made only to even the
  * number of leads. */
 void tide__placement_leads(struct tide__placement *p, uint32_t paths_max);
@@ -89,10 +89,10 @@ void tide__placement_leads(struct tide__placement *p, uint32_t paths_max);
 
 /* A node gives replicas away while less than this part of its disk is free, in percent. No replica
  * comes to a node that would then have less free. */
-#define TIDE__DISK_TIGHT 10
+#define TIDE__DISK_FREE_PERCENT_MIN 10
 /* A replica that could stay where it is moves only to a node that has this much free afterwards. So
  * none moves to and fro. */
-#define TIDE__DISK_ROOMY 20
+#define TIDE__DISK_FREE_PERCENT_TARGET 20
 
 /* Notes the disks of the nodes, and what shards take there. */
 void tide__placement_disks(struct tide__placement *p, const struct tide_placement_node *known,
@@ -105,11 +105,11 @@ bool tide__placement_has_free(const struct tide__placement *p, uint32_t node, do
 /* Returns whether a replica of this size may move only to even the loads. Afterwards all
  * replicas on `to` can double in size, or its disk is no fuller than that of `from` now. Otherwise
  * the disk would soon be full, and the replica would move on. */
-bool tide__placement_may_even(const struct tide__placement *p, double bytes, uint32_t from,
-                              uint32_t to);
+bool tide__placement_may_balance(const struct tide__placement *p, double bytes, uint32_t from,
+                                 uint32_t to);
 /* Finds the single move that helps the nodes with nearly full disks most: that of the largest
  * shard. Returns false if there is none. */
-bool tide__placement_relieve(const struct tide__placement *p, uint32_t *shard, uint64_t *replica,
-                             uint32_t *to);
+bool tide__placement_find_disk_move(const struct tide__placement *p, uint32_t *shard,
+                                    uint64_t *replica, uint32_t *to);
 
 #endif

@@ -46,13 +46,14 @@ static uint32_t choose_target(const struct tide__placement *p, uint32_t number, 
         uint32_t mates;
         uint64_t rank;
 
-        if (!node->target || tide_cluster_shard_on(shard, p->map->nodes[n].id) != NULL ||
+        if (!node->target || tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) != NULL ||
             (!control && node->joins >= p->options.node_moves_max) ||
             !tide__placement_has_free(p, n, bytes, free_min))
             continue;
-        mates = tide__placement_zone_mates(p, shard, n, without);
+        mates = tide__placement_replicas_in_zone(p, shard, n, without);
         rank = (uint64_t)mates << 33 |
-               (uint64_t)!tide__placement_has_free(p, n, bytes, TIDE__DISK_ROOMY) << 32 |
+               (uint64_t)!tide__placement_has_free(p, n, bytes, TIDE__DISK_FREE_PERCENT_TARGET)
+                   << 32 |
                node->load;
         if (mates <= mates_max && rank < best_rank) {
             best_rank = rank;
@@ -122,7 +123,7 @@ static uint64_t in_shared_zone(const struct tide__placement *p,
 
         if (node == UINT32_MAX)
             continue;
-        count = tide__placement_zone_mates(p, shard, node, shard->replicas[i].id);
+        count = tide__placement_replicas_in_zone(p, shard, node, shard->replicas[i].id);
         if (count > *mates || (count == *mates && count > 0 && p->nodes[node].load > load)) {
             *mates = count;
             replica = shard->replicas[i].id;
@@ -140,7 +141,7 @@ static void repair(struct tide__placement *p, uint32_t number)
 
     if (without == 0 && shard->replica_count >= tide__placement_wanted(p, number))
         return;
-    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_TIGHT);
+    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN);
     if (to != UINT32_MAX)
         begin(p, number, without, to);
 }
@@ -152,7 +153,7 @@ static void drain(struct tide__placement *p, uint32_t number)
 
     if (without == 0)
         return;
-    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_TIGHT);
+    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN);
     if (to != UINT32_MAX)
         begin(p, number, without, to);
 }
@@ -164,7 +165,7 @@ static void spread(struct tide__placement *p, uint32_t number)
 
     if (mates == 0)
         return;
-    to = choose_target(p, number, without, mates - 1, TIDE__DISK_ROOMY);
+    to = choose_target(p, number, without, mates - 1, TIDE__DISK_FREE_PERCENT_TARGET);
     if (to != UINT32_MAX)
         begin(p, number, without, to);
 }
@@ -184,8 +185,8 @@ bool tide__placement_all_healthy(const struct tide__placement *p, uint32_t numbe
 
 /* Finds a shard to move from one node to the other. If from also has more leads, a shard that it
  * leads is preferred. Returns false if there is none. */
-static bool even_between(const struct tide__placement *p, uint32_t from, uint32_t to, bool gentle,
-                         uint32_t *number, uint64_t *replica)
+static bool balance_between(const struct tide__placement *p, uint32_t from, uint32_t to,
+                            bool gentle, uint32_t *number, uint64_t *replica)
 {
     const struct tide_cluster_map *map = p->map;
     bool led = p->nodes[from].leads > p->nodes[to].leads + 1;
@@ -193,15 +194,16 @@ static bool even_between(const struct tide__placement *p, uint32_t from, uint32_
 
     for (uint32_t s = 0; s < map->shard_count; s++) {
         const struct tide_cluster_shard *shard = &map->shards[s];
-        const struct tide_cluster_replica *here = tide_cluster_shard_on(shard, map->nodes[from].id);
+        const struct tide_cluster_replica *here =
+            tide_cluster_shard_replica_on(shard, map->nodes[from].id);
         bool liked = (shard->preferred == map->nodes[from].id) == led;
 
-        if (here == NULL || tide_cluster_shard_on(shard, map->nodes[to].id) != NULL ||
+        if (here == NULL || tide_cluster_shard_replica_on(shard, map->nodes[to].id) != NULL ||
             (found && !liked) ||
             (gentle && (!tide__placement_is_idle(p, s) || !tide__placement_all_healthy(p, s, 0))) ||
-            !tide__placement_may_even(p, p->sizes[s], from, to) ||
-            tide__placement_zone_mates(p, shard, to, here->id) >
-                tide__placement_zone_mates(p, shard, from, here->id))
+            !tide__placement_may_balance(p, p->sizes[s], from, to) ||
+            tide__placement_replicas_in_zone(p, shard, to, here->id) >
+                tide__placement_replicas_in_zone(p, shard, from, here->id))
             continue;
         *number = s;
         *replica = here->id;
@@ -212,8 +214,8 @@ static bool even_between(const struct tide__placement *p, uint32_t from, uint32_
     return found;
 }
 
-bool tide__placement_even(const struct tide__placement *p, bool gentle, uint32_t *number,
-                          uint64_t *replica, uint32_t *to)
+bool tide__placement_find_balancing_move(const struct tide__placement *p, bool gentle,
+                                         uint32_t *number, uint64_t *replica, uint32_t *to)
 {
     uint32_t most = 0, least = UINT32_MAX;
 
@@ -232,8 +234,8 @@ bool tide__placement_even(const struct tide__placement *p, bool gentle, uint32_t
                 continue;
             for (uint32_t hi = 0; hi < p->map->node_count; hi++) {
                 if (!p->nodes[hi].usable || p->nodes[hi].load != low->load + gap ||
-                    !tide__placement_may_even(p, 0, hi, lo) ||
-                    !even_between(p, hi, lo, gentle, number, replica))
+                    !tide__placement_may_balance(p, 0, hi, lo) ||
+                    !balance_between(p, hi, lo, gentle, number, replica))
                     continue;
                 *to = lo;
                 return true;
@@ -254,9 +256,10 @@ void tide__placement_moves(struct tide__placement *p)
         for (uint32_t s = p->map->shard_count + 1; s-- > 0;)
             if (has_room(p, s) && tide__placement_is_idle(p, s))
                 reasons[i](p, s);
-    while (p->moving < p->options.moves_max && tide__placement_relieve(p, &number, &replica, &to))
+    while (p->moving < p->options.moves_max &&
+           tide__placement_find_disk_move(p, &number, &replica, &to))
         begin(p, number, replica, to);
     while (p->moving < p->options.moves_max &&
-           tide__placement_even(p, true, &number, &replica, &to))
+           tide__placement_find_balancing_move(p, true, &number, &replica, &to))
         begin(p, number, replica, to);
 }

@@ -12,7 +12,7 @@
 #include "group_private.h"
 
 /* The digests exchanged with one other node. */
-struct tide__pulse {
+struct tide__heartbeat {
     uint32_t node;
     uint32_t count;  /* Number of resting groups that both nodes share. */
     uint64_t digest; /* Sum of their keys. */
@@ -22,12 +22,12 @@ struct tide__pulse {
     uint64_t complete_ms; /* When a message that was certainly new had the same digest; 0: never. */
     /* Groups begin and end their rest on both nodes within some milliseconds of each other, so
      * digests may also be equal for a moment only. */
-    uint64_t before, changed_ms; /* The digest before the last changes, and when these began. */
-    uint64_t told, told_ms;      /* The last digest received, and when. */
+    uint64_t before, changed_ms;    /* The digest before the last changes, and when these began. */
+    uint64_t received, received_ms; /* The last digest received, and when. */
 };
 
-struct tide__pulses {
-    struct tide__pulse *list;
+struct tide__heartbeats {
+    struct tide__heartbeat *list;
     size_t count, capacity;
     /* The number of a node is a replica id without this many lower bits: 32, or 0 in the simulator.
      */
@@ -35,32 +35,35 @@ struct tide__pulses {
 };
 
 /* How a group at rest is counted in the pulses. All 0: it does not rest. */
-struct tide__resting {
+struct tide__quiescence {
     uint64_t key; /* Hash of the group's id, its term and its last index. */
     bool leads;
     uint32_t node_count;
     uint32_t nodes[TIDE__MEMBERS_MAX]; /* The other nodes that count this group. */
 };
 
-void tide__pulses_deinit(struct tide__pulses *pulses);
+void tide__heartbeats_deinit(struct tide__heartbeats *heartbeats);
 /* Returns the pulse of a node, or NULL. */
-struct tide__pulse *tide__pulse_of(const struct tide__pulses *pulses, uint32_t node);
+struct tide__heartbeat *tide__heartbeats_find(const struct tide__heartbeats *heartbeats,
+                                              uint32_t node);
 /* Updates the pulses after a call of the group, which may have begun or ended its rest. group is
  * NULL if it was closed. Returns whether *resting has changed. Without memory the group is not
  * counted, so it soon wakes. */
-bool tide__pulses_update(struct tide__pulses *pulses, uint32_t id, const struct tide__group *group,
-                         struct tide__resting *resting, uint64_t now_ms);
+bool tide__heartbeats_update(struct tide__heartbeats *heartbeats, uint32_t id,
+                             const struct tide__group *group, struct tide__quiescence *quiescence,
+                             uint64_t now_ms);
 /* Processes a digest from another node. is_new: the message did not wait during a pause of this
  * process. */
-void tide__pulses_take(struct tide__pulses *pulses, uint32_t node, uint64_t digest, uint64_t now_ms,
-                       bool is_new);
+void tide__heartbeats_receive(struct tide__heartbeats *heartbeats, uint32_t node, uint64_t digest,
+                              uint64_t now_ms, bool is_new);
 /* Returns whether any node with shared groups was last heard at least silence_ms ago. */
-bool tide__pulses_lack(const struct tide__pulses *pulses, uint64_t now_ms, uint64_t silence_ms);
+bool tide__heartbeats_missing(const struct tide__heartbeats *heartbeats, uint64_t now_ms,
+                              uint64_t silence_ms);
 /* Returns whether all digests have been unchanged for an election timeout, and the other nodes
  * confirm them in time. Then half as many digests are enough. */
-bool tide__pulses_are_still(const struct tide__pulses *pulses, uint64_t now_ms,
-                            uint64_t election_timeout_ms);
+bool tide__heartbeats_are_stable(const struct tide__heartbeats *heartbeats, uint64_t now_ms,
+                                 uint64_t election_timeout_ms);
 /* Implements tide__group_hooks.heard. */
-uint64_t tide__pulses_heard(const struct tide__pulses *pulses, uint64_t replica);
+uint64_t tide__heartbeats_last_contact(const struct tide__heartbeats *heartbeats, uint64_t replica);
 
 #endif

@@ -19,7 +19,7 @@
 
 #define LIBRARY_VERSION 2201
 /* A healthy member has an entry long before this time, even with a slow disk. */
-#define LATE_MS 2000
+#define LAGGING_MS 2000
 
 /* The entries of an event, needed to find their payloads in the update. */
 struct step_input {
@@ -28,7 +28,7 @@ struct step_input {
     uint32_t count;
 };
 
-bool tide__group_library_is_right(void)
+bool tide__group_libraft_version_matches(void)
 {
     return raft_version_number() == LIBRARY_VERSION;
 }
@@ -83,7 +83,7 @@ enum tide_err tide__group_persist_meta(struct tide__group *group)
     op->vote = group->raft.voted_for;
     op->replica = group->raft.id;
     group->hooks.persist(group->hooks.context, op);
-    group->gate = op->seq;
+    group->after_seq = op->seq;
     return TIDE_OK;
 }
 
@@ -142,8 +142,9 @@ static enum tide_err persist_entries(struct tide__group *group, const struct raf
     group->hooks.persist(group->hooks.context, op);
     if (truncates)
         group->cuts[group->cut_count++] = (struct tide__cut){op->seq, first};
-    if (tide__rule(group, TIDE__RULE_SINGLE) && changes && group->raft.state == RAFT_LEADER)
-        group->gate = op->seq;
+    if (tide__patch_enabled(group, TIDE__PATCH_SINGLE) && changes &&
+        group->raft.state == RAFT_LEADER)
+        group->after_seq = op->seq;
     return TIDE_OK;
 
 fail:
@@ -214,8 +215,8 @@ static void send_message(struct tide__group *group, const struct raft_message *f
     bool complete = true;
 
     tide__message_from_raft(from, group->raft.id, &message);
-    tide__rule_correct_vote_result(group, &message);
-    tide__rest_mark(group, &message);
+    tide__patch_correct_vote_result(group, &message);
+    tide__quiesce_mark(group, &message);
     if (message.type == TIDE__INSTALL_SNAPSHOT) {
         if (group->snapshot == NULL || group->snapshot->index < message.log_index)
             return;
@@ -243,8 +244,9 @@ static void send_message(struct tide__group *group, const struct raft_message *f
         }
     }
     if (complete)
-        group->hooks.send(group->hooks.context, &message,
-                          tide__rule(group, TIDE__RULE_GATE) ? group->gate : 0);
+        group->hooks.send(
+            group->hooks.context, &message,
+            tide__patch_enabled(group, TIDE__PATCH_SYNC_BEFORE_SEND) ? group->after_seq : 0);
     for (uint32_t i = 0; i < loaded_count; i++)
         tide__payload_unref(loaded[i]);
     tide_mem_free(loaded);
@@ -252,8 +254,8 @@ static void send_message(struct tide__group *group, const struct raft_message *f
 }
 
 /* Carries out an update, in the order in which its parts must become durable. */
-static enum tide_err carry_out(struct tide__group *group, struct raft_update *update,
-                               const struct step_input *input, uint64_t last_before)
+static enum tide_err process_update(struct tide__group *group, struct raft_update *update,
+                                    const struct step_input *input, uint64_t last_before)
 {
     enum tide_err err = TIDE_OK;
 
@@ -271,7 +273,7 @@ static enum tide_err carry_out(struct tide__group *group, struct raft_update *up
         /* A new leader does not know yet what the members have. */
         for (uint32_t i = 0; i < group->peer_count; i++)
             group->peers[i].goal = group->peers[i].low_answers = 0;
-        tide__rest_busy(group);
+        tide__quiesce_note_activity(group);
         group->want_barrier =
             group->raft.state == RAFT_LEADER && (update->flags & (RAFT_UPDATE_ENTRIES)) == 0;
         if (group->hooks.state != NULL)
@@ -327,14 +329,14 @@ static int step_once(struct tide__group *group, struct raft_event *event,
 
     /* Taking a snapshot does not concern other replicas, so the group can go on resting. */
     if (event->type != RAFT_SNAPSHOT)
-        tide__rest_end(group);
+        tide__quiesce_end(group);
     if (event->type == RAFT_SUBMIT || event->type == RAFT_TRANSFER || event->type == RAFT_CATCH_UP)
-        tide__rest_busy(group);
+        tide__quiesce_note_activity(group);
     memset(&update, 0, sizeof(update));
     event->time = group->now_ms;
     event->capacity = 0;
     /* With an interval of 0, a heartbeat is due for every member in this step. */
-    if (event->type == RAFT_TIMEOUT && tide__rule(group, TIDE__RULE_HEARTBEAT))
+    if (event->type == RAFT_TIMEOUT && tide__patch_enabled(group, TIDE__PATCH_HEARTBEAT))
         raft_set_heartbeat_timeout(&group->raft, 0);
     code = raft_step(&group->raft, event, &update);
     raft_set_heartbeat_timeout(&group->raft, heartbeat_ms);
@@ -343,10 +345,10 @@ static int step_once(struct tide__group *group, struct raft_event *event,
             tide__group_kill(group, tide__group_err(code), raft_strerror(code));
         return code;
     }
-    if (tide__rule(group, TIDE__RULE_COMMIT) && group->raft.commit_index < commit_before)
+    if (tide__patch_enabled(group, TIDE__PATCH_COMMIT) && group->raft.commit_index < commit_before)
         group->raft.commit_index = commit_before;
     choose_term(group, &update, term_before);
-    err = carry_out(group, &update, input, last_before);
+    err = process_update(group, &update, input, last_before);
     if ((update.flags & (RAFT_UPDATE_ENTRIES)) != 0 && event->type != RAFT_SUBMIT) {
         /* The caller must free it: the single byte of a received batch, or the bytes of the
          * no-op. */
@@ -416,7 +418,8 @@ static uint64_t apply_limit(const struct tide__group *group)
 {
     if (group->installing || group->bootstrapping)
         return 0;
-    if (tide__rule(group, TIDE__RULE_APPLY) && group->raft.last_stored < group->raft.commit_index)
+    if (tide__patch_enabled(group, TIDE__PATCH_APPLY) &&
+        group->raft.last_stored < group->raft.commit_index)
         return group->raft.last_stored;
     return group->raft.commit_index;
 }
@@ -444,7 +447,7 @@ static bool apply_some(struct tide__group *group)
     return true;
 }
 
-static void tell_configuration(struct tide__group *group)
+static void notify_configuration(struct tide__group *group)
 {
     const struct tide__conf_at *next = &group->confs[group->conf_passed++];
     struct raft_event event = {.type = RAFT_CONFIGURATION};
@@ -466,7 +469,7 @@ static void append_barrier(struct tide__group *group)
     uint64_t index;
 
     group->want_barrier = false;
-    if (!tide__rule(group, TIDE__RULE_OWN_TERM))
+    if (!tide__patch_enabled(group, TIDE__PATCH_OWN_TERM))
         return;
     empty = tide__payload_copy((struct tide_slice){NULL, 0});
     if (empty != NULL)
@@ -486,7 +489,7 @@ static void follow(struct tide__group *group)
         if (group->want_barrier) {
             append_barrier(group);
         } else if (group->conf_passed < group->conf_count) {
-            tell_configuration(group);
+            notify_configuration(group);
         } else if (!applied) {
             applied = true;
             (void)apply_some(group);
@@ -636,22 +639,22 @@ void tide__group_tick(struct tide__group *group, uint64_t now_ms)
 
     if (!may_run(group, now_ms))
         return;
-    if (tide__rest_goes_on(group)) {
+    if (tide__quiesce_check(group)) {
         tide__reads_work(group, true);
         return;
     }
     watch_members(group);
     tide__reads_work(group, true);
     tide__group_promotion_work(group);
-    tide__rule_stand_sooner(group);
+    tide__patch_campaign_sooner(group);
     if (group->dead || group->abstains || now_ms < raft_timeout(&group->raft))
         return;
-    tide__rule_retry_politely(group);
+    tide__patch_retry_with_pre_vote(group);
     /* The library does not raise the term before a single voter elects itself. */
-    if (tide__rule_raises_term(group))
+    if (tide__patch_raises_term(group))
         raise_term(group);
-    tide__rest_offer(group);
-    if (!group->dead && !group->rest.on)
+    tide__quiesce_offer(group);
+    if (!group->dead && !group->quiesce.on)
         (void)tide__group_step(group, &event);
 }
 
@@ -699,14 +702,14 @@ static void receive_append(struct tide__group *group, const struct tide__message
 {
     struct tide__message message = *received;
 
-    if (tide__rule_drops_append(group, &message))
+    if (tide__patch_drops_append(group, &message))
         return;
-    if (!tide__rule_trim_append(group, &message)) {
+    if (!tide__patch_trim_append(group, &message)) {
         tide__group_kill(group, TIDE_ERR_CORRUPT, "a leader has other entries than our checkpoint");
         return;
     }
     do {
-        uint32_t count = tide__rule_append_count(group, &message);
+        uint32_t count = tide__patch_append_count(group, &message);
 
         receive_append_part(group, &message, count);
         if (count == 0)
@@ -746,7 +749,7 @@ static void receive_snapshot(struct tide__group *group, const struct tide__messa
 }
 
 /* Returns whether a message could come from a correct replica. The library does not check this. */
-static bool message_is_sound(const struct tide__group *group, const struct tide__message *message)
+static bool message_is_valid(const struct tide__group *group, const struct tide__message *message)
 {
     if (message->from == 0 || message->from == group->raft.id || message->term == 0)
         return false;
@@ -755,7 +758,7 @@ static bool message_is_sound(const struct tide__group *group, const struct tide_
                message->log_index > 0 && message->log_term == message->snapshot->term &&
                message->log_term > 0;
     if (message->type != TIDE__APPEND)
-        return message->type >= TIDE__APPEND && message->type <= TIDE__READ_ANSWER;
+        return message->type >= TIDE__APPEND && message->type <= TIDE__READ_RESPONSE;
     if ((message->log_index == 0) != (message->log_term == 0))
         return false;
     for (uint32_t i = 0; i < message->entry_count; i++) {
@@ -783,7 +786,7 @@ static void receive(struct tide__group *group, const struct tide__message *messa
     if (group->raft.state == RAFT_LEADER)
         tide__group_peer(group, message->from)->contact_ms = group->now_ms;
     if ((message->type == TIDE__TIMEOUT_NOW && group->abstains) ||
-        tide__rule_refuses_leader(group, message))
+        tide__patch_refuses_leader(group, message))
         return;
     if (message->type == TIDE__APPEND) {
         receive_append(group, message);
@@ -793,16 +796,16 @@ static void receive(struct tide__group *group, const struct tide__message *messa
         receive_snapshot(group, message);
         return;
     }
-    if (tide__rule_is_stuck(group, message)) {
+    if (tide__patch_is_stuck(group, message)) {
         raise_term(group);
         return;
     }
     tide__message_to_raft(message, &converted, address);
     if (message->type == TIDE__APPEND_RESULT)
-        converted.append_entries_result.rejected = tide__rule_refused(group, message);
+        converted.append_entries_result.rejected = tide__patch_refused(group, message);
     event.receive.message = &converted;
-    tide__rule_forget_leader(group, message);
-    if (tide__rule_votes_without_role(group, message)) {
+    tide__patch_forget_leader(group, message);
+    if (tide__patch_votes_without_role(group, message)) {
         struct raft_configuration saved = group->raft.configuration;
         struct raft_server self = {group->raft.id, group->raft.address, RAFT_VOTER};
         struct step_input input = {0};
@@ -816,24 +819,24 @@ static void receive(struct tide__group *group, const struct tide__message *messa
     }
     (void)tide__group_step(group, &event);
     if (!group->dead)
-        tide__rule_stand_instead(group, message);
+        tide__patch_campaign_instead(group, message);
 }
 
 void tide__group_receive(struct tide__group *group, const struct tide__message *message,
                          uint64_t now_ms)
 {
-    if (!may_run(group, now_ms) || !message_is_sound(group, message))
+    if (!may_run(group, now_ms) || !message_is_valid(group, message))
         return;
-    if (message->type == TIDE__READ_ASK || message->type == TIDE__READ_ANSWER) {
+    if (message->type == TIDE__READ_REQUEST || message->type == TIDE__READ_RESPONSE) {
         if (group->raft.state == RAFT_LEADER)
             tide__group_peer(group, message->from)->contact_ms = now_ms;
         tide__reads_receive(group, message);
         return;
     }
-    if (!tide__rest_receive(group, message))
+    if (!tide__quiesce_receive(group, message))
         return;
     receive(group, message);
-    tide__rest_received(group, message);
+    tide__quiesce_received(group, message);
 }
 
 /* ---- Completed operations ---- */
@@ -849,7 +852,7 @@ static void append_persisted(struct tide__group *group, const struct tide__op *o
 
         if (cut.seq <= op->seq)
             continue;
-        if (tide__rule(group, TIDE__RULE_PERSISTED) && cut.first < end)
+        if (tide__patch_enabled(group, TIDE__PATCH_PERSISTED) && cut.first < end)
             end = cut.first;
         group->cuts[kept++] = cut;
     }
@@ -1009,7 +1012,7 @@ void tide__group_status(const struct tide__group *group, struct tide__group_stat
     out->read_rounds = group->reads.rounds;
     out->installing = group->installing;
     out->dead = group->dead;
-    out->rests = group->rest.on;
+    out->quiescent = group->quiesce.on;
     out->reading = tide__reads_pending(group);
     out->cache_bytes = group->cache_bytes;
 }
@@ -1025,7 +1028,7 @@ void tide__group_members(const struct tide__group *group, struct tide__members *
     }
 }
 
-void tide__group_vote(const struct tide__group *group, struct tide_raft_vote *out)
+void tide__group_read_vote(const struct tide__group *group, struct tide_raft_read_vote *out)
 {
     const struct raft *raft = &group->raft;
 
@@ -1061,21 +1064,21 @@ bool tide__group_has_contact(const struct tide__group *group, uint64_t replica)
     const struct tide__peer *peer = peer_find(group, replica);
 
     /* A resting leader wakes if a member is silent. So while it rests, all members are there. */
-    return replica == group->raft.id || (group->rest.on && group->raft.state == RAFT_LEADER) ||
+    return replica == group->raft.id || (group->quiesce.on && group->raft.state == RAFT_LEADER) ||
            (peer != NULL && peer->contact_ms > 0 &&
             group->now_ms - peer->contact_ms < group->raft.election_timeout);
 }
 
-bool tide__group_late(const struct tide__group *group, uint64_t replica)
+bool tide__group_is_lagging(const struct tide__group *group, uint64_t replica)
 {
     const struct tide__peer *peer = peer_find(group, replica);
 
     return group->raft.state == RAFT_LEADER && peer != NULL &&
            tide__group_match(group, replica) < peer->goal &&
-           group->now_ms - peer->goal_ms >= LATE_MS;
+           group->now_ms - peer->goal_ms >= LAGGING_MS;
 }
 
-uint64_t tide__group_needed(const struct tide__group *group)
+uint64_t tide__group_first_needed_index(const struct tide__group *group)
 {
     const struct raft_configuration *conf = &group->raft.configuration;
     uint64_t needed = UINT64_MAX;

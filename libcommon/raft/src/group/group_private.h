@@ -143,9 +143,10 @@ enum tide__message_type {
     TIDE__VOTE_RESULT,
     TIDE__INSTALL_SNAPSHOT,
     TIDE__TIMEOUT_NOW,
-    TIDE__READ_ASK, /* Added by Tidemark: asks for the current term. */
-    TIDE__READ_ANSWER,
-    TIDE__PULSE, /* Added by Tidemark, between nodes: coalesced_heartbeat_private.h. */
+    TIDE__READ_REQUEST, /* Added by Tidemark: asks for the current term. */
+    TIDE__READ_RESPONSE,
+    TIDE__COALESCED_HEARTBEAT, /* Added by Tidemark, between nodes: coalesced_heartbeat_private.h.
+                                */
 };
 
 struct tide__message {
@@ -153,14 +154,14 @@ struct tide__message {
     uint64_t from, to; /* Replica ids. */
     uint64_t term;
     uint64_t log_index; /* APPEND: index of the preceding entry. VOTE, TIMEOUT_NOW, APPEND_RESULT,
-                           READ_ANSWER: index of the last entry. */
+                           READ_RESPONSE: index of the last entry. */
     uint64_t log_term;
     uint64_t commit;   /* APPEND. */
     uint64_t rejected; /* APPEND_RESULT: index of the refused entry, or 0. */
-    uint64_t round;    /* READ_ASK and READ_ANSWER. PULSE: the digest. */
-    bool with_index;   /* READ_ASK: the answer shall have log_index. READ_ANSWER: it has. */
+    uint64_t round;    /* READ_REQUEST and READ_RESPONSE. PULSE: the digest. */
+    bool with_index;   /* READ_REQUEST: the answer shall have log_index. READ_RESPONSE: it has. */
     bool pre_vote, granted, disrupt;
-    bool rests; /* APPEND: offers rest. APPEND_RESULT: accepts it. */
+    bool quiescent; /* APPEND: offers rest. APPEND_RESULT: accepts it. */
     uint32_t entry_count;
     struct tide__entry *entries;     /* APPEND. */
     struct tide__snapshot *snapshot; /* INSTALL_SNAPSHOT. */
@@ -184,7 +185,7 @@ struct tide__read {
 enum tide__state { TIDE__FOLLOWER = 1, TIDE__CANDIDATE, TIDE__LEADER };
 
 /* A resting leader wakes if it has not heard of a member for this long. */
-#define TIDE__REST_SILENCE_MS(election_timeout_ms) ((election_timeout_ms) / 2)
+#define TIDE__QUIESCE_SILENCE_MS(election_timeout_ms) ((election_timeout_ms) / 2)
 
 struct tide__group_hooks {
     void *context;
@@ -193,7 +194,7 @@ struct tide__group_hooks {
     void (*persist)(void *context, struct tide__op *op);
     /* Sends a message, but not before all operations up to number `gate` are durable. message is
      * borrowed. */
-    void (*send)(void *context, const struct tide__message *message, uint64_t gate);
+    void (*send)(void *context, const struct tide__message *message, uint64_t after_seq);
     /* Reads a durable entry. The caller owns out->payload. */
     enum tide_err (*load)(void *context, uint64_t index, struct tide__entry *out);
     /* Applies a committed entry, which is borrowed. Called for every index and every type, in
@@ -224,13 +225,13 @@ struct tide__group_hooks {
 };
 
 /* All rules of libraft_patches_private.h. */
-#define TIDE__RULES_ALL 1048575u
+#define TIDE__PATCHES_ALL 1048575u
 
 struct tide__group_options {
     struct tide__group_hooks hooks;
     uint32_t id;
     uint64_t replica; /* Id of this replica, never 0. */
-    unsigned rules;   /* TIDE__RULES_ALL, except in tests that switch rules off. */
+    unsigned patches; /* TIDE__PATCHES_ALL, except in tests that switch rules off. */
     unsigned seed;    /* Seed of the election timers. */
     uint64_t epoch;
     uint64_t applied; /* Index up to which the application already has the state: 0, or at least the
@@ -257,7 +258,7 @@ void tide__group_close(struct tide__group *group); /* NULL is allowed. */
 /* Each of the following functions may call any hook. After `dead` has been called, they do
  * nothing. */
 /* Must be called at least ten times per election timeout. While the group rests, ticks are needed
- * only if it has reads, or if another replica has been silent for TIDE__REST_SILENCE_MS(). */
+ * only if it has reads, or if another replica has been silent for TIDE__QUIESCE_SILENCE_MS(). */
 void tide__group_tick(struct tide__group *group, uint64_t now_ms);
 /* Ends the rest of the group, if it rests. */
 void tide__group_wake(struct tide__group *group, uint64_t now_ms);
@@ -327,8 +328,8 @@ struct tide__group_status {
     bool changing;           /* A change of members or a promotion is in progress. */
     bool installing;
     bool dead;
-    bool rests;   /* quiescence.c. */
-    bool reading; /* Reads are in progress. */
+    bool quiescent; /* quiescence.c. */
+    bool reading;   /* Reads are in progress. */
     uint64_t cache_bytes;
     uint64_t read_rounds; /* Number of rounds started so far. */
 };
@@ -337,7 +338,7 @@ void tide__group_status(const struct tide__group *group, struct tide__group_stat
 /* Gets the current members. */
 void tide__group_members(const struct tide__group *group, struct tide__members *out);
 /* Gets the vote of this replica: its term, whether it leads, and the voters. */
-void tide__group_vote(const struct tide__group *group, struct tide_raft_vote *out);
+void tide__group_read_vote(const struct tide__group *group, struct tide_raft_read_vote *out);
 /* Returns the term of an entry in the log, or of the last one in the snapshot; otherwise 0. */
 uint64_t tide__group_term_of(const struct tide__group *group, uint64_t index);
 /* Returns the highest entry that a member is known to have; 0 if this replica does not lead. */
@@ -345,12 +346,12 @@ uint64_t tide__group_match(const struct tide__group *group, uint64_t replica);
 /* Returns whether a member was heard from within an election timeout. */
 bool tide__group_has_contact(const struct tide__group *group, uint64_t replica);
 /* Returns whether a member has been missing an entry for seconds, so that it is really behind. */
-bool tide__group_late(const struct tide__group *group, uint64_t replica);
+bool tide__group_is_lagging(const struct tide__group *group, uint64_t replica);
 /* Returns the lowest index that some member still needs and might get from this log. Considers
  * members that were heard from recently or are fetching a snapshot. UINT64_MAX if no member lags
  * behind, or this replica does not lead. */
-uint64_t tide__group_needed(const struct tide__group *group);
+uint64_t tide__group_first_needed_index(const struct tide__group *group);
 /* Returns whether libraft has the version whose memory rules this code follows. */
-bool tide__group_library_is_right(void);
+bool tide__group_libraft_version_matches(void);
 
 #endif

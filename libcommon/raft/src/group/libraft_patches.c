@@ -15,24 +15,27 @@ static const struct raft_server *own_server(const struct tide__group *group)
     return NULL;
 }
 
-bool tide__rule_drops_append(const struct tide__group *group, const struct tide__message *message)
+bool tide__patch_drops_append(const struct tide__group *group, const struct tide__message *message)
 {
-    return tide__rule(group, TIDE__RULE_OWN_APPEND) && group->raft.state == RAFT_LEADER &&
+    return tide__patch_enabled(group, TIDE__PATCH_OWN_APPEND) && group->raft.state == RAFT_LEADER &&
            message->term == group->raft.current_term;
 }
 
-bool tide__rule_refuses_leader(const struct tide__group *group, const struct tide__message *message)
+bool tide__patch_refuses_leader(const struct tide__group *group,
+                                const struct tide__message *message)
 {
     const struct tide__message answer = {.type = TIDE__APPEND_RESULT,
                                          .from = group->raft.id,
                                          .to = message->from,
                                          .term = group->raft.current_term};
 
-    if (!tide__rule(group, TIDE__RULE_OLD_LEADER) || message->term >= group->raft.current_term ||
+    if (!tide__patch_enabled(group, TIDE__PATCH_OLD_LEADER) ||
+        message->term >= group->raft.current_term ||
         (message->type != TIDE__APPEND && message->type != TIDE__INSTALL_SNAPSHOT))
         return false;
     group->hooks.send(group->hooks.context, &answer,
-                      tide__rule(group, TIDE__RULE_GATE) ? group->gate : 0);
+                      tide__patch_enabled(group, TIDE__PATCH_SYNC_BEFORE_SEND) ? group->after_seq
+                                                                               : 0);
     return true;
 }
 
@@ -69,12 +72,12 @@ static bool falls_short(struct tide__group *group, const struct tide__message *m
     return group->now_ms - group->short_since_ms >= SHORT_MS_MAX;
 }
 
-bool tide__rule_trim_append(struct tide__group *group, struct tide__message *message)
+bool tide__patch_trim_append(struct tide__group *group, struct tide__message *message)
 {
     uint64_t snapshot_index = group->raft.trail.snapshot.index;
     uint64_t below;
 
-    if (!tide__rule(group, TIDE__RULE_TRIM) || message->term < group->raft.current_term)
+    if (!tide__patch_enabled(group, TIDE__PATCH_TRIM) || message->term < group->raft.current_term)
         return true;
     if (differs(group, message) || falls_short(group, message))
         return false;
@@ -93,10 +96,10 @@ bool tide__rule_trim_append(struct tide__group *group, struct tide__message *mes
     return true;
 }
 
-uint32_t tide__rule_append_count(const struct tide__group *group,
-                                 const struct tide__message *message)
+uint32_t tide__patch_append_count(const struct tide__group *group,
+                                  const struct tide__message *message)
 {
-    if (!tide__rule(group, TIDE__RULE_SPLIT))
+    if (!tide__patch_enabled(group, TIDE__PATCH_SPLIT))
         return message->entry_count;
     for (uint32_t i = 1; i < message->entry_count; i++)
         if (message->entries[i].type == TIDE__ENTRY_CHANGE)
@@ -104,11 +107,11 @@ uint32_t tide__rule_append_count(const struct tide__group *group,
     return message->entry_count;
 }
 
-bool tide__rule_is_stuck(struct tide__group *group, const struct tide__message *message)
+bool tide__patch_is_stuck(struct tide__group *group, const struct tide__message *message)
 {
     struct tide__peer *peer;
 
-    if (!tide__rule(group, TIDE__RULE_STUCK) || message->type != TIDE__APPEND_RESULT ||
+    if (!tide__patch_enabled(group, TIDE__PATCH_STUCK) || message->type != TIDE__APPEND_RESULT ||
         group->raft.state != RAFT_LEADER || message->term != group->raft.current_term)
         return false;
     peer = tide__group_peer(group, message->from);
@@ -120,14 +123,14 @@ bool tide__rule_is_stuck(struct tide__group *group, const struct tide__message *
     return peer->low_answers >= LOW_ANSWERS_MAX;
 }
 
-uint64_t tide__rule_refused(struct tide__group *group, const struct tide__message *message)
+uint64_t tide__patch_refused(struct tide__group *group, const struct tide__message *message)
 {
     struct tide__peer *peer;
     uint64_t sent;
 
-    if (!tide__rule(group, TIDE__RULE_FETCH_AGAIN) || group->raft.state != RAFT_LEADER ||
-        message->term != group->raft.current_term || message->rejected == 0 ||
-        message->rejected != group->raft.trail.snapshot.index)
+    if (!tide__patch_enabled(group, TIDE__PATCH_RESEND_SNAPSHOT) ||
+        group->raft.state != RAFT_LEADER || message->term != group->raft.current_term ||
+        message->rejected == 0 || message->rejected != group->raft.trail.snapshot.index)
         return message->rejected;
     peer = tide__group_peer(group, message->from);
     sent = peer->sent_snapshot_index;
@@ -138,16 +141,16 @@ uint64_t tide__rule_refused(struct tide__group *group, const struct tide__messag
     return sent;
 }
 
-void tide__rule_forget_leader(struct tide__group *group, const struct tide__message *message)
+void tide__patch_forget_leader(struct tide__group *group, const struct tide__message *message)
 {
     /* A follower that knows a leader refuses to vote. */
-    if (tide__rule(group, TIDE__RULE_ROLE) && message->type == TIDE__VOTE &&
+    if (tide__patch_enabled(group, TIDE__PATCH_ROLE) && message->type == TIDE__VOTE &&
         group->raft.state == RAFT_FOLLOWER &&
         group->now_ms - group->last_lead_ms >= group->raft.election_timeout)
         group->raft.follower_state.current_leader.id = 0;
 }
 
-void tide__rule_stand_sooner(struct tide__group *group)
+void tide__patch_campaign_sooner(struct tide__group *group)
 {
     struct raft *raft = &group->raft;
     const unsigned whole = raft->election_timeout;
@@ -159,16 +162,16 @@ void tide__rule_stand_sooner(struct tide__group *group)
         raft->candidate_state.randomized_election_timeout /= 2;
 }
 
-void tide__rule_stand_instead(struct tide__group *group, const struct tide__message *message)
+void tide__patch_campaign_instead(struct tide__group *group, const struct tide__message *message)
 {
     struct raft *raft = &group->raft;
     const struct raft_server *own = own_server(group);
     uint64_t last = raft_last_index(raft), last_term = tide__group_term_of(group, last);
     raft_time timeout;
 
-    if (!tide__rule(group, TIDE__RULE_ROLE) || message->type != TIDE__VOTE || !message->pre_vote ||
-        raft->state != RAFT_FOLLOWER || own == NULL || own->role != RAFT_VOTER ||
-        group->now_ms - group->last_lead_ms < raft->election_timeout)
+    if (!tide__patch_enabled(group, TIDE__PATCH_ROLE) || message->type != TIDE__VOTE ||
+        !message->pre_vote || raft->state != RAFT_FOLLOWER || own == NULL ||
+        own->role != RAFT_VOTER || group->now_ms - group->last_lead_ms < raft->election_timeout)
         return;
     if (message->log_term > last_term ||
         (message->log_term == last_term && message->log_index >= last))
@@ -177,40 +180,40 @@ void tide__rule_stand_instead(struct tide__group *group, const struct tide__mess
     raft->election_timer_start = group->now_ms > timeout ? group->now_ms - timeout : 0;
 }
 
-bool tide__rule_votes_without_role(const struct tide__group *group,
-                                   const struct tide__message *message)
+bool tide__patch_votes_without_role(const struct tide__group *group,
+                                    const struct tide__message *message)
 {
     const struct raft_server *own = own_server(group);
 
-    if (!tide__rule(group, TIDE__RULE_ROLE) || message->type != TIDE__VOTE ||
+    if (!tide__patch_enabled(group, TIDE__PATCH_ROLE) || message->type != TIDE__VOTE ||
         group->raft.state == RAFT_LEADER)
         return false;
     return own == NULL || own->role != RAFT_VOTER;
 }
 
-void tide__rule_correct_vote_result(const struct tide__group *group, struct tide__message *message)
+void tide__patch_correct_vote_result(const struct tide__group *group, struct tide__message *message)
 {
-    if (!tide__rule(group, TIDE__RULE_PRE_VOTE) || message->type != TIDE__VOTE_RESULT)
+    if (!tide__patch_enabled(group, TIDE__PATCH_PRE_VOTE) || message->type != TIDE__VOTE_RESULT)
         return;
     if (message->pre_vote && !message->granted && message->term < group->raft.current_term)
         message->term = group->raft.current_term;
 }
 
-void tide__rule_retry_politely(struct tide__group *group)
+void tide__patch_retry_with_pre_vote(struct tide__group *group)
 {
-    if (!tide__rule(group, TIDE__RULE_RETRY) || group->raft.state != RAFT_CANDIDATE)
+    if (!tide__patch_enabled(group, TIDE__PATCH_RETRY) || group->raft.state != RAFT_CANDIDATE)
         return;
     group->raft.candidate_state.disrupt_leader = false;
     group->raft.candidate_state.in_pre_vote = group->raft.pre_vote;
 }
 
-bool tide__rule_raises_term(const struct tide__group *group)
+bool tide__patch_raises_term(const struct tide__group *group)
 {
     const struct raft *raft = &group->raft;
     const struct raft_server *own = own_server(group);
     unsigned voters = 0;
 
-    if (!tide__rule(group, TIDE__RULE_SINGLE) || raft->state != RAFT_FOLLOWER ||
+    if (!tide__patch_enabled(group, TIDE__PATCH_SINGLE) || raft->state != RAFT_FOLLOWER ||
         group->installing || own == NULL || own->role != RAFT_VOTER)
         return false;
     for (unsigned i = 0; i < raft->configuration.n; i++)

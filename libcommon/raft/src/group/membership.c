@@ -20,7 +20,7 @@ static enum tide_err may_change(const struct tide__group *group)
     if (group->dead || raft->state != RAFT_LEADER || raft_transferee(raft) != 0 ||
         raft->configuration_uncommitted_index != 0 || raft->leader_state.promotee_id != 0)
         return TIDE_ERR_UNAVAILABLE;
-    if (tide__rule(group, TIDE__RULE_OWN_TERM) &&
+    if (tide__patch_enabled(group, TIDE__PATCH_OWN_TERM) &&
         tide__group_term_of(group, raft->commit_index) != raft->current_term)
         return TIDE_ERR_UNAVAILABLE;
     return TIDE_OK;
@@ -77,7 +77,7 @@ static enum tide_err submit_change(struct tide__group *group, uint64_t replica,
     err = members_change(&members, replica, change);
     if (err == TIDE_OK && tide__members_voters(&members) < voters_min)
         err = TIDE_ERR_INVALID;
-    if (err == TIDE_OK && tide__rule(group, TIDE__RULE_SINGLE)) {
+    if (err == TIDE_OK && tide__patch_enabled(group, TIDE__PATCH_SINGLE)) {
         const struct tide__member *own = tide__members_find(&members, group->raft.id);
 
         if (own == NULL || own->role != TIDE__ROLE_VOTER)

@@ -174,9 +174,9 @@ void tide__message_to_raft(const struct tide__message *message, struct raft_mess
         out->timeout_now.last_log_index = message->log_index;
         out->timeout_now.last_log_term = message->log_term;
         break;
-    case TIDE__READ_ASK:
-    case TIDE__READ_ANSWER:
-    case TIDE__PULSE:
+    case TIDE__READ_REQUEST:
+    case TIDE__READ_RESPONSE:
+    case TIDE__COALESCED_HEARTBEAT:
     default:
         /* The library does not have these types. */
         TIDE_ASSERT(message->type <= TIDE__TIMEOUT_NOW);

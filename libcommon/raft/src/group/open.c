@@ -83,7 +83,7 @@ static enum tide_err bootstrap_persist(struct tide__group *group, const struct t
     tide__payload_ref(entry.payload);
     group->bootstrapping = true;
     group->hooks.persist(group->hooks.context, op);
-    group->gate = op->seq;
+    group->after_seq = op->seq;
     return TIDE_OK;
 }
 
@@ -188,8 +188,8 @@ static enum tide_err open_all(struct tide__group *group, const struct tide__stor
         err = open_changes(group, stored);
     if (err != TIDE_OK)
         return err;
-    if (term > 0 && tide__rule(group, TIDE__RULE_SINGLE) && stored_members(stored, &members) &&
-        only_we_vote(group, &members)) {
+    if (term > 0 && tide__patch_enabled(group, TIDE__PATCH_SINGLE) &&
+        stored_members(stored, &members) && only_we_vote(group, &members)) {
         term++;
         vote = group->raft.id;
     }
@@ -222,14 +222,14 @@ enum tide_err tide__group_open(const struct tide__group_options *options,
         return TIDE_ERR_NO_MEMORY;
     group->hooks = options->hooks;
     group->id = options->id;
-    group->rules = options->rules;
+    group->patches = options->patches;
     group->epoch = options->epoch;
     group->apply_bytes_max = options->apply_bytes_max;
     group->cache_bytes_max = options->cache_bytes_max;
     group->applied_at_open = options->applied;
     group->now_ms = now_ms;
     group->last_lead_ms = now_ms;
-    group->rest.busy_ms = now_ms;
+    group->quiesce.busy_ms = now_ms;
     group->opening = true;
     tide__address(options->replica, address);
     if (raft_init(&group->raft, NULL, NULL, options->replica, address) != 0) {

@@ -15,7 +15,7 @@
 #include "libraft_patches_private.h"
 
 /* Resting and waking costs less than two heartbeats. */
-#define REST_AFTER_MS 300
+#define QUIESCE_AFTER_MS 300
 
 static uint64_t last_index(const struct tide__group *group)
 {
@@ -40,7 +40,7 @@ static bool may_offer(const struct tide__group *group)
     const struct raft_configuration *conf = &group->raft.configuration;
     const uint64_t last = last_index(group);
 
-    if (group->now_ms - group->rest.busy_ms < REST_AFTER_MS || !is_done(group) ||
+    if (group->now_ms - group->quiesce.busy_ms < QUIESCE_AFTER_MS || !is_done(group) ||
         tide__group_term_of(group, last) != group->raft.current_term || group->promoting != 0 ||
         group->raft.leader_state.promotee_id != 0 || raft_transferee(&group->raft) != 0)
         return false;
@@ -54,83 +54,83 @@ static bool may_offer(const struct tide__group *group)
 }
 
 /* Begins the leader's rest if all others have accepted the last offer. */
-static void begin_if_all_rest(struct tide__group *group)
+static void begin_if_all_quiesce(struct tide__group *group)
 {
     const struct raft_configuration *conf = &group->raft.configuration;
 
     for (unsigned i = 0; i < conf->n; i++)
         if (conf->servers[i].id != group->raft.id &&
-            tide__group_peer(group, conf->servers[i].id)->rest_ms < group->rest.offer_ms)
+            tide__group_peer(group, conf->servers[i].id)->quiesce_ms < group->quiesce.offer_ms)
             return;
-    group->rest.offer_ms = 0;
-    group->rest.on = true;
+    group->quiesce.offer_ms = 0;
+    group->quiesce.on = true;
 }
 
-void tide__rest_offer(struct tide__group *group)
+void tide__quiesce_offer(struct tide__group *group)
 {
     if (group->raft.state != RAFT_LEADER)
         return;
-    group->rest.offer_ms = may_offer(group) ? group->now_ms : 0;
-    if (group->rest.offer_ms != 0)
-        begin_if_all_rest(group); /* A single member asks nobody. */
+    group->quiesce.offer_ms = may_offer(group) ? group->now_ms : 0;
+    if (group->quiesce.offer_ms != 0)
+        begin_if_all_quiesce(group); /* A single member asks nobody. */
 }
 
-void tide__rest_mark(struct tide__group *group, struct tide__message *message)
+void tide__quiesce_mark(struct tide__group *group, struct tide__message *message)
 {
     if (message->type == TIDE__APPEND)
-        message->rests = group->rest.offer_ms != 0 && message->entry_count == 0;
+        message->quiescent = group->quiesce.offer_ms != 0 && message->entry_count == 0;
     if (message->type == TIDE__APPEND_RESULT) {
-        message->rests = group->rest.offered && group->raft.state == RAFT_FOLLOWER &&
-                         message->rejected == 0 && message->log_index == last_index(group) &&
-                         is_done(group);
-        group->rest.accepted = message->rests;
+        message->quiescent = group->quiesce.offered && group->raft.state == RAFT_FOLLOWER &&
+                             message->rejected == 0 && message->log_index == last_index(group) &&
+                             is_done(group);
+        group->quiesce.accepted = message->quiescent;
     }
 }
 
 /* Returns whether the message says that its sender rests, with the log of this leader. */
 static bool accepts(const struct tide__group *group, const struct tide__message *message)
 {
-    return message->type == TIDE__APPEND_RESULT && message->rests && message->rejected == 0 &&
+    return message->type == TIDE__APPEND_RESULT && message->quiescent && message->rejected == 0 &&
            group->raft.state == RAFT_LEADER && message->term == group->raft.current_term &&
            message->log_index == last_index(group);
 }
 
-bool tide__rest_receive(struct tide__group *group, const struct tide__message *message)
+bool tide__quiesce_receive(struct tide__group *group, const struct tide__message *message)
 {
-    if (group->rest.on && accepts(group, message))
+    if (group->quiesce.on && accepts(group, message))
         return false;
-    tide__rest_end(group);
-    group->rest.offered = message->type == TIDE__APPEND && message->rests;
-    group->rest.accepted = false;
+    tide__quiesce_end(group);
+    group->quiesce.offered = message->type == TIDE__APPEND && message->quiescent;
+    group->quiesce.accepted = false;
     return true;
 }
 
-void tide__rest_received(struct tide__group *group, const struct tide__message *message)
+void tide__quiesce_received(struct tide__group *group, const struct tide__message *message)
 {
-    if (group->rest.accepted && !group->dead)
-        group->rest.on = true;
-    group->rest.offered = group->rest.accepted = false;
-    if (group->rest.offer_ms == 0 || !accepts(group, message))
+    if (group->quiesce.accepted && !group->dead)
+        group->quiesce.on = true;
+    group->quiesce.offered = group->quiesce.accepted = false;
+    if (group->quiesce.offer_ms == 0 || !accepts(group, message))
         return;
-    tide__group_peer(group, message->from)->rest_ms = group->now_ms;
-    begin_if_all_rest(group);
+    tide__group_peer(group, message->from)->quiesce_ms = group->now_ms;
+    begin_if_all_quiesce(group);
 }
 
-void tide__rest_busy(struct tide__group *group)
+void tide__quiesce_note_activity(struct tide__group *group)
 {
-    group->rest.busy_ms = group->now_ms;
-    group->rest.offer_ms = 0;
+    group->quiesce.busy_ms = group->now_ms;
+    group->quiesce.offer_ms = 0;
 }
 
-void tide__rest_end(struct tide__group *group)
+void tide__quiesce_end(struct tide__group *group)
 {
     struct raft *raft = &group->raft;
     uint64_t heard_ms;
 
-    if (!group->rest.on)
+    if (!group->quiesce.on)
         return;
-    group->rest.on = false;
-    tide__rest_busy(group);
+    group->quiesce.on = false;
+    tide__quiesce_note_activity(group);
     for (uint32_t i = 0; raft->state == RAFT_LEADER && i < group->peer_count; i++) {
         struct tide__peer *peer = &group->peers[i];
 
@@ -150,23 +150,24 @@ void tide__rest_end(struct tide__group *group)
 void tide__group_wake(struct tide__group *group, uint64_t now_ms)
 {
     group->now_ms = now_ms;
-    tide__rest_end(group);
+    tide__quiesce_end(group);
 }
 
-bool tide__rest_goes_on(struct tide__group *group)
+bool tide__quiesce_check(struct tide__group *group)
 {
     const struct raft *raft = &group->raft;
     const bool leads = raft->state == RAFT_LEADER;
     const uint64_t silence_ms =
-        leads ? TIDE__REST_SILENCE_MS(raft->election_timeout) : raft->election_timeout;
+        leads ? TIDE__QUIESCE_SILENCE_MS(raft->election_timeout) : raft->election_timeout;
 
-    for (unsigned i = 0;
-         group->rest.on && tide__rule(group, TIDE__RULE_WAKE) && i < raft->configuration.n; i++) {
+    for (unsigned i = 0; group->quiesce.on && tide__patch_enabled(group, TIDE__PATCH_WAKE) &&
+                         i < raft->configuration.n;
+         i++) {
         const uint64_t id = raft->configuration.servers[i].id;
 
         if (id != raft->id && (leads || id == raft->follower_state.current_leader.id) &&
             group->now_ms >= group->hooks.heard(group->hooks.context, id) + silence_ms)
-            tide__rest_end(group);
+            tide__quiesce_end(group);
     }
-    return group->rest.on;
+    return group->quiesce.on;
 }

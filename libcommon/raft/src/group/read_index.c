@@ -16,9 +16,9 @@
  * have changed, and fails the read. */
 #include "libraft_patches_private.h"
 
-#define ASK_AGAIN_MS 100
+#define RESEND_MS 100
 
-static void give_back(struct tide__group *group, struct tide__read **list, enum tide_err err)
+static void finish_reads(struct tide__group *group, struct tide__read **list, enum tide_err err)
 {
     while (*list != NULL) {
         struct tide__read *read = *list;
@@ -40,9 +40,9 @@ void tide__reads_fail(struct tide__group *group, enum tide_err err)
 {
     struct tide__reads *reads = &group->reads;
 
-    give_back(group, &reads->waiting, err);
-    give_back(group, &reads->asking, err);
-    give_back(group, &reads->confirmed, err);
+    finish_reads(group, &reads->waiting, err);
+    finish_reads(group, &reads->confirming, err);
+    finish_reads(group, &reads->confirmed, err);
 }
 
 static void expire(struct tide__group *group, struct tide__read **list)
@@ -60,13 +60,13 @@ static void expire(struct tide__group *group, struct tide__read **list)
     }
 }
 
-static void ask(struct tide__group *group)
+static void send_requests(struct tide__group *group)
 {
     struct tide__reads *reads = &group->reads;
 
     reads->sent_ms = group->now_ms;
     for (uint32_t i = 0; i < reads->members.count; i++) {
-        struct tide__message message = {.type = TIDE__READ_ASK,
+        struct tide__message message = {.type = TIDE__READ_REQUEST,
                                         .from = group->raft.id,
                                         .to = reads->members.list[i].id,
                                         .term = reads->term,
@@ -102,7 +102,7 @@ static void round_start(struct tide__group *group)
     const uint64_t known =
         group->raft.state == RAFT_LEADER ? group->raft.commit_index : raft_last_index(&group->raft);
 
-    reads->asking = reads->waiting;
+    reads->confirming = reads->waiting;
     reads->waiting = NULL;
     reads->round++;
     reads->rounds++;
@@ -111,13 +111,13 @@ static void round_start(struct tide__group *group)
     tide__group_members(group, &reads->members);
     for (uint32_t i = 0; i < reads->members.count; i++)
         reads->answered[i] = reads->members.list[i].id == group->raft.id;
-    for (struct tide__read *read = reads->asking; read != NULL; read = read->next) {
+    for (struct tide__read *read = reads->confirming; read != NULL; read = read->next) {
         read->index = known;
         read->members_index = members_index(group);
         read->members_term =
             tide__group_term_of(group, group->raft.configuration_uncommitted_index);
     }
-    ask(group);
+    send_requests(group);
 }
 
 static bool round_is_won(const struct tide__group *group)
@@ -125,7 +125,7 @@ static bool round_is_won(const struct tide__group *group)
     const struct tide__reads *reads = &group->reads;
     uint32_t answers = 0;
 
-    if (!tide__rule(group, TIDE__RULE_READ_ROUND))
+    if (!tide__patch_enabled(group, TIDE__PATCH_READ_ROUND))
         return true;
     for (uint32_t i = 0; i < reads->members.count; i++)
         answers += reads->members.list[i].role == TIDE__ROLE_VOTER && reads->answered[i];
@@ -134,7 +134,7 @@ static bool round_is_won(const struct tide__group *group)
 
 static bool may_start(const struct tide__group *group)
 {
-    return group->raft.state != RAFT_LEADER || !tide__rule(group, TIDE__RULE_READ_TERM) ||
+    return group->raft.state != RAFT_LEADER || !tide__patch_enabled(group, TIDE__PATCH_READ_TERM) ||
            tide__group_term_of(group, group->raft.commit_index) == group->raft.current_term;
 }
 
@@ -153,7 +153,7 @@ static void answer_applied(struct tide__group *group)
     while (*list != NULL) {
         struct tide__read *read = *list;
         const bool same = reads->leads || members_same(group, read) ||
-                          !tide__rule(group, TIDE__RULE_READ_MEMBERS);
+                          !tide__patch_enabled(group, TIDE__PATCH_READ_MEMBERS);
 
         if (!all && read->index > applied) {
             list = &read->next;
@@ -173,7 +173,7 @@ void tide__reads_work(struct tide__group *group, bool tick)
         return;
     /* In another term this replica may lead, or the highest index may belong to an entry that was
      * replaced. */
-    if (group->dead || ((reads->asking != NULL || reads->confirmed != NULL) &&
+    if (group->dead || ((reads->confirming != NULL || reads->confirmed != NULL) &&
                         (reads->term != group->raft.current_term ||
                          reads->leads != (group->raft.state == RAFT_LEADER)))) {
         tide__reads_fail(group, TIDE_ERR_UNAVAILABLE);
@@ -181,18 +181,18 @@ void tide__reads_work(struct tide__group *group, bool tick)
     }
     if (tick) {
         expire(group, &reads->waiting);
-        expire(group, &reads->asking);
+        expire(group, &reads->confirming);
         expire(group, &reads->confirmed);
-        if (reads->asking != NULL && group->now_ms - reads->sent_ms >= ASK_AGAIN_MS)
-            ask(group);
+        if (reads->confirming != NULL && group->now_ms - reads->sent_ms >= RESEND_MS)
+            send_requests(group);
     }
     for (;;) {
-        if (reads->asking == NULL && reads->waiting != NULL && may_start(group))
+        if (reads->confirming == NULL && reads->waiting != NULL && may_start(group))
             round_start(group);
-        if (reads->asking == NULL || !round_is_won(group))
+        if (reads->confirming == NULL || !round_is_won(group))
             break;
-        append(&reads->confirmed, reads->asking);
-        reads->asking = NULL;
+        append(&reads->confirmed, reads->confirming);
+        reads->confirming = NULL;
     }
     answer_applied(group);
 }
@@ -200,7 +200,7 @@ void tide__reads_work(struct tide__group *group, bool tick)
 void tide__reads_receive(struct tide__group *group, const struct tide__message *message)
 {
     struct tide__reads *reads = &group->reads;
-    struct tide__message answer = {.type = TIDE__READ_ANSWER,
+    struct tide__message answer = {.type = TIDE__READ_RESPONSE,
                                    .from = group->raft.id,
                                    .to = message->from,
                                    .term = group->raft.current_term,
@@ -208,15 +208,16 @@ void tide__reads_receive(struct tide__group *group, const struct tide__message *
                                    .with_index = message->with_index,
                                    .log_index = raft_last_index(&group->raft)};
 
-    if (message->type == TIDE__READ_ASK) {
+    if (message->type == TIDE__READ_REQUEST) {
         /* No need to wait until the term is durable: a higher term can only refuse. */
         group->hooks.send(group->hooks.context, &answer, 0);
         return;
     }
-    if (reads->asking == NULL || message->round != reads->round ||
+    if (reads->confirming == NULL || message->round != reads->round ||
         (reads->leads ? message->term != reads->term : !message->with_index))
         return;
-    for (struct tide__read *read = reads->asking; !reads->leads && read != NULL; read = read->next)
+    for (struct tide__read *read = reads->confirming; !reads->leads && read != NULL;
+         read = read->next)
         if (read->index < message->log_index)
             read->index = message->log_index;
     for (uint32_t i = 0; i < reads->members.count; i++)

@@ -24,7 +24,7 @@ struct tide__cut {
 /* Reads in progress. They first wait for a round to begin, then for its answers, then until the
  * commit index is applied. */
 struct tide__reads {
-    struct tide__read *waiting, *asking, *confirmed;
+    struct tide__read *waiting, *confirming, *confirmed;
     uint64_t round; /* Number of the last round. */
     uint64_t rounds;
     uint64_t term; /* Term of the round. A leader counts only answers with this term. */
@@ -43,11 +43,11 @@ struct tide__peer {
     uint64_t goal; /* Last index of this log at goal_ms. A new goal is set when the member has
                       reached it. */
     uint64_t goal_ms;
-    uint64_t rest_ms;     /* When it last accepted to rest. */
+    uint64_t quiesce_ms;  /* When it last accepted to rest. */
     uint32_t low_answers; /* Last answers with a lower index than it had acknowledged. */
 };
 
-struct tide__rest {
+struct tide__quiesce {
     bool on;
     /* Follower: the message that is being processed offers to rest, and the answer accepts. */
     bool offered, accepted;
@@ -59,7 +59,7 @@ struct tide__group {
     struct raft raft;
     struct tide__group_hooks hooks;
     uint32_t id;
-    unsigned rules;
+    unsigned patches;
     uint64_t epoch;
     uint64_t now_ms;
     uint64_t apply_bytes_max;
@@ -96,7 +96,7 @@ struct tide__group {
     bool taking;
     bool bootstrapping; /* The first entry is not durable yet, although the library assumes so. */
 
-    uint64_t gate; /* Messages wait until this operation is durable. */
+    uint64_t after_seq; /* Messages wait until this operation is durable. */
     struct tide__cut *cuts;
     size_t cut_count;
     size_t cut_capacity;
@@ -112,7 +112,7 @@ struct tide__group {
     struct tide__peer peers[TIDE__MEMBERS_MAX];
     uint32_t peer_count;
     struct tide__reads reads;
-    struct tide__rest rest;
+    struct tide__quiesce quiesce;
 };
 
 /* Limits for entries in flight to one member. */
@@ -161,34 +161,34 @@ struct tide__peer *tide__group_peer(struct tide__group *group, uint64_t id);
 /* ---- quiescence.c ---- */
 
 /* Called before the leader's heartbeats are sent. */
-void tide__rest_offer(struct tide__group *group);
+void tide__quiesce_offer(struct tide__group *group);
 /* Sets `rests` of a message that is about to be sent. */
-void tide__rest_mark(struct tide__group *group, struct tide__message *message);
+void tide__quiesce_mark(struct tide__group *group, struct tide__message *message);
 /* Must be called before a message is processed. Returns false if it only confirms that its sender
  * rests, and needs no processing. */
-bool tide__rest_receive(struct tide__group *group, const struct tide__message *message);
+bool tide__quiesce_receive(struct tide__group *group, const struct tide__message *message);
 /* Must be called after the message was processed. */
-void tide__rest_received(struct tide__group *group, const struct tide__message *message);
+void tide__quiesce_received(struct tide__group *group, const struct tide__message *message);
 /* Notes that something happens, so that the group will not rest soon. */
-void tide__rest_busy(struct tide__group *group);
+void tide__quiesce_note_activity(struct tide__group *group);
 /* Wakes the group if it rests. */
-void tide__rest_end(struct tide__group *group);
+void tide__quiesce_end(struct tide__group *group);
 /* Wakes the group if another replica has been silent for too long. Returns whether it still rests.
  */
-bool tide__rest_goes_on(struct tide__group *group);
+bool tide__quiesce_check(struct tide__group *group);
 
 static inline bool tide__reads_pending(const struct tide__group *group)
 {
     const struct tide__reads *reads = &group->reads;
 
-    return reads->waiting != NULL || reads->asking != NULL || reads->confirmed != NULL;
+    return reads->waiting != NULL || reads->confirming != NULL || reads->confirmed != NULL;
 }
 
 /* Processes reads as far as possible. With tick, also repeats questions and ends reads that timed
  * out. */
 void tide__reads_work(struct tide__group *group, bool tick);
 void tide__reads_fail(struct tide__group *group, enum tide_err err);
-/* Processes READ_ASK and READ_ANSWER. */
+/* Processes READ_REQUEST and READ_RESPONSE. */
 void tide__reads_receive(struct tide__group *group, const struct tide__message *message);
 
 /* Convert messages. The caller sets entries and snapshot of *out. */

@@ -21,7 +21,7 @@
 struct tide__db {
     /* Guards contents. Only the writer changes them, so it reads them without the lock. */
     pthread_mutex_t lock;
-    struct tide__contents contents;
+    struct tide__log_index contents;
 
     struct tide__segments segments; /* Only for the writer, except for dir. */
     struct tide__batch batch;
@@ -39,7 +39,7 @@ static enum tide_err replay(void *context, const struct tide__batch_view *batch,
 
     if (newest && !tide__values_intact(batch))
         return TIDE_END;
-    err = tide__contents_apply(&db->contents, &db->segments, batch);
+    err = tide__log_index_apply(&db->contents, &db->segments, batch);
     return err == TIDE_OK ? TIDE_OK
                           : tide_diag_err(diag, err, "raft log: file %u: %s",
                                           (unsigned)batch->segment, tide_err_text(err));
@@ -69,7 +69,7 @@ void tide__db_close(struct tide__db *db)
     if (db == NULL)
         return;
     tide__segments_close(&db->segments);
-    tide__contents_deinit(&db->contents);
+    tide__log_index_deinit(&db->contents);
     tide__batch_deinit(&db->batch);
     pthread_mutex_destroy(&db->lock);
     tide_mem_free(db);
@@ -201,12 +201,12 @@ static enum tide_err commit(struct tide__db *db, struct tide_diag *diag)
     if (err != TIDE_OK)
         return err;
     pthread_mutex_lock(&db->lock);
-    err = tide__contents_apply(&db->contents, &db->segments, &written);
+    err = tide__log_index_apply(&db->contents, &db->segments, &written);
     pthread_mutex_unlock(&db->lock);
     return err;
 }
 
-static void repeat_group(struct tide__db *db, const struct tide__content *content)
+static void repeat_group(struct tide__db *db, const struct tide__group_index *content)
 {
     uint8_t key[TIDE__KEY_BYTES_MAX];
 
@@ -229,8 +229,8 @@ static enum tide_err batch_begin(struct tide__db *db, struct tide_diag *diag)
     if (tide__segments_full(&db->segments)) {
         err = tide__segments_begin(&db->segments, diag);
         tide__batch_reset(&db->batch);
-        for (size_t i = 0; i < TIDE__CONTENT_BUCKETS; i++)
-            for (const struct tide__content *content = db->contents.buckets[i]; content != NULL;
+        for (size_t i = 0; i < TIDE__LOG_INDEX_BUCKETS; i++)
+            for (const struct tide__group_index *content = db->contents.buckets[i]; content != NULL;
                  content = content->next)
                 repeat_group(db, content);
         if (err == TIDE_OK)
@@ -270,28 +270,29 @@ static enum tide_err corrupt_record(struct tide_diag *diag, uint32_t group, cons
 
 /* Reads the value of an entry. *fd is the file with number *segment, or -1; another one is opened
  * if necessary. Returns TIDE_ERR_NOT_FOUND if the file was removed. */
-static enum tide_err read_value(const struct tide__db *db, const struct tide__place *place, int *fd,
+static enum tide_err read_value(const struct tide__db *db,
+                                const struct tide__entry_location *location, int *fd,
                                 uint32_t *segment, struct tide_buf *out, struct tide_diag *diag)
 {
     uint8_t *to;
     ssize_t got;
 
-    if (*fd >= 0 && *segment != place->segment) {
+    if (*fd >= 0 && *segment != location->segment) {
         (void)close(*fd);
         *fd = -1;
     }
     if (*fd < 0) {
-        *fd = tide__segment_open(db->segments.dir, place->segment);
-        *segment = place->segment;
+        *fd = tide__segment_open(db->segments.dir, location->segment);
+        *segment = location->segment;
     }
     if (*fd < 0)
         return tide_file_failure(diag, "open a file of", db->segments.dir, errno);
     tide_buf_reset(out);
-    to = tide_buf_reserve(out, place->bytes);
+    to = tide_buf_reserve(out, location->bytes);
     if (to == NULL)
         return TIDE_ERR_NO_MEMORY;
     do
-        got = pread(*fd, to, place->bytes, (off_t)place->at);
+        got = pread(*fd, to, location->bytes, (off_t)location->at);
     while (got < 0 && errno == EINTR);
     if (got < 0)
         return tide_file_failure(diag, "read a file of", db->segments.dir, errno);
@@ -301,15 +302,15 @@ static enum tide_err read_value(const struct tide__db *db, const struct tide__pl
 
 /* Reads an entry. *payload borrows from value. Errors: also TIDE_ERR_CORRUPT. */
 static enum tide_err read_entry(const struct tide__db *db, uint32_t group, uint64_t index,
-                                const struct tide__place *place, struct tide__entry *entry,
-                                struct tide_slice *payload, struct tide_buf *value,
-                                struct tide_diag *diag)
+                                const struct tide__entry_location *location,
+                                struct tide__entry *entry, struct tide_slice *payload,
+                                struct tide_buf *value, struct tide_diag *diag)
 {
     uint8_t key[TIDE__KEY_BYTES_MAX];
     const size_t key_len = tide__key_put(key, TIDE__KEY_ENTRY, group, index);
     uint32_t segment = 0;
     int fd = -1;
-    enum tide_err err = read_value(db, place, &fd, &segment, value, diag);
+    enum tide_err err = read_value(db, location, &fd, &segment, value, diag);
 
     if (fd >= 0)
         (void)close(fd);
@@ -319,7 +320,7 @@ static enum tide_err read_entry(const struct tide__db *db, uint32_t group, uint6
     return err;
 }
 
-static enum tide_err load_records(const struct tide__content *content, struct tide__stored *out,
+static enum tide_err load_records(const struct tide__group_index *content, struct tide__stored *out,
                                   struct tide_diag *diag)
 {
     const uint32_t group = content->group;
@@ -342,7 +343,7 @@ static enum tide_err load_records(const struct tide__content *content, struct ti
     return err == TIDE_ERR_CORRUPT ? corrupt_record(diag, group, "checkpoint") : err;
 }
 
-static enum tide_err load_bounds(const struct tide__content *content, struct tide__stored *out,
+static enum tide_err load_bounds(const struct tide__group_index *content, struct tide__stored *out,
                                  struct tide_diag *diag)
 {
     const uint64_t covered = out->snapshot == NULL ? 0 : out->snapshot->index;
@@ -350,7 +351,7 @@ static enum tide_err load_bounds(const struct tide__content *content, struct tid
     out->first = content->count == 0 ? covered + 1 : content->first;
     out->last = content->count == 0 ? covered : content->first + content->count - 1;
     for (size_t i = 0; i < content->count; i++)
-        if (content->places[content->front + i].bytes == 0)
+        if (content->locations[content->front + i].bytes == 0)
             return corrupt(diag, content->group, "entry", content->first + i);
     if (out->first == 0 || out->first > covered + 1 || out->last < covered ||
         (out->term == 0 && (out->last > 0 || out->snapshot != NULL)))
@@ -364,11 +365,11 @@ static enum tide_err load_bounds(const struct tide__content *content, struct tid
 
 /* Loads the mark of an entry, and its payload if it changes the configuration. If term and type are
  * 0, they are read from the entry. */
-static enum tide_err load_mark(const struct tide__db *db, const struct tide__content *content,
+static enum tide_err load_mark(const struct tide__db *db, const struct tide__group_index *content,
                                struct tide__mark mark, struct tide__stored *out,
                                struct tide_diag *diag)
 {
-    const struct tide__place *place = tide__content_place(content, mark.index);
+    const struct tide__entry_location *location = tide__group_index_find(content, mark.index);
     struct tide_slice payload = {NULL, 0};
     struct tide_buf value = {0};
     struct tide__entry entry;
@@ -376,9 +377,9 @@ static enum tide_err load_mark(const struct tide__db *db, const struct tide__con
                                       out->mark_count + 1, sizeof(*out->marks));
 
     if (err == TIDE_OK && (mark.term == 0 || mark.type == TIDE__ENTRY_CHANGE)) {
-        err = place == NULL ? TIDE_ERR_CORRUPT
-                            : read_entry(db, content->group, mark.index, place, &entry, &payload,
-                                         &value, diag);
+        err = location == NULL ? TIDE_ERR_CORRUPT
+                               : read_entry(db, content->group, mark.index, location, &entry,
+                                            &payload, &value, diag);
         if (err == TIDE_OK && mark.term != 0 &&
             (mark.term != entry.term || mark.type != entry.type))
             err = TIDE_ERR_CORRUPT;
@@ -401,7 +402,7 @@ static enum tide_err load_mark(const struct tide__db *db, const struct tide__con
     return err;
 }
 
-static enum tide_err load_marks(const struct tide__db *db, const struct tide__content *content,
+static enum tide_err load_marks(const struct tide__db *db, const struct tide__group_index *content,
                                 struct tide__stored *out, struct tide_diag *diag)
 {
     enum tide_err err;
@@ -433,11 +434,11 @@ enum tide_err tide__db_load(struct tide__db *db, uint32_t group, struct tide__st
                             struct tide_diag *diag)
 {
     struct tide__stored stored = {.first = 1};
-    const struct tide__content *content;
+    const struct tide__group_index *content;
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&db->lock);
-    content = tide__contents_find(&db->contents, group);
+    content = tide__log_index_find(&db->contents, group);
     if (content != NULL)
         err = load_records(content, &stored, diag);
     if (content != NULL && err == TIDE_OK)
@@ -494,19 +495,19 @@ uint64_t tide__db_reader_index(const struct tide__db_reader *reader)
 }
 
 /* Finds the next entry. Returns false if the log does not have it. */
-static bool find_next(struct tide__db_reader *reader, struct tide__place *out)
+static bool find_next(struct tide__db_reader *reader, struct tide__entry_location *out)
 {
-    const struct tide__content *content;
-    const struct tide__place *place = NULL;
+    const struct tide__group_index *content;
+    const struct tide__entry_location *location = NULL;
 
     pthread_mutex_lock(&reader->db->lock);
-    content = tide__contents_find(&reader->db->contents, reader->group);
+    content = tide__log_index_find(&reader->db->contents, reader->group);
     if (content != NULL)
-        place = tide__content_place(content, reader->index);
-    if (place != NULL)
-        *out = *place;
+        location = tide__group_index_find(content, reader->index);
+    if (location != NULL)
+        *out = *location;
     pthread_mutex_unlock(&reader->db->lock);
-    return place != NULL;
+    return location != NULL;
 }
 
 enum tide_err tide__db_reader_next(struct tide__db_reader *reader, struct tide__entry *out,
@@ -515,18 +516,19 @@ enum tide_err tide__db_reader_next(struct tide__db_reader *reader, struct tide__
     uint8_t key[TIDE__KEY_BYTES_MAX];
     const size_t len = tide__key_put(key, TIDE__KEY_ENTRY, reader->group, reader->index);
     struct tide__entry entry;
-    struct tide__place place;
+    struct tide__entry_location location;
     struct tide_slice payload;
     uint32_t missing = 0;
     enum tide_err err;
 
     do {
-        if (!find_next(reader, &place))
+        if (!find_next(reader, &location))
             return TIDE_END;
-        if (place.segment == missing)
+        if (location.segment == missing)
             return corrupt(diag, reader->group, "entry", reader->index);
-        missing = place.segment;
-        err = read_value(reader->db, &place, &reader->fd, &reader->segment, &reader->value, diag);
+        missing = location.segment;
+        err =
+            read_value(reader->db, &location, &reader->fd, &reader->segment, &reader->value, diag);
     } while (err == TIDE_ERR_NOT_FOUND); /* The entry was just written to another file. */
     if (err == TIDE_OK)
         err = tide__entry_get((struct tide_slice){key, len}, tide_buf_view(&reader->value),
@@ -547,24 +549,24 @@ enum tide_err tide__db_reader_next(struct tide__db_reader *reader, struct tide__
 
 /* Writes the entries of a group that are in the first file again. Returns TIDE_ERR_CORRUPT if one
  * is damaged. */
-static enum tide_err move_group(struct tide__db *db, const struct tide__content *content, int *fd,
-                                struct tide_diag *diag)
+static enum tide_err move_group(struct tide__db *db, const struct tide__group_index *content,
+                                int *fd, struct tide_diag *diag)
 {
     uint32_t segment = db->segments.first;
     struct tide_buf value = {0};
     enum tide_err err = TIDE_OK;
 
     for (uint64_t i = 0; err == TIDE_OK && i < content->count; i++) {
-        const struct tide__place place = content->places[content->front + (size_t)i];
+        const struct tide__entry_location location = content->locations[content->front + (size_t)i];
         uint8_t key[TIDE__KEY_BYTES_MAX];
         const size_t len = tide__key_put(key, TIDE__KEY_ENTRY, content->group, content->first + i);
         enum tide__entry_type type;
         struct tide_slice payload;
         uint64_t term;
 
-        if (place.segment != db->segments.first)
+        if (location.segment != db->segments.first)
             continue;
-        err = read_value(db, &place, fd, &segment, &value, diag);
+        err = read_value(db, &location, fd, &segment, &value, diag);
         if (err == TIDE_OK)
             err = tide__entry_get((struct tide_slice){key, len}, tide_buf_view(&value), &term,
                                   &type, &payload);
@@ -588,8 +590,8 @@ static enum tide_err move_first(struct tide__db *db, struct tide_diag *diag)
     int fd = -1;
     enum tide_err err = batch_begin(db, diag);
 
-    for (size_t i = 0; err == TIDE_OK && i < TIDE__CONTENT_BUCKETS; i++)
-        for (const struct tide__content *content = db->contents.buckets[i];
+    for (size_t i = 0; err == TIDE_OK && i < TIDE__LOG_INDEX_BUCKETS; i++)
+        for (const struct tide__group_index *content = db->contents.buckets[i];
              err == TIDE_OK && content != NULL; content = content->next)
             err = move_group(db, content, &fd, diag);
     if (fd >= 0)

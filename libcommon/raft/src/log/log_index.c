@@ -9,24 +9,26 @@
 /* More entries are never missing during a replay. Limits what a damaged index can allocate. */
 #define GAP_MAX ((uint64_t)1 << 26)
 
-static struct tide__content **bucket_of(const struct tide__contents *contents, uint32_t group)
+static struct tide__group_index **bucket_of(const struct tide__log_index *contents, uint32_t group)
 {
-    return (struct tide__content **)(uintptr_t)&contents->buckets[group % TIDE__CONTENT_BUCKETS];
+    return (struct tide__group_index **)(uintptr_t)&contents
+        ->buckets[group % TIDE__LOG_INDEX_BUCKETS];
 }
 
-struct tide__content *tide__contents_find(const struct tide__contents *contents, uint32_t group)
+struct tide__group_index *tide__log_index_find(const struct tide__log_index *contents,
+                                               uint32_t group)
 {
-    struct tide__content *content = *bucket_of(contents, group);
+    struct tide__group_index *content = *bucket_of(contents, group);
 
     while (content != NULL && content->group != group)
         content = content->next;
     return content;
 }
 
-static struct tide__content *find_or_add(struct tide__contents *contents, uint32_t group)
+static struct tide__group_index *find_or_add(struct tide__log_index *contents, uint32_t group)
 {
-    struct tide__content *content = tide__contents_find(contents, group);
-    struct tide__content **bucket = bucket_of(contents, group);
+    struct tide__group_index *content = tide__log_index_find(contents, group);
+    struct tide__group_index **bucket = bucket_of(contents, group);
 
     if (content != NULL)
         return content;
@@ -39,20 +41,20 @@ static struct tide__content *find_or_add(struct tide__contents *contents, uint32
     return content;
 }
 
-static void content_free(struct tide__content *content)
+static void content_free(struct tide__group_index *content)
 {
     tide_buf_deinit(&content->meta);
     tide_buf_deinit(&content->snapshot);
     tide_mem_free(content->marks);
-    tide_mem_free(content->places);
+    tide_mem_free(content->locations);
     tide_mem_free(content);
 }
 
-void tide__contents_deinit(struct tide__contents *contents)
+void tide__log_index_deinit(struct tide__log_index *contents)
 {
-    for (size_t i = 0; i < TIDE__CONTENT_BUCKETS; i++)
+    for (size_t i = 0; i < TIDE__LOG_INDEX_BUCKETS; i++)
         while (contents->buckets[i] != NULL) {
-            struct tide__content *content = contents->buckets[i];
+            struct tide__group_index *content = contents->buckets[i];
 
             contents->buckets[i] = content->next;
             content_free(content);
@@ -61,21 +63,23 @@ void tide__contents_deinit(struct tide__contents *contents)
 
 /* ---- Entries ---- */
 
-static uint32_t *used_of(struct tide__segments *segments, const struct tide__place *place)
+static uint32_t *used_of(struct tide__segments *segments,
+                         const struct tide__entry_location *location)
 {
-    TIDE_ASSERT(place->segment - segments->first < segments->count);
-    return &segments->list[place->segment - segments->first].used;
+    TIDE_ASSERT(location->segment - segments->first < segments->count);
+    return &segments->list[location->segment - segments->first].used;
 }
 
-const struct tide__place *tide__content_place(const struct tide__content *content, uint64_t index)
+const struct tide__entry_location *tide__group_index_find(const struct tide__group_index *content,
+                                                          uint64_t index)
 {
     if (index < content->first || index - content->first >= content->count)
         return NULL;
-    return &content->places[content->front + (size_t)(index - content->first)];
+    return &content->locations[content->front + (size_t)(index - content->first)];
 }
 
 /* Makes room for the place of index, which is before the first or after the last one. */
-static enum tide_err extend(struct tide__content *content, uint64_t index)
+static enum tide_err extend(struct tide__group_index *content, uint64_t index)
 {
     const bool before = index < content->first;
     const uint64_t more =
@@ -88,49 +92,50 @@ static enum tide_err extend(struct tide__content *content, uint64_t index)
     /* Moves the places to the beginning when half of the array is free, so that this takes linear
      * time overall. */
     if (before || (content->front > 0 && content->count <= content->front)) {
-        err = tide_mem_grow((void **)&content->places, &content->capacity, content->count + front,
-                            sizeof(*content->places));
+        err = tide_mem_grow((void **)&content->locations, &content->capacity,
+                            content->count + front, sizeof(*content->locations));
         if (err != TIDE_OK)
             return err;
-        memmove(content->places + front, content->places + content->front,
-                content->count * sizeof(*content->places));
+        memmove(content->locations + front, content->locations + content->front,
+                content->count * sizeof(*content->locations));
         content->front = 0;
     }
-    err = tide_mem_grow((void **)&content->places, &content->capacity,
-                        content->front + content->count + (size_t)more, sizeof(*content->places));
+    err =
+        tide_mem_grow((void **)&content->locations, &content->capacity,
+                      content->front + content->count + (size_t)more, sizeof(*content->locations));
     if (err != TIDE_OK)
         return err;
-    memset(content->places + (before ? 0 : content->front + content->count), 0,
-           (size_t)more * sizeof(*content->places));
+    memset(content->locations + (before ? 0 : content->front + content->count), 0,
+           (size_t)more * sizeof(*content->locations));
     content->count += (size_t)more;
     if (before)
         content->first = index;
     return TIDE_OK;
 }
 
-static enum tide_err put_entry(struct tide__segments *segments, struct tide__content *content,
-                               uint64_t index, struct tide__place place)
+static enum tide_err put_entry(struct tide__segments *segments, struct tide__group_index *content,
+                               uint64_t index, struct tide__entry_location location)
 {
-    struct tide__place *at;
+    struct tide__entry_location *at;
     enum tide_err err = TIDE_OK;
 
     if (content->count == 0)
         content->first = index;
-    if (tide__content_place(content, index) == NULL)
+    if (tide__group_index_find(content, index) == NULL)
         err = extend(content, index);
     if (err != TIDE_OK)
         return err;
-    at = &content->places[content->front + (size_t)(index - content->first)];
+    at = &content->locations[content->front + (size_t)(index - content->first)];
     if (at->bytes > 0)
         *used_of(segments, at) -= at->bytes;
-    *at = place;
+    *at = location;
     *used_of(segments, at) += at->bytes;
     return TIDE_OK;
 }
 
 /* Forgets the entries from index on up to, but not including, end, which are the first or the last
  * ones. */
-static void cut_entries(struct tide__segments *segments, struct tide__content *content,
+static void cut_entries(struct tide__segments *segments, struct tide__group_index *content,
                         uint64_t index, uint64_t end)
 {
     const uint64_t behind = content->first + content->count;
@@ -140,10 +145,10 @@ static void cut_entries(struct tide__segments *segments, struct tide__content *c
     if (from >= to)
         return;
     for (uint64_t i = from; i < to; i++) {
-        const struct tide__place *place = tide__content_place(content, i);
+        const struct tide__entry_location *location = tide__group_index_find(content, i);
 
-        if (place->bytes > 0)
-            *used_of(segments, place) -= place->bytes;
+        if (location->bytes > 0)
+            *used_of(segments, location) -= location->bytes;
     }
     content->count -= (size_t)(to - from);
     if (from == content->first) {
@@ -157,7 +162,7 @@ static void cut_entries(struct tide__segments *segments, struct tide__content *c
 /* ---- Marks ---- */
 
 /* Returns how many marks are before this index. */
-static size_t marks_before(const struct tide__content *content, uint64_t index)
+static size_t marks_before(const struct tide__group_index *content, uint64_t index)
 {
     size_t i = content->mark_count;
 
@@ -166,7 +171,7 @@ static size_t marks_before(const struct tide__content *content, uint64_t index)
     return i;
 }
 
-static enum tide_err put_mark(struct tide__content *content, uint64_t index,
+static enum tide_err put_mark(struct tide__group_index *content, uint64_t index,
                               struct tide_slice value)
 {
     const size_t i = marks_before(content, index);
@@ -188,7 +193,7 @@ static enum tide_err put_mark(struct tide__content *content, uint64_t index,
     return TIDE_OK;
 }
 
-static void cut_marks(struct tide__content *content, uint64_t index, uint64_t end)
+static void cut_marks(struct tide__group_index *content, uint64_t index, uint64_t end)
 {
     const size_t from = marks_before(content, index), to = marks_before(content, end);
 
@@ -208,10 +213,10 @@ static enum tide_err replace(struct tide_buf *value, struct tide_slice by)
     return tide_buf_ok(value);
 }
 
-static void remove_group(struct tide__contents *contents, struct tide__segments *segments,
-                         struct tide__content *content)
+static void remove_group(struct tide__log_index *contents, struct tide__segments *segments,
+                         struct tide__group_index *content)
 {
-    struct tide__content **at = bucket_of(contents, content->group);
+    struct tide__group_index **at = bucket_of(contents, content->group);
 
     cut_entries(segments, content, 0, UINT64_MAX);
     while (*at != content)
@@ -220,10 +225,11 @@ static void remove_group(struct tide__contents *contents, struct tide__segments 
     content_free(content);
 }
 
-static enum tide_err apply_record(struct tide__contents *contents, struct tide__segments *segments,
-                                  const struct tide__record *record, struct tide__place place)
+static enum tide_err apply_record(struct tide__log_index *contents, struct tide__segments *segments,
+                                  const struct tide__record *record,
+                                  struct tide__entry_location location)
 {
-    struct tide__content *content = find_or_add(contents, record->group);
+    struct tide__group_index *content = find_or_add(contents, record->group);
     struct tide_reader value = tide_reader(record->value);
     uint64_t end;
 
@@ -231,7 +237,7 @@ static enum tide_err apply_record(struct tide__contents *contents, struct tide__
         return TIDE_ERR_NO_MEMORY;
     switch (record->kind) {
     case TIDE__KEY_ENTRY:
-        return put_entry(segments, content, record->index, place);
+        return put_entry(segments, content, record->index, location);
     case TIDE__KEY_MARK:
         return put_mark(content, record->index, record->value);
     case TIDE__KEY_META:
@@ -250,26 +256,27 @@ static enum tide_err apply_record(struct tide__contents *contents, struct tide__
     }
 }
 
-enum tide_err tide__contents_apply(struct tide__contents *contents, struct tide__segments *segments,
-                                   const struct tide__batch_view *batch)
+enum tide_err tide__log_index_apply(struct tide__log_index *contents,
+                                    struct tide__segments *segments,
+                                    const struct tide__batch_view *batch)
 {
     struct tide_reader records = tide_reader(batch->records);
     uint32_t at = 0;
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK && records.rest.len > 0) {
-        struct tide__place place = {batch->segment, batch->values_at + at, 0};
+        struct tide__entry_location location = {batch->segment, batch->values_at + at, 0};
         struct tide__record record;
 
         err = tide__record_get(&records, &record);
         if (err != TIDE_OK)
             break;
         if (record.kind == TIDE__KEY_ENTRY)
-            place.bytes = record.value_bytes;
-        if (place.bytes > batch->values.len - at)
+            location.bytes = record.value_bytes;
+        if (location.bytes > batch->values.len - at)
             return TIDE_ERR_CORRUPT;
-        err = apply_record(contents, segments, &record, place);
-        at += place.bytes;
+        err = apply_record(contents, segments, &record, location);
+        at += location.bytes;
     }
     return err;
 }

@@ -7,7 +7,7 @@
 #include "segments_private.h"
 
 /* Where the value of an entry is. */
-struct tide__place {
+struct tide__entry_location {
     uint32_t segment;
     uint32_t at;
     uint32_t bytes; /* 0: the entry was not found yet. */
@@ -19,34 +19,36 @@ struct tide__marked {
     uint8_t value[TIDE__MARK_BYTES];
 };
 
-struct tide__content {
+struct tide__group_index {
     uint32_t group;
     struct tide_buf meta, snapshot; /* Values of these records; empty if there are none. */
     struct tide__marked *marks;     /* Sorted. */
     size_t mark_count, mark_capacity;
     uint64_t first; /* Index of the first entry, whose place is places[front]. */
-    struct tide__place *places;
+    struct tide__entry_location *locations;
     size_t front, count, capacity;
-    struct tide__content *next;
+    struct tide__group_index *next;
 };
 
-#define TIDE__CONTENT_BUCKETS 256u
+#define TIDE__LOG_INDEX_BUCKETS 256u
 
 /* A zeroed structure is empty. */
-struct tide__contents {
-    struct tide__content *buckets[TIDE__CONTENT_BUCKETS]; /* Hashed by group. */
+struct tide__log_index {
+    struct tide__group_index *buckets[TIDE__LOG_INDEX_BUCKETS]; /* Hashed by group. */
 };
 
-void tide__contents_deinit(struct tide__contents *contents);
+void tide__log_index_deinit(struct tide__log_index *contents);
 /* Returns what there is of a group, or NULL. */
-struct tide__content *tide__contents_find(const struct tide__contents *contents, uint32_t group);
+struct tide__group_index *tide__log_index_find(const struct tide__log_index *contents,
+                                               uint32_t group);
 /* Returns the place of an entry, or NULL. */
-const struct tide__place *tide__content_place(const struct tide__content *content, uint64_t index);
+const struct tide__entry_location *tide__group_index_find(const struct tide__group_index *content,
+                                                          uint64_t index);
 /* Applies the records of a batch, and counts the used bytes of all segments. After an error only a
  * part was applied. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__contents_apply(struct tide__contents *contents,
-                                                     struct tide__segments *segments,
-                                                     const struct tide__batch_view *batch);
+TIDE_CHECK_RESULT enum tide_err tide__log_index_apply(struct tide__log_index *contents,
+                                                      struct tide__segments *segments,
+                                                      const struct tide__batch_view *batch);
 /* Checks the values of a batch. Returns false if one is damaged. */
 bool tide__values_intact(const struct tide__batch_view *batch);
 

@@ -26,7 +26,7 @@
 #define PATH_BYTES 4096
 
 TIDE_COUNTER(fsyncs_total, "tide_raft_log_fsyncs_total", "", "Batches made durable.");
-TIDE_HISTOGRAM_SECONDS(fsync_seconds, "tide_raft_log_write_seconds", "",
+TIDE_HISTOGRAM_SECONDS(fsync_seconds, "tide_raft_log_write_duration_seconds", "",
                        "Time to write and fsync one batch.");
 TIDE_COUNTER(bytes_total, "tide_raft_log_payload_bytes_total", "", "Payload bytes made durable.");
 TIDE_COUNTER(entries_total, "tide_raft_log_entries_total", "", "Entries made durable.");
@@ -46,7 +46,7 @@ struct tide__wal {
     pthread_cond_t work;  /* Signalled when the writer has something to do. */
     struct tide__db *db;  /* NULL while the log is broken and not open again. */
     uint32_t users;       /* Number of users of db, without the writer. */
-    uint64_t life;
+    uint64_t generation;
     bool broken;
     bool stopping;
     struct tide__op *first;
@@ -119,13 +119,13 @@ static struct tide__op *take_batch_locked(struct tide__wal *wal)
 {
     struct tide__op *first = wal->first;
     struct tide__op *last = first;
-    bool live = !wal->broken && first->epoch == wal->life;
+    bool live = !wal->broken && first->epoch == wal->generation;
     size_t bytes = tide__op_bytes(first);
 
     while (last->next != NULL) {
         struct tide__op *next = last->next;
 
-        if (live != (!wal->broken && next->epoch == wal->life))
+        if (live != (!wal->broken && next->epoch == wal->generation))
             break;
         bytes += tide__op_bytes(next);
         if (live && bytes > BATCH_BYTES_MAX)
@@ -176,10 +176,10 @@ static enum tide_err batch_write(struct tide__wal *wal, const struct tide__op *f
     return TIDE_OK;
 }
 
-static void break_life_locked(struct tide__wal *wal)
+static void end_generation_locked(struct tide__wal *wal)
 {
     wal->broken = true;
-    wal->life++;
+    wal->generation++;
 }
 
 /* Tries to open the log again. The caller holds the lock, which is released meanwhile. */
@@ -220,7 +220,7 @@ static void try_recover_locked(struct tide__wal *wal)
 static void fail(struct tide__wal *wal, enum tide_err err)
 {
     pthread_mutex_lock(&wal->lock);
-    break_life_locked(wal);
+    end_generation_locked(wal);
     pthread_mutex_unlock(&wal->lock);
     wal->hooks.broken(wal->hooks.context, err);
 }
@@ -243,7 +243,7 @@ static enum tide_err clean(struct tide__wal *wal)
 static void write_one_batch_locked(struct tide__wal *wal)
 {
     struct tide__op *batch = take_batch_locked(wal);
-    bool live = !wal->broken && batch->epoch == wal->life;
+    bool live = !wal->broken && batch->epoch == wal->generation;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
     pthread_mutex_unlock(&wal->lock);
@@ -265,7 +265,7 @@ static void *writer_main(void *context)
 {
     struct tide__wal *wal = context;
 
-    tide_mem_insist(true);
+    tide_mem_nofail(true);
     pthread_mutex_lock(&wal->lock);
     while (!wal->stopping) {
         if (wal->first != NULL) {
@@ -305,7 +305,7 @@ enum tide_err tide__wal_open(const struct tide__wal_options *options, struct tid
     wal->sync = options->sync;
     wal->disk_free_bytes_min = options->disk_free_bytes_min;
     wal->hooks = options->hooks;
-    wal->life = 1;
+    wal->generation = 1;
     wal->last_next = &wal->first;
     err = open_db(wal, diag);
     if (err != TIDE_OK) {
@@ -372,24 +372,24 @@ void tide__wal_submit(struct tide__wal *wal, struct tide__op *first, struct tide
         batch_done(wal, first, TIDE_ERR_UNAVAILABLE);
 }
 
-uint64_t tide__wal_life(struct tide__wal *wal)
+uint64_t tide__wal_generation(struct tide__wal *wal)
 {
-    uint64_t life;
+    uint64_t generation;
 
     pthread_mutex_lock(&wal->lock);
-    life = wal->life;
+    generation = wal->generation;
     pthread_mutex_unlock(&wal->lock);
-    return life;
+    return generation;
 }
 
-void tide__wal_fail(struct tide__wal *wal, uint64_t life)
+void tide__wal_fail(struct tide__wal *wal, uint64_t generation)
 {
     bool fails;
 
     pthread_mutex_lock(&wal->lock);
-    fails = !wal->broken && wal->life == life;
+    fails = !wal->broken && wal->generation == generation;
     if (fails)
-        break_life_locked(wal);
+        end_generation_locked(wal);
     pthread_cond_signal(&wal->work);
     pthread_mutex_unlock(&wal->lock);
     if (fails)
@@ -401,12 +401,12 @@ enum tide_err tide__wal_free_bytes(const struct tide__wal *wal, uint64_t *out)
     return tide_file_free_bytes(wal->dir, out, NULL);
 }
 
-static bool use_begin(struct tide__wal *wal, uint64_t life, struct tide__db **db)
+static bool use_begin(struct tide__wal *wal, uint64_t generation, struct tide__db **db)
 {
     bool usable;
 
     pthread_mutex_lock(&wal->lock);
-    usable = !wal->broken && !wal->stopping && wal->life == life;
+    usable = !wal->broken && !wal->stopping && wal->generation == generation;
     if (usable) {
         wal->users++;
         *db = wal->db;
@@ -422,26 +422,26 @@ static void use_end(struct tide__wal *wal)
     pthread_mutex_unlock(&wal->lock);
 }
 
-enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t life, uint32_t group,
+enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t generation, uint32_t group,
                              struct tide__stored *out, struct tide_diag *diag)
 {
     struct tide__db *db;
     enum tide_err err;
 
-    if (!use_begin(wal, life, &db))
+    if (!use_begin(wal, generation, &db))
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "raft log: it cannot be read now");
     err = tide__db_load(db, group, out, diag);
     use_end(wal);
     return err;
 }
 
-enum tide_err tide__wal_reader_open(struct tide__wal *wal, uint64_t life, uint32_t group,
+enum tide_err tide__wal_reader_open(struct tide__wal *wal, uint64_t generation, uint32_t group,
                                     uint64_t index, struct tide__db_reader **out)
 {
     struct tide__db *db;
     enum tide_err err;
 
-    if (!use_begin(wal, life, &db))
+    if (!use_begin(wal, generation, &db))
         return TIDE_ERR_UNAVAILABLE;
     err = tide__db_reader_open(db, group, index, out);
     if (err != TIDE_OK)

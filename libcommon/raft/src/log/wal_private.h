@@ -45,17 +45,18 @@ void tide__wal_close(struct tide__wal *wal);
 /* Submits the operations from first to last, linked by next, and takes them over. */
 void tide__wal_submit(struct tide__wal *wal, struct tide__op *first, struct tide__op *last);
 /* Returns the number of the current life. Operations carry it as their epoch. */
-uint64_t tide__wal_life(struct tide__wal *wal);
+uint64_t tide__wal_generation(struct tide__wal *wal);
 /* Ends a life, as after a failed write. */
-void tide__wal_fail(struct tide__wal *wal, uint64_t life);
+void tide__wal_fail(struct tide__wal *wal, uint64_t generation);
 
 /* Gets the free space on the log's disk. */
 TIDE_CHECK_RESULT enum tide_err tide__wal_free_bytes(const struct tide__wal *wal, uint64_t *out);
 
 /* Read from the log. Errors: also TIDE_ERR_UNAVAILABLE, life has ended. */
-TIDE_CHECK_RESULT enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t life, uint32_t group,
-                                               struct tide__stored *out, struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__wal_reader_open(struct tide__wal *wal, uint64_t life,
+TIDE_CHECK_RESULT enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t generation,
+                                               uint32_t group, struct tide__stored *out,
+                                               struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__wal_reader_open(struct tide__wal *wal, uint64_t generation,
                                                       uint32_t group, uint64_t index,
                                                       struct tide__db_reader **out);
 void tide__wal_reader_close(struct tide__wal *wal, struct tide__db_reader *reader);

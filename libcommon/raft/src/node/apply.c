@@ -117,7 +117,7 @@ bool tide__apply_entry(void *context, uint64_t index, const struct tide__entry *
     TIDE_ASSERT(index == group->applied + 1);
     if (atomic_load_explicit(&group->stopped_index, memory_order_relaxed) != 0)
         return false;
-    group->starved = !tide_mem_suffices();
+    group->starved = !tide_mem_is_available();
     if (group->starved)
         return false;
     if (entry->type == TIDE__ENTRY_COMMAND)

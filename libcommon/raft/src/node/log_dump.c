@@ -29,7 +29,8 @@ static enum tide_err write_entries(struct tide_raft_group *group, struct tide_fi
 {
     struct tide__wal *wal = group->node->wal;
     struct tide__db_reader *reader;
-    enum tide_err err = tide__wal_reader_open(wal, tide__wal_life(wal), group->id, first, &reader);
+    enum tide_err err =
+        tide__wal_reader_open(wal, tide__wal_generation(wal), group->id, first, &reader);
 
     if (err != TIDE_OK)
         return err;
@@ -45,13 +46,13 @@ static enum tide_err write_entries(struct tide_raft_group *group, struct tide_fi
     return err;
 }
 
-enum tide_err tide_raft_group_save(struct tide_raft_group *group, const char *path,
+enum tide_err tide_raft_group_dump(struct tide_raft_group *group, const char *path,
                                    struct tide_diag *diag)
 {
     struct tide__wal *wal = group->node->wal;
     struct tide__stored stored = {0};
     struct tide_file_writer *writer;
-    enum tide_err err = tide__wal_load(wal, tide__wal_life(wal), group->id, &stored, diag);
+    enum tide_err err = tide__wal_load(wal, tide__wal_generation(wal), group->id, &stored, diag);
     const uint64_t first = stored.first;
 
     tide__stored_deinit(&stored);

@@ -13,12 +13,12 @@
 
 #define TICK_MS 20
 /* Longest time that the thread sleeps if all groups rest. */
-#define REST_MS_MAX 200
+#define IDLE_MS_MAX 200
 #define DISK_CHECK_MS 200
 #define HOUSEKEEPING_MS 1000
 /* A node whose disk gets full transfers leadership away at the next housekeeping, and tries again
  * after this many rounds. */
-#define HAND_OVER_EVERY 5
+#define TRANSFER_EVERY 5
 /* Limit for received messages that wait for a loop. Further ones are dropped; their senders repeat
  * them. */
 #define RECEIVED_BYTES_MAX ((size_t)64 << 20)
@@ -144,7 +144,7 @@ static void detach(struct tide__loop *loop, struct tide_raft_group *group)
     for (at = &loop->groups; *at != group;)
         at = &(*at)->next;
     *at = group->next;
-    tide__rest_detach(loop, group);
+    tide__quiesce_detach(loop, group);
     loop->work_next = NULL;
     pthread_mutex_lock(&loop->lock);
     for (at = &loop->ready; *at != NULL && *at != group;)
@@ -168,7 +168,7 @@ static void destroy(struct tide__loop *loop, struct tide__call *call)
     pthread_cond_broadcast(&group->changed);
     pthread_mutex_unlock(&group->lock);
     group->destroyed = true;
-    tide__replica_shut(group, TIDE_ERR_UNAVAILABLE);
+    tide__replica_close(group, TIDE_ERR_UNAVAILABLE);
     op = tide_mem_new(sizeof(*op));
     if (op == NULL) {
         tide__loop_call_end(loop, call, TIDE_ERR_NO_MEMORY);
@@ -176,7 +176,7 @@ static void destroy(struct tide__loop *loop, struct tide__call *call)
     }
     op->kind = TIDE__OP_DESTROY;
     op->group = group->id;
-    op->epoch = tide__wal_life(loop->node->wal);
+    op->epoch = tide__wal_generation(loop->node->wal);
     op->context = group;
     /* The call ends when the operation is durable. All earlier operations have ended by then. */
     group->destroy = call;
@@ -215,14 +215,14 @@ static void call_run(struct tide__loop *loop, struct tide__call *call)
         *call->out = group;
         /* If the log's life has ended in the meantime, that was already announced, so it must not
          * be waited for. */
-        err = group->life == tide__wal_life(loop->node->wal)
+        err = group->generation == tide__wal_generation(loop->node->wal)
                   ? tide__replica_start(group, call->stored, call->diag)
                   : tide_diag_err(call->diag, TIDE_ERR_UNAVAILABLE,
                                   "raft log: group %u cannot be opened: the log cannot be written",
                                   (unsigned)group->id);
         if (err != TIDE_OK) {
             group->failed = err;
-            tide__replica_shut(group, err);
+            tide__replica_close(group, err);
         }
         break;
     case TIDE__CALL_RUN:
@@ -240,11 +240,11 @@ static void call_run(struct tide__loop *loop, struct tide__call *call)
     case TIDE__CALL_CHANGE:
         err = tide__replica_change(group, call);
         break;
-    case TIDE__CALL_FORSAKE:
-        tide__replica_forsake(group);
+    case TIDE__CALL_ABANDON:
+        tide__replica_abandon(group);
         break;
-    case TIDE__CALL_END:
-        err = tide__replica_end(find_group(loop, call->id), call->end);
+    case TIDE__CALL_LOG_END:
+        err = tide__replica_log_end(find_group(loop, call->id), call->end);
         break;
     case TIDE__CALL_RECOVER:
         err = tide__replica_recover(find_group(loop, call->id), call->end);
@@ -288,11 +288,11 @@ struct turn {
 };
 
 /* Returns how long the loop may wait for the next turn. */
-static int64_t rest_ms(const struct tide__loop *loop, uint64_t beat_each)
+static int64_t idle_ms(const struct tide__loop *loop, uint64_t beat_each)
 {
     const uint64_t passed_ms = tide__now_ms() - loop->beat_ms;
 
-    if (loop->ticking == NULL && tide__rest_is_still(loop->node))
+    if (loop->ticking == NULL && tide__quiesce_is_stable(loop->node))
         beat_each *= 2;
     for (const struct tide_raft_group *group = loop->ticking; group != NULL;
          group = group->next_ticking)
@@ -300,7 +300,7 @@ static int64_t rest_ms(const struct tide__loop *loop, uint64_t beat_each)
             return 0;
     if (loop->ticking != NULL || passed_ms + TICK_MS >= beat_each)
         return TICK_MS;
-    return beat_each - passed_ms < REST_MS_MAX ? (int64_t)(beat_each - passed_ms) : REST_MS_MAX;
+    return beat_each - passed_ms < IDLE_MS_MAX ? (int64_t)(beat_each - passed_ms) : IDLE_MS_MAX;
 }
 
 /* wait_ms: how long to wait if there is nothing to do. */
@@ -329,7 +329,7 @@ static void turn_take(struct tide__loop *loop, int64_t wait_ms, struct turn *tur
     pthread_mutex_unlock(&loop->lock);
 }
 
-static void hand_out(struct tide__loop *loop)
+static void dispatch(struct tide__loop *loop)
 {
     struct tide__op *first = loop->out;
     struct tide__op *last = first;
@@ -369,11 +369,11 @@ static void receive(struct tide__loop *loop, struct tide__received *received)
         struct tide_raft_group *group = group_of(loop, received);
         struct tide__received *next = received->next;
 
-        if (received->message.type == TIDE__PULSE) {
-            tide__rest_pulse(loop->node, &received->message);
+        if (received->message.type == TIDE__COALESCED_HEARTBEAT) {
+            tide__quiesce_receive_heartbeat(loop->node, &received->message);
         } else if (group != NULL && group->core != NULL && !is_dropped(loop, &received->message)) {
             tide__group_receive(group->core, &received->message, tide__now_ms());
-            tide__replica_heard(group, &received->message);
+            tide__replica_note_leader_commit(group, &received->message);
             tide_metric_add(&received_total, 1);
             if (!group->touched) {
                 group->touched = true;
@@ -388,7 +388,7 @@ static void receive(struct tide__loop *loop, struct tide__received *received)
     }
     for (; touched != NULL; touched = touched->next_touched) {
         touched->touched = false;
-        tide__replica_after(touched);
+        tide__replica_after_step(touched);
     }
 }
 
@@ -414,14 +414,14 @@ static void broken(struct tide__loop *loop)
     /* Held messages refer to operations that will never be durable. */
     tide__outbox_drop_held(loop);
     for (struct tide_raft_group *group = loop->groups; group != NULL; group = group->next)
-        tide__replica_shut(group, err);
+        tide__replica_close(group, err);
 }
 
 /* Passes operations to the log, and messages to the other nodes. Messages that depend on an
  * operation are held until it is durable. */
-static void hand_out_all(struct tide__loop *loop)
+static void dispatch_all(struct tide__loop *loop)
 {
-    hand_out(loop);
+    dispatch(loop);
     tide__outbox_flush(loop);
 }
 
@@ -432,7 +432,7 @@ static void work(struct tide__loop *loop)
     struct tide_raft_group *start = loop->work_next != NULL ? loop->work_next : loop->ticking;
     struct tide_raft_group *group = start;
     const uint64_t until_ms = tide__now_ms() + WORK_MS_MAX;
-    bool late = false;
+    bool lagging = false;
 
     if (group == NULL)
         return;
@@ -442,11 +442,11 @@ static void work(struct tide__loop *loop)
 
         if (group->core != NULL && group->has_work) {
             (void)tide__group_work(group->core, tide__now_ms());
-            tide__replica_after(group);
-            late = tide__now_ms() >= until_ms;
+            tide__replica_after_step(group);
+            lagging = tide__now_ms() >= until_ms;
         }
         group = next;
-    } while (group != start && !late);
+    } while (group != start && !lagging);
     loop->work_next = group;
 }
 
@@ -471,9 +471,9 @@ static void turn_run(struct tide__loop *loop, struct turn *turn, bool tick, bool
         struct tide_raft_group *group = ready;
 
         ready = group->next_taken;
-        tide__replica_handed_in(group);
+        tide__replica_process_submitted(group);
     }
-    hand_out_all(loop);
+    dispatch_all(loop);
     while (turn->done != NULL) {
         struct tide__op *op = turn->done;
 
@@ -481,11 +481,11 @@ static void turn_run(struct tide__loop *loop, struct turn *turn, bool tick, bool
         op_ended(loop, op);
     }
     if (tick)
-        tide__rest_tick(loop, beat);
+        tide__quiesce_tick(loop, beat);
     if (beat)
-        tide__rest_beat(loop);
+        tide__quiesce_send_heartbeats(loop);
     work(loop);
-    hand_out_all(loop);
+    dispatch_all(loop);
     if (loop->node->options.turn_ended != NULL)
         loop->node->options.turn_ended(loop->node->options.turn_context);
 }
@@ -494,14 +494,14 @@ static void housekeeping(struct tide__loop *loop)
 {
     struct tide_raft_node *node = loop->node;
     const bool full = atomic_load_explicit(&node->disk_full, memory_order_relaxed);
-    const bool hand_over = full && loop->full_rounds % HAND_OVER_EVERY == 0;
+    const bool transfer_leadership = full && loop->full_rounds % TRANSFER_EVERY == 0;
     uint64_t lag = 0;
 
     loop->full_rounds = full ? loop->full_rounds + 1 : 0;
     /* Members of a resting group lack nothing. */
-    for (struct tide_raft_group *group = hand_over ? loop->groups : loop->ticking; group != NULL;
-         group = hand_over ? group->next : group->next_ticking) {
-        uint64_t lacks = tide__replica_housekeeping(group, hand_over);
+    for (struct tide_raft_group *group = transfer_leadership ? loop->groups : loop->ticking;
+         group != NULL; group = transfer_leadership ? group->next : group->next_ticking) {
+        uint64_t lacks = tide__replica_housekeeping(group, transfer_leadership);
 
         lag = lacks > lag ? lacks : lag;
     }
@@ -522,12 +522,12 @@ static void *loop_main(void *context)
     uint64_t tick_ms = 0, disk_ms = 0, kept_ms = 0;
     struct turn turn;
 
-    tide_mem_insist(true); /* A committed entry must not be applied only in part. */
+    tide_mem_nofail(true); /* A committed entry must not be applied only in part. */
     do {
         uint64_t now, turn_ms;
         bool tick, beat;
 
-        turn_take(loop, rest_ms(loop, beat_each), &turn);
+        turn_take(loop, idle_ms(loop, beat_each), &turn);
         now = tide__now_ms();
         turn_ms = atomic_load_explicit(&loop->turn_ms, memory_order_relaxed);
         if (turn_ms != 0 && now - turn_ms > PAUSE_MS_MAX)
@@ -550,7 +550,7 @@ static void *loop_main(void *context)
         turn_run(loop, &turn, tick, beat);
     } while (!turn.stopping);
     for (struct tide_raft_group *group = loop->groups; group != NULL; group = group->next)
-        tide__replica_shut(group, TIDE_ERR_UNAVAILABLE);
+        tide__replica_close(group, TIDE_ERR_UNAVAILABLE);
     return NULL;
 }
 

@@ -25,7 +25,7 @@ TIDE_GAUGE(queue_bytes, "tide_raft_queue_bytes", "", "Bytes of proposals waiting
 
 static enum tide_err options_check(const struct tide_raft_options *options, struct tide_diag *diag)
 {
-    if (!tide__group_library_is_right())
+    if (!tide__group_libraft_version_matches())
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "raft: linked with a libraft other than 0.22.1");
     if (options->loop_threads < 1 || options->loop_threads > TIDE__LOOPS_MAX)
@@ -73,8 +73,8 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
         return err;
     }
     pthread_mutex_init(&node->lock, NULL);
-    pthread_mutex_init(&node->pulse_lock, NULL);
-    node->pulses.replica_bits = 32;
+    pthread_mutex_init(&node->heartbeat_lock, NULL);
+    node->heartbeats.replica_bits = 32;
     for (uint32_t i = 0; err == TIDE_OK && i < options->loop_threads; i++)
         err = tide__loop_start(node, i);
     if (err != TIDE_OK) {
@@ -98,8 +98,8 @@ void tide_raft_node_close(struct tide_raft_node *node)
     for (uint32_t i = 0; i < node->loop_count; i++)
         tide__loop_deinit(&node->loops[i]);
     pthread_mutex_destroy(&node->lock);
-    pthread_mutex_destroy(&node->pulse_lock);
-    tide__pulses_deinit(&node->pulses);
+    pthread_mutex_destroy(&node->heartbeat_lock);
+    tide__heartbeats_deinit(&node->heartbeats);
     tide_mem_free(node->ids.list);
     tide_mem_free(node);
 }
@@ -123,7 +123,7 @@ static enum tide_err id_take(struct tide_raft_node *node, uint32_t id)
     return err;
 }
 
-static void id_give_back(struct tide_raft_node *node, uint32_t id)
+static void id_release(struct tide_raft_node *node, uint32_t id)
 {
     struct tide__ids *ids = &node->ids;
 
@@ -204,8 +204,8 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
         err = TIDE_ERR_NO_MEMORY;
         goto fail;
     }
-    group->life = tide__wal_life(node->wal);
-    err = tide__wal_load(node->wal, group->life, id, &stored, diag);
+    group->generation = tide__wal_generation(node->wal);
+    err = tide__wal_load(node->wal, group->generation, id, &stored, diag);
     if (err != TIDE_OK)
         goto fail;
     if (stored.term > 0 && stored_replica(&stored) != group->replica) {
@@ -219,10 +219,10 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
         group->applied = stored.snapshot->index;
         group->counted_from = group->applied + 1;
         /* Waits for memory, because the entries that follow in the log do so as well. */
-        tide_mem_insist(true);
+        tide_mem_nofail(true);
         err = group->app.restore(group->app.context, stored.snapshot->index,
                                  tide_buf_view(&stored.snapshot->manifest), diag);
-        tide_mem_insist(false);
+        tide_mem_nofail(false);
         if (err != TIDE_OK)
             goto fail;
     }
@@ -240,7 +240,7 @@ fail:
         *out = NULL; /* The loop keeps the group until the loop ends. */
     else if (group != NULL)
         tide__replica_free(group);
-    id_give_back(node, id);
+    id_release(node, id);
     return err;
 }
 
@@ -255,7 +255,7 @@ enum tide_err tide_raft_group_destroy(struct tide_raft_group *group, struct tide
         return tide_diag_err(diag, err, "raft: group %u cannot be destroyed: %s", (unsigned)id,
                              tide_err_text(err));
     tide__replica_free(group);
-    id_give_back(node, id);
+    id_release(node, id);
     return TIDE_OK;
 }
 
@@ -263,7 +263,8 @@ enum tide_err tide_raft_node_group(struct tide_raft_node *node, uint32_t id, uin
 {
     struct tide__stored stored = {0};
     struct tide_diag diag = {""};
-    enum tide_err err = tide__wal_load(node->wal, tide__wal_life(node->wal), id, &stored, &diag);
+    enum tide_err err =
+        tide__wal_load(node->wal, tide__wal_generation(node->wal), id, &stored, &diag);
 
     if (err == TIDE_OK && stored.term == 0)
         err = TIDE_ERR_NOT_FOUND;
@@ -296,10 +297,10 @@ enum tide_err tide_raft_receive(struct tide_raft_node *node, uint32_t from, stru
         /* Trust only what the transport knows about the sender. */
         if (TIDE_RAFT_NODE_OF(received->message.from) != from || received->group > GROUP_ID_MAX) {
             tide__received_free(received);
-        } else if (received->message.type == TIDE__PULSE && parts[loop] == NULL) {
+        } else if (received->message.type == TIDE__COALESCED_HEARTBEAT && parts[loop] == NULL) {
             /* No need to wake a loop. But a digest that follows other messages in its frame waits
              * for them, because they may change the digest of this node. */
-            tide__rest_pulse(node, &received->message);
+            tide__quiesce_receive_heartbeat(node, &received->message);
             tide__received_free(received);
         } else {
             *ends[loop] = received;
@@ -423,9 +424,9 @@ void tide_raft_flush(struct tide_raft_node *node)
 
 /* ---- Calls ---- */
 
-void tide_raft_group_forsake(struct tide_raft_group *group)
+void tide_raft_group_abandon(struct tide_raft_group *group)
 {
-    struct tide__call call = {.kind = TIDE__CALL_FORSAKE, .group = group};
+    struct tide__call call = {.kind = TIDE__CALL_ABANDON, .group = group};
 
     /* Fails only if the loop is ending. */
     (void)!tide__loop_call(group->loop, &call);
@@ -496,7 +497,7 @@ enum tide_err tide_raft_members(struct tide_raft_group *group, struct tide_raft_
 {
     struct tide__call call = {.kind = TIDE__CALL_MEMBERS, .group = group, .members = out};
 
-    if (tide__rest_members(group, out))
+    if (tide__quiesce_members(group, out))
         return TIDE_OK;
     return tide__loop_call(group->loop, &call);
 }
@@ -515,7 +516,7 @@ enum tide_err tide_raft_change(struct tide_raft_group *group, enum tide_raft_cha
 
 void tide_raft_group_stats(const struct tide_raft_group *group, struct tide_raft_group_stats *out)
 {
-    uint64_t resting_ms;
+    uint64_t quiescence_ms;
 
     out->term = atomic_load_explicit(&group->term, memory_order_relaxed);
     out->last_index = atomic_load_explicit(&group->last_index, memory_order_relaxed);
@@ -528,9 +529,9 @@ void tide_raft_group_stats(const struct tide_raft_group *group, struct tide_raft
     out->lost = atomic_load_explicit(&group->lost, memory_order_relaxed);
     out->stopped_index = atomic_load_explicit(&group->stopped_index, memory_order_relaxed);
     out->complete_ms = atomic_load_explicit(&group->complete_ms, memory_order_relaxed);
-    resting_ms = tide__rest_complete_ms(group);
-    if (resting_ms > out->complete_ms)
-        out->complete_ms = resting_ms;
+    quiescence_ms = tide__quiesce_complete_ms(group);
+    if (quiescence_ms > out->complete_ms)
+        out->complete_ms = quiescence_ms;
     out->leads = atomic_load_explicit(&group->leads, memory_order_relaxed);
     out->fetching = atomic_load_explicit(&group->fetching, memory_order_relaxed);
 }

@@ -27,8 +27,8 @@ enum tide__call_kind {
     TIDE__CALL_MEMBERS,
     TIDE__CALL_CHANGE,
     TIDE__CALL_DESTROY,
-    TIDE__CALL_FORSAKE,
-    TIDE__CALL_END,
+    TIDE__CALL_ABANDON,
+    TIDE__CALL_LOG_END,
     TIDE__CALL_RECOVER,
 };
 
@@ -47,7 +47,7 @@ struct tide__call {
     enum tide_raft_change change;      /* CHANGE. */
     uint64_t replica;
     uint32_t voters_min;
-    struct tide_raft_end *end; /* END and RECOVER. */
+    struct tide_raft_log_end *end; /* END and RECOVER. */
 
     enum tide_err err;
     bool done; /* Guarded by the loop's lock, like next. */
@@ -88,7 +88,7 @@ struct tide_raft_group {
     enum tide_err fetched_err;
     enum tide_err failed; /* Why the group is unusable, or TIDE_OK. */
     bool ready;
-    struct tide_raft_vote vote; /* For other threads. Term 0: the group is closed. */
+    struct tide_raft_read_vote vote; /* For other threads. Term 0: the group is closed. */
 
     /* Statistics and limits. Relaxed, because they order nothing. */
     atomic_uint_fast64_t queue_bytes;
@@ -98,7 +98,7 @@ struct tide_raft_group {
     atomic_bool leads, fetching, lost;
 
     struct tide__group *core; /* NULL while the group is closed and waits to be opened again. */
-    uint64_t life;
+    uint64_t generation;
     struct tide_diag *diag; /* Diag of the opening caller, while the group is being opened. */
     uint64_t applied;       /* Index up to which the application has the state. */
     uint64_t applied_term;  /* Term of the last entry that this core applied. */
@@ -135,9 +135,9 @@ struct tide_raft_group {
     uint64_t counted_from; /* Entries from this index on count towards log_bytes. */
     struct tide__call *checkpoint;
 
-    /* Guarded by the node's pulse_lock. Only this thread writes them. */
-    struct tide__resting resting;
-    struct tide_raft_members resting_members; /* Valid while the group rests. */
+    /* Guarded by the node's heartbeat_lock. Only this thread writes them. */
+    struct tide__quiescence quiescence;
+    struct tide_raft_members quiescent_members; /* Valid while the group rests. */
 
     struct tide_raft_group *next; /* Next group on the same loop. */
     struct tide_raft_group *next_ticking;
@@ -166,7 +166,7 @@ struct tide_raft_group {
 /* A message that waits until an operation is durable. */
 struct tide__held {
     uint32_t group;
-    uint64_t gate;
+    uint64_t after_seq;
     struct tide__message message; /* Owns references. */
     struct tide__held *next;
 };
@@ -232,8 +232,8 @@ struct tide_raft_node {
         size_t count, capacity;
     } ids;
 
-    pthread_mutex_t pulse_lock; /* Guards pulses, and `resting` of all groups. */
-    struct tide__pulses pulses;
+    pthread_mutex_t heartbeat_lock; /* Guards pulses, and `resting` of all groups. */
+    struct tide__heartbeats heartbeats;
 
     /* Relaxed, because the loop thread checks again what depends on them. */
     atomic_bool closing;
@@ -275,25 +275,26 @@ TIDE_CHECK_RESULT enum tide_err tide__replica_start(struct tide_raft_group *grou
 /* Opens the group again from its durable state. */
 void tide__replica_reopen(struct tide_raft_group *group);
 /* Closes the core. All pending work fails with err. */
-void tide__replica_shut(struct tide_raft_group *group, enum tide_err err);
+void tide__replica_close(struct tide_raft_group *group, enum tide_err err);
 /* Closes the group. Its loop opens it again when none of its operations are in progress. */
 void tide__replica_restart(struct tide_raft_group *group);
 /* Closes the group for good, because its log cannot be trusted. */
-void tide__replica_forsake(struct tide_raft_group *group);
+void tide__replica_abandon(struct tide_raft_group *group);
 /* Fails everything submitted so far with err. */
 void tide__replica_fail_all(struct tide_raft_group *group, enum tide_err err);
 /* Must be called after each call to the core. Updates the statistics, and does what the core has
  * requested. */
-void tide__replica_after(struct tide_raft_group *group);
+void tide__replica_after_step(struct tide_raft_group *group);
 /* Takes note of what the leader has committed, if the message says it. */
-void tide__replica_heard(struct tide_raft_group *group, const struct tide__message *message);
+void tide__replica_note_leader_commit(struct tide_raft_group *group,
+                                      const struct tide__message *message);
 /* Processes what other threads have submitted: proposals, reads, and the end of a fetch. */
-void tide__replica_handed_in(struct tide_raft_group *group);
+void tide__replica_process_submitted(struct tide_raft_group *group);
 void tide__replica_op_ended(struct tide_raft_group *group, struct tide__op *op);
 void tide__replica_tick(struct tide_raft_group *group, bool beat);
 /* Called every second. Returns the most entries that a member is missing, if this replica leads.
- * hand_over: transfers leadership to another replica if possible. */
-uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool hand_over);
+ * transfer_leadership: transfers leadership to another replica if possible. */
+uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool transfer_leadership);
 TIDE_CHECK_RESULT enum tide_err tide__replica_checkpoint(struct tide_raft_group *group,
                                                          struct tide__call *call);
 void tide__replica_members(const struct tide_raft_group *group, struct tide_raft_members *out);
@@ -310,16 +311,16 @@ void tide__sizes_add(struct tide_raft_group *group, uint64_t index, size_t bytes
 bool tide__apply_entry(void *context, uint64_t index, const struct tide__entry *entry);
 
 /* unsafe_recovery.c; called on the loop thread. group may be NULL. */
-/* Implements tide_raft_end(). */
-TIDE_CHECK_RESULT enum tide_err tide__replica_end(const struct tide_raft_group *group,
-                                                  struct tide_raft_end *out);
+/* Implements tide_raft_log_end(). */
+TIDE_CHECK_RESULT enum tide_err tide__replica_log_end(const struct tide_raft_group *group,
+                                                      struct tide_raft_log_end *out);
 /* Implements tide_raft_recover(). */
 TIDE_CHECK_RESULT enum tide_err tide__replica_recover(struct tide_raft_group *group,
-                                                      const struct tide_raft_end *end);
+                                                      const struct tide_raft_log_end *end);
 
 /* read_votes.c; called on the loop thread */
 /* Publishes the vote of this replica if it has changed. */
-void tide__vote_publish(struct tide_raft_group *group);
+void tide__read_vote_publish(struct tide_raft_group *group);
 
 /* proposals.c; called on the loop thread */
 /* Returns whether an entry was proposed by this process and its tokens have not been used yet. If
@@ -329,36 +330,37 @@ void tide__proposals_pop(struct tide_raft_group *group);
 /* Fails the first pending entry. */
 void tide__proposals_fail_first(struct tide_raft_group *group, enum tide_err err);
 /* Fails all pending entries with an index above `after`. */
-void tide__proposals_give_up(struct tide_raft_group *group, uint64_t after, enum tide_err err);
+void tide__proposals_fail_after(struct tide_raft_group *group, uint64_t after, enum tide_err err);
 /* Fails all waiting proposals. */
 void tide__proposals_refuse(struct tide_raft_group *group, enum tide_err err);
 void tide__proposals_submit(struct tide_raft_group *group);
 
-/* quiescent_groups.c; called on the loop thread, except for tide__rest_complete_ms() and
- * tide__rest_members() */
+/* quiescent_groups.c; called on the loop thread, except for tide__quiesce_complete_ms() and
+ * tide__quiesce_members() */
 /* Implements tide__group_hooks.heard. context is the group. */
-uint64_t tide__rest_heard(void *context, uint64_t replica);
+uint64_t tide__quiesce_last_contact(void *context, uint64_t replica);
 /* Must be called after each call to the core. Notes whether the group rests. */
-void tide__rest_update(struct tide_raft_group *group, const struct tide__group_status *status);
+void tide__quiesce_update(struct tide_raft_group *group, const struct tide__group_status *status);
 /* Returns a time for stats.complete_ms if this replica rests and does not lead; otherwise 0. */
-uint64_t tide__rest_complete_ms(const struct tide_raft_group *group);
+uint64_t tide__quiesce_complete_ms(const struct tide_raft_group *group);
 /* Gets the members of a group that rests. Returns false if it does not. */
-bool tide__rest_members(const struct tide_raft_group *group, struct tide_raft_members *out);
+bool tide__quiesce_members(const struct tide_raft_group *group, struct tide_raft_members *out);
 /* Sends the digests of the groups that rest here to the other nodes. */
-void tide__rest_beat(struct tide__loop *loop);
+void tide__quiesce_send_heartbeats(struct tide__loop *loop);
 /* Processes the digest of another node. May be called from any thread. */
-void tide__rest_pulse(struct tide_raft_node *node, const struct tide__message *message);
-/* Returns whether every second digest may be left out (tide__pulses_are_still()). */
-bool tide__rest_is_still(struct tide_raft_node *node);
+void tide__quiesce_receive_heartbeat(struct tide_raft_node *node,
+                                     const struct tide__message *message);
+/* Returns whether every second digest may be left out (tide__heartbeats_are_stable()). */
+bool tide__quiesce_is_stable(struct tide_raft_node *node);
 /* Ticks the groups that need it. beat: also those that lead. */
-void tide__rest_tick(struct tide__loop *loop, bool beat);
+void tide__quiesce_tick(struct tide__loop *loop, bool beat);
 /* Removes a group from the list of groups that tick. */
-void tide__rest_detach(struct tide__loop *loop, struct tide_raft_group *group);
+void tide__quiesce_detach(struct tide__loop *loop, struct tide_raft_group *group);
 
 /* outbox.c; called on the loop thread */
 /* Sends a message once operation `gate` is durable. message is borrowed. */
 void tide__outbox_send(struct tide__loop *loop, uint32_t group, const struct tide__message *message,
-                       uint64_t gate);
+                       uint64_t after_seq);
 /* Sends the frames of this turn. */
 void tide__outbox_flush(struct tide__loop *loop);
 void tide__outbox_drop_held(struct tide__loop *loop);

@@ -26,7 +26,7 @@ static struct tide__outbox *outbox_of(struct tide__loop *loop, uint32_t node)
     return &loop->outboxes[loop->outbox_count++];
 }
 
-static void ship(struct tide__loop *loop, struct tide__outbox *outbox)
+static void send_frame(struct tide__loop *loop, struct tide__outbox *outbox)
 {
     const struct tide_raft_transport *transport = &loop->node->options.transport;
     struct tide_buf bytes;
@@ -42,7 +42,7 @@ static void ship(struct tide__loop *loop, struct tide__outbox *outbox)
     tide_buf_deinit(&bytes);
 }
 
-static void post(struct tide__loop *loop, uint32_t group, const struct tide__message *message)
+static void enqueue(struct tide__loop *loop, uint32_t group, const struct tide__message *message)
 {
     struct tide__outbox *outbox = outbox_of(loop, TIDE_RAFT_NODE_OF(message->to));
     uint32_t entry = 0;
@@ -52,12 +52,12 @@ static void post(struct tide__loop *loop, uint32_t group, const struct tide__mes
     do {
         tide__frame_add(&outbox->frame, group, message, &entry);
         if (entry < message->entry_count || outbox->frame.bytes.len >= TIDE__FRAME_BYTES)
-            ship(loop, outbox);
+            send_frame(loop, outbox);
     } while (entry < message->entry_count);
 }
 
 static struct tide__held *held_new(uint32_t group, const struct tide__message *message,
-                                   uint64_t gate)
+                                   uint64_t after_seq)
 {
     struct tide__held *held =
         tide_mem_new(sizeof(*held) + message->entry_count * sizeof(struct tide__entry));
@@ -65,7 +65,7 @@ static struct tide__held *held_new(uint32_t group, const struct tide__message *m
     if (held == NULL)
         return NULL;
     held->group = group;
-    held->gate = gate;
+    held->after_seq = after_seq;
     held->message = *message;
     held->message.entries = (struct tide__entry *)(void *)(held + 1);
     for (uint32_t i = 0; i < message->entry_count; i++) {
@@ -86,18 +86,18 @@ static void held_free(struct tide__held *held)
 }
 
 void tide__outbox_send(struct tide__loop *loop, uint32_t group, const struct tide__message *message,
-                       uint64_t gate)
+                       uint64_t after_seq)
 {
     struct tide__held *held;
 
     if (loop->node->options.transport.send == NULL)
         return;
     /* Held messages go first, which keeps the order at no cost. */
-    if (gate <= loop->durable_seq && loop->held == NULL) {
-        post(loop, group, message);
+    if (after_seq <= loop->durable_seq && loop->held == NULL) {
+        enqueue(loop, group, message);
         return;
     }
-    held = loop->held_count < HELD_MAX ? held_new(group, message, gate) : NULL;
+    held = loop->held_count < HELD_MAX ? held_new(group, message, after_seq) : NULL;
     if (held == NULL)
         return;
     *loop->held_next = held;
@@ -112,18 +112,18 @@ void tide__outbox_flush(struct tide__loop *loop)
     while (*at != NULL) {
         struct tide__held *held = *at;
 
-        if (held->gate > loop->durable_seq) {
+        if (held->after_seq > loop->durable_seq) {
             at = &held->next;
             continue;
         }
         *at = held->next;
         loop->held_count--;
-        post(loop, held->group, &held->message);
+        enqueue(loop, held->group, &held->message);
         held_free(held);
     }
     loop->held_next = at;
     for (size_t i = 0; i < loop->outbox_count; i++)
-        ship(loop, &loop->outboxes[i]);
+        send_frame(loop, &loop->outboxes[i]);
 }
 
 void tide__outbox_drop_held(struct tide__loop *loop)

@@ -76,7 +76,7 @@ bool tide__proposals_arrived(struct tide_raft_group *group, uint64_t index, uint
     return false;
 }
 
-void tide__proposals_give_up(struct tide_raft_group *group, uint64_t after, enum tide_err err)
+void tide__proposals_fail_after(struct tide_raft_group *group, uint64_t after, enum tide_err err)
 {
     while (group->pending_front < group->pending_count &&
            group->pending[group->pending_count - 1].index > after) {
@@ -174,7 +174,7 @@ void tide__proposals_submit(struct tide_raft_group *group)
         }
         if (count > 0)
             submit_some(group, payloads, count);
-        tide__replica_after(group);
+        tide__replica_after_step(group);
     }
     if (next < group->taken_count) {
         enum tide_err err = tide__node_write_err(group->node);

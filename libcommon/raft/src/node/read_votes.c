@@ -11,8 +11,8 @@
 
 #include "node_private.h"
 
-bool tide_raft_votes_prove(const struct tide_raft_vote *votes, size_t count,
-                           const struct tide_raft_vote *leader)
+bool tide_raft_read_votes_confirm_leader(const struct tide_raft_read_vote *votes, size_t count,
+                                         const struct tide_raft_read_vote *leader)
 {
     uint32_t agree = 0;
 
@@ -29,12 +29,12 @@ bool tide_raft_votes_prove(const struct tide_raft_vote *votes, size_t count,
     return agree > leader->voter_count / 2;
 }
 
-void tide__vote_publish(struct tide_raft_group *group)
+void tide__read_vote_publish(struct tide_raft_group *group)
 {
-    struct tide_raft_vote vote = {.replica = group->replica};
+    struct tide_raft_read_vote vote = {.replica = group->replica};
 
     if (group->core != NULL)
-        tide__group_vote(group->core, &vote);
+        tide__group_read_vote(group->core, &vote);
     if (vote.term == group->vote.term && vote.leads == group->vote.leads &&
         vote.voter_count == group->vote.voter_count &&
         memcmp(vote.voters, group->vote.voters, vote.voter_count * sizeof(vote.voters[0])) == 0)
@@ -44,7 +44,7 @@ void tide__vote_publish(struct tide_raft_group *group)
     pthread_mutex_unlock(&group->lock);
 }
 
-bool tide_raft_group_vote(struct tide_raft_group *group, struct tide_raft_vote *out)
+bool tide_raft_group_read_vote(struct tide_raft_group *group, struct tide_raft_read_vote *out)
 {
     pthread_mutex_lock(&group->lock);
     *out = group->vote;

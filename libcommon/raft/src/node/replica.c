@@ -84,7 +84,7 @@ static uint64_t trailing(const struct tide_raft_group *group, uint64_t index)
     tide__group_members(group->core, &members);
     if (members.count < 2 || index >= end)
         return 0;
-    needed = tide__group_needed(group->core);
+    needed = tide__group_first_needed_index(group->core);
     while (first > group->sizes_first) {
         bytes += group->sizes[group->sizes_front + (size_t)(first - 1 - group->sizes_first)];
         if (bytes > (first > needed ? TRAILING_BYTES_MAX : TRAILING_BYTES_MIN))
@@ -109,15 +109,15 @@ void tide__replica_persist(void *context, struct tide__op *op)
     loop->unsynced_bytes += tide__op_bytes(op);
 }
 
-static void hook_send(void *context, const struct tide__message *message, uint64_t gate)
+static void hook_send(void *context, const struct tide__message *message, uint64_t after_seq)
 {
     struct tide_raft_group *group = context;
 
     if (message->to == group->replica)
         return;
     if (group->core != NULL) /* While the group is being opened, it has no vote. */
-        tide__vote_publish(group);
-    tide__outbox_send(group->loop, group->id, message, gate);
+        tide__read_vote_publish(group);
+    tide__outbox_send(group->loop, group->id, message, after_seq);
 }
 
 static void readers_close(struct tide_raft_group *group)
@@ -140,7 +140,7 @@ static enum tide_err load_with(struct tide_raft_group *group, struct tide__db_re
         if (*reader == NULL || attempt > 0 || tide__db_reader_index(*reader) != index) {
             tide__wal_reader_close(node->wal, *reader);
             *reader = NULL;
-            err = tide__wal_reader_open(node->wal, group->life, group->id, index, reader);
+            err = tide__wal_reader_open(node->wal, group->generation, group->id, index, reader);
             if (err != TIDE_OK)
                 return err;
         }
@@ -216,7 +216,7 @@ static enum tide_err hook_restore(void *context, struct tide__snapshot *snapshot
 {
     struct tide_raft_group *group = context;
 
-    tide__proposals_give_up(group, 0, TIDE_ERR_UNAVAILABLE);
+    tide__proposals_fail_after(group, 0, TIDE_ERR_UNAVAILABLE);
     group->applied_some = true;
     return restore(group, snapshot);
 }
@@ -246,7 +246,7 @@ static void hook_read_done(void *context, struct tide__read *read, enum tide_err
     reading_done(group, read, group->closes ? closed_read_err(group) : err);
 }
 
-static void fail_for_good(struct tide_raft_group *group, enum tide_err err)
+static void fail_permanently(struct tide_raft_group *group, enum tide_err err)
 {
     pthread_mutex_lock(&group->lock);
     if (group->failed == TIDE_OK)
@@ -263,7 +263,7 @@ static void hook_dead(void *context, enum tide_err err, const char *reason)
              reason[0] != '\0' ? reason : tide_err_text(err));
     group->dead = true;
     if (err == TIDE_ERR_CORRUPT)
-        fail_for_good(group, err);
+        fail_permanently(group, err);
 }
 
 /* ---- Closing and opening ---- */
@@ -291,7 +291,7 @@ static void reads_end(struct tide_raft_group *group, struct tide__read *reads, e
 
 void tide__replica_fail_all(struct tide_raft_group *group, enum tide_err err)
 {
-    tide__proposals_give_up(group, 0, err);
+    tide__proposals_fail_after(group, 0, err);
     tide__proposals_refuse(group, err);
     reads_end(group, reads_take(group), closed_read_err(group));
     if (group->checkpoint != NULL)
@@ -299,8 +299,8 @@ void tide__replica_fail_all(struct tide_raft_group *group, enum tide_err err)
     group->checkpoint = NULL;
 }
 
-static void tell_leadership(struct tide_raft_group *group, bool leads, uint64_t term,
-                            uint64_t leader)
+static void notify_leadership(struct tide_raft_group *group, bool leads, uint64_t term,
+                              uint64_t leader)
 {
     if (group->announced.leads == leads && group->announced.term == term &&
         group->announced.leader == leader)
@@ -315,9 +315,9 @@ static void tell_leadership(struct tide_raft_group *group, bool leads, uint64_t 
         group->app.leadership(group->app.context, leads, term, leader);
 }
 
-void tide__replica_shut(struct tide_raft_group *group, enum tide_err err)
+void tide__replica_close(struct tide_raft_group *group, enum tide_err err)
 {
-    const struct tide__group_status closed = {.rests = false};
+    const struct tide__group_status closed = {.quiescent = false};
 
     if (group->core != NULL) {
         struct tide__members members;
@@ -334,40 +334,40 @@ void tide__replica_shut(struct tide_raft_group *group, enum tide_err err)
     group->closes = false;
     group->core = NULL;
     group->heard_ms = 0;
-    tide__vote_publish(group);
-    tide__rest_update(group, &closed);
+    tide__read_vote_publish(group);
+    tide__quiesce_update(group, &closed);
     group->has_work = false;
     group->ticket++; /* The result of a fetch in progress will be ignored. */
     tide__snapshot_unref(group->fetching_snapshot);
     group->fetching_snapshot = NULL;
     atomic_store_explicit(&group->fetching, false, memory_order_relaxed);
     tide__replica_fail_all(group, err);
-    tell_leadership(group, false, group->announced.term, 0);
+    notify_leadership(group, false, group->announced.term, 0);
 }
 
 void tide__replica_restart(struct tide_raft_group *group)
 {
-    tide__replica_shut(group, TIDE_ERR_UNAVAILABLE);
+    tide__replica_close(group, TIDE_ERR_UNAVAILABLE);
     group->reopens = true;
     group->retry_ms = tide__now_ms() + REOPEN_MS;
 }
 
 /* Excludes the replica from the group, because its log does not match what it told others. It must
  * be replaced. */
-static void give_up_log(struct tide_raft_group *group)
+static void abandon_log(struct tide_raft_group *group)
 {
     atomic_store_explicit(&group->lost, true, memory_order_relaxed);
     tide_log(
         TIDE_LOG_ERROR, "raft",
         "closed a replica that must be replaced: its log is damaged or conflicts with its leader's",
         "group=%u replica=%u", (unsigned)group->id, (unsigned)(uint32_t)group->replica);
-    tide__replica_shut(group, TIDE_ERR_UNAVAILABLE);
+    tide__replica_close(group, TIDE_ERR_UNAVAILABLE);
 }
 
-void tide__replica_forsake(struct tide_raft_group *group)
+void tide__replica_abandon(struct tide_raft_group *group)
 {
-    fail_for_good(group, TIDE_ERR_CORRUPT);
-    give_up_log(group);
+    fail_permanently(group, TIDE_ERR_CORRUPT);
+    abandon_log(group);
 }
 
 static void after_death(struct tide_raft_group *group)
@@ -377,9 +377,9 @@ static void after_death(struct tide_raft_group *group)
     if (failed == TIDE_OK)
         tide__replica_restart(group);
     else if (failed == TIDE_ERR_CORRUPT)
-        give_up_log(group);
+        abandon_log(group);
     else
-        tide__replica_shut(group, failed);
+        tide__replica_close(group, failed);
 }
 
 static void group_ready(struct tide_raft_group *group)
@@ -396,11 +396,12 @@ static void abstain(struct tide_raft_group *group)
 {
     group->abstains = true;
     tide__group_abstain(group->core, tide__now_ms());
-    tide__proposals_give_up(group, 0, TIDE_ERR_UNAVAILABLE);
+    tide__proposals_fail_after(group, 0, TIDE_ERR_UNAVAILABLE);
     group_ready(group);
 }
 
-void tide__replica_heard(struct tide_raft_group *group, const struct tide__message *message)
+void tide__replica_note_leader_commit(struct tide_raft_group *group,
+                                      const struct tide__message *message)
 {
     const uint64_t now_ms = tide__now_ms();
     struct tide__group_status status;
@@ -415,7 +416,7 @@ void tide__replica_heard(struct tide_raft_group *group, const struct tide__messa
     group->heard_ms = now_ms;
 }
 
-void tide__replica_after(struct tide_raft_group *group)
+void tide__replica_after_step(struct tide_raft_group *group)
 {
     const bool stopped = atomic_load_explicit(&group->stopped_index, memory_order_relaxed) != 0;
     struct tide__group_status status;
@@ -435,7 +436,7 @@ void tide__replica_after(struct tide_raft_group *group)
                       !stopped && !group->starved;
     /* Another leader decides about entries that are not committed yet. */
     if (status.state != TIDE__LEADER)
-        tide__proposals_give_up(group, status.commit_index, TIDE_ERR_UNAVAILABLE);
+        tide__proposals_fail_after(group, status.commit_index, TIDE_ERR_UNAVAILABLE);
     if (group->applied_some) {
         group->applied_some = false;
         if (group->app.applied != NULL)
@@ -453,10 +454,10 @@ void tide__replica_after(struct tide_raft_group *group)
         group->elected_term = status.term;
         tide_metric_add(&elections_total, 1);
     }
-    tell_leadership(group, status.state == TIDE__LEADER && group->applied_term == status.term,
-                    status.term, status.leader);
-    tide__vote_publish(group);
-    tide__rest_update(group, &status);
+    notify_leadership(group, status.state == TIDE__LEADER && group->applied_term == status.term,
+                      status.term, status.leader);
+    tide__read_vote_publish(group);
+    tide__quiesce_update(group, &status);
     if (group->heard_ms != 0 && group->applied >= group->heard_commit) {
         atomic_store_explicit(&group->complete_ms, group->heard_ms, memory_order_relaxed);
         group->heard_ms = 0;
@@ -509,13 +510,13 @@ enum tide_err tide__replica_start(struct tide_raft_group *group, const struct ti
                   .restore = hook_restore,
                   .read_done = hook_read_done,
                   .wall_ms = hook_wall_ms,
-                  .heard = tide__rest_heard,
+                  .heard = tide__quiesce_last_contact,
                   .dead = hook_dead},
         .id = group->id,
         .replica = group->replica,
-        .rules = TIDE__RULES_ALL,
+        .patches = TIDE__PATCHES_ALL,
         .seed = timer_seed(group),
-        .epoch = group->life,
+        .epoch = group->generation,
         .applied = group->applied,
         .apply_bytes_max = APPLY_BYTES_MAX,
         .cache_bytes_max = CACHE_BYTES_MAX,
@@ -549,7 +550,7 @@ enum tide_err tide__replica_start(struct tide_raft_group *group, const struct ti
 
         tide__group_status(group->core, &status);
         group->ready_index = status.last_index;
-        tide__replica_after(group);
+        tide__replica_after_step(group);
     }
     return err;
 }
@@ -561,8 +562,8 @@ void tide__replica_reopen(struct tide_raft_group *group)
     struct tide_diag diag = {""};
     enum tide_err err;
 
-    group->life = tide__wal_life(node->wal);
-    err = tide__wal_load(node->wal, group->life, group->id, &stored, &diag);
+    group->generation = tide__wal_generation(node->wal);
+    err = tide__wal_load(node->wal, group->generation, group->id, &stored, &diag);
     if (err == TIDE_OK) {
         err = tide__replica_start(group, &stored, &diag);
         tide__stored_deinit(&stored);
@@ -574,11 +575,11 @@ void tide__replica_reopen(struct tide_raft_group *group)
     tide_log(TIDE_LOG_ERROR, "raft", "cannot open a group again", "group=%u error=%s",
              (unsigned)group->id, diag.text);
     if (err == TIDE_ERR_CORRUPT) {
-        tide__replica_forsake(group);
+        tide__replica_abandon(group);
         return;
     }
     if (err == TIDE_ERR_IO)
-        tide__wal_fail(node->wal, group->life);
+        tide__wal_fail(node->wal, group->generation);
     group->reopens = true; /* Tries again later. */
     group->retry_ms = tide__now_ms() + REOPEN_MS;
 }
@@ -606,7 +607,7 @@ static void start_reads(struct tide_raft_group *group)
         tide_metric_add(&reads_total, 1);
     if (group->core != NULL) {
         tide__group_read(group->core, reads, tide__now_ms());
-        tide__replica_after(group);
+        tide__replica_after_step(group);
     } else {
         reads_end(group, reads, closed_read_err(group));
     }
@@ -629,7 +630,7 @@ static void end_fetch(struct tide_raft_group *group)
     atomic_store_explicit(&group->fetching, false, memory_order_relaxed);
     if (err == TIDE_OK) {
         tide__group_fetched(group->core, snapshot);
-        tide__replica_after(group);
+        tide__replica_after_step(group);
         return;
     }
     tide__snapshot_unref(snapshot);
@@ -639,7 +640,7 @@ static void end_fetch(struct tide_raft_group *group)
     tide__replica_restart(group);
 }
 
-void tide__replica_handed_in(struct tide_raft_group *group)
+void tide__replica_process_submitted(struct tide_raft_group *group)
 {
     end_fetch(group);
     start_reads(group);
@@ -652,7 +653,7 @@ void tide__replica_op_ended(struct tide_raft_group *group, struct tide__op *op)
 {
     group->ops_in_flight--;
     /* A failed operation ends the life of the log, which closes the group anyway. */
-    if (op->err == TIDE_OK && group->core != NULL && op->epoch == group->life) {
+    if (op->err == TIDE_OK && group->core != NULL && op->epoch == group->generation) {
         struct tide__call *checkpoint = op->kind == TIDE__OP_SNAPSHOT ? group->checkpoint : NULL;
 
         tide__group_persisted(group->core, op, tide__now_ms());
@@ -660,7 +661,7 @@ void tide__replica_op_ended(struct tide_raft_group *group, struct tide__op *op)
             group->checkpoint = NULL;
             sizes_drop(group, op->snapshot->index, op->keep);
         }
-        tide__replica_after(group);
+        tide__replica_after_step(group);
         if (checkpoint != NULL) /* Comes last, because the caller may then read the statistics. */
             tide__loop_call_end(group->loop, checkpoint, TIDE_OK);
     }
@@ -685,16 +686,16 @@ void tide__replica_tick(struct tide_raft_group *group, bool beat)
         return;
     group->starved = false; /* Memory may be available again. */
     tide__group_tick(group->core, tide__now_ms());
-    tide__replica_after(group);
+    tide__replica_after_step(group);
 }
 
-uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool hand_over)
+uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool transfer_leadership)
 {
     struct tide__group_status status;
     struct tide__members members;
     uint64_t lag = 0;
 
-    if (group->core == NULL || !group->announced.leads || (group->idles && !hand_over))
+    if (group->core == NULL || !group->announced.leads || (group->idles && !transfer_leadership))
         return 0;
     tide__group_status(group->core, &status);
     tide__group_members(group->core, &members);
@@ -705,11 +706,11 @@ uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool hand_ove
             lag = status.last_index - match;
     }
     /* Fails if no other replica can take over, or if another change is in progress. */
-    if (hand_over && tide__members_voters(&members) > 1 &&
+    if (transfer_leadership && tide__members_voters(&members) > 1 &&
         tide__group_transfer(group->core, 0, tide__now_ms()) == TIDE_OK)
         tide_log(TIDE_LOG_INFO, "raft", "transferring leadership: this node has no disk space",
                  "group=%u", (unsigned)group->id);
-    tide__replica_after(group);
+    tide__replica_after_step(group);
     return lag;
 }
 
@@ -751,7 +752,7 @@ void tide__replica_members(const struct tide_raft_group *group, struct tide_raft
             .match_index = tide__group_match(group->core, member->id),
             .recent =
                 status.state == TIDE__LEADER && tide__group_has_contact(group->core, member->id),
-            .late = tide__group_late(group->core, member->id)};
+            .lagging = tide__group_is_lagging(group->core, member->id)};
     }
 }
 
@@ -781,6 +782,6 @@ enum tide_err tide__replica_change(struct tide_raft_group *group, const struct t
         err = tide__group_transfer(group->core, call->replica, now);
         break;
     }
-    tide__replica_after(group);
+    tide__replica_after_step(group);
     return err;
 }

@@ -5,7 +5,8 @@
 
 #include "tide/base/log.h"
 
-enum tide_err tide__replica_end(const struct tide_raft_group *group, struct tide_raft_end *out)
+enum tide_err tide__replica_log_end(const struct tide_raft_group *group,
+                                    struct tide_raft_log_end *out)
 {
     struct tide__group_status status;
 
@@ -16,17 +17,19 @@ enum tide_err tide__replica_end(const struct tide_raft_group *group, struct tide
     if (group->core == NULL || group->fetching_snapshot != NULL)
         return TIDE_ERR_UNAVAILABLE;
     tide__group_status(group->core, &status);
-    *out = (struct tide_raft_end){.replica = group->replica,
-                                  .last_index = status.last_index,
-                                  .last_term = tide__group_term_of(group->core, status.last_index),
-                                  .leader = status.leader};
+    *out =
+        (struct tide_raft_log_end){.replica = group->replica,
+                                   .last_index = status.last_index,
+                                   .last_term = tide__group_term_of(group->core, status.last_index),
+                                   .leader = status.leader};
     tide__replica_members(group, &out->members);
     return TIDE_OK;
 }
 
 /* Creates the operations that store the new term and the configuration. */
-static enum tide_err make_ops(const struct tide_raft_group *group, const struct tide_raft_end *end,
-                              struct tide__op **meta, struct tide__op **append)
+static enum tide_err make_ops(const struct tide_raft_group *group,
+                              const struct tide_raft_log_end *end, struct tide__op **meta,
+                              struct tide__op **append)
 {
     const struct tide__members alone = {1, {{group->replica, TIDE__ROLE_VOTER}}};
     const uint64_t wall_ms = (uint64_t)tide_clock_wall_ms();
@@ -57,11 +60,12 @@ static enum tide_err make_ops(const struct tide_raft_group *group, const struct 
     return TIDE_OK;
 }
 
-enum tide_err tide__replica_recover(struct tide_raft_group *group, const struct tide_raft_end *end)
+enum tide_err tide__replica_recover(struct tide_raft_group *group,
+                                    const struct tide_raft_log_end *end)
 {
     struct tide__op *meta = NULL, *append = NULL;
-    struct tide_raft_end now;
-    enum tide_err err = tide__replica_end(group, &now);
+    struct tide_raft_log_end now;
+    enum tide_err err = tide__replica_log_end(group, &now);
 
     if (err == TIDE_OK && now.leader != 0)
         err = TIDE_ERR_INVALID;
@@ -87,22 +91,23 @@ enum tide_err tide__replica_recover(struct tide_raft_group *group, const struct 
 /* ---- Calls from other threads ---- */
 
 static enum tide_err call(struct tide_raft_node *node, enum tide__call_kind kind, uint32_t group,
-                          struct tide_raft_end *end)
+                          struct tide_raft_log_end *end)
 {
     struct tide__call call = {.kind = kind, .id = group, .end = end};
 
     return tide__loop_call(&node->loops[group % node->loop_count], &call);
 }
 
-enum tide_err tide_raft_end(struct tide_raft_node *node, uint32_t group, struct tide_raft_end *out)
+enum tide_err tide_raft_log_end(struct tide_raft_node *node, uint32_t group,
+                                struct tide_raft_log_end *out)
 {
-    return call(node, TIDE__CALL_END, group, out);
+    return call(node, TIDE__CALL_LOG_END, group, out);
 }
 
 enum tide_err tide_raft_recover(struct tide_raft_node *node, uint32_t group,
-                                const struct tide_raft_end *end)
+                                const struct tide_raft_log_end *end)
 {
-    struct tide_raft_end copy = *end;
+    struct tide_raft_log_end copy = *end;
 
     return call(node, TIDE__CALL_RECOVER, group, &copy);
 }

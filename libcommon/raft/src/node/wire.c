@@ -21,7 +21,7 @@ enum flag {
     FLAG_WITH_INDEX = 1,
     FLAG_DISRUPT = 2,
     FLAG_GRANTED = 4,
-    FLAG_RESTS = 4
+    FLAG_QUIESCENT = 4
 };
 #define FLAGS_ALL 7u
 
@@ -82,13 +82,13 @@ static void put_body(struct tide_buf *out, const struct tide__message *message, 
         tide_buf_bytes(out, tide_buf_view(&message->snapshot->conf));
         tide_buf_bytes(out, tide_buf_view(&message->snapshot->manifest));
         break;
-    case TIDE__READ_ASK:
-    case TIDE__READ_ANSWER:
+    case TIDE__READ_REQUEST:
+    case TIDE__READ_RESPONSE:
         tide_buf_u64(out, message->round);
-        if (message->type == TIDE__READ_ANSWER && message->with_index)
+        if (message->type == TIDE__READ_RESPONSE && message->with_index)
             tide_buf_u64(out, message->log_index);
         break;
-    case TIDE__PULSE:
+    case TIDE__COALESCED_HEARTBEAT:
         tide_buf_u64(out, message->round);
         break;
     }
@@ -115,7 +115,7 @@ void tide__frame_add(struct tide__frame *frame, uint32_t group, const struct tid
                                  (message->with_index ? FLAG_WITH_INDEX : 0) |
                                  (message->disrupt ? FLAG_DISRUPT : 0) |
                                  (message->granted ? FLAG_GRANTED : 0) |
-                                 (message->rests ? FLAG_RESTS : 0)));
+                                 (message->quiescent ? FLAG_QUIESCENT : 0)));
     tide_buf_u64(out, message->from);
     tide_buf_u64(out, message->to);
     tide_buf_u64(out, message->term);
@@ -238,15 +238,15 @@ static enum tide_err read_body(struct tide_reader *reader, struct tide__payload 
         break;
     case TIDE__INSTALL_SNAPSHOT:
         return read_snapshot(reader, message);
-    case TIDE__READ_ASK:
-    case TIDE__READ_ANSWER:
+    case TIDE__READ_REQUEST:
+    case TIDE__READ_RESPONSE:
         message->round = tide_get_u64(reader);
         message->with_index = message->pre_vote;
         message->pre_vote = false;
-        if (message->type == TIDE__READ_ANSWER && message->with_index)
+        if (message->type == TIDE__READ_RESPONSE && message->with_index)
             message->log_index = tide_get_u64(reader);
         break;
-    case TIDE__PULSE:
+    case TIDE__COALESCED_HEARTBEAT:
         message->round = tide_get_u64(reader);
         break;
     }
@@ -266,14 +266,14 @@ static enum tide_err read_message(struct tide_reader *reader, struct tide__paylo
     type = tide_get_byte(reader);
     flags = tide_get_byte(reader);
     get_u64s(reader, (uint64_t *[]){&message->from, &message->to, &message->term}, 3);
-    if (type < TIDE__APPEND || type > TIDE__PULSE || (flags & ~FLAGS_ALL) != 0)
+    if (type < TIDE__APPEND || type > TIDE__COALESCED_HEARTBEAT || (flags & ~FLAGS_ALL) != 0)
         return TIDE_ERR_CORRUPT;
     message->type = (enum tide__message_type)type;
     message->pre_vote = (flags & FLAG_PRE_VOTE) != 0;
     message->disrupt = (flags & FLAG_DISRUPT) != 0;
     message->granted = message->type == TIDE__VOTE_RESULT && (flags & FLAG_GRANTED) != 0;
-    message->rests = (message->type == TIDE__APPEND || message->type == TIDE__APPEND_RESULT) &&
-                     (flags & FLAG_RESTS) != 0;
+    message->quiescent = (message->type == TIDE__APPEND || message->type == TIDE__APPEND_RESULT) &&
+                         (flags & FLAG_QUIESCENT) != 0;
     err = read_body(reader, in, received);
     (*received)->bytes = before - reader->rest.len;
     return err;
@@ -301,12 +301,12 @@ enum tide_err tide__frame_read(struct tide_buf *bytes, struct tide__received **o
     struct tide__received *list = NULL;
     struct tide__payload *in;
     const uint32_t magic = tide_get_u32(&reader), crc = tide_get_u32(&reader);
-    const uint32_t crc_of_rest = tide_crc32c(0, reader.rest);
+    const uint32_t crc_of_quiesce = tide_crc32c(0, reader.rest);
     const uint32_t count = tide_get_u32(&reader);
     enum tide_err err;
 
     if (reader.failed || magic != MAGIC || bytes->len > TIDE__FRAME_BYTES_MAX ||
-        crc != crc_of_rest) {
+        crc != crc_of_quiesce) {
         tide_buf_deinit(bytes);
         return TIDE_ERR_CORRUPT;
     }

@@ -21,10 +21,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define ASK_METHOD "/tide.Direct/Ask"
+#define TICKET_METHOD "/tide.Direct/Ask"
 /* Timeouts of the request for a ticket, and of the connection after it. The second one delays the
  * first messages if a firewall drops all packets. */
-#define ASK_MS 2000
+#define TICKET_TIMEOUT_MS 2000
 #define CONNECT_MS 1000
 #define TICKETS_MAX 256
 #define TICKET_MS 5000
@@ -40,12 +40,12 @@ struct ticket {
 };
 
 /* Accepts the direct streams of a server. */
-struct tide__direct_door {
-    struct tide__direct_socket socket;
+struct tide__tcp_listener {
+    struct tide__tcp_socket socket;
     struct tide_rpc_env *env;
     struct tide_rpc_server *server;
     uint16_t port;
-    struct tide__directs streams;
+    struct tide__tcp_streams streams;
 
     pthread_mutex_t lock; /* Guards what follows. */
     struct ticket tickets[TICKETS_MAX];
@@ -54,56 +54,57 @@ struct tide__direct_door {
 
 /* ---- The streams of a channel or a server ---- */
 
-void tide__directs_init(struct tide__directs *directs)
+void tide__tcp_streams_init(struct tide__tcp_streams *streams)
 {
-    pthread_mutex_init(&directs->lock, NULL);
-    pthread_cond_init(&directs->idle, NULL);
+    pthread_mutex_init(&streams->lock, NULL);
+    pthread_cond_init(&streams->idle, NULL);
 }
 
-static void directs_add(struct tide__directs *directs, struct tide__direct *stream)
+static void streams_add(struct tide__tcp_streams *streams, struct tide__tcp_stream *stream)
 {
-    pthread_mutex_lock(&directs->lock);
-    stream->owner = directs;
-    stream->next_owned = directs->first;
+    pthread_mutex_lock(&streams->lock);
+    stream->owner = streams;
+    stream->next_owned = streams->first;
     if (stream->next_owned != NULL)
         stream->next_owned->prev_owned = stream;
-    directs->first = stream;
-    pthread_mutex_unlock(&directs->lock);
+    streams->first = stream;
+    pthread_mutex_unlock(&streams->lock);
 }
 
-static void directs_remove(struct tide__direct *stream)
+static void streams_remove(struct tide__tcp_stream *stream)
 {
-    struct tide__directs *directs = stream->owner;
+    struct tide__tcp_streams *streams = stream->owner;
 
-    pthread_mutex_lock(&directs->lock);
+    pthread_mutex_lock(&streams->lock);
     if (stream->prev_owned != NULL)
         stream->prev_owned->next_owned = stream->next_owned;
     else
-        directs->first = stream->next_owned;
+        streams->first = stream->next_owned;
     if (stream->next_owned != NULL)
         stream->next_owned->prev_owned = stream->prev_owned;
-    if (directs->first == NULL)
-        pthread_cond_broadcast(&directs->idle);
-    pthread_mutex_unlock(&directs->lock);
+    if (streams->first == NULL)
+        pthread_cond_broadcast(&streams->idle);
+    pthread_mutex_unlock(&streams->lock);
 }
 
-void tide__directs_cancel(struct tide__directs *directs)
+void tide__tcp_streams_cancel(struct tide__tcp_streams *streams)
 {
-    pthread_mutex_lock(&directs->lock);
-    for (struct tide__direct *stream = directs->first; stream != NULL; stream = stream->next_owned)
+    pthread_mutex_lock(&streams->lock);
+    for (struct tide__tcp_stream *stream = streams->first; stream != NULL;
+         stream = stream->next_owned)
         tide_rpc_stream_cancel(&stream->base);
-    pthread_mutex_unlock(&directs->lock);
+    pthread_mutex_unlock(&streams->lock);
 }
 
-void tide__directs_deinit(struct tide__directs *directs)
+void tide__tcp_streams_deinit(struct tide__tcp_streams *streams)
 {
-    tide__directs_cancel(directs);
-    pthread_mutex_lock(&directs->lock);
-    while (directs->first != NULL)
-        pthread_cond_wait(&directs->idle, &directs->lock);
-    pthread_mutex_unlock(&directs->lock);
-    pthread_cond_destroy(&directs->idle);
-    pthread_mutex_destroy(&directs->lock);
+    tide__tcp_streams_cancel(streams);
+    pthread_mutex_lock(&streams->lock);
+    while (streams->first != NULL)
+        pthread_cond_wait(&streams->idle, &streams->lock);
+    pthread_mutex_unlock(&streams->lock);
+    pthread_cond_destroy(&streams->idle);
+    pthread_mutex_destroy(&streams->lock);
 }
 
 /* ---- Client ---- */
@@ -135,7 +136,7 @@ static int connect_to(const char address[TIDE__RPC_ADDRESS_BYTES], uint16_t port
 }
 
 /* Puts the greeting before the first message of the stream. */
-static void greet_first(struct tide__direct *stream, const uint8_t ticket[TIDE__TICKET_BYTES])
+static void greet_first(struct tide__tcp_stream *stream, const uint8_t ticket[TIDE__TICKET_BYTES])
 {
     struct tide_buf *out = &stream->out;
 
@@ -149,55 +150,55 @@ static void greet_first(struct tide__direct *stream, const uint8_t ticket[TIDE__
 }
 
 /* Takes the answer with the port and the ticket. */
-static void answered(void *context, enum tide_err err, const char *detail, struct tide_buf *answer)
+static void responded(void *context, enum tide_err err, const char *detail, struct tide_buf *answer)
 {
-    struct tide__direct *stream = context;
+    struct tide__tcp_stream *stream = context;
     struct tide_reader r = tide_reader(tide_buf_view(answer));
     const struct tide_slice ticket = tide_get_slice(&r, TIDE__TICKET_BYTES);
     const uint32_t port = tide_get_u32(&r);
-    const struct tide__direct_way *way = tide__direct_way(stream->channel);
+    const struct tide__tcp_route *route = tide__tcp_route(stream->channel);
 
     pthread_mutex_lock(&stream->lock);
-    stream->asking = false;
+    stream->awaits_ticket = false;
     /* The server has no free ticket, or its answer is of a later version. */
     if (err == TIDE_ERR_LIMIT || (err == TIDE_OK && (r.failed || port > UINT16_MAX)))
         err = TIDE_ERR_UNSUPPORTED;
     if (err == TIDE_ERR_TIMEOUT) /* The stream itself has no deadline. */
         err = TIDE_ERR_UNAVAILABLE;
-    if (err == TIDE_OK && stream->state == TIDE__DIRECT_ASKING) {
+    if (err == TIDE_OK && stream->state == TIDE__TCP_AWAITING_TICKET) {
         struct epoll_event event = {.events = EPOLLIN | EPOLLOUT, .data.ptr = &stream->socket};
 
         greet_first(stream, ticket.ptr);
-        stream->state = TIDE__DIRECT_CONNECTING;
+        stream->state = TIDE__TCP_CONNECTING;
         stream->deadline_ms = tide_clock_mono_ms() + CONNECT_MS;
         stream->waits_out = true;
         stream->socket.fd = connect_to(stream->peer, (uint16_t)port);
         detail = stream->socket.fd < 0 ? strerror(errno) : "cannot set up the connection";
-        if (way->env->tls != NULL)
-            stream->ssl = tide__rpc_tls_session(way->env->tls, way->host);
+        if (route->env->tls != NULL)
+            stream->ssl = tide__rpc_tls_session(route->env->tls, route->host);
         if (stream->socket.fd < 0 || stream->out.failed ||
-            (way->env->tls != NULL &&
+            (route->env->tls != NULL &&
              (stream->ssl == NULL || SSL_set_fd(stream->ssl, stream->socket.fd) != 1)) ||
             epoll_ctl(stream->loop->epoll, EPOLL_CTL_ADD, stream->socket.fd, &event) != 0)
             err = TIDE_ERR_UNSUPPORTED;
     }
     if (err != TIDE_OK)
-        tide__direct_fail_locked(stream, err, detail);
-    tide__direct_kick(stream); /* With the lock, because the stream may be gone afterwards. */
+        tide__tcp_fail_locked(stream, err, detail);
+    tide__tcp_schedule(stream); /* With the lock, because the stream may be gone afterwards. */
     pthread_mutex_unlock(&stream->lock);
 }
 
-bool tide__direct_may(struct tide_rpc_channel *channel)
+bool tide__tcp_should_try(struct tide_rpc_channel *channel)
 {
     return tide_clock_mono_ms() >=
-           atomic_load_explicit(&tide__direct_way(channel)->blocked_ms, memory_order_relaxed);
+           atomic_load_explicit(&tide__tcp_route(channel)->blocked_ms, memory_order_relaxed);
 }
 
-enum tide_err tide__direct_open(struct tide_rpc_channel *channel, const char *method,
-                                const struct tide_rpc_stream_handler *handler, void *context,
-                                struct tide_buf *first, struct tide_rpc_stream **out)
+enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
+                             const struct tide_rpc_stream_handler *handler, void *context,
+                             struct tide_buf *first, struct tide_rpc_stream **out)
 {
-    struct tide__direct *stream = tide__direct_new(tide__direct_way(channel)->env);
+    struct tide__tcp_stream *stream = tide__tcp_new(tide__tcp_route(channel)->env);
     struct tide_buf request = {0};
 
     if (stream == NULL)
@@ -205,24 +206,27 @@ enum tide_err tide__direct_open(struct tide_rpc_channel *channel, const char *me
     stream->channel = channel;
     stream->handler = handler;
     stream->context = context;
-    stream->asking = true;
+    stream->awaits_ticket = true;
     stream->deadline_ms = INT64_MAX; /* The call has a limit of its own. */
-    directs_add(&tide__direct_way(channel)->streams, stream);
+    streams_add(&tide__tcp_route(channel)->streams, stream);
     *out = &stream->base;
     tide__rpc_count_stream(TIDE__RPC_CLIENT, 1);
     if (first != NULL && tide_rpc_stream_send(&stream->base, first, 0) != TIDE_OK)
         tide_rpc_stream_cancel(&stream->base);
     tide_buf_str(&request, method);
-    tide__rpc_call(channel, ASK_METHOD, &request, ASK_MS, answered, stream, stream->peer);
+    tide__rpc_call(channel, TICKET_METHOD, &request, TICKET_TIMEOUT_MS, responded, stream,
+                   stream->peer);
     return TIDE_OK;
 }
 
 /* ---- Server ---- */
 
-static void ask(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+static void handle_ticket_request(void *context, struct tide_rpc_call *call,
+                                  struct tide_buf *request)
 {
-    struct tide__direct_door *door = context;
-    struct tide__rpc_method *method = tide__rpc_method_find(door->server, tide_buf_view(request));
+    struct tide__tcp_listener *tcp_listener = context;
+    struct tide__rpc_method *method =
+        tide__rpc_method_find(tcp_listener->server, tide_buf_view(request));
     const int64_t now_ms = tide_clock_mono_ms();
     struct ticket *ticket = NULL;
     struct tide_buf answer = {0};
@@ -230,10 +234,10 @@ static void ask(void *context, struct tide_rpc_call *call, struct tide_buf *requ
 
     if (err == TIDE_OK && !tide__rpc_admits(call, tide__rpc_method_name(method)))
         err = TIDE_ERR_DENIED;
-    pthread_mutex_lock(&door->lock);
+    pthread_mutex_lock(&tcp_listener->lock);
     for (size_t i = 0; err == TIDE_OK && i < TICKETS_MAX && ticket == NULL; i++)
-        if (door->tickets[i].method == NULL || now_ms >= door->tickets[i].until_ms)
-            ticket = &door->tickets[i];
+        if (tcp_listener->tickets[i].method == NULL || now_ms >= tcp_listener->tickets[i].until_ms)
+            ticket = &tcp_listener->tickets[i];
     if (err == TIDE_OK && ticket == NULL)
         err = TIDE_ERR_LIMIT;
     if (err == TIDE_OK)
@@ -242,23 +246,23 @@ static void ask(void *context, struct tide_rpc_call *call, struct tide_buf *requ
         ticket->method = method;
         ticket->until_ms = now_ms + TICKET_MS;
         tide_buf_add(&answer, ticket->bytes, TIDE__TICKET_BYTES);
-        tide_buf_u32(&answer, door->port);
+        tide_buf_u32(&answer, tcp_listener->port);
     }
-    pthread_mutex_unlock(&door->lock);
+    pthread_mutex_unlock(&tcp_listener->lock);
     tide_rpc_reply(call, err, method == NULL ? "the method has no direct streams" : NULL, &answer);
 }
 
 /* Returns the method that the ticket opens, and makes the ticket invalid. NULL: it has never been
  * valid, or no longer is. */
-static struct tide__rpc_method *use_ticket(struct tide__direct_door *door,
+static struct tide__rpc_method *use_ticket(struct tide__tcp_listener *tcp_listener,
                                            const uint8_t bytes[TIDE__TICKET_BYTES])
 {
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide__rpc_method *method = NULL;
 
-    pthread_mutex_lock(&door->lock);
+    pthread_mutex_lock(&tcp_listener->lock);
     for (size_t i = 0; i < TICKETS_MAX; i++) {
-        struct ticket *ticket = &door->tickets[i];
+        struct ticket *ticket = &tcp_listener->tickets[i];
 
         if (ticket->method != NULL && now_ms < ticket->until_ms &&
             CRYPTO_memcmp(ticket->bytes, bytes, TIDE__TICKET_BYTES) == 0) {
@@ -266,47 +270,48 @@ static struct tide__rpc_method *use_ticket(struct tide__direct_door *door,
             ticket->method = NULL;
         }
     }
-    pthread_mutex_unlock(&door->lock);
+    pthread_mutex_unlock(&tcp_listener->lock);
     return method;
 }
 
 /* Counts a connection without a ticket. Returns false if there are too many. */
-static bool greeting_begins(struct tide__direct_door *door)
+static bool greeting_begins(struct tide__tcp_listener *tcp_listener)
 {
     bool fits;
 
-    pthread_mutex_lock(&door->lock);
-    fits = door->greeting < GREETING_MAX;
-    door->greeting += fits;
-    pthread_mutex_unlock(&door->lock);
+    pthread_mutex_lock(&tcp_listener->lock);
+    fits = tcp_listener->greeting < GREETING_MAX;
+    tcp_listener->greeting += fits;
+    pthread_mutex_unlock(&tcp_listener->lock);
     return fits;
 }
 
-static void greeting_ends(struct tide__direct_door *door)
+static void greeting_ends(struct tide__tcp_listener *tcp_listener)
 {
-    pthread_mutex_lock(&door->lock);
-    door->greeting--;
-    pthread_mutex_unlock(&door->lock);
+    pthread_mutex_lock(&tcp_listener->lock);
+    tcp_listener->greeting--;
+    pthread_mutex_unlock(&tcp_listener->lock);
 }
 
-bool tide__direct_admit(struct tide__direct *stream, const uint8_t greeting[TIDE__GREETING_BYTES])
+bool tide__tcp_admit(struct tide__tcp_stream *stream, const uint8_t greeting[TIDE__GREETING_BYTES])
 {
-    struct tide__rpc_method *method = memcmp(greeting, magic, sizeof(magic)) == 0
-                                          ? use_ticket(stream->door, greeting + sizeof(magic))
-                                          : NULL;
+    struct tide__rpc_method *method =
+        memcmp(greeting, magic, sizeof(magic)) == 0
+            ? use_ticket(stream->tcp_listener, greeting + sizeof(magic))
+            : NULL;
     const struct tide_rpc_streaming *streaming;
 
     if (method == NULL)
         return false;
     pthread_mutex_lock(&stream->lock);
-    if (stream->state == TIDE__DIRECT_GREETING) {
-        tide__direct_opened_locked(stream);
-        tide__direct_ping_locked(stream,
-                                 stream->heard_ms); /* Tells the client that the stream is open. */
+    if (stream->state == TIDE__TCP_GREETING) {
+        tide__tcp_opened_locked(stream);
+        tide__tcp_ping_locked(stream,
+                              stream->received_ms); /* Tells the client that the stream is open. */
     }
     pthread_mutex_unlock(&stream->lock);
     if (tide__rpc_method_begin(method)) {
-        greeting_ends(stream->door);
+        greeting_ends(stream->tcp_listener);
         stream->method = method;
         streaming = tide__rpc_method_streaming(method);
         stream->context = streaming->open(streaming->context, &stream->base, &stream->handler);
@@ -324,9 +329,9 @@ bool tide__direct_admit(struct tide__direct *stream, const uint8_t greeting[TIDE
 
 /* Creates the stream for a new connection, and waits for its ticket. Returns false if there is no
  * memory. */
-static bool let_in(struct tide__direct_door *door, int fd)
+static bool accept_client(struct tide__tcp_listener *tcp_listener, int fd)
 {
-    struct tide__direct *stream = tide__direct_new(door->env);
+    struct tide__tcp_stream *stream = tide__tcp_new(tcp_listener->env);
     struct epoll_event event = {.events = EPOLLIN};
     const int one = 1;
 
@@ -334,110 +339,112 @@ static bool let_in(struct tide__direct_door *door, int fd)
         return false;
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
     stream->socket.fd = fd;
-    stream->door = door;
-    stream->state = TIDE__DIRECT_GREETING;
-    if (door->env->tls != NULL) {
-        stream->state = TIDE__DIRECT_SHAKING;
-        stream->ssl = tide__rpc_tls_session(door->env->tls, NULL);
+    stream->tcp_listener = tcp_listener;
+    stream->state = TIDE__TCP_GREETING;
+    if (tcp_listener->env->tls != NULL) {
+        stream->state = TIDE__TCP_TLS_HANDSHAKE;
+        stream->ssl = tide__rpc_tls_session(tcp_listener->env->tls, NULL);
     }
     stream->deadline_ms = tide_clock_mono_ms() + TICKET_MS;
-    directs_add(&door->streams, stream);
+    streams_add(&tcp_listener->streams, stream);
     event.data.ptr = &stream->socket;
-    if ((door->env->tls != NULL && (stream->ssl == NULL || SSL_set_fd(stream->ssl, fd) != 1)) ||
+    if ((tcp_listener->env->tls != NULL &&
+         (stream->ssl == NULL || SSL_set_fd(stream->ssl, fd) != 1)) ||
         epoll_ctl(stream->loop->epoll, EPOLL_CTL_ADD, fd, &event) != 0)
         tide_rpc_stream_cancel(&stream->base);
-    tide__direct_kick(stream);
+    tide__tcp_schedule(stream);
     return true;
 }
 
 /* Accepts all connections that wait. If the process has too many open files, they wait until the
  * next connection arrives. */
-static void enter(struct tide__direct_socket *socket, uint32_t events)
+static void enter(struct tide__tcp_socket *socket, uint32_t events)
 {
-    struct tide__direct_door *door = (struct tide__direct_door *)(void *)socket;
+    struct tide__tcp_listener *tcp_listener = (struct tide__tcp_listener *)(void *)socket;
     int fd;
 
     (void)events;
     while ((fd = accept4(socket->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0) {
-        const bool fits = greeting_begins(door);
+        const bool fits = greeting_begins(tcp_listener);
 
-        if (fits && let_in(door, fd))
+        if (fits && accept_client(tcp_listener, fd))
             continue;
         (void)close(fd);
         if (fits)
-            greeting_ends(door);
+            greeting_ends(tcp_listener);
     }
 }
 
-void tide__direct_leave(struct tide__direct *stream)
+void tide__tcp_leave(struct tide__tcp_stream *stream)
 {
-    struct tide__direct_door *door = stream->door;
+    struct tide__tcp_listener *tcp_listener = stream->tcp_listener;
 
     if (stream->method != NULL)
         tide__rpc_method_end(stream->method);
-    if (door != NULL && stream->method == NULL)
-        greeting_ends(door);
-    directs_remove(stream);
+    if (tcp_listener != NULL && stream->method == NULL)
+        greeting_ends(tcp_listener);
+    streams_remove(stream);
 }
 
-enum tide_err tide__direct_door_new(struct tide_rpc_server *server, struct tide_rpc_env *env,
-                                    const char *address, struct tide__direct_door **out,
-                                    struct tide_diag *diag)
+enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server, struct tide_rpc_env *env,
+                                     const char *address, struct tide__tcp_listener **out,
+                                     struct tide_diag *diag)
 {
-    struct tide__direct_door *door = tide_mem_new(sizeof(*door));
-    const struct tide_rpc_unary unary = {.method = ASK_METHOD, .handle = ask, .context = door};
+    struct tide__tcp_listener *tcp_listener = tide_mem_new(sizeof(*tcp_listener));
+    const struct tide_rpc_unary unary = {
+        .method = TICKET_METHOD, .handle = handle_ticket_request, .context = tcp_listener};
     struct epoll_event event = {.events = EPOLLIN | EPOLLET};
     char listen[256 + 8];
     const char *colon = strrchr(address, ':');
     enum tide_err err;
 
-    if (door == NULL)
+    if (tcp_listener == NULL)
         return TIDE_ERR_NO_MEMORY;
-    door->env = env;
-    door->server = server;
-    door->socket = (struct tide__direct_socket){.ready = enter, .fd = -1};
-    tide__directs_init(&door->streams);
-    pthread_mutex_init(&door->lock, NULL);
+    tcp_listener->env = env;
+    tcp_listener->server = server;
+    tcp_listener->socket = (struct tide__tcp_socket){.ready = enter, .fd = -1};
+    tide__tcp_streams_init(&tcp_listener->streams);
+    pthread_mutex_init(&tcp_listener->lock, NULL);
     snprintf(listen, sizeof(listen), "%.*s:%u", (int)(colon - address), address,
-             (unsigned)env->direct_port);
-    err = tide_listen(listen, &door->socket.fd, &door->port, diag);
-    event.data.ptr = &door->socket;
+             (unsigned)env->tcp_port);
+    err = tide_listen(listen, &tcp_listener->socket.fd, &tcp_listener->port, diag);
+    event.data.ptr = &tcp_listener->socket;
     if (err == TIDE_OK &&
-        epoll_ctl(env->direct->epoll, EPOLL_CTL_ADD, door->socket.fd, &event) != 0)
+        epoll_ctl(env->tcp->epoll, EPOLL_CTL_ADD, tcp_listener->socket.fd, &event) != 0)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
         err = tide_rpc_server_unary(server, &unary);
     if (err != TIDE_OK) {
-        tide__direct_door_free(door);
+        tide__tcp_listener_free(tcp_listener);
         return err;
     }
-    *out = door;
+    *out = tcp_listener;
     return TIDE_OK;
 }
 
-void tide__direct_door_shut(struct tide__direct_door *door)
+void tide__tcp_listener_shut(struct tide__tcp_listener *tcp_listener)
 {
-    if (door == NULL || door->socket.fd < 0)
+    if (tcp_listener == NULL || tcp_listener->socket.fd < 0)
         return;
-    (void)epoll_ctl(door->env->direct->epoll, EPOLL_CTL_DEL, door->socket.fd, NULL);
+    (void)epoll_ctl(tcp_listener->env->tcp->epoll, EPOLL_CTL_DEL, tcp_listener->socket.fd, NULL);
     /* The loop's thread may be accepting a connection. */
-    tide__direct_loop_wait(door->env->direct);
-    (void)close(door->socket.fd);
-    door->socket.fd = -1;
+    tide__tcp_loop_wait(tcp_listener->env->tcp);
+    (void)close(tcp_listener->socket.fd);
+    tcp_listener->socket.fd = -1;
 }
 
-void tide__direct_door_cancel(struct tide__direct_door *door)
+void tide__tcp_listener_cancel(struct tide__tcp_listener *tcp_listener)
 {
-    if (door != NULL)
-        tide__directs_cancel(&door->streams);
+    if (tcp_listener != NULL)
+        tide__tcp_streams_cancel(&tcp_listener->streams);
 }
 
-void tide__direct_door_free(struct tide__direct_door *door)
+void tide__tcp_listener_free(struct tide__tcp_listener *tcp_listener)
 {
-    if (door == NULL)
+    if (tcp_listener == NULL)
         return;
-    tide__direct_door_shut(door);
-    tide__directs_deinit(&door->streams);
-    pthread_mutex_destroy(&door->lock);
-    tide_mem_free(door);
+    tide__tcp_listener_shut(tcp_listener);
+    tide__tcp_streams_deinit(&tcp_listener->streams);
+    pthread_mutex_destroy(&tcp_listener->lock);
+    tide_mem_free(tcp_listener);
 }

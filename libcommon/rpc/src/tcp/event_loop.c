@@ -13,9 +13,9 @@
 #define EVENTS_MAX 64
 #define TICK_MS ((int64_t)500)
 
-void tide__direct_kick(struct tide__direct *stream)
+void tide__tcp_schedule(struct tide__tcp_stream *stream)
 {
-    struct tide__direct_loop *loop = stream->loop;
+    struct tide__tcp_loop *loop = stream->loop;
     bool wakes = false;
 
     pthread_mutex_lock(&loop->lock);
@@ -30,7 +30,7 @@ void tide__direct_kick(struct tide__direct *stream)
         (void)eventfd_write(loop->event, 1);
 }
 
-void tide__direct_loop_wait(struct tide__direct_loop *loop)
+void tide__tcp_loop_wait(struct tide__tcp_loop *loop)
 {
     uint64_t until;
 
@@ -43,10 +43,10 @@ void tide__direct_loop_wait(struct tide__direct_loop *loop)
     pthread_mutex_unlock(&loop->lock);
 }
 
-/* Takes a stream from the list of tide__direct_kick(), or returns NULL. */
-static struct tide__direct *next_kicked(struct tide__direct_loop *loop)
+/* Takes a stream from the list of tide__tcp_schedule(), or returns NULL. */
+static struct tide__tcp_stream *next_kicked(struct tide__tcp_loop *loop)
 {
-    struct tide__direct *stream;
+    struct tide__tcp_stream *stream;
 
     pthread_mutex_lock(&loop->lock);
     stream = loop->kicked;
@@ -58,22 +58,22 @@ static struct tide__direct *next_kicked(struct tide__direct_loop *loop)
     return stream;
 }
 
-static void tick(struct tide__direct_loop *loop, int64_t now_ms)
+static void tick(struct tide__tcp_loop *loop, int64_t now_ms)
 {
     const bool was_paused = now_ms - loop->tick_ms > 4 * TICK_MS;
-    struct tide__direct *next;
+    struct tide__tcp_stream *next;
 
     loop->tick_ms = now_ms;
-    for (struct tide__direct *stream = loop->streams; stream != NULL; stream = next) {
+    for (struct tide__tcp_stream *stream = loop->streams; stream != NULL; stream = next) {
         next = stream->next;
         if (was_paused) /* Signs of life may have arrived that were not read yet. */
-            stream->heard_ms = now_ms;
-        tide__direct_work(stream, now_ms);
+            stream->received_ms = now_ms;
+        tide__tcp_work(stream, now_ms);
     }
 }
 
 /* Ends a turn. Returns false if the thread has to end. */
-static bool next_turn(struct tide__direct_loop *loop)
+static bool next_turn(struct tide__tcp_loop *loop)
 {
     bool goes_on;
 
@@ -87,18 +87,18 @@ static bool next_turn(struct tide__direct_loop *loop)
 
 static void *run(void *context)
 {
-    struct tide__direct_loop *loop = context;
+    struct tide__tcp_loop *loop = context;
     struct epoll_event events[EVENTS_MAX];
 
     loop->tick_ms = tide_clock_mono_ms();
     while (next_turn(loop)) {
         const int count =
             epoll_wait(loop->epoll, events, EVENTS_MAX, loop->streams == NULL ? -1 : (int)TICK_MS);
-        struct tide__direct *stream;
+        struct tide__tcp_stream *stream;
         int64_t now_ms;
 
         for (int i = 0; i < count; i++) {
-            struct tide__direct_socket *socket = events[i].data.ptr;
+            struct tide__tcp_socket *socket = events[i].data.ptr;
             eventfd_t value;
 
             if (socket != NULL)
@@ -108,16 +108,16 @@ static void *run(void *context)
         }
         now_ms = tide_clock_mono_ms();
         while ((stream = next_kicked(loop)) != NULL)
-            tide__direct_work(stream, now_ms);
+            tide__tcp_work(stream, now_ms);
         if (now_ms - loop->tick_ms >= TICK_MS)
             tick(loop, now_ms);
     }
     return NULL;
 }
 
-enum tide_err tide__direct_loop_new(struct tide__direct_loop **out)
+enum tide_err tide__tcp_loop_new(struct tide__tcp_loop **out)
 {
-    struct tide__direct_loop *loop = tide_mem_new(sizeof(*loop));
+    struct tide__tcp_loop *loop = tide_mem_new(sizeof(*loop));
     struct epoll_event event = {.events = EPOLLIN};
     sigset_t all, before;
     bool started;
@@ -148,7 +148,7 @@ enum tide_err tide__direct_loop_new(struct tide__direct_loop **out)
     return TIDE_ERR_NO_MEMORY;
 }
 
-void tide__direct_loop_free(struct tide__direct_loop *loop)
+void tide__tcp_loop_free(struct tide__tcp_loop *loop)
 {
     if (loop == NULL)
         return;

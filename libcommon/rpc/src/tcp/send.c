@@ -14,7 +14,7 @@
 
 /* ---- The socket ---- */
 
-void tide__direct_watch_locked(struct tide__direct *stream)
+void tide__tcp_watch_locked(struct tide__tcp_stream *stream)
 {
     const uint32_t events =
         (stream->paused ? 0 : (uint32_t)EPOLLIN) | (stream->waits_out ? (uint32_t)EPOLLOUT : 0);
@@ -37,7 +37,7 @@ static ssize_t tls_result(const SSL *ssl, int result)
     return -1;
 }
 
-static ssize_t write_locked(struct tide__direct *stream, const uint8_t *bytes, size_t len)
+static ssize_t write_locked(struct tide__tcp_stream *stream, const uint8_t *bytes, size_t len)
 {
     if (stream->ssl == NULL)
         return send(stream->socket.fd, bytes, len, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -45,7 +45,7 @@ static ssize_t write_locked(struct tide__direct *stream, const uint8_t *bytes, s
                       SSL_write(stream->ssl, bytes, len > INT_MAX ? INT_MAX : (int)len));
 }
 
-ssize_t tide__direct_read(struct tide__direct *stream, uint8_t *room, size_t len)
+ssize_t tide__tcp_read(struct tide__tcp_stream *stream, uint8_t *room, size_t len)
 {
     ssize_t got;
 
@@ -59,18 +59,18 @@ ssize_t tide__direct_read(struct tide__direct *stream, uint8_t *room, size_t len
 
 /* ---- Sending ---- */
 
-size_t tide__direct_waiting_locked(const struct tide__direct *stream)
+size_t tide__tcp_waiting_locked(const struct tide__tcp_stream *stream)
 {
     const size_t from = stream->out_at > stream->first_end ? stream->out_at : stream->first_end;
 
     return stream->out.len - from;
 }
 
-void tide__direct_flush_locked(struct tide__direct *stream)
+void tide__tcp_flush_locked(struct tide__tcp_stream *stream)
 {
     const bool waited = stream->waits_out;
 
-    if (stream->state != TIDE__DIRECT_OPEN)
+    if (stream->state != TIDE__TCP_OPEN)
         return;
     stream->waits_out = false;
     while (stream->out_at < stream->out.len && !stream->waits_out) {
@@ -82,7 +82,7 @@ void tide__direct_flush_locked(struct tide__direct *stream)
         } else if (sent < 0 && errno == EAGAIN) {
             stream->waits_out = true;
         } else if (sent == 0 || errno != EINTR) {
-            tide__direct_fail_locked(stream, TIDE_ERR_UNAVAILABLE, "the connection broke");
+            tide__tcp_fail_locked(stream, TIDE_ERR_UNAVAILABLE, "the connection broke");
             return;
         }
     }
@@ -92,7 +92,7 @@ void tide__direct_flush_locked(struct tide__direct *stream)
         stream->sent_ms = tide_clock_mono_ms();
     }
     if (stream->waits_out != waited)
-        tide__direct_watch_locked(stream);
+        tide__tcp_watch_locked(stream);
 }
 
 static void put_head(uint8_t *out, size_t len, uint8_t kind)
@@ -104,7 +104,8 @@ static void put_head(uint8_t *out, size_t len, uint8_t kind)
 
 /* Adds a frame to what is being sent. The bytes of a message that need not wait are moved, not
  * copied. */
-static enum tide_err add_locked(struct tide__direct *stream, uint8_t kind, struct tide_buf *bytes)
+static enum tide_err add_locked(struct tide__tcp_stream *stream, uint8_t kind,
+                                struct tide_buf *bytes)
 {
     struct tide_buf *out = &stream->out;
     const size_t len = bytes->len;
@@ -140,7 +141,7 @@ static enum tide_err add_locked(struct tide__direct *stream, uint8_t kind, struc
 }
 
 /* Adds the end of the stream: the name of an error, or nothing, and its detail. */
-static void end_locked(struct tide__direct *stream, enum tide_err err, const char *detail)
+static void end_locked(struct tide__tcp_stream *stream, enum tide_err err, const char *detail)
 {
     struct tide_buf bytes = {0};
 
@@ -153,19 +154,19 @@ static void end_locked(struct tide__direct *stream, enum tide_err err, const cha
     tide_buf_byte(&bytes, '\0');
     tide_buf_str(&bytes, detail == NULL ? "" : stream->detail);
     if (bytes.failed || add_locked(stream, TIDE__FRAME_END, &bytes) != TIDE_OK)
-        tide__direct_fail_locked(stream, TIDE_ERR_NO_MEMORY, "no memory");
+        tide__tcp_fail_locked(stream, TIDE_ERR_NO_MEMORY, "no memory");
     tide_buf_deinit(&bytes);
 }
 
-static struct tide__direct *of_base(struct tide_rpc_stream *base)
+static struct tide__tcp_stream *of_base(struct tide_rpc_stream *base)
 {
-    return (struct tide__direct *)(void *)base;
+    return (struct tide__tcp_stream *)(void *)base;
 }
 
-static enum tide_err direct_send(struct tide_rpc_stream *base, struct tide_buf *message,
-                                 size_t queue_bytes_max, bool last)
+static enum tide_err tcp_send(struct tide_rpc_stream *base, struct tide_buf *message,
+                              size_t queue_bytes_max, bool last)
 {
-    struct tide__direct *stream = of_base(base);
+    struct tide__tcp_stream *stream = of_base(base);
     const size_t bytes = message->len;
     enum tide_err err = tide_buf_ok(message);
 
@@ -174,11 +175,11 @@ static enum tide_err direct_send(struct tide_rpc_stream *base, struct tide_buf *
     if (err != TIDE_OK)
         return err;
     pthread_mutex_lock(&stream->lock);
-    if (stream->finishing || stream->state == TIDE__DIRECT_FAILED) {
+    if (stream->finishing || stream->state == TIDE__TCP_FAILED) {
         err = TIDE_ERR_UNAVAILABLE;
     } else if (stream->out.len - stream->out_at > TIDE__FRAME_HEAD_BYTES && /* Not only a ping. */
-               (tide__direct_waiting_locked(stream) > queue_bytes_max ||
-                bytes > queue_bytes_max - tide__direct_waiting_locked(stream))) {
+               (tide__tcp_waiting_locked(stream) > queue_bytes_max ||
+                bytes > queue_bytes_max - tide__tcp_waiting_locked(stream))) {
         stream->refused = true;
         err = TIDE_ERR_LIMIT;
     } else {
@@ -190,15 +191,15 @@ static enum tide_err direct_send(struct tide_rpc_stream *base, struct tide_buf *
         if (last)
             end_locked(stream, TIDE_OK, NULL);
         if (!stream->waits_out)
-            tide__direct_flush_locked(stream);
+            tide__tcp_flush_locked(stream);
     }
     pthread_mutex_unlock(&stream->lock);
     return err;
 }
 
-static bool direct_sending(struct tide_rpc_stream *base)
+static bool tcp_sending(struct tide_rpc_stream *base)
 {
-    struct tide__direct *stream = of_base(base);
+    struct tide__tcp_stream *stream = of_base(base);
     bool sending;
 
     pthread_mutex_lock(&stream->lock);
@@ -207,95 +208,95 @@ static bool direct_sending(struct tide_rpc_stream *base)
     return sending;
 }
 
-static size_t direct_queued(const struct tide_rpc_stream *base)
+static size_t tcp_queued(const struct tide_rpc_stream *base)
 {
-    struct tide__direct *stream = (struct tide__direct *)(uintptr_t)base;
+    struct tide__tcp_stream *stream = (struct tide__tcp_stream *)(uintptr_t)base;
     size_t queued;
 
     pthread_mutex_lock(&stream->lock);
-    queued = tide__direct_waiting_locked(stream);
+    queued = tide__tcp_waiting_locked(stream);
     pthread_mutex_unlock(&stream->lock);
     return queued;
 }
 
 /* ---- The end ---- */
 
-void tide__direct_fail_locked(struct tide__direct *stream, enum tide_err err, const char *detail)
+void tide__tcp_fail_locked(struct tide__tcp_stream *stream, enum tide_err err, const char *detail)
 {
-    if (stream->state == TIDE__DIRECT_FAILED)
+    if (stream->state == TIDE__TCP_FAILED)
         return;
     /* The server has never answered. Perhaps a firewall or proxy accepts connections but forwards
      * no data, or the server has too many connections. So the next stream goes over gRPC. */
-    if (stream->state == TIDE__DIRECT_OPEN && stream->channel != NULL && !stream->answered &&
+    if (stream->state == TIDE__TCP_OPEN && stream->channel != NULL && !stream->responded &&
         err != TIDE_ERR_CANCELED)
         err = TIDE_ERR_UNSUPPORTED;
-    stream->state = TIDE__DIRECT_FAILED;
+    stream->state = TIDE__TCP_FAILED;
     if (!stream->finishing || stream->channel != NULL) {
         stream->err = err;
         tide__rpc_detail(stream->detail, detail);
     }
-    tide__direct_kick(stream);
+    tide__tcp_schedule(stream);
 }
 
-static void direct_cancel(struct tide_rpc_stream *base)
+static void tcp_cancel(struct tide_rpc_stream *base)
 {
-    struct tide__direct *stream = of_base(base);
+    struct tide__tcp_stream *stream = of_base(base);
 
     pthread_mutex_lock(&stream->lock);
-    tide__direct_fail_locked(stream, TIDE_ERR_CANCELED, "canceled");
+    tide__tcp_fail_locked(stream, TIDE_ERR_CANCELED, "canceled");
     pthread_mutex_unlock(&stream->lock);
 }
 
-static void direct_finish(struct tide_rpc_stream *base, enum tide_err err, const char *detail)
+static void tcp_finish(struct tide_rpc_stream *base, enum tide_err err, const char *detail)
 {
-    struct tide__direct *stream = of_base(base);
+    struct tide__tcp_stream *stream = of_base(base);
 
     pthread_mutex_lock(&stream->lock);
-    if (!stream->finishing && stream->state != TIDE__DIRECT_FAILED) {
+    if (!stream->finishing && stream->state != TIDE__TCP_FAILED) {
         end_locked(stream, err, detail);
-        tide__direct_flush_locked(stream);
+        tide__tcp_flush_locked(stream);
     }
     pthread_mutex_unlock(&stream->lock);
 }
 
-static void direct_pause(struct tide_rpc_stream *base)
+static void tcp_pause(struct tide_rpc_stream *base)
 {
-    struct tide__direct *stream = of_base(base);
+    struct tide__tcp_stream *stream = of_base(base);
 
     pthread_mutex_lock(&stream->lock);
     stream->paused = true;
-    if (stream->state == TIDE__DIRECT_OPEN)
-        tide__direct_watch_locked(stream);
+    if (stream->state == TIDE__TCP_OPEN)
+        tide__tcp_watch_locked(stream);
     pthread_mutex_unlock(&stream->lock);
 }
 
-static void direct_resume(struct tide_rpc_stream *base)
+static void tcp_resume(struct tide_rpc_stream *base)
 {
-    struct tide__direct *stream = of_base(base);
+    struct tide__tcp_stream *stream = of_base(base);
 
     pthread_mutex_lock(&stream->lock);
     stream->paused = false;
     stream->resumed = true;
-    if (stream->state == TIDE__DIRECT_OPEN)
-        tide__direct_watch_locked(stream);
-    tide__direct_kick(stream); /* Some messages may have been received already. */
+    if (stream->state == TIDE__TCP_OPEN)
+        tide__tcp_watch_locked(stream);
+    tide__tcp_schedule(stream); /* Some messages may have been received already. */
     pthread_mutex_unlock(&stream->lock);
 }
 
-const struct tide__rpc_stream_kind tide__direct_kind = {.send = direct_send,
-                                                        .sending = direct_sending,
-                                                        .queued = direct_queued,
-                                                        .pause = direct_pause,
-                                                        .resume = direct_resume,
-                                                        .finish = direct_finish,
-                                                        .cancel = direct_cancel};
+const struct tide__rpc_stream_kind tide__tcp_kind = {.send = tcp_send,
+                                                     .sending = tcp_sending,
+                                                     .queued = tcp_queued,
+                                                     .pause = tcp_pause,
+                                                     .resume = tcp_resume,
+                                                     .finish = tcp_finish,
+                                                     .cancel = tcp_cancel};
 
-void tide__direct_ping_locked(struct tide__direct *stream, int64_t now_ms)
+void tide__tcp_ping_locked(struct tide__tcp_stream *stream, int64_t now_ms)
 {
     struct tide_buf nothing = {0};
 
-    if (stream->state == TIDE__DIRECT_OPEN && stream->out.len == 0 &&
+    if (stream->state == TIDE__TCP_OPEN && stream->out.len == 0 &&
         now_ms - stream->sent_ms >= TIDE__RPC_KEEPALIVE_MS &&
         add_locked(stream, TIDE__FRAME_PING, &nothing) == TIDE_OK)
-        tide__direct_flush_locked(stream);
+        tide__tcp_flush_locked(stream);
 }

@@ -27,16 +27,16 @@
 
 /* ---- Receiving; on the loop's thread ---- */
 
-static void fail(struct tide__direct *stream, enum tide_err err, const char *detail)
+static void fail(struct tide__tcp_stream *stream, enum tide_err err, const char *detail)
 {
     pthread_mutex_lock(&stream->lock);
-    tide__direct_fail_locked(stream, err, detail);
+    tide__tcp_fail_locked(stream, err, detail);
     pthread_mutex_unlock(&stream->lock);
 }
 
-static enum tide__direct_state state_of(struct tide__direct *stream)
+static enum tide__tcp_state state_of(struct tide__tcp_stream *stream)
 {
-    enum tide__direct_state state;
+    enum tide__tcp_state state;
 
     pthread_mutex_lock(&stream->lock);
     state = stream->state;
@@ -45,7 +45,7 @@ static enum tide__direct_state state_of(struct tide__direct *stream)
 }
 
 /* Returns whether the user takes messages now. */
-static bool may_read(struct tide__direct *stream)
+static bool may_read(struct tide__tcp_stream *stream)
 {
     bool may;
 
@@ -53,13 +53,13 @@ static bool may_read(struct tide__direct *stream)
     /* A server that has finished needs no more messages. */
     if (stream->finishing && stream->channel == NULL)
         stream->drops = true;
-    may = !stream->paused && stream->state == TIDE__DIRECT_OPEN && !stream->drops;
+    may = !stream->paused && stream->state == TIDE__TCP_OPEN && !stream->drops;
     pthread_mutex_unlock(&stream->lock);
     return may;
 }
 
 /* Handles the frame with which the other side ends the stream. */
-static void take_end(struct tide__direct *stream, struct tide_slice bytes)
+static void take_end(struct tide__tcp_stream *stream, struct tide_slice bytes)
 {
     const uint8_t *nul = memchr(bytes.ptr, '\0', bytes.len);
     const size_t len = nul == NULL ? bytes.len : (size_t)(nul - bytes.ptr);
@@ -77,19 +77,19 @@ static void take_end(struct tide__direct *stream, struct tide_slice bytes)
          detail);
 }
 
-/* Returns whether the stream only tests that the server can be reached: see tide__direct_open(). */
-static bool is_probe(const struct tide__direct *stream)
+/* Returns whether the stream only tests that the server can be reached: see tide__tcp_open(). */
+static bool is_probe(const struct tide__tcp_stream *stream)
 {
     return stream->channel != NULL && stream->handler->message == NULL;
 }
 
-static void take_frame(struct tide__direct *stream, uint8_t kind, struct tide_slice bytes)
+static void take_frame(struct tide__tcp_stream *stream, uint8_t kind, struct tide_slice bytes)
 {
     struct tide_buf message = {0};
 
-    if (!stream->answered) { /* Only this thread changes it. */
+    if (!stream->responded) { /* Only this thread changes it. */
         pthread_mutex_lock(&stream->lock);
-        stream->answered = true;
+        stream->responded = true;
         pthread_mutex_unlock(&stream->lock);
     }
     if (is_probe(stream)) {
@@ -111,7 +111,7 @@ static void take_frame(struct tide__direct *stream, uint8_t kind, struct tide_sl
 }
 
 /* Handles the frames that are complete, unless the stream is paused. */
-static void take_frames(struct tide__direct *stream)
+static void take_frames(struct tide__tcp_stream *stream)
 {
     size_t at = 0;
 
@@ -141,11 +141,11 @@ static void take_frames(struct tide__direct *stream)
         tide_buf_deinit(&stream->in);
 }
 
-static void greet(struct tide__direct *stream)
+static void greet(struct tide__tcp_stream *stream)
 {
     if (stream->in.len < TIDE__GREETING_BYTES)
         return;
-    if (!tide__direct_admit(stream, stream->in.ptr)) {
+    if (!tide__tcp_admit(stream, stream->in.ptr)) {
         fail(stream, TIDE_ERR_DENIED, "no valid ticket");
         return;
     }
@@ -154,7 +154,7 @@ static void greet(struct tide__direct *stream)
 }
 
 /* Returns whether bytes have arrived that were not read yet. */
-static bool has_unread(const struct tide__direct *stream)
+static bool has_unread(const struct tide__tcp_stream *stream)
 {
     uint8_t byte;
 
@@ -163,7 +163,7 @@ static bool has_unread(const struct tide__direct *stream)
 
 /* Receives the bytes that have arrived. The memory grows with them, not with the length that the
  * sender announces. */
-static void receive(struct tide__direct *stream, int64_t now_ms)
+static void receive(struct tide__tcp_stream *stream, int64_t now_ms)
 {
     int reads = 0;
 
@@ -175,15 +175,15 @@ static void receive(struct tide__direct *stream, int64_t now_ms)
             fail(stream, TIDE_ERR_NO_MEMORY, "no memory for a message");
             return;
         }
-        got = tide__direct_read(stream, room, READ_BYTES);
+        got = tide__tcp_read(stream, room, READ_BYTES);
         if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
             fail(stream, stream->channel != NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_CANCELED,
                  "the other side is gone");
         if (got <= 0)
             return;
-        stream->heard_ms = now_ms;
+        stream->received_ms = now_ms;
         stream->in.len += (size_t)got;
-        if (state_of(stream) == TIDE__DIRECT_GREETING)
+        if (state_of(stream) == TIDE__TCP_GREETING)
             greet(stream);
         take_frames(stream);
         /* OpenSSL may hold more bytes, for which epoll reports no event. So this only stops early
@@ -192,31 +192,31 @@ static void receive(struct tide__direct *stream, int64_t now_ms)
              (++reads < READS_MAX || !has_unread(stream)));
 }
 
-void tide__direct_opened_locked(struct tide__direct *stream)
+void tide__tcp_opened_locked(struct tide__tcp_stream *stream)
 {
-    stream->state = TIDE__DIRECT_OPEN;
-    stream->heard_ms = tide_clock_mono_ms();
+    stream->state = TIDE__TCP_OPEN;
+    stream->received_ms = tide_clock_mono_ms();
     stream->waits_out = stream->out.len > 0;
-    tide__direct_watch_locked(stream);
+    tide__tcp_watch_locked(stream);
 }
 
 /* ---- Events; on the loop's thread ---- */
 
 /* Continues the connection: after the TLS handshake, a client's stream is open, and a server waits
  * for the ticket. */
-static void proceed(struct tide__direct *stream)
+static void proceed(struct tide__tcp_stream *stream)
 {
     int error = 0;
     socklen_t len = sizeof(error);
 
-    if (stream->state == TIDE__DIRECT_CONNECTING) {
+    if (stream->state == TIDE__TCP_CONNECTING) {
         (void)getsockopt(stream->socket.fd, SOL_SOCKET, SO_ERROR, &error, &len);
         if (error != 0)
-            tide__direct_fail_locked(stream, TIDE_ERR_UNSUPPORTED, strerror(error));
+            tide__tcp_fail_locked(stream, TIDE_ERR_UNSUPPORTED, strerror(error));
         else
-            stream->state = TIDE__DIRECT_SHAKING;
+            stream->state = TIDE__TCP_TLS_HANDSHAKE;
     }
-    if (stream->state != TIDE__DIRECT_SHAKING)
+    if (stream->state != TIDE__TCP_TLS_HANDSHAKE)
         return;
     if (stream->ssl != NULL) {
         const int result = SSL_do_handshake(stream->ssl);
@@ -224,91 +224,92 @@ static void proceed(struct tide__direct *stream)
 
         ERR_clear_error();
         stream->waits_out = why == SSL_ERROR_WANT_WRITE;
-        tide__direct_watch_locked(stream);
+        tide__tcp_watch_locked(stream);
         if (why == SSL_ERROR_WANT_READ || why == SSL_ERROR_WANT_WRITE)
             return;
         if (result != 1) {
-            tide__direct_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "the TLS handshake failed");
+            tide__tcp_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "the TLS handshake failed");
             return;
         }
     }
     if (stream->channel != NULL)
-        tide__direct_opened_locked(stream);
+        tide__tcp_opened_locked(stream);
     else
-        stream->state = TIDE__DIRECT_GREETING;
+        stream->state = TIDE__TCP_GREETING;
 }
 
 /* Returns whether drained() is due after more bytes were sent. */
-static bool is_drained_locked(struct tide__direct *stream, size_t before)
+static bool is_drained_locked(struct tide__tcp_stream *stream, size_t before)
 {
-    const size_t half = stream->queue_max / 2, after = tide__direct_waiting_locked(stream);
+    const size_t half = stream->queue_max / 2, after = tide__tcp_waiting_locked(stream);
     const bool drained =
         half == 0 ? stream->out.len == 0 : after <= half && (stream->refused || before > half);
 
     if (drained)
         stream->refused = false;
-    return drained && stream->state == TIDE__DIRECT_OPEN && !stream->finishing;
+    return drained && stream->state == TIDE__TCP_OPEN && !stream->finishing;
 }
 
-static void ready(struct tide__direct_socket *socket, uint32_t events)
+static void ready(struct tide__tcp_socket *socket, uint32_t events)
 {
-    struct tide__direct *stream =
-        (struct tide__direct *)(void *)((char *)socket - offsetof(struct tide__direct, socket));
+    struct tide__tcp_stream *stream =
+        (struct tide__tcp_stream *)(void *)((char *)socket -
+                                            offsetof(struct tide__tcp_stream, socket));
     const int64_t now_ms = tide_clock_mono_ms();
     bool drained = false, reads;
 
     pthread_mutex_lock(&stream->lock);
     proceed(stream);
-    if (stream->state == TIDE__DIRECT_OPEN && stream->waits_out) {
-        const size_t before = tide__direct_waiting_locked(stream);
+    if (stream->state == TIDE__TCP_OPEN && stream->waits_out) {
+        const size_t before = tide__tcp_waiting_locked(stream);
 
-        tide__direct_flush_locked(stream);
+        tide__tcp_flush_locked(stream);
         drained = is_drained_locked(stream, before);
     }
-    reads = (stream->state == TIDE__DIRECT_OPEN || stream->state == TIDE__DIRECT_GREETING) &&
+    reads = (stream->state == TIDE__TCP_OPEN || stream->state == TIDE__TCP_GREETING) &&
             ((events & ~(uint32_t)EPOLLOUT) != 0 || stream->ssl != NULL);
     pthread_mutex_unlock(&stream->lock);
     if (drained && stream->handler->drained != NULL)
         stream->handler->drained(stream->context, &stream->base);
     if (reads)
         receive(stream, now_ms);
-    tide__direct_work(stream, now_ms);
+    tide__tcp_work(stream, now_ms);
 }
 
 /* ---- Life ---- */
 
-struct tide__direct *tide__direct_new(struct tide_rpc_env *env)
+struct tide__tcp_stream *tide__tcp_new(struct tide_rpc_env *env)
 {
-    struct tide__direct *stream = tide_mem_new(sizeof(*stream));
+    struct tide__tcp_stream *stream = tide_mem_new(sizeof(*stream));
 
     if (stream == NULL)
         return NULL;
-    stream->base.kind = &tide__direct_kind;
+    stream->base.kind = &tide__tcp_kind;
     stream->socket.ready = ready;
     stream->socket.fd = -1;
-    stream->loop = env->direct;
+    stream->loop = env->tcp;
     stream->message_bytes_max = env->message_bytes_max;
     pthread_mutex_init(&stream->lock, NULL);
     return stream;
 }
 
 /* Tells the user that the stream has ended. From then on, only the loop's thread uses it. */
-static void tell_closed(struct tide__direct *stream)
+static void notify_closed(struct tide__tcp_stream *stream)
 {
     if (stream->closed)
         return;
     stream->closed = true;
     if (stream->channel != NULL && stream->err == TIDE_ERR_UNSUPPORTED) {
-        struct tide__direct_way *way = tide__direct_way(stream->channel);
+        struct tide__tcp_route *route = tide__tcp_route(stream->channel);
         const int64_t now_ms = tide_clock_mono_ms();
 
-        atomic_store_explicit(&way->blocked_ms,
+        atomic_store_explicit(&route->blocked_ms,
                               now_ms + (now_ms < stream->deadline_ms ? REFUSED_MS : BLOCKED_MS),
                               memory_order_relaxed);
         if (!is_probe(stream))
             tide_log(TIDE_LOG_INFO, "rpc",
                      "streams to a node go over gRPC, which takes more CPU time", "host=%s why=%s",
-                     way->host, stream->detail);
+                     route->host, stream->detail);
     }
     if (stream->handler != NULL)
         stream->handler->closed(stream->context, stream->err, stream->detail);
@@ -316,11 +317,11 @@ static void tell_closed(struct tide__direct *stream)
         tide__rpc_count_stream(stream->channel != NULL ? TIDE__RPC_CLIENT : TIDE__RPC_SERVER, -1);
 }
 
-static void stream_free(struct tide__direct *stream)
+static void stream_free(struct tide__tcp_stream *stream)
 {
     if (stream->socket.fd >= 0)
         (void)close(stream->socket.fd);
-    tide__direct_leave(stream);
+    tide__tcp_leave(stream);
     SSL_free(stream->ssl);
     tide_buf_deinit(&stream->in);
     tide_buf_deinit(&stream->out);
@@ -328,25 +329,25 @@ static void stream_free(struct tide__direct *stream)
     tide_mem_free(stream);
 }
 
-void tide__direct_work(struct tide__direct *stream, int64_t now_ms)
+void tide__tcp_work(struct tide__tcp_stream *stream, int64_t now_ms)
 {
-    struct tide__direct_loop *loop = stream->loop;
-    bool over, asking, resumed;
+    struct tide__tcp_loop *loop = stream->loop;
+    bool over, awaits_ticket, resumed;
 
     pthread_mutex_lock(&stream->lock);
-    resumed = stream->resumed && stream->state == TIDE__DIRECT_OPEN;
+    resumed = stream->resumed && stream->state == TIDE__TCP_OPEN;
     stream->resumed = false;
     if (resumed) /* While the stream was paused, no signs of life were read. */
-        stream->heard_ms = now_ms;
-    if (stream->state != TIDE__DIRECT_OPEN && stream->state != TIDE__DIRECT_FAILED &&
+        stream->received_ms = now_ms;
+    if (stream->state != TIDE__TCP_OPEN && stream->state != TIDE__TCP_FAILED &&
         now_ms >= stream->deadline_ms)
-        tide__direct_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "no answer in time");
-    if (stream->state == TIDE__DIRECT_OPEN && !stream->paused &&
-        now_ms - stream->heard_ms > SILENCE_MS && !has_unread(stream))
-        tide__direct_fail_locked(stream, TIDE_ERR_UNAVAILABLE, "no sign of life");
-    tide__direct_ping_locked(stream, now_ms);
-    over = stream->state == TIDE__DIRECT_FAILED;
-    asking = stream->asking;
+        tide__tcp_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "no answer in time");
+    if (stream->state == TIDE__TCP_OPEN && !stream->paused &&
+        now_ms - stream->received_ms > SILENCE_MS && !has_unread(stream))
+        tide__tcp_fail_locked(stream, TIDE_ERR_UNAVAILABLE, "no sign of life");
+    tide__tcp_ping_locked(stream, now_ms);
+    over = stream->state == TIDE__TCP_FAILED;
+    awaits_ticket = stream->awaits_ticket;
     pthread_mutex_unlock(&stream->lock);
     if (!over && !stream->listed) {
         stream->listed = true;
@@ -361,9 +362,9 @@ void tide__direct_work(struct tide__direct *stream, int64_t now_ms)
     }
     if (!over)
         return;
-    tell_closed(stream);
+    notify_closed(stream);
     pthread_mutex_lock(&loop->lock);
-    over = !stream->is_kicked && !asking;
+    over = !stream->is_kicked && !awaits_ticket;
     pthread_mutex_unlock(&loop->lock);
     if (!over)
         return; /* The loop comes back to it. */

@@ -11,67 +11,67 @@
 /* Length of the greeting, which a client sends first: the magic number and its ticket. */
 #define TIDE__GREETING_BYTES (4 + TIDE__TICKET_BYTES)
 
-struct tide__direct;
+struct tide__tcp_stream;
 
 /* Something that waits for a socket. ready() runs on the loop's thread. */
-struct tide__direct_socket {
-    void (*ready)(struct tide__direct_socket *socket, uint32_t events);
+struct tide__tcp_socket {
+    void (*ready)(struct tide__tcp_socket *socket, uint32_t events);
     int fd; /* -1: none yet. */
 };
 
 /* ---- The thread that waits for sockets: event_loop.c ---- */
 
-struct tide__direct_loop {
+struct tide__tcp_loop {
     int epoll;
     int event; /* Wakes the thread. */
     pthread_t thread;
     int64_t tick_ms;
-    struct tide__direct *streams; /* Only the thread uses this and the line above. */
+    struct tide__tcp_stream *streams; /* Only the thread uses this and the line above. */
 
     pthread_mutex_t lock; /* Guards what follows. No other lock is taken under it. */
-    struct tide__direct *kicked;
+    struct tide__tcp_stream *kicked;
     uint64_t turns;
     pthread_cond_t turned;
     bool stopping;
 };
 
-TIDE_CHECK_RESULT enum tide_err tide__direct_loop_new(struct tide__direct_loop **out);
-void tide__direct_loop_free(struct tide__direct_loop *loop);
+TIDE_CHECK_RESULT enum tide_err tide__tcp_loop_new(struct tide__tcp_loop **out);
+void tide__tcp_loop_free(struct tide__tcp_loop *loop);
 /* Waits until the thread has handled all events that it may have got before this call. */
-void tide__direct_loop_wait(struct tide__direct_loop *loop);
+void tide__tcp_loop_wait(struct tide__tcp_loop *loop);
 /* Lets the thread look at a stream soon. */
-void tide__direct_kick(struct tide__direct *stream);
+void tide__tcp_schedule(struct tide__tcp_stream *stream);
 
 /* ---- One stream: stream.c ---- */
 
-enum tide__direct_state {
-    TIDE__DIRECT_ASKING,     /* Client: waits for a ticket. */
-    TIDE__DIRECT_CONNECTING, /* Client. */
-    TIDE__DIRECT_SHAKING,    /* TLS. */
-    TIDE__DIRECT_GREETING,   /* Server: waits for a ticket. */
-    TIDE__DIRECT_OPEN,
-    TIDE__DIRECT_FAILED, /* Will be closed by the loop's thread. */
+enum tide__tcp_state {
+    TIDE__TCP_AWAITING_TICKET, /* Client: waits for a ticket. */
+    TIDE__TCP_CONNECTING,      /* Client. */
+    TIDE__TCP_TLS_HANDSHAKE,   /* TLS. */
+    TIDE__TCP_GREETING,        /* Server: waits for a ticket. */
+    TIDE__TCP_OPEN,
+    TIDE__TCP_FAILED, /* Will be closed by the loop's thread. */
 };
 
-struct tide__direct {
+struct tide__tcp_stream {
     struct tide_rpc_stream base;
-    struct tide__direct_loop *loop;
-    struct tide_rpc_channel *channel; /* Client. */
-    struct tide__direct_door *door;   /* Server. */
-    struct tide__rpc_method *method;  /* Server: once it is open. */
+    struct tide__tcp_loop *loop;
+    struct tide_rpc_channel *channel;        /* Client. */
+    struct tide__tcp_listener *tcp_listener; /* Server. */
+    struct tide__rpc_method *method;         /* Server: once it is open. */
     const struct tide_rpc_stream_handler *handler;
     void *context;
-    struct tide__directs *owner;
-    struct tide__direct *next_owned, *prev_owned; /* Guarded by the owner's lock. */
-    struct tide__direct *next_kicked;             /* Guarded by the loop's lock, like is_kicked. */
+    struct tide__tcp_streams *owner;
+    struct tide__tcp_stream *next_owned, *prev_owned; /* Guarded by the owner's lock. */
+    struct tide__tcp_stream *next_kicked; /* Guarded by the loop's lock, like is_kicked. */
     bool is_kicked;
     char peer[TIDE__RPC_ADDRESS_BYTES]; /* Client: IP address of the server. */
-    struct tide__direct_socket socket;
+    struct tide__tcp_socket socket;
 
     /* Only the loop's thread uses these. */
-    struct tide__direct *prev, *next;
+    struct tide__tcp_stream *prev, *next;
     struct tide_buf in; /* Received bytes that are not handled yet. */
-    int64_t heard_ms;
+    int64_t received_ms;
     int message_bytes_max;
     bool listed;
     bool closed; /* closed() was called. */
@@ -85,11 +85,11 @@ struct tide__direct {
     size_t queue_max;    /* The bound given with the last message. */
     int64_t sent_ms;
     int64_t deadline_ms; /* The stream fails if it is not open by then. */
-    enum tide__direct_state state;
-    bool refused;   /* A message was refused; drained() must be called when there is room. */
-    bool waits_out; /* Waits until the socket takes more bytes. */
-    bool asking;    /* The client has asked for a ticket, and has no answer yet. */
-    bool answered;  /* The other side has sent a frame. */
+    enum tide__tcp_state state;
+    bool refused;       /* A message was refused; drained() must be called when there is room. */
+    bool waits_out;     /* Waits until the socket takes more bytes. */
+    bool awaits_ticket; /* The client has asked for a ticket, and has no answer yet. */
+    bool responded;     /* The other side has sent a frame. */
     bool paused;
     bool resumed;
     bool finishing; /* Nothing is sent after out. */
@@ -100,36 +100,36 @@ struct tide__direct {
 #define TIDE__FRAME_HEAD_BYTES 5
 enum { TIDE__FRAME_MESSAGE = 1, TIDE__FRAME_PING = 2, TIDE__FRAME_END = 3 };
 
-/* Returns a new stream. The caller starts it with tide__direct_kick(). NULL: no memory. */
-struct tide__direct *tide__direct_new(struct tide_rpc_env *env);
-void tide__direct_opened_locked(struct tide__direct *stream);
-void tide__direct_fail_locked(struct tide__direct *stream, enum tide_err err, const char *detail);
+/* Returns a new stream. The caller starts it with tide__tcp_schedule(). NULL: no memory. */
+struct tide__tcp_stream *tide__tcp_new(struct tide_rpc_env *env);
+void tide__tcp_opened_locked(struct tide__tcp_stream *stream);
+void tide__tcp_fail_locked(struct tide__tcp_stream *stream, enum tide_err err, const char *detail);
 /* Does what is due for a stream, such as timeouts and pings, and frees it if it has ended. The loop
- * calls this after tide__direct_kick(), and regularly for all streams. */
-void tide__direct_work(struct tide__direct *stream, int64_t now_ms);
+ * calls this after tide__tcp_schedule(), and regularly for all streams. */
+void tide__tcp_work(struct tide__tcp_stream *stream, int64_t now_ms);
 
 /* ---- Sending: send.c ---- */
 
-extern const struct tide__rpc_stream_kind tide__direct_kind;
+extern const struct tide__rpc_stream_kind tide__tcp_kind;
 
 /* Tells epoll what the stream waits for. */
-void tide__direct_watch_locked(struct tide__direct *stream);
+void tide__tcp_watch_locked(struct tide__tcp_stream *stream);
 /* Receives like recv() without waiting, also over TLS. */
-ssize_t tide__direct_read(struct tide__direct *stream, uint8_t *room, size_t len);
+ssize_t tide__tcp_read(struct tide__tcp_stream *stream, uint8_t *room, size_t len);
 /* Returns how many bytes wait behind the frame that is being sent. */
-size_t tide__direct_waiting_locked(const struct tide__direct *stream);
+size_t tide__tcp_waiting_locked(const struct tide__tcp_stream *stream);
 /* Sends what the socket takes. */
-void tide__direct_flush_locked(struct tide__direct *stream);
+void tide__tcp_flush_locked(struct tide__tcp_stream *stream);
 /* Sends a sign of life if nothing else was sent for a while. */
-void tide__direct_ping_locked(struct tide__direct *stream, int64_t now_ms);
+void tide__tcp_ping_locked(struct tide__tcp_stream *stream, int64_t now_ms);
 
 /* ---- Opening: connect.c ---- */
 
 /* Opens the stream for which the client has a ticket. Returns false if it has none. */
-TIDE_CHECK_RESULT bool tide__direct_admit(struct tide__direct *stream,
-                                          const uint8_t greeting[TIDE__GREETING_BYTES]);
+TIDE_CHECK_RESULT bool tide__tcp_admit(struct tide__tcp_stream *stream,
+                                       const uint8_t greeting[TIDE__GREETING_BYTES]);
 /* Removes the stream from its channel or server, which may be freed before this returns. */
-void tide__direct_leave(struct tide__direct *stream);
+void tide__tcp_leave(struct tide__tcp_stream *stream);
 
 /* ---- TLS: tls.c ---- */
 

@@ -30,7 +30,7 @@ void tide_admin_stop(struct tide_admin *admin);
 /* Call it after the querier is gone. NULL is allowed. */
 void tide_admin_free(struct tide_admin *admin);
 /* Returns the calls that a querier offers to operators. */
-const struct tide_querier_admin *tide_admin_calls(const struct tide_admin *admin);
+const struct tide_querier_admin *tide_admin_api(const struct tide_admin *admin);
 
 /* Returns the compactor, or NULL. admin may be NULL. */
 struct tide_compactor *tide_admin_compactor(const struct tide_admin *admin);

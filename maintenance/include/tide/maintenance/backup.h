@@ -15,8 +15,8 @@
 #define TIDE_BACKUP_ADDED_BYTES_MAX ((size_t)32 << 20)
 
 struct tide_backup_options {
-    const struct tide_documents_home *home;
-    const struct tide_documents *documents;
+    const struct tide_shard_client *client;
+    const struct tide_kv *documents;
     struct tide_slice rules;           /* How the keys of documents with rules of clients begin. */
     struct tide_slice rule_states;     /* The same for the states of groups of rules. */
     const struct tide_source *source;  /* Has metadata and exemplars. */

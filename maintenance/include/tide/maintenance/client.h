@@ -15,26 +15,25 @@
  *
  * arena, out  *out is set to the response in arena. Both may be NULL if it is not wanted.
  * Errors:     TIDE_ERR_UNAVAILABLE, the node does not answer; else what it answers. */
-TIDE_CHECK_RESULT enum tide_err tide_shard_ask(struct tide_cluster_view *view, uint32_t node,
-                                               const Shard__Request *request, int64_t timeout_ms,
-                                               struct tide_arena *arena, Shard__Response **out,
-                                               struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_shard_call_node(struct tide_cluster_view *view, uint32_t node,
+                                                     const Shard__Request *request,
+                                                     int64_t timeout_ms, struct tide_arena *arena,
+                                                     Shard__Response **out, struct tide_diag *diag);
 /* Asks the leader of the shard. While there is none, or it does not answer, this asks again, even
  * if the request may have been carried out.
  *
- * patience_ms  For how long to ask again; INT64_MAX: until the deadline.
+ * retry_for_ms  For how long to ask again; INT64_MAX: until the deadline.
  * deadline_ms  When to give up (tide_clock_mono_ms()), even if a leader works on the request. */
 TIDE_CHECK_RESULT enum tide_err
-tide_shard_ask_leader(struct tide_cluster_view *view, const Shard__Request *request,
-                      int64_t patience_ms, int64_t deadline_ms, struct tide_arena *arena,
-                      Shard__Response **out, struct tide_diag *diag);
+tide_shard_call_leader(struct tide_cluster_view *view, const Shard__Request *request,
+                       int64_t retry_for_ms, int64_t deadline_ms, struct tide_arena *arena,
+                       Shard__Response **out, struct tide_diag *diag);
 
-/* Implements tide_ingester_cluster.blocks_held. */
-TIDE_CHECK_RESULT enum tide_err tide_shard_blocks_held(struct tide_cluster_view *view,
-                                                       uint32_t node, uint32_t shard,
-                                                       const struct tide_block_file *files,
-                                                       size_t count, enum tide_block_claim *claims,
-                                                       struct tide_diag *diag);
+/* Implements tide_ingester_cluster.blocks_status. */
+TIDE_CHECK_RESULT enum tide_err
+tide_shard_blocks_held(struct tide_cluster_view *view, uint32_t node, uint32_t shard,
+                       const struct tide_block_file *files, size_t count,
+                       enum tide_block_presence *claims, struct tide_diag *diag);
 
 /* Implements tide_ingester_cluster.quotas. */
 TIDE_CHECK_RESULT enum tide_err tide_shard_quotas(struct tide_cluster_view *view, uint32_t node,
@@ -48,11 +47,11 @@ TIDE_CHECK_RESULT enum tide_err tide_shard_quotas(struct tide_cluster_view *view
  *
  * in_force  Set to whether all shards go by quota->series_max already.
  * Errors:   with diag: TIDE_ERR_UNAVAILABLE, a shard has no leader; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_shards_used(struct tide_ingester *ingester,
-                                                 struct tide_cluster_view *view,
-                                                 Store__Quota *quota, struct tide_arena *arena,
-                                                 uint64_t *series, bool *in_force,
-                                                 struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_shards_quota_used(struct tide_ingester *ingester,
+                                                       struct tide_cluster_view *view,
+                                                       Store__Quota *quota,
+                                                       struct tide_arena *arena, uint64_t *series,
+                                                       bool *in_force, struct tide_diag *diag);
 
 /* ---- Digests: replicas with the same state have the same digest ---- */
 

@@ -6,11 +6,12 @@
 #include "tide/ingester/ingester.h"
 #include "tide/signal/kv.h"
 
-/* The place of the documents and of all shards. Must outlive the value of tide_documents_of(). */
-struct tide_documents_home {
+/* The place of the documents and of all shards. Must outlive the value of tide_shard_client_kv().
+ */
+struct tide_shard_client {
     struct tide_ingester *ingester; /* NULL in a cluster, where view leads to them. */
     struct tide_cluster_view *view;
 };
-struct tide_documents tide_documents_of(struct tide_documents_home *home);
+struct tide_kv tide_shard_client_kv(struct tide_shard_client *client);
 
 #endif

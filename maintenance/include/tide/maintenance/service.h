@@ -15,7 +15,7 @@
  *
  * Errors:  those of the ingester's calls. TIDE_ERR_CORRUPT, the request lacks what it needs;
  *          TIDE_ERR_UNSUPPORTED, a later version of Tidemark has such a request. diag says more. */
-TIDE_CHECK_RESULT enum tide_err tide_shard_answer(struct tide_ingester *ingester,
+TIDE_CHECK_RESULT enum tide_err tide_shard_handle(struct tide_ingester *ingester,
                                                   const Shard__Request *request,
                                                   struct tide_buf *response,
                                                   struct tide_diag *diag);
@@ -25,7 +25,7 @@ struct tide_shard_service;
 /* Adds the service to an RPC server. Some requests take long, so threads of the service answer
  * them. gate is borrowed until free. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_shard_service_new(struct tide_rpc_server *server,
-                                                       const struct tide_ingester_gate *gate,
+                                                       const struct tide_ingester_readiness *gate,
                                                        struct tide_shard_service **out);
 /* Call it after the RPC server has stopped, and before the ingester closes. NULL is allowed. */
 void tide_shard_service_free(struct tide_shard_service *service);

@@ -22,7 +22,7 @@ struct tide_shard_state {
 struct tide_shard_state tide_shard_state(const struct tide_cluster_status *status, uint32_t shard);
 
 /* Returns whether nothing is missing, behind or moving. If not, diag says what is. */
-bool tide_cluster_is_settled(const struct tide_cluster_status *status, struct tide_diag *diag);
+bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag);
 
 /* Returns TIDE_OK if all replicas that a node should have follow a leader closely. report is the
  * node's own. Errors with diag: TIDE_ERR_UNAVAILABLE. */
@@ -34,9 +34,10 @@ TIDE_CHECK_RESULT enum tide_err tide_replicas_ready(const struct tide_cluster_ma
 void tide_cluster_status_json(const struct tide_cluster_status *status, struct tide_buf *out);
 /* Appends the answer of /api/v1/status/cluster. Errors with diag: those of tide_cluster_status().
  */
-TIDE_CHECK_RESULT enum tide_err tide_cluster_status_answer(struct tide_cluster_view *view,
-                                                           int64_t timeout_ms, struct tide_buf *out,
-                                                           struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_cluster_status_response(struct tide_cluster_view *view,
+                                                             int64_t timeout_ms,
+                                                             struct tide_buf *out,
+                                                             struct tide_diag *diag);
 /* Prints the state as tables. */
 void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *out);
 

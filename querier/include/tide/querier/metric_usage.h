@@ -11,13 +11,13 @@ struct tide_metric_usage;
 
 /* documents  Copied; what it points to must stay valid until free.
  * Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_metric_usage_new(const struct tide_documents *documents,
+TIDE_CHECK_RESULT enum tide_err tide_metric_usage_new(const struct tide_kv *documents,
                                                       struct tide_metric_usage **out);
 /* Forgets what the last minute has brought. NULL is allowed. */
 void tide_metric_usage_free(struct tide_metric_usage *usage);
 
 /* Notes that a query has read series of a selector. Implements tide_engine_options.selects: usage
  * is a struct tide_metric_usage. tenant may name several, as in "a|b". Threads: any. */
-void tide_metric_usage_note(void *usage, struct tide_slice tenant,
-                            const struct tide_selector *selector);
+void tide_metric_usage_record(void *usage, struct tide_slice tenant,
+                              const struct tide_selector *selector);
 #endif

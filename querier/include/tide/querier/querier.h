@@ -60,7 +60,7 @@ struct tide_querier_rules {
 };
 
 /* A question to one querier about the queries of a tenant. */
-struct tide_querier_question {
+struct tide_querier_list_request {
     /* "active_queries": those that run or wait; "top_queries": those that took the most time;
      * "cancel": ends the query with the id `item`. */
     const char *about;
@@ -71,22 +71,22 @@ struct tide_querier_question {
 };
 
 /* The other processes of a cluster. */
-struct tide_querier_others {
+struct tide_querier_peers {
     void *context;
     uint64_t process;    /* A random number: ids of queries begin with it. */
     const char *address; /* The address of this process, for people. */
-    /* Asks all other queriers, and answers the request by tide_querier_lists_answer(), now or
+    /* Asks all other queriers, and answers the request by tide_querier_lists_respond(), now or
      * later. question is borrowed. own is the answer of this process, and the function takes
      * ownership of it. */
-    void (*answer)(void *context, struct tide_http_exchange *x,
-                   const struct tide_querier_question *question, struct tide_buf *own);
+    void (*response)(void *context, struct tide_http_exchange *x,
+                     const struct tide_querier_list_request *question, struct tide_buf *own);
 };
 
 /* Bounds of each call. They may change while the querier runs. */
-struct tide_querier_bounds {
+struct tide_querier_limits {
     int64_t timeout_ms;        /* Longest a query may take; the timeout parameter shortens it. */
     int64_t lookback_ms;       /* Default of the parameter lookback_delta. 0: the engine's. */
-    int64_t row_max_ms;        /* Default of the parameter max_source_resolution. */
+    int64_t resolution_max_ms; /* Default of the parameter max_source_resolution. */
     uint64_t memory_bytes_max; /* Limit for each query. */
     uint64_t samples_max;      /* 0: none. */
     uint64_t series_max;       /* 0: none. */
@@ -103,25 +103,25 @@ struct tide_querier_options {
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);
     struct tide_token_cluster tokens; /* Queries with tokens of other clusters are refused. */
-    struct tide_querier_bounds bounds;
+    struct tide_querier_limits bounds;
     struct tide_limits *tenant_limits; /* Borrowed until free. NULL: tenants have none. */
     struct tide_usage *tenant_usage;   /* Gets what these limits refuse. Borrowed. May be NULL. */
     uint64_t total_memory_bytes_max;   /* For all queries together; 0: no limit. */
     const char *version;               /* The program's, like the next two. Borrowed. */
     const char *revision;              /* The commit. */
     const char *build_date;
-    const struct tide_querier_admin *admin;   /* Borrowed until free. NULL: there are no blocks. */
-    const struct tide_querier_rules *rules;   /* Borrowed until free. NULL: there are no rules. */
-    struct tide_metric_usage *usage;          /* Borrowed until free. */
-    const struct tide_querier_others *others; /* Borrowed until free. NULL: there are none. */
+    const struct tide_querier_admin *admin;  /* Borrowed until free. NULL: there are no blocks. */
+    const struct tide_querier_rules *rules;  /* Borrowed until free. NULL: there are no rules. */
+    struct tide_metric_usage *usage;         /* Borrowed until free. */
+    const struct tide_querier_peers *others; /* Borrowed until free. NULL: there are none. */
 };
 
 TIDE_CHECK_RESULT enum tide_err tide_querier_new(const struct tide_querier_options *options,
                                                  struct tide_querier **out);
 void tide_querier_free(struct tide_querier *querier); /* The HTTP server must have stopped. */
 /* Sets the bounds of calls that begin from now on. Threads: any. */
-void tide_querier_bounds_set(struct tide_querier *querier,
-                             const struct tide_querier_bounds *bounds);
+void tide_querier_limits_set(struct tide_querier *querier,
+                             const struct tide_querier_limits *bounds);
 
 #define TIDE_QUERIER_ROUTES_MAX 44
 /* Writes the querier's routes and returns their number. */
@@ -130,7 +130,7 @@ size_t tide_querier_routes(struct tide_querier *querier,
 
 /* Implements tide_http_options.patience_ms: returns the timeout of a call. context is the querier.
  */
-int64_t tide_querier_patience_ms(void *context, const struct tide_http_exchange *x);
+int64_t tide_querier_timeout_ms(void *context, const struct tide_http_exchange *x);
 
 /* Implements tide_http_options.concurrent_max by the limits of tenants. context is the querier. */
 uint32_t tide_querier_concurrent_max(void *context, struct tide_slice tenant);
@@ -138,8 +138,8 @@ uint32_t tide_querier_concurrent_max(void *context, struct tide_slice tenant);
 /* Writes a JSON array of at most TIDE_QUERIER_LIST_BYTES_MAX: queries as docs/api.md describes
  * them, or the id of the canceled query. server has the waiting requests. Fast, unless
  * question->may_wait. Threads: any. */
-void tide_querier_tell(struct tide_querier *querier, struct tide_http_server *server,
-                       const struct tide_querier_question *question, struct tide_buf *out);
+void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
+                       const struct tide_querier_list_request *question, struct tide_buf *out);
 #define TIDE_QUERIER_LIST_BYTES_MAX (1u << 20)
 
 /* The answers of all processes to the same question. */
@@ -153,8 +153,8 @@ struct tide_querier_lists {
     const char *failure; /* Why no other process could be asked; NULL: they were. */
 };
 /* Answers a request with the items of all arrays, and warns of what is missing. */
-void tide_querier_lists_answer(struct tide_http_exchange *x,
-                               const struct tide_querier_lists *lists);
+void tide_querier_lists_respond(struct tide_http_exchange *x,
+                                const struct tide_querier_lists *lists);
 
 /* Writes the error envelope of the API, for errors that the HTTP server itself answers. */
 void tide_querier_error_body(int status, const char *message, struct tide_buf *out,

@@ -43,7 +43,7 @@ struct tide_lint_result {
     size_t count;
 };
 /* A store that has the data for rules. */
-struct tide_lint_store {
+struct tide_lint_source {
     void *context;
     /* Evaluates a query whose result is a vector, now. The result is in arena. Errors with diag:
      * TIDE_ERR_EXECUTION, the query is at fault; any other one ends the check. */
@@ -54,7 +54,7 @@ struct tide_lint_store {
  * not exist, for example. Appends a line for each fault, and for what may be one ("note:").
  * Errors: those of tide_ruler_check() and of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_ruler_lint(const struct tide_ruler_settings *settings,
-                                                const struct tide_lint_store *store,
+                                                const struct tide_lint_source *store,
                                                 struct tide_buf *report, uint64_t *faults,
                                                 struct tide_diag *diag);
 
@@ -66,8 +66,8 @@ struct tide_ruler_options {
     const struct tide_source *source; /* Heads and blocks. */
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
-    const struct tide_documents *documents; /* Keep the state of the groups. */
-    bool is_shared;   /* Other processes have rulers, too: they share the groups. */
+    const struct tide_kv *documents; /* Keep the state of the groups. */
+    bool is_shared;                  /* Other processes have rulers, too: they share the groups. */
     bool evaluates;   /* If not, the ruler only answers questions about the rules of others. */
     uint32_t threads; /* At least 2. One tenant never has all of them. Spare ones come on top. */
     int64_t query_timeout_ms;

@@ -1,14 +1,14 @@
 /* Stores what this process tells at /metrics, as a Prometheus would that scrapes it: with the
  * labels job="tidemark" and instance, the series `up`, and staleness markers at the end. It all
- * belongs to the tenant TIDE_TENANT_OWN. */
+ * belongs to the tenant TIDE_TENANT_INTERNAL. */
 #ifndef TIDE_RULER_SELF_SCRAPE_H
 #define TIDE_RULER_SELF_SCRAPE_H
 
 #include "tide/model/push.h"
 
-struct tide_own_metrics;
+struct tide_self_scrape;
 
-struct tide_own_metrics_options {
+struct tide_self_scrape_options {
     const struct tide_push_sink *sink; /* Borrowed until free. */
     uint64_t identity_seed;
     int64_t interval_ms;
@@ -21,11 +21,11 @@ struct tide_own_metrics_options {
 /* Starts a thread that stores all metrics now and after each interval. It never has more than one
  * write under way: while that takes longer than the interval, samples are left out. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_own_metrics_new(const struct tide_own_metrics_options *options,
-                                                     struct tide_own_metrics **out);
+TIDE_CHECK_RESULT enum tide_err tide_self_scrape_new(const struct tide_self_scrape_options *options,
+                                                     struct tide_self_scrape **out);
 /* Ends all series with staleness markers. Does not wait for that. NULL is allowed. */
-void tide_own_metrics_end(struct tide_own_metrics *own);
+void tide_self_scrape_end(struct tide_self_scrape *own);
 /* Waits until the sink has answered what is under way. NULL is allowed. */
-void tide_own_metrics_free(struct tide_own_metrics *own);
+void tide_self_scrape_free(struct tide_self_scrape *own);
 
 #endif

@@ -41,7 +41,7 @@ struct model_series {
 static struct model_series *model;
 static struct tide_histogram histograms[16];
 static double buckets[16][4];
-static const struct tide_span spans[2] = {{-1, 2}, {3, 2}};
+static const struct tide_bucket_span spans[2] = {{-1, 2}, {3, 2}};
 
 static void model_make(uint64_t seed, size_t samples, bool with_histograms)
 {

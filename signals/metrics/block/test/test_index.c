@@ -495,17 +495,18 @@ static void test_index__times_of_downsampled_blocks_are_within_lanes(void **stat
 
     (void)state;
     world_make(fleet_labels, 2);
-    memcpy(world.series[0].times_ms, (int64_t[]){100, 3 * TIDE_LANE_MS + 100}, 16);
-    memcpy(world.series[1].times_ms, (int64_t[]){500, TIDE_LANE_MS + 490, 3 * TIDE_LANE_MS + 500},
+    memcpy(world.series[0].times_ms, (int64_t[]){100, 3 * TIDE_DOWNSAMPLE_SHIFT_MS + 100}, 16);
+    memcpy(world.series[1].times_ms,
+           (int64_t[]){500, TIDE_DOWNSAMPLE_SHIFT_MS + 490, 3 * TIDE_DOWNSAMPLE_SHIFT_MS + 500},
            24);
     world.series[0].count = 2;
     world.series[1].count = 3;
-    assert_int_equal(build(0, tide_row_level(300000)), TIDE_OK);
+    assert_int_equal(build(0, tide_resolution_level(300000)), TIDE_OK);
     block = block_open(NULL, false);
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
         const struct tide_select select = {
-            .mint_ms = cases[i].lane * TIDE_LANE_MS + cases[i].mint_ms,
-            .maxt_ms = cases[i].lane * TIDE_LANE_MS + cases[i].maxt_ms,
+            .mint_ms = cases[i].lane * TIDE_DOWNSAMPLE_SHIFT_MS + cases[i].mint_ms,
+            .maxt_ms = cases[i].lane * TIDE_DOWNSAMPLE_SHIFT_MS + cases[i].maxt_ms,
             .present = cases[i].present};
         struct tide_series_set *set;
 

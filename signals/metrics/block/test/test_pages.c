@@ -438,7 +438,7 @@ static void test_pages__threads_read_a_page_once_and_need_no_cache(void **unused
         block = store_open(&store, cache, true);
         readers.set = select_by(block, "instance", NULL, NULL);
         store.bytes = 0;
-        tide_thread_each(4, reader_run, &readers);
+        tide_thread_parallel_for(4, reader_run, &readers);
         assert_int_equal(readers.wrong, 0);
         if (sizes[i] == LARGE_CACHE)
             assert_in_range(store.bytes, 1, fleet.len * 2 / 3);

@@ -31,7 +31,7 @@ static uint64_t below(uint64_t *state, uint64_t bound)
 #define SAMPLES 120u
 
 struct client {
-    struct tide_span span;
+    struct tide_bucket_span span;
     double counts[BUCKETS];
     double count;
     double sum;
@@ -94,7 +94,7 @@ static void check(const struct tide_histogram_chunk *chunk, struct record *recor
 
 static void test_histogram_chunk__bytes_are_those_of_the_golden_file(void **state)
 {
-    static const struct tide_span spans[] = {{-1, 2}, {3, 1}};
+    static const struct tide_bucket_span spans[] = {{-1, 2}, {3, 1}};
     double counts[] = {1, 2, 3};
     struct tide_histogram h = {.reset = TIDE_RESET_NO,
                                .schema = 1,

@@ -18,7 +18,7 @@ static void check_labels(struct tide_slice text, struct tide_arena *arena)
             abort();
         return;
     }
-    if (tide_lines_settle(pairs, &count, &tide_write_limits_default) != NULL)
+    if (tide_text_series_validate(pairs, &count, &tide_write_limits_default) != NULL)
         return;
     for (size_t i = 0; i < count; i++)
         if (pairs[i].value.len == 0 || !tide_slice_is_utf8(pairs[i].value) ||

@@ -23,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct tide_slice input = {data, size};
     struct tide_arena *arena = tide_arena_new(16u << 20);
     struct tide_buf frame = {0};
-    struct tide_read_part part;
+    struct tide_read_frame_content part;
     struct tide_diag diag = {""};
     size_t taken = 0;
     enum tide_err err;

@@ -16,7 +16,7 @@ static void put_labels(const struct tide_influx *in, struct tide_slice field, st
     size_t count;
 
     if (tide_influx_labels(in->series, field, arena, pairs, 4, &count, &why) == TIDE_OK)
-        why = tide_lines_settle(pairs, &count, &tide_write_limits_default);
+        why = tide_text_series_validate(pairs, &count, &tide_write_limits_default);
     if (why == NULL)
         tide_labels_print((struct tide_labels){pairs, count}, out);
     else

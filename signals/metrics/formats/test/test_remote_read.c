@@ -247,7 +247,7 @@ static void test_frame__is_read_back(void **state)
     struct tide_series_samples got;
     struct tide_buf out = {0}, chunks = {0};
     struct tide_diag diag = {""};
-    struct tide_read_part part;
+    struct tide_read_frame_content part;
     size_t first, taken = 0;
 
     (void)state;

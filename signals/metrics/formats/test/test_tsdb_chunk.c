@@ -160,7 +160,7 @@ static void test_tsdb_chunk__histograms_come_back(void **state)
 
 static void test_tsdb_chunk__a_reset_that_nobody_told_is_seen(void **state)
 {
-    static const struct tide_span span = {0, 2};
+    static const struct tide_bucket_span span = {0, 2};
     static const double counts[][2] = {{1, 2}, {2, 2}, {3, 1}};
     static const int64_t times[] = {0, 10, 20};
     struct tide_histogram h[3];

@@ -25,7 +25,7 @@ static void print_number(struct tide_buf *out, const char *before, double v)
     tide_buf_printf(out, "%s%016" PRIx64, before, tide_value_bits(v));
 }
 
-static void print_buckets(struct tide_buf *out, char sign, const struct tide_span *spans,
+static void print_buckets(struct tide_buf *out, char sign, const struct tide_bucket_span *spans,
                           uint32_t span_count, const double *counts)
 {
     int64_t index = 0;

@@ -255,7 +255,7 @@ static void test_write_histogram__refuses_bad_ones_with_a_reason(void **state)
 /* Buckets by index around 0: what the spans of one sign say. */
 #define AROUND 5000
 
-static void spread(const struct tide_span *spans, uint32_t span_count, const double *buckets,
+static void spread(const struct tide_bucket_span *spans, uint32_t span_count, const double *buckets,
                    unsigned shift, double *out)
 {
     int64_t index = 0;
@@ -272,8 +272,9 @@ static void spread(const struct tide_span *spans, uint32_t span_count, const dou
     }
 }
 
-static void check_reduced(const struct tide_span *spans, uint32_t span_count, const double *buckets,
-                          unsigned shift, const struct tide_span *got_spans, uint32_t got_count,
+static void check_reduced(const struct tide_bucket_span *spans, uint32_t span_count,
+                          const double *buckets, unsigned shift,
+                          const struct tide_bucket_span *got_spans, uint32_t got_count,
                           const double *got)
 {
     static double want[2 * AROUND], have[2 * AROUND];

@@ -470,7 +470,7 @@ static void check_repaired(struct tide_labels sent, unsigned repairs, struct tid
         assert_int_equal(tide_write_next(scanner, &item, NULL), TIDE_OK);
         assert_int_equal(tide_write_labels(scanner, &item, &labels, NULL), TIDE_OK);
         assert_true(tide_labels_eq(labels, expected));
-        assert_int_equal(tide_write_repairs(scanner), repairs);
+        assert_int_equal(tide_write_corrections(scanner), repairs);
         tide_buf_deinit(&bodies[version]);
     }
     tide_write_v2_encoder_free(encoder);
@@ -488,9 +488,9 @@ static void test_write_request__brings_labels_into_order(void **state)
     (void)state;
     check_repaired(expected, 0, expected);
     check_repaired((struct tide_labels){unsorted, 3}, TIDE_WRITE_LABELS_SORTED, expected);
-    check_repaired((struct tide_labels){empty, 5}, TIDE_WRITE_EMPTY_LEFT_OUT, expected);
+    check_repaired((struct tide_labels){empty, 5}, TIDE_WRITE_EMPTY_DROPPED, expected);
     check_repaired((struct tide_labels){both, 4},
-                   TIDE_WRITE_LABELS_SORTED | TIDE_WRITE_EMPTY_LEFT_OUT, expected);
+                   TIDE_WRITE_LABELS_SORTED | TIDE_WRITE_EMPTY_DROPPED, expected);
 }
 
 /* Empty ones do not count against the limit, but have one of their own. */
@@ -559,7 +559,7 @@ static void test_write_request__v2_names_bad_references(void **state)
 }
 
 /* Reads the first item, whose labels are good, and answers what is wrong with its metadata. */
-static const char *metadata_fault(enum tide_write_version version, struct tide_slice body)
+static const char *metadata_error(enum tide_write_version version, struct tide_slice body)
 {
     struct tide_write_scanner *scanner = scanner_of(&tide_write_limits_default);
     struct tide_write_item item;
@@ -571,20 +571,20 @@ static const char *metadata_fault(enum tide_write_version version, struct tide_s
     if (item.kind == TIDE_WRITE_SERIES)
         assert_int_equal(tide_write_labels(scanner, &item, &labels, NULL), TIDE_OK);
     tide_write_scanner_free(scanner);
-    return item.metadata_fault;
+    return item.metadata_error;
 }
 
 static void test_write_request__bad_metadata_is_named(void **state)
 {
     (void)state;
     assert_string_equal(
-        metadata_fault(TIDE_WRITE_V2, BODY(SYMBOLS "\x2a\x08\x0a\x02\x01\x02\x2a\x02\x18\x09")),
+        metadata_error(TIDE_WRITE_V2, BODY(SYMBOLS "\x2a\x08\x0a\x02\x01\x02\x2a\x02\x18\x09")),
         "has a metadata reference past the end of the symbol table");
     assert_string_equal(
-        metadata_fault(TIDE_WRITE_V2, BODY(SYMBOLS "\x2a\x08\x0a\x02\x01\x02\x2a\x02\x20\x05")),
+        metadata_error(TIDE_WRITE_V2, BODY(SYMBOLS "\x2a\x08\x0a\x02\x01\x02\x2a\x02\x20\x05")),
         "has metadata that is not valid UTF-8");
-    assert_string_equal(metadata_fault(TIDE_WRITE_V1, BODY("\x1a\x00")), "no metric name");
-    assert_string_equal(metadata_fault(TIDE_WRITE_V1, BODY("\x1a\x03\x12\x01\xff")),
+    assert_string_equal(metadata_error(TIDE_WRITE_V1, BODY("\x1a\x00")), "no metric name");
+    assert_string_equal(metadata_error(TIDE_WRITE_V1, BODY("\x1a\x03\x12\x01\xff")),
                         "text that is not valid UTF-8");
 }
 

@@ -7,14 +7,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static enum tide_err restore(struct tide_slice bytes, struct tide_buf *again)
 {
-    struct tide_metadata_store *store;
-    enum tide_err err = tide_metadata_store_new(&store);
+    struct tide_metadata_table *store;
+    enum tide_err err = tide_metadata_table_new(&store);
 
     TIDE_ASSERT(err == TIDE_OK);
-    err = tide_metadata_store_restore(store, bytes);
+    err = tide_metadata_table_restore(store, bytes);
     if (err == TIDE_OK)
-        tide_metadata_store_write(store, again);
-    tide_metadata_store_free(store);
+        tide_metadata_table_write(store, again);
+    tide_metadata_table_free(store);
     return err;
 }
 

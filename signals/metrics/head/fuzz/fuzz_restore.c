@@ -117,7 +117,7 @@ static void read_all(struct tide_head *head)
 static enum tide_err append_histograms(struct tide_head *head, const uint32_t *refs, int64_t *times,
                                        struct tide_head_rejects *rejects)
 {
-    static const struct tide_span span = {0, 1};
+    static const struct tide_bucket_span span = {0, 1};
     double count = 3;
     const struct tide_histogram h = {.count = 3,
                                      .sum = 1.5,

@@ -393,9 +393,9 @@ enum tide_err tide__start_keep(struct tide_head *head, uint32_t ref, struct tide
     return TIDE_OK;
 }
 
-struct tide_head_span tide__head_span(const struct tide_head_span *span)
+struct tide_head_time_range tide__head_span(const struct tide_head_time_range *span)
 {
-    struct tide_head_span accepted = {-TIDE_HEAD_TIME_MS_MAX, TIDE_HEAD_TIME_MS_MAX};
+    struct tide_head_time_range accepted = {-TIDE_HEAD_TIME_MS_MAX, TIDE_HEAD_TIME_MS_MAX};
 
     if (span != NULL && span->oldest_ms > accepted.oldest_ms)
         accepted.oldest_ms = span->oldest_ms;
@@ -489,14 +489,15 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
 /* Checks the rare reasons to refuse a sample: its series is unknown, its timestamp is out of range,
  * or the series has a histogram at that time. *why is TIDE_OK if there is no such reason. */
 static enum tide_err check_odd(struct tide_head *head, uint32_t ref, const struct tide__record *r,
-                               int64_t ts_ms, const struct tide_head_span *span, enum tide_err *why)
+                               int64_t ts_ms, const struct tide_head_time_range *span,
+                               enum tide_err *why)
 {
     bool there = false;
     enum tide_err err = TIDE_OK;
 
     *why = TIDE_ERR_NOT_FOUND;
     if (r != NULL && (r->open.owner & TIDE__LIVE) != 0)
-        *why = tide_head_span_check(span, ts_ms);
+        *why = tide_head_time_range_check(span, ts_ms);
     if (*why == TIDE_OK)
         err = tide__histogram_there(head, ref, ts_ms, &there);
     if (there)
@@ -531,7 +532,7 @@ static struct noted note(struct tide_head *head, uint32_t ref, int64_t ts_ms)
 static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
                                   const int64_t *times_ms, const uint64_t *bits,
                                   const int64_t *starts_ms, size_t first, size_t end,
-                                  const struct tide_head_span *span,
+                                  const struct tide_head_time_range *span,
                                   struct tide_head_rejects *rejects)
 {
     const int64_t oldest_ms = span->oldest_ms, newest_ms = span->newest_ms;
@@ -583,9 +584,10 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
 enum tide_err tide_head_append(struct tide_head *head, const uint32_t *refs,
                                const int64_t *times_ms, const uint64_t *bits,
                                const int64_t *starts_ms, size_t count,
-                               const struct tide_head_span *span, struct tide_head_rejects *rejects)
+                               const struct tide_head_time_range *span,
+                               struct tide_head_rejects *rejects)
 {
-    const struct tide_head_span accepted = tide__head_span(span);
+    const struct tide_head_time_range accepted = tide__head_span(span);
     enum tide_err err = TIDE_OK;
 
     for (size_t first = 0; first < count && err == TIDE_OK; first += SLICE_SAMPLES) {

@@ -45,7 +45,7 @@ static void make_room(struct tide__late_notes *notes)
     notes->count = kept;
     if (kept > TIDE__LATE_NOTES_MAX / 2) {
         all.samples.metric = 0;
-        all.samples.from_senders = false;
+        all.samples.from_clients = false;
         all.place = notes->place;
         notes->list[0] = all;
         notes->count = 1;
@@ -76,15 +76,15 @@ void tide__late_note(struct tide_head *head, uint32_t ref, int64_t ts_ms)
         *slot = (uint16_t)(at + 1);
         note = &notes->list[at];
     }
-    if (head->arrivals.origin == TIDE_HEAD_SENDERS)
-        note->samples.from_senders = true;
+    if (head->arrivals.origin == TIDE_HEAD_CLIENTS)
+        note->samples.from_clients = true;
     if (ts_ms < note->samples.min_ms)
         note->samples.min_ms = ts_ms;
     if (ts_ms > note->samples.max_ms)
         note->samples.max_ms = ts_ms;
 }
 
-void tide_head_received(struct tide_head *head, const int64_t *times_ms, size_t count)
+void tide_head_observe_received(struct tide_head *head, const int64_t *times_ms, size_t count)
 {
     int64_t oldest_ms = INT64_MAX;
 
@@ -104,8 +104,8 @@ static uint64_t distance(int64_t from_ms, int64_t to_ms)
     return (uint64_t)to_ms - (uint64_t)from_ms;
 }
 
-void tide_head_arrived(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
-                       size_t count)
+void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
+                              size_t count)
 {
     struct tide__arrivals *a = &head->arrivals;
     uint64_t delays = 0;
@@ -147,7 +147,7 @@ void tide_head_origin(struct tide_head *head, enum tide_head_origin origin)
 /* Returns the place of an earlier answer, or 0 if none of the listed ones came from here. */
 static uint64_t place_of(uint64_t memory, struct tide_slice places)
 {
-    struct tide_arrivals_place place;
+    struct tide_arrivals_cursor place;
 
     for (size_t i = 0; i + sizeof(place) <= places.len; i += sizeof(place)) {
         memcpy(&place, places.ptr + i, sizeof(place));

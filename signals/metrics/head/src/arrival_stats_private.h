@@ -27,8 +27,8 @@ struct tide__late_notes {
 struct tide__arrivals {
     struct tide__late_notes *notes; /* NULL: nobody has asked yet. */
     int64_t watched_ms;             /* Rules have read the samples up to this time. */
-    /* The time of the oldest sample that tide_head_received() has seen since the last question;
-     * INT64_MAX: none. Needs no lock. */
+    /* The time of the oldest sample that tide_head_observe_received() has seen since the last
+     * question; INT64_MAX: none. Needs no lock. */
     _Atomic int64_t oldest_ms;
 
     /* Delays in the current period and in the two before it. Relaxed: statistics. */

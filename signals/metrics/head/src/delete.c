@@ -97,7 +97,7 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
 static void note_all_locked(struct tide_head *head)
 {
     if (head->min_ms <= head->max_ms)
-        tide_changes_note(&head->changes, head->min_ms, head->max_ms);
+        tide_changes_mark(&head->changes, head->min_ms, head->max_ms);
 }
 
 /* Resets the time range if there are no samples left. */
@@ -176,7 +176,7 @@ enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
 
     TIDE_ASSERT(r != NULL);
     tide__head_lock_write(head);
-    tide_changes_note(&head->changes, min_ms, max_ms);
+    tide_changes_mark(&head->changes, min_ms, max_ms);
     if (min_ms <= tide__late_until(head)) {
         tide__late_note(head, ref, min_ms);
         tide__late_note(head, ref, max_ms);
@@ -376,14 +376,14 @@ static enum tide_err repack_labels(struct tide_head *head)
     struct tide_index *packed, *old = atomic_load(&head->index);
     enum tide_err err;
 
-    if (old == NULL || tide_index_is_packed(old))
+    if (old == NULL || tide_index_is_compact(old))
         return TIDE_OK;
     /* Also because only a packed index hibernates later. */
     if (tide__index_is_small(old))
         return tide__index_hibernate(head);
     if (!tide_index_is_sparse(old))
         return TIDE_OK;
-    err = tide_index_pack(old, &packed);
+    err = tide_index_compact(old, &packed);
     if (err == TIDE_OK)
         tide__index_replace(head, packed);
     return err;

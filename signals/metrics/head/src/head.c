@@ -120,7 +120,7 @@ void tide_head_free(struct tide_head *head)
     tide_pages_deinit(&head->records);
     tide_mem_free(head->live);
     tide_changes_deinit(&head->changes);
-    tide_index_free(atomic_load(&head->index));
+    tide_index_unref(atomic_load(&head->index));
     tide_mem_free(head->hibernation.bytes);
     (void)pthread_rwlock_destroy(&head->lock);
     tide_mem_free(head);
@@ -132,13 +132,13 @@ void tide__head_note(struct tide_head *head, int64_t ts_ms)
 {
     head->min_ms = ts_ms < head->min_ms ? ts_ms : head->min_ms;
     head->max_ms = ts_ms > head->max_ms ? ts_ms : head->max_ms;
-    tide_changes_note(&head->changes, ts_ms, ts_ms);
+    tide_changes_mark(&head->changes, ts_ms, ts_ms);
 }
 
-void tide_head_changed(struct tide_head *head, int64_t min_ms, int64_t max_ms)
+void tide_head_mark_changed(struct tide_head *head, int64_t min_ms, int64_t max_ms)
 {
     tide__head_lock_write(head);
-    tide_changes_note(&head->changes, min_ms, max_ms);
+    tide_changes_mark(&head->changes, min_ms, max_ms);
     tide__head_unlock(head);
 }
 
@@ -345,7 +345,7 @@ enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref, struct tide
     tide__head_unlock(head);
     if (err == TIDE_OK)
         err = tide_labels_copy(arena, labels, out);
-    tide_index_free(index);
+    tide_index_unref(index);
     return err;
 }
 
@@ -389,7 +389,7 @@ static struct tide_head_stats own_stats_locked(const struct tide_head *head)
         .bytes_columns = head->columns.bytes +
                          head->columns.capacity * sizeof(struct tide__column *) +
                          head->columns.slot_count * sizeof(*head->columns.slots),
-        .bytes_late = head->late.bytes - head->late.mapped,
+        .bytes_out_of_order = head->late.bytes - head->late.mapped,
         .bytes_histograms = head->histograms.bytes - head->histograms.mapped,
         .bytes_starts = head->starts.bytes,
         .bytes_mapped = mapped_bytes_locked(head),
@@ -423,7 +423,7 @@ uint64_t tide_head_bytes(struct tide_head *head)
     bytes = index == NULL ? 0 : tide_index_bytes(index);
     tide__head_unlock(head);
     return bytes + own.bytes_labels + own.bytes_records + own.bytes_open + own.bytes_sealed +
-           own.bytes_columns + own.bytes_late + own.bytes_histograms + own.bytes_starts;
+           own.bytes_columns + own.bytes_out_of_order + own.bytes_histograms + own.bytes_starts;
 }
 
 uint64_t tide_head_mapped_bytes(struct tide_head *head)
@@ -515,16 +515,16 @@ uint32_t tide_head_pair_count(struct tide_head *head, struct tide_slice name,
     index = tide__index_hold(head);
     count = tide_index_pair_count(index, name, value);
     tide__head_unlock(head);
-    tide_index_free(index);
+    tide_index_unref(index);
     return count;
 }
 
 enum tide_err tide_head_count_pairs(struct tide_head *head, struct tide_slice name,
-                                    struct tide_answer_sink sink)
+                                    struct tide_response_sink sink)
 {
     struct tide_buf found = {0};
     struct tide_index *index;
-    union tide_answer answer;
+    union tide_source_response answer;
     enum tide_err err;
 
     tide__head_lock_read(head);
@@ -539,6 +539,6 @@ enum tide_err tide_head_count_pairs(struct tide_head *head, struct tide_slice na
             break;
     }
     tide_buf_deinit(&found);
-    tide_index_free(index);
+    tide_index_unref(index);
     return err;
 }

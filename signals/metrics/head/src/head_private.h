@@ -97,7 +97,7 @@ struct tide_head {
     uint64_t open_samples;
     bool has_empty;              /* The index may have series without samples. */
     int64_t min_ms, max_ms;      /* INT64_MAX and INT64_MIN if there are no samples. */
-    struct tide_changes changes; /* Also of the tenant's blocks: see tide_head_changed(). */
+    struct tide_changes changes; /* Also of the tenant's blocks: see tide_head_mark_changed(). */
 
     /* While this is set, memory that the view may read goes to the graveyard. */
     struct tide_head_frozen *frozen;
@@ -148,7 +148,7 @@ static inline bool tide__head_moved(const struct tide_head *head, uint64_t moves
 /* Returns the time up to which new samples are late: rules have read it. For the writer. */
 static inline int64_t tide__late_until(const struct tide_head *head)
 {
-    return head->arrivals.origin == TIDE_HEAD_RESULTS ? INT64_MIN : head->arrivals.watched_ms;
+    return head->arrivals.origin == TIDE_HEAD_RULE_RESULTS ? INT64_MIN : head->arrivals.watched_ms;
 }
 
 /* Notes that a sample was stored, with the time range and the changes. The caller holds the lock.
@@ -278,7 +278,7 @@ TIDE_CHECK_RESULT enum tide_err tide__start_keep(struct tide_head *head, uint32_
 TIDE_CHECK_RESULT enum tide_err tide__head_reject(struct tide_head_rejects *rejects, size_t index,
                                                   enum tide_err why);
 /* Limits span, which may be NULL, to timestamps within TIDE_HEAD_TIME_MS_MAX. */
-struct tide_head_span tide__head_span(const struct tide_head_span *span);
+struct tide_head_time_range tide__head_span(const struct tide_head_time_range *span);
 /* Drops the histograms of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__histograms_truncate(struct tide_head *head, int64_t cut_ms);
 /* Drops the late samples of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */

@@ -14,10 +14,10 @@ static struct tide_index *make(const struct tide_head *head)
     const struct tide__index_bytes *bytes = head->hibernation.bytes;
     struct tide_reader reader = {.rest = {bytes->data, bytes->len}};
     struct tide_index *index = NULL;
-    const bool insisted = tide_mem_insist(true);
+    const bool insisted = tide_mem_nofail(true);
     const enum tide_err err = tide_index_restore(&reader, TIDE_INDEX_REF_MAX, &index, NULL);
 
-    (void)tide_mem_insist(insisted);
+    (void)tide_mem_nofail(insisted);
     TIDE_ASSERT(err == TIDE_OK);
     return index;
 }
@@ -29,7 +29,7 @@ struct tide_index *tide__index_wake(struct tide_head *head)
     /* Several readers may do this at once; all use the index of the first. */
     if (atomic_compare_exchange_strong(&head->index, &other, index))
         return index;
-    tide_index_free(index);
+    tide_index_unref(index);
     return other;
 }
 
@@ -41,8 +41,8 @@ struct tide_index *tide__index_hold(struct tide_head *head)
     if (!again)
         atomic_store_explicit(&head->hibernation.used, true, memory_order_relaxed);
     if (index != NULL)
-        return tide_index_hold(index);
-    return again ? tide_index_hold(tide__index_wake(head)) : make(head);
+        return tide_index_ref(index);
+    return again ? tide_index_ref(tide__index_wake(head)) : make(head);
 }
 
 bool tide__index_is_small(const struct tide_index *index)
@@ -77,7 +77,7 @@ enum tide_err tide__index_hibernate(struct tide_head *head)
     head->hibernation.bytes = bytes;
     atomic_store(&head->index, NULL);
     tide__head_unlock(head);
-    tide_index_free(index); /* Readers that use it keep it until they are done. */
+    tide_index_unref(index); /* Readers that use it keep it until they are done. */
     return TIDE_OK;
 }
 
@@ -108,7 +108,7 @@ void tide_head_hibernate(struct tide_head *head)
         state->calls++;
     }
     if (index == NULL || state->calls < state->patience || !tide__index_is_small(index) ||
-        !tide_index_is_packed(index))
+        !tide_index_is_compact(index))
         return;
     /* If there is no memory for the bytes, the next call tries again. */
     if (tide__index_hibernate(head) == TIDE_OK && !state->hibernated) {
@@ -131,7 +131,7 @@ void tide__index_replace(struct tide_head *head, struct tide_index *index)
     old = atomic_exchange(&head->index, index);
     tide__index_changed(head);
     tide__head_unlock(head);
-    tide_index_free(old);
+    tide_index_unref(old);
 }
 
 void tide__index_remove(struct tide_head *head, const uint32_t *refs, size_t count)

@@ -13,14 +13,14 @@ struct record {
     struct tide_metadata metadata;
 };
 
-struct tide_metadata_store {
+struct tide_metadata_table {
     pthread_mutex_t lock; /* Level 6 in docs/LOCKS.md. Guards all fields. */
     struct tide__links records;
 };
 
-enum tide_err tide_metadata_store_new(struct tide_metadata_store **out)
+enum tide_err tide_metadata_table_new(struct tide_metadata_table **out)
 {
-    struct tide_metadata_store *store = tide_mem_new(sizeof(*store));
+    struct tide_metadata_table *store = tide_mem_new(sizeof(*store));
 
     if (store == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -34,7 +34,7 @@ static void record_free(struct tide__link *link)
     tide_mem_free(link); /* The link is the record's first member. */
 }
 
-void tide_metadata_store_free(struct tide_metadata_store *store)
+void tide_metadata_table_free(struct tide_metadata_table *store)
 {
     if (store == NULL)
         return;
@@ -43,7 +43,7 @@ void tide_metadata_store_free(struct tide_metadata_store *store)
     tide_mem_free(store);
 }
 
-size_t tide_metadata_store_count(struct tide_metadata_store *store)
+size_t tide_metadata_table_count(struct tide_metadata_table *store)
 {
     size_t count;
 
@@ -56,7 +56,7 @@ size_t tide_metadata_store_count(struct tide_metadata_store *store)
 }
 
 /* Returns the record of a metric, or NULL. */
-static struct record *find(const struct tide_metadata_store *store, struct tide_slice metric,
+static struct record *find(const struct tide_metadata_table *store, struct tide_slice metric,
                            uint64_t hash)
 {
     struct tide__link *link = tide__links_bucket(&store->records, hash);
@@ -111,7 +111,7 @@ static bool same(const struct tide_metadata *a, const struct tide_metadata *b)
            tide_slice_eq(a->unit, cut(b->unit));
 }
 
-static enum tide_err set_locked(struct tide_metadata_store *store,
+static enum tide_err set_locked(struct tide_metadata_table *store,
                                 const struct tide_metadata *metadata)
 {
     const uint64_t hash = tide_hash64(metadata->metric, 0);
@@ -137,7 +137,7 @@ static enum tide_err set_locked(struct tide_metadata_store *store,
     return TIDE_OK;
 }
 
-enum tide_err tide_metadata_store_set(struct tide_metadata_store *store,
+enum tide_err tide_metadata_table_set(struct tide_metadata_table *store,
                                       const struct tide_metadata *metadata)
 {
     enum tide_err err;
@@ -162,7 +162,7 @@ static enum tide_err copy(const struct record *record, struct tide__link **copie
     return TIDE_OK;
 }
 
-static enum tide_err copy_locked(const struct tide_metadata_store *store, struct tide_slice metric,
+static enum tide_err copy_locked(const struct tide_metadata_table *store, struct tide_slice metric,
                                  struct tide__link **copies)
 {
     enum tide_err err = TIDE_OK;
@@ -179,8 +179,8 @@ static enum tide_err copy_locked(const struct tide_metadata_store *store, struct
     return err;
 }
 
-enum tide_err tide_metadata_store_each(struct tide_metadata_store *store, struct tide_slice metric,
-                                       struct tide_answer_sink sink)
+enum tide_err tide_metadata_table_each(struct tide_metadata_table *store, struct tide_slice metric,
+                                       struct tide_response_sink sink)
 {
     struct tide__link *copies = NULL;
     enum tide_err err;
@@ -197,7 +197,8 @@ enum tide_err tide_metadata_store_each(struct tide_metadata_store *store, struct
         struct record *record = (struct record *)copies;
 
         copies = copies->next;
-        more = more && sink.take(sink.context, &(union tide_answer){.metadata = record->metadata});
+        more = more &&
+               sink.take(sink.context, &(union tide_source_response){.metadata = record->metadata});
         record_free(&record->link);
     }
     return err;
@@ -211,7 +212,7 @@ static int compare(const void *a, const void *b)
     return tide_slice_cmp((*x)->metadata.metric, (*y)->metadata.metric);
 }
 
-static void write_locked(const struct tide_metadata_store *store, struct tide_buf *out)
+static void write_locked(const struct tide_metadata_table *store, struct tide_buf *out)
 {
     const struct record **sorted = tide_mem_array(store->records.count, sizeof(void *));
     size_t count = 0;
@@ -236,7 +237,7 @@ static void write_locked(const struct tide_metadata_store *store, struct tide_bu
     tide_mem_free(sorted);
 }
 
-void tide_metadata_store_write(struct tide_metadata_store *store, struct tide_buf *out)
+void tide_metadata_table_write(struct tide_metadata_table *store, struct tide_buf *out)
 {
     if (store == NULL) {
         tide_buf_uvarint(out, 0);
@@ -247,7 +248,7 @@ void tide_metadata_store_write(struct tide_metadata_store *store, struct tide_bu
     pthread_mutex_unlock(&store->lock);
 }
 
-enum tide_err tide_metadata_store_restore(struct tide_metadata_store *store,
+enum tide_err tide_metadata_table_restore(struct tide_metadata_table *store,
                                           struct tide_slice bytes)
 {
     struct tide_reader r = tide_reader(bytes);
@@ -263,7 +264,7 @@ enum tide_err tide_metadata_store_restore(struct tide_metadata_store *store,
         metadata.unit = tide_get_bytes(&r);
         err = tide_get_ok(&r);
         if (err == TIDE_OK)
-            err = tide_metadata_store_set(store, &metadata);
+            err = tide_metadata_table_set(store, &metadata);
         if (err == TIDE_ERR_LIMIT || err == TIDE_ERR_TOO_LARGE)
             err = TIDE_ERR_CORRUPT; /* The limits applied when it was written, too. */
         if (err != TIDE_OK)

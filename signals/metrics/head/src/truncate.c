@@ -186,7 +186,7 @@ static void cut_starts(struct tide_head *head, int64_t cut_ms)
     }
 }
 
-void tide_head_move_begin(struct tide_head *head, int64_t before_ms)
+void tide_head_flush_begin(struct tide_head *head, int64_t before_ms)
 {
     tide__head_lock_write(head);
     TIDE_ASSERT(!tide__head_moves(head));
@@ -198,7 +198,7 @@ void tide_head_move_begin(struct tide_head *head, int64_t before_ms)
     tide__head_unlock(head);
 }
 
-void tide_head_move_end(struct tide_head *head)
+void tide_head_flush_end(struct tide_head *head)
 {
     tide__head_lock_write(head);
     TIDE_ASSERT(tide__head_moves(head));
@@ -229,7 +229,7 @@ enum tide_err tide_head_truncate_keeping(struct tide_head *head, int64_t before_
     head->floor_ms = cut_ms;
     head->epoch++;
     if (head->min_ms < cut_ms)
-        tide_changes_note(&head->changes, head->min_ms, cut_ms - 1);
+        tide_changes_mark(&head->changes, head->min_ms, cut_ms - 1);
     err = tide__late_truncate(head, cut_ms);
     if (err == TIDE_OK)
         err = tide__histograms_truncate(head, cut_ms);

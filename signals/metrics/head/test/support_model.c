@@ -215,7 +215,7 @@ static double make_count(struct model *m, struct model_series *s)
 /* One of a few layouts, as they come from a client whose buckets grow; its encoded bytes. */
 static struct tide_buf make_histogram(struct model *m, struct model_series *s)
 {
-    static const struct tide_span spans[] = {{-3, 2}, {4, 3}, {1, 1}, {0, 0}};
+    static const struct tide_bucket_span spans[] = {{-3, 2}, {4, 3}, {1, 1}, {0, 0}};
     static const double bounds[] = {0.25, 1, 10, 100};
     double counts[12];
     struct tide_histogram h = {.reset = (enum tide_counter_reset)below(m, 4)};
@@ -349,7 +349,7 @@ static void expect(struct tide_head_rejects *expected, size_t index, enum tide_e
 /* Appends to both, floats first, and empties the batch. */
 static void send_batch(struct model *m, struct batch *b)
 {
-    const struct tide_head_span span = {m->oldest_ms, newest_ms(m)};
+    const struct tide_head_time_range span = {m->oldest_ms, newest_ms(m)};
     struct tide_head_rejects rejects = {0}, expected = {0};
 
     for (size_t i = 0; i < b->count; i++)
@@ -482,7 +482,7 @@ void model_hibernate(struct tide_head *head)
 {
     const struct tide_index *index = atomic_load(&head->index);
 
-    if (index != NULL && tide_index_is_packed(index))
+    if (index != NULL && tide_index_is_compact(index))
         assert_int_equal(tide__index_hibernate(head), TIDE_OK);
 }
 

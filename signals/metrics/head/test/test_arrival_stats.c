@@ -36,13 +36,13 @@ static void append(struct tide_head *head, const char *metric, int64_t ts_ms)
 
 /* Asks for what came late after the place, which is moved on. The answer is in arena. */
 static struct tide_arrivals ask(struct tide_head *head, int64_t until_ms,
-                                struct tide_arrivals_place *place, struct tide_arena *arena)
+                                struct tide_arrivals_cursor *place, struct tide_arena *arena)
 {
     const struct tide_slice places = {(const uint8_t *)place, sizeof(*place)};
     struct tide_arrivals out;
 
     assert_int_equal(tide_head_arrivals(head, until_ms, places, arena, &out), TIDE_OK);
-    *place = (struct tide_arrivals_place){out.memory, out.place};
+    *place = (struct tide_arrivals_cursor){out.memory, out.place};
     return out;
 }
 
@@ -59,7 +59,7 @@ static void test_arrival_stats__late_samples_are_told_to_everybody_who_asks(void
 {
     struct tide_head *head = new_head();
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_arrivals_place one = {0, 0}, other = {0, 0};
+    struct tide_arrivals_cursor one = {0, 0}, other = {0, 0};
     struct tide_arrivals a;
 
     (void)state;
@@ -72,7 +72,7 @@ static void test_arrival_stats__late_samples_are_told_to_everybody_who_asks(void
     append(head, "y", 1001); /* In time. */
     a = ask(head, 2000, &one, arena);
     assert_int_equal(a.late_count, 2);
-    assert_true(a.late[0].from_senders);
+    assert_true(a.late[0].from_clients);
     assert_late(&a, 0, "x", 400, 1000);
     assert_late(&a, 1, "y", 700, 700);
     append(head, "y", 1500);
@@ -82,14 +82,14 @@ static void test_arrival_stats__late_samples_are_told_to_everybody_who_asks(void
     a = ask(head, 2000, &other, arena);
     assert_int_equal(a.late_count, 3);
     assert_int_equal(ask(head, 2000, &one, arena).late_count, 0);
-    tide_head_origin(head, TIDE_HEAD_RESULTS);
+    tide_head_origin(head, TIDE_HEAD_RULE_RESULTS);
     append(head, "result", 1);
     assert_int_equal(ask(head, 2000, &one, arena).late_count, 0);
-    tide_head_origin(head, TIDE_HEAD_LATE_RESULTS);
+    tide_head_origin(head, TIDE_HEAD_LATE_RULE_RESULTS);
     append(head, "result", 2);
     a = ask(head, 2000, &one, arena);
     assert_late(&a, 0, "result", 2, 2);
-    assert_false(a.late[0].from_senders);
+    assert_false(a.late[0].from_clients);
     tide_arena_free(arena);
     tide_head_free(head);
 }
@@ -100,10 +100,10 @@ static void test_arrival_stats__samples_before_the_first_question_may_be_late(vo
     static const int64_t times_ms[] = {900, 300, 5000};
     struct tide_head *head = new_head();
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_arrivals_place places[2] = {{0, 0}, {0, 0}};
+    struct tide_arrivals_cursor places[2] = {{0, 0}, {0, 0}};
 
     (void)state;
-    tide_head_received(head, times_ms, 3);
+    tide_head_observe_received(head, times_ms, 3);
     for (size_t i = 0; i < 2; i++) { /* Two rulers. */
         const struct tide_arrivals a = ask(head, 1000, &places[i], arena);
 
@@ -112,7 +112,7 @@ static void test_arrival_stats__samples_before_the_first_question_may_be_late(vo
         assert_int_equal(a.late[0].min_ms, 300);
         assert_int_equal(a.late[0].max_ms, 1000);
     }
-    tide_head_received(head, times_ms + 2, 1); /* In time. */
+    tide_head_observe_received(head, times_ms + 2, 1); /* In time. */
     assert_int_equal(ask(head, 6000, &places[0], arena).late_count, 0);
     tide_arena_free(arena);
     tide_head_free(head);
@@ -136,7 +136,7 @@ static void test_arrival_stats__none_of_many_metrics_is_lost(void **state)
 {
     struct tide_head *head = new_head();
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_arrivals_place place = {0, 0}, old;
+    struct tide_arrivals_cursor place = {0, 0}, old;
     struct tide_arrivals a;
     int64_t ts_ms = 1;
 
@@ -168,7 +168,7 @@ static void test_arrival_stats__usual_delays_are_those_that_last(void **state)
 {
     struct tide_head *head = new_head();
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_arrivals_place place = {0, 0};
+    struct tide_arrivals_cursor place = {0, 0};
     int64_t now_ms = 1000000;
 
     (void)state;
@@ -176,7 +176,7 @@ static void test_arrival_stats__usual_delays_are_those_that_last(void **state)
         const int64_t times_ms[] = {now_ms + 50, now_ms - 2 * TIDE_DELAY_MS - 1,
                                     second == 70 ? now_ms - 10 * TIDE_DELAY_MS : now_ms};
 
-        tide_head_arrived(head, now_ms, times_ms, 3);
+        tide_head_observe_delays(head, now_ms, times_ms, 3);
         if (second == 5)
             assert_int_equal(ask(head, 0, &place, arena).delays, 0);
         if (second > 65)
@@ -192,12 +192,12 @@ static void test_arrival_stats__any_time_may_come(void **state)
     static const int64_t times_ms[] = {INT64_MIN, INT64_MAX, 0};
     struct tide_head *head = new_head();
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_arrivals_place place = {0, 0};
+    struct tide_arrivals_cursor place = {0, 0};
 
     (void)state;
     for (size_t i = 0; i < 3; i++)
         for (int again = 0; again < 3; again++)
-            tide_head_arrived(head, times_ms[i] / 2, times_ms, 3);
+            tide_head_observe_delays(head, times_ms[i] / 2, times_ms, 3);
     (void)ask(head, INT64_MIN, &place, arena);
     (void)ask(head, INT64_MAX, &place, arena);
     (void)ask(head, INT64_MIN, &place, arena);

@@ -241,7 +241,7 @@ static void test_chunk_file__takes_histograms_and_late_chunks(void **state)
     detach(w.head);
     model_map(w.head);
     assert_true(stats_of(w.head).bytes_mapped > 40000 * 6);
-    assert_true(stats_of(w.head).bytes_late < 20000);
+    assert_true(stats_of(w.head).bytes_out_of_order < 20000);
     assert_true(stats_of(w.head).bytes_histograms < 20000);
     assert_true(tide__is_mapped(&w.head->mapping,
                                 tide__histograms_find(&w.head->histograms, 1)->chunks[2]));

@@ -47,7 +47,7 @@ static void append(struct tide_head *head, uint32_t ref, int64_t ts_ms, double v
 static enum tide_err append_why(struct tide_head *head, uint32_t ref, int64_t ts_ms, double v,
                                 int64_t oldest_ms)
 {
-    const struct tide_head_span span = {oldest_ms, INT64_MAX};
+    const struct tide_head_time_range span = {oldest_ms, INT64_MAX};
     struct tide_head_rejects rejects = {0};
     uint64_t bits = tide_value_bits(v);
     enum tide_err why = TIDE_OK;
@@ -273,7 +273,7 @@ static void test_append__backfills_in_little_time_and_memory(void **state)
     tide_head_stats(head, &stats);
     assert_int_equal(stats.samples, 100001);
     assert_true(stats.chunks < 100000 / 60);
-    assert_true(stats.bytes_late < (uint64_t)100000 * 5);
+    assert_true(stats.bytes_out_of_order < (uint64_t)100000 * 5);
     tide_head_free(head);
 }
 
@@ -320,7 +320,7 @@ static void test_append__keeps_few_late_samples_in_little_memory(void **state)
         append(head, i, START_MS, 2);
         tide_head_stats(head, &stats);
         /* 320 bytes for each sample, and 2 for each series, in arrays that double. */
-        assert_in_range(stats.bytes_late, 1, 128 + (i / 32 + 1) * 320 + i * 4);
+        assert_in_range(stats.bytes_out_of_order, 1, 128 + (i / 32 + 1) * 320 + i * 4);
     }
     tide_head_free(head);
 }
@@ -352,7 +352,7 @@ static void test_truncate__frees_late_samples_and_labels_of_an_import(void **sta
     assert_int_equal(tide_head_truncate(head, START_MS + 7200000), TIDE_OK);
     tide_head_stats(head, &stats);
     assert_int_equal(stats.series, 0);
-    assert_int_equal(stats.bytes_late, 0);
+    assert_int_equal(stats.bytes_out_of_order, 0);
     assert_in_range(stats.bytes_labels, 0, 1024);
     /* A reader that selected the series earlier can still read their labels. */
     assert_true(tide_slice_eq(set->ops->label(set, 0, TIDE_SLICE(TIDE_LABEL_METRIC)), name));
@@ -533,7 +533,7 @@ static uint64_t memory_of(struct tide_head *head)
 
     tide_head_stats(head, &stats);
     return stats.bytes_records + stats.bytes_open + stats.bytes_sealed + stats.bytes_columns +
-           stats.bytes_late + stats.bytes_labels + stats.bytes_postings;
+           stats.bytes_out_of_order + stats.bytes_labels + stats.bytes_postings;
 }
 
 /* A node may have the heads of thousands of tenants in each of its shards. */
@@ -647,10 +647,10 @@ static bool count_text(void *context, struct tide_slice text)
 static enum tide_err count_list(struct tide_head *head, const struct tide_select *select,
                                 struct tide_slice name, size_t *count)
 {
-    struct tide_listing listing = {.sink = count_text, .sink_context = count};
+    struct tide_label_collector listing = {.sink = count_text, .sink_context = count};
     enum tide_err err = tide_head_list(head, select, name, NULL, &listing);
 
-    tide_listing_deinit(&listing);
+    tide_label_collector_deinit(&listing);
     return err;
 }
 
@@ -667,7 +667,7 @@ static void test_move__is_one_change_to_readers(void **state)
     append(head, add_series(head, 0, 0), START_MS, 1);
     before = select_all(head, NULL);
     assert_int_equal(before->ops->read(before, 0, 1, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
-    tide_head_move_begin(head, INT64_MAX);
+    tide_head_flush_begin(head, INT64_MAX);
     assert_int_equal(tide_head_truncate(head, INT64_MAX), TIDE_OK);
     assert_int_equal(tide_head_select(head, &all, NULL, &set), TIDE_ERR_UNAVAILABLE);
     assert_int_equal(count_list(head, &all, (struct tide_slice){NULL, 0}, &names),
@@ -675,7 +675,7 @@ static void test_move__is_one_change_to_readers(void **state)
     assert_int_equal(count_list(head, &all, TIDE_SLICE("job"), &names), TIDE_ERR_UNAVAILABLE);
     assert_int_equal(names, 0);
     append(head, add_series(head, 0, 0), START_MS + 1, 1);
-    tide_head_move_end(head);
+    tide_head_flush_end(head);
     assert_int_equal(before->ops->read(before, 0, 1, INT64_MIN, INT64_MAX, &batch),
                      TIDE_ERR_UNAVAILABLE);
     before->ops->free(before);
@@ -703,13 +703,13 @@ static void test_move__leaves_younger_reads_alone(void **state)
     append(head, add_series(head, 0, 0), cut_ms, 2);
     before = select_all(head, NULL);
     for (int move = 0; move < 2; move++) {
-        tide_head_move_begin(head, cut_ms);
+        tide_head_flush_begin(head, cut_ms);
         assert_int_equal(tide_head_truncate(head, cut_ms), TIDE_OK);
         assert_int_equal(tide_head_select(head, &old, NULL, &none), TIDE_ERR_UNAVAILABLE);
         assert_int_equal(tide_head_select(head, &young, NULL, &between), TIDE_OK);
         assert_int_equal(before->ops->read(before, 0, 1, cut_ms, INT64_MAX, &batch), TIDE_OK);
         assert_int_equal(batch.series[0].count, 1);
-        tide_head_move_end(head);
+        tide_head_flush_end(head);
         assert_int_equal(between->ops->read(between, 0, 1, cut_ms, INT64_MAX, &batch), TIDE_OK);
         assert_int_equal(batch.series[0].count, 1);
         between->ops->free(between);
@@ -718,9 +718,9 @@ static void test_move__leaves_younger_reads_alone(void **state)
                      TIDE_ERR_UNAVAILABLE);
     assert_int_equal(before->ops->read(before, 0, 1, cut_ms, INT64_MAX, &batch), TIDE_OK);
     /* Until everything goes. */
-    tide_head_move_begin(head, INT64_MAX);
+    tide_head_flush_begin(head, INT64_MAX);
     assert_int_equal(tide_head_select(head, &young, NULL, &none), TIDE_ERR_UNAVAILABLE);
-    tide_head_move_end(head);
+    tide_head_flush_end(head);
     assert_int_equal(before->ops->read(before, 0, 1, cut_ms, INT64_MAX, &batch),
                      TIDE_ERR_UNAVAILABLE);
     before->ops->free(before);
@@ -728,7 +728,7 @@ static void test_move__leaves_younger_reads_alone(void **state)
     tide_head_free(head);
 }
 
-static bool count_pair(void *context, const union tide_answer *answer)
+static bool count_pair(void *context, const union tide_source_response *answer)
 {
     assert_true(answer->pair.pair.name.len > 0);
     *(uint64_t *)context += answer->pair.series;
@@ -755,10 +755,10 @@ static void test_head__lists_labels(void **state)
     assert_true(tide_slice_eq(tide_labels_get(labels, TIDE_SLICE("__name__")), TIDE_SLICE("m3")));
     assert_int_equal(tide_head_labels(head, 6, arena, &labels), TIDE_ERR_NOT_FOUND);
     assert_int_equal(tide_head_count_pairs(head, TIDE_SLICE("__name__"),
-                                           (struct tide_answer_sink){&sums[0], count_pair}),
+                                           (struct tide_response_sink){&sums[0], count_pair}),
                      TIDE_OK);
     assert_int_equal(tide_head_count_pairs(head, (struct tide_slice){NULL, 0},
-                                           (struct tide_answer_sink){&sums[1], count_pair}),
+                                           (struct tide_response_sink){&sums[1], count_pair}),
                      TIDE_OK);
     assert_int_equal(sums[0], 6);
     assert_int_equal(sums[1], 18);

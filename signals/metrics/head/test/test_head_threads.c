@@ -106,7 +106,7 @@ static void *write_frozen(void *context)
 
 static void write_scrape(struct shared *shared, int64_t ts_ms)
 {
-    static const struct tide_span span = {0, 2};
+    static const struct tide_bucket_span span = {0, 2};
     static const double counts[] = {1, 2};
     struct tide_head_rejects rejects = {0};
     struct tide_buf encoded[SERIES] = {{0}};

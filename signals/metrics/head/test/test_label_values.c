@@ -63,7 +63,7 @@ static bool count_text(void *context, struct tide_slice text)
     return true;
 }
 
-static bool count_pair(void *context, const union tide_answer *answer)
+static bool count_pair(void *context, const union tide_source_response *answer)
 {
     assert_true(answer->pair.series > 0);
     count_unlocked(context);
@@ -75,13 +75,13 @@ static size_t count_values(struct tide_head *head, const struct tide_select *sel
                            struct tide_slice name, const char *known)
 {
     struct counting counting = {.head = head};
-    struct tide_listing listing = {.sink = count_text, .sink_context = &counting};
+    struct tide_label_collector listing = {.sink = count_text, .sink_context = &counting};
 
     if (known != NULL)
-        assert_true(tide_listing_give(&listing, tide_slice_str(known)));
+        assert_true(tide_label_collector_emit(&listing, tide_slice_str(known)));
     counting.count = 0;
     assert_int_equal(tide_head_list(head, select, name, NULL, &listing), TIDE_OK);
-    tide_listing_deinit(&listing);
+    tide_label_collector_deinit(&listing);
     return counting.count;
 }
 
@@ -134,7 +134,7 @@ static void test_label_values__are_those_of_series_with_samples_in_the_range(voi
             check(head, ranges[i][0], ranges[i][1], one_group != 0);
     pairs.head = head;
     assert_int_equal(tide_head_count_pairs(head, (struct tide_slice){NULL, 0},
-                                           (struct tide_answer_sink){&pairs, count_pair}),
+                                           (struct tide_response_sink){&pairs, count_pair}),
                      TIDE_OK);
     assert_int_equal(pairs.count, SERIES + GROUPS);
     tide_head_free(head);

@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 struct fixture {
-    struct tide_metadata_store *store;
+    struct tide_metadata_table *store;
     struct tide_arena *arena;
 };
 
@@ -23,26 +23,26 @@ static int setup(void **state)
 
     f->arena = tide_arena_new(0);
     *state = f;
-    return tide_metadata_store_new(&f->store) == TIDE_OK ? 0 : -1;
+    return tide_metadata_table_new(&f->store) == TIDE_OK ? 0 : -1;
 }
 
 static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    tide_metadata_store_free(f->store);
+    tide_metadata_table_free(f->store);
     tide_arena_free(f->arena);
     tide_mem_free(f);
     return 0;
 }
 
-static enum tide_err set(struct tide_metadata_store *store, const char *metric,
+static enum tide_err set(struct tide_metadata_table *store, const char *metric,
                          enum tide_metric_kind kind, const char *help, const char *unit)
 {
     struct tide_metadata m = {tide_slice_str(metric), kind, tide_slice_str(help),
                               tide_slice_str(unit)};
 
-    return tide_metadata_store_set(store, &m);
+    return tide_metadata_table_set(store, &m);
 }
 
 struct collected {
@@ -52,7 +52,7 @@ struct collected {
     size_t stop_at; /* 0: never. */
 };
 
-static bool collect(void *context, const union tide_answer *answer)
+static bool collect(void *context, const union tide_source_response *answer)
 {
     const struct tide_metadata *m = &answer->metadata;
     struct collected *c = context;
@@ -67,8 +67,8 @@ static const char *record_of(struct fixture *f, const char *metric)
 {
     struct collected c = {.arena = f->arena, .text = ""};
 
-    assert_int_equal(tide_metadata_store_each(f->store, tide_slice_str(metric),
-                                              (struct tide_answer_sink){&c, collect}),
+    assert_int_equal(tide_metadata_table_each(f->store, tide_slice_str(metric),
+                                              (struct tide_response_sink){&c, collect}),
                      TIDE_OK);
     return c.text;
 }
@@ -97,17 +97,17 @@ static void test_metadata__hands_out_each_metric_once(void **state)
             assert_int_equal(set(f->store, tide_arena_printf(f->arena, "m%u", i), TIDE_KIND_GAUGE,
                                  round == 0 ? "a" : "b", ""),
                              TIDE_OK);
-    assert_int_equal(tide_metadata_store_each(f->store, (struct tide_slice){NULL, 0},
-                                              (struct tide_answer_sink){&all, collect}),
+    assert_int_equal(tide_metadata_table_each(f->store, (struct tide_slice){NULL, 0},
+                                              (struct tide_response_sink){&all, collect}),
                      TIDE_OK);
     assert_int_equal(all.count, 300);
-    assert_int_equal(tide_metadata_store_each(f->store, (struct tide_slice){NULL, 0},
-                                              (struct tide_answer_sink){&some, collect}),
+    assert_int_equal(tide_metadata_table_each(f->store, (struct tide_slice){NULL, 0},
+                                              (struct tide_response_sink){&some, collect}),
                      TIDE_OK);
     assert_int_equal(some.count, 7);
 }
 
-static bool set_another(void *context, const union tide_answer *answer)
+static bool set_another(void *context, const union tide_source_response *answer)
 {
     struct fixture *f = context;
 
@@ -123,8 +123,8 @@ static void test_metadata__can_be_set_while_it_is_handed_out(void **state)
     struct fixture *f = *state;
 
     assert_int_equal(set(f->store, "up", TIDE_KIND_GAUGE, "first", ""), TIDE_OK);
-    assert_int_equal(tide_metadata_store_each(f->store, (struct tide_slice){NULL, 0},
-                                              (struct tide_answer_sink){f, set_another}),
+    assert_int_equal(tide_metadata_table_each(f->store, (struct tide_slice){NULL, 0},
+                                              (struct tide_response_sink){f, set_another}),
                      TIDE_OK);
     assert_string_equal(record_of(f, "up"), "up 2 later ;");
 }
@@ -168,20 +168,20 @@ static void test_metadata__cuts_help_between_two_characters(void **state)
     assert_int_equal(set(f->store, "up", TIDE_KIND_GAUGE, help, ""), TIDE_OK);
 }
 
-static void write_to(struct tide_metadata_store *store, struct tide_buf *out)
+static void write_to(struct tide_metadata_table *store, struct tide_buf *out)
 {
-    tide_metadata_store_write(store, out);
+    tide_metadata_table_write(store, out);
     assert_int_equal(tide_buf_ok(out), TIDE_OK);
 }
 
 static void test_metadata__writes_the_same_bytes_for_the_same_content(void **state)
 {
     struct fixture *f = *state;
-    struct tide_metadata_store *other, *restored;
+    struct tide_metadata_table *other, *restored;
     struct tide_buf a = {0}, b = {0}, c = {0};
 
-    assert_int_equal(tide_metadata_store_new(&other), TIDE_OK);
-    assert_int_equal(tide_metadata_store_new(&restored), TIDE_OK);
+    assert_int_equal(tide_metadata_table_new(&other), TIDE_OK);
+    assert_int_equal(tide_metadata_table_new(&restored), TIDE_OK);
     for (unsigned i = 0; i < 100; i++) {
         assert_int_equal(set(f->store, tide_arena_printf(f->arena, "m%u", i),
                              (enum tide_metric_kind)(i % TIDE_KIND_COUNT), "help", "unit"),
@@ -193,11 +193,11 @@ static void test_metadata__writes_the_same_bytes_for_the_same_content(void **sta
     write_to(f->store, &a);
     write_to(other, &b);
     assert_true(tide_slice_eq(tide_buf_view(&a), tide_buf_view(&b)));
-    assert_int_equal(tide_metadata_store_restore(restored, tide_buf_view(&a)), TIDE_OK);
+    assert_int_equal(tide_metadata_table_restore(restored, tide_buf_view(&a)), TIDE_OK);
     write_to(restored, &c);
     assert_true(tide_slice_eq(tide_buf_view(&a), tide_buf_view(&c)));
-    tide_metadata_store_free(other);
-    tide_metadata_store_free(restored);
+    tide_metadata_table_free(other);
+    tide_metadata_table_free(restored);
     tide_buf_deinit(&a);
     tide_buf_deinit(&b);
     tide_buf_deinit(&c);
@@ -212,9 +212,9 @@ static void test_metadata__needs_no_store_when_there_is_none(void **state)
     write_to(NULL, &b);
     assert_true(tide_slice_eq(tide_buf_view(&a), tide_buf_view(&b)));
     assert_int_equal(
-        tide_metadata_store_each(NULL, TIDE_SLICE("up"), (struct tide_answer_sink){NULL, NULL}),
+        tide_metadata_table_each(NULL, TIDE_SLICE("up"), (struct tide_response_sink){NULL, NULL}),
         TIDE_OK);
-    assert_int_equal(tide_metadata_store_count(NULL), 0);
+    assert_int_equal(tide_metadata_table_count(NULL), 0);
     tide_buf_deinit(&a);
     tide_buf_deinit(&b);
 }
@@ -229,17 +229,17 @@ static void test_metadata__refuses_a_checkpoint_that_is_not_whole(void **state)
     assert_int_equal(set(f->store, "zz", TIDE_KIND_COUNTER, "", "s"), TIDE_OK);
     write_to(f->store, &buf);
     for (cut = tide_buf_view(&buf), cut.len--; cut.len > 0; cut.len--) {
-        struct tide_metadata_store *store;
+        struct tide_metadata_table *store;
 
-        assert_int_equal(tide_metadata_store_new(&store), TIDE_OK);
-        assert_int_equal(tide_metadata_store_restore(store, cut), TIDE_ERR_CORRUPT);
-        tide_metadata_store_free(store);
+        assert_int_equal(tide_metadata_table_new(&store), TIDE_OK);
+        assert_int_equal(tide_metadata_table_restore(store, cut), TIDE_ERR_CORRUPT);
+        tide_metadata_table_free(store);
     }
     buf.ptr[4] = TIDE_KIND_COUNT; /* Count, length, "up", kind. */
-    assert_int_equal(tide_metadata_store_restore(f->store, tide_buf_view(&buf)), TIDE_ERR_CORRUPT);
+    assert_int_equal(tide_metadata_table_restore(f->store, tide_buf_view(&buf)), TIDE_ERR_CORRUPT);
     buf.ptr[4] = TIDE_KIND_GAUGE;
     tide_buf_byte(&buf, 0);
-    assert_int_equal(tide_metadata_store_restore(f->store, tide_buf_view(&buf)), TIDE_ERR_CORRUPT);
+    assert_int_equal(tide_metadata_table_restore(f->store, tide_buf_view(&buf)), TIDE_ERR_CORRUPT);
     tide_buf_deinit(&buf);
 }
 
@@ -249,26 +249,26 @@ static void test_metadata__survives_each_failed_allocation(void **state)
 
     (void)state;
     for (int nth = 1;; nth++) {
-        struct tide_metadata_store *store = NULL;
+        struct tide_metadata_table *store = NULL;
         struct tide_buf buf = {0};
         unsigned failures = 0;
         bool fired;
 
         tide_test_mem_fail_nth(nth);
-        if (tide_metadata_store_new(&store) == TIDE_OK) {
+        if (tide_metadata_table_new(&store) == TIDE_OK) {
             for (unsigned i = 0; i < 40; i++) {
                 char name[16];
 
                 (void)snprintf(name, sizeof(name), "m%u", i);
                 failures += set(store, name, TIDE_KIND_GAUGE, "h", "u") != TIDE_OK;
             }
-            tide_metadata_store_write(store, &buf);
+            tide_metadata_table_write(store, &buf);
             assert_true(failures < 2);
             if (!buf.failed)
                 assert_int_equal(buf.ptr[0], 40 - failures);
         }
         fired = tide_test_mem_fired();
-        tide_metadata_store_free(store);
+        tide_metadata_table_free(store);
         tide_buf_deinit(&buf);
         assert_int_equal(tide_test_mem_live(), live);
         if (!fired)

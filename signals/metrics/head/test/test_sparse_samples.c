@@ -122,7 +122,8 @@ static void check_order(enum order order)
     check_same(head, copy);
     tide_head_stats(head, &stats);
     assert_int_equal(stats.samples, SAMPLES + 1);
-    assert_true(stats.bytes_open + stats.bytes_sealed + stats.bytes_columns + stats.bytes_late <
+    assert_true(stats.bytes_open + stats.bytes_sealed + stats.bytes_columns +
+                    stats.bytes_out_of_order <
                 SAMPLES * 40 + 100000);
     for (uint32_t k = 0; k < SAMPLES; k += 97) {
         assert_int_equal(append(head, ref, time_of(k), tide_value_bits(k)), TIDE_OK);

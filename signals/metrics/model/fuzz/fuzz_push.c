@@ -21,11 +21,11 @@ static int64_t start_of(const int64_t *starts_ms, uint32_t i)
 }
 
 /* Adds the samples, histograms and exemplars from one sender to the next. */
-static void encode_part(const struct tide_push *p, const struct tide_push_sender *from,
-                        const struct tide_push_sender *to, struct tide_arena *arena,
+static void encode_part(const struct tide_push *p, const struct tide_push_ha_replica *from,
+                        const struct tide_push_ha_replica *to, struct tide_arena *arena,
                         struct tide_push_builder *b)
 {
-    tide_push_sender(b, from->cluster, from->replica);
+    tide_push_ha_replica(b, from->cluster, from->replica);
     for (uint32_t i = from->first_sample; i < to->first_sample; i++) {
         tide_push_add_sample(b, p->refs[i], p->times_ms[i], p->bits[i]);
         if (start_of(p->starts_ms, i) != 0)
@@ -44,19 +44,19 @@ static void encode_part(const struct tide_push *p, const struct tide_push_sender
 
 static void encode(const struct tide_push *p, struct tide_arena *arena, struct tide_buf *out)
 {
-    const struct tide_push_sender end = {.first_sample = p->sample_count,
-                                         .first_histogram = p->histogram_count,
-                                         .first_exemplar = p->exemplar_count};
-    struct tide_push_sender from = {.first_sample = 0};
+    const struct tide_push_ha_replica end = {.first_sample = p->sample_count,
+                                             .first_histogram = p->histogram_count,
+                                             .first_exemplar = p->exemplar_count};
+    struct tide_push_ha_replica from = {.first_sample = 0};
     struct tide_push_builder b = {0};
 
-    b.increments = p->increments;
-    b.span = p->span;
+    b.deltas = p->deltas;
+    b.rule_range = p->rule_range;
     for (uint32_t i = 0; i < p->series_count; i++)
         tide_push_add_series(&b, p->series[i].identity, p->series[i].labels);
-    for (uint32_t i = 0; i < p->sender_count; i++) {
-        encode_part(p, &from, &p->senders[i], arena, &b);
-        from = p->senders[i];
+    for (uint32_t i = 0; i < p->ha_replica_count; i++) {
+        encode_part(p, &from, &p->ha_replicas[i], arena, &b);
+        from = p->ha_replicas[i];
     }
     encode_part(p, &from, &end, arena, &b);
     for (uint32_t i = 0; i < p->metadata_count; i++)
@@ -68,9 +68,9 @@ static void encode(const struct tide_push *p, struct tide_arena *arena, struct t
 /* Returns the replica that sent sample i. next moves along the senders. */
 static struct tide_slice replica_of(const struct tide_push *p, uint32_t i, uint32_t *next)
 {
-    while (*next < p->sender_count && p->senders[*next].first_sample <= i)
+    while (*next < p->ha_replica_count && p->ha_replicas[*next].first_sample <= i)
         (*next)++;
-    return *next == 0 ? (struct tide_slice){NULL, 0} : p->senders[*next - 1].replica;
+    return *next == 0 ? (struct tide_slice){NULL, 0} : p->ha_replicas[*next - 1].replica;
 }
 
 static void check_same(const struct tide_push *a, const struct tide_push *b,
@@ -78,11 +78,12 @@ static void check_same(const struct tide_push *a, const struct tide_push *b,
 {
     TIDE_ASSERT(tide_slice_eq(a->tenant, b->tenant));
     TIDE_ASSERT(a->now_ms == b->now_ms);
-    TIDE_ASSERT((a->span == NULL) == (b->span == NULL));
-    TIDE_ASSERT(a->span == NULL ||
-                (a->span->labels.count == b->span->labels.count &&
-                 a->span->min_ms == b->span->min_ms && a->span->max_ms == b->span->max_ms &&
-                 a->span->step_ms == b->span->step_ms));
+    TIDE_ASSERT((a->rule_range == NULL) == (b->rule_range == NULL));
+    TIDE_ASSERT(a->rule_range == NULL ||
+                (a->rule_range->labels.count == b->rule_range->labels.count &&
+                 a->rule_range->min_ms == b->rule_range->min_ms &&
+                 a->rule_range->max_ms == b->rule_range->max_ms &&
+                 a->rule_range->step_ms == b->rule_range->step_ms));
     TIDE_ASSERT(a->series_count == b->series_count);
     for (uint32_t i = 0; i < a->series_count; i++) {
         TIDE_ASSERT(tide_hash128_eq(a->series[i].identity, b->series[i].identity));

@@ -9,7 +9,7 @@ static void parts_free(struct tide_series_set **parts, size_t part_count)
     tide_mem_free(parts);
 }
 
-enum tide_err tide_joined_init(struct tide_joined *joined, struct tide_series_set **parts,
+enum tide_err tide_concat_init(struct tide_concat *joined, struct tide_series_set **parts,
                                size_t part_count)
 {
     size_t *starts = tide_mem_array(part_count + 1, sizeof(*starts));
@@ -27,14 +27,14 @@ enum tide_err tide_joined_init(struct tide_joined *joined, struct tide_series_se
     return TIDE_OK;
 }
 
-void tide_joined_deinit(struct tide_joined *joined)
+void tide_concat_deinit(struct tide_concat *joined)
 {
     parts_free(joined->parts, joined->part_count);
     tide_mem_free(joined->starts);
 }
 
 /* The search is linear, because there are only a few parts. */
-size_t tide_joined_part(const struct tide_joined *joined, size_t *i)
+size_t tide_concat_locate(const struct tide_concat *joined, size_t *i)
 {
     size_t part = 0;
 
@@ -46,12 +46,12 @@ size_t tide_joined_part(const struct tide_joined *joined, size_t *i)
 
 static struct tide_series_set *part_of(struct tide_series_set *set, size_t *i)
 {
-    const struct tide_joined *joined = (const struct tide_joined *)set;
+    const struct tide_concat *joined = (const struct tide_concat *)set;
 
-    return joined->parts[tide_joined_part(joined, i)];
+    return joined->parts[tide_concat_locate(joined, i)];
 }
 
-enum tide_err tide_joined_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
+enum tide_err tide_concat_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
                                  struct tide_labels *out)
 {
     struct tide_series_set *part = part_of(set, &i);
@@ -59,14 +59,14 @@ enum tide_err tide_joined_labels(struct tide_series_set *set, size_t i, struct t
     return part->ops->labels(part, i, arena, out);
 }
 
-struct tide_slice tide_joined_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+struct tide_slice tide_concat_label(struct tide_series_set *set, size_t i, struct tide_slice name)
 {
     struct tide_series_set *part = part_of(set, &i);
 
     return part->ops->label(part, i, name);
 }
 
-enum tide_err tide_joined_label_values(struct tide_series_set *set, size_t first, size_t count,
+enum tide_err tide_concat_label_values(struct tide_series_set *set, size_t first, size_t count,
                                        struct tide_slice name, struct tide_slice *out)
 {
     enum tide_err err = TIDE_OK;
@@ -109,7 +109,7 @@ static enum tide_err read_across(struct tide_series_set *set, size_t first, size
     return err;
 }
 
-enum tide_err tide_joined_read(struct tide_series_set *set, size_t first, size_t count,
+enum tide_err tide_concat_read(struct tide_series_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
     size_t at = first;
@@ -120,7 +120,7 @@ enum tide_err tide_joined_read(struct tide_series_set *set, size_t first, size_t
     return part->ops->read(part, at, count, mint_ms, maxt_ms, batch);
 }
 
-enum tide_err tide_joined_count(struct tide_series_set *set, size_t first, size_t count,
+enum tide_err tide_concat_count(struct tide_series_set *set, size_t first, size_t count,
                                 int64_t mint_ms, int64_t maxt_ms, struct tide_read_size *size,
                                 struct tide_diag *diag)
 {

@@ -43,7 +43,7 @@ struct walk {
 
 /* Takes in the next span. Returns what is wrong with it, or NULL. */
 static const char *walk_span(struct walk *w, const struct tide_histogram *h,
-                             const struct tide_span *span)
+                             const struct tide_bucket_span *span)
 {
     if (span->offset < 0 && (w->spans > 0 || is_custom(h)))
         return "a span has a negative offset";
@@ -73,7 +73,7 @@ static const char *check_bound(double before, double bound)
 
 /* ---- Check ---- */
 
-static const char *check_spans(const struct tide_histogram *h, const struct tide_span *spans,
+static const char *check_spans(const struct tide_histogram *h, const struct tide_bucket_span *spans,
                                uint32_t span_count, uint32_t bucket_count)
 {
     struct walk w = {0};
@@ -168,8 +168,8 @@ static bool same_values(const double *a, uint32_t a_count, const double *b, uint
     return a_count == b_count && (a_count == 0 || memcmp(a, b, a_count * sizeof(*a)) == 0);
 }
 
-static bool same_spans(const struct tide_span *a, uint32_t a_count, const struct tide_span *b,
-                       uint32_t b_count)
+static bool same_spans(const struct tide_bucket_span *a, uint32_t a_count,
+                       const struct tide_bucket_span *b, uint32_t b_count)
 {
     if (a_count != b_count)
         return false;
@@ -236,7 +236,7 @@ enum tide_err tide_histogram_copy(struct tide_arena *arena, const struct tide_hi
 
 /* ---- Encode ---- */
 
-static void put_spans(const struct tide_span *spans, uint32_t count, struct tide_buf *out)
+static void put_spans(const struct tide_bucket_span *spans, uint32_t count, struct tide_buf *out)
 {
     tide_buf_uvarint(out, count);
     for (uint32_t i = 0; i < count; i++) {
@@ -355,11 +355,12 @@ static enum tide_err read_bounds(struct tide_reader *r, struct tide_arena *arena
 }
 
 static enum tide_err read_spans(struct tide_reader *r, struct tide_arena *arena,
-                                const struct tide_histogram *h, const struct tide_span **spans,
-                                uint32_t *span_count, uint32_t *bucket_count)
+                                const struct tide_histogram *h,
+                                const struct tide_bucket_span **spans, uint32_t *span_count,
+                                uint32_t *bucket_count)
 {
     const size_t count = tide_get_count(r, 2);
-    struct tide_span *items;
+    struct tide_bucket_span *items;
     void *memory;
     struct walk w = {0};
     enum tide_err err;
@@ -373,11 +374,11 @@ static enum tide_err read_spans(struct tide_reader *r, struct tide_arena *arena,
     for (size_t i = 0; i < count; i++) {
         const int64_t offset = tide_get_varint(r);
         const uint64_t length = tide_get_uvarint_max(r, UINT32_MAX);
-        struct tide_span span;
+        struct tide_bucket_span span;
 
         if (r->failed || offset < INT32_MIN || offset > INT32_MAX)
             return TIDE_ERR_CORRUPT;
-        span = (struct tide_span){(int32_t)offset, (uint32_t)length};
+        span = (struct tide_bucket_span){(int32_t)offset, (uint32_t)length};
         if (walk_span(&w, h, &span) != NULL)
             return TIDE_ERR_CORRUPT;
         if (items != NULL)

@@ -12,7 +12,7 @@ void tide_buckets_add(struct tide_buckets *buckets, int64_t index, double count)
     if (buckets->count > 0 && index == buckets->last + 1)
         buckets->spans[buckets->span_count - 1].length++;
     else
-        buckets->spans[buckets->span_count++] = (struct tide_span){
+        buckets->spans[buckets->span_count++] = (struct tide_bucket_span){
             (int32_t)(buckets->count > 0 ? index - buckets->last - 1 : index), 1};
     buckets->counts[buckets->count++] = count;
     buckets->last = index;
@@ -20,7 +20,7 @@ void tide_buckets_add(struct tide_buckets *buckets, int64_t index, double count)
 
 /* Walks through the buckets of one sign. */
 struct walk {
-    const struct tide_span *spans;
+    const struct tide_bucket_span *spans;
     const double *counts;
     uint32_t left;    /* Buckets that follow. */
     uint32_t in_span; /* The same in this span. */
@@ -28,8 +28,8 @@ struct walk {
     unsigned shift;   /* 2^shift buckets become one. */
 };
 
-static struct walk walk_of(const struct tide_span *spans, const double *counts, uint32_t count,
-                           unsigned shift)
+static struct walk walk_of(const struct tide_bucket_span *spans, const double *counts,
+                           uint32_t count, unsigned shift)
 {
     return (struct walk){.spans = spans, .counts = counts, .left = count, .shift = shift};
 }

@@ -73,16 +73,16 @@ static bool read_field(struct tide_histogram *h, struct tide_slice name, struct 
 
 /* Returns false if there is no memory, or the offset is too large. */
 static bool add_span(int64_t offset, uint32_t length, struct tide_arena *arena,
-                     const struct tide_span **out, uint32_t *out_count)
+                     const struct tide_bucket_span **out, uint32_t *out_count)
 {
-    struct tide_span *span;
+    struct tide_bucket_span *span;
 
     if (length == 0)
         return true;
     span = tide_arena_new_array(arena, 1, sizeof(*span));
     if (span == NULL || offset < INT32_MIN || offset > INT32_MAX)
         return false;
-    *span = (struct tide_span){(int32_t)offset, length};
+    *span = (struct tide_bucket_span){(int32_t)offset, length};
     *out = span;
     *out_count = 1;
     return true;

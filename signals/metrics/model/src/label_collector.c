@@ -6,7 +6,7 @@
 
 enum state { NEW, NOTED, GIVEN };
 
-void tide_listing_deinit(struct tide_listing *listing)
+void tide_label_collector_deinit(struct tide_label_collector *listing)
 {
     tide_symbols_deinit(&listing->seen);
     tide_buf_deinit(&listing->states);
@@ -16,7 +16,7 @@ void tide_listing_deinit(struct tide_listing *listing)
 }
 
 /* Charges what the tables have grown by. */
-static enum tide_err charge(struct tide_listing *listing)
+static enum tide_err charge(struct tide_label_collector *listing)
 {
     const struct tide_symbols *seen = &listing->seen;
     const uint64_t held = seen->text.capacity + seen->capacity * sizeof(*seen->items) +
@@ -32,7 +32,7 @@ static enum tide_err charge(struct tide_listing *listing)
 }
 
 /* Returns the state of a text, or NULL after a failure. */
-static uint8_t *state_of(struct tide_listing *listing, struct tide_slice text)
+static uint8_t *state_of(struct tide_label_collector *listing, struct tide_slice text)
 {
     uint32_t number = listing->guess;
 
@@ -51,9 +51,9 @@ static uint8_t *state_of(struct tide_listing *listing, struct tide_slice text)
     return listing->err == TIDE_OK ? &listing->states.ptr[number] : NULL;
 }
 
-bool tide_listing_give(void *context, struct tide_slice text)
+bool tide_label_collector_emit(void *context, struct tide_slice text)
 {
-    struct tide_listing *listing = context;
+    struct tide_label_collector *listing = context;
     uint8_t *state = state_of(listing, text);
 
     if (state == NULL)
@@ -67,9 +67,9 @@ bool tide_listing_give(void *context, struct tide_slice text)
     return !listing->stopped;
 }
 
-bool tide_listing_note(void *context, struct tide_slice text)
+bool tide_label_collector_add_candidate(void *context, struct tide_slice text)
 {
-    struct tide_listing *listing = context;
+    struct tide_label_collector *listing = context;
     uint8_t *state = state_of(listing, text);
 
     if (state == NULL)
@@ -81,17 +81,18 @@ bool tide_listing_note(void *context, struct tide_slice text)
     return true;
 }
 
-bool tide_listing_has(void *context, struct tide_slice text)
+bool tide_label_collector_has_emitted(void *context, struct tide_slice text)
 {
-    const struct tide_listing *listing = context;
+    const struct tide_label_collector *listing = context;
     uint32_t number;
 
     return tide_symbols_find(&listing->seen, text, &number) && number < listing->states.len &&
            listing->states.ptr[number] == GIVEN;
 }
 
-enum tide_err tide_listing_narrow(const struct tide_listing *listing, struct tide_slice name,
-                                  struct tide_arena *arena, struct tide_select *select)
+enum tide_err tide_label_collector_narrow(const struct tide_label_collector *listing,
+                                          struct tide_slice name, struct tide_arena *arena,
+                                          struct tide_select *select)
 {
     struct tide_matcher *matchers =
         tide_arena_new_array(arena, select->matcher_count + 1, sizeof(*matchers));

@@ -20,7 +20,7 @@ enum {
     PART_STARTS = 32,
     PARTS_ALL =
         PART_SERIES | PART_SAMPLES | PART_EXEMPLARS | PART_METADATA | PART_HISTOGRAMS | PART_STARTS,
-    PART_SENDERS = 64 /* Only in version TIDE_PUSH_SENDERS. */
+    PART_SENDERS = 64 /* Only in version TIDE_PUSH_HA_REPLICAS. */
 };
 
 /* Smallest encoded size of an item, to check a count before memory is spent on it. Samples may take
@@ -38,7 +38,7 @@ enum {
 
 /* ---- Builder ---- */
 
-bool tide_push_takes_labels(struct tide_labels labels)
+bool tide_push_labels_are_valid(struct tide_labels labels)
 {
     if (labels.count > LABELS_MAX)
         return false;
@@ -121,25 +121,25 @@ void tide_push_add_metadata(struct tide_push_builder *b, const struct tide_metad
 static bool is_last_sender(const struct tide_push_builder *b, struct tide_slice cluster,
                            struct tide_slice replica)
 {
-    struct tide_reader r = tide_reader(
-        (struct tide_slice){b->senders.ptr + b->last_sender, b->senders.len - b->last_sender});
+    struct tide_reader r = tide_reader((struct tide_slice){
+        b->ha_replicas.ptr + b->last_ha_replica, b->ha_replicas.len - b->last_ha_replica});
 
     return tide_slice_eq(tide_get_bytes(&r), cluster) && tide_slice_eq(tide_get_bytes(&r), replica);
 }
 
-void tide_push_sender(struct tide_push_builder *b, struct tide_slice cluster,
-                      struct tide_slice replica)
+void tide_push_ha_replica(struct tide_push_builder *b, struct tide_slice cluster,
+                          struct tide_slice replica)
 {
-    if (b->sender_count == 0 ? replica.len == 0 : is_last_sender(b, cluster, replica))
+    if (b->ha_replica_count == 0 ? replica.len == 0 : is_last_sender(b, cluster, replica))
         return;
-    b->last_sender = b->senders.len;
-    tide_buf_bytes(&b->senders, cluster);
-    tide_buf_bytes(&b->senders, replica);
-    tide_buf_u32(&b->senders, b->sample_count);
-    tide_buf_u32(&b->senders, b->histogram_count);
-    tide_buf_u32(&b->senders, b->exemplar_count);
-    b->decoded_bytes += sizeof(struct tide_push_sender);
-    b->sender_count++;
+    b->last_ha_replica = b->ha_replicas.len;
+    tide_buf_bytes(&b->ha_replicas, cluster);
+    tide_buf_bytes(&b->ha_replicas, replica);
+    tide_buf_u32(&b->ha_replicas, b->sample_count);
+    tide_buf_u32(&b->ha_replicas, b->histogram_count);
+    tide_buf_u32(&b->ha_replicas, b->exemplar_count);
+    b->decoded_bytes += sizeof(struct tide_push_ha_replica);
+    b->ha_replica_count++;
 }
 
 bool tide_push_builder_empty(const struct tide_push_builder *b)
@@ -157,7 +157,7 @@ bool tide_push_builder_fits(const struct tide_push_builder *b)
 {
     const size_t encoded =
         b->series.len + b->refs.len + b->values.len + b->histogram_refs.len + b->histograms.len +
-        b->exemplars.len + b->senders.len +
+        b->exemplars.len + b->ha_replicas.len +
         b->metadata.len; /* Timestamps are not included: their size is known after encoding. */
     const size_t decoded = b->decoded_bytes + b->refs.len + b->times.len + b->values.len +
                            b->histogram_refs.len + b->histogram_times.len +
@@ -180,8 +180,8 @@ void tide_push_builder_reset(struct tide_push_builder *b)
     tide_buf_reset(&b->histograms);
     tide_buf_reset(&b->exemplars);
     tide_buf_reset(&b->metadata);
-    tide_buf_reset(&b->senders);
-    b->sender_count = 0;
+    tide_buf_reset(&b->ha_replicas);
+    b->ha_replica_count = 0;
     b->series_count = 0;
     b->sample_count = 0;
     b->histogram_count = 0;
@@ -203,7 +203,7 @@ void tide_push_builder_deinit(struct tide_push_builder *b)
     tide_buf_deinit(&b->histograms);
     tide_buf_deinit(&b->exemplars);
     tide_buf_deinit(&b->metadata);
-    tide_buf_deinit(&b->senders);
+    tide_buf_deinit(&b->ha_replicas);
     *b = (struct tide_push_builder){0};
 }
 
@@ -231,7 +231,7 @@ static uint8_t parts_of(const struct tide_push_builder *b)
     parts |= b->metadata_count > 0 ? PART_METADATA : 0u;
     parts |= b->histogram_count > 0 ? PART_HISTOGRAMS : 0u;
     parts |= has_starts(b) ? PART_STARTS : 0u;
-    parts |= b->sender_count > 0 ? PART_SENDERS : 0u;
+    parts |= b->ha_replica_count > 0 ? PART_SENDERS : 0u;
     return (uint8_t)parts;
 }
 
@@ -244,30 +244,30 @@ static void encode_packed(struct tide_buf *out, uint32_t count, const struct tid
     tide_buf_slice(out, tide_buf_view(packed));
 }
 
-static void encode_span(const struct tide_push_span *span, struct tide_buf *out)
+static void encode_span(const struct tide_push_rule_range *rule_range, struct tide_buf *out)
 {
-    tide_buf_uvarint(out, span->labels.count);
-    for (size_t i = 0; i < span->labels.count; i++) {
-        tide_buf_bytes(out, span->labels.pairs[i].name);
-        tide_buf_bytes(out, span->labels.pairs[i].value);
+    tide_buf_uvarint(out, rule_range->labels.count);
+    for (size_t i = 0; i < rule_range->labels.count; i++) {
+        tide_buf_bytes(out, rule_range->labels.pairs[i].name);
+        tide_buf_bytes(out, rule_range->labels.pairs[i].value);
     }
-    tide_buf_varint(out, span->min_ms);
-    tide_buf_varint(out, span->max_ms);
-    tide_buf_varint(out, span->step_ms);
+    tide_buf_varint(out, rule_range->min_ms);
+    tide_buf_varint(out, rule_range->max_ms);
+    tide_buf_varint(out, rule_range->step_ms);
 }
 
 static uint8_t version_of(const struct tide_push_builder *b)
 {
-    if (b->span != NULL)
-        return TIDE_PUSH_SPAN;
-    if (b->increments)
-        return TIDE_PUSH_INCREMENTS;
+    if (b->rule_range != NULL)
+        return TIDE_PUSH_RULE_RANGE;
+    if (b->deltas)
+        return TIDE_PUSH_DELTAS;
     if (b->replaces)
         return TIDE_PUSH_REPLACES;
     if (b->results)
-        return TIDE_PUSH_RESULTS;
-    if (b->sender_count > 0)
-        return TIDE_PUSH_SENDERS;
+        return TIDE_PUSH_RULE_RESULTS;
+    if (b->ha_replica_count > 0)
+        return TIDE_PUSH_HA_REPLICAS;
     return tide_format() > TIDE_FORMAT_LAST ? VERSION_NEXT : TIDE_PUSH_VERSION;
 }
 
@@ -279,7 +279,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
     if (b->series.failed || b->refs.failed || b->times.failed || b->values.failed ||
         b->histogram_refs.failed || b->histogram_times.failed || b->histograms.failed ||
         b->starts.failed || b->histogram_starts.failed || b->exemplars.failed ||
-        b->metadata.failed || b->senders.failed)
+        b->metadata.failed || b->ha_replicas.failed)
         return TIDE_ERR_NO_MEMORY;
     if (!tide_push_builder_fits(b))
         return TIDE_ERR_TOO_LARGE;
@@ -311,9 +311,9 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
         encode_starts(&b->starts, b->sample_count, out);
         encode_starts(&b->histogram_starts, b->histogram_count, out);
     }
-    encode_packed(out, b->sender_count, &b->senders);
-    if (b->span != NULL)
-        encode_span(b->span, out);
+    encode_packed(out, b->ha_replica_count, &b->ha_replicas);
+    if (b->rule_range != NULL)
+        encode_span(b->rule_range, out);
     if (out->failed)
         return TIDE_ERR_NO_MEMORY;
     if (out->len - start > TIDE_PUSH_BYTES_MAX) {
@@ -514,13 +514,14 @@ static enum tide_err decode_senders(struct tide_reader *r, struct tide_arena *ar
                                     struct tide_push *out)
 {
     const size_t count = tide_get_count(r, SENDER_BYTES_MIN);
-    struct tide_push_sender before = {.first_sample = 0};
-    struct tide_push_sender *senders = tide_arena_alloc(arena, count * sizeof(*senders));
+    struct tide_push_ha_replica before = {.first_sample = 0};
+    struct tide_push_ha_replica *ha_replicas =
+        tide_arena_alloc(arena, count * sizeof(*ha_replicas));
 
-    if (senders == NULL)
+    if (ha_replicas == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
-        struct tide_push_sender *s = &senders[i];
+        struct tide_push_ha_replica *s = &ha_replicas[i];
 
         s->cluster = tide_get_bytes(r);
         s->replica = tide_get_bytes(r);
@@ -534,42 +535,44 @@ static enum tide_err decode_senders(struct tide_reader *r, struct tide_arena *ar
             return TIDE_ERR_CORRUPT;
         before = *s;
     }
-    out->senders = senders;
-    out->sender_count = (uint32_t)count;
+    out->ha_replicas = ha_replicas;
+    out->ha_replica_count = (uint32_t)count;
     return tide_get_ok(r);
 }
 
 static enum tide_err decode_span(struct tide_reader *r, struct tide_arena *arena,
                                  struct tide_push *out)
 {
-    const size_t count = (size_t)tide_get_uvarint_max(r, TIDE_PUSH_SPAN_LABELS_MAX);
-    struct tide_push_span *span = tide_arena_alloc(arena, sizeof(*span));
+    const size_t count = (size_t)tide_get_uvarint_max(r, TIDE_PUSH_RULE_LABELS_MAX);
+    struct tide_push_rule_range *rule_range = tide_arena_alloc(arena, sizeof(*rule_range));
     struct tide_label *pairs = tide_arena_new_array(arena, count + 1, sizeof(*pairs));
 
-    if (span == NULL || pairs == NULL)
+    if (rule_range == NULL || pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
         pairs[i].name = tide_get_bytes(r);
         pairs[i].value = tide_get_bytes(r);
     }
-    span->labels = (struct tide_labels){pairs, count};
-    span->min_ms = tide_get_varint(r);
-    span->max_ms = tide_get_varint(r);
-    span->step_ms = tide_get_varint(r);
-    out->span = span;
-    return span->step_ms <= 0 || span->max_ms < span->min_ms ? TIDE_ERR_CORRUPT : tide_get_ok(r);
+    rule_range->labels = (struct tide_labels){pairs, count};
+    rule_range->min_ms = tide_get_varint(r);
+    rule_range->max_ms = tide_get_varint(r);
+    rule_range->step_ms = tide_get_varint(r);
+    out->rule_range = rule_range;
+    return rule_range->step_ms <= 0 || rule_range->max_ms < rule_range->min_ms ? TIDE_ERR_CORRUPT
+                                                                               : tide_get_ok(r);
 }
 
 uint8_t tide_push_version_known(void)
 {
-    return tide_format_known() > TIDE_FORMAT_LAST ? VERSION_NEXT : TIDE_PUSH_VERSION_LAST;
+    return tide_format_supported() > TIDE_FORMAT_LAST ? VERSION_NEXT : TIDE_PUSH_VERSION_LAST;
 }
 
 /* Decodes the part before the tenant. */
 static enum tide_err decode_start(struct tide_reader *r, uint8_t *parts)
 {
     const uint8_t version = tide_get_byte(r);
-    const uint8_t possible = version == TIDE_PUSH_SENDERS ? PARTS_ALL | PART_SENDERS : PARTS_ALL;
+    const uint8_t possible =
+        version == TIDE_PUSH_HA_REPLICAS ? PARTS_ALL | PART_SENDERS : PARTS_ALL;
 
     if (version < TIDE_PUSH_VERSION ||
         (version > TIDE_PUSH_VERSION_LAST && version > tide_push_version_known()))
@@ -603,9 +606,9 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
     err = decode_start(&r, &parts);
     if (err != TIDE_OK)
         return err;
-    push.increments = bytes.ptr[0] == TIDE_PUSH_INCREMENTS;
-    push.replaces = bytes.ptr[0] == TIDE_PUSH_REPLACES || bytes.ptr[0] == TIDE_PUSH_SPAN;
-    push.results = push.replaces || bytes.ptr[0] == TIDE_PUSH_RESULTS;
+    push.deltas = bytes.ptr[0] == TIDE_PUSH_DELTAS;
+    push.replaces = bytes.ptr[0] == TIDE_PUSH_REPLACES || bytes.ptr[0] == TIDE_PUSH_RULE_RANGE;
+    push.results = push.replaces || bytes.ptr[0] == TIDE_PUSH_RULE_RESULTS;
     push.tenant = tide_get_bytes(&r);
     push.now_ms = tide_get_varint(&r);
     err = tide_get_ok(&r);
@@ -625,7 +628,7 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
         err = decode_starts(&r, arena, push.histogram_count, &push.histogram_starts_ms);
     if (err == TIDE_OK && (parts & PART_SENDERS) != 0)
         err = decode_senders(&r, arena, &push);
-    if (err == TIDE_OK && bytes.ptr[0] == TIDE_PUSH_SPAN)
+    if (err == TIDE_OK && bytes.ptr[0] == TIDE_PUSH_RULE_RANGE)
         err = decode_span(&r, arena, &push);
     if (err == TIDE_OK)
         err = tide_get_end(&r);

@@ -77,11 +77,11 @@ void tide_source_stats_add(struct tide_source_stats *sum, const struct tide_sour
     sum->max_ms = more->max_ms > sum->max_ms ? more->max_ms : sum->max_ms;
 }
 
-bool tide_answer_text(void *context, struct tide_slice text)
+bool tide_response_text(void *context, struct tide_slice text)
 {
-    const struct tide_answer_sink *sink = context;
+    const struct tide_response_sink *sink = context;
 
-    return sink->take(sink->context, &(union tide_answer){.text = text});
+    return sink->take(sink->context, &(union tide_source_response){.text = text});
 }
 
 uint64_t tide_samples_bytes(const struct tide_series_samples *samples)

@@ -72,7 +72,7 @@ static struct tide_select select_of(const struct tide_select *select, const stru
 /* ---- Series ---- */
 
 struct tenants_set {
-    struct tide_joined joined;
+    struct tide_concat joined;
     struct tide_slice tenants[TIDE_TENANTS_MAX]; /* One for each part. Borrowed from the request. */
 };
 
@@ -99,7 +99,7 @@ static enum tide_err set_labels(struct tide_series_set *set, size_t i, struct ti
                                 struct tide_labels *out)
 {
     const struct tenants_set *tenants = (const struct tenants_set *)set;
-    const size_t part = tide_joined_part(&tenants->joined, &i);
+    const size_t part = tide_concat_locate(&tenants->joined, &i);
     struct tide_series_set *inner = tenants->joined.parts[part];
     enum tide_err err = inner->ops->labels(inner, i, arena, out);
 
@@ -112,12 +112,12 @@ static enum tide_err set_label_values(struct tide_series_set *set, size_t first,
     const struct tenants_set *tenants = (const struct tenants_set *)set;
 
     if (!tide_slice_eq(name, LABEL))
-        return tide_joined_label_values(set, first, count,
+        return tide_concat_label_values(set, first, count,
                                         tide_slice_eq(name, FORMER_LABEL) ? LABEL : name, out);
     for (size_t i = 0; i < count; i++) {
         size_t at = first + i;
 
-        out[i] = tenants->tenants[tide_joined_part(&tenants->joined, &at)];
+        out[i] = tenants->tenants[tide_concat_locate(&tenants->joined, &at)];
     }
     return TIDE_OK;
 }
@@ -126,15 +126,15 @@ static void set_free(struct tide_series_set *set)
 {
     struct tenants_set *tenants = (struct tenants_set *)set;
 
-    tide_joined_deinit(&tenants->joined);
+    tide_concat_deinit(&tenants->joined);
     tide_mem_free(tenants);
 }
 
 static const struct tide_series_set_ops set_ops = {.labels = set_labels,
                                                    .label_values = set_label_values,
-                                                   .read = tide_joined_read,
+                                                   .read = tide_concat_read,
                                                    .free = set_free,
-                                                   .count = tide_joined_count};
+                                                   .count = tide_concat_count};
 
 /* Selects the series of each tenant. */
 static enum tide_err select_parts(const struct tide_source *source,
@@ -184,7 +184,7 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     if (err == TIDE_OK) {
         set->joined.set.ops = &set_ops;
         memcpy(set->tenants, tenants.list, sizeof(set->tenants));
-        err = tide_joined_init(&set->joined, parts, part_count);
+        err = tide_concat_init(&set->joined, parts, part_count);
     } else {
         for (size_t i = 0; i < part_count; i++)
             parts[i]->ops->free(parts[i]);
@@ -201,13 +201,13 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
 
 /* Passes on the answers of one tenant. */
 struct relay {
-    const struct tide_answer_sink *sink;
+    const struct tide_response_sink *sink;
     struct tide_slice tenant;
     _Atomic bool any; /* There was an answer. */
     _Atomic bool failed;
 };
 
-static bool note(void *context, const union tide_answer *answer)
+static bool note(void *context, const union tide_source_response *answer)
 {
     struct relay *relay = context;
 
@@ -216,7 +216,7 @@ static bool note(void *context, const union tide_answer *answer)
     return false;
 }
 
-static bool pass_text(void *context, const union tide_answer *answer)
+static bool pass_text(void *context, const union tide_source_response *answer)
 {
     struct relay *relay = context;
 
@@ -224,10 +224,10 @@ static bool pass_text(void *context, const union tide_answer *answer)
     return relay->sink->take(relay->sink->context, answer);
 }
 
-static bool pass_exemplar(void *context, const union tide_answer *answer)
+static bool pass_exemplar(void *context, const union tide_source_response *answer)
 {
     struct relay *relay = context;
-    union tide_answer with_tenant = *answer;
+    union tide_source_response with_tenant = *answer;
     struct tide_arena *arena = tide_arena_new(0); /* Several shards may answer at once. */
     bool goes_on = arena != NULL && add_tenant(answer->exemplar.series, relay->tenant, arena,
                                                &with_tenant.exemplar.series) == TIDE_OK;
@@ -241,36 +241,38 @@ static bool pass_exemplar(void *context, const union tide_answer *answer)
 }
 
 /* Asks for one tenant. */
-static enum tide_err ask_one(const struct tide_source *source, const struct tide_question *question,
+static enum tide_err ask_one(const struct tide_source *source,
+                             const struct tide_source_request *question,
                              struct tide_query_limits *limits, struct relay *relay,
                              struct tide_diag *diag)
 {
-    const bool for_names = question->ask == TIDE_ASK_LABELS && question->name.len == 0;
+    const bool for_names = question->kind == TIDE_REQUEST_LABELS && question->name.len == 0;
     const bool for_tenants =
-        question->ask == TIDE_ASK_LABELS && tide_slice_eq(question->name, LABEL);
-    struct tide_question inner = *question;
-    struct tide_answer_sink sink = *relay->sink;
+        question->kind == TIDE_REQUEST_LABELS && tide_slice_eq(question->name, LABEL);
+    struct tide_source_request inner = *question;
+    struct tide_response_sink sink = *relay->sink;
     enum tide_err err;
 
     if (for_tenants) { /* Only tenants that have matching series. */
         inner.name = TIDE_SLICE(TIDE_LABEL_METRIC);
-        sink = (struct tide_answer_sink){relay, note};
+        sink = (struct tide_response_sink){relay, note};
     } else if (for_names) {
-        sink = (struct tide_answer_sink){relay, pass_text};
-    } else if (question->ask == TIDE_ASK_EXEMPLARS) {
-        sink = (struct tide_answer_sink){relay, pass_exemplar};
+        sink = (struct tide_response_sink){relay, pass_text};
+    } else if (question->kind == TIDE_REQUEST_EXEMPLARS) {
+        sink = (struct tide_response_sink){relay, pass_exemplar};
     }
-    err = source->ask(source->context, &inner, limits, sink, diag);
+    err = source->request(source->context, &inner, limits, sink, diag);
     if (err == TIDE_OK && atomic_load_explicit(&relay->failed, memory_order_relaxed))
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK && atomic_load_explicit(&relay->any, memory_order_relaxed))
-        (void)relay->sink->take(relay->sink->context,
-                                &(union tide_answer){.text = for_tenants ? relay->tenant : LABEL});
+        (void)relay->sink->take(
+            relay->sink->context,
+            &(union tide_source_response){.text = for_tenants ? relay->tenant : LABEL});
     return err;
 }
 
-static enum tide_err ask(void *context, const struct tide_question *question,
-                         struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err ask(void *context, const struct tide_source_request *question,
+                         struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
     const struct tide_source *source = context;
@@ -278,15 +280,15 @@ static enum tide_err ask(void *context, const struct tide_question *question,
     enum tide_err err;
 
     if (is_one(question->select.tenant))
-        return source->ask(source->context, question, limits, sink, diag);
-    if (question->ask == TIDE_ASK_PARTS) { /* Whoever evaluates them reads all tenants. */
-        err = source->ask(source->context, question, limits, sink, diag);
+        return source->request(source->context, question, limits, sink, diag);
+    if (question->kind == TIDE_REQUEST_PUSHDOWN) { /* Whoever evaluates them reads all tenants. */
+        err = source->request(source->context, question, limits, sink, diag);
         /* An older version may still evaluate those of single tenants. */
         return err == TIDE_ERR_UNSUPPORTED ? TIDE_ERR_TOO_LARGE : err;
     }
     err = choose(&question->select, &tenants);
     for (size_t i = 0; i < tenants.count && err == TIDE_OK; i++) {
-        struct tide_question one = *question;
+        struct tide_source_request one = *question;
         struct relay relay = {.sink = &sink, .tenant = tenants.list[i]};
 
         one.select = select_of(&question->select, &tenants, i);
@@ -310,10 +312,10 @@ static enum tide_err changes(void *context, const struct tide_select *select, ui
     return err;
 }
 
-struct tide_source tide_tenants_source(const struct tide_source *source)
+struct tide_source tide_tenant_federation_source(const struct tide_source *source)
 {
     return (struct tide_source){.context = (void *)(uintptr_t)source,
                                 .select = select_series,
-                                .ask = ask,
+                                .request = ask,
                                 .changes = source->changes == NULL ? NULL : changes};
 }

@@ -12,7 +12,7 @@
 
 /* The arrays of one random histogram. */
 struct random_histogram {
-    struct tide_span spans[2][RANDOM_SPANS];
+    struct tide_bucket_span spans[2][RANDOM_SPANS];
     double buckets[2][RANDOM_BUCKETS];
     double custom[RANDOM_BUCKETS * 2];
 };
@@ -33,7 +33,7 @@ static inline double random_count(uint64_t *seed, bool integers)
     }
 }
 
-static inline uint32_t random_spans(uint64_t *seed, struct tide_span *spans, bool custom,
+static inline uint32_t random_spans(uint64_t *seed, struct tide_bucket_span *spans, bool custom,
                                     uint32_t *buckets, int64_t *end)
 {
     uint32_t count = (uint32_t)random_below(seed, RANDOM_SPANS + 1);

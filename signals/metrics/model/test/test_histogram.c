@@ -17,7 +17,7 @@
 
 /* ---- Check ---- */
 
-static const struct tide_span two_and_one[] = {{-1, 2}, {3, 1}};
+static const struct tide_bucket_span two_and_one[] = {{-1, 2}, {3, 1}};
 static const double three[] = {1, 2, 3};
 
 /* A valid one with three positive buckets. */
@@ -44,9 +44,9 @@ static void refuse(struct tide_histogram h, const char *why)
 
 static void test_histogram__refuses_what_makes_no_sense(void **state)
 {
-    static const struct tide_span overlapping[] = {{0, 2}, {-1, 1}};
-    static const struct tide_span far[] = {{INT32_MAX - 1, 3}};
-    static const struct tide_span huge[] = {{0, 3}, {0, UINT32_MAX}};
+    static const struct tide_bucket_span overlapping[] = {{0, 2}, {-1, 1}};
+    static const struct tide_bucket_span far[] = {{INT32_MAX - 1, 3}};
+    static const struct tide_bucket_span huge[] = {{0, 3}, {0, UINT32_MAX}};
     static const double falling[] = {2, 1}, with_nan[] = {1, NAN}, with_inf[] = {1, INFINITY};
     static const double negative[] = {1, -2, 3};
     struct tide_histogram h = valid();
@@ -174,7 +174,7 @@ static void test_histogram__bounds_are_powers_of_two(void **state)
 static void put_golden(struct tide_buf *out)
 {
     static const double bounds[] = {0.5, 1};
-    static const struct tide_span last[] = {{2, 1}};
+    static const struct tide_bucket_span last[] = {{2, 1}};
     struct tide_histogram h = valid();
 
     h.reset = TIDE_RESET_NO;

@@ -9,8 +9,8 @@
 
 static void test_histogram_add__merges_buckets_of_the_coarser_schema(void **state)
 {
-    const struct tide_span a_spans[] = {{-1, 2}, {3, 1}}, b_spans[] = {{0, 3}},
-                           c_spans[] = {{2, 1}};
+    const struct tide_bucket_span a_spans[] = {{-1, 2}, {3, 1}}, b_spans[] = {{0, 3}},
+                                  c_spans[] = {{2, 1}};
     const double a_counts[] = {1, 2, 3}, b_counts[] = {10, 20, 30}, c_counts[] = {7};
     const struct tide_histogram a = {.schema = 0,
                                      .count = 6,

@@ -264,12 +264,12 @@ static void test_push__columns_come_back_whatever_they_hold(void **state)
 
 static void fill_histograms(struct tide_push_builder *b)
 {
-    static const struct tide_span span = {2, 2};
+    static const struct tide_bucket_span rule_range = {2, 2};
     static const double counts[] = {1, 2};
     const struct tide_histogram h = {.schema = 3,
                                      .count = 3,
                                      .sum = 4.5,
-                                     .positive_spans = &span,
+                                     .positive_spans = &rule_range,
                                      .positive_span_count = 1,
                                      .positive = counts,
                                      .positive_count = 2};
@@ -412,22 +412,22 @@ static void fill_senders(struct tide_push_builder *b)
 {
     const struct tide_slice none = {NULL, 0};
     const double count = 1;
-    const struct tide_span span = {0, 1};
+    const struct tide_bucket_span rule_range = {0, 1};
     const struct tide_histogram h = {.count = count,
-                                     .positive_spans = &span,
+                                     .positive_spans = &rule_range,
                                      .positive_span_count = 1,
                                      .positive = &count,
                                      .positive_count = 1};
 
-    tide_push_sender(b, none, none); /* It says nothing new. */
+    tide_push_ha_replica(b, none, none); /* It says nothing new. */
     tide_push_add_sample(b, 1, 1000, 0);
     for (int i = 0; i < 2; i++) {
-        tide_push_sender(b, TIDE_SLICE("eu"), TIDE_SLICE("a"));
+        tide_push_ha_replica(b, TIDE_SLICE("eu"), TIDE_SLICE("a"));
         tide_push_add_sample(b, 2, 1000 + i, 0);
     }
-    tide_push_sender(b, none, TIDE_SLICE("a"));
+    tide_push_ha_replica(b, none, TIDE_SLICE("a"));
     tide_push_add_histogram(b, 3, 1000, &h);
-    tide_push_sender(b, none, none);
+    tide_push_ha_replica(b, none, none);
     tide_push_add_sample(b, 4, 1000, 0);
 }
 
@@ -447,14 +447,14 @@ static void test_push__names_its_senders(void **state)
         tide_buf_reset(&bytes);
         fill_senders(&b);
         assert_int_equal(tide_push_encode(&b, TIDE_SLICE("t"), 0, &bytes), TIDE_OK);
-        assert_int_equal(bytes.ptr[0], TIDE_PUSH_SENDERS);
+        assert_int_equal(bytes.ptr[0], TIDE_PUSH_HA_REPLICAS);
         assert_int_equal(tide_push_decode(tide_buf_view(&bytes), arena, &p), TIDE_OK);
-        assert_int_equal(p.sender_count, 3);
+        assert_int_equal(p.ha_replica_count, 3);
         for (size_t k = 0; k < 3; k++) {
-            assert_true(tide_slice_eq(p.senders[k].cluster, tide_slice_str(wanted[k].cluster)));
-            assert_true(tide_slice_eq(p.senders[k].replica, tide_slice_str(wanted[k].replica)));
-            assert_int_equal(p.senders[k].first_sample, wanted[k].first_sample);
-            assert_int_equal(p.senders[k].first_histogram, wanted[k].first_histogram);
+            assert_true(tide_slice_eq(p.ha_replicas[k].cluster, tide_slice_str(wanted[k].cluster)));
+            assert_true(tide_slice_eq(p.ha_replicas[k].replica, tide_slice_str(wanted[k].replica)));
+            assert_int_equal(p.ha_replicas[k].first_sample, wanted[k].first_sample);
+            assert_int_equal(p.ha_replicas[k].first_histogram, wanted[k].first_histogram);
         }
         tide_push_builder_reset(&b);
     }
@@ -471,11 +471,11 @@ static void fill_span(struct tide_push_builder *b)
         {{(const uint8_t *)TIDE_LABEL_METRIC, sizeof(TIDE_LABEL_METRIC) - 1},
          {(const uint8_t *)"r", 1}},
         {{(const uint8_t *)"absent", 6}, {NULL, 0}}};
-    static const struct tide_push_span span = {
+    static const struct tide_push_rule_range rule_range = {
         .labels = {labels, 2}, .min_ms = -1000, .max_ms = 3000, .step_ms = 2000};
 
     tide_push_add_sample(b, 1, 1000, tide_value_bits(1));
-    b->span = &span;
+    b->rule_range = &rule_range;
 }
 
 static void test_push__has_the_span_of_its_results(void **state)
@@ -490,14 +490,16 @@ static void test_push__has_the_span_of_its_results(void **state)
     assert_int_equal(tide_push_encode(&b, TIDE_SLICE("t"), 0, &bytes), TIDE_OK);
     assert_int_equal(tide_push_decode(tide_buf_view(&bytes), arena, &p), TIDE_OK);
     assert_true(p.replaces && p.results);
-    assert_int_equal(p.span->labels.count, 2);
+    assert_int_equal(p.rule_range->labels.count, 2);
     for (size_t i = 0; i < 2; i++) {
-        assert_true(tide_slice_eq(p.span->labels.pairs[i].name, b.span->labels.pairs[i].name));
-        assert_true(tide_slice_eq(p.span->labels.pairs[i].value, b.span->labels.pairs[i].value));
+        assert_true(
+            tide_slice_eq(p.rule_range->labels.pairs[i].name, b.rule_range->labels.pairs[i].name));
+        assert_true(tide_slice_eq(p.rule_range->labels.pairs[i].value,
+                                  b.rule_range->labels.pairs[i].value));
     }
-    assert_int_equal(p.span->min_ms, -1000);
-    assert_int_equal(p.span->max_ms, 3000);
-    assert_int_equal(p.span->step_ms, 2000);
+    assert_int_equal(p.rule_range->min_ms, -1000);
+    assert_int_equal(p.rule_range->max_ms, 3000);
+    assert_int_equal(p.rule_range->step_ms, 2000);
     bytes.ptr[bytes.len - 2] = bytes.ptr[bytes.len - 1] = 0x80; /* No step ends there. */
     assert_int_equal(tide_push_decode(tide_buf_view(&bytes), arena, &p), TIDE_ERR_CORRUPT);
     tide_push_builder_deinit(&b);

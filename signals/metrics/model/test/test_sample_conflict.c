@@ -9,7 +9,7 @@
 #include <cmocka.h>
 #include <math.h>
 
-static const struct tide_span span = {0, 2};
+static const struct tide_bucket_span span = {0, 2};
 static const double few[] = {2, 1}, many[] = {1, 2};
 static const struct tide_histogram first = {.count = 3,
                                             .sum = 4,

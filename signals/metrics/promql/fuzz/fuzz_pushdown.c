@@ -33,7 +33,7 @@ static void fuzz_start(void)
                                   (double)t * 1.1);
     for (size_t i = 0; i < 2; i++) {
         enum tide_err err = tide_engine_new(
-            &(struct tide_engine_options){.threads = 1, .has_parts = i == 1}, &fuzz.engines[i]);
+            &(struct tide_engine_options){.threads = 1, .uses_pushdown = i == 1}, &fuzz.engines[i]);
 
         TIDE_ASSERT(err == TIDE_OK);
     }
@@ -42,7 +42,7 @@ static void fuzz_start(void)
     fuzz.divided.spoil_context = &fuzz;
 }
 
-static bool take(void *context, const union tide_answer *answer)
+static bool take(void *context, const union tide_source_response *answer)
 {
     (void)context;
     (void)answer;
@@ -52,15 +52,15 @@ static bool take(void *context, const union tide_answer *answer)
 static void ask(void)
 {
     static const uint32_t shard = 0;
-    const struct tide_source *source = tide_parts_source(fuzz.divided.parts[0]);
-    const struct tide_question question = {.ask = TIDE_ASK_PARTS,
-                                           .select = {.shards = &shard, .shard_count = 1},
-                                           .name = fuzz.bytes,
-                                           .columns = fuzz.bytes.len % 2 > 0};
+    const struct tide_source *source = tide_pushdown_source(fuzz.divided.parts[0]);
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_PUSHDOWN,
+                                                 .select = {.shards = &shard, .shard_count = 1},
+                                                 .name = fuzz.bytes,
+                                                 .columns = fuzz.bytes.len % 2 > 0};
     struct tide_query_limits limits = {.memory_bytes_max = MEMORY_MAX};
     struct tide_diag diag = {{0}};
-    enum tide_err err = source->ask(source->context, &question, &limits,
-                                    (struct tide_answer_sink){.take = take}, &diag);
+    enum tide_err err = source->request(source->context, &question, &limits,
+                                        (struct tide_response_sink){.take = take}, &diag);
 
     TIDE_ASSERT(err == TIDE_OK || diag.text[0] != '\0');
     TIDE_ASSERT(atomic_load(&limits.memory_bytes) == 0);

@@ -26,7 +26,7 @@ struct tide_engine {
     _Atomic int64_t lookback_ms;
     _Atomic int64_t subquery_step_ms;
     uint64_t matrix_bytes_max;
-    bool has_parts;
+    bool uses_pushdown;
     bool use_start_timestamps;
     _Atomic int64_t parts_from_ms; /* Before this time, no parts are asked for. */
     struct tide__results *results; /* NULL: there is none. */
@@ -49,13 +49,13 @@ enum tide_err tide_engine_new(const struct tide_engine_options *options, struct 
     engine->subquery_step_ms =
         options->subquery_step_ms > 0 ? options->subquery_step_ms : SUBQUERY_STEP_MS_DEFAULT;
     engine->matrix_bytes_max = options->matrix_bytes_max;
-    engine->has_parts = options->has_parts;
+    engine->uses_pushdown = options->uses_pushdown;
     engine->use_start_timestamps = options->use_start_timestamps;
     engine->selects = options->selects;
     engine->selects_context = options->selects_context;
-    tide_metrics_register("tide_promql_intervals");
-    if (engine->has_parts)
-        tide_metrics_register("tide_promql_parts");
+    tide_metrics_register("tide_promql_split_");
+    if (engine->uses_pushdown)
+        tide_metrics_register("tide_promql_pushdown");
     err = tide__pool_new(threads > TIDE__SLOTS_MAX ? TIDE__SLOTS_MAX : threads, &engine->pool);
     if (options->cache_bytes_max > 0)
         tide_metrics_register("tide_promql_cache_");
@@ -78,7 +78,7 @@ void tide_engine_free(struct tide_engine *engine)
     tide_mem_free(engine);
 }
 
-void tide_engine_forget(struct tide_engine *engine)
+void tide_engine_cache_clear(struct tide_engine *engine)
 {
     if (engine->results != NULL)
         tide__results_clear(engine->results);
@@ -273,7 +273,7 @@ void tide__engine_reuse(const struct tide_engine *engine, struct tide__eval *eva
     if (eval->no_cache || engine->results == NULL)
         return;
     eval->results = engine->results;
-    eval->moment = tide_moment_end();
+    eval->moment = tide_epoch_end();
 }
 
 static uint64_t matrix_bytes_of(const struct tide_engine *engine,
@@ -306,11 +306,11 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
         .instant = params->instant,
         .lookback_ms = params->lookback_ms > 0 ? params->lookback_ms : engine->lookback_ms,
         .subquery_step_ms = engine->subquery_step_ms,
-        .row_max_ms = params->row_max_ms,
-        .no_cache = params->no_cache || params->counts_usage || params->explains,
+        .resolution_max_ms = params->resolution_max_ms,
+        .no_cache = params->no_cache || params->wants_sample_stats || params->explains,
         .columns = true,
         .use_start_timestamps = engine->use_start_timestamps,
-        .counts_usage = params->counts_usage,
+        .wants_sample_stats = params->wants_sample_stats,
         .explains = params->explains,
         .times = {params->start_ms, params->instant ? params->start_ms : params->end_ms,
                   params->instant ? 0 : params->step_ms},
@@ -360,7 +360,7 @@ static enum tide_err prepare(struct tide__eval *eval, const struct tide_engine_p
     if (err == TIDE_OK)
         err = tide__grid_new(eval, params->start_ms, params->instant ? 1 : params->step_ms, steps,
                              &eval->grid);
-    if (err == TIDE_OK && params->counts_nodes)
+    if (err == TIDE_OK && params->wants_node_stats)
         err = tide__node_stats_begin(eval);
     return err;
 }
@@ -399,7 +399,7 @@ static enum tide_err run_with_parts(struct tide_engine *engine, struct tide__eva
 {
     enum tide_err err = TIDE_OK;
 
-    if (engine->has_parts && tide_clock_mono_ms() >= atomic_load(&engine->parts_from_ms))
+    if (engine->uses_pushdown && tide_clock_mono_ms() >= atomic_load(&engine->parts_from_ms))
         err = tide__parts_plan(eval);
     if (err == TIDE_OK)
         err = tide__engine_run(eval);
@@ -432,10 +432,10 @@ enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_en
         return err;
     prepared_ns = tide_clock_mono_ns();
     if (eval->explains) {
-        err = tide__explain(eval, engine->has_parts, &tide__result_of(eval)->answer.plan);
+        err = tide__explain(eval, engine->uses_pushdown, &tide__result_of(eval)->answer.plan);
     } else {
         err = run_with_parts(engine, eval);
-        if (err == TIDE_OK && engine->selects != NULL && !params->browses &&
+        if (err == TIDE_OK && engine->selects != NULL && !params->is_exploratory &&
             atomic_load(&eval->limits->series) > 0)
             tell_selectors(engine, eval, eval->query.root);
     }

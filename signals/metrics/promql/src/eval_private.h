@@ -32,8 +32,8 @@ struct tide__set_entry {
     struct tide_hash128 key; /* Hash of the selector. */
     int64_t mint_ms;
     int64_t maxt_ms;
-    struct tide_rows_use rows;
-    int64_t too_long_ms; /* See struct tide_rows_use. */
+    struct tide_downsample_hints rows;
+    int64_t too_coarse_ms; /* See struct tide_downsample_hints. */
     struct tide_series_set *set;
     struct tide__set_entry *next;
 };
@@ -91,7 +91,7 @@ struct tide__eval {
     bool use_start_timestamps; /* tide_engine_options explains it. */
     int64_t lookback_ms;
     int64_t subquery_step_ms;
-    int64_t row_max_ms;
+    int64_t resolution_max_ms;
     struct tide__results *results; /* NULL: the query must not use results of others. */
     unsigned reuse_depth;          /* Nodes that use results of others and are being evaluated. */
     uint64_t moment; /* It ended before the query read anything (tide/signal/changes.h). */
@@ -117,13 +117,13 @@ struct tide__eval {
     bool explains;                /* Samples are only counted (explain_private.h). */
     struct tide__plan_node *plan; /* The nodes that other processes evaluate. NULL: none. */
     struct tide__parts_use parts_use;
-    bool counts_usage; /* Whether nodes are counted (sample_stats_private.h). */
+    bool wants_sample_stats; /* Whether nodes are counted (sample_stats_private.h). */
     struct tide__usage *usages;
     struct tide__usage **usage_buckets; /* The same by key. NULL: there are none. */
     struct tide_node_stats *nodes;      /* By node id. NULL: they are not counted (node_stats.c). */
     struct tide_node_stats *node;       /* The node that is being evaluated, since node_since_ns. */
     int64_t node_since_ns;
-    struct tide_part_stats *parts; /* The parts that other processes have evaluated. */
+    struct tide_pushdown_stats *parts; /* The parts that other processes have evaluated. */
     size_t part_count;
     uint32_t *part_numbers;      /* By node id: its index in `parts` plus 1, or 0. */
     struct tide_hash128 *hashes; /* By node id: a hash of the subtree. */

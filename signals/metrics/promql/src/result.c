@@ -192,8 +192,8 @@ static enum tide_err answer_samples(struct tide__result *result, const struct ti
     size_t kept = 0;
     enum tide_err err;
 
-    err = tide__select(eval, selector, read_start, read_end, (struct tide_rows_use){.lanes = 0},
-                       &set);
+    err = tide__select(eval, selector, read_start, read_end,
+                       (struct tide_downsample_hints){.lanes = 0}, &set);
     if (err != TIDE_OK)
         return err;
     if (eval->explains)
@@ -317,7 +317,7 @@ enum tide_err tide__engine_run(struct tide__eval *eval)
     };
     tide__node_leave(eval, NULL);
     eval->grid = grid;
-    if (err == TIDE_OK && eval->counts_usage)
+    if (err == TIDE_OK && eval->wants_sample_stats)
         err = tide__usage_sum(eval, &answer->stats);
     return err;
 }

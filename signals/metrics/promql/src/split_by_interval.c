@@ -15,7 +15,7 @@
 
 #include <math.h>
 
-TIDE_COUNTER(intervals_total, "tide_promql_intervals_total", "",
+TIDE_COUNTER(intervals_total, "tide_promql_split_intervals_total", "",
              "Time intervals in which large queries and subqueries were evaluated.");
 
 /* A value is sparse if it has points at less than this part of its steps. Splitting it costs
@@ -216,10 +216,10 @@ struct split {
 static size_t steps_max_of(const struct tide__eval *eval, const struct tide_expr *expr)
 {
     const struct tide__grid *grid = eval->grid;
-    struct tide_promql_needs needs;
+    struct tide_promql_sample_range needs;
     size_t steps = TIDE__INTERVAL_STEPS_MAX / 2;
 
-    if (grid->step_count <= steps || !tide_promql_needs(expr, eval->lookback_ms, &needs))
+    if (grid->step_count <= steps || !tide_promql_sample_range(expr, eval->lookback_ms, &needs))
         return steps;
     while (steps < grid->step_count &&
            steps / WINDOWS_MIN <

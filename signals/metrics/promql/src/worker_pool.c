@@ -39,7 +39,7 @@ static void *pool_thread(void *argument)
 {
     struct tide__pool *pool = argument;
 
-    tide_thread_gives_way();
+    tide_thread_lower_priority();
     (void)pthread_mutex_lock(&pool->lock);
     while (!pool->stop) {
         struct pool_job *job = open_job_locked(pool);

@@ -59,7 +59,7 @@ static double some_count(struct generator *g, bool edges)
 /* ---- Histograms ---- */
 
 struct side {
-    struct tide_span spans[4];
+    struct tide_bucket_span spans[4];
     uint32_t span_count;
     double counts[BUCKETS_MAX];
     uint32_t count;
@@ -80,7 +80,7 @@ static void some_side(struct generator *g, bool custom, uint32_t buckets, bool e
             offset = 0;
         else if (i > 0 && offset < 0)
             offset = 2;
-        side->spans[i] = (struct tide_span){
+        side->spans[i] = (struct tide_bucket_span){
             offset, i + 1 == side->span_count ? left : generator_below(g, left + 1)};
         for (uint32_t k = 0; k < side->spans[i].length; k++)
             side->counts[side->count++] = some_count(g, edges);

@@ -34,7 +34,8 @@ static bool same_counts(const double *a, const double *b, uint32_t count)
     return true;
 }
 
-static bool same_spans(const struct tide_span *a, const struct tide_span *b, uint32_t count)
+static bool same_spans(const struct tide_bucket_span *a, const struct tide_bucket_span *b,
+                       uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
         if (a[i].offset != b[i].offset || a[i].length != b[i].length)

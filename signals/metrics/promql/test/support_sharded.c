@@ -17,10 +17,10 @@ static enum tide_err divided_select(void *context, const struct tide_select *sel
 
 struct spoiled_sink {
     struct support_divided *divided;
-    struct tide_answer_sink sink;
+    struct tide_response_sink sink;
 };
 
-static bool take(void *context, const union tide_answer *answer)
+static bool take(void *context, const union tide_source_response *answer)
 {
     struct spoiled_sink *s = context;
     struct support_divided *divided = s->divided;
@@ -28,11 +28,11 @@ static bool take(void *context, const union tide_answer *answer)
 
     if (divided->spoil != NULL)
         text = divided->spoil(divided->spoil_context, text);
-    return s->sink.take(s->sink.context, &(union tide_answer){.text = text});
+    return s->sink.take(s->sink.context, &(union tide_source_response){.text = text});
 }
 
-static enum tide_err divided_ask(void *context, const struct tide_question *question,
-                                 struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err divided_ask(void *context, const struct tide_source_request *question,
+                                 struct tide_query_limits *limits, struct tide_response_sink sink,
                                  struct tide_diag *diag)
 {
     struct support_divided *divided = context;
@@ -40,8 +40,8 @@ static enum tide_err divided_ask(void *context, const struct tide_question *ques
 
     divided->questions++;
     for (uint32_t i = 0; i < divided->shard_count; i++) {
-        const struct tide_source *shard = tide_parts_source(divided->parts[i]);
-        struct tide_question own = *question;
+        const struct tide_source *shard = tide_pushdown_source(divided->parts[i]);
+        struct tide_source_request own = *question;
         struct tide_query_limits own_limits = {.memory_bytes_max = limits->memory_bytes_max,
                                                .deadline_mono_ms = limits->deadline_mono_ms};
         enum tide_err err;
@@ -49,8 +49,8 @@ static enum tide_err divided_ask(void *context, const struct tide_question *ques
         own.select.shards = &i;
         own.select.shard_count = 1;
         own.columns = question->columns && (divided->questions + i) % 3 != 0; /* Or as before. */
-        err = shard->ask(shard->context, &own, &own_limits,
-                         (struct tide_answer_sink){&spoiled, take}, diag);
+        err = shard->request(shard->context, &own, &own_limits,
+                             (struct tide_response_sink){&spoiled, take}, diag);
         TIDE_ASSERT(atomic_load(&own_limits.memory_bytes) == 0);
         if (err != TIDE_OK)
             return err;
@@ -64,14 +64,14 @@ void support_divided_init(struct support_divided *divided, const struct support_
 {
     TIDE_ASSERT(shard_count <= SUPPORT_SHARDS_MAX);
     *divided = (struct support_divided){
-        .source = {.context = divided, .select = divided_select, .ask = divided_ask},
+        .source = {.context = divided, .select = divided_select, .request = divided_ask},
         .all = all,
         .shard_count = shard_count,
     };
     for (uint32_t i = 0; i < shard_count; i++) {
         struct support_source *shard = support_source_new();
-        const struct tide_parts_options options = {.engine = engine, .samples = &shard->source};
-        enum tide_err err = tide_parts_new(&options, &divided->parts[i]);
+        const struct tide_pushdown_options options = {.engine = engine, .samples = &shard->source};
+        enum tide_err err = tide_pushdown_new(&options, &divided->parts[i]);
 
         TIDE_ASSERT(err == TIDE_OK);
         shard->share_times = all->share_times;
@@ -87,6 +87,6 @@ void support_divided_deinit(struct support_divided *divided)
     for (uint32_t i = 0; i < divided->shard_count; i++) {
         divided->shards[i]->count = 0; /* The samples are not its own. */
         support_source_free(divided->shards[i]);
-        tide_parts_free(divided->parts[i]);
+        tide_pushdown_free(divided->parts[i]);
     }
 }

@@ -12,7 +12,7 @@ struct support_divided {
     struct tide_source source; /* The source of the querier. */
     const struct support_source *all;
     struct support_source *shards[SUPPORT_SHARDS_MAX]; /* They borrow the samples of `all`. */
-    struct tide_parts *parts[SUPPORT_SHARDS_MAX];
+    struct tide_pushdown *parts[SUPPORT_SHARDS_MAX];
     uint32_t shard_count;
     size_t selections;  /* The querier selected series itself this often, */
     size_t questions;   /* asked for parts this often, */

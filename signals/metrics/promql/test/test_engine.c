@@ -20,7 +20,7 @@ static struct support_source *src;
 static void add_histograms(void)
 {
     static double counts[300];
-    static const struct tide_span span = {-100, 300};
+    static const struct tide_bucket_span span = {-100, 300};
     struct tide_histogram h = {.positive_spans = &span,
                                .positive_span_count = 1,
                                .positive = counts,
@@ -138,13 +138,13 @@ static enum tide_err late_select(void *context, const struct tide_select *select
     return TIDE_OK;
 }
 
-static enum tide_err ask_late(const char *expr, bool counts_usage)
+static enum tide_err ask_late(const char *expr, bool wants_sample_stats)
 {
     const struct tide_source source = {.context = src->source.context, .select = late_select};
     const struct tide_engine_params params = {.expr = tide_slice_str(expr),
                                               .instant = true,
                                               .start_ms = 300000,
-                                              .counts_usage = counts_usage};
+                                              .wants_sample_stats = wants_sample_stats};
     struct tide_engine_result *result = NULL;
     struct tide_diag diag = {0};
     enum tide_err err;

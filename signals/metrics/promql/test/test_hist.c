@@ -38,11 +38,12 @@ static int end(void **state)
 
 /* ---- Random histograms ---- */
 
-static const struct tide_span *random_side(struct tide_arena *arena, int32_t lowest,
-                                           uint32_t buckets_max, uint32_t *span_count,
-                                           const double **counts, uint32_t *count, double *total)
+static const struct tide_bucket_span *random_side(struct tide_arena *arena, int32_t lowest,
+                                                  uint32_t buckets_max, uint32_t *span_count,
+                                                  const double **counts, uint32_t *count,
+                                                  double *total)
 {
-    struct tide_span *spans = tide_arena_alloc(arena, 8 * sizeof(*spans));
+    struct tide_bucket_span *spans = tide_arena_alloc(arena, 8 * sizeof(*spans));
     double *values = tide_arena_alloc(arena, 64 * sizeof(*values));
     uint32_t left = below(buckets_max + 1);
 
@@ -52,7 +53,7 @@ static const struct tide_span *random_side(struct tide_arena *arena, int32_t low
         uint32_t length = below(left + 1); /* Perhaps none. */
         int32_t offset = *span_count == 0 ? lowest : (int32_t)below(4);
 
-        spans[(*span_count)++] = (struct tide_span){offset, length};
+        spans[(*span_count)++] = (struct tide_bucket_span){offset, length};
         left -= length;
         for (uint32_t i = 0; i < length; i++) {
             values[*count] = below(4) == 0 ? 0 : below(1000);
@@ -96,7 +97,7 @@ static struct tide_histogram *random_custom(struct tide_arena *arena)
                                     &h->positive_count, &h->count);
     left -= h->positive_count; /* Buckets that may be skipped. */
     for (uint32_t i = 0; i < h->positive_span_count; i++) {
-        struct tide_span *span = (struct tide_span *)(uintptr_t)&h->positive_spans[i];
+        struct tide_bucket_span *span = (struct tide_bucket_span *)(uintptr_t)&h->positive_spans[i];
 
         if ((uint32_t)span->offset > left)
             span->offset = (int32_t)left;
@@ -467,8 +468,8 @@ static void test_hist_trim__at_infinity_keeps_all_or_nothing(void **state)
 
 static void test_hist_equal__does_not_mind_how_spans_are_cut(void **state)
 {
-    static const struct tide_span whole[] = {{1, 4}};
-    static const struct tide_span cut[] = {{0, 0}, {1, 2}, {0, 1}, {0, 0}, {0, 1}};
+    static const struct tide_bucket_span whole[] = {{1, 4}};
+    static const struct tide_bucket_span cut[] = {{0, 0}, {1, 2}, {0, 1}, {0, 0}, {0, 1}};
     static const double counts[] = {1, 2, 3, 4};
     struct tide_histogram a = {.count = 10,
                                .positive_spans = whole,

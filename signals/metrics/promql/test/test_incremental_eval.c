@@ -48,7 +48,7 @@ static void world_init(struct world *w)
     w->samples->changes = &w->changes;
     w->engines[PLAIN] = engine_new((struct tide_engine_options){0});
     w->engines[CACHED] = engine_new(cached);
-    w->engines[DIVIDED] = engine_new((struct tide_engine_options){.has_parts = true});
+    w->engines[DIVIDED] = engine_new((struct tide_engine_options){.uses_pushdown = true});
     w->shards = engine_new(cached);
 }
 
@@ -92,7 +92,7 @@ static void put(struct world *w, struct support_series *s, int64_t ts_ms, double
     memmove(&s->values[at + 1], &s->values[at], (s->count - 1 - at) * sizeof(*s->values));
     s->times_ms[at] = ts_ms;
     s->values[at] = v;
-    tide_changes_note(&w->changes, ts_ms, ts_ms);
+    tide_changes_mark(&w->changes, ts_ms, ts_ms);
 }
 
 static void delete (struct world *w, struct support_series *s, int64_t min_ms, int64_t max_ms)
@@ -106,7 +106,7 @@ static void delete (struct world *w, struct support_series *s, int64_t min_ms, i
         s->values[kept++] = s->values[i];
     }
     s->count = kept;
-    tide_changes_note(&w->changes, min_ms, max_ms);
+    tide_changes_mark(&w->changes, min_ms, max_ms);
 }
 
 static void scrape(struct world *w, struct generator *g)

@@ -31,10 +31,10 @@ struct world {
     size_t explained, close;
 };
 
-static struct tide_engine *engine_new(bool has_parts)
+static struct tide_engine *engine_new(bool uses_pushdown)
 {
     const struct tide_engine_options options = {
-        .threads = 2, .has_parts = has_parts, .use_start_timestamps = true};
+        .threads = 2, .uses_pushdown = uses_pushdown, .use_start_timestamps = true};
     struct tide_engine *engine;
 
     assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
@@ -148,7 +148,7 @@ static void expect_plan(struct world *w, struct tide_engine *engine,
     struct support_answer answer;
 
     params.explains = true;
-    params.counts_usage = false;
+    params.wants_sample_stats = false;
     answer = support_ask(engine, &params, source, NULL);
     if (answer.err != TIDE_OK)
         fail_msg("%.*s: %s", TIDE_SLICE_ARGS(params.expr), answer.diag.text);
@@ -159,7 +159,7 @@ static void expect_plan(struct world *w, struct tide_engine *engine,
                  TIDE_SLICE_ARGS(params.expr), (unsigned long long)plan->series,
                  (unsigned long long)plan->samples, (unsigned long long)stats->series,
                  (unsigned long long)stats->samples);
-    if (params.counts_nodes)
+    if (params.wants_node_stats)
         assert_true(plan->bytes >= stats->bytes);
     if (plan->memory_bytes < stats->memory_peak_bytes)
         fail_msg("%.*s: at most %llu bytes of memory, but it used %llu",
@@ -179,7 +179,7 @@ static bool expect_same(struct world *w, struct tide_engine_params *params)
     struct support_answer a, b;
     bool answered;
 
-    params->counts_usage = params->counts_nodes = w->asked++ % 2 == 1;
+    params->wants_sample_stats = params->wants_node_stats = w->asked++ % 2 == 1;
     a = support_ask(w->whole, params, &w->samples->source, &limits[0]);
     b = support_ask(w->parts, params, &w->divided.source, &limits[1]);
     answered = a.err == TIDE_OK && a.result->series_count > 0;
@@ -193,9 +193,9 @@ static bool expect_same(struct world *w, struct tide_engine_params *params)
         assert_int_equal(a.result->stats.series, b.result->stats.series);
         assert_int_equal(a.result->stats.samples, b.result->stats.samples);
     }
-    if (a.err == TIDE_OK && params->counts_usage)
+    if (a.err == TIDE_OK && params->wants_sample_stats)
         expect_same_usage(&a.result->stats, &b.result->stats, params->expr);
-    if (a.err == TIDE_OK && params->counts_nodes && w->divided.last == TIDE_OK) {
+    if (a.err == TIDE_OK && params->wants_node_stats && w->divided.last == TIDE_OK) {
         const struct tide_engine_stats *x = &a.result->stats, *y = &b.result->stats;
 
         assert_int_equal(expect_same_nodes(x, y, x->root), x->samples);
@@ -230,7 +230,7 @@ static void test_pushdown__tell_what_they_took(void **state)
 
     (void)state;
     world_init(&w, some_samples(), 3);
-    params.counts_usage = true;
+    params.wants_sample_stats = true;
     answer = support_ask(w.parts, &params, &w.divided.source, NULL);
     assert_int_equal(answer.err, TIDE_OK);
     stats = &answer.result->stats;
@@ -499,7 +499,7 @@ static void on_missing(void *context, uint32_t shard, enum tide_err why, const c
     told->missing++;
 }
 
-static bool count_answer(void *context, const union tide_answer *answer)
+static bool count_answer(void *context, const union tide_source_response *answer)
 {
     (void)answer;
     ((struct told *)context)->answers++;
@@ -507,8 +507,8 @@ static bool count_answer(void *context, const union tide_answer *answer)
 }
 
 /* Keeps the question that the engine asks, and answers nothing. */
-static enum tide_err keep_question(void *context, const struct tide_question *question,
-                                   struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err keep_question(void *context, const struct tide_source_request *question,
+                                   struct tide_query_limits *limits, struct tide_response_sink sink,
                                    struct tide_diag *diag)
 {
     (void)limits;
@@ -525,27 +525,27 @@ static enum tide_err answer_from(const struct world *w, const struct tide_source
 {
     static const uint32_t shards[] = {5, 7};
     struct tide_buf question = {0};
-    const struct tide_source asks = {.context = &question, .ask = keep_question};
+    const struct tide_source asks = {.context = &question, .request = keep_question};
     const struct tide_engine_params params = range_query(expr);
     struct support_answer answer = support_ask(w->parts, &params, &asks, NULL);
-    struct tide_parts *parts;
+    struct tide_pushdown *parts;
     enum tide_err err;
 
     assert_int_equal(answer.err, TIDE_OK);
     support_answer_free(&answer);
     assert_int_equal(
-        tide_parts_new(&(struct tide_parts_options){.engine = w->whole, .samples = samples},
-                       &parts),
+        tide_pushdown_new(&(struct tide_pushdown_options){.engine = w->whole, .samples = samples},
+                          &parts),
         TIDE_OK);
     limits->missing = on_missing;
     limits->missing_context = told;
-    err = tide_parts_source(parts)->ask(
-        tide_parts_source(parts)->context,
-        &(struct tide_question){.ask = TIDE_ASK_PARTS,
-                                .select = {.shards = shards, .shard_count = 2},
-                                .name = tide_buf_view(&question)},
-        limits, (struct tide_answer_sink){told, count_answer}, NULL);
-    tide_parts_free(parts);
+    err = tide_pushdown_source(parts)->request(
+        tide_pushdown_source(parts)->context,
+        &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
+                                      .select = {.shards = shards, .shard_count = 2},
+                                      .name = tide_buf_view(&question)},
+        limits, (struct tide_response_sink){told, count_answer}, NULL);
+    tide_pushdown_free(parts);
     tide_buf_deinit(&question);
     return err;
 }
@@ -634,7 +634,7 @@ static void test_pushdown__survive_each_failed_allocation(void **state)
         const struct tide_engine_params params = {.expr = tide_slice_str(queries[i]),
                                                   .instant = true,
                                                   .start_ms = START_MS,
-                                                  .counts_usage = i % 2 == 0};
+                                                  .wants_sample_stats = i % 2 == 0};
         bool fired = true;
 
         for (int nth = 1; fired; nth++) {
@@ -675,7 +675,7 @@ static void test_pushdown__refuse_cut_answers(void **state)
             struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
             struct support_answer answer;
 
-            params.counts_usage = len % 2 == 0;
+            params.wants_sample_stats = len % 2 == 0;
             w.divided.spoil_context = &len;
             answer = support_ask(w.parts, &params, &w.divided.source, NULL);
             assert_int_equal(answer.err, TIDE_ERR_CORRUPT);
@@ -721,7 +721,7 @@ static void test_pushdown__use_no_statistics_of_other_steps(void **state)
         struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
         struct support_answer answer;
 
-        params.counts_usage = true;
+        params.wants_sample_stats = true;
         params.step_ms = 100; /* More steps than there are bytes behind the counts. */
         answer = support_ask(w.parts, &params, &w.divided.source, NULL);
         assert_true(answer.err == TIDE_ERR_CORRUPT || answer.err == TIDE_OK);
@@ -788,7 +788,7 @@ static void test_pushdown__use_start_timestamps_as_the_querier_does(void **state
                  {"sum(irate(c_total[1m]))", 1, 71},
                  {"sum(resets(c_total[1m]))", 0, 1},
                  {"sum(start_timestamp(c_total))", 50, 50}};
-    const struct tide_engine_options options = {.has_parts = true};
+    const struct tide_engine_options options = {.uses_pushdown = true};
     struct support_source *samples = support_source_new();
     struct support_series *series = support_source_series(samples, "c_total");
     struct tide_engine *plain;

@@ -133,7 +133,7 @@ static void world_init(struct world *w, struct support_source *src, uint64_t mat
         .split = engine_new(
             (struct tide_engine_options){.threads = 2, .matrix_bytes_max = matrix_bytes_max}),
         .cluster = engine_new((struct tide_engine_options){
-            .threads = 1, .has_parts = true, .matrix_bytes_max = matrix_bytes_max}),
+            .threads = 1, .uses_pushdown = true, .matrix_bytes_max = matrix_bytes_max}),
     };
     support_divided_init(&w->divided, src, 2, w->whole);
 }
@@ -196,7 +196,7 @@ static void test_split__changes_no_bit_note_or_count(void **state)
             params.expr = tide_buf_view(&expr);
             params.start_ms = i % 5 == 0 ? 900000 : 100000;
             params.instant = i % 5 == 0; /* Only subqueries are split. */
-            params.counts_usage = params.counts_nodes = i % 3 == 0;
+            params.wants_sample_stats = params.wants_node_stats = i % 3 == 0;
             compare(&w, &params);
             tide_buf_deinit(&expr);
         }
@@ -231,7 +231,7 @@ static void test_split__joins_what_depends_on_several_intervals(void **state)
     for (size_t i = 0; i < 2 * sizeof(queries) / sizeof(*queries); i++) {
         struct tide_engine_params params = range_of(queries[i / 2], 2400000, 20000);
 
-        params.counts_usage = i % 2 == 1;
+        params.wants_sample_stats = i % 2 == 1;
         compare(&w, &params);
     }
     assert_int_equal(w.split_count, 2 * (sizeof(queries) / sizeof(*queries) - 1));
@@ -400,7 +400,7 @@ static void test_split__survives_the_failure_of_each_allocation(void **state)
     bool has_failed = true;
 
     (void)state;
-    params.counts_usage = true;
+    params.wants_sample_stats = true;
     for (int nth = 1; has_failed; nth++) {
         struct tide_query_limits limits = {.memory_bytes_max = 0};
         struct support_answer answer;

@@ -142,13 +142,13 @@ static struct tide_series_set *merge(struct tide_block **blocks, size_t count,
 {
     const struct tide_select select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
     const struct tide_merge_options options = {.tenant = TIDE_SLICE("t"), .limits = limits};
-    struct tide_merge_part parts[PARTS_MAX];
+    struct tide_merge_input parts[PARTS_MAX];
     struct tide_series_set *set;
     const struct tide_diag diag = {""};
 
     for (size_t p = 0; p < count; p++) {
-        parts[p] = (struct tide_merge_part){.min_ms = tide_block_info(blocks[p])->min_ms,
-                                            .max_ms = tide_block_info(blocks[p])->max_ms};
+        parts[p] = (struct tide_merge_input){.min_ms = tide_block_info(blocks[p])->min_ms,
+                                             .max_ms = tide_block_info(blocks[p])->max_ms};
         check(tide_block_select(blocks[p], &select, limits, &parts[p].set), &diag);
     }
     check(tide_merge_sets(&options, parts, count, &set), &diag);

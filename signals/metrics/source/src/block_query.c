@@ -9,7 +9,7 @@
 /* How long a query goes on looking for blocks that are not in the store. */
 #define MISSED_MS_MAX 2000
 
-enum tide_err tide__asking_begin(struct tide__asking *a, struct tide_tier *tier,
+enum tide_err tide__asking_begin(struct tide__asking *a, struct tide_storage *tier,
                                  const struct tide_select *select, struct tide_query_limits *limits)
 {
     *a = (struct tide__asking){.tier = tier, .limits = limits};
@@ -125,7 +125,7 @@ static void jobs_run(struct job job)
         a->parallel = tide_waiter_waits() != waits;
     }
     if (job.first < a->list.block_count)
-        tide_thread_each_io(a->list.block_count - job.first, job_run, &job);
+        tide_thread_parallel_for_io(a->list.block_count - job.first, job_run, &job);
     tide_waiter_set(before);
 }
 
@@ -144,7 +144,7 @@ enum tide_err tide__asking_open(struct tide__asking *a, struct tide_diag *diag)
         closed += a->blocks[i] == NULL;
     }
     if (closed > 0) {
-        a->parallel = closed > 1 && tide_objects_remote(a->tier->objects);
+        a->parallel = closed > 1 && tide_objects_is_remote(a->tier->objects);
         jobs_run((struct job){.asking = a});
         /* Some or all blocks of a cluster's own store are on this node. */
         a->parallel = a->parallel && tide__asking_remote(a) > 1;
@@ -222,7 +222,7 @@ bool tide__asking_present(const struct tide__asking *a, size_t i)
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];
 
-    if (tide_level_row_ms(entry->level) > 0)
+    if (tide_level_resolution_ms(entry->level) > 0)
         return true;
     for (size_t k = 0; k < a->list.tombstone_count; k++)
         if (hiding_of(a, entry, &a->list.tombstones[k]) == HIDES_SOME)

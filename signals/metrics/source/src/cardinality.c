@@ -8,7 +8,7 @@
 /* Separates the name from the value in a key. No UTF-8 text has this byte. */
 #define BETWEEN 0xffu
 
-static bool add_stats(void *context, const union tide_answer *answer)
+static bool add_stats(void *context, const union tide_source_response *answer)
 {
     tide_source_stats_add(context, &answer->stats);
     return true;
@@ -16,28 +16,28 @@ static bool add_stats(void *context, const union tide_answer *answer)
 
 /* Asks the heads for the figures of the tenant, and for its blocks. The caller deinitialises list,
  * also after a failure. */
-static enum tide_err ask_recent(const struct tide_tier *tier, const struct tide_select *select,
+static enum tide_err ask_recent(const struct tide_storage *tier, const struct tide_select *select,
                                 struct tide_query_limits *limits, struct tide_source_stats *stats,
                                 struct tide__block_list *list, struct tide_diag *diag)
 {
-    struct tide_question question = {.ask = TIDE_ASK_STATS,
-                                     .select = {.tenant = select->tenant,
-                                                .mint_ms = INT64_MIN,
-                                                .maxt_ms = INT64_MAX,
-                                                .shards = select->shards,
-                                                .shard_count = select->shard_count}};
+    struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
+                                           .select = {.tenant = select->tenant,
+                                                      .mint_ms = INT64_MIN,
+                                                      .maxt_ms = INT64_MAX,
+                                                      .shards = select->shards,
+                                                      .shard_count = select->shard_count}};
     enum tide_err err = tide__block_list_init(list, &question.select);
 
     question.select.catalog = &list->sink;
     *stats = TIDE_SOURCE_STATS_NONE;
     if (err == TIDE_OK)
-        err = tier->recent->ask(tier->recent->context, &question, limits,
-                                (struct tide_answer_sink){stats, add_stats}, diag);
+        err = tier->recent->request(tier->recent->context, &question, limits,
+                                    (struct tide_response_sink){stats, add_stats}, diag);
     return err == TIDE_OK ? tide__block_list_finish(list) : err;
 }
 
 /* Selects all series that have a sample. */
-static enum tide_err select_all(struct tide_tier *tier, const struct tide_select *select,
+static enum tide_err select_all(struct tide_storage *tier, const struct tide_select *select,
                                 struct tide_query_limits *limits, struct tide_series_set **out,
                                 struct tide_diag *diag)
 {
@@ -52,12 +52,13 @@ static enum tide_err select_all(struct tide_tier *tier, const struct tide_select
     return tide__tier_select(tier, &all, limits, out, diag);
 }
 
-enum tide_err tide__tier_stats(struct tide_tier *tier, const struct tide_question *question,
-                               struct tide_query_limits *limits, struct tide_answer_sink sink,
+enum tide_err tide__tier_stats(struct tide_storage *tier,
+                               const struct tide_source_request *question,
+                               struct tide_query_limits *limits, struct tide_response_sink sink,
                                struct tide_diag *diag)
 {
     struct tide_series_set *set = NULL;
-    union tide_answer answer;
+    union tide_source_response answer;
     struct tide__block_list list;
     enum tide_err err = ask_recent(tier, &question->select, limits, &answer.stats, &list, diag);
 
@@ -65,7 +66,7 @@ enum tide_err tide__tier_stats(struct tide_tier *tier, const struct tide_questio
         err = select_all(tier, &question->select, limits, &set, diag);
     for (size_t i = 0; i < list.block_count; i++) {
         const struct tide_block_entry *entry = &list.blocks[i];
-        const bool rows = tide_level_row_ms(entry->level) > 0;
+        const bool rows = tide_level_resolution_ms(entry->level) > 0;
 
         tide_source_stats_add(&answer.stats,
                               &(struct tide_source_stats){.samples = rows ? 0 : entry->samples,
@@ -149,7 +150,7 @@ static enum tide_err count_series(struct counting *c, struct tide_series_set *se
     return err;
 }
 
-static void tell_counts(const struct counting *c, struct tide_answer_sink sink)
+static void tell_counts(const struct counting *c, struct tide_response_sink sink)
 {
     const uint64_t *counts = (const uint64_t *)(const void *)c->counts.ptr;
     bool more = true;
@@ -159,12 +160,13 @@ static void tell_counts(const struct counting *c, struct tide_answer_sink sink)
         const size_t at = (size_t)((const uint8_t *)memchr(key.ptr, BETWEEN, key.len) - key.ptr);
         const struct tide_label pair = {{key.ptr, at}, {key.ptr + at + 1, key.len - at - 1}};
 
-        more = sink.take(sink.context, &(union tide_answer){.pair = {pair, counts[i]}});
+        more = sink.take(sink.context, &(union tide_source_response){.pair = {pair, counts[i]}});
     }
 }
 
-enum tide_err tide__tier_pairs(struct tide_tier *tier, const struct tide_question *question,
-                               struct tide_query_limits *limits, struct tide_answer_sink sink,
+enum tide_err tide__tier_pairs(struct tide_storage *tier,
+                               const struct tide_source_request *question,
+                               struct tide_query_limits *limits, struct tide_response_sink sink,
                                struct tide_diag *diag)
 {
     struct counting counting = {.name = question->name, .limits = limits};
@@ -178,7 +180,7 @@ enum tide_err tide__tier_pairs(struct tide_tier *tier, const struct tide_questio
     if (err != TIDE_OK)
         return err;
     if (!blocks) /* Heads keep these counts. */
-        return tier->recent->ask(tier->recent->context, question, limits, sink, diag);
+        return tier->recent->request(tier->recent->context, question, limits, sink, diag);
     err = select_all(tier, &question->select, limits, &set, diag);
     if (err == TIDE_OK)
         err = count_series(&counting, set);

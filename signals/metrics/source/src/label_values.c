@@ -9,17 +9,17 @@
 #include "tide/source/merge.h"
 
 struct labels {
-    const struct tide_question *question;
+    const struct tide_source_request *question;
     struct tide__asking asking;
     bool with_tombstones; /* Which blocks are being asked. */
     pthread_mutex_t lock; /* Guards the listing while several threads work. */
-    struct tide_listing listing;
+    struct tide_label_collector listing;
 };
 
 /* The texts of a block with tombstones that were not given yet. */
 struct candidates {
     struct labels *labels;
-    struct tide_listing listing;
+    struct tide_label_collector listing;
 };
 
 static bool give(void *context, struct tide_slice text)
@@ -28,9 +28,9 @@ static bool give(void *context, struct tide_slice text)
     bool more;
 
     if (!l->asking.parallel)
-        return tide_listing_give(&l->listing, text);
+        return tide_label_collector_emit(&l->listing, text);
     pthread_mutex_lock(&l->lock);
-    more = tide_listing_give(&l->listing, text);
+    more = tide_label_collector_emit(&l->listing, text);
     pthread_mutex_unlock(&l->lock);
     return more;
 }
@@ -41,9 +41,9 @@ static bool candidate_note(void *context, struct tide_slice text)
     bool given;
 
     pthread_mutex_lock(&c->labels->lock);
-    given = tide_listing_has(&c->labels->listing, text);
+    given = tide_label_collector_has_emitted(&c->labels->listing, text);
     pthread_mutex_unlock(&c->labels->lock);
-    return given || tide_listing_note(&c->listing, text);
+    return given || tide_label_collector_add_candidate(&c->listing, text);
 }
 
 /* Selects the series of block i that tombstones have left. */
@@ -51,8 +51,8 @@ static enum tide_err visible_select(struct tide__asking *a, size_t i,
                                     const struct tide_select *select, struct tide_series_set **out)
 {
     const struct tide_merge_options options = tide__asking_merge_options(a, select);
-    struct tide_merge_part part;
-    enum tide_err err = tide__part_select(a, i, select, TIDE_LANE_LAST, &part);
+    struct tide_merge_input part;
+    enum tide_err err = tide__part_select(a, i, select, TIDE_DOWNSAMPLE_LAST, &part);
 
     return err == TIDE_OK ? tide_merge_sets(&options, &part, 1, out) : err;
 }
@@ -62,7 +62,7 @@ static enum tide_err values_give(struct candidates *c, size_t i, struct tide_sel
 {
     struct labels *l = c->labels;
     struct tide_series_set *set;
-    enum tide_err err = tide_listing_narrow(&c->listing, l->question->name, arena, select);
+    enum tide_err err = tide_label_collector_narrow(&c->listing, l->question->name, arena, select);
 
     if (err == TIDE_OK)
         err = visible_select(&l->asking, i, select, &set);
@@ -118,7 +118,7 @@ static enum tide_err visible_give(struct labels *l, size_t i, const struct tide_
         err = c.listing.err;
     if (err == TIDE_OK && c.listing.open > 0)
         err = (l->question->name.len > 0 ? values_give : names_give)(&c, i, &select, arena);
-    tide_listing_deinit(&c.listing);
+    tide_label_collector_deinit(&c.listing);
     tide_arena_free(arena);
     return err;
 }
@@ -143,33 +143,34 @@ static enum tide_err block_list(void *context, size_t i)
 
     if (hides != l->with_tombstones || has_enough(l))
         return TIDE_OK;
-    if (tide_level_row_ms(a->list.blocks[i].level) > 0)
+    if (tide_level_resolution_ms(a->list.blocks[i].level) > 0)
         tide__rows_select_all(&select);
     return hides ? visible_give(l, i, &select)
                  : tide_block_list(a->blocks[i], &select, l->question->name, a->limits, give, l);
 }
 
-static bool take_recent(void *listing, const union tide_answer *answer)
+static bool take_recent(void *listing, const union tide_source_response *answer)
 {
-    return tide_listing_give(listing, answer->text);
+    return tide_label_collector_emit(listing, answer->text);
 }
 
-enum tide_err tide__tier_labels(struct tide_tier *tier, const struct tide_question *question,
-                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+enum tide_err tide__tier_labels(struct tide_storage *tier,
+                                const struct tide_source_request *question,
+                                struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
     const struct tide_source *recent = tier->recent;
     struct labels l = {
         .question = question,
-        .listing = {.sink = tide_answer_text, .sink_context = &sink, .limits = limits}};
-    struct tide_question both = *question;
+        .listing = {.sink = tide_response_text, .sink_context = &sink, .limits = limits}};
+    struct tide_source_request both = *question;
     enum tide_err err = tide__asking_begin(&l.asking, tier, &question->select, limits);
 
     pthread_mutex_init(&l.lock, NULL);
     both.select.catalog = &l.asking.list.sink;
     if (err == TIDE_OK)
-        err = recent->ask(recent->context, &both, limits,
-                          (struct tide_answer_sink){&l.listing, take_recent}, diag);
+        err = recent->request(recent->context, &both, limits,
+                              (struct tide_response_sink){&l.listing, take_recent}, diag);
     if (err == TIDE_OK && !has_enough(&l))
         err = tide__asking_open(&l.asking, diag);
     for (int pass = 0; pass < 2 && err == TIDE_OK && !has_enough(&l); pass++) {
@@ -179,7 +180,7 @@ enum tide_err tide__tier_labels(struct tide_tier *tier, const struct tide_questi
     if (err == TIDE_OK)
         err = l.listing.err;
     tide__asking_end(&l.asking);
-    tide_listing_deinit(&l.listing);
+    tide_label_collector_deinit(&l.listing);
     pthread_mutex_destroy(&l.lock);
     return err;
 }

@@ -18,10 +18,12 @@
 /* Open blocks are checked for deleted files this often. */
 #define DELETED_MS 1000
 
-TIDE_GAUGE(open_count, "tide_tier_open_blocks", "", "Blocks that are open.");
-TIDE_GAUGE(open_bytes, "tide_tier_open_bytes", "", "Memory held by the headers of open blocks.");
-TIDE_COUNTER(opened, "tide_tier_blocks_opened_total", "", "Times a block was opened.");
-TIDE_COUNTER(failures, "tide_tier_open_failures_total", "", "Times a block could not be opened.");
+TIDE_GAUGE(open_count, "tide_blockstore_open_blocks", "", "Blocks that are open.");
+TIDE_GAUGE(open_bytes, "tide_blockstore_open_bytes", "",
+           "Memory held by the headers of open blocks.");
+TIDE_COUNTER(opened, "tide_blockstore_blocks_opened_total", "", "Times a block was opened.");
+TIDE_COUNTER(failures, "tide_blockstore_open_failures_total", "",
+             "Times a block could not be opened.");
 
 struct item {
     struct tide_block *block; /* NULL: it is being opened. */
@@ -63,7 +65,7 @@ enum tide_err tide__open_blocks_new(struct tide_objects *objects, uint64_t cache
     blocks->bytes_max = cache_bytes_max / CACHE_PART;
     pthread_mutex_init(&blocks->lock, NULL);
     tide_cond_init(&blocks->opened);
-    tide_metrics_register("tide_tier_");
+    tide_metrics_register("tide_blockstore_");
     *out = blocks;
     return TIDE_OK;
 }

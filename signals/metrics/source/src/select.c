@@ -18,9 +18,9 @@ struct selected {
 struct selection {
     struct tide__asking asking;
     struct tide_select select;
-    uint64_t prefetch_bytes;       /* For each remote block. */
-    struct selected *blocks;       /* One more than there are blocks. */
-    struct tide_merge_part *parts; /* One for each lane of each block. Some have no set. */
+    uint64_t prefetch_bytes;        /* For each remote block. */
+    struct selected *blocks;        /* One more than there are blocks. */
+    struct tide_merge_input *parts; /* One for each lane of each block. Some have no set. */
 };
 
 /* ---- One part ---- */
@@ -33,33 +33,33 @@ void tide__rows_select_all(struct tide_select *select)
 }
 
 enum tide_err tide__part_select(const struct tide__asking *a, size_t i,
-                                const struct tide_select *select, enum tide_lane lane,
-                                struct tide_merge_part *out)
+                                const struct tide_select *select,
+                                enum tide_downsample_aggregate lane, struct tide_merge_input *out)
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];
-    const int64_t row_ms = tide_level_row_ms(entry->level);
+    const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
     const size_t hidden_count = tide__asking_hidden(a, i, NULL);
     const struct tide_tombstone **hidden = NULL;
     struct tide_series_set *set;
     struct tide_select own = *select;
     enum tide_err err;
 
-    *out = (struct tide_merge_part){.index = entry->index,
-                                    .shard = tide__part_shard(entry),
-                                    .min_ms = entry->min_ms,
-                                    .max_ms = entry->max_ms,
-                                    .present = select->present && tide__asking_present(a, i)};
+    *out = (struct tide_merge_input){.index = entry->index,
+                                     .shard = tide__part_shard(entry),
+                                     .min_ms = entry->min_ms,
+                                     .max_ms = entry->max_ms,
+                                     .present = select->present && tide__asking_present(a, i)};
     if (select->present && !out->present) /* Some of the first series may be left out. */
         own.limit = 0;
-    if (row_ms > 0) {
-        out->max_ms = tide_row_time(entry->max_ms, row_ms);
-        out->row_ms = row_ms;
+    if (resolution_ms > 0) {
+        out->max_ms = tide_downsample_interval_end(entry->max_ms, resolution_ms);
+        out->resolution_ms = resolution_ms;
         out->samples_max_ms = entry->max_ms;
-        out->precedence = tide__rows_precedence(&select->rows, row_ms);
-        own.mint_ms =
-            tide_lane_time(tide__time_moved(select->mint_ms, -TIDE_MERGE_ROW_MS_MAX), lane);
-        own.maxt_ms =
-            tide_lane_time(tide__time_moved(select->maxt_ms, TIDE_MERGE_ROW_MS_MAX), lane);
+        out->precedence = tide__rows_precedence(&select->rows, resolution_ms);
+        own.mint_ms = tide_downsampled_time(
+            tide__time_moved(select->mint_ms, -TIDE_MERGE_RESOLUTION_MS_MAX), lane);
+        own.maxt_ms = tide_downsampled_time(
+            tide__time_moved(select->maxt_ms, TIDE_MERGE_RESOLUTION_MS_MAX), lane);
         if (select->present)
             tide__rows_select_all(&own);
     }
@@ -74,15 +74,15 @@ enum tide_err tide__part_select(const struct tide__asking *a, size_t i,
     if (err != TIDE_OK)
         return err;
     out->by_labels = select->any_order;
-    if (row_ms > 0)
-        return tide_rows_lane(set, lane, &out->set);
+    if (resolution_ms > 0)
+        return tide_downsampled_set(set, lane, &out->set);
     out->set = set;
     return TIDE_OK;
 }
 
 /* Finds the range of a part's keys. It is taken from the series, not from the block's shard, so
  * that it holds however shards were split or restored. */
-static enum tide_err part_hashes(const struct tide__asking *a, struct tide_merge_part *part,
+static enum tide_err part_hashes(const struct tide__asking *a, struct tide_merge_input *part,
                                  uint64_t *digest)
 {
     struct tide_series_set *set = part->set;
@@ -113,16 +113,18 @@ static enum tide_err part_hashes(const struct tide__asking *a, struct tide_merge
 /* Returns the lanes to read of a block. One with samples has one lane. */
 static unsigned lanes_of(const struct tide_select *select, const struct tide_block_entry *entry)
 {
-    const struct tide_rows_use *use = &select->rows;
-    const int64_t row_ms = tide_level_row_ms(entry->level);
+    const struct tide_downsample_hints *use = &select->rows;
+    const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
     unsigned lanes = use->lanes;
 
-    if (row_ms == 0 || select->present)
+    if (resolution_ms == 0 || select->present)
         return 1;
     if (lanes == 0)
-        lanes = TIDE_LANE_BIT(TIDE_LANE_LAST) | TIDE_LANE_BIT(TIDE_LANE_FIRST);
-    if ((lanes & TIDE_LANE_BIT(TIDE_LANE_RESETS)) != 0 && row_ms > use->aligned_ms)
-        lanes &= ~TIDE_LANE_BIT(TIDE_LANE_FIRST);
+        lanes =
+            TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
+    if ((lanes & TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS)) != 0 &&
+        resolution_ms > use->aligned_ms)
+        lanes &= ~TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
     return lanes;
 }
 
@@ -136,7 +138,7 @@ static bool has_shorter_rows(const struct tide__block_list *list,
         other--;
     for (; other < end && other->min_ms == rows->min_ms; other++) {
         if (other->shard == rows->shard && other->max_ms == rows->max_ms &&
-            tide_level_row_ms(other->level) > 0 && other->level < rows->level)
+            tide_level_resolution_ms(other->level) > 0 && other->level < rows->level)
             return true;
     }
     return false;
@@ -145,22 +147,23 @@ static bool has_shorter_rows(const struct tide__block_list *list,
 /* Returns whether the reader can use a lane of block i, and tells it of rows that are longer than
  * its windows. The first and the last sample of a row are real ones, which fit into any window. */
 static bool fits_windows(const struct tide__block_list *list, size_t i,
-                         const struct tide_merge_part *part, enum tide_lane lane)
+                         const struct tide_merge_input *part, enum tide_downsample_aggregate lane)
 {
-    const struct tide_rows_use *use = &list->rows;
+    const struct tide_downsample_hints *use = &list->rows;
 
-    if (use->window_ms == 0 || part->row_ms <= use->window_ms || part->row_ms <= use->row_max_ms ||
-        part->set->count == 0)
+    if (use->window_ms == 0 || part->resolution_ms <= use->window_ms ||
+        part->resolution_ms <= use->resolution_max_ms || part->set->count == 0)
         return true;
-    if (use->too_long_ms != NULL && part->row_ms > *use->too_long_ms &&
+    if (use->too_coarse_ms != NULL && part->resolution_ms > *use->too_coarse_ms &&
         !has_shorter_rows(list, &list->blocks[i]))
-        *use->too_long_ms = part->row_ms;
-    return lane != TIDE_LANE_MIN && lane != TIDE_LANE_MAX && lane != TIDE_LANE_SUM;
+        *use->too_coarse_ms = part->resolution_ms;
+    return lane != TIDE_DOWNSAMPLE_MIN && lane != TIDE_DOWNSAMPLE_MAX &&
+           lane != TIDE_DOWNSAMPLE_SUM;
 }
 
 /* ---- All blocks ---- */
 
-static void part_free(struct tide_merge_part *part)
+static void part_free(struct tide_merge_input *part)
 {
     if (part->set != NULL)
         part->set->ops->free(part->set);
@@ -168,7 +171,7 @@ static void part_free(struct tide_merge_part *part)
 }
 
 /* Loads what the merge will need of a part, while other threads wait for other blocks. */
-static enum tide_err part_prepare(struct selection *s, size_t i, struct tide_merge_part *part)
+static enum tide_err part_prepare(struct selection *s, size_t i, struct tide_merge_input *part)
 {
     struct tide__asking *a = &s->asking;
     const struct tide_block_info *info = tide_block_info(a->blocks[i]);
@@ -213,13 +216,14 @@ static enum tide_err block_select(void *context, size_t i)
 {
     struct selection *s = context;
     const unsigned lanes = lanes_of(&s->select, &s->asking.list.blocks[i]);
-    struct tide_merge_part *first = &s->parts[s->blocks[i].first], *part = first;
+    struct tide_merge_input *first = &s->parts[s->blocks[i].first], *part = first;
     enum tide_err err = TIDE_OK;
 
-    for (unsigned lane = 0; err == TIDE_OK && lane < TIDE_LANES; lane++) {
-        if ((lanes & TIDE_LANE_BIT(lane)) == 0)
+    for (unsigned lane = 0; err == TIDE_OK && lane < TIDE_DOWNSAMPLE_AGGREGATES; lane++) {
+        if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
             continue;
-        err = tide__part_select(&s->asking, i, &s->select, (enum tide_lane)lane, part);
+        err = tide__part_select(&s->asking, i, &s->select, (enum tide_downsample_aggregate)lane,
+                                part);
         if (err == TIDE_OK)
             err = part_prepare(s, i, part);
         part++;
@@ -238,12 +242,13 @@ static size_t parts_gather(struct selection *s)
 
     for (size_t i = 0; i < list->block_count; i++) {
         const unsigned lanes = lanes_of(&s->select, &list->blocks[i]);
-        struct tide_merge_part *part = &s->parts[s->blocks[i].first];
+        struct tide_merge_input *part = &s->parts[s->blocks[i].first];
 
-        for (unsigned lane = 0; lane < TIDE_LANES; lane++) {
-            if ((lanes & TIDE_LANE_BIT(lane)) == 0)
+        for (unsigned lane = 0; lane < TIDE_DOWNSAMPLE_AGGREGATES; lane++) {
+            if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
                 continue;
-            if (part->set != NULL && !fits_windows(list, i, part, (enum tide_lane)lane))
+            if (part->set != NULL &&
+                !fits_windows(list, i, part, (enum tide_downsample_aggregate)lane))
                 part_free(part);
             if (part->set != NULL)
                 s->parts[count++] = *part;
@@ -295,7 +300,7 @@ static enum tide_err select_all(struct selection *s, struct tide_series_set *rec
         return err;
     }
     s->parts[count++] =
-        (struct tide_merge_part){.set = recent, .shard = TIDE__RECENT_SHARD, .present = true};
+        (struct tide_merge_input){.set = recent, .shard = TIDE__RECENT_SHARD, .present = true};
     err = tide_merge_sets(&options, s->parts, count, &set);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "selecting series: %s", tide_err_text(err));
@@ -315,7 +320,7 @@ enum tide_err tide__tier_select(void *context, const struct tide_select *select,
                                 struct tide_query_limits *limits, struct tide_series_set **out,
                                 struct tide_diag *diag)
 {
-    struct tide_tier *tier = context;
+    struct tide_storage *tier = context;
     const struct tide_source *recent = tier->recent;
     struct selection s = {.select = *select};
     struct tide_series_set *set = NULL;

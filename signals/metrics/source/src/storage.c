@@ -5,21 +5,21 @@
 
 /* ---- Questions ---- */
 
-static enum tide_err tier_ask(void *context, const struct tide_question *question,
-                              struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err tier_ask(void *context, const struct tide_source_request *question,
+                              struct tide_query_limits *limits, struct tide_response_sink sink,
                               struct tide_diag *diag)
 {
-    struct tide_tier *tier = context;
+    struct tide_storage *tier = context;
 
-    switch (question->ask) {
-    case TIDE_ASK_LABELS:
+    switch (question->kind) {
+    case TIDE_REQUEST_LABELS:
         return tide__tier_labels(tier, question, limits, sink, diag);
-    case TIDE_ASK_STATS:
+    case TIDE_REQUEST_STATS:
         return tide__tier_stats(tier, question, limits, sink, diag);
-    case TIDE_ASK_PAIRS:
+    case TIDE_REQUEST_PAIRS:
         return tide__tier_pairs(tier, question, limits, sink, diag);
     default: /* Only heads have exemplars and metadata. */
-        return tier->recent->ask(tier->recent->context, question, limits, sink, diag);
+        return tier->recent->request(tier->recent->context, question, limits, sink, diag);
     }
 }
 
@@ -29,16 +29,17 @@ static enum tide_err tier_changes(void *context, const struct tide_select *selec
                                   const struct tide_query_limits *limits,
                                   const struct tide_changes_sink *sink, struct tide_diag *diag)
 {
-    const struct tide_tier *tier = context;
+    const struct tide_storage *tier = context;
 
     return tier->recent->changes(tier->recent->context, select, since, limits, sink, diag);
 }
 
 /* ---- The tier ---- */
 
-enum tide_err tide_tier_new(const struct tide_tier_options *options, struct tide_tier **out)
+enum tide_err tide_storage_new(const struct tide_storage_options *options,
+                               struct tide_storage **out)
 {
-    struct tide_tier *tier = tide_mem_new(sizeof(*tier));
+    struct tide_storage *tier = tide_mem_new(sizeof(*tier));
     enum tide_err err;
 
     if (tier == NULL)
@@ -56,7 +57,7 @@ enum tide_err tide_tier_new(const struct tide_tier_options *options, struct tide
     return TIDE_OK;
 }
 
-void tide_tier_free(struct tide_tier *tier)
+void tide_storage_free(struct tide_storage *tier)
 {
     if (tier == NULL)
         return;
@@ -64,10 +65,10 @@ void tide_tier_free(struct tide_tier *tier)
     tide_mem_free(tier);
 }
 
-struct tide_source tide_tier_source(struct tide_tier *tier)
+struct tide_source tide_storage_source(struct tide_storage *tier)
 {
     return (struct tide_source){.context = tier,
                                 .select = tide__tier_select,
-                                .ask = tier_ask,
+                                .request = tier_ask,
                                 .changes = tier->recent->changes == NULL ? NULL : tier_changes};
 }

@@ -18,7 +18,7 @@ struct tide__block_list {
     const struct tide_matcher *matchers;
     size_t matcher_count;
     int64_t mint_ms, maxt_ms;
-    struct tide_rows_use rows;
+    struct tide_downsample_hints rows;
     struct tide_arena *arena;
     struct tide_block_entry *blocks; /* name is NUL-terminated. */
     size_t block_count, block_capacity;
@@ -34,16 +34,16 @@ void tide__block_list_deinit(struct tide__block_list *list);
  * Errors: TIDE_ERR_NO_MEMORY, also of the sink. */
 TIDE_CHECK_RESULT enum tide_err tide__block_list_finish(struct tide__block_list *list);
 
-/* Returns tide_merge_part.precedence for rows of this length. The longest rows that the reader
+/* Returns tide_merge_input.precedence for rows of this length. The longest rows that the reader
  * accepts come first; after those, the shortest ones. */
-uint32_t tide__rows_precedence(const struct tide_rows_use *use, int64_t row_ms);
+uint32_t tide__rows_precedence(const struct tide_downsample_hints *use, int64_t resolution_ms);
 
-/* The shard whose tombstones hide samples of a merged part (tide_merge_part.shard). Heads have
+/* The shard whose tombstones hide samples of a merged part (tide_merge_input.shard). Heads have
  * none, and blocks of rows have their own, made by tide__block_list_finish(). */
 #define TIDE__RECENT_SHARD UINT32_MAX
 static inline uint32_t tide__part_shard(const struct tide_block_entry *entry)
 {
-    return entry->shard | (tide_level_row_ms(entry->level) > 0 ? entry->level : 0);
+    return entry->shard | (tide_level_resolution_ms(entry->level) > 0 ? entry->level : 0);
 }
 
 /* ---- select.c, label_values.c, cardinality.c ---- */
@@ -52,21 +52,21 @@ static inline uint32_t tide__part_shard(const struct tide_block_entry *entry)
 enum tide_err tide__tier_select(void *context, const struct tide_select *select,
                                 struct tide_query_limits *limits, struct tide_series_set **out,
                                 struct tide_diag *diag);
-/* Answer TIDE_ASK_LABELS, TIDE_ASK_STATS and TIDE_ASK_PAIRS. */
-TIDE_CHECK_RESULT enum tide_err tide__tier_labels(struct tide_tier *tier,
-                                                  const struct tide_question *question,
+/* Answer TIDE_REQUEST_LABELS, TIDE_REQUEST_STATS and TIDE_REQUEST_PAIRS. */
+TIDE_CHECK_RESULT enum tide_err tide__tier_labels(struct tide_storage *tier,
+                                                  const struct tide_source_request *question,
                                                   struct tide_query_limits *limits,
-                                                  struct tide_answer_sink sink,
+                                                  struct tide_response_sink sink,
                                                   struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__tier_stats(struct tide_tier *tier,
-                                                 const struct tide_question *question,
+TIDE_CHECK_RESULT enum tide_err tide__tier_stats(struct tide_storage *tier,
+                                                 const struct tide_source_request *question,
                                                  struct tide_query_limits *limits,
-                                                 struct tide_answer_sink sink,
+                                                 struct tide_response_sink sink,
                                                  struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__tier_pairs(struct tide_tier *tier,
-                                                 const struct tide_question *question,
+TIDE_CHECK_RESULT enum tide_err tide__tier_pairs(struct tide_storage *tier,
+                                                 const struct tide_source_request *question,
                                                  struct tide_query_limits *limits,
-                                                 struct tide_answer_sink sink,
+                                                 struct tide_response_sink sink,
                                                  struct tide_diag *diag);
 
 /* ---- Open blocks ---- */
@@ -91,7 +91,7 @@ void tide__open_blocks_trim(struct tide__open_blocks *blocks);
 
 /* ---- The source ---- */
 
-struct tide_tier {
+struct tide_storage {
     const struct tide_source *recent;
     struct tide__open_blocks *blocks;
     struct tide_objects *objects;
@@ -103,7 +103,7 @@ struct tide_tier {
 
 /* One call, and the blocks that it opens. */
 struct tide__asking {
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     struct tide_query_limits *limits;
     struct tide__block_list list;
     struct tide_block **blocks; /* One for each of list. NULL: missing. */
@@ -117,7 +117,7 @@ struct tide__asking {
 };
 /* Begins a call. Next, recent is asked with list.sink as select.catalog. */
 TIDE_CHECK_RESULT enum tide_err tide__asking_begin(struct tide__asking *asking,
-                                                   struct tide_tier *tier,
+                                                   struct tide_storage *tier,
                                                    const struct tide_select *select,
                                                    struct tide_query_limits *limits);
 void tide__asking_end(struct tide__asking *asking); /* Also after begin has failed. */
@@ -146,7 +146,8 @@ bool tide__asking_present(const struct tide__asking *asking, size_t i);
 /* Selects the series of block i: one lane of its rows, or its samples. Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide__part_select(const struct tide__asking *asking, size_t i,
                                                   const struct tide_select *select,
-                                                  enum tide_lane lane, struct tide_merge_part *out);
+                                                  enum tide_downsample_aggregate lane,
+                                                  struct tide_merge_input *out);
 /* Makes a selection of labels take the series of a block of rows whatever their times. */
 void tide__rows_select_all(struct tide_select *select);
 

@@ -103,7 +103,7 @@ size_t world_number(const struct world *world, struct tide_series_set *set, size
 
 const struct tide_histogram *histogram_at(size_t i)
 {
-    static const struct tide_span spans[2] = {{-1, 2}, {3, 1}};
+    static const struct tide_bucket_span spans[2] = {{-1, 2}, {3, 1}};
     static const double buckets[4][3] = {{1, 2, 3}, {1, 2, 4}, {0, 0, 0}, {9, 9, 9}};
     static struct tide_histogram histograms[4];
 

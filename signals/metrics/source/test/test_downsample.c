@@ -108,7 +108,7 @@ static struct window window_of(const struct tide_series_samples *s, int64_t from
 
     for (size_t i = 0; i < s->count; i++) {
         const double value = s->values[i],
-                     samples = s->starts_ms == NULL ? 1 : tide_row_samples(s->starts_ms[i]);
+                     samples = s->starts_ms == NULL ? 1 : tide_downsample_count(s->starts_ms[i]);
 
         if (s->times_ms[i] <= from_ms || s->times_ms[i] > to_ms)
             continue;
@@ -203,18 +203,19 @@ static struct tide_block *samples_block(int64_t from_ms, int64_t to_ms)
 }
 
 /* Downsamples a block, or copies one that has rows. */
-static struct tide_block *merged_block(struct tide_block *samples, int64_t row_ms,
+static struct tide_block *merged_block(struct tide_block *samples, int64_t resolution_ms,
                                        uint64_t read_bytes_max)
 {
-    const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"),
-                                                       .level = tide_row_level(row_ms),
-                                                       .slice_ms = row_ms * TIDE_ROWS_PER_SLICE};
+    const struct tide_block_builder_options options = {
+        .tenant = TIDE_SLICE("t"),
+        .level = tide_resolution_level(resolution_ms),
+        .slice_ms = resolution_ms * TIDE_DOWNSAMPLE_INTERVALS_PER_SLICE};
     const struct tide_block_merge_source source = {.block = samples};
     const struct tide_block_merge_options merging = {
         .sources = &source,
         .source_count = 1,
         .select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX},
-        .row_ms = tide_block_info(samples)->level == 0 ? row_ms : 0,
+        .resolution_ms = tide_block_info(samples)->level == 0 ? resolution_ms : 0,
         .read_bytes_max = read_bytes_max};
     struct tide_block_builder *builder;
     struct tide_block_merge *merge;
@@ -238,15 +239,15 @@ static struct tide_block *merged_block(struct tide_block *samples, int64_t row_m
 
 /* In half of the blocks all series are read in parts, and so are their rows when they are copied.
  */
-static struct tide_block *rows_block(struct tide_block *samples, int64_t row_ms)
+static struct tide_block *rows_block(struct tide_block *samples, int64_t resolution_ms)
 {
     static unsigned calls;
     const bool in_parts = calls++ % 4 < 2;
-    struct tide_block *rows = merged_block(samples, row_ms, in_parts ? 10000 : 0), *copy;
+    struct tide_block *rows = merged_block(samples, resolution_ms, in_parts ? 10000 : 0), *copy;
 
     if (!in_parts)
         return rows;
-    copy = merged_block(rows, row_ms, 10000);
+    copy = merged_block(rows, resolution_ms, 10000);
     assert_int_equal(tide_block_info(copy)->samples, tide_block_info(rows)->samples);
     tide_block_unref(rows);
     return copy;
@@ -259,17 +260,19 @@ static struct tide_block *rows_block(struct tide_block *samples, int64_t row_ms)
 static struct tide_series_set *lanes_of(struct tide_block *const blocks[BLOCKS], unsigned lanes)
 {
     const struct tide_merge_options options = {.tenant = TIDE_SLICE("t"), .identity_seed = SEED};
-    struct tide_merge_part parts[BLOCKS * TIDE_LANES];
+    struct tide_merge_input parts[BLOCKS * TIDE_DOWNSAMPLE_AGGREGATES];
     struct tide_series_set *set;
     size_t count = 0;
 
-    for (unsigned i = 0; i < BLOCKS * TIDE_LANES; i++) {
-        const enum tide_lane lane = (enum tide_lane)(i % TIDE_LANES);
+    for (unsigned i = 0; i < BLOCKS * TIDE_DOWNSAMPLE_AGGREGATES; i++) {
+        const enum tide_downsample_aggregate lane =
+            (enum tide_downsample_aggregate)(i % TIDE_DOWNSAMPLE_AGGREGATES);
 
-        if ((lanes & TIDE_LANE_BIT(lane)) == 0)
+        if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
             continue;
-        parts[count] = (struct tide_merge_part){.index = 1};
-        assert_int_equal(tide_rows_lane(all_of(blocks[i / TIDE_LANES]), lane, &parts[count++].set),
+        parts[count] = (struct tide_merge_input){.index = 1};
+        assert_int_equal(tide_downsampled_set(all_of(blocks[i / TIDE_DOWNSAMPLE_AGGREGATES]), lane,
+                                              &parts[count++].set),
                          TIDE_OK);
     }
     assert_int_equal(tide_merge_sets(&options, parts, count, &set), TIDE_OK);
@@ -298,23 +301,25 @@ static struct window read_window(struct tide_series_set *set, enum kind kind, in
     return window_of(&batch->series[0], from_ms, to_ms);
 }
 
-static void check_windows(struct tide_block *const blocks[BLOCKS], int64_t row_ms)
+static void check_windows(struct tide_block *const blocks[BLOCKS], int64_t resolution_ms)
 {
-    const unsigned ends = TIDE_LANE_BIT(TIDE_LANE_LAST) | TIDE_LANE_BIT(TIDE_LANE_FIRST);
-    struct tide_series_set *sum = lanes_of(blocks, TIDE_LANE_BIT(TIDE_LANE_SUM)),
-                           *least = lanes_of(blocks, TIDE_LANE_BIT(TIDE_LANE_MIN)),
-                           *most = lanes_of(blocks, TIDE_LANE_BIT(TIDE_LANE_MAX)),
+    const unsigned ends =
+        TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
+    struct tide_series_set *sum = lanes_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM)),
+                           *least = lanes_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN)),
+                           *most = lanes_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX)),
                            *last = lanes_of(blocks, ends),
-                           *growth = lanes_of(blocks, ends | TIDE_LANE_BIT(TIDE_LANE_RESETS));
+                           *growth =
+                               lanes_of(blocks, ends | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS));
     struct tide_batch batch = {.arena = tide_arena_new(0)};
 
     for (int round = 0; round < 2000; round++) {
         const enum kind kind = (enum kind)draw(KINDS);
         const struct tide_series_samples *s = &series[kind].samples;
         const int64_t near_ms = s->times_ms[draw(SAMPLES)];
-        const int64_t to_ms =
-            draw(4) == 0 ? near_ms - near_ms % DAY_MS : near_ms - near_ms % row_ms + row_ms;
-        const int64_t from_ms = to_ms - row_ms * (int64_t)(1 + draw(30));
+        const int64_t to_ms = draw(4) == 0 ? near_ms - near_ms % DAY_MS
+                                           : near_ms - near_ms % resolution_ms + resolution_ms;
+        const int64_t from_ms = to_ms - resolution_ms * (int64_t)(1 + draw(30));
         const struct window want = window_of(s, from_ms, to_ms);
         struct window got = read_window(sum, kind, from_ms, to_ms, &batch);
 
@@ -352,10 +357,10 @@ static void test_downsample__have_what_samples_have(void **state)
             series_fill((enum kind)kind, first_day * DAY_MS - 3600000);
         samples[0] = samples_block(INT64_MIN, (first_day + 1) * DAY_MS);
         samples[1] = samples_block((first_day + 1) * DAY_MS, INT64_MAX);
-        for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++) {
+        for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
             for (size_t k = 0; k < BLOCKS; k++)
-                rows[k] = rows_block(samples[k], tide_row_lengths_ms[i]);
-            check_windows(rows, tide_row_lengths_ms[i]);
+                rows[k] = rows_block(samples[k], tide_resolutions_ms[i]);
+            check_windows(rows, tide_resolutions_ms[i]);
             for (size_t k = 0; k < BLOCKS; k++)
                 tide_block_unref(rows[k]);
         }
@@ -406,14 +411,15 @@ static void test_downsample__leave_it_to_queries_whether_starts_are_resets(void 
 
     (void)state;
     assert_int_equal(tide__rows_make(&samples, 300000, ~0u, arena, &rows), TIDE_OK);
-    while (rows.times_ms[at] < TIDE_LANE_RESETS * TIDE_LANE_MS)
+    while (rows.times_ms[at] < TIDE_DOWNSAMPLE_RESETS * TIDE_DOWNSAMPLE_SHIFT_MS)
         at++;
     for (size_t i = 0; i < 4; i++, at++) {
-        assert_int_equal(rows.times_ms[at] - TIDE_LANE_RESETS * TIDE_LANE_MS, times_ms[sides[i]]);
+        assert_int_equal(rows.times_ms[at] - TIDE_DOWNSAMPLE_RESETS * TIDE_DOWNSAMPLE_SHIFT_MS,
+                         times_ms[sides[i]]);
         assert_int_equal(rows.starts_ms[at], starts_ms[sides[i]]);
         assert_true(rows.values[at] == values[sides[i]]);
     }
-    assert_true(rows.times_ms[at] >= TIDE_LANE_MIN * TIDE_LANE_MS);
+    assert_true(rows.times_ms[at] >= TIDE_DOWNSAMPLE_MIN * TIDE_DOWNSAMPLE_SHIFT_MS);
     tide_arena_free(arena);
 }
 
@@ -426,7 +432,7 @@ struct listed {
     unsigned minutes;
 };
 
-static void list_fill(struct tide__block_list *list, const struct tide_rows_use *use,
+static void list_fill(struct tide__block_list *list, const struct tide_downsample_hints *use,
                       const struct listed *blocks, size_t count,
                       const struct tide_tombstone *tombstone)
 {
@@ -436,12 +442,12 @@ static void list_fill(struct tide__block_list *list, const struct tide_rows_use 
     assert_int_equal(tide__block_list_init(list, &select), TIDE_OK);
     for (size_t i = 0; i < count; i++) {
         char name[32];
-        struct tide_block_entry entry = {.index = blocks[i].index,
-                                         .tenant = TIDE_SLICE("t"),
-                                         .level =
-                                             tide_row_level((int64_t)blocks[i].minutes * 60000),
-                                         .min_ms = blocks[i].min_ms,
-                                         .max_ms = blocks[i].max_ms};
+        struct tide_block_entry entry = {
+            .index = blocks[i].index,
+            .tenant = TIDE_SLICE("t"),
+            .level = tide_resolution_level((int64_t)blocks[i].minutes * 60000),
+            .min_ms = blocks[i].min_ms,
+            .max_ms = blocks[i].max_ms};
 
         snprintf(name, sizeof(name), "%zu", i);
         entry.name = tide_slice_str(name);
@@ -493,10 +499,10 @@ static void test_downsample__each_time_is_read_once(void **state)
                                            {7, 1000000, 9000000, 5}};
     const struct tide_tombstone deleted = {
         .index = 8, .tenant = TIDE_SLICE("t"), .min_ms = 2000000, .max_ms = 2000001};
-    const struct tide_rows_use exact = {.lanes = 0}, five = {.row_max_ms = 300000},
-                               hour = {.row_max_ms = 3600000};
+    const struct tide_downsample_hints exact = {.lanes = 0}, five = {.resolution_max_ms = 300000},
+                                       hour = {.resolution_max_ms = 3600000};
     const struct {
-        const struct tide_rows_use *use;
+        const struct tide_downsample_hints *use;
         const struct listed *blocks;
         size_t count;
         const struct tide_tombstone *tombstone;
@@ -528,7 +534,7 @@ static void test_downsample__are_deleted_whole(void **state)
     static const struct listed gone[] = {{5, 1000000, 9000000, 5}};
     const struct tide_tombstone deleted = {
         .index = 8, .tenant = TIDE_SLICE("t"), .min_ms = 2000000, .max_ms = 2000001};
-    const struct tide_rows_use exact = {.lanes = 0};
+    const struct tide_downsample_hints exact = {.lanes = 0};
     struct tide__block_list list;
 
     (void)state;
@@ -622,16 +628,16 @@ static void store(struct tide_objects *objects, size_t i, const char *name,
 static void test_downsample__count_once_beside_samples(void **state)
 {
     const struct tide_source recent = {.select = stored_select};
-    struct tide_tier_options options = {
+    struct tide_storage_options options = {
         .recent = &recent, .identity_seed = SEED, .cache_bytes_max = 1 << 24};
     const struct tide_select sums = {.tenant = TIDE_SLICE("t"),
                                      .mint_ms = INT64_MIN,
                                      .maxt_ms = INT64_MAX,
-                                     .rows = {.lanes = TIDE_LANE_BIT(TIDE_LANE_SUM)}};
+                                     .rows = {.lanes = TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM)}};
     struct tide_batch batch = {.arena = tide_arena_new(0)};
     struct tide_block *day, *rows, *all;
     struct tide_series_set *set;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     struct tide_source source;
     char folder[80], command[96];
 
@@ -644,18 +650,18 @@ static void test_downsample__count_once_beside_samples(void **state)
         tide_objects_open(&(struct tide_objects_options){.url = folder}, &options.objects, NULL),
         TIDE_OK);
     day = samples_block(INT64_MIN, 20001 * DAY_MS);
-    rows = rows_block(day, tide_row_lengths_ms[0]);
+    rows = rows_block(day, tide_resolutions_ms[0]);
     store(options.objects, 0, "t/rows", rows, day);
     all = samples_block(INT64_MIN, INT64_MAX);
     store(options.objects, 1, "t/samples", all, all);
-    assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
-    source = tide_tier_source(tier);
+    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
+    source = tide_storage_source(tier);
     assert_int_equal(source.select(source.context, &sums, NULL, &set, NULL), TIDE_OK);
     assert_same(read_window(set, COUNTER, 0, INT64_MAX, &batch).count,
                 window_of(&series[COUNTER].samples, 0, INT64_MAX).count);
     set->ops->free(set);
     tide_arena_free(batch.arena);
-    tide_tier_free(tier);
+    tide_storage_free(tier);
     tide_objects_close(options.objects);
     snprintf(command, sizeof(command), "rm -r '%s'", folder);
     assert_int_equal(system(command), 0);

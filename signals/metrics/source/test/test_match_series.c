@@ -178,14 +178,14 @@ static struct tide_series_set *merge(enum fleet fleet, enum tide_merge_order ord
                                      bool refuses, struct tide_query_limits *limits)
 {
     const struct tide_merge_options options = {.order = order, .limits = limits};
-    struct tide_merge_part given[PARTS];
+    struct tide_merge_input given[PARTS];
     struct tide_series_set *set;
 
     for (uint32_t p = 0; p < PARTS; p++) {
         struct part *part = &parts[p];
 
         *part = (struct part){.base.ops = &part_ops, .refuses = refuses};
-        given[p] = (struct tide_merge_part){
+        given[p] = (struct tide_merge_input){
             .set = &part->base, .by_labels = p != HEAD, .min_key = p == HEAD ? 0 : UINT32_MAX};
         for (uint32_t i = 0; i < SERIES; i++) {
             const uint32_t n = p == HEAD ? SERIES - 1 - i : i;

@@ -16,15 +16,15 @@ static _Atomic long live;
 static enum tide_merge_order order;
 
 /* In any order, the first part stands for a head. */
-static struct tide_merge_part part_of(size_t p, struct tide_query_limits *limits)
+static struct tide_merge_input part_of(size_t p, struct tide_query_limits *limits)
 {
     const struct tide_select select = {.any_order = order != TIDE_MERGE_BY_IDENTITY};
-    struct tide_merge_part part = {.set = part_set(&world, &world.parts[p], &select, limits, &live),
-                                   .by_labels =
-                                       order == TIDE_MERGE_BY_LABELS || (select.any_order && p > 0),
-                                   .min_key = UINT32_MAX,
-                                   .index = world.parts[p].index,
-                                   .shard = world.parts[p].shard};
+    struct tide_merge_input part = {
+        .set = part_set(&world, &world.parts[p], &select, limits, &live),
+        .by_labels = order == TIDE_MERGE_BY_LABELS || (select.any_order && p > 0),
+        .min_key = UINT32_MAX,
+        .index = world.parts[p].index,
+        .shard = world.parts[p].shard};
 
     for (size_t i = 0; i < world.series_count; i++) {
         if (world.parts[p].has[i] && world.keys[i] < part.min_key)
@@ -38,7 +38,7 @@ static struct tide_merge_part part_of(size_t p, struct tide_query_limits *limits
 static struct tide_series_set *merge_with(const struct tide_merge_options *options)
 {
     struct tide_query_limits *limits = options->limits;
-    struct tide_merge_part parts[PARTS_MAX];
+    struct tide_merge_input parts[PARTS_MAX];
     struct tide_series_set *set = NULL;
 
     for (size_t p = 0; p < world.part_count; p++)
@@ -536,7 +536,7 @@ static enum tide_err merge_and_read(struct tide_query_limits *limits,
                                                .tombstone_count = 1,
                                                .limits = limits};
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = keeps};
-    struct tide_merge_part parts[PARTS_MAX];
+    struct tide_merge_input parts[PARTS_MAX];
     struct tide_series_set *set = NULL;
     enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -598,7 +598,7 @@ static void test_merge__limits_are_kept(void **state)
     struct tide_query_limits limits = {.memory_bytes_max = 0};
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
     const struct tide_merge_options options = {.limits = &limits};
-    struct tide_merge_part parts[2];
+    struct tide_merge_input parts[2];
     struct tide_series_set *set;
     uint64_t samples = 0;
 
@@ -623,7 +623,7 @@ static void test_merge__limits_are_kept(void **state)
 
     limits = (struct tide_query_limits){.memory_bytes_max = 100};
     for (size_t p = 0; p < 2; p++)
-        parts[p] = (struct tide_merge_part){
+        parts[p] = (struct tide_merge_input){
             .set = part_set(&world, &world.parts[p], NULL, &limits, &live)};
     assert_int_equal(tide_merge_sets(&options, parts, 2, &set), TIDE_ERR_LIMIT);
     assert_int_equal(limits.memory_bytes, 0);
@@ -656,7 +656,7 @@ static void test_merge__reads_nothing_ahead_of_who_does_not_go_on(void **state)
 static void test_merge__refuses_parts_that_are_not_in_order(void **state)
 {
     const struct tide_merge_options options = {.tenant = TENANT};
-    struct tide_merge_part parts[2];
+    struct tide_merge_input parts[2];
     struct tide_series_set *set;
 
     (void)state;
@@ -664,7 +664,7 @@ static void test_merge__refuses_parts_that_are_not_in_order(void **state)
         world_init(&world, 4, SERIES_MAX, what == 1);
         world_fill(&world, BY_TIME, 2);
         for (size_t p = 0; p < 2; p++)
-            parts[p] = (struct tide_merge_part){
+            parts[p] = (struct tide_merge_input){
                 .set = part_set(&world, &world.parts[p], NULL, NULL, &live)};
         /* By key, and by labels where that is the same. */
         if (what == 0) {
@@ -684,7 +684,7 @@ static void test_merge__refuses_parts_that_are_not_in_order(void **state)
 static void test_merge__nothing_and_one_cost_nothing(void **state)
 {
     const struct tide_merge_options options = {.tenant = TENANT};
-    struct tide_merge_part parts[2];
+    struct tide_merge_input parts[2];
     struct tide_series_set *set;
 
     (void)state;
@@ -694,9 +694,9 @@ static void test_merge__nothing_and_one_cost_nothing(void **state)
     world_init(&world, 4, SERIES_MAX, false);
     world_fill(&world, BY_TIME, 1);
     parts[0] =
-        (struct tide_merge_part){.set = part_set(&world, &world.parts[1], NULL, NULL, &live)};
+        (struct tide_merge_input){.set = part_set(&world, &world.parts[1], NULL, NULL, &live)};
     parts[1] =
-        (struct tide_merge_part){.set = part_set(&world, &world.parts[0], NULL, NULL, &live)};
+        (struct tide_merge_input){.set = part_set(&world, &world.parts[0], NULL, NULL, &live)};
     assert_int_equal(parts[0].set->count, 0);
     assert_int_equal(tide_merge_sets(&options, parts, 2, &set), TIDE_OK);
     assert_ptr_equal(set, parts[1].set);

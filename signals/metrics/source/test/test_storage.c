@@ -74,8 +74,8 @@ static enum tide_err recent_select(void *context, const struct tide_select *sele
     return err;
 }
 
-static enum tide_err recent_ask(void *context, const struct tide_question *question,
-                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err recent_ask(void *context, const struct tide_source_request *question,
+                                struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
     const struct tide_source_stats stats = {
@@ -86,24 +86,24 @@ static enum tide_err recent_ask(void *context, const struct tide_question *quest
     (void)limits;
     (void)diag;
     tell(&question->select);
-    if (question->ask == TIDE_ASK_STATS)
-        sink.take(sink.context, &(union tide_answer){.stats = stats});
-    if (question->ask != TIDE_ASK_LABELS)
+    if (question->kind == TIDE_REQUEST_STATS)
+        sink.take(sink.context, &(union tide_source_response){.stats = stats});
+    if (question->kind != TIDE_REQUEST_LABELS)
         return TIDE_OK;
     if (question->name.len == 0)
-        tide_answer_text(&sink, TIDE_SLICE("__name__"));
+        tide_response_text(&sink, TIDE_SLICE("__name__"));
     for (size_t i = 0; more && question->name.len > 0 && i < world.series_count; i++) {
         const struct tide_slice value = tide_labels_get(world_labels(&world, i), question->name);
 
         if (world.parts[0].has[i] && value.len > 0 &&
             tide_matchers_match(question->select.matchers, question->select.matcher_count,
                                 world_labels(&world, i)))
-            more = tide_answer_text(&sink, value);
+            more = tide_response_text(&sink, value);
     }
     return TIDE_OK;
 }
 
-static const struct tide_source recent_source = {.select = recent_select, .ask = recent_ask};
+static const struct tide_source recent_source = {.select = recent_select, .request = recent_ask};
 
 /* ---- Blocks ---- */
 
@@ -181,15 +181,15 @@ static void part_to_block(size_t p)
                                                   .samples = info.samples};
 }
 
-static struct tide_tier *tier_new(uint64_t cache_bytes_max)
+static struct tide_storage *tier_new(uint64_t cache_bytes_max)
 {
-    const struct tide_tier_options options = {.recent = &recent_source,
-                                              .objects = objects,
-                                              .identity_seed = IDENTITY_SEED,
-                                              .cache_bytes_max = cache_bytes_max};
-    struct tide_tier *tier = NULL;
+    const struct tide_storage_options options = {.recent = &recent_source,
+                                                 .objects = objects,
+                                                 .identity_seed = IDENTITY_SEED,
+                                                 .cache_bytes_max = cache_bytes_max};
+    struct tide_storage *tier = NULL;
 
-    assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
+    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
     return tier;
 }
 
@@ -269,13 +269,13 @@ static uint64_t samples_expected(const struct tide_select *select)
 
 /* ---- Tests ---- */
 
-static bool value_mark(void *seen, const union tide_answer *answer)
+static bool value_mark(void *seen, const union tide_source_response *answer)
 {
     ((bool *)seen)[number_of(answer->text)] = true;
     return true;
 }
 
-static bool odd_mark(void *seen, const union tide_answer *answer)
+static bool odd_mark(void *seen, const union tide_source_response *answer)
 {
     *(bool *)seen |= tide_slice_eq(answer->text, TIDE_SLICE("odd"));
     return true;
@@ -285,7 +285,7 @@ static bool odd_mark(void *seen, const union tide_answer *answer)
 static void presence_check(const struct tide_source *source, struct tide_select select)
 {
     bool wanted[SERIES_MAX], listed[SERIES_MAX] = {false}, odd_wanted = false, odd = false;
-    struct tide_question question = {.ask = TIDE_ASK_LABELS};
+    struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS};
     struct tide_series_set *set;
     size_t count = 0;
 
@@ -306,13 +306,13 @@ static void presence_check(const struct tide_source *source, struct tide_select 
         assert_true(wanted[world_number(&world, set, i)]);
     set->ops->free(set);
     question.select = select;
-    assert_int_equal(source->ask(source->context, &question, NULL,
-                                 (struct tide_answer_sink){&odd, odd_mark}, NULL),
+    assert_int_equal(source->request(source->context, &question, NULL,
+                                     (struct tide_response_sink){&odd, odd_mark}, NULL),
                      TIDE_OK);
     assert_true(odd || !odd_wanted);
     question.name = TIDE_SLICE("n");
-    assert_int_equal(source->ask(source->context, &question, NULL,
-                                 (struct tide_answer_sink){listed, value_mark}, NULL),
+    assert_int_equal(source->request(source->context, &question, NULL,
+                                     (struct tide_response_sink){listed, value_mark}, NULL),
                      TIDE_OK);
     assert_memory_equal(listed, wanted, sizeof(wanted));
 }
@@ -331,7 +331,7 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
                      TIDE_OK);
     for (uint64_t round = 0; round < rounds; round++) {
         struct tide_tombstone tombstones[3];
-        struct tide_tier *tier;
+        struct tide_storage *tier;
         struct tide_source source;
 
         store_make(round + 1, (enum split)(round % 4), 1 + draw(&world) % 8);
@@ -349,7 +349,7 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
         recent.tombstones = tombstones;
         recent.tombstone_count = round % 4;
         tier = tier_new(cache_bytes_max);
-        source = tide_tier_source(tier);
+        source = tide_storage_source(tier);
         for (int k = 0; k < 10; k++) {
             struct tide_query_limits limits = {.memory_bytes_max = 0};
             struct tide_select select = select_all();
@@ -372,7 +372,7 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
             presence_check(&source, select);
             assert_int_equal(live, 0);
         }
-        tide_tier_free(tier);
+        tide_storage_free(tier);
     }
     tide_matcher_release(&odd);
     tide_matcher_release(&some);
@@ -454,15 +454,15 @@ static void test_storage__long_rows_of_blocks_are_joined(void **state)
     const struct tide_select select = select_all();
     const struct tide_merge_options options = {.tenant = TENANT, .identity_seed = IDENTITY_SEED};
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
-    struct tide_merge_part parts[3];
+    struct tide_merge_input parts[3];
     struct tide_block *blocks[3];
     struct tide_series_set *set;
 
     (void)state;
     for (size_t p = 0; p < 3; p++) {
         blocks[p] = long_block(cuts[p], cuts[p + 1]);
-        parts[p] = (struct tide_merge_part){.min_ms = tide_block_info(blocks[p])->min_ms,
-                                            .max_ms = tide_block_info(blocks[p])->max_ms};
+        parts[p] = (struct tide_merge_input){.min_ms = tide_block_info(blocks[p])->min_ms,
+                                             .max_ms = tide_block_info(blocks[p])->max_ms};
         assert_int_equal(tide_block_select(blocks[p], &select, NULL, &parts[p].set), TIDE_OK);
     }
     assert_int_equal(tide_merge_sets(&options, parts, 3, &set), TIDE_OK);
@@ -500,7 +500,7 @@ struct strings {
     size_t count, max;
 };
 
-static bool take_value(void *context, const union tide_answer *answer)
+static bool take_value(void *context, const union tide_source_response *answer)
 {
     struct strings *s = context;
 
@@ -508,7 +508,7 @@ static bool take_value(void *context, const union tide_answer *answer)
     return ++s->count < s->max;
 }
 
-static bool take_name(void *context, const union tide_answer *answer)
+static bool take_name(void *context, const union tide_source_response *answer)
 {
     const struct tide_slice text = answer->text;
     struct strings *s = context;
@@ -546,19 +546,20 @@ static void test_storage__labels_are_those_of_blocks_too(void **state)
         TIDE_OK);
     for (size_t deleted = 0; deleted < 2; deleted++) {
         struct strings values = {.max = SIZE_MAX}, few = {.max = 3}, names = {.max = SIZE_MAX};
-        struct tide_tier *tier;
+        struct tide_storage *tier;
         struct tide_source source;
 
         store_make(7, BY_SERIES, 4);
         recent.tombstones = tombstones;
         recent.tombstone_count = deleted * 2;
         tier = tier_new(ROOM);
-        source = tide_tier_source(tier);
-        assert_int_equal(source.ask(source.context,
-                                    &(struct tide_question){.ask = TIDE_ASK_LABELS,
-                                                            .select = select,
-                                                            .name = TIDE_SLICE("n")},
-                                    NULL, (struct tide_answer_sink){&values, take_value}, &diag),
+        source = tide_storage_source(tier);
+        assert_int_equal(source.request(source.context,
+                                        &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
+                                                                      .select = select,
+                                                                      .name = TIDE_SLICE("n")},
+                                        NULL, (struct tide_response_sink){&values, take_value},
+                                        &diag),
                          TIDE_OK);
         for (size_t i = 0; i < world.series_count; i++) {
             struct plain_sample all[PARTS_MAX];
@@ -567,23 +568,24 @@ static void test_storage__labels_are_those_of_blocks_too(void **state)
                              expected(&world, i, INT64_MIN, INT64_MAX, recent.tombstones,
                                       recent.tombstone_count, all) > 0);
         }
-        assert_int_equal(source.ask(source.context,
-                                    &(struct tide_question){.ask = TIDE_ASK_LABELS,
-                                                            .select = select,
-                                                            .name = TIDE_SLICE("n")},
-                                    NULL, (struct tide_answer_sink){&few, take_value}, &diag),
+        assert_int_equal(source.request(source.context,
+                                        &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
+                                                                      .select = select,
+                                                                      .name = TIDE_SLICE("n")},
+                                        NULL, (struct tide_response_sink){&few, take_value}, &diag),
                          TIDE_OK);
         assert_int_equal(few.count, 3); /* Nothing comes after it had enough. */
         world.part_count = 4;
-        assert_int_equal(
-            source.ask(source.context,
-                       &(struct tide_question){.ask = TIDE_ASK_LABELS, .select = select}, NULL,
-                       (struct tide_answer_sink){&names, take_name}, &diag),
-            TIDE_OK);
+        assert_int_equal(source.request(source.context,
+                                        &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
+                                                                      .select = select},
+                                        NULL, (struct tide_response_sink){&names, take_name},
+                                        &diag),
+                         TIDE_OK);
         assert_true(names.seen[0]);
         assert_true(names.seen[2]);
         assert_int_equal(names.seen[1], deleted == 0);
-        tide_tier_free(tier);
+        tide_storage_free(tier);
     }
     tide_matcher_release(&odd);
     tide_arena_free(arena);
@@ -614,12 +616,12 @@ static void test_storage__a_block_that_is_gone_is_named(void **state)
     struct tide_diag diag = {""};
     struct tide_series_set *set = NULL;
     struct tide_source source;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
 
     (void)state;
     store_make(3, BY_TIME, 4);
     tier = tier_new(ROOM);
-    source = tide_tier_source(tier);
+    source = tide_storage_source(tier);
     assert_int_equal(tide_objects_remove(objects, "t/2.block", &diag), TIDE_OK);
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag),
                      TIDE_ERR_UNAVAILABLE);
@@ -641,7 +643,7 @@ static void test_storage__a_block_that_is_gone_is_named(void **state)
     memset(world.parts[2].series, 0, sizeof(world.parts[2].series));
     assert_int_equal(compare_set(set, &select), samples_expected(&select));
     set->ops->free(set);
-    tide_tier_free(tier);
+    tide_storage_free(tier);
 }
 
 static enum tide_err first_page(void *context, const struct tide_block_page *page)
@@ -684,14 +686,14 @@ static void test_storage__samples_that_cannot_be_read_are_named(void **state)
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true, .diag = &why};
     struct tide_series_set *set = NULL;
     struct tide_source source;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     size_t failed = 0;
 
     (void)state;
     store_make(3, BY_TIME, 3);
     block_spoil(1);
     tier = tier_new(ROOM);
-    source = tide_tier_source(tier);
+    source = tide_storage_source(tier);
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_OK);
     for (size_t i = 0; i < set->count; i++)
         failed += set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch) == TIDE_ERR_CORRUPT;
@@ -712,7 +714,7 @@ static void test_storage__samples_that_cannot_be_read_are_named(void **state)
     tide_batch_end(&batch);
     set->ops->free(set);
     assert_int_equal(limits.memory_bytes, 0);
-    tide_tier_free(tier);
+    tide_storage_free(tier);
     tide_arena_free(batch.arena);
 }
 
@@ -723,14 +725,14 @@ static void test_storage__limits_hold_for_heads_and_blocks_together(void **state
     struct tide_diag diag = {""};
     struct tide_series_set *set = NULL;
     struct tide_source source;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
 
     (void)state;
     store_make(3, BY_SERIES, 4);
     for (size_t i = 0; i < world.series_count; i++)
         world.parts[0].has[i] = i < 2;
     tier = tier_new(ROOM);
-    source = tide_tier_source(tier);
+    source = tide_storage_source(tier);
     select.limit = 5;
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(set->count, 5);
@@ -750,7 +752,7 @@ static void test_storage__limits_hold_for_heads_and_blocks_together(void **state
                      TIDE_ERR_CANCELED);
     assert_int_equal(limits.memory_bytes, 0);
     assert_int_equal(live, 0);
-    tide_tier_free(tier);
+    tide_storage_free(tier);
 }
 
 static unsigned open_files(void)
@@ -768,8 +770,8 @@ static void test_storage__unused_blocks_are_closed_if_they_take_too_much(void **
     store_make(3, BY_TIME, 4);
     for (int small = 0; small < 2; small++) {
         const unsigned before = open_files();
-        struct tide_tier *tier = tier_new(small ? 1 : ROOM);
-        const struct tide_source source = tide_tier_source(tier);
+        struct tide_storage *tier = tier_new(small ? 1 : ROOM);
+        const struct tide_source source = tide_storage_source(tier);
         struct tide_select select = select_all();
 
         for (int i = 0; i < 2; i++) {
@@ -780,7 +782,7 @@ static void test_storage__unused_blocks_are_closed_if_they_take_too_much(void **
             set->ops->free(set);
             select.mint_ms = recent.entries[3].max_ms;
         }
-        tide_tier_free(tier);
+        tide_storage_free(tier);
     }
 }
 
@@ -790,7 +792,7 @@ static void test_storage__reads_more_blocks_than_there_are_descriptors(void **st
     struct tide_batch batch = {.arena = tide_arena_new(0)};
     struct tide_series_set *set;
     struct tide_source source;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     struct rlimit usual;
 
     (void)state;
@@ -799,7 +801,7 @@ static void test_storage__reads_more_blocks_than_there_are_descriptors(void **st
     assert_int_equal(
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){2 * open_files() + 16, usual.rlim_max}), 0);
     tier = tier_new(1);
-    source = tide_tier_source(tier);
+    source = tide_storage_source(tier);
     assert_int_equal(source.select(source.context, &select, NULL, &set, NULL), TIDE_OK);
     assert_int_equal(compare_set(set, &select), samples_expected(&select));
     set->ops->free(set);
@@ -812,7 +814,7 @@ static void test_storage__reads_more_blocks_than_there_are_descriptors(void **st
     assert_int_equal(set->ops->read(set, 0, set->count, INT64_MIN, INT64_MAX, &batch),
                      TIDE_ERR_UNAVAILABLE);
     set->ops->free(set);
-    tide_tier_free(tier);
+    tide_storage_free(tier);
     tide_arena_free(batch.arena);
 }
 
@@ -883,23 +885,23 @@ static bool far_has_met(void)
 
 static void test_storage__remote_blocks_are_read_at_once_unless_they_are_cached(void **state)
 {
-    static const struct tide_objects_kind kind = {.get = far_get, .remote = far_remote};
+    static const struct tide_objects_backend kind = {.get = far_get, .remote = far_remote};
     struct tide_objects store = {&kind};
-    const struct tide_tier_options options = {.recent = &recent_source,
-                                              .objects = &store,
-                                              .identity_seed = IDENTITY_SEED,
-                                              .cache_bytes_max = ROOM};
+    const struct tide_storage_options options = {.recent = &recent_source,
+                                                 .objects = &store,
+                                                 .identity_seed = IDENTITY_SEED,
+                                                 .cache_bytes_max = ROOM};
     struct tide_select all = select_all(), *select = &all;
     struct tide_series_set *set;
     struct tide_source source;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     uint64_t waits;
 
     (void)state;
     store_make(3, BY_TIME, 9);
     select->any_order = true;
-    assert_int_equal(tide_tier_new(&options, &tier), TIDE_OK);
-    source = tide_tier_source(tier);
+    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
+    source = tide_storage_source(tier);
     presence_check(&source, *select); /* Opens the blocks, and reads their indexes. */
     assert_true(far_has_met());
     for (int cached = 0; cached < 2; cached++) {
@@ -910,7 +912,7 @@ static void test_storage__remote_blocks_are_read_at_once_unless_they_are_cached(
         assert_int_equal(far_has_met(), !cached);
         assert_int_equal(tide_waiter_waits() == waits, cached); /* Starting threads counts, too. */
     }
-    tide_tier_free(tier);
+    tide_storage_free(tier);
 }
 
 /* Returns how many open files of this process were deleted. */
@@ -933,13 +935,13 @@ static void test_storage__deleted_blocks_are_closed(void **state)
     struct tide_select select = select_all();
     struct tide_diag diag = {""};
     struct tide_series_set *set = NULL;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     struct tide_source source;
 
     (void)state;
     store_make(3, BY_TIME, 4);
     tier = tier_new(ROOM);
-    source = tide_tier_source(tier);
+    source = tide_storage_source(tier);
     select.maxt_ms = recent.entries[1].max_ms;
     assert_int_equal(source.select(source.context, &select, NULL, &set, &diag), TIDE_OK);
     set->ops->free(set);
@@ -952,10 +954,10 @@ static void test_storage__deleted_blocks_are_closed(void **state)
     assert_int_equal(source.select(source.context, &select, NULL, &set, &diag), TIDE_OK);
     set->ops->free(set);
     assert_int_equal(deleted_files(), before);
-    tide_tier_free(tier);
+    tide_storage_free(tier);
 }
 
-static bool count_numbers(void *context, const union tide_answer *answer)
+static bool count_numbers(void *context, const union tide_source_response *answer)
 {
     if (tide_slice_eq(answer->pair.pair.name, TIDE_SLICE("n"))) {
         assert_true(answer->pair.pair.value.len > 0);
@@ -965,7 +967,7 @@ static bool count_numbers(void *context, const union tide_answer *answer)
     return true;
 }
 
-static bool add_stats(void *context, const union tide_answer *answer)
+static bool add_stats(void *context, const union tide_source_response *answer)
 {
     tide_source_stats_add(context, &answer->stats);
     return true;
@@ -989,36 +991,38 @@ static void test_storage__statistics_are_those_of_blocks_too(void **state)
     struct tide_source_stats stats = TIDE_SOURCE_STATS_NONE;
     struct tide_diag diag = {""};
     struct tide_source source;
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     uint64_t samples = 1000;
     size_t numbers = 0;
 
     (void)state;
     store_make(3, BY_TIME, 4);
     tier = tier_new(ROOM);
-    source = tide_tier_source(tier);
-    assert_int_equal(source.ask(source.context,
-                                &(struct tide_question){.ask = TIDE_ASK_STATS, .select = select},
-                                NULL, (struct tide_answer_sink){&stats, add_stats}, &diag),
-                     TIDE_OK);
+    source = tide_storage_source(tier);
+    assert_int_equal(
+        source.request(source.context,
+                       &(struct tide_source_request){.kind = TIDE_REQUEST_STATS, .select = select},
+                       NULL, (struct tide_response_sink){&stats, add_stats}, &diag),
+        TIDE_OK);
     for (size_t p = 1; p < 4; p++)
         samples += recent.entries[p].samples;
     assert_int_equal(stats.samples, samples);
     assert_int_equal(stats.series, series_with_samples());
     assert_int_equal(stats.min_ms, recent.entries[1].min_ms);
     assert_int_equal(stats.max_ms, recent.entries[3].max_ms);
-    assert_int_equal(source.ask(source.context,
-                                &(struct tide_question){.ask = TIDE_ASK_PAIRS, .select = select},
-                                NULL, (struct tide_answer_sink){&numbers, count_numbers}, &diag),
-                     TIDE_OK);
+    assert_int_equal(
+        source.request(source.context,
+                       &(struct tide_source_request){.kind = TIDE_REQUEST_PAIRS, .select = select},
+                       NULL, (struct tide_response_sink){&numbers, count_numbers}, &diag),
+        TIDE_OK);
     assert_int_equal(numbers, stats.series);
-    tide_tier_free(tier);
+    tide_storage_free(tier);
     assert_int_equal(live, 0);
 }
 
 static void *thread_select(void *context)
 {
-    const struct tide_source source = tide_tier_source(context);
+    const struct tide_source source = tide_storage_source(context);
     const struct tide_select select = select_all();
     struct tide_diag diag = {""};
 
@@ -1036,7 +1040,7 @@ static void *thread_select(void *context)
 
 static void test_storage__threads_share_open_blocks(void **state)
 {
-    struct tide_tier *tier;
+    struct tide_storage *tier;
     pthread_t threads[4];
 
     (void)state;
@@ -1050,7 +1054,7 @@ static void test_storage__threads_share_open_blocks(void **state)
         assert_int_equal(pthread_join(threads[i], &failed), 0);
         assert_null(failed);
     }
-    tide_tier_free(tier);
+    tide_storage_free(tier);
     assert_int_equal(live, 0);
 }
 
@@ -1063,8 +1067,8 @@ static void test_storage__survives_each_failed_allocation(void **state)
     store_make(5, BY_TIME, 2); /* One block: no other threads. */
     for (int nth = 1;; nth++) {
         struct tide_query_limits limits = {.memory_bytes_max = 0};
-        struct tide_tier *tier = tier_new(ROOM);
-        const struct tide_source source = tide_tier_source(tier);
+        struct tide_storage *tier = tier_new(ROOM);
+        const struct tide_source source = tide_storage_source(tier);
         struct tide_series_set *set = NULL;
         struct tide_diag diag = {""};
         enum tide_err err;
@@ -1080,7 +1084,7 @@ static void test_storage__survives_each_failed_allocation(void **state)
         } else {
             assert_int_equal(err, TIDE_ERR_NO_MEMORY);
         }
-        tide_tier_free(tier);
+        tide_storage_free(tier);
         assert_int_equal(live, 0);
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(tide_test_mem_live(), before);

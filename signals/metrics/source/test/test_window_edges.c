@@ -208,7 +208,8 @@ static size_t samples_until(const struct tide_series_samples *samples, int64_t a
 
 /* Checks samples of which only timestamps were left out. */
 static void expect_same_values(const struct tide_series_samples *needed,
-                               const struct tide_series_samples *all, const struct tide_ends *ends)
+                               const struct tide_series_samples *all,
+                               const struct tide_window_edges *ends)
 {
     assert_int_equal(tide_samples_values(needed), all->count);
     assert_memory_equal(needed->values, all->values, all->count * sizeof(*all->values));
@@ -221,7 +222,7 @@ static void expect_same_values(const struct tide_series_samples *needed,
 }
 
 static void expect_same(const struct tide_series_samples *needed,
-                        const struct tide_series_samples *all, const struct tide_ends *ends,
+                        const struct tide_series_samples *all, const struct tide_window_edges *ends,
                         int64_t range_ms)
 {
     assert_int_equal(tide_samples_all(needed), all->count);
@@ -261,11 +262,11 @@ static struct tide_series_set *merge(const struct blocks *b, struct tide_query_l
         .tenant = TENANT, .tombstones = tombstones, .tombstone_count = count, .limits = limits};
     const struct tide_select select = {
         .tenant = TENANT, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    struct tide_merge_part parts[BLOCKS_MAX];
+    struct tide_merge_input parts[BLOCKS_MAX];
     struct tide_series_set *set;
 
     for (size_t i = 0; i < b->count; i++) {
-        parts[i] = (struct tide_merge_part){.index = i + 1};
+        parts[i] = (struct tide_merge_input){.index = i + 1};
         assert_int_equal(tide_block_select(b->of[i], &select, limits, &parts[i].set), TIDE_OK);
     }
     assert_int_equal(tide_merge_sets(&options, parts, b->count, &set), TIDE_OK);
@@ -275,8 +276,9 @@ static struct tide_series_set *merge(const struct blocks *b, struct tide_query_l
 
 /* Reads all series, some at a time, with all samples and with the needed ones. Returns how many
  * samples were left out. */
-static size_t read_both(const struct blocks *b, const struct tide_ends *ends, int64_t range_ms,
-                        const struct tide_tombstone *tombstones, size_t tombstone_count)
+static size_t read_both(const struct blocks *b, const struct tide_window_edges *ends,
+                        int64_t range_ms, const struct tide_tombstone *tombstones,
+                        size_t tombstone_count)
 {
     struct tide_query_limits all_limits = {0}, needed_limits = {0};
     struct tide_series_set *all_set = merge(b, &all_limits, tombstones, tombstone_count),
@@ -330,7 +332,7 @@ static void test_window_edges__windows_look_as_with_all_samples(void **state)
         int64_t end_ms[WINDOWS_MAX], start_ms[WINDOWS_MAX], begin_ms = 0;
         const int64_t step_ms = 1 + (int64_t)draw(200000), from_ms = (int64_t)draw(1000000),
                       range_ms = draw(3) == 0 ? step_ms : 1 + (int64_t)draw(400000);
-        struct tide_ends ends = {.end_ms = end_ms, .count = 1 + draw(WINDOWS_MAX)};
+        struct tide_window_edges ends = {.end_ms = end_ms, .count = 1 + draw(WINDOWS_MAX)};
         struct blocks b = {.count = 0};
 
         seed = round + 1;
@@ -364,7 +366,7 @@ static void test_window_edges__a_marker_alone_in_its_chunk_is_noticed(void **sta
 {
     const int64_t start_ms[] = {0, 200000, 400000, 600000},
                   end_ms[] = {400000, 600000, 800000, 1000000};
-    const struct tide_ends ends = {.end_ms = end_ms, .start_ms = start_ms, .count = 4};
+    const struct tide_window_edges ends = {.end_ms = end_ms, .start_ms = start_ms, .count = 4};
     struct blocks b = {.count = 1};
 
     (void)state;
@@ -386,7 +388,7 @@ static void test_window_edges__samples_that_are_read_again_count_once(void **sta
 {
     const int64_t late_ms = 4000000;
     int64_t end_ms[20];
-    const struct tide_ends ends = {.end_ms = end_ms, .count = 20};
+    const struct tide_window_edges ends = {.end_ms = end_ms, .count = 20};
     size_t left_out = 0;
 
     (void)state;
@@ -490,7 +492,7 @@ static void test_window_edges__queries_answer_as_with_all_samples(void **state)
         for (int all = 0; all < 2; all++) {
             struct tide_diag diag = {""};
 
-            params.counts_usage = all == 1;
+            params.wants_sample_stats = all == 1;
             if (tide_engine_query(engine, &params, &source, NULL, &results[all], &diag) != TIDE_OK)
                 fail_msg("%s: %s", expr, diag.text);
         }
@@ -549,7 +551,7 @@ static void test_window_edges__series_that_need_all_take_no_more_memory(void **s
     b.of[0] = weeks_of(b.cache);
     assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
     for (int i = 0; i < 2; i++) {
-        params.counts_usage = i == 1; /* Reads all samples. */
+        params.wants_sample_stats = i == 1; /* Reads all samples. */
         assert_int_equal(
             tide_engine_query(engine, &params, &source, &limits[i], &results[i], &diag), TIDE_OK);
         assert_int_equal(results[i]->series_count, 1);

@@ -20,7 +20,7 @@ enum tide_right {
 struct tide_identity;
 void tide_identity_unref(struct tide_identity *identity); /* NULL is allowed. */
 struct tide_slice tide_identity_name(const struct tide_identity *identity);
-bool tide_identity_may(const struct tide_identity *identity, enum tide_right right);
+bool tide_identity_has_right(const struct tide_identity *identity, enum tide_right right);
 bool tide_identity_has_all_tenants(const struct tide_identity *identity);
 
 /* Finds out whose data a request concerns. named is what it says, such as "a" or "a|b", or empty.
@@ -28,26 +28,25 @@ bool tide_identity_has_all_tenants(const struct tide_identity *identity);
  * must_name: there is no tenant by default. *out borrows from named or identity. Returns
  * TIDE_ERR_FORBIDDEN with diag if the tenant must be named or belongs to others. It is not
  * TIDE_ERR_DENIED, because browsers forget the password after status 401, and ask for it again. */
-TIDE_CHECK_RESULT enum tide_err tide_access_tenant(const struct tide_identity *identity,
-                                                   struct tide_slice named, bool must_name,
-                                                   struct tide_slice *out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_auth_tenant(const struct tide_identity *identity,
+                                                 struct tide_slice named, bool must_name,
+                                                 struct tide_slice *out, struct tide_diag *diag);
 
 /* ---- The file ---- */
 
-struct tide_access;
+struct tide_auth;
 
 /* Reads a web configuration file, and then looks for changes every second, also in the files that
  * it names. If a change is invalid, the log says so and the old one stays in force. Errors with
  * diag, which names the key: TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY.
  */
-TIDE_CHECK_RESULT enum tide_err tide_access_open(const char *path, struct tide_access **out,
-                                                 struct tide_diag *diag);
-void tide_access_close(struct tide_access *access); /* NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide_auth_open(const char *path, struct tide_auth **out,
+                                               struct tide_diag *diag);
+void tide_auth_close(struct tide_auth *auth); /* NULL is allowed. */
 /* Reads the file now. Errors as above; the old settings stay in force. */
-TIDE_CHECK_RESULT enum tide_err tide_access_reload(struct tide_access *access,
-                                                   struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_auth_reload(struct tide_auth *auth, struct tide_diag *diag);
 /* Checks a file and what it names. Errors as above. */
-TIDE_CHECK_RESULT enum tide_err tide_access_check(const char *path, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_auth_check(const char *path, struct tide_diag *diag);
 
 /* ---- Requests ---- */
 
@@ -62,38 +61,36 @@ struct tide_credentials {
 
 /* Finds out who has sent a request, in some microseconds. *out is NULL if the file names no users:
  * then everybody may do everything. Otherwise the caller calls tide_identity_unref().
- * Returns TIDE_END if that takes longer: tide_access_login() does it.
+ * Returns TIDE_END if that takes longer: tide_auth_login() does it.
  * Errors with diag: TIDE_ERR_DENIED, the credentials are missing or wrong; TIDE_ERR_UNAVAILABLE,
  * too many wrong passwords have come from this address or for this user lately. */
-TIDE_CHECK_RESULT enum tide_err tide_access_identify(struct tide_access *access,
-                                                     const struct tide_credentials *credentials,
-                                                     struct tide_identity **out,
-                                                     struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_auth_identify(struct tide_auth *auth,
+                                                   const struct tide_credentials *credentials,
+                                                   struct tide_identity **out,
+                                                   struct tide_diag *diag);
 /* Does the same, and also checks passwords and signatures, which takes up to a second. */
-TIDE_CHECK_RESULT enum tide_err tide_access_login(struct tide_access *access,
-                                                  const struct tide_credentials *credentials,
-                                                  struct tide_identity **out,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_auth_login(struct tide_auth *auth,
+                                                const struct tide_credentials *credentials,
+                                                struct tide_identity **out, struct tide_diag *diag);
 /* Returns the value of the header WWW-Authenticate that asks for credentials. */
-const char *tide_access_challenge(struct tide_access *access);
+const char *tide_auth_challenge(struct tide_auth *auth);
 /* Returns whether rate_limit of the file allows another request now. */
-bool tide_access_has_room(struct tide_access *access);
+bool tide_auth_rate_limit_allows(struct tide_auth *auth);
 /* Appends the headers of http_server_config for an answer, except for those that it has. */
-void tide_access_headers(struct tide_access *access, struct tide_slice present,
-                         struct tide_buf *out);
+void tide_auth_headers(struct tide_auth *auth, struct tide_slice present, struct tide_buf *out);
 
 /* ---- TLS ---- */
 
 struct ssl_st;
 
 /* Returns whether the file has a tls_server_config. */
-bool tide_access_has_tls(struct tide_access *access);
+bool tide_auth_has_tls(struct tide_auth *auth);
 /* Returns the TLS session for a new connection, which agrees on HTTP/2 or on HTTP/1.1. The caller
  * calls SSL_free(). Returns NULL if the file has no tls_server_config, or if there is no memory. */
-struct ssl_st *tide_access_tls_new(struct tide_access *access, bool is_http2);
+struct ssl_st *tide_auth_tls_new(struct tide_auth *auth, bool is_http2);
 
 /* What is known about the client of a connection. Zeroed at first. */
-struct tide_access_peer {
+struct tide_auth_peer {
     uint64_t version; /* The version of the file that has admitted it. */
     /* For tide_credentials, if its certificate was verified: the common name, and the DNS names,
      * addresses, e-mail addresses and URIs. The caller frees it. */
@@ -102,7 +99,7 @@ struct tide_access_peer {
 /* Returns whether the file still admits the client of a connection, and updates *peer. Call it for
  * each request. After a change of the file it checks the client's certificate again, as a handshake
  * would. connection has finished its handshake; NULL stands for a plain connection. */
-bool tide_access_admits(struct tide_access *access, struct ssl_st *connection,
-                        struct tide_access_peer *peer);
+bool tide_auth_admits(struct tide_auth *auth, struct ssl_st *connection,
+                      struct tide_auth_peer *peer);
 
 #endif

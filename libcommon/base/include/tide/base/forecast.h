@@ -18,7 +18,7 @@ struct tide_forecast {
     int64_t step_max_ms; /* With more than a minute, the steps double until they are this long. Then
                             the forecast is from the last TIDE_FORECAST_POINTS steps. */
     int64_t step_ms;     /* Length of a step; 0: a minute. */
-    int64_t looked_ms;   /* When somebody looked last. All times are by tide_clock_mono_ms(). */
+    int64_t observed_ms; /* When somebody looked last. All times are by tide_clock_mono_ms(). */
     uint32_t count;
     struct tide_forecast_point {
         int64_t begin_ms; /* When its step began. */
@@ -29,9 +29,9 @@ struct tide_forecast {
 /* Returns whether a minute has passed since the last look, or there was none. */
 bool tide_forecast_due(const struct tide_forecast *forecast, int64_t mono_ms);
 /* Notes how many bytes are in use now. */
-void tide_forecast_look(struct tide_forecast *forecast, int64_t mono_ms, uint64_t bytes);
+void tide_forecast_observe(struct tide_forecast *forecast, int64_t mono_ms, uint64_t bytes);
 /* Returns the time between the first and the last point. */
-int64_t tide_forecast_span_ms(const struct tide_forecast *forecast);
+int64_t tide_forecast_window_ms(const struct tide_forecast *forecast);
 /* Returns the growth in bytes a millisecond; 0: the use does not grow, or that is not known yet. */
 double tide_forecast_growth(const struct tide_forecast *forecast);
 

@@ -26,16 +26,16 @@
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */
-uint32_t tide_format_known(void);
+uint32_t tide_format_supported(void);
 /* Return and set the current level. It is 1 until this process learns of another one. */
 uint32_t tide_format(void);
 void tide_format_set(uint32_t level);
 /* Returns the version of this program. */
-const char *tide_format_program(void);
+const char *tide_format_program_version(void);
 /* The format of the error that a program reports if it does not support the current level. The
  * arguments are: the place of the level, that level, the program's version and the highest level it
  * supports; then the version of a program that supports the current level. */
-#define TIDE_FORMAT_REFUSAL                                                                        \
+#define TIDE_FORMAT_UNSUPPORTED_MESSAGE                                                            \
     "%s is written in format level %u, and this is Tidemark %s, which reads up to %u: start "      \
     "Tidemark %s or a later one"
 

@@ -32,23 +32,23 @@ TIDE_CHECK_RESULT enum tide_err tide_mem_grow(void **array, size_t *capacity, si
 
 /* Returns whether there is enough memory to begin work that must not fail halfway, such as applying
  * a log entry. If not, ask again later. This is so while the reserve of address space is whole (or
- * can be refilled) and tide_mem_short_set() has not reported a shortage. Logs each change of the
+ * can be refilled) and tide_mem_pressure_set() has not reported a shortage. Logs each change of the
  * answer. Threads: any. */
-bool tide_mem_suffices(void);
+bool tide_mem_is_available(void);
 /* Reports that the process is close to the memory limit that the system enforces (true), or no
  * longer (false). */
-void tide_mem_short_set(bool on);
+void tide_mem_pressure_set(bool on);
 /* While on, allocations of the calling thread do not fail: they use up the reserve, then wait until
  * there is memory. Returns whether it was on. */
-bool tide_mem_insist(bool on);
+bool tide_mem_nofail(bool on);
 /* Makes allocations of C++ libraries (gRPC) wait for memory as well, on all threads. Without
  * this they would end the process. */
-void tide_mem_insist_cxx(void);
+void tide_mem_nofail_cxx(void);
 
 /* Makes the allocator set up its data for the calling thread. jemalloc does that at a thread's
  * first allocation, and crashes if there is no memory for it. Call this first in threads that may
  * not allocate until much later. */
-void tide_mem_thread_ready(void);
+void tide_mem_thread_init(void);
 
 /* Makes the nth allocation from now on fail, counted from 1; 0 switches this off. The counter is
  * shared by all threads, so use it in single-threaded tests. Works only in test programs, which

@@ -5,12 +5,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct tide_trace {
+struct tide_trace_context {
     uint64_t id[2]; /* The trace, as two numbers in big-endian order. */
     uint64_t span;  /* 0: nothing is recorded. */
 };
 
-static inline bool tide_trace_is_recorded(const struct tide_trace *trace)
+static inline bool tide_trace_is_recorded(const struct tide_trace_context *trace)
 {
     return trace->span != 0;
 }

@@ -6,7 +6,7 @@
 
 #include "tide/cluster/view.h"
 
-struct tide_cluster_question {
+struct tide_cluster_request {
     /* The role of the processes that are asked, such as "querier". Not set in a received question.
      */
     const char *role;
@@ -15,18 +15,19 @@ struct tide_cluster_question {
     struct tide_slice item; /* The id of one item; empty: all items. */
 };
 
-/* Answers a question: appends at most TIDE_CLUSTER_ANSWER_BYTES_MAX, since longer answers are
+/* Answers a question: appends at most TIDE_CLUSTER_RESPONSE_BYTES_MAX, since longer answers are
  * dropped. Runs on a thread of the RPC library, so it must not block. */
-typedef void (*tide_cluster_answer)(void *context, const struct tide_cluster_question *question,
-                                    struct tide_buf *out);
-#define TIDE_CLUSTER_ANSWER_BYTES_MAX (1u << 20)
+typedef void (*tide_cluster_request_handler)(void *context,
+                                             const struct tide_cluster_request *question,
+                                             struct tide_buf *out);
+#define TIDE_CLUSTER_RESPONSE_BYTES_MAX (1u << 20)
 
 /* Sets the function that answers questions from now on. NULL: they get empty answers, and this
  * function waits until a running call has ended. Threads: any. */
-void tide_cluster_answer_with(struct tide_cluster_view *view, tide_cluster_answer answer,
-                              void *context);
+void tide_cluster_set_request_handler(struct tide_cluster_view *view,
+                                      tide_cluster_request_handler answer, void *context);
 
-struct tide_cluster_answers {
+struct tide_cluster_responses {
     const struct tide_slice *texts;
     size_t text_count;
     const char *const *silent; /* Addresses of processes whose answer is missing. */
@@ -35,9 +36,11 @@ struct tide_cluster_answers {
 
 /* Asks all other processes with the role. done is called once, from any thread, and within two
  * seconds. It borrows the answers; after an error, which diag explains, there are none. */
-void tide_cluster_ask(struct tide_cluster_view *view, const struct tide_cluster_question *question,
-                      void (*done)(void *context, enum tide_err err, const struct tide_diag *diag,
-                                   const struct tide_cluster_answers *answers),
-                      void *context);
+void tide_cluster_broadcast(struct tide_cluster_view *view,
+                            const struct tide_cluster_request *question,
+                            void (*done)(void *context, enum tide_err err,
+                                         const struct tide_diag *diag,
+                                         const struct tide_cluster_responses *answers),
+                            void *context);
 
 #endif

@@ -24,7 +24,7 @@
 
 struct tide_control;
 
-enum tide_cluster_admin {
+enum tide_cluster_command_type {
     TIDE_CLUSTER_DRAIN,        /* Moves the replicas of node away. */
     TIDE_CLUSTER_ACTIVATE,     /* Lets node take replicas again. */
     TIDE_CLUSTER_DECOMMISSION, /* Removes node for good. It must be drained, or dead if force is
@@ -36,8 +36,8 @@ enum tide_cluster_admin {
     TIDE_CLUSTER_MARK /* Notes the mark of the store of blocks that is in use, unless there is one.
                        */
 };
-struct tide_cluster_order {
-    enum tide_cluster_admin what;
+struct tide_cluster_command {
+    enum tide_cluster_command_type what;
     uint32_t node, to_node, shard;
     bool force;
     uint32_t replication; /* 0: no change. */
@@ -60,18 +60,19 @@ struct tide_control_options {
     uint32_t replication;
     struct tide_slice settings; /* The text that settings.h describes. It is copied. */
     /* Checks the settings of next, the map that an order makes of map, and brings them into their
-     * usual form. If the order changes the store of blocks, this also sets former_store and
-     * former_mark. NULL: all settings are accepted as they are. Errors with diag: the order is
-     * refused. Threads: one at a time. It may block for some seconds. */
-    enum tide_err (*settle)(void *context, const struct tide_cluster_map *map,
-                            const struct tide_cluster_order *order, struct tide_cluster_map *next,
-                            struct tide_diag *diag);
+     * usual form. If the order changes the store of blocks, this also sets previous_store and
+     * previous_store_mark. NULL: all settings are accepted as they are. Errors with diag: the order
+     * is refused. Threads: one at a time. It may block for some seconds. */
+    enum tide_err (*validate_settings)(void *context, const struct tide_cluster_map *map,
+                                       const struct tide_cluster_command *command,
+                                       struct tide_cluster_map *next, struct tide_diag *diag);
     struct tide_placement_options placement;
     int64_t dead_after_ms; /* Other nodes get the replicas of a node that has been silent for this
                               long; 0: never. */
     /* Fills the report of this node with memory of arena. Called twice a second on a thread of
-     * control, with `number` set. If `shards_as` is set and no shard has changed since the call
-     * with that number, it may leave out the shards; otherwise it sets `shards_as` to 0. */
+     * control, with `number` set. If `shards_unchanged_since` is set and no shard has changed since
+     * the call with that number, it may leave out the shards; otherwise it sets
+     * `shards_unchanged_since` to 0. */
     enum tide_err (*report)(void *context, struct tide_arena *arena, Cluster__Report *out);
     void *context;
 };
@@ -101,7 +102,8 @@ TIDE_CHECK_RESULT enum tide_err tide_control_start(struct tide_control *control,
                                                    struct tide_diag *diag);
 /* Reports that this node leads the shard, or leads it no longer, to all watchers and to the view.
  * Threads: any. */
-void tide_control_led(struct tide_control *control, uint32_t shard, uint64_t term, bool leads);
+void tide_control_set_leadership(struct tide_control *control, uint32_t shard, uint64_t term,
+                                 bool leads);
 /* Stops the threads. Call it before the Raft node is closed. */
 void tide_control_stop(struct tide_control *control);
 void tide_control_free(
@@ -131,9 +133,9 @@ TIDE_CHECK_RESULT enum tide_err tide_cluster_status(struct tide_cluster_view *vi
 /* Sends an order to the cluster, and waits until it is in the cluster map. The nodes then carry it
  * out, even if leaders change. Errors with diag: TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND,
  * TIDE_ERR_UNAVAILABLE. */
-TIDE_CHECK_RESULT enum tide_err tide_cluster_order(struct tide_cluster_view *view,
-                                                   const struct tide_cluster_order *order,
-                                                   int64_t timeout_ms, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_cluster_command(struct tide_cluster_view *view,
+                                                     const struct tide_cluster_command *command,
+                                                     int64_t timeout_ms, struct tide_diag *diag);
 
 /* ---- When most ingesters are lost for good ---- */
 
@@ -141,7 +143,7 @@ TIDE_CHECK_RESULT enum tide_err tide_cluster_order(struct tide_cluster_view *vie
 struct tide_recovery_step {
     uint32_t shard; /* TIDE_CLUSTER_CONTROL: group 0. */
     uint32_t node;
-    struct tide_raft_end end;
+    struct tide_raft_log_end end;
 };
 struct tide_recovery {
     struct tide_recovery_step *steps; /* Group 0 comes first. */

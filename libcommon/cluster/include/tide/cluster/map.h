@@ -44,10 +44,10 @@ struct tide_cluster_node {
     char address[TIDE_CLUSTER_ADDRESS_BYTES]; /* HOST:PORT of its RPC server, as others reach it. */
     char zone[TIDE_CLUSTER_ZONE_BYTES];       /* "" when there are no zones. */
     uint32_t level;                           /* The highest format level that it reads. */
-    uint64_t token;    /* A random number that the node has joined with. A node that asks again with
-                          the same token gets the same id. 0: the node is there from the beginning. */
-    const void *newer; /* Fields that only a newer program knows; NULL: none. Copies of the node
-                          keep the pointer. */
+    uint64_t token; /* A random number that the node has joined with. A node that asks again with
+                       the same token gets the same id. 0: the node is there from the beginning. */
+    const void *unknown_fields; /* Fields that only a newer program knows; NULL: none. Copies of the
+                          node keep the pointer. */
 };
 
 enum tide_replica_state {
@@ -62,7 +62,7 @@ struct tide_cluster_replica {
     uint64_t id; /* TIDE_RAFT_REPLICA(node, number) */
     enum tide_replica_state state;
     bool replaced; /* A voter that will leave once the joining replica has become a voter. */
-    const void *newer;
+    const void *unknown_fields;
 };
 
 struct tide_cluster_shard {
@@ -73,7 +73,7 @@ struct tide_cluster_shard {
      * begun. */
     uint32_t initial_count;
     uint64_t initial[TIDE_CLUSTER_REPLICAS_MAX]; /* Replica ids. */
-    const void *newer;
+    const void *unknown_fields;
 };
 
 struct tide_cluster_map {
@@ -91,14 +91,14 @@ struct tide_cluster_map {
     struct tide_buf settings; /* Settings that all processes share: see settings.h. */
     /* While the store of blocks is being changed: the settings of the store that blocks are copied
      * from, and its mark, which also identifies the change. Else empty and 0. */
-    struct tide_buf former_store;
-    uint64_t former_mark;
+    struct tide_buf previous_store;
+    uint64_t previous_store_mark;
     uint32_t node_count;
     struct tide_cluster_node *nodes; /* In rising order of their ids. */
     uint32_t shard_count;
     struct tide_cluster_shard *shards;
     struct tide_cluster_shard control; /* Group 0 itself. */
-    const void *newer;
+    const void *unknown_fields;
     struct tide__map_memory *memory; /* Holds all that newer points to in the map. */
 };
 
@@ -120,7 +120,7 @@ const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_
                                                       uint32_t id);
 /* Returns the replica of the shard on the node, or NULL. One that is not leaving comes before one
  * that is. */
-const struct tide_cluster_replica *tide_cluster_shard_on(const struct tide_cluster_shard *shard,
-                                                         uint32_t node);
+const struct tide_cluster_replica *
+tide_cluster_shard_replica_on(const struct tide_cluster_shard *shard, uint32_t node);
 
 #endif

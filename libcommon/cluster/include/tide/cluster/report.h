@@ -17,6 +17,6 @@ Cluster__ShardReport *tide_report_shard(uint32_t shard, uint64_t replica,
                                         struct tide_arena *arena);
 
 /* Returns the part of a report about a shard, NULL if there is none. report may be NULL. */
-const Cluster__ShardReport *tide_report_of(const Cluster__Report *report, uint32_t shard);
+const Cluster__ShardReport *tide_report_find_shard(const Cluster__Report *report, uint32_t shard);
 
 #endif

@@ -19,7 +19,7 @@ struct tide_setting {
 /* Removes the first line from *rest. False: nothing is left, or the line is malformed. */
 bool tide_settings_next(struct tide_slice *rest, struct tide_setting *out);
 /* Returns whether settings have the form described above. */
-bool tide_settings_sound(struct tide_slice settings);
+bool tide_settings_valid(struct tide_slice settings);
 /* Returns the value of key; ptr is NULL when the key is missing. */
 struct tide_slice tide_settings_get(struct tide_slice settings, struct tide_slice key);
 /* Appends settings with changes applied; an empty value removes its key. Both must be sound. */

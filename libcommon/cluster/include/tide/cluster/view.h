@@ -54,12 +54,12 @@ void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_c
 uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard, uint64_t *term);
 /* Takes note that a node leads the shard in this term, or leads it no longer. The highest term
  * counts. */
-void tide_cluster_view_led(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
-                           uint64_t term, bool leads);
+void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
+                                      uint64_t term, bool leads);
 
 /* Returns whether the shard has no known leader and this process has not heard from most of its
  * voters for ten seconds. Nobody can lead it until one of them is back. */
-bool tide_cluster_view_lost(struct tide_cluster_view *view, uint32_t shard);
+bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard);
 
 /* Gets the last time of about two seconds or more in which no ingester had a distributor, by
  * tide_clock_mono_ms(). While it lasts, its end advances once a second. Returns false if there was
@@ -69,9 +69,9 @@ bool tide_cluster_view_distributor_outage(struct tide_cluster_view *view, int64_
 
 /* Tells all ingesters how many settings in the configuration of this process differ from those of
  * the cluster. */
-void tide_cluster_view_differing(struct tide_cluster_view *view, uint32_t count);
+void tide_cluster_view_set_mismatched_settings(struct tide_cluster_view *view, uint32_t count);
 /* Tells all ingesters whether this process knows of rules, which need a ruler. */
-void tide_cluster_view_has_rules(struct tide_cluster_view *view, bool has_rules);
+void tide_cluster_view_set_has_rules(struct tide_cluster_view *view, bool has_rules);
 
 /* Returns the connection to a node, which is opened at the first call and lives as long as the
  * view. NULL: the map does not have the node, or there is no memory. */

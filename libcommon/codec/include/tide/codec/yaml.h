@@ -9,9 +9,9 @@
 struct yaml_node_s; /* A node of libyaml. */
 
 /* Limit of the memory for texts, as a multiple of the file's size, because an alias can repeat a
- * long text with few bytes. TIDE_YAML_ROOM_BYTES are added for the sake of small files. */
+ * long text with few bytes. TIDE_YAML_BASE_BYTES are added for the sake of small files. */
 #define TIDE_YAML_GROWTH_MAX 64u
-#define TIDE_YAML_ROOM_BYTES (1u << 20)
+#define TIDE_YAML_BASE_BYTES (1u << 20)
 /* A node counts as this many bytes, besides its text. */
 #define TIDE_YAML_NODE_BYTES 16u
 /* Most lists and mappings in each other, also by way of aliases. */
@@ -86,23 +86,23 @@ bool tide_yaml_parse_number(struct tide_slice text, double *out);
 
 /* ---- For tide_yaml_key.read. `out` points to the member, whose type is named. ---- */
 
-enum tide_err tide_yaml_text(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                             void *out); /* struct tide_slice */
+enum tide_err tide_yaml_string(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                               void *out); /* struct tide_slice */
 enum tide_err tide_yaml_bool(struct tide_yaml *yaml, const struct yaml_node_s *node,
                              void *out); /* bool */
 enum tide_err tide_yaml_number(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                void *out); /* uint32_t */
 enum tide_err tide_yaml_list(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                             void *out); /* struct tide_yaml_texts */
+                             void *out); /* struct tide_yaml_strings */
 /* These two put the directory of the file before relative paths. Patterns are for glob(). */
 enum tide_err tide_yaml_path(struct tide_yaml *yaml, const struct yaml_node_s *node,
                              void *out); /* struct tide_slice */
-enum tide_err tide_yaml_patterns(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                 void *out); /* struct tide_yaml_texts */
+enum tide_err tide_yaml_globs(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                              void *out); /* struct tide_yaml_strings */
 enum tide_err tide_yaml_node(struct tide_yaml *yaml, const struct yaml_node_s *node,
                              void *out); /* const struct yaml_node_s *: for later. */
 
-struct tide_yaml_texts {
+struct tide_yaml_strings {
     struct tide_slice *list;
     size_t count;
 };

@@ -32,17 +32,17 @@ enum tide_http_admin {
 
 /* The right that a client needs to make a call. Each route declares it; a server with a route
  * that does not is refused. */
-enum tide_http_needs {
+enum tide_http_permission {
     TIDE_HTTP_UNDECLARED,
-    TIDE_HTTP_FOR_ALL,      /* Nothing: health checks. */
-    TIDE_HTTP_FOR_USERS,    /* Any right. The call concerns no tenant. */
-    TIDE_HTTP_READ,         /* Reading the data of a tenant. */
-    TIDE_HTTP_READ_ALL,     /* Reading what concerns all tenants. */
-    TIDE_HTTP_WRITE,        /* Writing samples of a tenant. */
-    TIDE_HTTP_CHANGE_RULES, /* Changing the rules of a tenant. */
-    TIDE_HTTP_ADMIN,        /* Deleting data of a tenant. */
-    TIDE_HTTP_ADMIN_ALL,    /* Admin calls that concern all tenants. */
-    TIDE_HTTP_NEEDS_COUNT
+    TIDE_HTTP_PUBLIC,        /* Nothing: health checks. */
+    TIDE_HTTP_AUTHENTICATED, /* Any right. The call concerns no tenant. */
+    TIDE_HTTP_READ,          /* Reading the data of a tenant. */
+    TIDE_HTTP_READ_ALL,      /* Reading what concerns all tenants. */
+    TIDE_HTTP_WRITE,         /* Writing samples of a tenant. */
+    TIDE_HTTP_CHANGE_RULES,  /* Changing the rules of a tenant. */
+    TIDE_HTTP_ADMIN,         /* Deleting data of a tenant. */
+    TIDE_HTTP_ADMIN_ALL,     /* Admin calls that concern all tenants. */
+    TIDE_HTTP_PERMISSION_COUNT
 };
 
 /* The `methods` of a route that is a unary gRPC method, with a path such as
@@ -58,7 +58,7 @@ struct tide_http_route {
      * "/api/v1/label/job/values" matches "/api/v1/label/" followed by `*` and "/values". At the end
      * of a pattern, `**` stands for one segment or more. */
     const char *path;
-    enum tide_http_needs needs;
+    enum tide_http_permission needs;
     enum tide_http_pool pool;
     size_t body_bytes_max; /* Larger bodies are refused with 413, before they are read if
                               Content-Length is known. */
@@ -90,9 +90,9 @@ struct tide_http_options {
     uint64_t bodies_bytes_max;
     /* Returns how long a request may wait for a thread of the query pool, in milliseconds, before
      * it is answered with 503. NULL for no limit. Called under the same conditions as fn of
-     * tide_http_waiting(). */
-    int64_t (*patience_ms)(void *context, const struct tide_http_exchange *waiting);
-    void *patience_context;
+     * tide_http_queue_find(). */
+    int64_t (*queue_timeout_ms)(void *context, const struct tide_http_exchange *waiting);
+    void *queue_timeout_context;
     /* Returns how many threads of the query pool may work for this tenant at a time, if that is
      * fewer than for others; 0: it is not. NULL: all tenants are alike. Called under a lock of the
      * server, so it must be quick and must not call the server. */
@@ -104,7 +104,7 @@ struct tide_http_options {
         admin; /* Others get 403. With users, their rights decide instead of LOCAL. */
     /* Certificates, users and their rights. Borrowed until the server has stopped; NULL: plain
      * connections and no users. */
-    struct tide_access *access;
+    struct tide_auth *auth;
     bool tenant_required; /* Requests without a tenant are refused instead of being "anonymous". */
     /* Other sites whose pages may read answers in a browser and may write: "https://a.example,
      * http://b:3000", or "*" for all. Copied; NULL for none. */
@@ -173,12 +173,13 @@ bool tide_http_param_next(const struct tide_http_exchange *x, const char *name, 
 TIDE_CHECK_RESULT enum tide_err tide_http_params_check(const struct tide_http_exchange *x,
                                                        struct tide_diag *diag);
 /* Returns whether the client has disconnected, so that nobody will receive the answer. */
-bool tide_http_gone(const struct tide_http_exchange *x);
+bool tide_http_disconnected(const struct tide_http_exchange *x);
 /* Sets a function to call if the client disconnects before the answer is complete, which is noticed
  * after about 200 ms. Use it to cancel queries. It is called at most once, from another thread or
  * before this returns, but not during or after the answer. It runs under locks of the server, so it
  * must be quick and must not call the server. */
-void tide_http_on_gone(struct tide_http_exchange *x, void (*fn)(void *context), void *context);
+void tide_http_on_disconnect(struct tide_http_exchange *x, void (*fn)(void *context),
+                             void *context);
 
 /* Returns the server that has received the request. */
 struct tide_http_server *tide_http_server_of(const struct tide_http_exchange *x);
@@ -199,16 +200,16 @@ TIDE_CHECK_RESULT bool tide_http_slot_release(struct tide_http_slot *slot);
  * never returned false. fn runs under a lock of the server: it must be quick, and may only call
  * functions that read a request. Parameters of forms over 64 KiB are not available to it. */
 struct tide_http_exchange *
-tide_http_waiting(struct tide_http_server *server, enum tide_http_pool pool,
-                  bool (*fn)(void *context, const struct tide_http_exchange *waiting),
-                  void *context);
+tide_http_queue_find(struct tide_http_server *server, enum tide_http_pool pool,
+                     bool (*fn)(void *context, const struct tide_http_exchange *waiting),
+                     void *context);
 /* Returns whether a thread of this pool has taken the request with this id (not 0) within the last
  * within_ms, and has not finished it. */
-bool tide_http_taken(struct tide_http_server *server, enum tide_http_pool pool, uint64_t id,
-                     int64_t within_ms);
+bool tide_http_is_running(struct tide_http_server *server, enum tide_http_pool pool, uint64_t id,
+                          int64_t within_ms);
 
 /* Writes an array with the methods, the path and the needs of each route of the server. */
-void tide_http_routes_show(const struct tide_http_exchange *x, struct tide_json *json);
+void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json *json);
 
 /* ---- The answer: either tide_http_respond(), or tide_http_begin() … tide_http_end() ---- */
 
@@ -230,8 +231,8 @@ TIDE_CHECK_RESULT enum tide_err tide_http_write(struct tide_http_exchange *x,
 /* Limits how long writes may block: until deadline_ms (monotonic clock), after which they return
  * TIDE_ERR_TIMEOUT, or until *canceled is set, after which they soon return TIDE_ERR_CANCELED.
  * canceled is borrowed until tide_http_end(). Call this before tide_http_begin(). */
-void tide_http_bound_writes(struct tide_http_exchange *x, int64_t deadline_ms,
-                            const _Atomic bool *canceled);
+void tide_http_set_write_deadline(struct tide_http_exchange *x, int64_t deadline_ms,
+                                  const _Atomic bool *canceled);
 /* Ends the answer. If complete is false, the connection is cut, so that the client notices that the
  * answer is incomplete. */
 void tide_http_end(struct tide_http_exchange *x, bool complete);

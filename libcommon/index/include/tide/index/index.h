@@ -26,9 +26,9 @@ struct tide_index;
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_new(struct tide_index **out);
 /* [none] Takes another reference to the index and returns it. Somebody must hold one already. */
-struct tide_index *tide_index_hold(struct tide_index *index);
+struct tide_index *tide_index_ref(struct tide_index *index);
 /* [none] Drops a reference. The last one frees the index. NULL is allowed. */
-void tide_index_free(struct tide_index *index);
+void tide_index_unref(struct tide_index *index);
 
 /* ---- Series ---- */
 
@@ -54,23 +54,23 @@ TIDE_CHECK_RESULT enum tide_err tide_index_find(const struct tide_index *index,
 /* [exclusive] Removes series from all selections, listings and lookups, and with them the values
  * that no series has any more. Unknown and removed references are ignored. Takes about 1 us per
  * series, so remove a few thousand at a time. Labels stay readable, because readers may still hold
- * the references; tide_index_pack() frees that memory (bytes_dead in tide_index_stats). */
+ * the references; tide_index_compact() frees that memory (bytes_dead in tide_index_stats). */
 void tide_index_remove(struct tide_index *index, const uint32_t *refs, size_t count);
 
-/* [shared] Returns whether tide_index_pack() is worth its time: more series have been removed than
- * are left. */
+/* [shared] Returns whether tide_index_compact() is worth its time: more series have been removed
+ * than are left. */
 bool tide_index_is_sparse(const struct tide_index *index);
 /* [shared] Creates a copy of the index, with the same references, but without the memory of removed
  * series. Ids of names and values may differ. The caller replaces the old index by it; readers of
  * the old one keep that alive. Takes about 1 us per series. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_index_pack(const struct tide_index *index,
-                                                struct tide_index **out);
+TIDE_CHECK_RESULT enum tide_err tide_index_compact(const struct tide_index *index,
+                                                   struct tide_index **out);
 /* [shared] Creates an index without series that gives out none of the references of `index` again.
  * It is like a packed copy after all series were removed. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_new_after(const struct tide_index *index,
                                                      struct tide_index **out);
 /* [shared] Returns whether nothing has been removed, so that a packed copy has the same ids. */
-bool tide_index_is_packed(const struct tide_index *index);
+bool tide_index_is_compact(const struct tide_index *index);
 
 /* [shared] Counts, and whether a series exists and has not been removed. */
 /* The next reference to be assigned. */
@@ -179,7 +179,7 @@ bool tide_index_has_unknown(const struct tide_index *index, struct tide_slice na
                             tide_string_sink is_known, void *context);
 
 /* Decides which series count, and receives the values of a label. All functions get the context. */
-struct tide_index_wanted {
+struct tide_index_filter {
     /* Returns true for values that the caller has already. No series is searched for them, and they
      * are neither given nor noted. NULL: it has none. */
     tide_string_sink is_known;
@@ -191,13 +191,13 @@ struct tide_index_wanted {
     void *context;
 };
 /* [shared] Lists the distinct values of a label of the series in refs (sorted; NULL: all),
- * unordered. Looks at no more than looks_max series. If that was not enough, *complete is false and
- * some values are missing. The texts borrow from the index. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_index_list_wanted(const struct tide_index *index,
-                                                       const struct tide_index_refs *refs,
-                                                       struct tide_slice name,
-                                                       const struct tide_index_wanted *wanted,
-                                                       size_t looks_max, bool *complete);
+ * unordered. Looks at no more than scanned_max series. If that was not enough, *complete is false
+ * and some values are missing. The texts borrow from the index. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_index_list_filtered(const struct tide_index *index,
+                                                         const struct tide_index_refs *refs,
+                                                         struct tide_slice name,
+                                                         const struct tide_index_filter *wanted,
+                                                         size_t scanned_max, bool *complete);
 
 /* [shared] Returns how many series have a label pair. */
 uint32_t tide_index_pair_count(const struct tide_index *index, struct tide_slice name,
@@ -229,17 +229,17 @@ uint64_t tide_index_bytes(const struct tide_index *index);
 
 /* A view of the series at one moment, which can be written while the writer continues. Values
  * without series are left out. Layout: docs/format/index.md. */
-struct tide_index_frozen;
+struct tide_index_snapshot;
 /* [shared] Creates a view within microseconds. The index must outlive it. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_index_freeze(const struct tide_index *index,
-                                                  struct tide_index_frozen **out);
+TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_new(const struct tide_index *index,
+                                                        struct tide_index_snapshot **out);
 /* [none] Appends the next part of the view to buf, about 256 KiB. Returns TIDE_OK if there is more,
  * and TIDE_END if this was the last part. Errors: TIDE_ERR_NO_MEMORY, after which the view can only
  * be freed. */
-TIDE_CHECK_RESULT enum tide_err tide_index_frozen_next(struct tide_index_frozen *frozen,
-                                                       struct tide_buf *buf);
-void tide_index_frozen_free(struct tide_index_frozen *frozen); /* NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_next(struct tide_index_snapshot *snapshot,
+                                                         struct tide_buf *buf);
+void tide_index_snapshot_free(struct tide_index_snapshot *snapshot); /* NULL is allowed. */
 /* [shared] Appends all parts at once. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_write(const struct tide_index *index,
                                                  struct tide_buf *buf);

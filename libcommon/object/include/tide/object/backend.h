@@ -8,7 +8,7 @@
 
 /* The functions of a kind. Each does what the function of the same name in object.h describes.
  * Names have already been checked; a prefix is the beginning of some valid name. */
-struct tide_objects_kind {
+struct tide_objects_backend {
     enum tide_err (*put)(struct tide_objects *objects, const char *name, const char *path,
                          struct tide_diag *diag);
     enum tide_err (*get)(struct tide_objects *objects, const char *name, struct tide_blob *out,
@@ -27,12 +27,13 @@ struct tide_objects_kind {
 };
 
 /* Calls get_sized of a store if it has that, or else get. */
-enum tide_err tide_objects_kind_get(struct tide_objects *objects, const char *name, uint64_t size,
-                                    struct tide_blob *out, struct tide_diag *diag);
+enum tide_err tide_objects_backend_get(struct tide_objects *objects, const char *name,
+                                       uint64_t size, struct tide_blob *out,
+                                       struct tide_diag *diag);
 
 /* First member of each kind's own structure. */
 struct tide_objects {
-    const struct tide_objects_kind *kind;
+    const struct tide_objects_backend *kind;
 };
 
 /* Returns whether a name follows the rules in object.h. */

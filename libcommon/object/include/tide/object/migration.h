@@ -6,29 +6,29 @@
 
 #include "tide/object/object.h"
 
-/* Creates a pair without any store. tide_objects_exist() tells whether it has a newest one. Both
- * are opened by the first call that needs them, as those of tide_objects_late().
+/* Creates a pair without any store. tide_objects_is_configured() tells whether it has a newest one.
+ * Both are opened by the first call that needs them, as those of tide_objects_lazy().
  *
  * get asks the former store if the newest one lacks the object or fails. It returns
  * TIDE_ERR_NOT_FOUND only if both lack it. All other functions use the newest store alone: nothing
  * in the former store is ever changed. */
-TIDE_CHECK_RESULT enum tide_err tide_objects_pair(struct tide_objects **out);
+TIDE_CHECK_RESULT enum tide_err tide_objects_migration(struct tide_objects **out);
 /* Sets the addresses and other options of both stores. A url of NULL means that there is none. If
  * newest is NULL, that store stays as it is. mark is that of the former store
  * (tide/object/owner.h), or 0 if there is none. Calls in progress finish with the old stores.
  * Errors: TIDE_ERR_NO_MEMORY; then the caller sets them again. Threads: one at a time. */
-TIDE_CHECK_RESULT enum tide_err tide_objects_pair_set(struct tide_objects *objects,
-                                                      const struct tide_objects_options *newest,
-                                                      const struct tide_objects_options *former,
-                                                      uint64_t mark);
+TIDE_CHECK_RESULT enum tide_err
+tide_objects_migration_set(struct tide_objects *objects, const struct tide_objects_options *current,
+                           const struct tide_objects_options *previous, uint64_t mark);
 
-/* Sets the store that TIDE_OBJECTS_CLUSTER stands for: see tide_objects_late_cluster(). */
-void tide_objects_pair_cluster(struct tide_objects *objects, struct tide_objects *cluster);
+/* Sets the store that TIDE_OBJECTS_CLUSTER stands for: see tide_objects_lazy_set_peerstore(). */
+void tide_objects_migration_set_peerstore(struct tide_objects *objects,
+                                          struct tide_objects *cluster);
 
 /* Returns the newest store of a pair, and any other store itself. It lives as long as objects. */
-struct tide_objects *tide_objects_newest(struct tide_objects *objects);
+struct tide_objects *tide_objects_current(struct tide_objects *objects);
 /* Returns the former store of a pair and sets *mark; NULL if there is none, and for any other
  * store. It lives as long as objects. */
-struct tide_objects *tide_objects_former(struct tide_objects *objects, uint64_t *mark);
+struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *mark);
 
 #endif

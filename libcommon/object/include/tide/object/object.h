@@ -36,7 +36,7 @@ struct tide_objects_options {
     bool path_style;
     /* Open the store without contacting the server or creating the folder, so that a process can
      * start while the store is unavailable. */
-    bool unproven;
+    bool skip_check;
     /* Limit for one request including its retries, plus a second for each 128 KiB sent. A large
      * object takes several requests. Default: 60,000. */
     int64_t deadline_ms;
@@ -59,29 +59,29 @@ TIDE_CHECK_RESULT enum tide_err tide_objects_check(const struct tide_objects_opt
 TIDE_CHECK_RESULT enum tide_err tide_objects_open(const struct tide_objects_options *options,
                                                   struct tide_objects **out,
                                                   struct tide_diag *diag);
-/* Creates a store that gets its address later, from tide_objects_late_set(). Each call then opens
+/* Creates a store that gets its address later, from tide_objects_lazy_set(). Each call then opens
  * the actual store if it is not open yet. Without an address, and while opening fails, calls return
  * TIDE_ERR_IO with the reason. So a process can start, and recovers by itself, while its store is
  * unavailable. */
-TIDE_CHECK_RESULT enum tide_err tide_objects_late(struct tide_objects **out);
-/* Sets the address and all other options of a store from tide_objects_late(). If url is NULL, the
+TIDE_CHECK_RESULT enum tide_err tide_objects_lazy(struct tide_objects **out);
+/* Sets the address and all other options of a store from tide_objects_lazy(). If url is NULL, the
  * store has no address. Calls in progress finish with the old store. `unproven` is always on.
  * Errors: TIDE_ERR_NO_MEMORY, and nothing is changed. */
-TIDE_CHECK_RESULT enum tide_err tide_objects_late_set(struct tide_objects *objects,
+TIDE_CHECK_RESULT enum tide_err tide_objects_lazy_set(struct tide_objects *objects,
                                                       const struct tide_objects_options *options);
 /* The address of the store that a cluster has on the disks of its own ingesters. Only a store from
- * tide_objects_late() can have it. */
+ * tide_objects_lazy() can have it. */
 #define TIDE_OBJECTS_CLUSTER "cluster"
 /* Sets the store that TIDE_OBJECTS_CLUSTER stands for, which is borrowed. Without one, calls return
  * TIDE_ERR_IO. NULL: no call is in progress, and none follows. */
-void tide_objects_late_cluster(struct tide_objects *objects, struct tide_objects *cluster);
+void tide_objects_lazy_set_peerstore(struct tide_objects *objects, struct tide_objects *cluster);
 /* Returns whether the store has an address. */
-bool tide_objects_exist(struct tide_objects *objects);
+bool tide_objects_is_configured(struct tide_objects *objects);
 /* Returns whether the store is the one on the disks of the cluster's ingesters, which nobody else
  * can use. */
-bool tide_objects_own(struct tide_objects *objects);
+bool tide_objects_is_peerstore(struct tide_objects *objects);
 /* Returns whether calls may wait for a network, so that several should be made at once. */
-bool tide_objects_remote(struct tide_objects *objects);
+bool tide_objects_is_remote(struct tide_objects *objects);
 
 /* Makes all slow calls, current and future ones, fail with TIDE_ERR_CANCELED. For a quick
  * shutdown. */

@@ -3,14 +3,15 @@
  * mark, and remembers the mark elsewhere. If there is an object of another owner, the store must
  * not be used: two owners would delete each other's blocks, because each deletes what its own log
  * does not list. If the remembered mark is missing, this is not the store that was used before, but
- * perhaps the empty folder where it should be mounted. A cluster's own store (tide_objects_own())
- * contains no such object. It always belongs to its owner, and has whichever mark is remembered. */
+ * perhaps the empty folder where it should be mounted. A cluster's own store
+ * (tide_objects_is_peerstore()) contains no such object. It always belongs to its owner, and has
+ * whichever mark is remembered. */
 #ifndef TIDE_OBJECT_OWNER_H
 #define TIDE_OBJECT_OWNER_H
 
 #include "tide/object/object.h"
 
-struct tide_store_owner {
+struct tide_objects_owner {
     uint64_t identity; /* Identity seed of the process or cluster that owns the store. */
     uint64_t mark;     /* The remembered mark; 0 if the store has never been used. */
 };
@@ -18,17 +19,17 @@ struct tide_store_owner {
 /* Returns TIDE_OK if the store belongs to owner and has the mark. If owner->mark is 0, *mark is set
  * to the one found. Errors, with an explanation in diag: TIDE_ERR_EXISTS, the store belongs to
  * another owner; TIDE_ERR_NOT_FOUND, the store has no mark, or another one; those of the store. */
-TIDE_CHECK_RESULT enum tide_err tide_store_prove(struct tide_objects *objects,
-                                                 const struct tide_store_owner *owner,
-                                                 uint64_t *mark, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_objects_check_owner(struct tide_objects *objects,
+                                                         const struct tide_objects_owner *owner,
+                                                         uint64_t *mark, struct tide_diag *diag);
 /* Puts the owner's mark into the store. temp_path is a file that may be written for this. Errors:
  * those of files and of the store. */
-TIDE_CHECK_RESULT enum tide_err tide_store_mark(struct tide_objects *objects,
-                                                const struct tide_store_owner *owner,
-                                                const char *temp_path, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_objects_claim(struct tide_objects *objects,
+                                                   const struct tide_objects_owner *owner,
+                                                   const char *temp_path, struct tide_diag *diag);
 /* Removes the owner's mark from the store, if it is there. Errors: those of the store. */
-TIDE_CHECK_RESULT enum tide_err tide_store_unmark(struct tide_objects *objects,
-                                                  const struct tide_store_owner *owner,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_objects_release(struct tide_objects *objects,
+                                                     const struct tide_objects_owner *owner,
+                                                     struct tide_diag *diag);
 
 #endif

@@ -48,7 +48,7 @@ struct tide_raft_app {
     void *context;
     /* Applies one committed proposal, in the order of the log. token is the one passed to
      * tide_raft_propose() if this process made the proposal since it started; otherwise NULL. item
-     * is borrowed. Allocations wait for memory (tide_mem_insist()). An error means that this
+     * is borrowed. Allocations wait for memory (tide_mem_nofail()). An error means that this
      * program cannot apply the item: the replica stops before the entry until a newer program opens
      * it, and gives up leadership. `failed` is then called for the token. */
     enum tide_err (*apply)(void *context, uint64_t index, struct tide_slice item, void *token);
@@ -83,7 +83,7 @@ struct tide_raft_app {
     void (*leadership)(void *context, bool leads, uint64_t term, uint64_t leader);
     /* Called when the group begins to rest, and when it ends its rest. In between nothing is
      * applied, and its term, its leader and its members stay the same. May be NULL. */
-    void (*rests)(void *context, bool rests);
+    void (*quiescent)(void *context, bool quiescent);
 };
 
 /* Options for opening a group. voters matters only if the log does not have the group yet. */
@@ -122,10 +122,10 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_group_destroy(struct tide_raft_group *
 /* Marks the log of this replica as unusable (stats.lost), as if it conflicted with the leader's.
  * The replica no longer takes part in anything and can only be destroyed. Waits for the loop
  * thread. */
-void tide_raft_group_forsake(struct tide_raft_group *group);
+void tide_raft_group_abandon(struct tide_raft_group *group);
 /* Writes all entries in the log of a lost group to a new file. Errors, with the reason in diag:
  * those of the log and of files. */
-TIDE_CHECK_RESULT enum tide_err tide_raft_group_save(struct tide_raft_group *group,
+TIDE_CHECK_RESULT enum tide_err tide_raft_group_dump(struct tide_raft_group *group,
                                                      const char *path, struct tide_diag *diag);
 /* Gets the replica id of a group in the log. Errors: TIDE_ERR_NOT_FOUND, the log does not have it;
  * those of the log. */
@@ -189,10 +189,11 @@ struct tide_raft_member {
     enum tide_raft_role role;
     uint64_t match_index; /* The highest entry that the member is known to have. 0 unless this
                              replica leads. */
-    bool recent; /* The member was heard from within an election timeout. False unless this replica
-                    leads. */
-    bool late; /* The member has been missing an entry for seconds. False unless this replica leads.
-                */
+    bool recent;  /* The member was heard from within an election timeout. False unless this replica
+                     leads. */
+    bool lagging; /* The member has been missing an entry for seconds. False unless this replica
+                   * leads.
+                   */
 };
 struct tide_raft_members {
     uint32_t count;
@@ -223,7 +224,7 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_change(struct tide_raft_group *group,
 
 /* The log of a replica. Of several replicas, the one with the highest last_term, and among those
  * with the highest last_index, has every entry that any of them knows to be committed. */
-struct tide_raft_end {
+struct tide_raft_log_end {
     uint64_t replica;
     uint64_t last_term, last_index; /* The last entry. Both 0: the log is empty. */
     uint64_t leader;                /* The replica that leads, or 0 if there is none. */
@@ -232,15 +233,15 @@ struct tide_raft_end {
 /* Gets the end of the log of a group on this node. Waits for the loop thread. Errors:
  * TIDE_ERR_NOT_FOUND, the group is not open here; TIDE_ERR_UNAVAILABLE, its replica cannot take
  * part now; TIDE_ERR_CORRUPT, it must be replaced, see stats.lost. */
-TIDE_CHECK_RESULT enum tide_err tide_raft_end(struct tide_raft_node *node, uint32_t group,
-                                              struct tide_raft_end *out);
+TIDE_CHECK_RESULT enum tide_err tide_raft_log_end(struct tide_raft_node *node, uint32_t group,
+                                                  struct tide_raft_log_end *out);
 /* Makes the replica on this node the only member of its group, so that it leads from then on, with
  * all entries of its log. Others can then be added. Only safe if most voters will never come back:
- * they could elect another leader. end is what tide_raft_end() has returned. Returns before the
+ * they could elect another leader. end is what tide_raft_log_end() has returned. Returns before the
  * replica leads; if the log fails meanwhile, nothing changes. Errors: also TIDE_ERR_INVALID, the
  * group has a leader; TIDE_ERR_BUSY, the log has another end now. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_recover(struct tide_raft_node *node, uint32_t group,
-                                                  const struct tide_raft_end *end);
+                                                  const struct tide_raft_log_end *end);
 
 /* ---- Statistics ---- */
 

@@ -11,7 +11,7 @@
 
 #include "tide/raft/node.h"
 
-struct tide_raft_vote {
+struct tide_raft_read_vote {
     uint32_t group; /* Chosen by the caller; votes are compared within a group. */
     uint64_t replica;
     uint64_t term;
@@ -21,18 +21,18 @@ struct tide_raft_vote {
     uint64_t voters[TIDE_RAFT_MEMBERS_MAX];
 };
 
-struct tide_raft_vote_sink {
+struct tide_raft_read_vote_sink {
     void *context;
-    void (*take)(void *context, const struct tide_raft_vote *vote);
+    void (*take)(void *context, const struct tide_raft_read_vote *vote);
 };
 
 /* Gets the vote of a replica, except for `group`. Returns false if the replica is closed, because
  * its log is broken or unusable. Does not wait for the loop thread. Threads: any. */
-bool tide_raft_group_vote(struct tide_raft_group *group, struct tide_raft_vote *out);
+bool tide_raft_group_read_vote(struct tide_raft_group *group, struct tide_raft_read_vote *out);
 
 /* Returns whether the votes, which belong to any groups, prove that `leader` still led its group
  * when the question was asked. leader is one of them. */
-bool tide_raft_votes_prove(const struct tide_raft_vote *votes, size_t count,
-                           const struct tide_raft_vote *leader);
+bool tide_raft_read_votes_confirm_leader(const struct tide_raft_read_vote *votes, size_t count,
+                                         const struct tide_raft_read_vote *leader);
 
 #endif

@@ -14,7 +14,7 @@
 /* The callbacks of a link's owner. context is the one given to tide_rpc_link_init(). */
 struct tide_rpc_link_owner {
     const char *method;
-    bool direct; /* The stream may have a connection of its own: see struct tide_rpc_streaming. */
+    bool tcp; /* The stream may have a connection of its own: see struct tide_rpc_streaming. */
     /* Returns a connection to the node's current address, and writes the first message of the
      * stream. Returns NULL if the stream cannot be opened yet. */
     struct tide_rpc_channel *(*open)(void *context, struct tide_buf *hello);
@@ -36,13 +36,13 @@ struct tide_rpc_link {
 
     struct tide_rpc_stream *stream;   /* NULL: none is open. */
     struct tide_rpc_channel *channel; /* The connection of the last stream. */
-    bool direct;                      /* The stream has a connection of its own. */
+    bool tcp;                         /* The stream has a connection of its own. */
     struct tide_rpc_stream *probe;    /* Tries whether it could have one. NULL: not at present. */
     int64_t probe_ms;                 /* No probe begins before this monotonic time. */
     bool busy;                        /* A message is being sent. */
     int64_t retry_ms;                 /* No stream is opened before this monotonic time. */
-    int64_t told_ms;                  /* Monotonic time when a lost stream was last logged. */
-    enum tide_err told;
+    int64_t logged_ms;                /* Monotonic time when a lost stream was last logged. */
+    enum tide_err logged_err;
     pthread_cond_t closed;
 };
 

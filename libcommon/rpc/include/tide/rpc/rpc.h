@@ -31,7 +31,7 @@ struct tide_rpc_options {
     uint32_t pollers;           /* Number of poller threads, 1 to 16; 0: 1. */
     uint32_t message_bytes_max; /* Longest message received; 0: 80 MiB. */
     struct tide_rpc_tls tls;
-    uint16_t direct_port; /* Port of a server for direct streams; 0: any free one. */
+    uint16_t tcp_port; /* Port of a server for direct streams; 0: any free one. */
     /* Secrets that all processes share, one in a line: the first is sent with every call, and
      * servers refuse calls that have none of them. Copied. NULL: none. */
     const char *tokens;
@@ -133,7 +133,7 @@ struct tide_rpc_streaming {
     uint32_t open_max; /* 0: 1024. */
     /* Clients may open the stream on a connection of its own, without gRPC. Then queue_bytes_max
      * must be 0 for all its messages. */
-    bool direct;
+    bool tcp;
 };
 TIDE_CHECK_RESULT enum tide_err
 tide_rpc_server_streaming(struct tide_rpc_server *server,

@@ -12,25 +12,25 @@
 
 /* ---- Server ---- */
 
-struct tide_remote_fetch_server;
+struct tide_fetch_server;
 
 /* Opens file name of shard for reading. The caller owns *fd and reads the first *size bytes. May
  * block. Errors, such as TIDE_ERR_NOT_FOUND, are sent to the node that fetches. */
-typedef enum tide_err (*tide_remote_file_open)(void *context, uint32_t shard, const char *name,
-                                               int *fd, uint64_t *size);
+typedef enum tide_err (*tide_fetch_open_func)(void *context, uint32_t shard, const char *name,
+                                              int *fd, uint64_t *size);
 
 /* Serves "/tide.Files/Fetch" from a thread of its own. Files are sent in pieces of 256 KiB, as fast
  * as the other side takes them but no faster than the rate. At most 16 files are sent at a time;
  * further requests are refused, and the clients repeat them. */
-TIDE_CHECK_RESULT enum tide_err tide_remote_fetch_serve(struct tide_rpc_server *server,
-                                                        tide_remote_file_open open, void *context,
-                                                        struct tide_remote_fetch_server **out);
-#define TIDE_REMOTE_FETCH_RATE ((uint64_t)64 << 20)
+TIDE_CHECK_RESULT enum tide_err tide_fetch_serve(struct tide_rpc_server *server,
+                                                 tide_fetch_open_func open, void *context,
+                                                 struct tide_fetch_server **out);
+#define TIDE_FETCH_BYTES_PER_S_DEFAULT ((uint64_t)64 << 20)
 /* Sets how many bytes a second all files together may take; 0: no bound. The default is
- * TIDE_REMOTE_FETCH_RATE. Threads: any. */
-void tide_remote_fetch_rate(struct tide_remote_fetch_server *server, uint64_t bytes_per_second);
+ * TIDE_FETCH_BYTES_PER_S_DEFAULT. Threads: any. */
+void tide_fetch_server_rate_set(struct tide_fetch_server *server, uint64_t bytes_per_second);
 /* Frees the server. The RPC server must have stopped. NULL is allowed. */
-void tide_remote_fetch_server_free(struct tide_remote_fetch_server *server);
+void tide_fetch_server_free(struct tide_fetch_server *server);
 
 /* ---- Client ---- */
 
@@ -43,9 +43,9 @@ void tide_remote_fetch_server_free(struct tide_remote_fetch_server *server);
  * Errors with diag, which names file and offset: TIDE_ERR_CORRUPT, a checksum or the length of the
  * file is wrong; the error of the server's open; TIDE_ERR_IO, TIDE_ERR_DISK_FULL,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_remote_fetch(struct tide_cluster_view *view, uint32_t node,
-                                                  uint32_t shard, const char *name,
-                                                  const char *path, uint64_t bytes_per_s,
-                                                  const _Atomic bool *stop, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_fetch(struct tide_cluster_view *view, uint32_t node,
+                                           uint32_t shard, const char *name, const char *path,
+                                           uint64_t bytes_per_s, const _Atomic bool *stop,
+                                           struct tide_diag *diag);
 
 #endif

@@ -2,7 +2,7 @@
  * block is on the nodes that have a replica of its shard. Each of them has it in a folder, which is
  * an ordinary object store with the same names (tide/block/name.h).
  *
- * To copy one block from another node, call tide_remote_fetch() with the name of the block.
+ * To copy one block from another node, call tide_fetch() with the name of the block.
  *
  * Threads: any. */
 #ifndef TIDE_SHARDRPC_PEERSTORE_H
@@ -11,9 +11,9 @@
 #include "tide/cluster/view.h"
 #include "tide/object/object.h"
 
-struct tide_remote_blocks;
+struct tide_peerstore;
 
-struct tide_remote_blocks_options {
+struct tide_peerstore_options {
     struct tide_cluster_view *view; /* Borrowed until free. */
     /* The folder for the blocks of this node, created when the first one comes. NULL: this process
      * is no ingester. Copied. */
@@ -22,11 +22,11 @@ struct tide_remote_blocks_options {
     uint64_t disk_free_bytes_min;
 };
 
-TIDE_CHECK_RESULT enum tide_err
-tide_remote_blocks_new(const struct tide_remote_blocks_options *options,
-                       struct tide_remote_blocks **out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,
+                                                   struct tide_peerstore **out,
+                                                   struct tide_diag *diag);
 /* Frees it, before the view and after the RPC server that it was registered on. NULL is allowed. */
-void tide_remote_blocks_free(struct tide_remote_blocks *blocks);
+void tide_peerstore_free(struct tide_peerstore *blocks);
 
 /* Returns the store of the whole cluster, which lives as long as blocks:
  * - put sends the file to all replicas of the block's shard, and succeeds once most of the voters
@@ -36,26 +36,27 @@ void tide_remote_blocks_free(struct tide_remote_blocks *blocks);
  * it lacks the block;
  * - list and remove ask all ingesters, and succeed if one of them answers. A node that was away may
  *   still have a removed block. */
-struct tide_objects *tide_remote_blocks_store(struct tide_remote_blocks *blocks);
+struct tide_objects *tide_peerstore_objects(struct tide_peerstore *blocks);
 /* Returns the store of this node's own blocks; NULL: this process is no ingester. */
-struct tide_objects *tide_remote_blocks_folder(struct tide_remote_blocks *blocks);
+struct tide_objects *tide_peerstore_local(struct tide_peerstore *blocks);
 
 /* ---- On an ingester ---- */
 
 /* Lets other processes use the blocks of this node ("/tide.Blocks/…"). Call it before the server
  * starts. */
-TIDE_CHECK_RESULT enum tide_err tide_remote_blocks_serve(struct tide_remote_blocks *blocks,
-                                                         struct tide_rpc_server *server);
+TIDE_CHECK_RESULT enum tide_err tide_peerstore_serve(struct tide_peerstore *blocks,
+                                                     struct tide_rpc_server *server);
 /* Sets the number that this node has in the cluster map. Until then the store treats it as a node
  * that has no replicas. */
-void tide_remote_blocks_node_set(struct tide_remote_blocks *blocks, uint32_t node);
+void tide_peerstore_node_set(struct tide_peerstore *blocks, uint32_t node);
 /* Sets a function that is called when a reader, here or in another process, has found a block of
  * this node damaged. It must not block. NULL: none, and no call is under way any more. */
-void tide_remote_blocks_doubt_set(struct tide_remote_blocks *blocks,
-                                  void (*doubt)(void *context, const char *name), void *context);
-/* Opens a block of this node for tide_remote_fetch_serve(). The caller owns *fd. Errors:
+void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,
+                                        void (*doubt)(void *context, const char *name),
+                                        void *context);
+/* Opens a block of this node for tide_fetch_serve(). The caller owns *fd. Errors:
  * TIDE_ERR_NOT_FOUND, TIDE_ERR_INVALID, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_remote_blocks_open(struct tide_remote_blocks *blocks,
-                                                        const char *name, int *fd, uint64_t *size);
+TIDE_CHECK_RESULT enum tide_err tide_peerstore_open(struct tide_peerstore *blocks, const char *name,
+                                                    int *fd, uint64_t *size);
 
 #endif

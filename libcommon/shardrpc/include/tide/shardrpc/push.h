@@ -9,9 +9,9 @@
 
 /* ---- Client ---- */
 
-struct tide_remote_sink;
+struct tide_push_client;
 
-struct tide_remote_sink_options {
+struct tide_push_client_options {
     struct tide_cluster_view *view; /* Borrowed until free, as is local. */
     /* The shards of this process, if it is an ingester too. Pushes to shards that it leads go there
      * directly. May be NULL. */
@@ -25,34 +25,33 @@ struct tide_remote_sink_options {
 
 /* Opens no connection yet. The view must have a map. Errors: TIDE_ERR_UNAVAILABLE, it has none;
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_remote_sink_new(const struct tide_remote_sink_options *options,
-                                                     struct tide_remote_sink **out);
+TIDE_CHECK_RESULT enum tide_err tide_push_client_new(const struct tide_push_client_options *options,
+                                                     struct tide_push_client **out);
 /* Has no push wait for a leader longer than wait_ms from now, also if it comes later. Call it when
  * the process stops. */
-void tide_remote_sink_end(struct tide_remote_sink *sink, int64_t wait_ms);
+void tide_push_client_shutdown(struct tide_push_client *sink, int64_t wait_ms);
 /* Fails all unanswered pushes with TIDE_ERR_UNAVAILABLE, then frees sink, which may be NULL. */
-void tide_remote_sink_free(struct tide_remote_sink *sink);
+void tide_push_client_free(struct tide_push_client *sink);
 /* Returns the push interface, which lives as long as sink. A push is sent to its shard's leader,
  * and sent again when the leader has changed, the connection has broken or no answer has come.
  * Applying a push twice changes nothing. done() gets the last answer. */
-const struct tide_push_sink *tide_remote_sink(const struct tide_remote_sink *sink);
+const struct tide_push_sink *tide_push_client_sink(const struct tide_push_client *sink);
 
 /* ---- Server ---- */
 
-struct tide_remote_push_server;
+struct tide_push_server;
 /* Serves "/tide.Push/Stream": hands pushes to sink, which answers TIDE_ERR_NOT_LEADER for shards it
  * does not lead. Borrows view and sink until free. Peers of another cluster are refused with
  * TIDE_ERR_INVALID, and all peers with TIDE_ERR_UNAVAILABLE while view has no map. A peer may have
  * 64 MiB of unanswered pushes; then its stream is not read until there is room. The stream of a
  * peer that does not read 16 MiB of answers is ended. */
-TIDE_CHECK_RESULT enum tide_err tide_remote_push_serve(struct tide_rpc_server *server,
-                                                       struct tide_cluster_view *view,
-                                                       const struct tide_push_sink *sink,
-                                                       struct tide_remote_push_server **out);
+TIDE_CHECK_RESULT enum tide_err tide_push_serve(struct tide_rpc_server *server,
+                                                struct tide_cluster_view *view,
+                                                const struct tide_push_sink *sink,
+                                                struct tide_push_server **out);
 /* Sends the answers that have gathered. Call it after the sink has answered pushes, unless that was
  * during a call of the sink. It never waits. Threads: any. */
-void tide_remote_push_server_flush(struct tide_remote_push_server *server);
-void tide_remote_push_server_free(
-    struct tide_remote_push_server *server); /* The RPC server must have stopped. */
+void tide_push_server_flush(struct tide_push_server *server);
+void tide_push_server_free(struct tide_push_server *server); /* The RPC server must have stopped. */
 
 #endif

@@ -17,9 +17,9 @@
 
 /* ---- Client ---- */
 
-struct tide_remote_source;
+struct tide_cluster_source;
 
-struct tide_remote_source_options {
+struct tide_cluster_source_options {
     struct tide_cluster_view *view; /* Borrowed until free, like local. */
     /* The source of this process, if it is an ingester too. It answers for the shards that this
      * process leads. May be NULL. */
@@ -28,31 +28,30 @@ struct tide_remote_source_options {
 };
 
 TIDE_CHECK_RESULT enum tide_err
-tide_remote_source_new(const struct tide_remote_source_options *options,
-                       struct tide_remote_source **out);
+tide_cluster_source_new(const struct tide_cluster_source_options *options,
+                        struct tide_cluster_source **out);
 /* Frees the source. All its sets must have been freed. NULL is allowed. */
-void tide_remote_source_free(struct tide_remote_source *source);
-const struct tide_source *tide_remote_source(const struct tide_remote_source *source);
+void tide_cluster_source_free(struct tide_cluster_source *source);
+const struct tide_source *tide_cluster_source(const struct tide_cluster_source *source);
 
 /* ---- Server ---- */
 
-struct tide_remote_read_server;
-struct tide_remote_read_options {
+struct tide_read_server;
+struct tide_read_server_options {
     const struct tide_source *source; /* Borrowed until free. */
     /* Passes the votes of all replicas of this process to sink, with the number of the shard as
      * group. NULL: the source always proves that it leads. */
-    void (*votes)(void *context, struct tide_raft_vote_sink sink);
+    void (*votes)(void *context, struct tide_raft_read_vote_sink sink);
     void *votes_context;
     uint32_t threads; /* Number of threads that read; 0: one for each core. Up to 1024 requests wait
                          for them. */
     uint64_t memory_bytes_max; /* Limit for all clients together; 0: 1 GiB. */
 };
 /* Serves "/tide.Read/Stream" and "/tide.Read/Alive". */
-TIDE_CHECK_RESULT enum tide_err
-tide_remote_read_serve(struct tide_rpc_server *server,
-                       const struct tide_remote_read_options *options,
-                       struct tide_remote_read_server **out);
+TIDE_CHECK_RESULT enum tide_err tide_read_serve(struct tide_rpc_server *server,
+                                                const struct tide_read_server_options *options,
+                                                struct tide_read_server **out);
 /* Frees the server. The RPC server must have stopped. NULL is allowed. */
-void tide_remote_read_server_free(struct tide_remote_read_server *server);
+void tide_read_server_free(struct tide_read_server *server);
 
 #endif

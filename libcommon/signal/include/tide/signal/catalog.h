@@ -37,7 +37,7 @@ struct tide_block_entry {
 /* From this index on, a tombstone is no deletion but a retention: its series are kept for a shorter
  * time than others. It applies to all blocks, also to later ones, and its max_ms advances with the
  * time. The index differs between settings, and stays the same as long as a setting does. */
-#define TIDE_TOMBSTONE_STANDING (UINT64_C(1) << 63)
+#define TIDE_TOMBSTONE_RETENTION (UINT64_C(1) << 63)
 
 /* Deleted samples: those from min_ms to max_ms, both inclusive, in the series that satisfy all
  * matchers. Applies to blocks with a lower index. */
@@ -46,15 +46,15 @@ struct tide_tombstone {
     uint64_t index; /* See struct tide_block_entry. */
     struct tide_slice tenant;
     int64_t min_ms, max_ms;
-    /* Above 0 only if a rule's results were replaced by new ones (struct tide_push_span). Then only
-     * samples at min_ms, min_ms + step_ms and so on are deleted. */
+    /* Above 0 only if a rule's results were replaced by new ones (struct tide_push_rule_range).
+     * Then only samples at min_ms, min_ms + step_ms and so on are deleted. */
     int64_t step_ms;
     const struct tide_matcher *matchers; /* Borrowed. */
     size_t matcher_count;
 };
-static inline bool tide_tombstone_stands(const struct tide_tombstone *tombstone)
+static inline bool tide_tombstone_is_retention(const struct tide_tombstone *tombstone)
 {
-    return tombstone->index >= TIDE_TOMBSTONE_STANDING;
+    return tombstone->index >= TIDE_TOMBSTONE_RETENTION;
 }
 /* Returns whether a sample between min_ms and max_ms is deleted. */
 static inline bool tide_tombstone_hits(const struct tide_tombstone *tombstone, int64_t ts_ms)
@@ -107,11 +107,11 @@ struct tide_catalog_sink {
 };
 
 /* Returns a sink that appends everything to `out` as a message store.Catalog. */
-struct tide_catalog_sink tide_catalog_gather(struct tide_buf *out);
+struct tide_catalog_sink tide_catalog_encoder(struct tide_buf *out);
 /* Passes the blocks and then the tombstones of a message store.Catalog to a sink. Errors:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_catalog_tell(struct tide_slice catalog,
-                                                  const struct tide_catalog_sink *sink);
+TIDE_CHECK_RESULT enum tide_err tide_catalog_decode(struct tide_slice catalog,
+                                                    const struct tide_catalog_sink *sink);
 
 /* The catalogs of all shards, for compactors. Threads: safe to call from several threads. */
 struct tide_catalog {

@@ -12,9 +12,9 @@
 #include <stdint.h>
 
 /* Returns the current moment. Threads: any. */
-uint64_t tide_moment_now(void);
+uint64_t tide_epoch_current(void);
 /* Ends the current moment and returns it. Threads: any. */
-uint64_t tide_moment_end(void);
+uint64_t tide_epoch_end(void);
 
 /* Changes are noted for whole buckets of this length, which is a power of two. */
 #define TIDE_CHANGES_BUCKET_MS 8192
@@ -39,7 +39,7 @@ void tide_changes_init(struct tide_changes *changes);
 void tide_changes_deinit(struct tide_changes *changes);
 /* Notes that samples from min_ms to max_ms are changed in this moment. Call it while the lock that
  * readers of these samples take is held. If there is no memory, it notes a change of all times. */
-void tide_changes_note(struct tide_changes *changes, int64_t min_ms, int64_t max_ms);
+void tide_changes_mark(struct tide_changes *changes, int64_t min_ms, int64_t max_ms);
 
 /* Receives a range of time, both ends inclusive. */
 struct tide_changes_sink {

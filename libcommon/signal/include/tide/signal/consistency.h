@@ -11,26 +11,27 @@
 #include "tide/base/slice.h"
 
 /* A write to more shards has no token, and queries accept no longer one. */
-#define TIDE_TOKEN_PLACES_MAX 512u
+#define TIDE_TOKEN_POSITIONS_MAX 512u
 /* Longest token: 8 characters for the cluster with its dot, and for each place 4 for a shard, 13
  * for an index, and 2 between. */
-#define TIDE_TOKEN_BYTES_MAX (8 + (size_t)TIDE_TOKEN_PLACES_MAX * 19)
+#define TIDE_TOKEN_BYTES_MAX (8 + (size_t)TIDE_TOKEN_POSITIONS_MAX * 19)
 
 enum tide_consistency {
-    TIDE_STRONG,  /* All samples acknowledged before the query are seen: its leader answers. */
-    TIDE_BOUNDED, /* Any replica answers that had everything a short time ago. */
-    TIDE_ANY      /* Any replica answers. */
+    TIDE_CONSISTENCY_STRONG,  /* All samples acknowledged before the query are seen: its leader
+                                 answers. */
+    TIDE_CONSISTENCY_BOUNDED, /* Any replica answers that had everything a short time ago. */
+    TIDE_CONSISTENCY_ANY      /* Any replica answers. */
 };
 
-struct tide_log_place {
+struct tide_log_position {
     uint32_t shard;
     uint64_t index;
 };
 
-struct tide_freshness {
+struct tide_read_consistency {
     enum tide_consistency consistency;
-    int64_t behind_ms_max;              /* For TIDE_BOUNDED. */
-    const struct tide_log_place *after; /* The token, in rising order of the shards. */
+    int64_t staleness_ms_max;              /* For TIDE_CONSISTENCY_BOUNDED. */
+    const struct tide_log_position *after; /* The token, in rising order of the shards. */
     size_t after_count;
 };
 
@@ -41,15 +42,16 @@ struct tide_token_cluster {
 };
 
 /* Appends the text of a token. */
-void tide_token_write(const struct tide_token_cluster *cluster, const struct tide_log_place *places,
-                      size_t count, struct tide_buf *out);
+void tide_token_write(const struct tide_token_cluster *cluster,
+                      const struct tide_log_position *places, size_t count, struct tide_buf *out);
 /* Reads a token, which may come from anybody. An empty text names no places. *places is in arena.
  * Errors: TIDE_ERR_INVALID, also if it is a token of another cluster; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_token_read(const struct tide_token_cluster *cluster,
                                                 struct tide_slice text, struct tide_arena *arena,
-                                                const struct tide_log_place **places,
+                                                const struct tide_log_position **places,
                                                 size_t *count);
 /* Returns the index that a replica of the shard must have applied; 0: any. */
-uint64_t tide_freshness_index(const struct tide_freshness *fresh, uint32_t shard);
+uint64_t tide_read_consistency_index(const struct tide_read_consistency *read_consistency,
+                                     uint32_t shard);
 
 #endif

@@ -49,7 +49,7 @@ struct tide_query_limits {
     bool (*stalled)(void *context);
     void *stalled_context;
     /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
-    const struct tide_freshness *fresh;
+    const struct tide_read_consistency *read_consistency;
     /* Set if the caller proves by votes that the shards are led here (tide/raft/read_vote.h).
      * Sources then read them without a proof of their own. */
     bool proven;
@@ -61,7 +61,7 @@ struct tide_query_limits {
     /* When a block was first missing, as a time of tide_clock_mono_ms(), or 0. It is kept when the
      * query is evaluated again. If blocks stay missing, the query fails with TIDE_ERR_IO. */
     _Atomic int64_t block_missed_ms;
-    struct tide_trace trace; /* The span of the query. */
+    struct tide_trace_context trace; /* The span of the query. */
 };
 
 /* Checks whether the query must end. Call it once for each batch. Errors: TIDE_ERR_CANCELED,

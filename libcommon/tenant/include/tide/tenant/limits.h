@@ -32,15 +32,15 @@ struct tide_blocked_queries {
     const struct tide_blocked_query *list;
     size_t count;
 };
-struct tide_limits_of {
+struct tide_limits_override {
     struct tide_slice tenant;
     struct tide_tenant_limits limits;
     struct tide_blocked_queries blocked;
 };
 struct tide_limits_table {
-    struct tide_tenant_limits others;     /* For tenants that are not in the list. */
-    struct tide_blocked_queries blocked;  /* The same. */
-    const struct tide_limits_of *tenants; /* By rising name, each once. */
+    struct tide_tenant_limits others;           /* For tenants that are not in the list. */
+    struct tide_blocked_queries blocked;        /* The same. */
+    const struct tide_limits_override *tenants; /* By rising name, each once. */
     size_t count;
 };
 /* Returns the limits of tenant, which live as long as the table. */
@@ -59,9 +59,9 @@ TIDE_CHECK_RESULT enum tide_err tide_limits_set(struct tide_limits *limits,
 /* Returns the limits of tenant. limits may be NULL: there are none. */
 struct tide_tenant_limits tide_limits_get(struct tide_limits *limits, struct tide_slice tenant);
 /* Returns whether any queries of the tenant are refused. limits may be NULL. */
-bool tide_limits_block_some(struct tide_limits *limits, struct tide_slice tenant);
+bool tide_limits_has_blocked_queries(struct tide_limits *limits, struct tide_slice tenant);
 /* Returns whether this query of the tenant is refused, and writes the pattern to diag. */
-bool tide_limits_block(struct tide_limits *limits, struct tide_slice tenant,
-                       struct tide_slice query, struct tide_diag *diag);
+bool tide_limits_is_query_blocked(struct tide_limits *limits, struct tide_slice tenant,
+                                  struct tide_slice query, struct tide_diag *diag);
 
 #endif

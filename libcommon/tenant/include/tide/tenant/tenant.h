@@ -8,7 +8,7 @@
 #define TIDE_TENANT_BYTES_MAX 150
 
 /* The tenant that has the metrics of Tidemark's own processes. */
-#define TIDE_TENANT_OWN "_tidemark"
+#define TIDE_TENANT_INTERNAL "_tidemark"
 /* Refuses that tenant, whose samples only Tidemark itself writes and deletes. Errors:
  * TIDE_ERR_FORBIDDEN, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide_tenant_writable(struct tide_slice name,

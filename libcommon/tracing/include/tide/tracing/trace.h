@@ -11,14 +11,14 @@
 /* ---- Recording. Threads: any ---- */
 
 struct tide_trace_span {
-    struct tide_trace trace; /* The span itself, as the parent of others. */
-    uint64_t parent;         /* 0: it is the first one of its trace. */
-    int64_t start_ns;        /* A time of tide_clock_mono_ns(). */
+    struct tide_trace_context trace; /* The span itself, as the parent of others. */
+    uint64_t parent;                 /* 0: it is the first one of its trace. */
+    int64_t start_ns;                /* A time of tide_clock_mono_ns(). */
 };
 
 extern atomic_bool tide__tracing; /* For the functions below. It is set after all that they need. */
 void tide__span_of_request(struct tide_trace_span *span, struct tide_slice traceparent);
-void tide__span_of_parent(struct tide_trace_span *span, const struct tide_trace *parent);
+void tide__span_of_parent(struct tide_trace_span *span, const struct tide_trace_context *parent);
 
 /* Begins the span of a request, whose header `traceparent` may be empty or invalid. A valid header
  * says whether the span is recorded; without one, it is by chance. */
@@ -31,7 +31,8 @@ static inline void tide_trace_begin_request(struct tide_trace_span *span,
 }
 
 /* Begins a span below another one. It is recorded if the parent is. */
-static inline void tide_trace_begin(struct tide_trace_span *span, const struct tide_trace *parent)
+static inline void tide_trace_begin(struct tide_trace_span *span,
+                                    const struct tide_trace_context *parent)
 {
     span->trace.span = 0;
     if (tide_trace_is_recorded(parent) &&

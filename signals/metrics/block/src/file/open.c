@@ -65,11 +65,11 @@ static enum tide_err header_open(struct tide_block *block, struct tide_slice raw
 static enum tide_err entry_check(const struct tide_block_info *info,
                                  const struct tide_block_entry *entry, struct tide_diag *diag)
 {
-    const int64_t row_ms = tide_level_row_ms(entry->level);
+    const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
 
     if (tide_slice_eq(tide_slice_str(info->tenant), entry->tenant) && info->shard == entry->shard &&
-        tide_level_row_ms(info->level) == row_ms && info->samples == entry->samples &&
-        (row_ms > 0 || (info->min_ms == entry->min_ms && info->max_ms == entry->max_ms)) &&
+        tide_level_resolution_ms(info->level) == resolution_ms && info->samples == entry->samples &&
+        (resolution_ms > 0 || (info->min_ms == entry->min_ms && info->max_ms == entry->max_ms)) &&
         (entry->tail_hash == 0 || info->tail_hash == entry->tail_hash))
         return TIDE_OK;
     /* The text says nothing about the content, which may be another tenant's. */

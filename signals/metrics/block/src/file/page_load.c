@@ -297,7 +297,7 @@ enum tide_err tide__pages_prefetch(struct tide_block *block, const struct tide__
     pthread_mutex_unlock(&block->lock);
     requests = coalesce(block, extents, claim.count, p.firsts);
     if (block->file.remote)
-        tide_thread_each_io(requests, request_run, &p);
+        tide_thread_parallel_for_io(requests, request_run, &p);
     else
         for (size_t i = 0; i < requests; i++)
             request_run(&p, i);

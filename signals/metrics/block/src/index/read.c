@@ -117,11 +117,11 @@ struct tide__time_range tide__time_range_read(const struct tide__btree_node *lea
 
 int64_t tide__time_in_lane(int64_t ts_ms)
 {
-    const int64_t rest_ms = ts_ms % TIDE_LANE_MS;
+    const int64_t rest_ms = ts_ms % TIDE_DOWNSAMPLE_SHIFT_MS;
 
-    if (rest_ms >= TIDE_LANE_MS / 2)
-        return rest_ms - TIDE_LANE_MS;
-    return rest_ms < -TIDE_LANE_MS / 2 ? rest_ms + TIDE_LANE_MS : rest_ms;
+    if (rest_ms >= TIDE_DOWNSAMPLE_SHIFT_MS / 2)
+        return rest_ms - TIDE_DOWNSAMPLE_SHIFT_MS;
+    return rest_ms < -TIDE_DOWNSAMPLE_SHIFT_MS / 2 ? rest_ms + TIDE_DOWNSAMPLE_SHIFT_MS : rest_ms;
 }
 
 struct tide__time_filter tide__time_filter_of(const struct tide_block_info *info,
@@ -134,7 +134,7 @@ struct tide__time_filter tide__time_filter_of(const struct tide_block_info *info
         .takes_none = mint_ms > maxt_ms || mint_ms > info->max_ms || maxt_ms < info->min_ms,
         .takes_all = mint_ms <= info->min_ms && maxt_ms >= info->max_ms,
         .present = select->present,
-        .has_lanes = tide_level_row_ms(info->level) > 0};
+        .has_lanes = tide_level_resolution_ms(info->level) > 0};
 
     if (!filter.has_lanes)
         return filter;

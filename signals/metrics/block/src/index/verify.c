@@ -229,7 +229,7 @@ enum tide_err tide__index_verify(struct tide_block *block, struct tide_diag *dia
         err = names_verify(&c);
     if (err == TIDE_OK && c.sum != 0)
         err = tide__index_corrupt(&c.reader, "postings and series differ");
-    if (err == TIDE_OK && tide_level_row_ms(block->info.level) == 0 &&
+    if (err == TIDE_OK && tide_level_resolution_ms(block->info.level) == 0 &&
         (c.times.min_ms != block->info.min_ms || c.times.max_ms != block->info.max_ms))
         err = tide__index_corrupt(&c.reader, "series have other times than the block");
     tide__btree_release(&c.postings.cursor);

@@ -45,7 +45,7 @@ enum tide_err tide__index_writer_new(const struct tide_block_builder_options *op
         return TIDE_ERR_NO_MEMORY;
     }
     w->run_bytes_max = bytes / 2; /* The last quarter is for the buffers of the merge. */
-    w->has_lanes = tide_level_row_ms(options->level) > 0;
+    w->has_lanes = tide_level_resolution_ms(options->level) > 0;
     tide__index_writer_seed(w, options->identity_seed);
     *out = w;
     return TIDE_OK;

@@ -60,7 +60,7 @@ struct reader {
     uint64_t uncharged, charged; /* Bytes of columns not charged yet, and charged. */
     uint64_t chunk_bytes;
     bool gave_own_times; /* Some series have timestamps that are freed after this read. */
-    const struct tide_ends *window_ends; /* Says which samples are needed. NULL: all. */
+    const struct tide_window_edges *window_ends; /* Says which samples are needed. NULL: all. */
     struct tide__decoded *decoded;
     int64_t *times_room; /* The caller's room for the next series. */
     size_t room_count;

@@ -122,9 +122,10 @@ void tide__times_forget(struct tide__times_memo *memo);
 /* ---- Reading only what is needed (read_window_edges.c) ---- */
 
 /* Returns whether so many samples are left out that this is faster than reading all. */
-bool tide__ends_pay(const struct tide_ends *ends, const struct tide__spans *spans, size_t samples);
+bool tide__ends_pay(const struct tide_window_edges *ends, const struct tide__spans *spans,
+                    size_t samples);
 /* Finds the samples that are needed. */
-TIDE_CHECK_RESULT enum tide_err tide__ends_times(const struct tide_ends *ends,
+TIDE_CHECK_RESULT enum tide_err tide__ends_times(const struct tide_window_edges *ends,
                                                  const struct tide__spans *spans,
                                                  struct tide__times_memo *memo,
                                                  struct tide__shared_times **out);
@@ -132,7 +133,7 @@ TIDE_CHECK_RESULT enum tide_err tide__ends_times(const struct tide_ends *ends,
  * timestamps. The values are allocated in `arena`, the timestamps with the memo. If it turns out
  * that most samples are needed, out->count is 0, and the caller should read all. Errors:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__ends_read(const struct tide_ends *ends,
+TIDE_CHECK_RESULT enum tide_err tide__ends_read(const struct tide_window_edges *ends,
                                                 const struct tide__spans *spans, size_t samples,
                                                 struct tide__times_memo *memo,
                                                 struct tide_arena *arena,

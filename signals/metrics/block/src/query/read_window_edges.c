@@ -1,6 +1,7 @@
-/* Reads only the samples of a series that are next to the ends of windows (struct tide_ends). Which
- * these are depends on timestamps, so it is found once for all series that share them. Where the
- * values of a counter fall or are NaN, all samples of the chunk are kept. */
+/* Reads only the samples of a series that are next to the ends of windows (struct
+ * tide_window_edges). Which these are depends on timestamps, so it is found once for all series
+ * that share them. Where the values of a counter fall or are NaN, all samples of the chunk are
+ * kept. */
 #include "read_private.h"
 
 #include "tide/base/mem.h"
@@ -19,7 +20,7 @@ static size_t first_from(const int64_t *times_ms, size_t count, int64_t at_ms)
 
 /* Returns an upper bound for the number of needed samples: for each time within the spans the one
  * before it, and for counters the one after it, and one or both ends of each span. */
-static size_t samples_max(const struct tide_ends *ends, const struct tide__spans *spans)
+static size_t samples_max(const struct tide_window_edges *ends, const struct tide__spans *spans)
 {
     const int64_t min_ms = spans->taken[0].column->min_ms,
                   max_ms = spans->taken[spans->count - 1].column->max_ms;
@@ -33,7 +34,8 @@ static size_t samples_max(const struct tide_ends *ends, const struct tide__spans
     return 2 * count;
 }
 
-bool tide__ends_pay(const struct tide_ends *ends, const struct tide__spans *spans, size_t samples)
+bool tide__ends_pay(const struct tide_window_edges *ends, const struct tide__spans *spans,
+                    size_t samples)
 {
     return samples_max(ends, spans) < samples / 2;
 }
@@ -112,8 +114,9 @@ static void add_chosen(const struct column *c, uint32_t place, int64_t *times_ms
 }
 
 /* Finds the needed samples of all spans. */
-static enum tide_err times_choose(const struct tide_ends *ends, const struct tide__spans *spans,
-                                  struct tide_arena *arena, struct tide__shared_times *out)
+static enum tide_err times_choose(const struct tide_window_edges *ends,
+                                  const struct tide__spans *spans, struct tide_arena *arena,
+                                  struct tide__shared_times *out)
 {
     const size_t most = samples_max(ends, spans);
     int64_t *times_ms = tide_arena_alloc(arena, most * sizeof(*times_ms));
@@ -243,8 +246,9 @@ static enum tide_err samples_add(const struct tide__shared_times *times,
     return TIDE_OK;
 }
 
-enum tide_err tide__ends_times(const struct tide_ends *ends, const struct tide__spans *spans,
-                               struct tide__times_memo *memo, struct tide__shared_times **out)
+enum tide_err tide__ends_times(const struct tide_window_edges *ends,
+                               const struct tide__spans *spans, struct tide__times_memo *memo,
+                               struct tide__shared_times **out)
 {
     enum tide_err err = tide__times_find(memo, spans, false, out);
 
@@ -254,7 +258,7 @@ enum tide_err tide__ends_times(const struct tide_ends *ends, const struct tide__
     return err == TIDE_OK ? tide__times_keep(memo, spans, *out) : err;
 }
 
-enum tide_err tide__ends_read(const struct tide_ends *ends, const struct tide__spans *spans,
+enum tide_err tide__ends_read(const struct tide_window_edges *ends, const struct tide__spans *spans,
                               size_t samples, struct tide__times_memo *memo,
                               struct tide_arena *arena, struct tide_series_samples *out)
 {

@@ -133,7 +133,7 @@ static void set_prefetch(struct tide_series_set *set, size_t first, size_t count
     struct prefetching p = {set_of(set), first, count, mint_ms, maxt_ms};
 
     if (count > 0 && p.set->block->file.remote)
-        tide_thread_each_io(2, prefetch_part, &p);
+        tide_thread_parallel_for_io(2, prefetch_part, &p);
     else
         prefetch_part(&p, 0);
 }

@@ -105,7 +105,7 @@ static int by_series(const void *a, const void *b)
 static bool are_far_apart(const struct tide__samples_writer *w, int64_t slice, int64_t later_slice)
 {
     return (uint64_t)later_slice - (uint64_t)slice >
-           (uint64_t)((TIDE_BLOCK_FORTNIGHT_MS - 1) / w->info->slice_ms);
+           (uint64_t)((TIDE_BLOCK_RANGE_MS - 1) / w->info->slice_ms);
 }
 
 /* Writes chunks that are sorted by series as a page. */

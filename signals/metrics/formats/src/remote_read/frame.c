@@ -96,7 +96,7 @@ static enum tide_err take_series(const Prometheus__ChunkedSeries *message, struc
 }
 
 static enum tide_err take_message(struct tide_slice bytes, struct tide_arena *arena,
-                                  struct tide_read_part *out, struct tide_diag *diag)
+                                  struct tide_read_frame_content *out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
     const Prometheus__ChunkedReadResponse *message =
@@ -115,10 +115,10 @@ static enum tide_err take_message(struct tide_slice bytes, struct tide_arena *ar
 }
 
 enum tide_err tide_read_frame_parse(struct tide_slice bytes, struct tide_arena *arena,
-                                    struct tide_read_part *out, size_t *taken,
+                                    struct tide_read_frame_content *out, size_t *taken,
                                     struct tide_diag *diag)
 {
-    struct tide_read_part part = {.series_count = 0};
+    struct tide_read_frame_content part = {.series_count = 0};
     struct tide_reader r = tide_reader(bytes);
     const uint64_t len = tide_get_uvarint(&r);
     struct tide_slice sum, message;

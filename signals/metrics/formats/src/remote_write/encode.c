@@ -89,7 +89,7 @@ static uint64_t zigzag(int64_t v)
     return ((uint64_t)v << 1) ^ (uint64_t)(v >> 63);
 }
 
-static void put_spans(struct tide_buf *out, uint32_t field, const struct tide_span *spans,
+static void put_spans(struct tide_buf *out, uint32_t field, const struct tide_bucket_span *spans,
                       uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {

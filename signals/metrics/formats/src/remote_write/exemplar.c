@@ -53,7 +53,7 @@ static enum tide_err exemplar_labels(struct tide_write_scanner *scanner,
             (void)!tide__bad_label(subject, diag, NULL, "labels are longer than 128 characters");
             return TIDE_ERR_TOO_LARGE;
         }
-        fault = tide__label_fault(source, label);
+        fault = tide__label_error(source, label);
         if (fault != NULL)
             return tide__bad_label(subject, diag, &label.name, fault);
         err = tide_mem_grow((void **)&scanner->exemplar_pairs, &scanner->exemplar_pair_capacity,

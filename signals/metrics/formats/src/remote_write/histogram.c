@@ -36,7 +36,7 @@ struct doubles {
     size_t capacity;
 };
 struct spans {
-    struct tide_span *items;
+    struct tide_bucket_span *items;
     size_t count;
     size_t capacity;
 };
@@ -189,7 +189,8 @@ static bool read_span(struct record *r, struct spans *list)
                            sizeof(*list->items));
     if (r->err != TIDE_OK)
         return false;
-    list->items[list->count++] = (struct tide_span){(int32_t)unzigzag(offset), (uint32_t)length};
+    list->items[list->count++] =
+        (struct tide_bucket_span){(int32_t)unzigzag(offset), (uint32_t)length};
     return true;
 }
 
@@ -307,7 +308,7 @@ struct merge {
  * merging never makes them longer. */
 static void merge_bucket(struct merge *m, int64_t index, double count)
 {
-    struct tide_span *spans = m->side->spans.items;
+    struct tide_bucket_span *spans = m->side->spans.items;
     double *buckets = m->side->buckets.items;
 
     if (m->buckets > 0 && index == m->last) {
@@ -317,7 +318,7 @@ static void merge_bucket(struct merge *m, int64_t index, double count)
     if (m->buckets > 0 && index == m->last + 1)
         spans[m->spans - 1].length++;
     else
-        spans[m->spans++] = (struct tide_span){
+        spans[m->spans++] = (struct tide_bucket_span){
             (int32_t)(m->buckets > 0 ? index - m->last - 1 : index),
             1,
         };
@@ -334,7 +335,7 @@ static const char *reduce_side(struct side *side, unsigned shift)
     size_t read = 0;
 
     for (size_t i = 0; i < side->spans.count; i++) {
-        const struct tide_span span = side->spans.items[i];
+        const struct tide_bucket_span span = side->spans.items[i];
 
         if (i > 0 && span.offset < 0)
             return "a span has a negative offset";

@@ -167,7 +167,7 @@ enum tide_err tide__next_label(struct label_source *source, struct tide_label *o
     return TIDE_OK;
 }
 
-const char *tide__label_fault(const struct label_source *source, struct tide_label label)
+const char *tide__label_error(const struct label_source *source, struct tide_label label)
 {
     const struct tide_write_limits *limits = source->scanner->limits;
 
@@ -289,7 +289,7 @@ static enum tide_err read_labels(struct tide_write_scanner *scanner,
             return tide__bad_label(subject, diag, NULL, fault);
         if (label.name.len == 0)
             return tide__bad_label(subject, diag, NULL, "a label has an empty name");
-        fault = tide__label_fault(&source, label);
+        fault = tide__label_error(&source, label);
         if (fault != NULL)
             return tide__bad_label(subject, diag, &label.name, fault);
         scanner->label_bytes += label.name.len + label.value.len;
@@ -314,7 +314,7 @@ static enum tide_err read_labels(struct tide_write_scanner *scanner,
     if (!named)
         return tide__bad_label(subject, diag, NULL, "has no metric name (label __name__)");
     if (empty > 0)
-        scanner->repairs |= TIDE_WRITE_EMPTY_LEFT_OUT;
+        scanner->repairs |= TIDE_WRITE_EMPTY_DROPPED;
     *out = count;
     return TIDE_OK;
 }
@@ -355,7 +355,7 @@ struct tide_slice tide_write_label(const struct tide_write_scanner *scanner,
     return (struct tide_slice){NULL, 0};
 }
 
-unsigned tide_write_repairs(const struct tide_write_scanner *scanner)
+unsigned tide_write_corrections(const struct tide_write_scanner *scanner)
 {
     return scanner->repairs;
 }

@@ -56,14 +56,14 @@ static struct tide_slice metadata_symbol(const struct tide_write_scanner *scanne
     if (ref == 0)
         return (struct tide_slice){0};
     if (ref >= scanner->symbol_count) {
-        item->metadata_fault = "has a metadata reference past the end of the symbol table";
+        item->metadata_error = "has a metadata reference past the end of the symbol table";
         item->has_unknown_symbol = true;
         return (struct tide_slice){0};
     }
     symbol = &scanner->symbols[ref];
     if (!symbol->is_utf8) {
         if (!item->has_unknown_symbol)
-            item->metadata_fault = "has metadata that is not valid UTF-8";
+            item->metadata_error = "has metadata that is not valid UTF-8";
         return (struct tide_slice){0};
     }
     return tide_slice_cut_utf8((struct tide_slice){symbol->ptr, symbol->len},

@@ -388,7 +388,7 @@ static bool scan_series_v2(struct tide_write_scanner *scanner, struct tide_wire 
     if (out->has_metadata) {
         out->metadata.metric = tide__write_family_v2(scanner, out->metadata.kind);
         /* Prometheus always sends this record. Ignore it if it says nothing. */
-        out->has_metadata = out->metadata_fault != NULL ||
+        out->has_metadata = out->metadata_error != NULL ||
                             (out->metadata.metric.len > 0 &&
                              (out->metadata.kind != TIDE_KIND_UNKNOWN ||
                               out->metadata.help.len > 0 || out->metadata.unit.len > 0));
@@ -441,7 +441,7 @@ static enum tide_err next_metadata(struct tide_write_scanner *scanner, struct ti
                                     .message = message,
                                     .has_metadata = true};
     m = tide_wire_of(message);
-    if (!tide__write_metadata_v1(scanner->limits, &m, &out->metadata, &out->metadata_fault))
+    if (!tide__write_metadata_v1(scanner->limits, &m, &out->metadata, &out->metadata_error))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "malformed body at byte %zu, in metadata record %u: %s",
                              (size_t)(m.at - scanner->body.ptr), scanner->metadata_index, m.why);

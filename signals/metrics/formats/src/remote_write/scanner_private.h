@@ -77,7 +77,7 @@ struct tide_write_scanner {
     size_t symbol_count;
     struct write_refs refs; /* Label references of the current item. */
     struct write_refs exemplar_refs;
-    unsigned repairs; /* Returned by tide_write_repairs(). */
+    unsigned repairs; /* Returned by tide_write_corrections(). */
 
     struct write_cursor exemplar_cursor;
     struct write_cursor histogram_cursor;
@@ -116,7 +116,7 @@ struct label_source tide__series_labels(const struct tide_write_scanner *scanner
 enum tide_err tide__next_label(struct label_source *source, struct tide_label *out,
                                const char **why);
 /* Returns what is wrong with the current label on its own, or NULL. */
-const char *tide__label_fault(const struct label_source *source, struct tide_label label);
+const char *tide__label_error(const struct label_source *source, struct tide_label label);
 /* Sets diag to a message such as 'series 3 x{a="1"}: label "b" is repeated', unless it has one.
  * name may be NULL. Returns TIDE_ERR_INVALID. */
 enum tide_err tide__bad_label(const struct label_subject *subject, struct tide_diag *diag,

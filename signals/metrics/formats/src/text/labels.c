@@ -13,8 +13,8 @@ static const char *fault_of(struct tide_label label, const struct tide_write_lim
     return NULL;
 }
 
-const char *tide_lines_tidy(struct tide_label *pairs, size_t *count,
-                            const struct tide_write_limits *limits)
+const char *tide_text_labels_validate(struct tide_label *pairs, size_t *count,
+                                      const struct tide_write_limits *limits)
 {
     const char *fault = NULL;
     size_t kept = 0;
@@ -37,10 +37,10 @@ const char *tide_lines_tidy(struct tide_label *pairs, size_t *count,
                : NULL;
 }
 
-const char *tide_lines_settle(struct tide_label *pairs, size_t *count,
-                              const struct tide_write_limits *limits)
+const char *tide_text_series_validate(struct tide_label *pairs, size_t *count,
+                                      const struct tide_write_limits *limits)
 {
-    const char *fault = tide_lines_tidy(pairs, count, limits);
+    const char *fault = tide_text_labels_validate(pairs, count, limits);
 
     if (fault != NULL)
         return fault;

@@ -262,8 +262,8 @@ static bool put_family(struct printer *p, struct tide_slice message)
     return true;
 }
 
-enum tide_err tide_families_print(struct tide_slice messages, size_t bytes_max,
-                                  struct tide_buf *out, const char **why)
+enum tide_err tide_metric_families_print(struct tide_slice messages, size_t bytes_max,
+                                         struct tide_buf *out, const char **why)
 {
     struct printer p = {.out = out, .end = out->len + bytes_max};
     struct tide_wire w = tide_wire_of(messages);

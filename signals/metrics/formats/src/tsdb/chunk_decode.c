@@ -205,10 +205,10 @@ static bool take_count(struct histograms *h, uint32_t *out)
     return count <= TIDE_HISTOGRAM_BUCKETS_MAX && count <= h->bits.end - h->bits.at;
 }
 
-static enum tide_err take_spans(struct histograms *h, const struct tide_span **out,
+static enum tide_err take_spans(struct histograms *h, const struct tide_bucket_span **out,
                                 uint32_t *span_count, uint32_t *bucket_count)
 {
-    struct tide_span *spans;
+    struct tide_bucket_span *spans;
     uint64_t buckets = 0;
 
     if (!take_count(h, span_count))
@@ -222,7 +222,7 @@ static enum tide_err take_spans(struct histograms *h, const struct tide_span **o
 
         if (length > TIDE_HISTOGRAM_BUCKETS_MAX || offset != (int32_t)offset)
             return corrupt(h->diag, "a span is out of range");
-        spans[i] = (struct tide_span){(int32_t)offset, (uint32_t)length};
+        spans[i] = (struct tide_bucket_span){(int32_t)offset, (uint32_t)length};
         buckets += length;
     }
     if (buckets > TIDE_HISTOGRAM_BUCKETS_MAX)

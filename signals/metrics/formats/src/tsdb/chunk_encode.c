@@ -227,7 +227,7 @@ static void put_bound(struct bits *bits, double bound)
     put_bits(bits, tide_value_bits(bound), 64);
 }
 
-static void put_spans(struct bits *bits, const struct tide_span *spans, uint32_t count)
+static void put_spans(struct bits *bits, const struct tide_bucket_span *spans, uint32_t count)
 {
     put_varbit_uint(bits, count);
     for (uint32_t i = 0; i < count; i++) {
@@ -264,8 +264,8 @@ static bool is_integer(const struct tide_histogram *h)
            all_integers(h->negative, h->negative_count);
 }
 
-static bool same_spans(const struct tide_span *a, uint32_t a_count, const struct tide_span *b,
-                       uint32_t b_count)
+static bool same_spans(const struct tide_bucket_span *a, uint32_t a_count,
+                       const struct tide_bucket_span *b, uint32_t b_count)
 {
     if (a_count != b_count)
         return false;

@@ -523,7 +523,7 @@ static enum tide_err read_index(struct input *in, struct tide_reader *r)
 
     if (err != TIDE_OK)
         return err;
-    tide_index_free(atomic_exchange(&head->index, index));
+    tide_index_unref(atomic_exchange(&head->index, index));
     refs = tide_index_ref_count(index);
     pages = refs / TIDE_PAGE_ITEMS + 1;
     err = tide_mem_grow((void **)&head->live, &head->live_capacity, pages, sizeof(*head->live));

@@ -50,7 +50,7 @@ struct tide_head_frozen {
     struct tide_head *head;
     struct tide_head_options options;
     struct tide_index *labels; /* Keeps the index alive. */
-    struct tide_index_frozen *index;
+    struct tide_index_snapshot *index;
     struct tide_buf index_bytes; /* Instead of both, if the index hibernates. */
     struct tide_pages records;
     struct tide_segments segments;
@@ -80,8 +80,8 @@ static enum tide_err copy_index(const struct tide_head *head, struct tide_head_f
         tide_buf_add(&frozen->index_bytes, bytes->data, bytes->len);
         return tide_buf_ok(&frozen->index_bytes);
     }
-    frozen->labels = tide_index_hold(index);
-    return tide_index_freeze(index, &frozen->index);
+    frozen->labels = tide_index_ref(index);
+    return tide_index_snapshot_new(index, &frozen->index);
 }
 
 static enum tide_err copy_tables(const struct tide_head *head, struct tide_head_frozen *frozen)
@@ -192,8 +192,8 @@ static enum tide_err copy_starts(const struct tide__starts_table *table,
 
 static void frozen_destroy(struct tide_head_frozen *frozen)
 {
-    tide_index_frozen_free(frozen->index);
-    tide_index_free(frozen->labels);
+    tide_index_snapshot_free(frozen->index);
+    tide_index_unref(frozen->labels);
     tide_buf_deinit(&frozen->index_bytes);
     tide_pages_deinit(&frozen->records);
     tide_segments_deinit(&frozen->segments);
@@ -589,7 +589,7 @@ static enum tide_err write_index(struct output *out)
         return tide_file_writer_add(out->writer, tide_buf_view(&out->frozen->index_bytes),
                                     out->diag);
     do {
-        more = tide_index_frozen_next(out->frozen->index, &out->series);
+        more = tide_index_snapshot_next(out->frozen->index, &out->series);
         if (more != TIDE_OK && more != TIDE_END)
             return more;
         err = tide_file_writer_add(out->writer, tide_buf_view(&out->series), out->diag);

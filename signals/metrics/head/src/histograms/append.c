@@ -298,7 +298,7 @@ enum tide_err tide__histogram_append(struct tide_head *head, uint32_t ref, struc
 /* Decodes and appends one histogram. If it is rejected, *why is the reason. */
 static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
                           struct tide_slice bytes, int64_t start_ms,
-                          const struct tide_head_span *span, enum tide_err *why)
+                          const struct tide_head_time_range *span, enum tide_err *why)
 {
     struct tide__record *r = tide__record(&head->records, ref);
     struct tide_arena *arena;
@@ -309,7 +309,7 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
 
     *why = TIDE_ERR_NOT_FOUND;
     if (r != NULL && (r->open.owner & TIDE__LIVE) != 0)
-        *why = tide_head_span_check(span, ts_ms);
+        *why = tide_head_time_range_check(span, ts_ms);
     if (*why != TIDE_OK)
         return TIDE_OK;
     arena = tide__histogram_arena(&head->histograms);
@@ -333,14 +333,12 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
     return TIDE_OK;
 }
 
-enum tide_err tide_head_append_histograms(struct tide_head *head, const uint32_t *refs,
-                                          const int64_t *times_ms,
-                                          const struct tide_slice *histograms,
-                                          const int64_t *starts_ms, size_t count,
-                                          size_t first_index, const struct tide_head_span *span,
-                                          struct tide_head_rejects *rejects)
+enum tide_err tide_head_append_histograms(
+    struct tide_head *head, const uint32_t *refs, const int64_t *times_ms,
+    const struct tide_slice *histograms, const int64_t *starts_ms, size_t count, size_t first_index,
+    const struct tide_head_time_range *span, struct tide_head_rejects *rejects)
 {
-    const struct tide_head_span accepted = tide__head_span(span);
+    const struct tide_head_time_range accepted = tide__head_span(span);
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < count && err == TIDE_OK;) {

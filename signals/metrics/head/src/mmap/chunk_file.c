@@ -328,7 +328,7 @@ static int64_t turn(void *context)
     pthread_cond_broadcast(&file->has_run);
     pthread_mutex_unlock(&file->lock);
     if (!has_worked)
-        tide_worker_pause(file->worker, RETRY_MS);
+        tide_worker_sleep(file->worker, RETRY_MS);
     return 0;
 }
 

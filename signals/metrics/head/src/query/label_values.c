@@ -26,14 +26,14 @@ static bool keep_text(void *context, struct tide_slice text)
 
 /* Gives what was found to a listing, and frees the buffer. The sink of the caller's listing may
  * wait for another process, so it gets nothing under the lock. */
-static void hand_on(struct tide_buf *found, struct tide_listing *listing)
+static void hand_on(struct tide_buf *found, struct tide_label_collector *listing)
 {
     struct tide_slice text;
     bool more = true;
 
     for (size_t at = 0; more && at < found->len; at += sizeof(text)) {
         memcpy(&text, found->ptr + at, sizeof(text));
-        more = tide_listing_give(listing, text);
+        more = tide_label_collector_emit(listing, text);
     }
     tide_buf_deinit(found);
 }
@@ -45,8 +45,9 @@ struct strings {
     struct tide_slice name; /* The label whose values are listed. Empty: label names are listed. */
     struct tide_query_limits *limits;
     struct tide_buf found; /* The results, copied under the lock. */
-    struct tide_listing listing;
-    struct tide_listing *caller; /* Receives the results. What it has is not listed again. */
+    struct tide_label_collector listing;
+    struct tide_label_collector
+        *caller; /* Receives the results. What it has is not listed again. */
 };
 
 /* Returns whether the newest sample of a series is in the range. The caller holds the lock. */
@@ -76,12 +77,12 @@ static bool give(void *strings, struct tide_slice text)
 
 static bool note(void *strings, struct tide_slice text)
 {
-    return tide_listing_note(&((struct strings *)strings)->listing, text);
+    return tide_label_collector_add_candidate(&((struct strings *)strings)->listing, text);
 }
 
 static bool is_known(void *strings, struct tide_slice text)
 {
-    return tide_listing_has(((struct strings *)strings)->caller, text);
+    return tide_label_collector_has_emitted(((struct strings *)strings)->caller, text);
 }
 
 static bool note_unknown(void *strings, struct tide_slice text)
@@ -95,9 +96,9 @@ static bool note_unknown(void *strings, struct tide_slice text)
 static enum tide_err note_values(struct strings *s, const struct tide_index_refs *refs,
                                  bool *complete)
 {
-    const struct tide_index_wanted wanted = {is_known, is_newest_there, fetch, give, note, s};
+    const struct tide_index_filter wanted = {is_known, is_newest_there, fetch, give, note, s};
     enum tide_err err =
-        tide_index_list_wanted(s->index, refs, s->name, &wanted, LOOKS_MAX, complete);
+        tide_index_list_filtered(s->index, refs, s->name, &wanted, LOOKS_MAX, complete);
 
     if (err == TIDE_OK && !*complete) {
         struct tide_buf given = s->found;
@@ -159,13 +160,13 @@ static enum tide_err give_series(struct strings *s, uint32_t ref, struct tide_ar
         const struct tide_slice value = tide_index_label(s->index, ref, s->name);
 
         if (value.len > 0)
-            tide_listing_give(&s->listing, value);
+            tide_label_collector_emit(&s->listing, value);
     } else {
         tide_arena_reset(arena);
         err = tide_index_labels(s->index, ref, arena, &labels);
     }
     for (size_t i = 0; err == TIDE_OK && i < labels.count; i++)
-        tide_listing_give(&s->listing, labels.pairs[i].name);
+        tide_label_collector_emit(&s->listing, labels.pairs[i].name);
     return err == TIDE_OK ? s->listing.err : err;
 }
 
@@ -205,11 +206,11 @@ static enum tide_err give_rest(struct strings *s)
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     if (err == TIDE_OK && s->name.len > 0)
-        err = tide_listing_narrow(&s->listing, s->name, arena, &select);
+        err = tide_label_collector_narrow(&s->listing, s->name, arena, &select);
     if (err == TIDE_OK)
         err = tide_head_select(s->head, &select, s->limits, &set);
     if (err == TIDE_OK) {
-        err = tide_series_strings(set, s->name, s->limits, tide_listing_give, &s->listing);
+        err = tide_series_strings(set, s->name, s->limits, tide_label_collector_emit, &s->listing);
         set->ops->free(set);
     }
     tide_arena_free(arena);
@@ -218,7 +219,7 @@ static enum tide_err give_rest(struct strings *s)
 
 static enum tide_err strings_of_present(struct tide_head *head, const struct tide_select *select,
                                         struct tide_slice name, struct tide_query_limits *limits,
-                                        struct tide_listing *listing)
+                                        struct tide_label_collector *listing)
 {
     struct strings s = {.head = head,
                         .select = select,
@@ -235,7 +236,7 @@ static enum tide_err strings_of_present(struct tide_head *head, const struct tid
     if (err == TIDE_OK)
         hand_on(&s.found, listing);
     s.listing.stopped = listing->stopped;
-    s.listing.sink = tide_listing_give;
+    s.listing.sink = tide_label_collector_emit;
     s.listing.sink_context = listing;
     if (err == TIDE_OK && !checked)
         err = give_newest(&s, &refs);
@@ -243,8 +244,8 @@ static enum tide_err strings_of_present(struct tide_head *head, const struct tid
     if (err == TIDE_OK && s.listing.open > 0 && !s.listing.stopped)
         err = give_rest(&s);
     tide_buf_deinit(&s.found);
-    tide_listing_deinit(&s.listing);
-    tide_index_free(s.index);
+    tide_label_collector_deinit(&s.listing);
+    tide_index_unref(s.index);
     return err;
 }
 
@@ -262,7 +263,7 @@ static bool holds_all(struct tide_head *head, const struct tide_select *select)
 /* Lists the strings of all selected series. */
 static enum tide_err strings_of_all(struct tide_head *head, const struct tide_select *select,
                                     struct tide_slice name, struct tide_query_limits *limits,
-                                    struct tide_listing *listing)
+                                    struct tide_label_collector *listing)
 {
     const struct tide_index_lock lock = tide__head_index_lock(head);
     struct tide_buf found = {0};
@@ -273,7 +274,7 @@ static enum tide_err strings_of_all(struct tide_head *head, const struct tide_se
     index = tide__index_hold(head);
     if (tide__head_moves(head))
         err = TIDE_ERR_UNAVAILABLE;
-    else if (tide_index_has_unknown(index, name, tide_listing_has, listing))
+    else if (tide_index_has_unknown(index, name, tide_label_collector_has_emitted, listing))
         err = tide_index_list(index, name, select->matchers, select->matcher_count, limits, &lock,
                               keep_text, &found);
     tide__head_unlock(head);
@@ -282,13 +283,13 @@ static enum tide_err strings_of_all(struct tide_head *head, const struct tide_se
     if (err == TIDE_OK)
         hand_on(&found, listing);
     tide_buf_deinit(&found);
-    tide_index_free(index);
+    tide_index_unref(index);
     return err;
 }
 
 enum tide_err tide_head_list(struct tide_head *head, const struct tide_select *select,
                              struct tide_slice name, struct tide_query_limits *limits,
-                             struct tide_listing *listing)
+                             struct tide_label_collector *listing)
 {
     const enum tide_err err = select->present && !holds_all(head, select)
                                   ? strings_of_present(head, select, name, limits, listing)

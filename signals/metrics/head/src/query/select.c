@@ -79,7 +79,7 @@ static void set_free(struct tide_series_set *set)
     if (s == NULL)
         return;
     tide_index_refs_deinit(&s->refs, s->limits);
-    tide_index_free(s->index);
+    tide_index_unref(s->index);
     tide_mem_free(s);
 }
 

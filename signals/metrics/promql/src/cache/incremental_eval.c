@@ -3,7 +3,7 @@
  * 1. A moment ends (tide/signal/changes.h). Whatever the evaluation does not see belongs to a later
  *    moment, so the result will be valid for this one.
  * 2. The source tells which times have changed since the moment of the earlier result, and
- *    tide_promql_needs() which steps depend on them.
+ *    tide_promql_sample_range() which steps depend on them.
  * 3. These steps and new ones are evaluated, and joined with the states of all others.
  * 4. The states of all steps replace those in the cache.
  *
@@ -20,9 +20,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
-TIDE_COUNTER(steps_computed, "tide_promql_cache_steps_computed_total", "",
+TIDE_COUNTER(steps_computed, "tide_promql_cache_miss_steps_total", "",
              "Steps of queries and subqueries that were evaluated although the cache was in use.");
-TIDE_COUNTER(steps_reused, "tide_promql_cache_steps_reused_total", "",
+TIDE_COUNTER(steps_reused, "tide_promql_cache_hit_steps_total", "",
              "Steps of queries and subqueries whose value was taken from the cache.");
 
 /* Typical size of a row's labels. */
@@ -37,7 +37,7 @@ struct reuse {
     struct tide__eval *eval;
     const struct tide_expr *expr;
     const struct tide__grid *grid;
-    struct tide_promql_needs needs;
+    struct tide_promql_sample_range needs;
     struct tide__notes notes; /* Notes of other nodes. eval->notes has those of this one. */
     struct tide__cached *old; /* NULL: every step is evaluated. */
     struct tide__cached *made;
@@ -72,7 +72,7 @@ static enum tide_err key_of(const struct reuse *r, struct tide_hash128 *out)
     tide_buf_byte(&buf, eval->use_start_timestamps);
     tide_buf_u64(&buf, (uint64_t)eval->lookback_ms);
     tide_buf_u64(&buf, (uint64_t)eval->subquery_step_ms);
-    tide_buf_u64(&buf, (uint64_t)eval->row_max_ms);
+    tide_buf_u64(&buf, (uint64_t)eval->resolution_max_ms);
     err = tide_buf_ok(&buf);
     if (err == TIDE_OK)
         *out = tide_hash128(tide_buf_view(&buf), 0);
@@ -414,9 +414,9 @@ static bool has_results(const struct tide__eval *eval)
 }
 
 static bool may_reuse(const struct tide__eval *eval, const struct tide_expr *expr,
-                      struct tide_promql_needs *needs)
+                      struct tide_promql_sample_range *needs)
 {
-    return has_results(eval) && tide_promql_needs(expr, eval->lookback_ms, needs);
+    return has_results(eval) && tide_promql_sample_range(expr, eval->lookback_ms, needs);
 }
 
 static uint64_t bytes_of(const struct tide__matrix *m)

@@ -11,7 +11,7 @@ static int64_t larger(int64_t a, int64_t b)
 /* Moves the window of a selector or a subquery, and makes it longer. Returns false if its time does
  * not depend on the step. */
 static bool extend(const struct tide_shift *shift, int64_t range_ms,
-                   struct tide_promql_needs *needs)
+                   struct tide_promql_sample_range *needs)
 {
     if (shift->at != TIDE_AT_NONE || range_ms > NEEDS_MS_MAX || shift->offset_ms > NEEDS_MS_MAX ||
         shift->offset_ms < -NEEDS_MS_MAX)
@@ -22,7 +22,7 @@ static bool extend(const struct tide_shift *shift, int64_t range_ms,
 }
 
 static bool needs_of_selector(const struct tide_selector *selector, int64_t lookback_ms,
-                              int64_t range_ms, struct tide_promql_needs *needs)
+                              int64_t range_ms, struct tide_promql_sample_range *needs)
 {
     /* Range selectors look at a sample before their window in some cases. */
     needs->before_ms = lookback_ms;
@@ -30,12 +30,12 @@ static bool needs_of_selector(const struct tide_selector *selector, int64_t look
     return extend(&selector->shift, range_ms, needs);
 }
 
-bool tide_promql_needs(const struct tide_expr *expr, int64_t lookback_ms,
-                       struct tide_promql_needs *out)
+bool tide_promql_sample_range(const struct tide_expr *expr, int64_t lookback_ms,
+                              struct tide_promql_sample_range *out)
 {
     const struct tide_expr *child;
 
-    *out = (struct tide_promql_needs){0, 0};
+    *out = (struct tide_promql_sample_range){0, 0};
     if (expr->kind == TIDE_EXPR_SELECTOR)
         return needs_of_selector(&expr->u.selector, lookback_ms, 0, out);
     if (expr->kind == TIDE_EXPR_MATRIX)
@@ -46,9 +46,9 @@ bool tide_promql_needs(const struct tide_expr *expr, int64_t lookback_ms,
          expr->u.call.fn == TIDE_FN_RANGE))
         return false;
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
-        struct tide_promql_needs needs;
+        struct tide_promql_sample_range needs;
 
-        if (!tide_promql_needs(child, lookback_ms, &needs))
+        if (!tide_promql_sample_range(child, lookback_ms, &needs))
             return false;
         out->before_ms = larger(out->before_ms, needs.before_ms);
         out->after_ms = larger(out->after_ms, needs.after_ms);

@@ -136,7 +136,7 @@ void tide__fn_sum_over_time(const struct tide__range_args *args)
 bool tide__has_sums(const struct tide__range_args *args)
 {
     for (size_t i = 0; args->starts_ms != NULL && i < args->windows->count; i++)
-        if (tide_is_row_count(args->starts_ms[i]))
+        if (tide_downsample_is_count(args->starts_ms[i]))
             return true;
     return false;
 }
@@ -146,7 +146,7 @@ double tide__summed_count(const struct tide__range_args *args, size_t s)
     double count = 0;
 
     for (uint32_t i = args->windows->lo[s]; i < args->windows->hi[s]; i++)
-        count += tide_row_samples(args->starts_ms[i]);
+        count += tide_downsample_count(args->starts_ms[i]);
     return count;
 }
 

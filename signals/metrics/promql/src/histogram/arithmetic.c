@@ -21,10 +21,10 @@ static struct tide_histogram *copy_whole(const struct tide_histogram *h, struct 
     void *arrays[5];
 
     if (copy == NULL ||
-        !copy_array(h->positive_spans, h->positive_span_count, sizeof(struct tide_span), arena,
-                    &arrays[0]) ||
-        !copy_array(h->negative_spans, h->negative_span_count, sizeof(struct tide_span), arena,
-                    &arrays[1]) ||
+        !copy_array(h->positive_spans, h->positive_span_count, sizeof(struct tide_bucket_span),
+                    arena, &arrays[0]) ||
+        !copy_array(h->negative_spans, h->negative_span_count, sizeof(struct tide_bucket_span),
+                    arena, &arrays[1]) ||
         !copy_array(h->positive, h->positive_count, sizeof(double), arena, &arrays[2]) ||
         !copy_array(h->negative, h->negative_count, sizeof(double), arena, &arrays[3]) ||
         !copy_array(h->custom_values, h->custom_count, sizeof(double), arena, &arrays[4]))

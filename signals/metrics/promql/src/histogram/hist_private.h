@@ -30,7 +30,7 @@ struct tide__hist_bucket {
 
 /* The position in the buckets of one side. It can move in both directions. */
 struct tide__hist_side {
-    const struct tide_span *spans;
+    const struct tide_bucket_span *spans;
     uint32_t span_count;
     const double *counts;
     uint32_t count;

@@ -408,7 +408,7 @@ static double total(double v, double lost)
 }
 
 struct side_out {
-    struct tide_span *spans;
+    struct tide_bucket_span *spans;
     double *counts;
     uint32_t span_count;
     uint32_t count;
@@ -435,7 +435,7 @@ static bool list_finish(const struct tide__hist_list *list, struct tide_arena *a
             out->spans[out->span_count - 1].length++;
         else
             out->spans[out->span_count++] =
-                (struct tide_span){.offset = (int32_t)(list->index[i] - next), .length = 1};
+                (struct tide_bucket_span){.offset = (int32_t)(list->index[i] - next), .length = 1};
         out->counts[out->count++] = count;
         next = (int64_t)list->index[i] + 1;
     }

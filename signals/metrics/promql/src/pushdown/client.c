@@ -17,9 +17,9 @@
  * answer comes after one message, that of a selection after two. */
 #define STEPS_PER_SAMPLE 2
 
-TIDE_COUNTER(parts_total, "tide_promql_parts_total", "",
+TIDE_COUNTER(parts_total, "tide_promql_pushdowns_total", "",
              "Parts of queries that were evaluated where the samples are.");
-TIDE_COUNTER(bytes_total, "tide_promql_parts_bytes_total", "",
+TIDE_COUNTER(bytes_total, "tide_promql_pushdown_received_bytes_total", "",
              "Bytes of the states of these parts, as they came.");
 
 struct wanted {
@@ -27,7 +27,7 @@ struct wanted {
     const struct tide__grid *grid;
     struct tide__part *part;
     struct tide__matrix *value;
-    struct tide_part_stats stats;
+    struct tide_pushdown_stats stats;
 };
 
 struct asking {
@@ -184,7 +184,7 @@ static enum tide_err take_cost(struct asking *a, struct tide_reader *r)
     const uint64_t place = tide_get_uvarint(r);
     const uint64_t samples = tide_get_uvarint_max(r, (uint64_t)1 << 48);
     const int64_t eval_ns = (int64_t)tide_get_uvarint_max(r, INT64_MAX);
-    struct tide_part_stats *stats;
+    struct tide_pushdown_stats *stats;
 
     if (r->failed || place >= a->count)
         return TIDE_ERR_CORRUPT;
@@ -204,7 +204,7 @@ static enum tide_err take_too_long(struct asking *a, struct tide_reader *r)
     return tide__interval_too_long(a->eval, load);
 }
 
-static bool take_answer(void *context, const union tide_answer *answer)
+static bool take_answer(void *context, const union tide_source_response *answer)
 {
     struct asking *a = context;
     struct tide_reader r = tide_reader(answer->text);
@@ -241,10 +241,10 @@ static enum tide_err ask(struct asking *a)
                    .end_ms = eval->times.end_ms,
                    .step_ms = eval->times.step_ms,
                    .lookback_ms = eval->lookback_ms,
-                   .row_max_ms = eval->row_max_ms,
+                   .resolution_max_ms = eval->resolution_max_ms,
                    .no_cache = eval->no_cache || eval->split_depth > 0,
-                   .counts_usage = eval->counts_usage,
-                   .counts_nodes = eval->nodes != NULL || eval->explains,
+                   .wants_sample_stats = eval->wants_sample_stats,
+                   .wants_node_stats = eval->nodes != NULL || eval->explains,
                    .explains = eval->explains},
         .subquery_step_ms = eval->subquery_step_ms,
         .use_start_timestamps = eval->use_start_timestamps,
@@ -262,12 +262,13 @@ static enum tide_err ask(struct asking *a)
     tide__parts_question_write(&question, &text);
     err = tide_buf_ok(&text);
     if (err == TIDE_OK)
-        err = eval->source->ask(eval->source->context,
-                                &(struct tide_question){.ask = TIDE_ASK_PARTS,
-                                                        .select = {.tenant = eval->tenant},
-                                                        .name = tide_buf_view(&text),
-                                                        .columns = true},
-                                eval->limits, (struct tide_answer_sink){a, take_answer}, &diag);
+        err =
+            eval->source->request(eval->source->context,
+                                  &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
+                                                                .select = {.tenant = eval->tenant},
+                                                                .name = tide_buf_view(&text),
+                                                                .columns = true},
+                                  eval->limits, (struct tide_response_sink){a, take_answer}, &diag);
     tide_buf_deinit(&text);
     tide__node_leave(eval, before);
     if (a->err == TIDE_ERR_CORRUPT)
@@ -330,7 +331,7 @@ static enum tide_err stats_new(struct tide__eval *eval, const struct tide_expr *
         copy = tide__eval_alloc_lasting(eval, text.len);
     if (copy != NULL) {
         memcpy(copy, text.ptr, text.len);
-        eval->parts[eval->part_count++] = (struct tide_part_stats){.expr = {copy, text.len}};
+        eval->parts[eval->part_count++] = (struct tide_pushdown_stats){.expr = {copy, text.len}};
         eval->part_numbers[expr->id] = (uint32_t)eval->part_count;
     }
     tide_buf_deinit(&text);
@@ -346,7 +347,7 @@ static enum tide_err keep_stats(const struct asking *a)
         const struct wanted *wanted = &a->wanted[i];
         const enum tide_err err =
             eval->part_numbers[wanted->expr->id] == 0 ? stats_new(eval, wanted->expr) : TIDE_OK;
-        struct tide_part_stats *stats;
+        struct tide_pushdown_stats *stats;
 
         if (err != TIDE_OK)
             return err;
@@ -367,7 +368,7 @@ enum tide_err tide__parts_plan(struct tide__eval *eval)
     if (eval->plan == NULL)
         return tide__eval_no_memory(eval);
     tide__plan_query(&eval->query, eval->plan);
-    if (!eval->counts_usage)
+    if (!eval->wants_sample_stats)
         return TIDE_OK;
     eval->parts = tide__eval_alloc(eval, count * sizeof(*eval->parts));
     eval->part_numbers = tide__eval_alloc(eval, count * sizeof(*eval->part_numbers));
@@ -405,7 +406,7 @@ enum tide_err tide__parts_ask(struct tide__eval *eval, const struct tide_expr *e
         err = finish_values(&a);
     for (size_t i = 0; err == TIDE_OK && !eval->explains && i < a.count; i++)
         err = keep_value(eval, &a.wanted[i]);
-    if (err == TIDE_OK && eval->counts_usage && a.count > 0)
+    if (err == TIDE_OK && eval->wants_sample_stats && a.count > 0)
         err = keep_stats(&a);
     if (err == TIDE_OK && !eval->explains)
         tide_metric_add(&parts_total, (int64_t)a.count);

@@ -12,8 +12,8 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
-struct tide_parts {
-    struct tide_parts_options options;
+struct tide_pushdown {
+    struct tide_pushdown_options options;
     struct tide_source source;
 };
 
@@ -31,7 +31,7 @@ struct lost {
 };
 
 struct answering {
-    const struct tide_parts *parts;
+    const struct tide_pushdown *parts;
     struct tide__parts_question parts_question;
     bool columns; /* The querier reads states in columns. */
     struct tide_query_limits *limits;
@@ -257,7 +257,7 @@ static enum tide_err evaluate_place(struct answering *a, struct tide__eval *eval
     if (err == TIDE_OK)
         err = tide__reuse_part(eval, node, (struct tide__part_sink){a, take_piece});
     tide__node_leave(eval, before);
-    if (err != TIDE_OK || !eval->counts_usage)
+    if (err != TIDE_OK || !eval->wants_sample_stats)
         return err;
     tide_buf_byte(&cost, TIDE__PARTS_COST);
     tide_buf_uvarint(&cost, a->place);
@@ -350,7 +350,7 @@ static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
     return err;
 }
 
-static enum tide_err answer_all(struct answering *a, struct tide_answer_sink sink,
+static enum tide_err answer_all(struct answering *a, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
     void (*const missing)(void *, uint32_t, enum tide_err, const char *) = a->limits->missing;
@@ -380,15 +380,16 @@ static enum tide_err answer_all(struct answering *a, struct tide_answer_sink sin
         err = TIDE_OK;
     }
     for (struct answer *answer = a->first; err == TIDE_OK && answer != NULL; answer = answer->next)
-        if (!sink.take(sink.context, &(union tide_answer){.text = tide_buf_view(&answer->text)}))
+        if (!sink.take(sink.context,
+                       &(union tide_source_response){.text = tide_buf_view(&answer->text)}))
             break;
     return err;
 }
 
-static enum tide_err answer_question(const struct tide_parts *parts,
-                                     const struct tide_question *question,
-                                     struct tide_query_limits *limits, struct tide_answer_sink sink,
-                                     struct tide_diag *diag)
+static enum tide_err answer_question(const struct tide_pushdown *parts,
+                                     const struct tide_source_request *question,
+                                     struct tide_query_limits *limits,
+                                     struct tide_response_sink sink, struct tide_diag *diag)
 {
     const size_t count = question->select.shard_count;
     struct answering a = {.parts = parts, .limits = limits, .columns = question->columns};
@@ -429,42 +430,43 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
                                    struct tide_query_limits *limits, struct tide_series_set **out,
                                    struct tide_diag *diag)
 {
-    const struct tide_source *others = ((const struct tide_parts *)context)->options.others;
+    const struct tide_source *others = ((const struct tide_pushdown *)context)->options.others;
 
     return others->select(others->context, select, limits, out, diag);
 }
 
-static enum tide_err source_ask(void *context, const struct tide_question *question,
-                                struct tide_query_limits *limits, struct tide_answer_sink sink,
+static enum tide_err source_ask(void *context, const struct tide_source_request *question,
+                                struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
-    const struct tide_parts *parts = context;
+    const struct tide_pushdown *parts = context;
     const struct tide_source *others = parts->options.others;
 
-    return question->ask == TIDE_ASK_PARTS
+    return question->kind == TIDE_REQUEST_PUSHDOWN
                ? answer_question(parts, question, limits, sink, diag)
-               : others->ask(others->context, question, limits, sink, diag);
+               : others->request(others->context, question, limits, sink, diag);
 }
 
-enum tide_err tide_parts_new(const struct tide_parts_options *options, struct tide_parts **out)
+enum tide_err tide_pushdown_new(const struct tide_pushdown_options *options,
+                                struct tide_pushdown **out)
 {
-    struct tide_parts *parts = tide_mem_new(sizeof(*parts));
+    struct tide_pushdown *parts = tide_mem_new(sizeof(*parts));
 
     if (parts == NULL)
         return TIDE_ERR_NO_MEMORY;
     parts->options = *options;
     parts->source =
-        (struct tide_source){.context = parts, .select = source_select, .ask = source_ask};
+        (struct tide_source){.context = parts, .select = source_select, .request = source_ask};
     *out = parts;
     return TIDE_OK;
 }
 
-void tide_parts_free(struct tide_parts *parts)
+void tide_pushdown_free(struct tide_pushdown *parts)
 {
     tide_mem_free(parts);
 }
 
-const struct tide_source *tide_parts_source(const struct tide_parts *parts)
+const struct tide_source *tide_pushdown_source(const struct tide_pushdown *parts)
 {
     return &parts->source;
 }

@@ -39,16 +39,16 @@ void tide__parts_question_write(const struct tide__parts_question *question, str
     tide_buf_bytes(out, params->expr);
     tide_buf_byte(out,
                   (uint8_t)((params->instant ? INSTANT : 0u) | (params->no_cache ? NO_CACHE : 0u) |
-                            (params->counts_usage ? COUNTS_USAGE : 0u) |
+                            (params->wants_sample_stats ? COUNTS_USAGE : 0u) |
                             (params->explains ? EXPLAINS : 0u) |
-                            (params->counts_nodes ? COUNTS_NODES : 0u) |
+                            (params->wants_node_stats ? COUNTS_NODES : 0u) |
                             (question->use_start_timestamps ? USE_START_TIMESTAMPS : 0u) |
                             (question->matrix_bytes_max > 0 ? MAY_SPLIT : 0u)));
     tide_buf_varint(out, params->start_ms);
     tide_buf_varint(out, params->end_ms);
     tide_buf_varint(out, params->step_ms);
     tide_buf_varint(out, params->lookback_ms);
-    tide_buf_varint(out, params->row_max_ms);
+    tide_buf_varint(out, params->resolution_max_ms);
     tide_buf_varint(out, question->subquery_step_ms);
     if (question->matrix_bytes_max > 0)
         tide_buf_uvarint(out, question->matrix_bytes_max);
@@ -103,15 +103,15 @@ enum tide_err tide__parts_question_read(struct tide_slice bytes, struct tide_are
                                   USE_START_TIMESTAMPS | MAY_SPLIT);
     params->instant = (flags & INSTANT) != 0;
     params->no_cache = (flags & NO_CACHE) != 0;
-    params->counts_usage = (flags & COUNTS_USAGE) != 0;
+    params->wants_sample_stats = (flags & COUNTS_USAGE) != 0;
     params->explains = (flags & EXPLAINS) != 0;
-    params->counts_nodes = (flags & COUNTS_NODES) != 0;
+    params->wants_node_stats = (flags & COUNTS_NODES) != 0;
     out->use_start_timestamps = (flags & USE_START_TIMESTAMPS) != 0;
     params->start_ms = get_ms(&r, -TIDE_TIME_MS_MAX);
     params->end_ms = get_ms(&r, params->start_ms);
     params->step_ms = get_ms(&r, params->instant ? 0 : 1);
     params->lookback_ms = get_ms(&r, 1);
-    params->row_max_ms = get_ms(&r, 0);
+    params->resolution_max_ms = get_ms(&r, 0);
     out->subquery_step_ms = get_ms(&r, 1);
     if ((flags & MAY_SPLIT) != 0)
         out->matrix_bytes_max = tide_get_uvarint(&r);

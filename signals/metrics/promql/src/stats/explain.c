@@ -102,7 +102,7 @@ static void describe(const struct tide__eval *eval, const struct tide_expr *expr
         describe(eval, child, elsewhere, nodes, plan);
 }
 
-enum tide_err tide__explain(struct tide__eval *eval, bool has_parts,
+enum tide_err tide__explain(struct tide__eval *eval, bool uses_pushdown,
                             const struct tide_engine_plan **out)
 {
     struct tide_engine_plan *plan = tide__eval_alloc(eval, sizeof(*plan));
@@ -112,10 +112,10 @@ enum tide_err tide__explain(struct tide__eval *eval, bool has_parts,
 
     if (plan == NULL || nodes == NULL)
         return tide__eval_no_memory(eval);
-    err = has_parts ? tide__parts_plan(eval) : tide__engine_run(eval);
-    if (has_parts && err == TIDE_OK)
+    err = uses_pushdown ? tide__parts_plan(eval) : tide__engine_run(eval);
+    if (uses_pushdown && err == TIDE_OK)
         err = tide__parts_ask(eval, eval->query.root);
-    if (has_parts && (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE))
+    if (uses_pushdown && (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE))
         return tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED,
                                "an ingester cannot tell what the query reads: it has an older "
                                "version, or not enough memory");

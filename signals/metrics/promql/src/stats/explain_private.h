@@ -18,9 +18,9 @@ TIDE_CHECK_RESULT enum tide_err tide__explain_reading(struct tide__eval *eval,
  * the query; UINT64_MAX if there is none. */
 uint64_t tide__memory_bound(struct tide__eval *eval);
 
-/* Makes the plan of a query. has_parts: other processes have the series. Errors: as
+/* Makes the plan of a query. uses_pushdown: other processes have the series. Errors: as
  * tide_engine_query(). */
-TIDE_CHECK_RESULT enum tide_err tide__explain(struct tide__eval *eval, bool has_parts,
+TIDE_CHECK_RESULT enum tide_err tide__explain(struct tide__eval *eval, bool uses_pushdown,
                                               const struct tide_engine_plan **out);
 
 #endif

@@ -102,7 +102,7 @@ enum tide_err tide__usage_begin(struct tide__stream *stream)
 {
     struct tide__eval *eval = stream->eval;
 
-    for (size_t i = 0; eval->counts_usage && i <= stream->op_count; i++) {
+    for (size_t i = 0; eval->wants_sample_stats && i <= stream->op_count; i++) {
         const struct tide_expr *expr = i == 0 ? stream->expr : stream->ops[i - 1].expr;
         struct tide__usage *usage;
         enum tide_err err;
@@ -221,7 +221,7 @@ enum tide_err tide__usage_of_value(struct tide__eval *eval, const struct tide_ex
     struct tide__usage *usage;
     enum tide_err err;
 
-    if (!eval->counts_usage)
+    if (!eval->wants_sample_stats)
         return TIDE_OK;
     err = tide__usage_get(eval, tide__node_key(eval, expr, eval->grid), m->step_count, &usage);
     if (err != TIDE_OK || usage->is_counted)
@@ -253,7 +253,7 @@ enum tide_err tide__usage_of_samples(struct tide__eval *eval, const struct tide_
     struct tide__usage *usage;
     enum tide_err err;
 
-    if (!eval->counts_usage)
+    if (!eval->wants_sample_stats)
         return TIDE_OK;
     err = tide__usage_get(eval, tide__node_key(eval, expr, eval->grid), 1, &usage);
     if (err != TIDE_OK)
@@ -324,7 +324,7 @@ static enum tide_err join_node(struct tide__eval *eval, const struct tide_expr *
 enum tide_err tide__usage_join(struct tide__eval *eval, const struct tide_expr *expr,
                                const struct tide__grid *all)
 {
-    return eval->counts_usage ? join_node(eval, expr, *eval->grid, *all) : TIDE_OK;
+    return eval->wants_sample_stats ? join_node(eval, expr, *eval->grid, *all) : TIDE_OK;
 }
 
 void tide__usage_forget(struct tide__eval *eval, const struct tide__usage *usages)

@@ -106,7 +106,7 @@ static struct tide__stream_worker *worker_new(const struct tide__stream *stream)
     worker->present = tide_mem_array(stream->grid->word_count, sizeof(uint64_t));
     if (worker->batch.arena == NULL || worker->shared == NULL || worker->private == NULL ||
         worker->cache == NULL || worker->values == NULL || worker->present == NULL ||
-        (stream->eval->counts_usage && tide__tally_new(stream, &worker->tally) != TIDE_OK)) {
+        (stream->eval->wants_sample_stats && tide__tally_new(stream, &worker->tally) != TIDE_OK)) {
         worker_free(stream, worker);
         return NULL;
     }

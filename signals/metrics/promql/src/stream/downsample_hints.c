@@ -21,14 +21,16 @@ struct need {
 
 static struct need need_of(const struct tide__stream *stream)
 {
-    const unsigned ends = TIDE_LANE_BIT(TIDE_LANE_LAST) | TIDE_LANE_BIT(TIDE_LANE_FIRST);
+    const unsigned ends =
+        TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
 
     if (stream->kind != TIDE__STREAM_RANGE)
         return (struct need){ends, !stream->smoothed, false};
     switch (stream->call.expr->u.call.fn) {
     case TIDE_FN_RATE:
     case TIDE_FN_INCREASE:
-        return (struct need){ends | TIDE_LANE_BIT(TIDE_LANE_RESETS), !stream->extended, true};
+        return (struct need){ends | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS), !stream->extended,
+                             true};
     case TIDE_FN_DELTA:
         return (struct need){ends, !stream->extended, true};
     case TIDE_FN_FIRST_OVER_TIME:
@@ -38,51 +40,51 @@ static struct need need_of(const struct tide__stream *stream)
     case TIDE_FN_TS_OF_LAST_OVER_TIME:
         return (struct need){ends, true, false};
     case TIDE_FN_MIN_OVER_TIME:
-        return (struct need){TIDE_LANE_BIT(TIDE_LANE_MIN), true, false};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN), true, false};
     case TIDE_FN_MAX_OVER_TIME:
-        return (struct need){TIDE_LANE_BIT(TIDE_LANE_MAX), true, false};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX), true, false};
     case TIDE_FN_SUM_OVER_TIME:
     case TIDE_FN_COUNT_OVER_TIME:
     case TIDE_FN_AVG_OVER_TIME:
-        return (struct need){TIDE_LANE_BIT(TIDE_LANE_SUM), true, false};
+        return (struct need){TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM), true, false};
     default:
         return (struct need){ends, false, false};
     }
 }
 
-static bool all_multiples(const int64_t *times_ms, size_t count, int64_t row_ms)
+static bool all_multiples(const int64_t *times_ms, size_t count, int64_t resolution_ms)
 {
     for (size_t i = 0; i < count; i++)
-        if (times_ms[i] % row_ms != 0)
+        if (times_ms[i] % resolution_ms != 0)
             return false;
     return true;
 }
 
-struct tide_rows_use tide__rows_use(const struct tide__stream *stream)
+struct tide_downsample_hints tide__rows_use(const struct tide__stream *stream)
 {
     const struct need need = need_of(stream);
-    struct tide_rows_use use = {.lanes = need.lanes,
-                                .window_ms = stream->kind == TIDE__STREAM_RANGE
-                                                 ? stream->range_ms
-                                                 : stream->eval->lookback_ms};
+    struct tide_downsample_hints use = {.lanes = need.lanes,
+                                        .window_ms = stream->kind == TIDE__STREAM_RANGE
+                                                         ? stream->range_ms
+                                                         : stream->eval->lookback_ms};
 
-    for (size_t i = 0; i < TIDE_ROW_LENGTHS; i++) {
-        const int64_t row_ms = tide_row_lengths_ms[i];
-        const bool ends = all_multiples(stream->end_ms, stream->grid->step_count, row_ms);
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
+        const int64_t resolution_ms = tide_resolutions_ms[i];
+        const bool ends = all_multiples(stream->end_ms, stream->grid->step_count, resolution_ms);
         const bool aligned =
-            ends && all_multiples(stream->start_ms, stream->grid->step_count, row_ms);
+            ends && all_multiples(stream->start_ms, stream->grid->step_count, resolution_ms);
         bool may;
 
         if (stream->kind != TIDE__STREAM_RANGE) /* Only the last sample before the end matters. */
             may = ends;
         else if (need.guesses)
-            may = stream->range_ms / row_ms >= ROWS_MIN_GUESSED;
+            may = stream->range_ms / resolution_ms >= ROWS_MIN_GUESSED;
         else
-            may = aligned || stream->range_ms / row_ms >= ROWS_MIN;
+            may = aligned || stream->range_ms / resolution_ms >= ROWS_MIN;
         if (aligned)
-            use.aligned_ms = row_ms;
-        if (may && need.answered && row_ms <= stream->eval->row_max_ms)
-            use.row_max_ms = row_ms;
+            use.aligned_ms = resolution_ms;
+        if (may && need.answered && resolution_ms <= stream->eval->resolution_max_ms)
+            use.resolution_max_ms = resolution_ms;
     }
     return use;
 }

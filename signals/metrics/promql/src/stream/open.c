@@ -47,10 +47,10 @@ int64_t tide__shifted(const struct tide_shift *shift, int64_t time_ms)
 
 /* ---- Where samples come from ---- */
 
-static bool is_same_use(struct tide_rows_use a, struct tide_rows_use b)
+static bool is_same_use(struct tide_downsample_hints a, struct tide_downsample_hints b)
 {
-    return a.lanes == b.lanes && a.row_max_ms == b.row_max_ms && a.aligned_ms == b.aligned_ms &&
-           a.window_ms == b.window_ms;
+    return a.lanes == b.lanes && a.resolution_max_ms == b.resolution_max_ms &&
+           a.aligned_ms == b.aligned_ms && a.window_ms == b.window_ms;
 }
 
 /* Warns if some series have only rows that are longer than the window. */
@@ -59,10 +59,10 @@ static void note_resolution(struct tide__eval *eval, const struct tide_expr *sel
 {
     char window[65], row[65];
 
-    if (entry->too_long_ms == 0)
+    if (entry->too_coarse_ms == 0)
         return;
     window[tide_duration_format(entry->rows.window_ms, window)] = '\0';
-    row[tide_duration_format(entry->too_long_ms, row)] = '\0';
+    row[tide_duration_format(entry->too_coarse_ms, row)] = '\0';
     eval->reads_rows = true; /* The warning belongs to no single step, so the result is not kept. */
     tide__note_at(
         eval, false, selector->pos,
@@ -72,7 +72,8 @@ static void note_resolution(struct tide__eval *eval, const struct tide_expr *sel
 }
 
 enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr, int64_t mint_ms,
-                           int64_t maxt_ms, struct tide_rows_use rows, struct tide_series_set **out)
+                           int64_t maxt_ms, struct tide_downsample_hints rows,
+                           struct tide_series_set **out)
 {
     const struct tide_selector *selector = &expr->u.selector;
     struct tide__set_entry *entry;
@@ -90,7 +91,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
 
     if (err != TIDE_OK)
         return err;
-    eval->reads_rows = eval->reads_rows || rows.row_max_ms > 0;
+    eval->reads_rows = eval->reads_rows || rows.resolution_max_ms > 0;
     /* Equal selectors share one selection. */
     for (entry = eval->sets; entry != NULL; entry = entry->next) {
         if (tide_hash128_eq(entry->key, key) && entry->mint_ms == mint_ms &&
@@ -103,8 +104,8 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     entry = tide__eval_alloc(eval, sizeof(*entry));
     if (entry == NULL)
         return tide__eval_no_memory(eval);
-    entry->too_long_ms = 0;
-    select.rows.too_long_ms = &entry->too_long_ms;
+    entry->too_coarse_ms = 0;
+    select.rows.too_coarse_ms = &entry->too_coarse_ms;
     err = eval->source->select(eval->source->context, &select, eval->limits, &entry->set,
                                &eval->diag);
     if (err == TIDE_ERR_LIMIT)

@@ -56,11 +56,11 @@ struct tide__stream {
     int64_t range_ms;
     const int64_t *start_ms; /* For each step: the window (start, end]. */
     const int64_t *end_ms;
-    struct tide_ends ends; /* The samples that are needed. If count is 0, all are. */
-    bool smoothed;         /* INSTANT: interpolate between samples. */
-    bool extended;         /* The selector is `anchored` or `smoothed`. */
-    bool finds_resets;     /* See finds_resets in struct tide__eval. */
-    bool floats_only;      /* Used for info series: a histogram is an error. */
+    struct tide_window_edges ends; /* The samples that are needed. If count is 0, all are. */
+    bool smoothed;                 /* INSTANT: interpolate between samples. */
+    bool extended;                 /* The selector is `anchored` or `smoothed`. */
+    bool finds_resets;             /* See finds_resets in struct tide__eval. */
+    bool floats_only;              /* Used for info series: a histogram is an error. */
     const struct tide__function *function;
     struct tide__call call;
 
@@ -109,10 +109,10 @@ TIDE_CHECK_RESULT enum tide_err tide__stream_range(struct tide__eval *eval,
  * them. */
 TIDE_CHECK_RESULT enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr,
                                              int64_t mint_ms, int64_t maxt_ms,
-                                             struct tide_rows_use rows,
+                                             struct tide_downsample_hints rows,
                                              struct tide_series_set **out);
 /* downsample_hints.c. Returns how a stream can use downsampled rows. Its windows must be set. */
-struct tide_rows_use tide__rows_use(const struct tide__stream *stream);
+struct tide_downsample_hints tide__rows_use(const struct tide__stream *stream);
 /* Reads consecutive series. Adds a message if a limit is exceeded. */
 TIDE_CHECK_RESULT enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set,
                                            size_t first, size_t count, int64_t mint_ms,

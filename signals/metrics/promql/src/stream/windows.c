@@ -62,15 +62,16 @@ void tide__ends_set(struct tide__stream *stream)
     const enum tide_fn fn = is_range ? stream->call.expr->u.call.fn : TIDE_FN_COUNT;
     const bool values = is_range && (stream->function->flags & TIDE__FN_VALUES) != 0;
 
-    stream->ends = (struct tide_ends){.count = 0};
+    stream->ends = (struct tide_window_edges){.count = 0};
     /* Statistics count the samples of each window, and these modifiers look beyond it. */
-    if (stream->eval->counts_usage || stream->extended || stream->kind == TIDE__STREAM_START ||
+    if (stream->eval->wants_sample_stats || stream->extended ||
+        stream->kind == TIDE__STREAM_START ||
         (is_range && !values && fn != TIDE_FN_RATE && fn != TIDE_FN_INCREASE))
         return;
-    stream->ends = (struct tide_ends){.end_ms = stream->end_ms,
-                                      .start_ms = is_range ? stream->start_ms : NULL,
-                                      .count = stream->grid->step_count,
-                                      .all_values = values};
+    stream->ends = (struct tide_window_edges){.end_ms = stream->end_ms,
+                                              .start_ms = is_range ? stream->start_ms : NULL,
+                                              .count = stream->grid->step_count,
+                                              .all_values = values};
 }
 
 /* Replaces indexes of timestamps with those of the values. The timestamps next to all ends of

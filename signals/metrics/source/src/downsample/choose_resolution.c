@@ -1,6 +1,6 @@
 /* Chooses which blocks to read. A block of samples and the rows that were made of it have the same
  * series, so only one of them is read. All other blocks are read side by side: which of them counts
- * is decided for each series and row, when they are merged (tide_merge_part.precedence). */
+ * is decided for each series and row, when they are merged (tide_merge_input.precedence). */
 #include "storage_private.h"
 
 #include "tide/base/mem.h"
@@ -24,16 +24,16 @@ static int by_origin(const void *a, const void *b)
     return x->level < y->level ? -1 : x->level > y->level;
 }
 
-uint32_t tide__rows_precedence(const struct tide_rows_use *use, int64_t row_ms)
+uint32_t tide__rows_precedence(const struct tide_downsample_hints *use, int64_t resolution_ms)
 {
-    const uint32_t minutes = (uint32_t)(row_ms / 60000), middle = UINT32_MAX / 2;
+    const uint32_t minutes = (uint32_t)(resolution_ms / 60000), middle = UINT32_MAX / 2;
 
-    return row_ms <= use->row_max_ms ? middle + minutes : middle - minutes;
+    return resolution_ms <= use->resolution_max_ms ? middle + minutes : middle - minutes;
 }
 
 static bool has_rows(const struct tide_block_entry *entry)
 {
-    return tide_level_row_ms(entry->level) > 0;
+    return tide_level_resolution_ms(entry->level) > 0;
 }
 
 static bool overlap(int64_t min_ms, int64_t max_ms, const struct tide_block_entry *entry)
@@ -55,9 +55,9 @@ static bool is_complete(const struct tide__block_list *list, size_t first, size_
                         size_t samples, const struct tide_block_entry *rows)
 {
     const struct tide_block_entry *origin = &list->blocks[samples];
-    const int64_t row_ms = tide_level_row_ms(rows->level);
-    const int64_t min_ms = tide_row_begin(origin->min_ms, row_ms),
-                  max_ms = tide_row_time(origin->max_ms, row_ms);
+    const int64_t resolution_ms = tide_level_resolution_ms(rows->level);
+    const int64_t min_ms = tide_downsample_interval_start(origin->min_ms, resolution_ms),
+                  max_ms = tide_downsample_interval_end(origin->max_ms, resolution_ms);
 
     for (size_t i = first; i < end; i++)
         if (i != samples && !has_rows(&list->blocks[i]) &&
@@ -66,8 +66,8 @@ static bool is_complete(const struct tide__block_list *list, size_t first, size_
     for (size_t i = 0; i < list->tombstone_count; i++) {
         const struct tide_tombstone *t = &list->tombstones[i];
 
-        if (t->shard == origin->shard && t->index > origin->index && !tide_tombstone_stands(t) &&
-            overlap(t->min_ms, t->max_ms, origin))
+        if (t->shard == origin->shard && t->index > origin->index &&
+            !tide_tombstone_is_retention(t) && overlap(t->min_ms, t->max_ms, origin))
             return false;
     }
     return true;
@@ -83,11 +83,11 @@ static void choose_one(struct tide__block_list *list, size_t first, size_t end, 
 
     for (size_t i = from; i < to; i++)
         if (has_rows(&blocks[i]) &&
-            tide__rows_precedence(&list->rows, tide_level_row_ms(blocks[i].level)) >
-                tide__rows_precedence(&list->rows, tide_level_row_ms(blocks[best].level)))
+            tide__rows_precedence(&list->rows, tide_level_resolution_ms(blocks[i].level)) >
+                tide__rows_precedence(&list->rows, tide_level_resolution_ms(blocks[best].level)))
             best = i;
     if (!has_rows(&blocks[from]) &&
-        (tide_level_row_ms(blocks[best].level) > list->rows.row_max_ms ||
+        (tide_level_resolution_ms(blocks[best].level) > list->rows.resolution_max_ms ||
          !is_complete(list, first, end, from, &blocks[best])))
         best = from;
     for (size_t i = from; i < to; i++)
@@ -137,7 +137,7 @@ static enum tide_err hide_rows(struct tide__block_list *list, size_t tombstone_c
             if (t.shard != rows->shard || t.index <= rows->index || t.step_ms != 0 ||
                 !overlap(t.min_ms, t.max_ms, rows))
                 continue;
-            tide_rows_hidden(rows, &t);
+            tide_downsampled_widen_tombstone(rows, &t);
             t.shard = tide__part_shard(rows);
             err = tombstone_add(list, &t);
         }

@@ -211,7 +211,7 @@ static void put_histogram_sum(struct maker *m, size_t first, size_t end, int64_t
     if (m->err != TIDE_OK)
         return;
     if (sum != NULL)
-        put(m, ts_ms, 0, sum, TIDE_ROW_COUNT_BASE + (int64_t)count);
+        put(m, ts_ms, 0, sum, TIDE_DOWNSAMPLE_COUNT_BASE + (int64_t)count);
     for (size_t i = first; sum == NULL && i < end; i++) {
         int64_t latest_ms;
 
@@ -219,7 +219,7 @@ static void put_histogram_sum(struct maker *m, size_t first, size_t end, int64_t
             continue;
         latest_ms = ts_ms - (int64_t)--count;
         put(m, m->in->times_ms[i] < latest_ms ? m->in->times_ms[i] : latest_ms, 0,
-            histogram_at(m, i), TIDE_ROW_COUNT_BASE + 1);
+            histogram_at(m, i), TIDE_DOWNSAMPLE_COUNT_BASE + 1);
     }
 }
 
@@ -241,13 +241,15 @@ static void put_sum(struct maker *m, size_t first, size_t end, int64_t row_time_
     if (m->histograms != NULL && m->err == TIDE_OK)
         put_histogram_sum(m, first, end, count > 0 ? row_time_ms - 1 : row_time_ms);
     if (count > 0)
-        put(m, row_time_ms, isfinite(sum) ? sum + lost : sum, NULL, TIDE_ROW_COUNT_BASE + count);
+        put(m, row_time_ms, isfinite(sum) ? sum + lost : sum, NULL,
+            TIDE_DOWNSAMPLE_COUNT_BASE + count);
 }
 
-static void (*const put_lane[TIDE_LANES])(struct maker *m, size_t first, size_t end,
-                                          int64_t row_time_ms) = {
-    [TIDE_LANE_LAST] = put_last, [TIDE_LANE_FIRST] = put_first, [TIDE_LANE_RESETS] = put_resets,
-    [TIDE_LANE_MIN] = put_min,   [TIDE_LANE_MAX] = put_max,     [TIDE_LANE_SUM] = put_sum,
+static void (*const put_lane[TIDE_DOWNSAMPLE_AGGREGATES])(struct maker *m, size_t first, size_t end,
+                                                          int64_t row_time_ms) = {
+    [TIDE_DOWNSAMPLE_LAST] = put_last,     [TIDE_DOWNSAMPLE_FIRST] = put_first,
+    [TIDE_DOWNSAMPLE_RESETS] = put_resets, [TIDE_DOWNSAMPLE_MIN] = put_min,
+    [TIDE_DOWNSAMPLE_MAX] = put_max,       [TIDE_DOWNSAMPLE_SUM] = put_sum,
 };
 
 /* ---- All lanes ---- */
@@ -261,7 +263,7 @@ static size_t row_end(const struct tide_series_samples *in, size_t first, int64_
     return end;
 }
 
-enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t row_ms,
+enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t resolution_ms,
                               unsigned lanes, struct tide_arena *arena,
                               struct tide_series_samples *out)
 {
@@ -273,11 +275,11 @@ enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t
         return TIDE_OK;
     }
     for (size_t i = 0; i < samples->count; rows++)
-        i = row_end(samples, i, tide_row_time(samples->times_ms[i], row_ms));
+        i = row_end(samples, i, tide_downsample_interval_end(samples->times_ms[i], resolution_ms));
     /* A row has up to two samples in the lanes of last values, resets and sums, and one in each
      * other lane. Histograms may add both sides of each reset, and those that cannot be added;
      * start timestamps may add the former. */
-    m.capacity = rows * (TIDE_LANES + 3);
+    m.capacity = rows * (TIDE_DOWNSAMPLE_AGGREGATES + 3);
     if (samples->histograms != NULL)
         m.capacity += 2 * samples->count;
     else if (samples->starts_ms != NULL)
@@ -295,12 +297,13 @@ enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t
         if (m.scratch == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    for (unsigned lane = 0; lane < TIDE_LANES; lane++) {
-        if ((lanes & TIDE_LANE_BIT(lane)) == 0)
+    for (unsigned lane = 0; lane < TIDE_DOWNSAMPLE_AGGREGATES; lane++) {
+        if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
             continue;
-        m.lane_ms = lane * TIDE_LANE_MS;
+        m.lane_ms = lane * TIDE_DOWNSAMPLE_SHIFT_MS;
         for (size_t first = 0, end; first < samples->count; first = end) {
-            const int64_t row_time_ms = tide_row_time(samples->times_ms[first], row_ms);
+            const int64_t row_time_ms =
+                tide_downsample_interval_end(samples->times_ms[first], resolution_ms);
 
             end = row_end(samples, first, row_time_ms);
             put_lane[lane](&m, first, end, row_time_ms);

@@ -10,7 +10,7 @@
 struct view {
     struct tide_series_set base;
     struct tide_series_set *inner;
-    enum tide_lane lane;
+    enum tide_downsample_aggregate lane;
 };
 
 static struct view *view_of(struct tide_series_set *set)
@@ -59,39 +59,41 @@ static enum tide_err view_hashes(struct tide_series_set *set, size_t first, size
 
 /* ---- Reading ---- */
 
-int64_t tide_lane_time(int64_t ts_ms, enum tide_lane lane)
+int64_t tide_downsampled_time(int64_t ts_ms, enum tide_downsample_aggregate lane)
 {
-    const int64_t most_ms = TIDE_LANE_MS / 2 - 1;
+    const int64_t most_ms = TIDE_DOWNSAMPLE_SHIFT_MS / 2 - 1;
 
     return (ts_ms < -most_ms  ? -most_ms
             : ts_ms > most_ms ? most_ms
                               : ts_ms) +
-           (int64_t)lane * TIDE_LANE_MS;
+           (int64_t)lane * TIDE_DOWNSAMPLE_SHIFT_MS;
 }
 
-void tide_rows_hidden(const struct tide_block_entry *rows, struct tide_tombstone *t)
+void tide_downsampled_widen_tombstone(const struct tide_block_entry *rows, struct tide_tombstone *t)
 {
-    const int64_t row_ms = tide_level_row_ms(rows->level);
+    const int64_t resolution_ms = tide_level_resolution_ms(rows->level);
 
-    t->min_ms = tide_row_begin(t->min_ms > rows->min_ms ? t->min_ms : rows->min_ms, row_ms);
-    t->max_ms = tide_row_time(t->max_ms < rows->max_ms ? t->max_ms : rows->max_ms, row_ms);
+    t->min_ms = tide_downsample_interval_start(t->min_ms > rows->min_ms ? t->min_ms : rows->min_ms,
+                                               resolution_ms);
+    t->max_ms = tide_downsample_interval_end(t->max_ms < rows->max_ms ? t->max_ms : rows->max_ms,
+                                             resolution_ms);
 }
 
-size_t tide_rows_tombstones(const struct tide_block_entry *rows,
-                            const struct tide_tombstone *tombstone,
-                            struct tide_tombstone out[TIDE_LANES])
+size_t tide_downsampled_tombstones(const struct tide_block_entry *rows,
+                                   const struct tide_tombstone *tombstone,
+                                   struct tide_tombstone out[TIDE_DOWNSAMPLE_AGGREGATES])
 {
     struct tide_tombstone t = *tombstone;
 
     if (t.step_ms != 0 || t.min_ms > rows->max_ms || t.max_ms < rows->min_ms)
         return 0;
-    tide_rows_hidden(rows, &t);
-    for (unsigned lane = 0; lane < TIDE_LANES; lane++) {
+    tide_downsampled_widen_tombstone(rows, &t);
+    for (unsigned lane = 0; lane < TIDE_DOWNSAMPLE_AGGREGATES; lane++) {
         out[lane] = t;
-        out[lane].min_ms = tide_lane_time(t.min_ms, (enum tide_lane)lane);
-        out[lane].max_ms = tide_lane_time(t.max_ms, (enum tide_lane)lane);
+        out[lane].min_ms = tide_downsampled_time(t.min_ms, (enum tide_downsample_aggregate)lane);
+        out[lane].max_ms = tide_downsampled_time(t.max_ms, (enum tide_downsample_aggregate)lane);
     }
-    return TIDE_LANES;
+    return TIDE_DOWNSAMPLE_AGGREGATES;
 }
 
 /* Shifts the timestamps back. Series that share timestamps go on sharing them. */
@@ -131,13 +133,14 @@ static enum tide_err lane_read(struct tide_series_set *set, size_t first, size_t
     enum tide_err err;
 
     batch->ends = NULL; /* The lane has other timestamps. */
-    err = view->inner->ops->read(view->inner, first, count, tide_lane_time(mint_ms, view->lane),
-                                 tide_lane_time(maxt_ms, view->lane), batch);
+    err = view->inner->ops->read(view->inner, first, count,
+                                 tide_downsampled_time(mint_ms, view->lane),
+                                 tide_downsampled_time(maxt_ms, view->lane), batch);
 
     if (err != TIDE_OK || view->lane == 0)
         return err;
     batch->times_kept = false;
-    return times_shift(batch, (int64_t)view->lane * TIDE_LANE_MS);
+    return times_shift(batch, (int64_t)view->lane * TIDE_DOWNSAMPLE_SHIFT_MS);
 }
 
 static enum tide_err lane_count(struct tide_series_set *set, size_t first, size_t count,
@@ -146,8 +149,9 @@ static enum tide_err lane_count(struct tide_series_set *set, size_t first, size_
 {
     const struct view *view = view_of(set);
 
-    return view->inner->ops->count(view->inner, first, count, tide_lane_time(mint_ms, view->lane),
-                                   tide_lane_time(maxt_ms, view->lane), size, diag);
+    return view->inner->ops->count(view->inner, first, count,
+                                   tide_downsampled_time(mint_ms, view->lane),
+                                   tide_downsampled_time(maxt_ms, view->lane), size, diag);
 }
 
 static void lane_prefetch(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
@@ -155,8 +159,9 @@ static void lane_prefetch(struct tide_series_set *set, size_t first, size_t coun
 {
     const struct view *view = view_of(set);
 
-    view->inner->ops->prefetch(view->inner, first, count, tide_lane_time(mint_ms, view->lane),
-                               tide_lane_time(maxt_ms, view->lane));
+    view->inner->ops->prefetch(view->inner, first, count,
+                               tide_downsampled_time(mint_ms, view->lane),
+                               tide_downsampled_time(maxt_ms, view->lane));
 }
 
 /* The sets of blocks have all of these functions. */
@@ -169,8 +174,9 @@ static const struct tide_series_set_ops lane_ops = {.labels = view_labels,
                                                     .count = lane_count,
                                                     .prefetch = lane_prefetch};
 
-enum tide_err tide_rows_lane(struct tide_series_set *rows, enum tide_lane lane,
-                             struct tide_series_set **out)
+enum tide_err tide_downsampled_set(struct tide_series_set *rows,
+                                   enum tide_downsample_aggregate lane,
+                                   struct tide_series_set **out)
 {
     struct view *view = tide_mem_new(sizeof(*view));
 

@@ -96,8 +96,8 @@ static enum tide_err advance(struct tide_block_merge *m, struct tide_diag *diag)
         if (err != TIDE_OK)
             return err;
         /* For rows, the cursor gives the times of the first lane. */
-        if (tide_level_row_ms(tide_block_info(input->source->block)->level) > 0)
-            input->series.max_ms += (TIDE_LANES - 1) * TIDE_LANE_MS;
+        if (tide_level_resolution_ms(tide_block_info(input->source->block)->level) > 0)
+            input->series.max_ms += (TIDE_DOWNSAMPLE_AGGREGATES - 1) * TIDE_DOWNSAMPLE_SHIFT_MS;
         queue_insert(m, input, last);
         last = input;
     }
@@ -211,8 +211,8 @@ static int64_t part_end(const struct tide_block_merge *m)
     if (length_ms > (uint64_t)m->max_ms - (uint64_t)m->from_ms)
         return m->max_ms;
     end_ms = (int64_t)((uint64_t)m->from_ms + length_ms);
-    if (m->options.row_ms > 0) {
-        end_ms = tide_row_time(end_ms, m->options.row_ms);
+    if (m->options.resolution_ms > 0) {
+        end_ms = tide_downsample_interval_end(end_ms, m->options.resolution_ms);
         return end_ms < m->max_ms ? end_ms : m->max_ms;
     }
     if (slice_ms > 0 && length_ms > (uint64_t)slice_ms)
@@ -263,11 +263,12 @@ static enum tide_err next_read(struct tide_block_merge *m, struct tide_diag *dia
 /* Replaces samples by their rows: all lanes of a whole series, or the current lane of a part. */
 static enum tide_err rows_make(struct tide_block_merge *m, struct tide_series_samples *samples)
 {
-    const unsigned lanes = m->part_ms == 0 ? TIDE_LANE_BIT(TIDE_LANES) - 1 : TIDE_LANE_BIT(m->lane);
+    const unsigned lanes = m->part_ms == 0 ? TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_AGGREGATES) - 1
+                                           : TIDE_DOWNSAMPLE_BIT(m->lane);
 
     if (m->part_ms > 0 && m->is_read)
-        m->is_read = ++m->lane == TIDE_LANES;
-    return tide__rows_make(samples, m->options.row_ms, lanes, m->arena, samples);
+        m->is_read = ++m->lane == TIDE_DOWNSAMPLE_AGGREGATES;
+    return tide__rows_make(samples, m->options.resolution_ms, lanes, m->arena, samples);
 }
 
 enum tide_err tide_block_merge_read(struct tide_block_merge *m, struct tide_series_samples *out,
@@ -281,7 +282,7 @@ enum tide_err tide_block_merge_read(struct tide_block_merge *m, struct tide_seri
             err = pieces_join(m, out);
         if (err == TIDE_OK)
             tide__samples_trim(out);
-        if (err == TIDE_OK && m->options.row_ms > 0)
+        if (err == TIDE_OK && m->options.resolution_ms > 0)
             err = rows_make(m, out);
         if (err != TIDE_OK || out->count > 0)
             return err;

@@ -12,14 +12,14 @@ struct tide__merge_part {
     struct tide_series_set *set;
     uint64_t index;
     uint32_t shard;
-    bool by_labels, present; /* See tide_merge_part. */
+    bool by_labels, present; /* See tide_merge_input. */
     bool overrides;          /* Its rows may take the place of what another part has. */
     bool overridden;         /* The rows of another part may take the place of what it has. */
     uint32_t precedence;
     size_t prefetch_series;
     size_t end_row; /* From this row of the table on, it has no series. */
     uint32_t min_key, max_key;
-    int64_t min_ms, max_ms, row_ms, samples_max_ms;
+    int64_t min_ms, max_ms, resolution_ms, samples_max_ms;
     uint32_t *tombstones; /* The numbers of those that may hide some of its samples. */
     size_t tombstone_count;
 };

@@ -66,8 +66,8 @@ struct reader {
     size_t room_count, room_used;
     uint64_t parts_bytes; /* Memory of the parts' batches. */
     struct tide__merge_memo *memo;
-    struct tide__pieces pieces;   /* The samples of one series, by part. */
-    const struct tide_ends *ends; /* See tide_batch. */
+    struct tide__pieces pieces;           /* The samples of one series, by part. */
+    const struct tide_window_edges *ends; /* See tide_batch. */
     /* Some series cannot be put together from the needed samples alone, so from now on the parts
      * give all samples. The run is read again. */
     bool reads_all, again;
@@ -128,15 +128,17 @@ static void mark_replaced(const struct tide_series_samples *piece,
                           const struct tide_series_samples *rows, const struct tide__merge_part *by,
                           uint8_t *marks)
 {
-    const int64_t row_ms = part->row_ms > by->row_ms ? part->row_ms : by->row_ms;
+    const int64_t resolution_ms =
+        part->resolution_ms > by->resolution_ms ? part->resolution_ms : by->resolution_ms;
     /* Other samples may share the first or the last row, but they are not in it. */
-    const int64_t min_ms = part->row_ms > 0 ? INT64_MIN : by->min_ms,
-                  max_ms = part->row_ms > 0 ? INT64_MAX : by->samples_max_ms;
-    size_t at = tide__time_find(piece, tide_row_begin(rows->times_ms[0], row_ms));
+    const int64_t min_ms = part->resolution_ms > 0 ? INT64_MIN : by->min_ms,
+                  max_ms = part->resolution_ms > 0 ? INT64_MAX : by->samples_max_ms;
+    size_t at =
+        tide__time_find(piece, tide_downsample_interval_start(rows->times_ms[0], resolution_ms));
 
     for (size_t i = 0; i < rows->count && at < piece->count; i++) {
-        const int64_t begin_ms = tide_row_begin(rows->times_ms[i], row_ms),
-                      end_ms = tide_row_time(rows->times_ms[i], row_ms);
+        const int64_t begin_ms = tide_downsample_interval_start(rows->times_ms[i], resolution_ms),
+                      end_ms = tide_downsample_interval_end(rows->times_ms[i], resolution_ms);
 
         for (; at < piece->count && piece->times_ms[at] <= end_ms; at++)
             marks[at] |= piece->times_ms[at] >= begin_ms && piece->times_ms[at] >= min_ms &&
@@ -149,9 +151,9 @@ static void mark_replaced(const struct tide_series_samples *piece,
 static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_part *part,
                                    const struct tide_series_samples *piece, uint8_t **marks)
 {
-    const int64_t min_ms = tide__time_moved(piece->times_ms[0], -TIDE_MERGE_ROW_MS_MAX),
-                  max_ms =
-                      tide__time_moved(piece->times_ms[piece->count - 1], TIDE_MERGE_ROW_MS_MAX);
+    const int64_t min_ms = tide__time_moved(piece->times_ms[0], -TIDE_MERGE_RESOLUTION_MS_MAX),
+                  max_ms = tide__time_moved(piece->times_ms[piece->count - 1],
+                                            TIDE_MERGE_RESOLUTION_MS_MAX);
 
     *marks = NULL;
     for (size_t i = 0; part->overridden && i < rd->share_count; i++) {
@@ -460,7 +462,7 @@ static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, s
     for (size_t i = 0; err == TIDE_OK && i < rd->ranges.count; i++) {
         const struct tide__merge_part *part = &rd->merge->parts[rd->ranges.parts[i]];
         /* A row replaces samples also if the range has only a part of its time. */
-        const int64_t more_ms = part->overrides ? TIDE_MERGE_ROW_MS_MAX : 0;
+        const int64_t more_ms = part->overrides ? TIDE_MERGE_RESOLUTION_MS_MAX : 0;
         const int64_t from_ms = tide__time_moved(mint_ms, -more_ms),
                       to_ms = tide__time_moved(maxt_ms, more_ms);
 

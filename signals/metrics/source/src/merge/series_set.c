@@ -249,7 +249,7 @@ void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ra
                          !atomic_exchange_explicit(&merge->prefetched, true, memory_order_relaxed),
                          mint_ms, maxt_ms};
 
-    tide_thread_each_io(p.all ? merge->part_count : run->count, part_prefetch, &p);
+    tide_thread_parallel_for_io(p.all ? merge->part_count : run->count, part_prefetch, &p);
 }
 
 /* ---- Tombstones ---- */
@@ -357,7 +357,7 @@ static enum tide_err overrides_find(struct tide__merge *merge)
 /* ---- Life ---- */
 
 /* Takes over the parts that have series, and frees the others. */
-static enum tide_err parts_take(struct tide__merge *merge, const struct tide_merge_part *parts,
+static enum tide_err parts_take(struct tide__merge *merge, const struct tide_merge_input *parts,
                                 size_t count)
 {
     bool fits = count < UINT32_MAX; /* Numbers of parts, and of their series, have 32 bits. */
@@ -380,7 +380,7 @@ static enum tide_err parts_take(struct tide__merge *merge, const struct tide_mer
             .prefetch_series = parts[i].prefetch_series,
             .min_key = parts[i].min_key,
             .max_key = parts[i].max_key == 0 ? UINT32_MAX : parts[i].max_key,
-            .row_ms = parts[i].row_ms,
+            .resolution_ms = parts[i].resolution_ms,
             .samples_max_ms = parts[i].samples_max_ms,
             .min_ms = known ? parts[i].min_ms : INT64_MIN,
             .max_ms = known ? parts[i].max_ms : INT64_MAX};
@@ -401,7 +401,7 @@ static enum tide_err merge_build(struct tide__merge *merge, enum tide_merge_orde
 }
 
 enum tide_err tide_merge_sets(const struct tide_merge_options *options,
-                              const struct tide_merge_part *parts, size_t count,
+                              const struct tide_merge_input *parts, size_t count,
                               struct tide_series_set **out)
 {
     static _Atomic uint64_t sets;

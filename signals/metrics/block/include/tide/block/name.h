@@ -11,7 +11,7 @@
 /* The longest time range of a merged block: a fortnight, counted from 1970. A query over 30 days
  * opens three such blocks. Retention drops whole blocks, so samples are kept at most this much too
  * long. Longer blocks would have to be rewritten more often for deletions and late samples. */
-#define TIDE_BLOCK_FORTNIGHT_MS (INT64_C(14) * 24 * 3600 * 1000)
+#define TIDE_BLOCK_RANGE_MS (INT64_C(14) * 24 * 3600 * 1000)
 
 /* NUL-terminated. */
 struct tide_block_name {

@@ -38,8 +38,8 @@ TIDE_CHECK_RESULT enum tide_err tide_exposition_next(struct tide_exposition *in,
                                                      const char **why);
 
 /* Reads labels such as x{a="b"}, {"x", a="b"} or {a="b"}, whose texts may be in arena. They are not
- * checked: see tide_lines_settle(). Errors: TIDE_ERR_INVALID, with static text in *why, also if
- * there are more than pairs_max labels; TIDE_ERR_NO_MEMORY. */
+ * checked: see tide_text_series_validate(). Errors: TIDE_ERR_INVALID, with static text in *why,
+ * also if there are more than pairs_max labels; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_exposition_labels(struct tide_slice text,
                                                        struct tide_arena *arena,
                                                        struct tide_label *pairs, size_t pairs_max,

@@ -37,8 +37,8 @@ void tide_influx_deinit(struct tide_influx *in);
 TIDE_CHECK_RESULT enum tide_err tide_influx_next(struct tide_influx *in, const char **why);
 
 /* Gets the labels of a field's series, whose texts may be in arena. They are not checked: see
- * tide_lines_settle(). Errors: TIDE_ERR_INVALID, with static text in *why, also if there are more
- * than pairs_max labels; TIDE_ERR_NO_MEMORY. */
+ * tide_text_series_validate(). Errors: TIDE_ERR_INVALID, with static text in *why, also if there
+ * are more than pairs_max labels; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide_influx_labels(struct tide_slice series, struct tide_slice field, struct tide_arena *arena,
                    struct tide_label *pairs, size_t pairs_max, size_t *count, const char **why);

@@ -11,7 +11,8 @@
  * messages   MetricFamily messages, each behind its length.
  * bytes_max  Most bytes of the text: a name stands there once for each sample.
  * Errors:    TIDE_ERR_CORRUPT, with static text in *why; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_families_print(struct tide_slice messages, size_t bytes_max,
-                                                    struct tide_buf *out, const char **why);
+TIDE_CHECK_RESULT enum tide_err tide_metric_families_print(struct tide_slice messages,
+                                                           size_t bytes_max, struct tide_buf *out,
+                                                           const char **why);
 
 #endif

@@ -55,7 +55,7 @@ struct tide_read_series {
     size_t chunk_count;
 };
 /* The content of one frame. A long series continues in the next frames. */
-struct tide_read_part {
+struct tide_read_frame_content {
     struct tide_read_series *series;
     size_t series_count;
     size_t query_index;
@@ -65,7 +65,7 @@ struct tide_read_part {
  * TIDE_ERR_CORRUPT, with the fault in diag; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_read_frame_parse(struct tide_slice bytes,
                                                       struct tide_arena *arena,
-                                                      struct tide_read_part *out, size_t *taken,
-                                                      struct tide_diag *diag);
+                                                      struct tide_read_frame_content *out,
+                                                      size_t *taken, struct tide_diag *diag);
 
 #endif

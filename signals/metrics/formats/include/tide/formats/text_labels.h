@@ -6,10 +6,10 @@
 
 /* Sorts labels, leaves out those with an empty value, and checks them against the limits. Returns
  * what is wrong with them as static text, or NULL. */
-const char *tide_lines_tidy(struct tide_label *pairs, size_t *count,
-                            const struct tide_write_limits *limits);
+const char *tide_text_labels_validate(struct tide_label *pairs, size_t *count,
+                                      const struct tide_write_limits *limits);
 /* Does the same for the labels of a series, which need a metric name. */
-const char *tide_lines_settle(struct tide_label *pairs, size_t *count,
-                              const struct tide_write_limits *limits);
+const char *tide_text_series_validate(struct tide_label *pairs, size_t *count,
+                                      const struct tide_write_limits *limits);
 
 #endif

@@ -53,7 +53,7 @@ struct tide_write_item {
                                       set (version 2.0). */
     bool has_metadata;
     /* Static text that says why the metadata cannot be stored, or NULL. */
-    const char *metadata_fault;
+    const char *metadata_error;
     /* The fault is a reference to a symbol that the body does not have: the series is invalid. */
     bool has_unknown_symbol;
     /* Private to the scanner: the record of this series, and the start timestamp (or 0) of those of
@@ -111,8 +111,8 @@ struct tide_slice tide_write_label(const struct tide_write_scanner *scanner,
                                    const struct tide_write_item *item, struct tide_slice name);
 /* The corrections that the last call of tide_write_labels() has made: a sum of these. */
 #define TIDE_WRITE_LABELS_SORTED 1u
-#define TIDE_WRITE_EMPTY_LEFT_OUT 2u
-unsigned tide_write_repairs(const struct tide_write_scanner *scanner);
+#define TIDE_WRITE_EMPTY_DROPPED 2u
+unsigned tide_write_corrections(const struct tide_write_scanner *scanner);
 /* Appends `series 3 x{a="1"}` for messages: the labels as they were sent, cut to about 200
  * bytes. */
 void tide_write_series_print(const struct tide_write_scanner *scanner,

@@ -61,12 +61,13 @@ struct tide_head_rejects {
 };
 
 /* Range of accepted timestamps, both inclusive. */
-struct tide_head_span {
+struct tide_head_time_range {
     int64_t oldest_ms, newest_ms;
 };
 
 /* Returns TIDE_OK, TIDE_ERR_TOO_OLD or TIDE_ERR_TOO_NEW. */
-static inline enum tide_err tide_head_span_check(const struct tide_head_span *span, int64_t ts_ms)
+static inline enum tide_err tide_head_time_range_check(const struct tide_head_time_range *span,
+                                                       int64_t ts_ms)
 {
     if (ts_ms < span->oldest_ms)
         return TIDE_ERR_TOO_OLD;
@@ -87,18 +88,17 @@ static inline enum tide_err tide_head_span_check(const struct tide_head_span *sp
 TIDE_CHECK_RESULT enum tide_err tide_head_append(struct tide_head *head, const uint32_t *refs,
                                                  const int64_t *times_ms, const uint64_t *bits,
                                                  const int64_t *starts_ms, size_t count,
-                                                 const struct tide_head_span *span,
+                                                 const struct tide_head_time_range *span,
                                                  struct tide_head_rejects *rejects);
 
 /* Appends native histograms, each encoded by tide_histogram_encode(). first_index is added to the
  * index of rejected ones. A series has either a float or a histogram at a timestamp; the second one
  * is rejected with DUPLICATE_TIMESTAMP. Otherwise the same as tide_head_append(). Errors: also
  * TIDE_ERR_CORRUPT if a histogram cannot be decoded. */
-TIDE_CHECK_RESULT enum tide_err
-tide_head_append_histograms(struct tide_head *head, const uint32_t *refs, const int64_t *times_ms,
-                            const struct tide_slice *histograms, const int64_t *starts_ms,
-                            size_t count, size_t first_index, const struct tide_head_span *span,
-                            struct tide_head_rejects *rejects);
+TIDE_CHECK_RESULT enum tide_err tide_head_append_histograms(
+    struct tide_head *head, const uint32_t *refs, const int64_t *times_ms,
+    const struct tide_slice *histograms, const int64_t *starts_ms, size_t count, size_t first_index,
+    const struct tide_head_time_range *span, struct tide_head_rejects *rejects);
 
 /* Drops all partitions that end at or before before_ms, and the series that have no samples left. A
  * partition that contains before_ms stays whole. Errors: TIDE_ERR_NO_MEMORY, after which the head
@@ -126,8 +126,8 @@ struct tide_head_extent {
 /* Gets the extent of a series by walking along its chunks. An unknown reference has no samples.
  * Threads: any. */
 void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_extent *out);
-/* Reads all samples of one series into batch. Also works between tide_head_move_begin() and
- * tide_head_move_end(). Errors: TIDE_ERR_NO_MEMORY. */
+/* Reads all samples of one series into batch. Also works between tide_head_flush_begin() and
+ * tide_head_flush_end(). Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_read(struct tide_head *head, uint32_t ref,
                                                struct tide_batch *batch);
 /* The newest sample of a series. */
@@ -150,7 +150,7 @@ TIDE_CHECK_RESULT enum tide_err tide_head_newest(struct tide_head *head, uint32_
 TIDE_CHECK_RESULT enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs,
                                                  size_t count);
 /* Deletes all samples of an existing series, but keeps its reference. Call it between
- * tide_head_move_begin() and tide_head_move_end(), and then append the samples that are to stay.
+ * tide_head_flush_begin() and tide_head_flush_end(), and then append the samples that are to stay.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_clear(struct tide_head *head, uint32_t ref);
 /* Replaces all samples of an existing series. Readers see either the old ones or the new ones.
@@ -172,10 +172,10 @@ void tide_head_hibernate(struct tide_head *head);
  * may come back. In between, selections that reach before before_ms, and requests for labels, fail
  * with TIDE_ERR_UNAVAILABLE. So do reads before before_ms from sets that were selected earlier,
  * even after the end: they would miss the moved samples. */
-void tide_head_move_begin(struct tide_head *head, int64_t before_ms);
-void tide_head_move_end(struct tide_head *head);
+void tide_head_flush_begin(struct tide_head *head, int64_t before_ms);
+void tide_head_flush_end(struct tide_head *head);
 /* Notes that other samples of the tenant have changed: those in blocks. Threads: any. */
-void tide_head_changed(struct tide_head *head, int64_t min_ms, int64_t max_ms);
+void tide_head_mark_changed(struct tide_head *head, int64_t min_ms, int64_t max_ms);
 /* Returns whether there may be samples before before_ms, and about how many. Fast. Threads: any. */
 bool tide_head_has_before(struct tide_head *head, int64_t before_ms, uint64_t *samples);
 /* Returns the number of samples in full chunks of the partitions that start from from_ms on and
@@ -187,21 +187,21 @@ uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t b
 /* ---- How samples arrive ---- */
 
 /* Notes how long after their time samples arrive. For the writer. */
-void tide_head_arrived(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
-                       size_t count);
+void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
+                              size_t count);
 /* Notes the times of samples that a sender has sent just now, which excludes a replay of the log.
  * The next ruler that is new to this head learns how old they were, since it may have read their
  * time before a restart, or at another replica. For the writer. */
-void tide_head_received(struct tide_head *head, const int64_t *times_ms, size_t count);
+void tide_head_observe_received(struct tide_head *head, const int64_t *times_ms, size_t count);
 enum tide_head_origin {
-    TIDE_HEAD_SENDERS,
-    TIDE_HEAD_RESULTS,     /* Results of rules, which never count as late. */
-    TIDE_HEAD_LATE_RESULTS /* Results that other rules may have missed. */
+    TIDE_HEAD_CLIENTS,
+    TIDE_HEAD_RULE_RESULTS,     /* Results of rules, which never count as late. */
+    TIDE_HEAD_LATE_RULE_RESULTS /* Results that other rules may have missed. */
 };
 /* Tells where the samples that follow come from. For the writer. */
 void tide_head_origin(struct tide_head *head, enum tide_head_origin origin);
-/* Answers TIDE_ASK_ARRIVALS. What it lists is in arena. Threads: any. Errors: TIDE_ERR_NO_MEMORY,
- * TIDE_ERR_IO. */
+/* Answers TIDE_REQUEST_ARRIVALS. What it lists is in arena. Threads: any. Errors:
+ * TIDE_ERR_NO_MEMORY, TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_head_arrivals(struct tide_head *head, int64_t until_ms,
                                                    struct tide_slice places,
                                                    struct tide_arena *arena,
@@ -212,7 +212,7 @@ TIDE_CHECK_RESULT enum tide_err tide_head_arrivals(struct tide_head *head, int64
 /* Selects the series that satisfy all matchers, sorted by identity, so that the order depends only
  * on the content. Series whose newest sample is before mint_ms are left out. Implements
  * tide_source.select for one head, which must outlive the set. This function and the next return
- * TIDE_ERR_UNAVAILABLE while samples move: see tide_head_move_begin(). */
+ * TIDE_ERR_UNAVAILABLE while samples move: see tide_head_flush_begin(). */
 TIDE_CHECK_RESULT enum tide_err tide_head_select(struct tide_head *head,
                                                  const struct tide_select *select,
                                                  struct tide_query_limits *limits,
@@ -227,7 +227,7 @@ TIDE_CHECK_RESULT enum tide_err tide_head_select_with_empty(struct tide_head *he
  * has. No lock is held while its sink is called. */
 TIDE_CHECK_RESULT enum tide_err
 tide_head_list(struct tide_head *head, const struct tide_select *select, struct tide_slice name,
-               struct tide_query_limits *limits, struct tide_listing *listing);
+               struct tide_query_limits *limits, struct tide_label_collector *listing);
 /* Gives sink the times within [min_ms, max_ms] whose samples have changed after the moment `since`
  * (tide/signal/changes.h), here or in blocks. A new or restored head has changed everywhere. */
 void tide_head_changes(struct tide_head *head, uint64_t since, int64_t min_ms, int64_t max_ms,
@@ -248,8 +248,8 @@ struct tide_head_stats {
     int64_t min_ms, max_ms; /* INT64_MAX and INT64_MIN if empty. After tide_head_truncate(), min_ms
                                may be as early as the start of the oldest partition left. */
     /* Heap memory in bytes, by purpose. */
-    uint64_t bytes_records, bytes_open, bytes_sealed, bytes_columns, bytes_late, bytes_histograms,
-        bytes_labels, bytes_postings, bytes_starts;
+    uint64_t bytes_records, bytes_open, bytes_sealed, bytes_columns, bytes_out_of_order,
+        bytes_histograms, bytes_labels, bytes_postings, bytes_starts;
     uint64_t bytes_mapped; /* Chunks in the chunk file. */
 };
 void tide_head_stats(struct tide_head *head, struct tide_head_stats *out);
@@ -265,10 +265,11 @@ tide_head_sample_count(struct tide_head *head); /* One number of tide_head_stats
 /* Returns how many series have this label pair. Fast. */
 uint32_t tide_head_pair_count(struct tide_head *head, struct tide_slice name,
                               struct tide_slice value);
-/* Answers TIDE_ASK_PAIRS for one label name, or for all if name is empty. No lock is held while
+/* Answers TIDE_REQUEST_PAIRS for one label name, or for all if name is empty. No lock is held while
  * sink is called. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err
-tide_head_count_pairs(struct tide_head *head, struct tide_slice name, struct tide_answer_sink sink);
+TIDE_CHECK_RESULT enum tide_err tide_head_count_pairs(struct tide_head *head,
+                                                      struct tide_slice name,
+                                                      struct tide_response_sink sink);
 
 /* ---- Checkpoints ---- */
 

@@ -6,7 +6,7 @@
 #include "tide/model/source.h"
 
 /* The functions that read or write take NULL for an empty store. */
-struct tide_metadata_store;
+struct tide_metadata_table;
 
 /* Most metrics per tenant and shard. A fleet has some thousands of names in all its shards
  * together. */
@@ -15,27 +15,27 @@ struct tide_metadata_store;
 #define TIDE_METADATA_TEXT_BYTES_MAX 1024u
 
 /* Threads: any, for all functions of the store. */
-TIDE_CHECK_RESULT enum tide_err tide_metadata_store_new(struct tide_metadata_store **out);
-void tide_metadata_store_free(struct tide_metadata_store *store); /* NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide_metadata_table_new(struct tide_metadata_table **out);
+void tide_metadata_table_free(struct tide_metadata_table *store); /* NULL is allowed. */
 /* Returns the number of metrics. */
-size_t tide_metadata_store_count(struct tide_metadata_store *store);
+size_t tide_metadata_table_count(struct tide_metadata_table *store);
 
 /* Stores the metadata of a metric, and replaces what was there. Errors: TIDE_ERR_LIMIT, there are
  * too many metrics; TIDE_ERR_TOO_LARGE, the name is too long; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_metadata_store_set(struct tide_metadata_store *store,
+TIDE_CHECK_RESULT enum tide_err tide_metadata_table_set(struct tide_metadata_table *store,
                                                         const struct tide_metadata *metadata);
-/* Answers TIDE_ASK_METADATA for one metric, or for all, unordered, if metric is empty. No lock is
- * held while sink is called. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_metadata_store_each(struct tide_metadata_store *store,
+/* Answers TIDE_REQUEST_METADATA for one metric, or for all, unordered, if metric is empty. No lock
+ * is held while sink is called. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_metadata_table_each(struct tide_metadata_table *store,
                                                          struct tide_slice metric,
-                                                         struct tide_answer_sink sink);
+                                                         struct tide_response_sink sink);
 
 /* Appends the content for a checkpoint, sorted by name. Check tide_buf_ok() afterwards. Layout:
  * docs/format/checkpoint.md. */
-void tide_metadata_store_write(struct tide_metadata_store *store, struct tide_buf *out);
-/* Fills an empty store with what tide_metadata_store_write() wrote. Errors: TIDE_ERR_CORRUPT,
+void tide_metadata_table_write(struct tide_metadata_table *store, struct tide_buf *out);
+/* Fills an empty store with what tide_metadata_table_write() wrote. Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_metadata_store_restore(struct tide_metadata_store *store,
+TIDE_CHECK_RESULT enum tide_err tide_metadata_table_restore(struct tide_metadata_table *store,
                                                             struct tide_slice bytes);
 
 #endif

@@ -11,7 +11,7 @@
 struct tide_late_samples {
     uint64_t metric; /* tide_late_metric() of its name; 0: any metrics. */
     int64_t min_ms, max_ms;
-    bool from_senders; /* Some of them are known not to be results of a ruler. */
+    bool from_clients; /* Some of them are known not to be results of a ruler. */
 };
 static inline uint64_t tide_late_metric(struct tide_slice name)
 {
@@ -32,8 +32,8 @@ struct tide_arrivals {
     size_t late_count;
 };
 
-/* An item of tide_question.name: an earlier answer. */
-struct tide_arrivals_place {
+/* An item of tide_source_request.name: an earlier answer. */
+struct tide_arrivals_cursor {
     uint64_t memory, place;
 };
 

@@ -1,11 +1,11 @@
-/* Several series sets as one, one after the other. A caller puts a struct tide_joined at the
+/* Several series sets as one, one after the other. A caller puts a struct tide_concat at the
  * beginning of its own set, and uses the functions below in its table of operations. */
 #ifndef TIDE_MODEL_CONCAT_H
 #define TIDE_MODEL_CONCAT_H
 
 #include "tide/model/source.h"
 
-struct tide_joined {
+struct tide_concat {
     struct tide_series_set set; /* The first member. Its ops are the caller's. */
     struct tide_series_set **parts;
     /* The index of the first series of each part, and at the end the number of all series. */
@@ -15,22 +15,22 @@ struct tide_joined {
 
 /* Sets all fields except set.ops. Takes over parts, which come from tide_mem; after an error they
  * are freed. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_joined_init(struct tide_joined *joined,
+TIDE_CHECK_RESULT enum tide_err tide_concat_init(struct tide_concat *joined,
                                                  struct tide_series_set **parts, size_t part_count);
 /* Frees the parts. */
-void tide_joined_deinit(struct tide_joined *joined);
+void tide_concat_deinit(struct tide_concat *joined);
 /* Returns the number of the part with series *i, and sets *i to its index there. */
-size_t tide_joined_part(const struct tide_joined *joined, size_t *i);
+size_t tide_concat_locate(const struct tide_concat *joined, size_t *i);
 
 /* For struct tide_series_set_ops. */
-enum tide_err tide_joined_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
+enum tide_err tide_concat_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
                                  struct tide_labels *out);
-struct tide_slice tide_joined_label(struct tide_series_set *set, size_t i, struct tide_slice name);
-enum tide_err tide_joined_label_values(struct tide_series_set *set, size_t first, size_t count,
+struct tide_slice tide_concat_label(struct tide_series_set *set, size_t i, struct tide_slice name);
+enum tide_err tide_concat_label_values(struct tide_series_set *set, size_t first, size_t count,
                                        struct tide_slice name, struct tide_slice *out);
-enum tide_err tide_joined_read(struct tide_series_set *set, size_t first, size_t count,
+enum tide_err tide_concat_read(struct tide_series_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch);
-enum tide_err tide_joined_count(struct tide_series_set *set, size_t first, size_t count,
+enum tide_err tide_concat_count(struct tide_series_set *set, size_t first, size_t count,
                                 int64_t mint_ms, int64_t maxt_ms, struct tide_read_size *size,
                                 struct tide_diag *diag);
 

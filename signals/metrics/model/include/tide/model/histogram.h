@@ -23,7 +23,7 @@ enum tide_counter_reset {
     TIDE_RESET_GAUGE
 };
 
-struct tide_span {
+struct tide_bucket_span {
     int32_t offset; /* First span: index of its first bucket. Later spans: number of buckets skipped
                        since the previous span. */
     uint32_t length;
@@ -38,8 +38,8 @@ struct tide_histogram {
     double count;
     /* TIDE_STALE_BITS marks the series as stale; the other fields then have no meaning. */
     double sum;
-    const struct tide_span *positive_spans;
-    const struct tide_span *negative_spans;
+    const struct tide_bucket_span *positive_spans;
+    const struct tide_bucket_span *negative_spans;
     uint32_t positive_span_count;
     uint32_t negative_span_count;
     const double *positive; /* Absolute counts, one for each bucket of the spans. */
@@ -96,7 +96,7 @@ TIDE_CHECK_RESULT enum tide_err tide_histogram_decode_layout(struct tide_reader 
                                                              struct tide_histogram *out);
 /* Buckets of one sign under construction, in the form of struct tide_histogram. */
 struct tide_buckets {
-    struct tide_span *spans; /* The caller makes room for as many of both as are added. */
+    struct tide_bucket_span *spans; /* The caller makes room for as many of both as are added. */
     double *counts;
     uint32_t span_count;
     uint32_t count;

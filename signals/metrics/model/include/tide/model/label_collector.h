@@ -6,7 +6,7 @@
 #include "tide/labels/symbols.h"
 #include "tide/model/source.h"
 
-struct tide_listing {
+struct tide_label_collector {
     tide_string_sink sink; /* The caller sets the sink and its context; the rest starts as zeros. */
     void *sink_context;
     struct tide_query_limits *limits; /* Charged with the memory of the texts, unless NULL. */
@@ -21,21 +21,20 @@ struct tide_listing {
     enum tide_err err; /* The first failure; later calls do nothing. */
 };
 /* Also gives back what was charged. */
-void tide_listing_deinit(struct tide_listing *listing);
+void tide_label_collector_deinit(struct tide_label_collector *listing);
 
 /* Implement tide_string_sink; context is the listing. give hands a text on, note only notes it.
  * They return false after a failure. */
-bool tide_listing_give(void *context, struct tide_slice text); /* Also once stopped. */
-bool tide_listing_note(void *context, struct tide_slice text);
+bool tide_label_collector_emit(void *context, struct tide_slice text); /* Also once stopped. */
+bool tide_label_collector_add_candidate(void *context, struct tide_slice text);
 /* Returns whether a text was handed on. Has the type of a tide_string_sink, too. */
-bool tide_listing_has(void *context, struct tide_slice text);
+bool tide_label_collector_has_emitted(void *context, struct tide_slice text);
 
 /* Narrows a selection to series whose label name has a value that was noted and not handed on. The
  * new matcher is in arena, and borrows from the listing until it changes. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_listing_narrow(const struct tide_listing *listing,
-                                                    struct tide_slice name,
-                                                    struct tide_arena *arena,
-                                                    struct tide_select *select);
+TIDE_CHECK_RESULT enum tide_err
+tide_label_collector_narrow(const struct tide_label_collector *listing, struct tide_slice name,
+                            struct tide_arena *arena, struct tide_select *select);
 
 #endif

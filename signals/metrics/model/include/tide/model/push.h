@@ -15,19 +15,19 @@
  * come. A later version belongs to a format level (tide/base/format.h). */
 #define TIDE_PUSH_VERSION 4
 /* The version of pushes whose samples are increments. Otherwise it is encoded in the same way. */
-#define TIDE_PUSH_INCREMENTS 5
+#define TIDE_PUSH_DELTAS 5
 /* The versions of pushes with results of rules, and of those whose samples replace earlier results
  * of the same series and time. Otherwise they are encoded in the same way. They belong to the
  * format level TIDE_FORMAT_RESULTS. */
-#define TIDE_PUSH_RESULTS 6
+#define TIDE_PUSH_RULE_RESULTS 6
 #define TIDE_PUSH_REPLACES 7
 /* The version of pushes that name their senders. It belongs to the format level
  * TIDE_FORMAT_SENDERS. */
-#define TIDE_PUSH_SENDERS 8
+#define TIDE_PUSH_HA_REPLICAS 8
 /* The version of pushes with a span. It belongs to the format level TIDE_FORMAT_SPANS. */
-#define TIDE_PUSH_SPAN 9
+#define TIDE_PUSH_RULE_RANGE 9
 /* The newest version. */
-#define TIDE_PUSH_VERSION_LAST TIDE_PUSH_SPAN
+#define TIDE_PUSH_VERSION_LAST TIDE_PUSH_RULE_RANGE
 /* Returns the newest version that this program reads: TIDE_PUSH_VERSION_LAST, but in tests that
  * have a later one. */
 uint8_t tide_push_version_known(void);
@@ -39,9 +39,9 @@ uint8_t tide_push_version_known(void);
 #define TIDE_PUSH_DECODED_BYTES_MAX ((size_t)128 << 20)
 
 /* Most labels of a span: no series has more. */
-#define TIDE_PUSH_SPAN_LABELS_MAX 1024u
+#define TIDE_PUSH_RULE_LABELS_MAX 1024u
 /* All results of a rule at the moments min_ms, min_ms + step_ms and so on up to max_ms. */
-struct tide_push_span {
+struct tide_push_rule_range {
     /* The labels that all series of the rule have. An empty value means that they do not have the
      * label. */
     struct tide_labels labels;
@@ -55,7 +55,7 @@ struct tide_push_builder {
     /* The samples and histograms are increments: the shard adds each to the newest one of its
      * series. It leaves out those that it has added before, so that a push can be sent again, and
      * refuses others that are not newer with TIDE_ERR_OUT_OF_ORDER. Stays set after a reset. */
-    bool increments;
+    bool deltas;
     /* The samples are results of rules, so they tell nothing about how samples arrive. */
     bool results;
     /* They are results, too. The samples and histograms replace those of the same time, if these
@@ -65,7 +65,7 @@ struct tide_push_builder {
     bool replaces;
     /* Borrowed; NULL: none. The samples replace all results of this span, also results in blocks.
      * If a sample is refused, the results in blocks stay. Implies `replaces`. */
-    const struct tide_push_span *span;
+    const struct tide_push_rule_range *rule_range;
     /* Packed: for each new series the identity (hi, lo), then the labels. */
     struct tide_buf series;
     uint32_t series_count;
@@ -84,15 +84,15 @@ struct tide_push_builder {
     uint32_t exemplar_count;
     struct tide_buf metadata; /* Packed. */
     uint32_t metadata_count;
-    struct tide_buf senders; /* Packed. */
-    uint32_t sender_count;
-    size_t last_sender;   /* Where the last one begins in senders. */
-    size_t decoded_bytes; /* Memory for decoding, without the columns of samples. */
+    struct tide_buf ha_replicas; /* Packed. */
+    uint32_t ha_replica_count;
+    size_t last_ha_replica; /* Where the last one begins in senders. */
+    size_t decoded_bytes;   /* Memory for decoding, without the columns of samples. */
 };
 
 /* Returns whether a series may have these labels: at most 1,024, in UTF-8 with up to 65,535 bytes
  * each. No distributor can be configured to accept more, and shards refuse a push with others. */
-bool tide_push_takes_labels(struct tide_labels labels);
+bool tide_push_labels_are_valid(struct tide_labels labels);
 /* Adds a series that has no reference yet. Returns an index; its samples use index | TIDE_PUSH_NEW
  * as reference. */
 uint32_t tide_push_add_series(struct tide_push_builder *b, struct tide_hash128 identity,
@@ -126,8 +126,8 @@ void tide_push_add_metadata(struct tide_push_builder *b, const struct tide_metad
 /* Says who sent what is added from now on: a replica of a cluster of Prometheus servers that all
  * write the same series, of which the shard takes one sample for each moment. Empty names mean
  * that nobody else writes the following series. Not for increments. */
-void tide_push_sender(struct tide_push_builder *b, struct tide_slice cluster,
-                      struct tide_slice replica);
+void tide_push_ha_replica(struct tide_push_builder *b, struct tide_slice cluster,
+                          struct tide_slice replica);
 bool tide_push_builder_empty(const struct tide_push_builder *b);
 /* Returns false if the push exceeds one of the two limits above, so that tide_push_encode() would
  * refuse it. Check this after each addition when the data comes from outside: a few bytes of a
@@ -154,7 +154,7 @@ struct tide_push_exemplar {
 
 /* A sender, and where in the push its samples, histograms and exemplars begin. They end where those
  * of the next sender begin. */
-struct tide_push_sender {
+struct tide_push_ha_replica {
     struct tide_slice cluster, replica; /* Both may be empty. */
     uint32_t first_sample, first_histogram, first_exemplar;
 };
@@ -162,10 +162,10 @@ struct tide_push_sender {
 /* A decoded push. Texts borrow from the encoded bytes; arrays are in the arena. */
 struct tide_push {
     struct tide_slice tenant;
-    bool increments; /* See struct tide_push_builder for these four. */
+    bool deltas; /* See struct tide_push_builder for these four. */
     bool results;
     bool replaces;
-    const struct tide_push_span *span;
+    const struct tide_push_rule_range *rule_range;
     int64_t now_ms;
     const struct tide_push_series *series;
     uint32_t series_count;
@@ -184,8 +184,9 @@ struct tide_push {
     uint32_t exemplar_count;
     const struct tide_metadata *metadata;
     uint32_t metadata_count;
-    const struct tide_push_sender *senders; /* Samples before the first one have no sender. */
-    uint32_t sender_count;
+    const struct tide_push_ha_replica
+        *ha_replicas; /* Samples before the first one have no sender. */
+    uint32_t ha_replica_count;
 };
 
 /* Replaces now_ms in an encoded push. Errors, which leave the push unchanged: TIDE_ERR_CORRUPT,

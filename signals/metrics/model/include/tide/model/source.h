@@ -13,7 +13,7 @@
 
 /* Says which samples a reader uses, for long ranges of which it needs only a few: those next to the
  * ends of its windows. */
-struct tide_ends {
+struct tide_window_edges {
     const int64_t *end_ms; /* The last sample up to each of these times is needed. */
     /* If not NULL: the window (start, end] belongs to a counter. The first sample of each window is
      * needed as well, and all that is necessary to find resets and staleness markers. */
@@ -73,7 +73,7 @@ struct tide_batch {
     /* Set by the caller, and then the same for all reads until tide_batch_end(): the set may leave
      * out samples that are not needed. NULL: all are needed. A set that changes the samples of
      * another one must not pass this on. */
-    const struct tide_ends *ends;
+    const struct tide_window_edges *ends;
     /* The caller clears this before each read. The series set sets it if the timestamp arrays of
      * this read, and of all earlier reads that set it, stay valid. Equal addresses then mean equal
      * arrays. */
@@ -199,43 +199,44 @@ struct tide_select {
      * reads of the set fail with TIDE_ERR_UNAVAILABLE, and the caller must select again. NULL if
      * the caller needs no blocks. Questions support this as well. */
     const struct tide_catalog_sink *catalog;
-    struct tide_rows_use rows; /* The rows of downsampled blocks that the caller accepts. */
+    struct tide_downsample_hints rows; /* The rows of downsampled blocks that the caller accepts. */
 };
 
 /* ---- Other questions ---- */
 
-enum tide_ask {
-    TIDE_ASK_SERIES, /* A selection. Used where selections and questions are handled together. */
+enum tide_request_kind {
+    TIDE_REQUEST_SERIES, /* A selection. Used where selections and questions are handled together.
+                          */
     /* Gets the label names of the matching series, or their values of the label `name`. The order
      * is undefined, and texts may occur several times. */
-    TIDE_ASK_LABELS,
+    TIDE_REQUEST_LABELS,
     /* Gets the exemplars of the matching series between mint_ms and maxt_ms. */
-    TIDE_ASK_EXEMPLARS,
+    TIDE_REQUEST_EXEMPLARS,
 
     /* The following questions use only the tenant and the shards of the selection. */
 
     /* Gets the metadata of the metric `name`, or of all metrics. Several shards may return the same
      * metric. */
-    TIDE_ASK_METADATA,
+    TIDE_REQUEST_METADATA,
     /* Gets statistics of the tenant in several parts, which tide_source_stats_add() adds up. */
-    TIDE_ASK_STATS,
+    TIDE_REQUEST_STATS,
     /* Gets the number of series for each label pair, or for the pairs with the label `name`. The
      * same pair may occur several times, and the caller must add up its counts. */
-    TIDE_ASK_PAIRS,
+    TIDE_REQUEST_PAIRS,
     /* Evaluates subexpressions of a PromQL query ("parts") over the series of the shards. `name`
      * has the query and its parts. Each answer is a text with states of one part; their order has
      * no meaning. Only promql reads either of them (docs/format/pushdown.md). A source that does
      * not evaluate parts fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if that is so
      * only for this question. */
-    TIDE_ASK_PARTS,
+    TIDE_REQUEST_PUSHDOWN,
     /* Gets how samples arrive, and which of them have come late since earlier answers, whose places
-     * `name` has (struct tide_arrivals_place, one after the other). From now on, samples up to
+     * `name` has (struct tide_arrivals_cursor, one after the other). From now on, samples up to
      * maxt_ms are late. Each shard that has the tenant answers. */
-    TIDE_ASK_ARRIVALS
+    TIDE_REQUEST_ARRIVALS
 };
 
-struct tide_question {
-    enum tide_ask ask;
+struct tide_source_request {
+    enum tide_request_kind kind;
     struct tide_select select;
     struct tide_slice name; /* The name of a label or a metric, the query of PARTS, or empty. */
     bool columns; /* The caller reads states of PARTS in columns. Older queriers do not. */
@@ -263,7 +264,7 @@ struct tide_pair_count {
 };
 
 /* An answer. The kind of question determines the member. */
-union tide_answer {
+union tide_source_response {
     struct tide_slice text;
     struct tide_series_exemplar exemplar;
     struct tide_metadata metadata;
@@ -273,14 +274,14 @@ union tide_answer {
 };
 
 /* Receives the answers to a question. */
-struct tide_answer_sink {
+struct tide_response_sink {
     void *context;
     /* Receives an answer, which is borrowed during the call. Returns false to stop. Further answers
      * may still arrive, because several shards answer. */
-    bool (*take)(void *context, const union tide_answer *answer);
+    bool (*take)(void *context, const union tide_source_response *answer);
 };
-/* A tide_string_sink that passes each text to a struct tide_answer_sink. */
-bool tide_answer_text(void *sink, struct tide_slice text);
+/* A tide_string_sink that passes each text to a struct tide_response_sink. */
+bool tide_response_text(void *sink, struct tide_slice text);
 
 /* ---- The source ---- */
 
@@ -294,9 +295,9 @@ struct tide_source {
                             struct tide_diag *diag);
     /* Answers a question. If it fails, some answers may already have been given. Errors: those of
      * `select`; TIDE_ERR_UNSUPPORTED if the source does not support the question. */
-    enum tide_err (*ask)(void *context, const struct tide_question *question,
-                         struct tide_query_limits *limits, struct tide_answer_sink sink,
-                         struct tide_diag *diag);
+    enum tide_err (*request)(void *context, const struct tide_source_request *question,
+                             struct tide_query_limits *limits, struct tide_response_sink sink,
+                             struct tide_diag *diag);
     /* Gives sink the times between mint_ms and maxt_ms whose samples may have changed after the
      * moment `since` (changes.h). Of the selection it uses only the tenant, the shards and the
      * times. NULL: the source does not know. Errors: those of `select`. */

@@ -6,6 +6,6 @@
 
 /* Returns a source whose selections may name several tenants, as in "a|b". Their series then have
  * the label __tenant_id__. The inner source is borrowed. */
-struct tide_source tide_tenants_source(const struct tide_source *source);
+struct tide_source tide_tenant_federation_source(const struct tide_source *source);
 
 #endif

@@ -11,7 +11,7 @@ struct tide_engine_options {
     unsigned threads;    /* Most threads that work on one query, the caller included. 0 means 1. */
     int64_t lookback_ms; /* 0 means 5 minutes. */
     int64_t subquery_step_ms; /* Resolution of `[1h:]`. 0 means 1 minute. */
-    bool has_parts;           /* True if the source may evaluate parts of queries (pushdown.h). */
+    bool uses_pushdown;       /* True if the source may evaluate parts of queries (pushdown.h). */
     /* rate, increase, irate and resets use the start timestamps of samples. Parts of a query are
      * evaluated with the setting of the engine that asks for them. */
     bool use_start_timestamps;
@@ -37,7 +37,7 @@ TIDE_CHECK_RESULT enum tide_err tide_engine_new(const struct tide_engine_options
 /* Stops the threads and frees the engine. No query may be running. NULL is allowed. */
 void tide_engine_free(struct tide_engine *engine);
 /* Frees the memory of the results that are kept. Threads: any. */
-void tide_engine_forget(struct tide_engine *engine);
+void tide_engine_cache_clear(struct tide_engine *engine);
 /* Change these two options, to a value above 0, for the queries that begin afterwards. Threads:
  * any. */
 void tide_engine_set_lookback(struct tide_engine *engine, int64_t lookback_ms);
@@ -57,15 +57,15 @@ struct tide_engine_params {
     int64_t lookback_ms; /* 0 means the engine's setting. */
     /* The longest downsampled rows that may replace samples, where the ranges and the step allow
      * it. With 0 the engine uses rows only for times whose samples are gone. */
-    int64_t row_max_ms;
+    int64_t resolution_max_ms;
     /* Most threads that work on this query, the caller included. 0 means the engine's setting. */
     unsigned threads_max;
-    bool browses;  /* Somebody looks around: tide_engine_options.selects is not called. */
-    bool no_cache; /* Neither uses results of earlier queries nor keeps its own. */
+    bool is_exploratory; /* Somebody looks around: tide_engine_options.selects is not called. */
+    bool no_cache;       /* Neither uses results of earlier queries nor keeps its own. */
     /* Computes the statistics that are marked below. Results of earlier queries are not used. */
-    bool counts_usage;
-    /* Computes tide_engine_stats.nodes. Needs counts_usage. */
-    bool counts_nodes;
+    bool wants_sample_stats;
+    /* Computes tide_engine_stats.nodes. Needs wants_sample_stats. */
+    bool wants_node_stats;
     /* Reads no samples, but finds out which it would read. The result has no series, but a plan.
      * The limits on series and samples apply; set none to explain a query that exceeds them. */
     bool explains;
@@ -119,7 +119,7 @@ struct tide_engine_plan {
 };
 
 /* The cost of evaluating a subexpression in other processes. */
-struct tide_part_stats {
+struct tide_pushdown_stats {
     struct tide_slice expr; /* As tide_promql_print() writes it. */
     uint64_t samples;       /* Samples read by all of them. */
     uint64_t bytes;         /* Bytes of the states that they sent. */
@@ -146,14 +146,14 @@ struct tide_engine_stats {
     uint64_t steps;
     int64_t prepare_ns; /* For parsing and checking the query. */
     int64_t eval_ns;
-    /* The following need tide_engine_params.counts_usage. They are what Prometheus 3.5 shows as
-     * totalQueryableSamples, also by step, and as peakSamples. */
+    /* The following need tide_engine_params.wants_sample_stats. They are what Prometheus 3.5 shows
+     * as totalQueryableSamples, also by step, and as peakSamples. */
     uint64_t loaded;
     const uint64_t *loaded_steps; /* `steps` entries. */
     uint64_t loaded_peak;
-    const struct tide_part_stats *parts; /* In the order of the query. */
+    const struct tide_pushdown_stats *parts; /* In the order of the query. */
     size_t part_count;
-    /* The following need tide_engine_params.counts_nodes. */
+    /* The following need tide_engine_params.wants_node_stats. */
     const struct tide_expr *root;
     const struct tide_node_stats *nodes; /* By tide_expr.id. */
     uint64_t bytes;                      /* Memory of all samples that the nodes have read. */

@@ -24,7 +24,7 @@ struct tide_block_merge_options {
     size_t tombstone_count;
     /* Above 0: reads give all lanes of the rows of this length instead of the samples
      * (downsampled.h). */
-    int64_t row_ms;
+    int64_t resolution_ms;
     /* A series whose samples take more memory than this is read in several parts. 0: no limit. */
     uint64_t read_bytes_max;
     /* Parts end with a multiple of this time where they can, as chunks do. 0: anywhere. */

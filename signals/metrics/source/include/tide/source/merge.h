@@ -5,7 +5,7 @@
 
 #include "tide/model/source.h"
 
-#define TIDE_MERGE_ROW_MS_MAX tide_row_lengths_ms[TIDE_ROW_LENGTHS - 1]
+#define TIDE_MERGE_RESOLUTION_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
 enum tide_merge_order {
     /* By order key, then by labels. Parts in another order are sorted, which takes memory for each
@@ -17,7 +17,7 @@ enum tide_merge_order {
     TIDE_MERGE_ANY_ORDER
 };
 
-struct tide_merge_part {
+struct tide_merge_input {
     struct tide_series_set *set; /* Taken over, also when merging fails. */
     bool by_labels;              /* The set is in the order of tide_series_cmp(). */
     /* The range of its order keys, both inclusive; both 0 if it is not known. Parts whose ranges do
@@ -36,8 +36,8 @@ struct tide_merge_part {
     /* Above 0: its samples stand for rows of this length (tide/model/downsample.h), which were made
      * of samples from min_ms to samples_max_ms. If a series has such a row, no part with a lower
      * precedence adds anything to the time of that row, so that no sample counts twice. The set
-     * must be readable for TIDE_MERGE_ROW_MS_MAX beyond both ends of what is read. */
-    int64_t row_ms, samples_max_ms;
+     * must be readable for TIDE_MERGE_RESOLUTION_MS_MAX beyond both ends of what is read. */
+    int64_t resolution_ms, samples_max_ms;
     uint32_t precedence; /* Above 0 for rows, 0 for samples. */
     bool present; /* All its series have samples in the range of tide_merge_options.present. */
 };
@@ -73,7 +73,7 @@ struct tide_merge_options {
  * parts; TIDE_ERR_CORRUPT: a part is not sorted by identity, but should be; TIDE_ERR_INVALID: a
  * part lacks by_labels for TIDE_MERGE_BY_LABELS. */
 TIDE_CHECK_RESULT enum tide_err tide_merge_sets(const struct tide_merge_options *options,
-                                                const struct tide_merge_part *parts, size_t count,
+                                                const struct tide_merge_input *parts, size_t count,
                                                 struct tide_series_set **out);
 
 #endif

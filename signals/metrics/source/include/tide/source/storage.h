@@ -5,7 +5,7 @@
 #include "tide/model/source.h"
 #include "tide/object/object.h"
 
-struct tide_tier_options {
+struct tide_storage_options {
     const struct tide_source *recent; /* The heads. It also tells which blocks exist
                                          (tide_select.catalog). Borrowed until free. */
     struct tide_objects *objects;     /* Holds the blocks. Borrowed until free. */
@@ -15,11 +15,11 @@ struct tide_tier_options {
     uint64_t cache_bytes_max;
 };
 
-struct tide_tier;
-TIDE_CHECK_RESULT enum tide_err tide_tier_new(const struct tide_tier_options *options,
-                                              struct tide_tier **out);
+struct tide_storage;
+TIDE_CHECK_RESULT enum tide_err tide_storage_new(const struct tide_storage_options *options,
+                                                 struct tide_storage **out);
 /* Frees the tier. All sets of its source must have been freed. NULL is allowed. */
-void tide_tier_free(struct tide_tier *tier);
+void tide_storage_free(struct tide_storage *tier);
 
 /* Returns the source, which lives as long as the tier. Each answer shows heads and blocks as they
  * were at one moment.
@@ -33,6 +33,6 @@ void tide_tier_free(struct tide_tier *tier);
  * Errors beside those of recent: TIDE_ERR_UNAVAILABLE: a block has just been replaced; ask again.
  * Errors of reading blocks: diag names the object. If limits->missing is set, it gets the shard of
  * a block that cannot be opened or searched, and the call continues. */
-struct tide_source tide_tier_source(struct tide_tier *tier);
+struct tide_source tide_storage_source(struct tide_storage *tier);
 
 #endif
