@@ -41,6 +41,7 @@ struct lab {
     uint64_t committed_term[INDEXES_MAX]; /* The terms of the applied entries. */
     bool unsafe;
     unsigned elections;
+    unsigned lost_entries;  /* Sent where there was no link. */
     enum tide_err read_err; /* Result of the last read. */
 };
 
@@ -60,8 +61,10 @@ static void hook_send(void *context, const struct tide__message *message, uint64
     struct lab_mail *mail;
 
     (void)after_seq; /* All is durable at once. */
-    if (message->to < 1 || message->to > REPLICAS_MAX || !lab->link[message->from][message->to])
+    if (message->to < 1 || message->to > REPLICAS_MAX || !lab->link[message->from][message->to]) {
+        lab->lost_entries += message->entry_count;
         return;
+    }
     mail = tide_mem_new(sizeof(*mail));
     mail->message = *message;
     mail->message.entries = tide_mem_array(message->entry_count + 1, sizeof(struct tide__entry));
@@ -701,6 +704,42 @@ static void test_patch_heartbeat__lets_no_write_wait_after_a_pause(void **state)
     assert_int_equal(heartbeat_script(TIDE__PATCHES_ALL), 0);
 }
 
+/* A member is down and misses some entries. Returns how many are sent to it later, while it is
+ * still down. */
+static unsigned probe_script(unsigned patches)
+{
+    struct lab *lab = lab_new();
+    struct tide__members members;
+    unsigned repeated;
+
+    members_of(&members, 3);
+    for (uint64_t id = 1; id <= 3; id++)
+        lab_open(lab, id, patches, NULL, &members);
+    lab_links(lab, "123");
+    lab_elect(lab, 1);
+    lab_heartbeats(lab, 1);
+    lab_links(lab, "12");
+    for (int i = 0; i < 10; i++)
+        assert_true(commits_at_once(lab, 1));
+    lab_run(lab, 5000);
+    lab->lost_entries = 0;
+    lab_run(lab, 5000);
+    repeated = lab->lost_entries;
+    lab_links(lab, "123");
+    lab_run(lab, 1000);
+    assert_int_equal(tide__group_match(lab->replicas[1].core, 3),
+                     lab->replicas[1].core->raft.commit_index);
+    lab_free(lab);
+    return repeated;
+}
+
+static void test_patch_probe__repeats_no_entries_to_a_member_that_is_down(void **state)
+{
+    (void)state;
+    assert_int_not_equal(probe_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_PROBE), 0);
+    assert_int_equal(probe_script(TIDE__PATCHES_ALL), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -712,6 +751,7 @@ int main(void)
         cmocka_unit_test(test_patch_old_leader__promises_no_entries),
         cmocka_unit_test(test_patch_stuck__brings_all_members_up_to_date),
         cmocka_unit_test(test_patch_heartbeat__lets_no_write_wait_after_a_pause),
+        cmocka_unit_test(test_patch_probe__repeats_no_entries_to_a_member_that_is_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

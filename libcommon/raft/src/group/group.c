@@ -217,6 +217,7 @@ static void send_message(struct tide__group *group, const struct raft_message *f
     tide__message_from_raft(from, group->raft.id, &message);
     tide__patch_correct_vote_result(group, &message);
     tide__quiesce_mark(group, &message);
+    tide__patch_limit_probe(group, &message);
     if (message.type == TIDE__INSTALL_SNAPSHOT) {
         if (group->snapshot == NULL || group->snapshot->index < message.log_index)
             return;
@@ -271,8 +272,10 @@ static enum tide_err process_update(struct tide__group *group, struct raft_updat
     if ((update->flags & (RAFT_UPDATE_STATE)) != 0) {
         group->promoting = 0;
         /* A new leader does not know yet what the members have. */
-        for (uint32_t i = 0; i < group->peer_count; i++)
-            group->peers[i].goal = group->peers[i].low_answers = 0;
+        for (uint32_t i = 0; i < group->peer_count; i++) {
+            group->peers[i].goal = group->peers[i].unanswered_index = 0;
+            group->peers[i].low_answers = 0;
+        }
         tide__quiesce_note_activity(group);
         group->want_barrier =
             group->raft.state == RAFT_LEADER && (update->flags & (RAFT_UPDATE_ENTRIES)) == 0;
@@ -783,8 +786,13 @@ static void receive(struct tide__group *group, const struct tide__message *messa
     if ((message->type == TIDE__APPEND || message->type == TIDE__INSTALL_SNAPSHOT) &&
         message->term >= group->raft.current_term)
         group->last_lead_ms = group->now_ms;
-    if (group->raft.state == RAFT_LEADER)
-        tide__group_peer(group, message->from)->contact_ms = group->now_ms;
+    if (group->raft.state == RAFT_LEADER) {
+        struct tide__peer *peer = tide__group_peer(group, message->from);
+
+        peer->contact_ms = group->now_ms;
+        if (message->type == TIDE__APPEND_RESULT)
+            peer->unanswered_index = 0;
+    }
     if ((message->type == TIDE__TIMEOUT_NOW && group->abstains) ||
         tide__patch_refuses_leader(group, message))
         return;

@@ -224,8 +224,8 @@ struct tide__group_hooks {
     void (*dead)(void *context, enum tide_err err, const char *reason);
 };
 
-/* All rules of libraft_patches_private.h. */
-#define TIDE__PATCHES_ALL 1048575u
+/* All patches of libraft_patches_private.h. */
+#define TIDE__PATCHES_ALL 2097151u
 
 struct tide__group_options {
     struct tide__group_hooks hooks;

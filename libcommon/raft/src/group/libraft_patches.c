@@ -199,6 +199,21 @@ void tide__patch_correct_vote_result(const struct tide__group *group, struct tid
         message->term = group->raft.current_term;
 }
 
+void tide__patch_limit_probe(struct tide__group *group, struct tide__message *message)
+{
+    struct tide__peer *peer;
+
+    if (!tide__patch_enabled(group, TIDE__PATCH_PROBE) || message->type != TIDE__APPEND ||
+        message->entry_count == 0)
+        return;
+    /* The library repeats an index only while it probes, and then does not count entries as
+     * sent. */
+    peer = tide__group_peer(group, message->to);
+    if (peer->unanswered_index == message->log_index + 1)
+        message->entry_count = 0;
+    peer->unanswered_index = message->log_index + 1;
+}
+
 void tide__patch_retry_with_pre_vote(struct tide__group *group)
 {
     if (!tide__patch_enabled(group, TIDE__PATCH_RETRY) || group->raft.state != RAFT_CANDIDATE)

@@ -64,6 +64,11 @@
  * heartbeat. After a rest this is likely, because a check is overdue. */
 #define TIDE__PATCH_HEARTBEAT 524288u
 
+/* Entries are sent to a member again only after it has answered. The library repeats a whole window
+ * of them with every heartbeat to a member that is down. Reading them from the log can take so long
+ * that the loop thread misses the heartbeats of all its groups. */
+#define TIDE__PATCH_PROBE 1048576u
+
 /* Reads: a leader asks a majority for its term before it answers. */
 #define TIDE__PATCH_READ_ROUND 4096u
 /* Reads: a leader answers only after an entry of its own term is committed. Before that, its commit
@@ -108,6 +113,8 @@ bool tide__patch_votes_without_role(const struct tide__group *group,
 /* Corrects a message before it is sent. */
 void tide__patch_correct_vote_result(const struct tide__group *group,
                                      struct tide__message *message);
+/* Call this for each message that is sent. Turns an unanswered repetition into a heartbeat. */
+void tide__patch_limit_probe(struct tide__group *group, struct tide__message *message);
 /* Call this before checking the election timeout. The library waits one to two election timeouts,
  * and again after a split vote; while it follows, it keeps the number that it has drawn. Here it
  * waits 1 to 1.5 timeouts, then 0.5 to 1, which still separates the replicas. Does not affect

@@ -40,6 +40,7 @@ struct tide__peer {
     uint64_t contact_ms;
     uint64_t sent_snapshot_ms; /* 0 if none was sent. */
     uint64_t sent_snapshot_index;
+    uint64_t unanswered_index; /* First of the entries sent last; 0 if it has answered since. */
     uint64_t goal; /* Last index of this log at goal_ms. A new goal is set when the member has
                       reached it. */
     uint64_t goal_ms;
