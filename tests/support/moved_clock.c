@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -52,6 +53,17 @@ int clock_gettime(clockid_t clock, struct timespec *time)
 }
 
 #ifdef MOVED_CLOCK_WAITS
+/* Time passes for the file system, too. Otherwise a block that was just put into the store would
+ * look so old that it could be removed as an orphan before it is published. */
+int utimensat(int dir, const char *path, const struct timespec times[2], int flags)
+{
+    struct timespec now[2];
+
+    (void)clock_gettime(CLOCK_REALTIME, &now[0]);
+    now[1] = now[0];
+    return (int)syscall(SYS_utimensat, dir, path, times != NULL ? times : now, flags);
+}
+
 /* Waits for the moved clocks. Each wait ends after a second at the latest, as if by a signal, so
  * that threads notice when a clock has moved. */
 int pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock,
