@@ -4,6 +4,7 @@ import unittest
 
 from clocks import PASSED_TIME, Clock
 from kept import ALL, Kept
+from moving import hours_pass
 from tidemark import Tidemark
 
 CONFIG = "retention: 30d\nshards: 2\n"
@@ -38,6 +39,7 @@ class Selectors(unittest.TestCase):
         self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, left)
         self.tide.kill()
+        hours_pass(self.tide.data_dir + "/blocks")  # The kill may interrupt a merge. Its orphans are removed only when they are old.
         self.tide.start()
         self.kept.check(self.tide, left)
         self.merge()

@@ -46,9 +46,8 @@ class Reading(unittest.TestCase):
             kept.check(self.querier, LEFT, consistency="any")
         self.assertEqual(self.querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         kept.check(self.querier, LEFT)
-        # The replaced blocks are removed a moment later.
         for node in self.cluster.ingesters:
-            self.until(kept.check_files, node.data_dir, LEFT)
+            kept.check_files(node.data_dir, LEFT)
         # A selector that would erase existing samples waits for an hour.
         self.cluster.cli("set", "retention_selectors=[{match: keep, retention: 3d}]")
         for node in self.cluster.ingesters:

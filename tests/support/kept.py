@@ -5,6 +5,7 @@ import os
 import subprocess
 
 from tidemark import PROGRAM, v1_series
+from waiting import eventually
 
 DAY_MS = 24 * 3600 * 1000
 EVERY = '{__name__=~".+"}'
@@ -60,7 +61,11 @@ class Kept:
         test.assertEqual({s["__name__"] for s in old}, {name for name, days in expected.items() if 20 in days})
 
     def check_files(self, data_dir, expected):
-        """Compares the samples in all blocks below a data directory with the days of each metric that are left."""
+        """Compares the samples in all blocks below a data directory with the days of each metric that are left. Waits, because replaced
+        blocks and orphans are removed in the background."""
+        eventually(lambda: self.check_files_now(data_dir, expected))
+
+    def check_files_now(self, data_dir, expected):
         found = {}
         for path in glob.glob(os.path.join(data_dir, "blocks", "anonymous", "*", "*.block")):
             told = subprocess.run([PROGRAM, "block", "inspect", "--json", "--series", path], capture_output=True, text=True, timeout=60)
