@@ -65,8 +65,8 @@ class Crash(unittest.TestCase):
     def test_a_store_that_refuses_costs_no_more_than_time(self):
         """Memory fills up to its limit, and writes wait while queries still work. Then the store accepts blocks again, and everything
         continues. The disk has no room for the head chunk file, which would take the samples."""
-        series, scrapes = 45_000, 340
-        load = [PROGRAM, "bench", "load", "--series", str(series), "--scrapes", str(scrapes), "--at-once", "20",
+        series, scrapes, loading = 45_000, 0, None
+        load = [PROGRAM, "bench", "load", "--series", str(series), "--at-once", "20",
                 "--retry", "--metrics", "service_saturation_percent", "--start-ms", str(int((time.time() - 50 * 3600) * 1000))]
         with Tidemark(config="storage: {memory_bytes_max: 64MiB, %s}\n" % no_room_for_chunks()) as tide:
             def count():
@@ -78,16 +78,25 @@ class Crash(unittest.TestCase):
                 self.assertIn(reply.status, (204, 503), reply)
                 return reply.status == 503 and b"memory" in reply.body
 
+            def send(more):
+                nonlocal scrapes, loading
+                part = ["--scrapes", str(more)] + (["--before", str(scrapes)] if scrapes else [])
+                loading = subprocess.Popen([*load, *part, "--url", "http://127.0.0.1:%d/api/v1/write" % tide.port], stdout=subprocess.DEVNULL)
+                self.addCleanup(loading.wait)
+                self.addCleanup(loading.kill)  # It would retry for ever after a failure.
+                scrapes += more
+
             def await_refusal():
                 # Requests that end free some memory, so a single write may succeed between two refusals.
                 while not refuses():
-                    self.assertIsNone(loading.poll(), "all fitted into memory")
+                    if loading.poll() is not None:  # About 15 million samples fit; how many exactly depends on the allocator.
+                        self.assertEqual(loading.returncode, 0)
+                        self.assertLess(series * scrapes, 30_000_000, "all fitted into memory")
+                        send(40)
                     time.sleep(0.05)
 
             with Refusing(tide.data_dir + "/blocks"):
-                loading = subprocess.Popen([*load, "--url", "http://127.0.0.1:%d/api/v1/write" % tide.port], stdout=subprocess.DEVNULL)
-                self.addCleanup(loading.wait)
-                self.addCleanup(loading.kill)  # It would retry for ever after a failure.
+                send(300)
                 await_refusal()
                 with open("/proc/%d/status" % tide.process.pid) as status:
                     mib = {line.split(":")[0]: int(line.split()[1]) // 1024 for line in status if line.startswith(("VmHWM", "RssFile"))}
