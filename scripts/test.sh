@@ -101,8 +101,11 @@ step_asan() {
 step_tsan() {
     say "Unit tests with the thread sanitizer"
     build tsan unit_tests
-    # These take minutes here, and start no thread.
-    run_tests tsan $((cores + 1)) -L unit -E '/test_(head|head_model|head_checkpoint|index_model|placement|placement_disk)$|^(block/test_(block|faults)|model/test_push)$'
+    # These take long here, and start no thread.
+    slow='head|head_checkpoint|index_model|placement|placement_disk|block_merge|exact_sum|accumulator|parse_hostile|eval_memory|jwt|policy'
+    slow="$slow|number|template|rule_file|outputs|decompress|map"
+    slow="$slow|head_model" # Its only other thread is that of the head chunk file, which test_chunk_file covers.
+    run_tests tsan $((cores + 1)) -L unit -E "/test_($slow)\$|^(block/test_(block|write_errors)|model/test_push|formats/test_tsdb_read|source/test_downsample|ingester/test_catalog)\$"
 }
 
 step_fuzz() {
