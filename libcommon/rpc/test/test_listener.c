@@ -1,6 +1,8 @@
 /* What strangers can do to the port of a server. */
 #include "support_rpc.h"
 
+#include "tide/base/clock.h"
+
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -40,6 +42,21 @@ static void expect_echo(struct tide_slice message)
     tide_buf_deinit(&response);
 }
 
+/* An attempt to connect has two seconds. On a slow machine, gRPC may need longer for what it has
+ * already read from a stranger. */
+static void expect_connection(void)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + PATIENCE_MS;
+    struct tide_buf response = {0};
+
+    while (rig_call(&rig, "/test.Rig/Echo", TIDE_SLICE("x"), PATIENCE_MS, &response, NULL) ==
+               TIDE_ERR_UNAVAILABLE &&
+           tide_clock_mono_ms() < until_ms)
+        rig_sleep_ms(10);
+    tide_buf_deinit(&response);
+    expect_echo(TIDE_SLICE("x"));
+}
+
 static bool is_closed(int fd)
 {
     uint8_t room[256];
@@ -68,7 +85,7 @@ static void test_listener__an_endless_header_ends_its_connection(void **state)
     }
     close(fd);
     assert_true(frames * 16384 > 1 << 20);
-    expect_echo(TIDE_SLICE("x"));
+    expect_connection();
 }
 
 static void test_listener__strangers_replace_each_other_and_not_members(void **state)
@@ -78,7 +95,7 @@ static void test_listener__strangers_replace_each_other_and_not_members(void **s
     int fds[80];
 
     (void)state;
-    expect_echo(TIDE_SLICE("x"));
+    expect_connection();
     rig_client_open(&member, &rig, "/test.Rig/Echoes", 0);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
         fds[i] = rig_connect(rig.port);
