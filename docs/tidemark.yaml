@@ -19,7 +19,7 @@ shards: 4                    # in a cluster 16; use at least as many as the clus
 retention: 0s
 # * If the blocks of a tenant are larger in total, the oldest are deleted. 0 means no limit.
 retention_bytes: 0
-# * Series that are kept for a shorter or longer time than the others (operations.md, "Retention by selector"). Example:
+# * Series that are kept for a shorter or longer time than the others (retention.md, "Retention by selector"). Example:
 #   retention_selectors:
 #     - {match: '{__name__=~"debug_.*"}', retention: 3d}
 retention_selectors: []
@@ -33,7 +33,7 @@ format_after: 1d
 #     - {regex: pod_uid, action: labeldrop}
 write_relabel_configs: []
 
-# Two or more Prometheus servers that scrape the same targets write each series together (operations.md, "Pairs of Prometheus").
+# Two or more Prometheus servers that scrape the same targets write each series together (sending-data.md, "HA deduplication").
 ha:
   replica_label: ""          # the label by which they differ, such as __replica__; it is not stored. "" means that no series are merged
   cluster_label: ""          # only series with this label are merged, such as cluster; "" means all with the replica label
@@ -50,7 +50,7 @@ http:
   request_timeout: 1m        # the time in which a request must arrive completely
   drain_time: 0s             # after SIGTERM, requests are accepted for this long while /-/ready returns 503; in a cluster 2s
   admin: local               # who may delete, compact and reload: off (nobody), local (this machine) or on (everybody)
-  # web_config_file: /etc/tidemark/web.yaml   # certificates, users and their rights (docs/access.md); read again when it changes
+  # web_config_file: /etc/tidemark/web.yaml   # certificates, users and their rights (docs/security.md); read again when it changes
   tenant_required: false     # refuses requests without X-Scope-OrgID instead of taking them for the tenant `anonymous`
   # cors_origins: "https://dash.example, http://localhost:3000"   # websites that may read and write from a browser; * means all
   status_flags: false        # enables /api/v1/status/flags; some versions of Grafana then treat Tidemark as Thanos
@@ -140,7 +140,7 @@ storage:
 blocks:
   # store: data/blocks           # a directory, s3://BUCKET/PREFIX, or none to keep all samples in memory. Default: blocks in data_dir.
                                  # In a cluster the default is `cluster`: each ingester keeps the blocks of its shards in its data_dir.
-                                 # If you change it, blocks are copied into the new store (operations.md, "Changing the store")
+                                 # If you change it, blocks are copied into the new store (storage.md, "Migrating to another object store")
   after: 1h                      # samples leave memory this long after the end of their two-hour partition
   cache_bytes_max: 256MiB        # for this process: pages of blocks that queries have read
   # compaction_concurrency: 2    # for this process: shards that are compacted at a time, up to 16; default: the number of cores, or half of a CPU quota
@@ -155,10 +155,10 @@ blocks:
   #   secret_key: "..."
   #   path_style: false          # true puts the bucket into the path, which many servers other than Amazon's need
 
-# Recording and alerting rules, in files of Prometheus' form (operations.md, "Rules and alerts").
+# Recording and alerting rules, in files of Prometheus' form (rules.md, "Recording and alerting rules").
 ruler:
   rule_files: []               # paths, which may have * and ?
-  slo_files: []                # paths of files with objectives (objectives.md)
+  slo_files: []                # paths of files with objectives (slos.md)
   alertmanagers: []            # such as ["http://alertmanager:9093"], or with discovery, TLS and passwords as in Prometheus; each gets every alert
   evaluation_interval: 1m      # for groups that do not set their own, and the default step of subqueries
   query_offset: 0s             # how long before its moment a group reads the data

@@ -34,7 +34,7 @@ tls: {secret: "", serverName: tidemark}
 # The name of a Secret with `token`, at least 16 characters. Processes without this token cannot join the cluster.
 joinToken: {secret: ""}
 
-# The name of a Secret with web.yaml (docs/access.md) and the files that it names: HTTPS, users and rights. Set https if web.yaml
+# The name of a Secret with web.yaml (docs/security.md) and the files that it names: HTTPS, users and rights. Set https if web.yaml
 # has a tls_server_config. Clients without a certificate must be allowed, because the probes of Kubernetes have none.
 web: {secret: "", https: false}
 

@@ -165,10 +165,10 @@ class Docs(unittest.TestCase):
     def test_every_configuration_key_is_explained(self):
         keys = set(config_keys(page("tidemark.yaml")))
         self.assertGreater(len(keys), 25)
-        text = page("limits.md") + page("operations.md")
+        text = "".join(page(name) for name in re.findall(r"\]\(([a-z-]+\.md)\)", page("README.md")))
         for key in sorted(keys):
             with self.subTest(key=key):
-                self.assertTrue("`%s`" % key in text, "neither in docs/limits.md nor in docs/operations.md")
+                self.assertTrue("`%s`" % key in text, "in no page of docs/README.md")
 
     def test_the_example_has_every_key_of_the_program(self):
         schema = struct_keys((ROOT / "tidemark/config/config_file.c").read_text(encoding="utf-8"))

@@ -1,4 +1,4 @@
-"""The examples of docs/objectives.md become rules that count events and page people in time."""
+"""The examples of docs/slos.md become rules that count events and page people in time."""
 import json
 import pathlib
 import re
@@ -48,7 +48,7 @@ class Objectives(unittest.TestCase):
         return done.stdout
 
     def test_examples_of_the_documentation(self):
-        examples = re.findall(r"```yaml\n(service:.*?)```", (ROOT / "docs/objectives.md").read_text(encoding="utf-8"), re.S)
+        examples = re.findall(r"```yaml\n(service:.*?)```", (ROOT / "docs/slos.md").read_text(encoding="utf-8"), re.S)
         self.assertEqual(len(examples), 3)
         with tempfile.TemporaryDirectory() as name:
             folder = pathlib.Path(name)
@@ -115,7 +115,7 @@ class Objectives(unittest.TestCase):
                           for labels, count in (({}, 50), ({"service": "a"}, 30), ({"service": 'b"'}, 500))])
 
     def test_process_alerts_and_shows_the_objective(self):
-        objective = re.search(r"```yaml\n(service:.*?)```", (ROOT / "docs/objectives.md").read_text(encoding="utf-8"), re.S).group(1)
+        objective = re.search(r"```yaml\n(service:.*?)```", (ROOT / "docs/slos.md").read_text(encoding="utf-8"), re.S).group(1)
         with tempfile.TemporaryDirectory() as folder:
             pathlib.Path(folder, "shop.yml").write_text(objective, encoding="utf-8")
             with Tidemark(config='ruler: {slo_files: ["%s/*.yml"], evaluation_interval: 500ms}\n' % folder) as tide:

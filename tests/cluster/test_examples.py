@@ -242,17 +242,17 @@ class OnMachines(unittest.TestCase):
         self.run_for_cluster("README.md", "As a cluster")
         self.assert_evaluates_rules()
         self.start_ingester("d").wait_ready()
-        self.run_for_cluster("docs/operations.md", "Removing an ingester")
+        self.run_for_cluster("docs/clusters.md", "Removing an ingester")
 
     def test_the_cluster_of_the_manual(self):
-        own_steps = [("README.md", "As a cluster")] + [("docs/operations.md", heading) for heading in ("Creating a cluster", "Removing an ingester", "A lost majority")]
-        self.run_for_cluster("docs/operations.md", "Creating a cluster")
+        own_steps = [("README.md", "As a cluster")] + [("docs/clusters.md", heading) for heading in ("Creating a cluster", "Removing an ingester", "Recovering from quorum loss")]
+        self.run_for_cluster("docs/clusters.md", "Creating a cluster")
         for section in dict.fromkeys(example[:2] for example in COMMANDS if is_for_cluster(example)):
             if section not in own_steps:
                 self.run_for_cluster(*section)
         self.site["b"].wipe()
         self.site["c"].wipe()
-        self.run_for_cluster("docs/operations.md", "A lost majority")
+        self.run_for_cluster("docs/clusters.md", "Recovering from quorum loss")
         self.site["querier"].servers[0].wait_ready()
 
 

@@ -357,7 +357,7 @@ static enum tide_err unknown_key(const struct tide_setting *setting, struct tide
 {
     return tide_diag_err(
         diag, TIDE_ERR_INVALID,
-        "%.*s: a cluster has no such setting (docs/operations.md, \"Shared settings\")",
+        "%.*s: a cluster has no such setting (docs/clusters.md, \"Cluster settings\")",
         TIDE_SLICE_ARGS(setting->key));
 }
 

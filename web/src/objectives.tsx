@@ -38,7 +38,7 @@ export function ObjectivesPage() {
   const [open, setOpen] = useState<string | null>(null);
   if (!data) return <Problem error={error} what="Cannot get the objectives." />;
   if (data.length === 0)
-    return <Empty title="There are no objectives."><p>An objective says which share of requests must succeed. Name files under <code>ruler.slo_files</code> in the configuration; <code>docs/objectives.md</code> has examples.</p></Empty>;
+    return <Empty title="There are no objectives."><p>An objective says which share of requests must succeed. Name files under <code>ruler.slo_files</code> in the configuration; <code>docs/slos.md</code> has examples.</p></Empty>;
   const columns: Column<Objective>[] = [
     { title: "objective", by: (one) => `${one.service} ${one.name}`, cell: (one) => (
       <button type="button" class="plain" aria-expanded={open === one.id} onClick={() => setOpen(open === one.id ? null : one.id)}><b>{one.service}</b> {one.name}</button>) },

@@ -206,7 +206,7 @@ static void abort_upload(struct upload *upload)
     request.query = (const char *)query.ptr;
     if (err == TIDE_OK)
         err = tide__s3_send(upload->s3, &request, &response, NULL);
-    /* If this fails, a rule of the bucket deletes the parts later: docs/operations.md. */
+    /* If this fails, a rule of the bucket deletes the parts later: docs/storage.md. */
     (void)err;
     tide_buf_deinit(&query);
 }

@@ -1,6 +1,6 @@
 /* Decides who may do what: reads the web configuration file with certificates, users and their
  * rights, finds out who has sent a request, and follows changes of the file.
- * Source: Prometheus' documentation, "HTTPS and authentication". docs/operations.md describes the
+ * Source: Prometheus' documentation, "HTTPS and authentication". docs/security.md describes the
  * file. Threads: any, for all functions. */
 #ifndef TIDE_AUTH_AUTH_H
 #define TIDE_AUTH_AUTH_H

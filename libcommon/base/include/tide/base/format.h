@@ -1,6 +1,6 @@
 /* Format levels keep a new program from writing data that older programs next to it cannot read. A
  * program reads the formats of all levels that it supports, and writes only those of the current
- * level. docs/operations.md, "Rolling restart and upgrade", says when the level rises. New fields
+ * level. docs/upgrading.md, "Rolling restart and upgrade", says when the level rises. New fields
  * in Protocol Buffers need no new level, because older programs ignore them.
  *
  * Level 1 has all formats of the first programs. Level 2 adds pushes with results of rules, pushes

@@ -27,7 +27,7 @@ struct tide_objects_options {
     const char *region;
     /* Default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_SESSION_TOKEN is used only with
      * that access key. Without any key, the role of the pod, container or machine is used, and its
-     * temporary keys are renewed: docs/operations.md, "S3". */
+     * temporary keys are renewed: docs/storage.md, "S3". */
     const char *access_key, *secret_key, *session_token;
     /* PEM file with the authority of the server's certificate. Default: AWS_CA_BUNDLE or the
      * system's authorities. */
