@@ -329,7 +329,7 @@ static enum tide_err masked_read(struct tide_series_set *base, size_t first, siz
     const struct tide__masked_source *e = &set->masked;
     enum tide_err err;
 
-    batch->ends = NULL; /* The sample before one that is hidden is needed, too. */
+    batch->edges = NULL; /* The sample before one that is hidden is needed, too. */
     err = set->all->ops->read(set->all, first, count, mint_ms, maxt_ms, batch);
 
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {

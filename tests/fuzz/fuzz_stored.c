@@ -214,7 +214,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct tide_buf difference = {0};
     struct tide_engine_params params = support_hostile_query(&g, &text);
     struct tide_query_limits limits[3];
-    struct support_answer answers[3];
+    struct support_result answers[3];
 
     if (engine == NULL)
         must(tide_engine_new(&(struct tide_engine_options){.threads = 1}, &engine), "engine");
@@ -226,7 +226,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         };
         answers[i] = support_ask(engine, &params, sources[i], &limits[i]);
         if (i > 0 && !is_by_limit(answers[0].err) && !is_by_limit(answers[i].err))
-            support_answers_compare(&answers[0], &answers[i], &difference);
+            support_results_compare(&answers[0], &answers[i], &difference);
         if (difference.len > 0)
             (void)fprintf(stderr, "world %zu, source %zu, %lld to %lld by %lld ms, %.*s\n%.*s\n",
                           (size_t)(world - worlds), i, (long long)params.start_ms,
@@ -236,7 +236,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(difference.len == 0);
     }
     for (size_t i = 0; i < 3; i++) {
-        support_answer_free(&answers[i]);
+        support_result_free(&answers[i]);
         TIDE_ASSERT(atomic_load(&limits[i].memory_bytes) == 0); /* All charges were given back. */
     }
     tide_buf_deinit(&difference);

@@ -191,7 +191,7 @@ static void test_decompress__a_bomb_stops_at_the_bound(void **state)
     }
 }
 
-static void test_decompress__the_first_byte_tells_rubbish(void **state)
+static void test_decompress__the_first_byte_reveals_garbage(void **state)
 {
     static const struct tide_slice requests[] = {{(const uint8_t *)"", 0},
                                                  {(const uint8_t *)"\x0a\x00", 2},
@@ -281,7 +281,7 @@ int main(void)
         cmocka_unit_test(test_decompress__cut_and_changed_bodies_are_invalid),
         cmocka_unit_test(test_decompress__a_claimed_size_costs_no_memory),
         cmocka_unit_test(test_decompress__a_bomb_stops_at_the_bound),
-        cmocka_unit_test(test_decompress__the_first_byte_tells_rubbish),
+        cmocka_unit_test(test_decompress__the_first_byte_reveals_garbage),
         cmocka_unit_test(test_decompress__frames_that_follow_each_other_are_one_body),
         cmocka_unit_test(test_decompress__survives_each_failed_allocation),
     };

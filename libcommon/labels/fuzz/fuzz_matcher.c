@@ -1,5 +1,5 @@
 /* Property: a matcher accepts exactly what the anchored regex accepts, and exactly the same
- * patterns are refused, except that long lists of literals never reach RE2's bound. The input is a
+ * patterns are rejected, except that long lists of literals never reach RE2's bound. The input is a
  * pattern, a zero byte and a value. */
 #include "tide/labels/matcher.h"
 

@@ -18,7 +18,7 @@ struct dictionary {
     uint64_t fresh_count;
 };
 
-/* The labels of the series before, by their place. Those of the next series are often the same. */
+/* The labels of the previous series, by position. Those of the next series are often the same. */
 #define NEAR_MAX 32
 struct near {
     struct tide_slice name, value;

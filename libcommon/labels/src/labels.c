@@ -68,7 +68,7 @@ void tide_labels_sort(struct tide_label *pairs, size_t count)
     size_t gap = 1;
 
     /* Shell sort: needs no memory, takes one pass if the labels are already sorted, and never gets
-     * quadratic with the long lists of a hostile sender. */
+     * quadratic with the long lists of a hostile client. */
     while (gap < count / 3)
         gap = gap * 3 + 1;
     for (; gap > 0; gap /= 3) {

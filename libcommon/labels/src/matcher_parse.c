@@ -123,7 +123,7 @@ static bool literal_run(struct parser *p, struct tide_slice *out)
             escapes++;
             p->at++;
             /* Only escaped punctuation stands for itself. Letters and digits would be classes, and
-             * RE2 refuses `\_`. */
+             * RE2 rejects `\_`. */
             if (!is_one_of(peek(p), "!\"#$%&'()*+,-./:;<=>?@[\\]^`{|}~ "))
                 return give_up(p, false);
         }

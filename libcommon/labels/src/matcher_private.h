@@ -4,11 +4,11 @@
 
 #include "tide/labels/matcher.h"
 
-/* Most strings from a product of groups such as `(a|b)(c|d)`. */
+/* Maximum number of strings from a product of groups such as `(a|b)(c|d)`. */
 #define LITERALS_PRODUCT_MAX 256
-/* Most alternatives in a list. The "all pods" variable of a dashboard can be long. */
+/* Maximum number of alternatives in a list. The "all pods" variable of a dashboard can be long. */
 #define LITERALS_MAX 65536
-/* Most bytes of all alternatives together. */
+/* Maximum bytes of all alternatives together. */
 #define LITERALS_BYTES_MAX TIDE_REGEX_BYTES_MAX
 /* Deeper nested groups are left to RE2. */
 #define LITERALS_DEPTH_MAX 16

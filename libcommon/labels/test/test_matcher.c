@@ -23,7 +23,7 @@ static struct tide_matcher matcher_of(enum tide_match_op op, struct tide_slice v
     return m;
 }
 
-static void test_matcher__tells_the_simple_forms(void **state)
+static void test_matcher__recognises_the_simple_forms(void **state)
 {
     static const struct {
         const char *pattern;
@@ -253,7 +253,7 @@ static void test_matcher__survives_each_failed_allocation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_matcher__tells_the_simple_forms),
+        cmocka_unit_test(test_matcher__recognises_the_simple_forms),
         cmocka_unit_test(test_matcher__agrees_with_re2_on_random_patterns),
         cmocka_unit_test(test_matcher__equality_and_negation),
         cmocka_unit_test(test_matcher__takes_a_long_list_of_literals),

@@ -196,8 +196,8 @@ struct tide_catalog_sink tide_catalog_encoder(struct tide_buf *out)
     return (struct tide_catalog_sink){out, gather_block, gather_tombstone};
 }
 
-static enum tide_err tell(const Store__Catalog *catalog, struct tide_arena *arena,
-                          const struct tide_catalog_sink *sink)
+static enum tide_err decode_into(const Store__Catalog *catalog, struct tide_arena *arena,
+                                 const struct tide_catalog_sink *sink)
 {
     enum tide_err err = TIDE_OK;
 
@@ -228,7 +228,7 @@ enum tide_err tide_catalog_decode(struct tide_slice bytes, const struct tide_cat
         arena == NULL ? NULL : tide_proto_read(&store__catalog__descriptor, bytes, arena, &err);
 
     if (catalog != NULL)
-        err = tell(catalog, arena, sink);
+        err = decode_into(catalog, arena, sink);
     tide_arena_free(arena);
     return err;
 }

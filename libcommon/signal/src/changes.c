@@ -9,16 +9,16 @@
 
 /* Writers read it under the lock of their data, and readers change it before they take that lock.
  * So the lock orders them, and the operations can be relaxed. */
-static _Atomic uint64_t moment = 1;
+static _Atomic uint64_t epoch = 1;
 
 uint64_t tide_epoch_current(void)
 {
-    return atomic_load_explicit(&moment, memory_order_relaxed);
+    return atomic_load_explicit(&epoch, memory_order_relaxed);
 }
 
 uint64_t tide_epoch_end(void)
 {
-    return atomic_fetch_add_explicit(&moment, 1, memory_order_relaxed);
+    return atomic_fetch_add_explicit(&epoch, 1, memory_order_relaxed);
 }
 
 void tide_changes_init(struct tide_changes *changes)
@@ -41,12 +41,12 @@ static size_t place_after(const struct tide_changes *changes, int64_t time_ms)
     return low;
 }
 
-static uint64_t moment_before(const struct tide_changes *changes, size_t place)
+static uint64_t epoch_before(const struct tide_changes *changes, size_t place)
 {
-    return place == 0 ? changes->first : changes->list[place - 1].moment;
+    return place == 0 ? changes->first : changes->list[place - 1].epoch;
 }
 
-/* Joins pairs of neighbours, except in the newest quarter. Each pair gets its later moment. */
+/* Joins pairs of neighbours, except in the newest quarter. Each pair gets its later epoch. */
 static void join_old(struct tide_changes *changes)
 {
     const size_t old = changes->count - changes->count / 4;
@@ -55,8 +55,8 @@ static void join_old(struct tide_changes *changes)
     for (size_t i = 0; i < changes->count; i++) {
         if (i >= old || i % 2 == 0)
             changes->list[kept++] = changes->list[i];
-        else if (changes->list[i].moment > changes->list[kept - 1].moment)
-            changes->list[kept - 1].moment = changes->list[i].moment;
+        else if (changes->list[i].epoch > changes->list[kept - 1].epoch)
+            changes->list[kept - 1].epoch = changes->list[i].epoch;
     }
     changes->count = kept;
 }
@@ -82,17 +82,17 @@ void tide_changes_mark(struct tide_changes *changes, int64_t min_ms, int64_t max
     const int64_t last_ms = max_ms | (TIDE_CHANGES_BUCKET_MS - 1);
     const uint64_t now = tide_epoch_current();
     size_t first = place_after(changes, from_ms), end = place_after(changes, last_ms), count = 0;
-    const uint64_t after = moment_before(changes, end);
+    const uint64_t after = epoch_before(changes, end);
     struct tide_change items[2];
 
     if (first == end && after == now)
-        return; /* The usual case: it is noted already. */
+        return; /* The usual case: it is already marked. */
     if (first > 0 && changes->list[first - 1].from_ms == from_ms)
         first--;
-    if (moment_before(changes, first) != now)
+    if (epoch_before(changes, first) != now)
         items[count++] = (struct tide_change){from_ms, now};
     if (end < changes->count && changes->list[end].from_ms - 1 == last_ms)
-        end += changes->list[end].moment == now;
+        end += changes->list[end].epoch == now;
     else if (after != now && last_ms != INT64_MAX)
         items[count++] = (struct tide_change){last_ms + 1, after};
     if (!replace(changes, first, end, items, count)) {
@@ -110,7 +110,7 @@ void tide_changes_since(const struct tide_changes *changes, uint64_t since, int6
         const bool is_last = next == changes->count || changes->list[next].from_ms > max_ms;
         const int64_t last_ms = is_last ? max_ms : changes->list[next].from_ms - 1;
 
-        if (moment_before(changes, next) > since)
+        if (epoch_before(changes, next) > since)
             sink->take(sink->context, min_ms, last_ms);
         if (is_last)
             return;

@@ -16,23 +16,23 @@ static void number_write(uint64_t number, struct tide_buf *out)
     tide_buf_add(out, text + at, sizeof(text) - at);
 }
 
-/* Returns the number of a cluster in its tokens. It does not tell the seed. */
+/* Returns the number of a cluster in its tokens. It does not reveal the seed. */
 static uint32_t cluster_number(const struct tide_token_cluster *cluster)
 {
     return (uint32_t)tide_hash64(TIDE_SLICE("token"), cluster->identity_seed);
 }
 
 void tide_token_write(const struct tide_token_cluster *cluster,
-                      const struct tide_log_position *places, size_t count, struct tide_buf *out)
+                      const struct tide_log_position *positions, size_t count, struct tide_buf *out)
 {
     number_write(cluster_number(cluster), out);
     tide_buf_byte(out, '.');
     for (size_t i = 0; i < count; i++) {
         if (i > 0)
             tide_buf_byte(out, ',');
-        number_write(places[i].shard, out);
+        number_write(positions[i].shard, out);
         tide_buf_byte(out, ':');
-        number_write(places[i].index, out);
+        number_write(positions[i].index, out);
     }
 }
 
@@ -64,7 +64,7 @@ static bool number_read(struct tide_reader *r, char end, uint64_t max, uint64_t 
 }
 
 enum tide_err tide_token_read(const struct tide_token_cluster *cluster, struct tide_slice text,
-                              struct tide_arena *arena, const struct tide_log_position **places,
+                              struct tide_arena *arena, const struct tide_log_position **positions,
                               size_t *count)
 {
     struct tide_reader r = tide_reader(text);
@@ -72,7 +72,7 @@ enum tide_err tide_token_read(const struct tide_token_cluster *cluster, struct t
     uint64_t number;
     size_t read = 0;
 
-    *places = NULL;
+    *positions = NULL;
     *count = 0;
     if (text.len == 0 || text.len > TIDE_TOKEN_BYTES_MAX)
         return text.len == 0 ? TIDE_OK : TIDE_ERR_INVALID;
@@ -91,7 +91,7 @@ enum tide_err tide_token_read(const struct tide_token_cluster *cluster, struct t
             return TIDE_ERR_INVALID;
         list[read++].shard = (uint32_t)shard;
     }
-    *places = list;
+    *positions = list;
     *count = read;
     return TIDE_OK;
 }

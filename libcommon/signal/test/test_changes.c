@@ -57,8 +57,8 @@ static void test_changes__a_new_list_has_changed_everywhere(void **state)
     tide_changes_deinit(&changes);
 }
 
-/* Compares a list with an array that has the moment of each bucket. A list may report more than
- * has changed, because it puts old times together, but never less. */
+/* Compares a list with an array that has the epoch of each bucket. A list may report more than has
+ * changed, because it puts old times together, but never less. */
 static void test_changes__no_change_is_missed(void **state)
 {
     static uint64_t model[BUCKETS];
@@ -76,7 +76,7 @@ static void test_changes__no_change_is_missed(void **state)
         const struct report *report;
 
         random = random * 6364136223846793005U + 1442695040888963407U;
-        /* Most samples are new; some come late, and deletions cover long ranges. */
+        /* Most samples are new; some are out of order, and deletions cover long ranges. */
         from = round * (BUCKETS - 1) / 20000;
         if (random >> 60 == 0)
             from = (size_t)(random >> 20) % BUCKETS;

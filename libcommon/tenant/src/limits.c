@@ -161,7 +161,7 @@ enum tide_err tide_limits_set(struct tide_limits *limits, const struct tide_limi
     return TIDE_OK;
 }
 
-/* ---- Asking ---- */
+/* ---- Lookups ---- */
 
 struct tide_tenant_limits tide_limits_get(struct tide_limits *limits, struct tide_slice tenant)
 {

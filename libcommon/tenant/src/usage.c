@@ -22,8 +22,8 @@ struct entry {
     int64_t seen_ms;          /* The rates and `left` are those of this time. */
     double samples_per_s, bytes_per_s;
     double left;  /* So many samples the tenant may still send now. Below 0 if it has sent more. */
-    double share; /* The part of the limit that this process may use. */
-    bool is_told; /* It has one of the places for tide_usage_list(). */
+    double share; /* The fraction of the limit that this process may use. */
+    bool is_listed; /* It has one of the slots for tide_usage_list(). */
     uint32_t refusal_count;
     struct tide_rejections *refusals; /* NULL: none yet. */
 };
@@ -32,7 +32,7 @@ struct tide_usage {
     pthread_mutex_t lock; /* Guards what follows; taken alone. */
     struct entry *buckets[BUCKETS];
     uint32_t count;
-    uint32_t told_count;
+    uint32_t listed_count;
     int64_t swept_ms;
 };
 
@@ -66,7 +66,7 @@ static void sweep(struct tide_usage *usage, int64_t before_ms)
             }
             *link = entry->next;
             usage->count--;
-            usage->told_count -= entry->is_told;
+            usage->listed_count -= entry->is_listed;
             entry_free(entry);
         }
 }
@@ -89,23 +89,23 @@ static struct entry **find(struct tide_usage *usage, struct tide_slice tenant)
     return link;
 }
 
-/* Gives a tenant a place for tide_usage_list(), if one is free. */
-static struct entry *take_place(struct tide_usage *usage, struct entry *entry)
+/* Gives a tenant a slot for tide_usage_list(), if one is free. */
+static struct entry *take_slot(struct tide_usage *usage, struct entry *entry)
 {
-    if (!entry->is_told && usage->told_count < TIDE_USAGE_LISTED_MAX) {
-        entry->is_told = true;
-        usage->told_count++;
+    if (!entry->is_listed && usage->listed_count < TIDE_USAGE_LISTED_MAX) {
+        entry->is_listed = true;
+        usage->listed_count++;
     }
     return entry;
 }
 
-/* Returns the entry of a tenant, or NULL if there is no memory or no place. */
+/* Returns the entry of a tenant, or NULL if there is no memory or no slot. */
 static struct entry *find_or_add(struct tide_usage *usage, struct tide_slice tenant, int64_t now_ms)
 {
     struct entry **link = find(usage, tenant), *entry = *link;
 
     if (entry != NULL)
-        return take_place(usage, entry);
+        return take_slot(usage, entry);
     if (now_ms - usage->swept_ms >= SILENT_MS) {
         sweep(usage, now_ms - SILENT_MS);
         usage->swept_ms = now_ms;
@@ -122,11 +122,11 @@ static struct entry *find_or_add(struct tide_usage *usage, struct tide_slice ten
     entry->share = 1;
     *link = entry;
     usage->count++;
-    return take_place(usage, entry);
+    return take_slot(usage, entry);
 }
 
-/* Returns the part of the averages that is left now. */
-static double faded(const struct entry *entry, int64_t now_ms)
+/* Returns the factor by which the averages have decayed. */
+static double decayed(const struct entry *entry, int64_t now_ms)
 {
     return now_ms <= entry->seen_ms ? 1 : exp(-(double)(now_ms - entry->seen_ms) / AVERAGE_MS);
 }
@@ -151,7 +151,7 @@ bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant,
         if (entry->left > burst * entry->share || rate == 0)
             entry->left = rate == 0 ? INFINITY : burst * entry->share;
         admits = entry->left >= 1;
-        fade = faded(entry, now_ms);
+        fade = decayed(entry, now_ms);
         entry->samples_per_s *= fade;
         entry->bytes_per_s = entry->bytes_per_s * fade + (double)bytes * 1000 / AVERAGE_MS;
         if (now_ms > entry->seen_ms)
@@ -174,7 +174,7 @@ void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, uint64_t
     pthread_mutex_unlock(&usage->lock);
 }
 
-/* Returns where refusals by this limit are noted, or NULL if there is no memory. */
+/* Returns the counter of rejections by this limit, or NULL if there is no memory. */
 static struct tide_rejections *refusals_of(struct entry *entry, const char *limit)
 {
     if (entry->refusals == NULL)
@@ -197,7 +197,7 @@ void tide_usage_reject(struct tide_usage *usage, struct tide_slice tenant, const
     pthread_mutex_lock(&usage->lock);
     entry = find_or_add(usage, tenant, now_ms);
     /* The texts of all tenants would take half a gigabyte. */
-    refusals = entry == NULL || !entry->is_told ? NULL : refusals_of(entry, limit);
+    refusals = entry == NULL || !entry->is_listed ? NULL : refusals_of(entry, limit);
     if (refusals != NULL) {
         refusals->count += count;
         refusals->last_ms = now_ms;
@@ -212,14 +212,14 @@ void tide_usage_list(struct tide_usage *usage, struct tide_slice tenant, int64_t
     pthread_mutex_lock(&usage->lock);
     for (size_t i = 0; i < BUCKETS; i++)
         for (const struct entry *entry = usage->buckets[i]; entry != NULL; entry = entry->next) {
-            const double fade = faded(entry, now_ms);
+            const double fade = decayed(entry, now_ms);
             const struct tide_tenant_usage of = {.tenant = entry->tenant,
                                                  .samples_per_s = entry->samples_per_s * fade,
                                                  .bytes_per_s = entry->bytes_per_s * fade,
                                                  .refusals = entry->refusals,
                                                  .refusal_count = entry->refusal_count};
 
-            if (tenant.len == 0 ? entry->is_told : tide_slice_eq(tenant, entry->tenant))
+            if (tenant.len == 0 ? entry->is_listed : tide_slice_eq(tenant, entry->tenant))
                 sink(context, &of);
         }
     pthread_mutex_unlock(&usage->lock);

@@ -72,7 +72,7 @@ static void keep(void *context, const struct tide_tenant_usage *of)
     *(struct tide_tenant_usage *)context = *of;
 }
 
-static void test_usage__tells_rates_and_refusals(void **state)
+static void test_usage__lists_rates_and_rejections(void **state)
 {
     struct tide_usage *usage = *state;
     struct tide_tenant_usage of = {.refusal_count = 0};
@@ -104,7 +104,7 @@ static void count(void *context, const struct tide_tenant_usage *of)
 }
 
 /* Whoever may name any tenant hides none that was there before. */
-static void test_usage__tells_of_a_bounded_number_of_tenants(void **state)
+static void test_usage__lists_a_bounded_number_of_tenants(void **state)
 {
     struct tide_usage *usage = *state;
     const struct tide_slice all = {NULL, 0};
@@ -147,8 +147,8 @@ int main(void)
         TEST(keeps_a_tenant_to_its_rate_after_a_burst),
         TEST(takes_its_share_if_others_receive_samples_too),
         TEST(without_a_limit_nothing_is_refused),
-        TEST(tells_rates_and_refusals),
-        TEST(tells_of_a_bounded_number_of_tenants),
+        TEST(lists_rates_and_rejections),
+        TEST(lists_a_bounded_number_of_tenants),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -48,7 +48,7 @@ static struct tide_series_set *select_all(struct tide_block *block, const char *
     return set;
 }
 
-/* Everything once: samples are counted so that nothing is left out. */
+/* Everything once: samples are counted so that nothing is omitted. */
 static void read_all(struct tide_block *block, const char *path)
 {
     struct tide_series_set *set = select_all(block, path);

@@ -1,4 +1,5 @@
-/* Property: any bytes are a block that can be opened and verified, or are refused with a reason. */
+/* Property: any bytes are a block that can be opened and verified, or are rejected with a
+ * reason. */
 #include "block_private.h"
 
 #include <stdlib.h>

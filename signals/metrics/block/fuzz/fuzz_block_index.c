@@ -24,16 +24,16 @@ static void checksums_correct(struct tide_buf *file)
 {
     size_t at = TIDE__BLOCK_MAGIC_BYTES;
 
-    while (at + TIDE__PIECE_HEAD_BYTES + TIDE__FOOTER_BYTES <= file->len) {
+    while (at + TIDE__PAGE_FRAME_HEAD_BYTES + TIDE__FOOTER_BYTES <= file->len) {
         uint32_t stored, crc;
 
         memcpy(&stored, file->ptr + at + 4, sizeof(stored));
-        if (stored > file->len - at - TIDE__PIECE_HEAD_BYTES)
+        if (stored > file->len - at - TIDE__PAGE_FRAME_HEAD_BYTES)
             return;
         crc = tide_crc32c(0, (struct tide_slice){file->ptr + at + 4,
-                                                 TIDE__PIECE_HEAD_BYTES - 4 + (size_t)stored});
+                                                 TIDE__PAGE_FRAME_HEAD_BYTES - 4 + (size_t)stored});
         memcpy(file->ptr + at, &crc, sizeof(crc));
-        at += TIDE__PIECE_HEAD_BYTES + (size_t)stored;
+        at += TIDE__PAGE_FRAME_HEAD_BYTES + (size_t)stored;
     }
 }
 

@@ -1,6 +1,6 @@
-/* Property: any bytes are parsed or refused, as a page of samples, of timestamp columns and of a
+/* Property: any bytes are parsed or rejected, as a page of samples, of timestamp columns and of a
  * page table; nothing is read beyond them and their pad. All chunks of a page decode or are
- * refused, and decode to the same after its conversion. */
+ * rejected, and decode to the same after its conversion. */
 #include "samples_private.h"
 
 #include "tide/base/mem.h"
@@ -14,7 +14,7 @@ static void compare(const struct tide__chunk *chunk, const struct tide__chunk *c
     uint64_t bits[TIDE_VALUES_MAX], again[TIDE_VALUES_MAX];
     size_t used;
 
-    if (!converted->is_direct)
+    if (!converted->is_random_access)
         return;
     if (tide__floats_decode(chunk, bits, &used) != TIDE_OK || used != chunk->bytes.len ||
         tide__floats_decode(converted, again, &used) != TIDE_OK ||

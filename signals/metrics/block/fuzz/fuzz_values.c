@@ -1,4 +1,4 @@
-/* Property: any bytes decode to the same bits by every kernel, or are refused by all; what was
+/* Property: any bytes decode to the same bits by every kernel, or are rejected by all; what was
  * decoded, encoded again, decodes to the same bits. First byte: how many values. */
 #include "encoding/values_private.h"
 #include "tide/block/times.h"

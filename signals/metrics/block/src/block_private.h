@@ -13,39 +13,39 @@
 #define TIDE__BLOCK_MAGIC_BYTES 8u
 #define TIDE__BLOCK_VERSION 2u
 
-/* A damaged block is read again from this many other copies. */
+/* A corrupt block is read again from this many other copies. */
 #define TIDE__OTHER_COPIES_MAX 3
 
-/* ---- Pieces: the stored form of pages, with a checksum, compressed if that saves enough ---- */
+/* ---- Frames: the stored form of pages, with a checksum, compressed if that saves enough ---- */
 
 /* Header: u32 CRC-32C of everything after it, u32 stored bytes after the header, u32 uncompressed
  * bytes, u8 codec, 3 zero bytes. */
-#define TIDE__PIECE_HEAD_BYTES 16u
-#define TIDE__PIECE_BYTES_MAX (TIDE__PIECE_HEAD_BYTES + TIDE__PIECE_RAW_MAX)
+#define TIDE__PAGE_FRAME_HEAD_BYTES 16u
+#define TIDE__PAGE_FRAME_BYTES_MAX (TIDE__PAGE_FRAME_HEAD_BYTES + TIDE__PAGE_FRAME_RAW_MAX)
 
-/* Appends raw as a piece. *high_state is NULL at first, and keeps memory for high compression,
+/* Appends raw as a frame. *high_state is NULL at first, and keeps memory for high compression,
  * which the caller frees; high_state is NULL for fast compression. Errors: TIDE_ERR_TOO_LARGE,
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__piece_write(struct tide_slice raw, void **high_state,
-                                                  struct tide_buf *out);
-/* Returns the length of a piece according to its header, which `head` points to. */
-uint64_t tide__piece_bytes(const uint8_t *head);
-/* Returns whether `in` is exactly one piece with the right checksum. */
-bool tide__piece_is_intact(struct tide_slice in);
-/* Replaces the content of out by that of the piece that takes all of `in`. TIDE_VALUES_PAD zeros
+TIDE_CHECK_RESULT enum tide_err tide__page_frame_write(struct tide_slice raw, void **high_state,
+                                                       struct tide_buf *out);
+/* Returns the length of a frame according to its header, which `head` points to. */
+uint64_t tide__page_frame_bytes(const uint8_t *head);
+/* Returns whether `in` is exactly one frame with the right checksum. */
+bool tide__page_frame_is_intact(struct tide_slice in);
+/* Replaces the content of out by that of the frame that takes all of `in`. TIDE_VALUES_PAD zeros
  * follow it. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__piece_read(struct tide_slice in, struct tide_buf *out);
+TIDE_CHECK_RESULT enum tide_err tide__page_frame_read(struct tide_slice in, struct tide_buf *out);
 
 /* ---- Header and footer ---- */
 
 struct tide__footer {
     struct tide__extent header;
-    uint64_t content_hash; /* Of all pieces: the hash of each is the seed for the next. */
+    uint64_t content_hash; /* Of all frames: the hash of each is the seed for the next. */
 };
 #define TIDE__FOOTER_BYTES 64u
 void tide__footer_write(const struct tide__footer *footer, struct tide_buf *out);
 /* Reads the footer of a file of `size` bytes, and checks that the header ends where it begins.
- * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED, with the fault in diag. */
+ * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED, with the reason in diag. */
 TIDE_CHECK_RESULT enum tide_err tide__footer_read(struct tide_slice in, uint64_t size,
                                                   struct tide__footer *out, struct tide_diag *diag);
 
@@ -117,7 +117,7 @@ struct tide_block {
 TIDE_CHECK_RESULT enum tide_err tide__file_read(const struct tide_blob *file, uint64_t offset,
                                                 size_t len, struct tide_buf *out,
                                                 struct tide_diag *diag);
-/* Returns whether a read that ended with err should be repeated, because the file now stands for
+/* Returns whether a read that ended with err should be repeated, because the file now refers to
  * another copy. *tries is 0 at first. The thread that has read must call it. */
 bool tide__file_retries(const struct tide_blob *file, enum tide_err err, int *tries,
                         uint64_t *size);

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Longest file name in a folder, because a store may be a folder. */
+/* Longest file name in a folder, because an object store may be a folder. */
 #define FOLDER_NAME_BYTES_MAX 255u
 #define END ".block"
 /* Longest text for slashes, numbers and END. */
@@ -69,7 +69,8 @@ bool tide_block_name_shard(const char *name, uint32_t *shard)
     const size_t len = strlen(name), end = strlen(END);
     int64_t number;
 
-    /* Files of others may stand beside the blocks, and some callers delete what nobody needs. */
+    /* Foreign files may be next to the blocks, and some callers delete blocks that are not
+     * listed. */
     if (to == NULL || strchr(to + 1, '/') != NULL || len < end ||
         strcmp(name + len - end, END) != 0 ||
         !tide_number_parse_i64(

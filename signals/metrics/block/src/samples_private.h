@@ -52,8 +52,8 @@ struct tide__chunk {
     uint32_t column; /* Floats only: index of the column in its page. */
     uint16_t count;
     uint8_t kind;
-    bool is_direct : 1; /* The bytes have the form of random_access.c. */
-    bool rises : 1;     /* Only if is_direct: no value is less than the one before it. */
+    bool is_random_access : 1; /* The bytes have the form of random_access.c. */
+    bool rises : 1; /* Only if is_random_access: no value is less than the one before it. */
 };
 
 /* A parsed page. It is a single allocation. */
@@ -96,17 +96,17 @@ TIDE_CHECK_RESULT enum tide_err tide__floats_decode(const struct tide__chunk *ch
 
 /* ---- Pages that are read often (random_access.c) ---- */
 
-/* A direct chunk of up to this many values is an array of doubles. */
-#define TIDE__DIRECT_PLAIN_MAX 8u
+/* A random-access chunk of up to this many values is an array of doubles. */
+#define TIDE__RANDOM_ACCESS_PLAIN_MAX 8u
 
 /* Copies a page, and changes its chunks so that single values can be decoded. Chunks for which that
  * is not possible stay as they are. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__page_convert(const struct tide__page *page,
                                                    struct tide__page **out);
-/* Decode all or some values of a chunk with is_direct set. */
-void tide__direct_decode(const struct tide__chunk *chunk, uint64_t *bits);
-void tide__direct_pick(const struct tide__chunk *chunk, const struct tide_value_picks *picks,
-                       double *picked);
+/* Decode all or some values of a chunk with is_random_access set. */
+void tide__random_access_decode(const struct tide__chunk *chunk, uint64_t *bits);
+void tide__random_access_pick(const struct tide__chunk *chunk, const struct tide_value_picks *picks,
+                              double *picked);
 
 /* ---- The pages that a reader works on (pinned_pages.c) ---- */
 

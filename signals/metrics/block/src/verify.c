@@ -11,7 +11,7 @@
 /* The part of the file that has been read but not checked: `bytes` from `at` on. */
 struct window {
     const struct tide_blob *file;
-    uint64_t offset, end; /* Of `at` in the file, and of the last piece. */
+    uint64_t offset, end; /* Of `at` in the file, and of the last frame. */
     struct tide_buf bytes;
     size_t at;
 };
@@ -24,7 +24,7 @@ static enum tide_err window_fill(struct window *w, uint64_t len, struct tide_dia
 
     if (len <= have)
         return TIDE_OK;
-    if (len > left || len > TIDE__PIECE_BYTES_MAX)
+    if (len > left || len > TIDE__PAGE_FRAME_BYTES_MAX)
         return TIDE_ERR_CORRUPT;
     if (have > 0)
         memmove(w->bytes.ptr, w->bytes.ptr + w->at, have);
@@ -48,7 +48,7 @@ static enum tide_err window_take(struct window *w, uint64_t len, struct tide_sli
     return TIDE_OK;
 }
 
-static enum tide_err pieces_verify(const struct tide_block *block, struct tide_diag *diag)
+static enum tide_err frames_verify(const struct tide_block *block, struct tide_diag *diag)
 {
     struct window w = {.file = &block->file, .end = block->info.bytes - TIDE__FOOTER_BYTES};
     struct tide_slice piece;
@@ -60,10 +60,10 @@ static enum tide_err pieces_verify(const struct tide_block *block, struct tide_d
     while (err == TIDE_OK && w.offset < w.end) {
         const uint64_t offset = w.offset;
 
-        err = window_fill(&w, TIDE__PIECE_HEAD_BYTES, diag);
+        err = window_fill(&w, TIDE__PAGE_FRAME_HEAD_BYTES, diag);
         if (err == TIDE_OK)
-            err = window_take(&w, tide__piece_bytes(w.bytes.ptr + w.at), &piece, diag);
-        if (err == TIDE_OK && !tide__piece_is_intact(piece))
+            err = window_take(&w, tide__page_frame_bytes(w.bytes.ptr + w.at), &piece, diag);
+        if (err == TIDE_OK && !tide__page_frame_is_intact(piece))
             err = TIDE_ERR_CORRUPT;
         if (err == TIDE_OK)
             hash = tide_hash64(piece, hash);
@@ -215,7 +215,7 @@ enum tide_err tide_block_verify(struct tide_block *block, struct tide_diag *diag
     enum tide_err err;
 
     do
-        err = pieces_verify(block, diag);
+        err = frames_verify(block, diag);
     while (tide__file_retries(&block->file, err, &tries, &size));
     if (err == TIDE_OK)
         err = tide__index_verify(block, diag);

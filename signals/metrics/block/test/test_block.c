@@ -481,7 +481,7 @@ static void test_block__refuses_what_does_not_fit(void **unused)
     assert_int_not_equal(access(path, F_OK), 0);
 }
 
-/* Whatever byte is spoiled, or wherever it is cut off: it is found, and nothing is answered. */
+/* Whatever byte is corrupted, or wherever it is cut off: it is found, and nothing is answered. */
 static void test_block__a_spoiled_byte_is_found(void **unused)
 {
     struct tide_block_info info;

@@ -482,11 +482,12 @@ static void test_index__fingerprints_of_short_lived_series_are_computed(void **s
     queries_check(1u << 26, true, 40);
 }
 
-/* Series 0 has rows early, and series 1 late. Only series 1 has one in the second lane. */
-static void test_index__times_of_downsampled_blocks_are_within_lanes(void **state)
+/* Series 0 has early intervals, and series 1 later ones. Only series 1 has a value in the second
+ * aggregate. */
+static void test_index__times_of_downsampled_blocks_are_within_aggregates(void **state)
 {
     static const struct {
-        int64_t lane, mint_ms, maxt_ms;
+        int64_t aggregate, mint_ms, maxt_ms;
         bool present;
         size_t count;
     } cases[] = {{0, 0, 150, false, 1},   {0, 400, 600, false, 1}, {3, 0, 150, false, 1},
@@ -505,8 +506,8 @@ static void test_index__times_of_downsampled_blocks_are_within_lanes(void **stat
     block = block_open(NULL, false);
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
         const struct tide_select select = {
-            .mint_ms = cases[i].lane * TIDE_DOWNSAMPLE_SHIFT_MS + cases[i].mint_ms,
-            .maxt_ms = cases[i].lane * TIDE_DOWNSAMPLE_SHIFT_MS + cases[i].maxt_ms,
+            .mint_ms = cases[i].aggregate * TIDE_DOWNSAMPLE_SHIFT_MS + cases[i].mint_ms,
+            .maxt_ms = cases[i].aggregate * TIDE_DOWNSAMPLE_SHIFT_MS + cases[i].maxt_ms,
             .present = cases[i].present};
         struct tide_series_set *set;
 
@@ -700,7 +701,7 @@ int main(void)
         cmocka_unit_test(test_index__selections_and_lists_equal_the_model),
         cmocka_unit_test(test_index__deep_trees_equal_the_model),
         cmocka_unit_test(test_index__a_cursor_gives_series_in_order),
-        cmocka_unit_test(test_index__times_of_downsampled_blocks_are_within_lanes),
+        cmocka_unit_test(test_index__times_of_downsampled_blocks_are_within_aggregates),
         cmocka_unit_test(test_index__a_selection_reads_the_same_among_more_series),
         cmocka_unit_test(test_index__fingerprints_of_short_lived_series_are_computed),
         cmocka_unit_test(test_index__unique_values_are_read_with_their_series),

@@ -126,7 +126,7 @@ static void compare_picks(const struct tide__chunk *chunk, const uint64_t *bits)
     for (uint32_t i = 0; i < chunk->count; i++)
         if (draw() % 4 == 0)
             places[picks.count++] = 1000 + i;
-    tide__direct_pick(chunk, &picks, picked);
+    tide__random_access_pick(chunk, &picks, picked);
     for (size_t i = 0; i < picks.count; i++)
         assert_memory_equal(&picked[i], &bits[places[i] - 1000], sizeof(*picked));
 }
@@ -160,7 +160,7 @@ static unsigned compare_pages(const struct tide__page *before, const struct tide
         assert_int_equal(tide__floats_decode(chunk, b, &used), TIDE_OK);
         assert_int_equal(used, chunk->bytes.len);
         assert_memory_equal(a, b, chunk->count * sizeof(*a));
-        if (!chunk->is_direct)
+        if (!chunk->is_random_access)
             continue;
         converted++;
         assert_int_equal(chunk->rises, rises(a, chunk->count));

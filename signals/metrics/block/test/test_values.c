@@ -146,7 +146,7 @@ static void test_values__outliers_cost_little_but_their_own_bits(void **unused)
     assert_in_range(check(bits, TIDE_VALUES_MAX), 1, TIDE_VALUES_MAX * 13 / 8);
 }
 
-/* Series of every sort and length, spoiled with every special value, come back to the bit. */
+/* Series of every sort and length, corrupted with every special value, come back to the bit. */
 static void test_values__every_bit_comes_back(void **unused)
 {
     static const uint64_t specials[] = {

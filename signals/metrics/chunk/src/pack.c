@@ -193,7 +193,7 @@ static inline uint64_t field(const uint8_t *fields, size_t pos, uint64_t mask)
     return load(fields + (pos >> 3)) >> (pos & 7) & mask;
 }
 
-/* Converts an integer below 2^51 to a double. Larger ones occur only in damaged streams, and give
+/* Converts an integer below 2^51 to a double. Larger ones occur only in corrupt streams, and give
  * any value. */
 static inline double number(uint64_t whole)
 {

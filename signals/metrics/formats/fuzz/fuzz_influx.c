@@ -1,4 +1,4 @@
-/* Any body is read to its end, and all texts lie within it. Labels are read or refused with a
+/* Any body is read to its end, and all texts lie within it. Labels are read or rejected with a
  * reason. */
 #include "tide/formats/influx.h"
 

@@ -1,4 +1,4 @@
-/* Property: any bytes are frames, the beginning of one, or are refused with a reason. Sums are put
+/* Property: any bytes are frames, the beginning of one, or are rejected with a reason. Sums are put
  * right first, which chance would never do. */
 #include "tide/formats/remote_read.h"
 

@@ -1,4 +1,4 @@
-/* Property: whatever the bytes, a read request is refused as invalid or becomes queries within the
+/* Property: whatever the bytes, a read request is rejected as invalid or becomes queries within the
  * bounds whose matchers can be asked; decoding it twice gives the same. */
 #include "tide/formats/remote_read.h"
 

@@ -1,4 +1,4 @@
-/* Property: any bytes are a block that can be read to its end, or are refused with a reason. First
+/* Property: any bytes are a block that can be read to its end, or are rejected with a reason. First
  * a byte that says whether sums are looked at, then the lengths of index and tombstones, 4 bytes
  * each, then these two, then the first file of chunks. */
 #include "tsdb/tsdb_private.h"

@@ -1,4 +1,4 @@
-/* Property: any bytes are a chunk or are refused with a reason; what was decoded is the same after
+/* Property: any bytes are a chunk or are rejected with a reason; what was decoded is the same after
  * it was encoded and decoded again. The first byte is the encoding. */
 #include "tide/formats/tsdb_chunk.h"
 

@@ -130,7 +130,7 @@ static void test_metric_family__summaries_and_histograms(void **state)
               "{\"h_sum\",\"a\"=\"b\\\"\"} 21\n{\"h_count\",\"a\"=\"b\\\"\"} 3\n");
 }
 
-static void test_metric_family__faults(void **state)
+static void test_metric_family__errors(void **state)
 {
     struct message value = {.len = 0}, m;
     struct tide_buf out = {0};
@@ -171,7 +171,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_metric_family__numbers),
         cmocka_unit_test(test_metric_family__summaries_and_histograms),
-        cmocka_unit_test(test_metric_family__faults),
+        cmocka_unit_test(test_metric_family__errors),
         cmocka_unit_test(test_metric_family__many_without_metrics_are_too_large),
     };
 

@@ -88,7 +88,7 @@ static void test_read_request__samples_unless_chunks_are_preferred(void **state)
     assert_non_null(strstr(f->diag.text, "response types"));
 }
 
-static void test_read_request__what_is_wrong_is_told(void **state)
+static void test_read_request__errors_are_reported(void **state)
 {
     struct fixture *f = *state;
     char many[2 * (TIDE_READ_QUERIES_MAX + 1)];
@@ -234,7 +234,7 @@ static void test_frame__has_length_checksum_and_chunks(void **state)
     tide_buf_deinit(&chunks);
 }
 
-/* Two series of a frame each: read back as they are, in pieces, and spoiled. */
+/* Two series of a frame each: read back as they are, in pieces, and corrupted. */
 static void test_frame__is_read_back(void **state)
 {
     static const struct tide_label pairs[] = {
@@ -295,7 +295,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_read_request__is_decoded, setup, teardown),
         cmocka_unit_test_setup_teardown(test_read_request__samples_unless_chunks_are_preferred,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(test_read_request__what_is_wrong_is_told, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_read_request__errors_are_reported, setup, teardown),
         cmocka_unit_test_setup_teardown(test_read_request__encoded_it_is_the_same, setup, teardown),
         cmocka_unit_test(test_frame__is_read_back),
         cmocka_unit_test(test_frame__has_length_checksum_and_chunks),

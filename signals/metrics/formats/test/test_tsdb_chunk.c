@@ -158,7 +158,7 @@ static void test_tsdb_chunk__histograms_come_back(void **state)
     assert_true(samples > 4 * chunks);
 }
 
-static void test_tsdb_chunk__a_reset_that_nobody_told_is_seen(void **state)
+static void test_tsdb_chunk__a_reset_without_a_hint_is_detected(void **state)
 {
     static const struct tide_bucket_span span = {0, 2};
     static const double counts[][2] = {{1, 2}, {2, 2}, {3, 1}};
@@ -184,7 +184,7 @@ static void test_tsdb_chunk__a_reset_that_nobody_told_is_seen(void **state)
     tide_buf_deinit(&out);
 }
 
-static void test_tsdb_chunk__what_is_wrong_is_told(void **state)
+static void test_tsdb_chunk__errors_are_reported(void **state)
 {
     /* Times 0, then 0 again; then one sample of two. */
     static const uint8_t same_time[] = {0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
@@ -221,8 +221,8 @@ int main(void)
         cmocka_unit_test(test_tsdb_chunk__floats_come_back),
         cmocka_unit_test(test_tsdb_chunk__edges_of_each_width_of_time),
         cmocka_unit_test(test_tsdb_chunk__histograms_come_back),
-        cmocka_unit_test(test_tsdb_chunk__a_reset_that_nobody_told_is_seen),
-        cmocka_unit_test(test_tsdb_chunk__what_is_wrong_is_told),
+        cmocka_unit_test(test_tsdb_chunk__a_reset_without_a_hint_is_detected),
+        cmocka_unit_test(test_tsdb_chunk__errors_are_reported),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Reading blocks: one that a real Prometheus made (golden/make.py), whole and spoiled. */
+/* Reading blocks: one that a real Prometheus made (golden/make.py), whole and corrupted. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -227,7 +227,7 @@ static void test_find__a_block_and_a_folder_of_blocks(void **state)
     assert_int_equal(tide_tsdb_find(dir, &folders, &diag), TIDE_ERR_NOT_FOUND);
 }
 
-/* ---- What is spoiled ---- */
+/* ---- What is corrupted ---- */
 
 /* A copy of the golden block that may be changed. */
 struct copy {
@@ -282,7 +282,7 @@ static void copy_end(struct copy *copy)
     tide_buf_deinit(&copy->whole);
 }
 
-/* In place: a file that is written anew waits for the disk. */
+/* In place: a file that is written again waits for the disk. */
 static void put_byte(const char *path, size_t at, uint8_t byte)
 {
     int fd = open(path, O_WRONLY);
@@ -292,7 +292,7 @@ static void put_byte(const char *path, size_t at, uint8_t byte)
     assert_int_equal(close(fd), 0);
 }
 
-/* Sums cover everything but padding and parts that are not read: a changed byte is refused with
+/* Sums cover everything but padding and parts that are not read: a changed byte is rejected with
  * the file's name, or changes nothing. */
 static void spoil(const char *name, size_t refused_min)
 {

@@ -44,11 +44,11 @@ static void print(const char *name, const char *unit, double value)
 
 static void scrape(struct client *c, uint64_t *random, struct tide_buf *out)
 {
-    static const struct tide_bucket_span span = {-30, BUCKETS};
+    static const struct tide_bucket_span time_range = {-30, BUCKETS};
     uint64_t observations = next_random(random) % 60;
     struct tide_histogram h = {.schema = 3,
                                .zero_threshold = 0x1p-128,
-                               .positive_spans = &span,
+                               .positive_spans = &time_range,
                                .positive_span_count = 1,
                                .positive = c->counts,
                                .positive_count = BUCKETS};

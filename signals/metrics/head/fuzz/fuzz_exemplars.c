@@ -1,5 +1,5 @@
-/* Property: bytes are refused, or the exemplars they restore to are written so that they restore to
- * the same again. */
+/* Property: bytes are rejected, or the exemplars they restore to are written so that they restore
+ * to the same again. */
 #include "tide/base/assert.h"
 #include "tide/head/exemplars.h"
 

@@ -1,4 +1,4 @@
-/* Property: bytes are refused, or the metadata they restore to is written so that it restores to
+/* Property: bytes are rejected, or the metadata they restore to is written so that it restores to
  * the same again. */
 #include "tide/base/assert.h"
 #include "tide/head/metadata.h"
@@ -7,14 +7,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static enum tide_err restore(struct tide_slice bytes, struct tide_buf *again)
 {
-    struct tide_metadata_table *store;
-    enum tide_err err = tide_metadata_table_new(&store);
+    struct tide_metadata_table *table;
+    enum tide_err err = tide_metadata_table_new(&table);
 
     TIDE_ASSERT(err == TIDE_OK);
-    err = tide_metadata_table_restore(store, bytes);
+    err = tide_metadata_table_restore(table, bytes);
     if (err == TIDE_OK)
-        tide_metadata_table_write(store, again);
-    tide_metadata_table_free(store);
+        tide_metadata_table_write(table, again);
+    tide_metadata_table_free(table);
     return err;
 }
 

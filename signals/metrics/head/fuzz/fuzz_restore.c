@@ -117,11 +117,11 @@ static void read_all(struct tide_head *head)
 static enum tide_err append_histograms(struct tide_head *head, const uint32_t *refs, int64_t *times,
                                        struct tide_head_rejects *rejects)
 {
-    static const struct tide_bucket_span span = {0, 1};
+    static const struct tide_bucket_span time_range = {0, 1};
     double count = 3;
     const struct tide_histogram h = {.count = 3,
                                      .sum = 1.5,
-                                     .positive_spans = &span,
+                                     .positive_spans = &time_range,
                                      .positive_span_count = 1,
                                      .positive = &count,
                                      .positive_count = 1};
@@ -177,7 +177,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (err == TIDE_OK) {
         read_all(head);
         tide_head_stats(head, &stats);
-        for (int64_t i = 0; i < 20 && sound; i++) /* In order, late, and around what is there. */
+        for (int64_t i = 0; i < 20 && sound;
+             i++) /* In order, out of order, and around what is there. */
             sound = append(head, 1700000000000 + i * 777000) &&
                     append(head, (stats.max_ms / 2) - i * 100000);
         if (sound) {

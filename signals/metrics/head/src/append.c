@@ -41,7 +41,7 @@ static struct tide_slice sealed_stream(const struct tide_head *head, const struc
 
     if (packed_max > sizeof(scratch->packed))
         packed_max = sizeof(scratch->packed);
-    /* A stream from a damaged checkpoint may not decode: then it is kept as it is. */
+    /* A stream from a corrupt checkpoint may not decode: then it is kept as it is. */
     if ((r->open.owner & TIDE__TIMED) == 0 &&
         tide_chunk_decode((struct tide_slice){scratch->bytes, bytes}, r->count, scratch->values) ==
             TIDE_OK)
@@ -51,8 +51,8 @@ static struct tide_slice sealed_stream(const struct tide_head *head, const struc
                    : (struct tide_slice){scratch->bytes, bytes};
 }
 
-/* Moves the samples of the open chunk to the late samples, instead of sealing it. A newer sample
- * follows them. */
+/* Moves the samples of the open chunk to the out-of-order samples, instead of sealing it. A newer
+ * sample follows them. */
 static enum tide_err scatter(struct tide_head *head, uint32_t ref, struct tide__record *r)
 {
     const bool timed = (r->open.owner & TIDE__TIMED) != 0;
@@ -80,7 +80,7 @@ static enum tide_err scatter(struct tide_head *head, uint32_t ref, struct tide__
         uint64_t bits;
 
         memcpy(&bits, &scratch.values[i], sizeof(bits));
-        err = tide__late_put(head, ref, r, scratch.times[i], bits);
+        err = tide__ooo_put(head, ref, r, scratch.times[i], bits);
     }
     return err;
 }
@@ -96,14 +96,14 @@ static enum tide_err seal(struct tide_head *head, uint32_t ref, struct tide__rec
     uint32_t id;
     enum tide_err err;
 
-    if (!tide__store_wants(&head->store, tide__open_start_ms(head, r), r->count))
+    if (!tide__slab_pool_wants(&head->slab_pool, tide__open_start_ms(head, r), r->count))
         return scatter(head, ref, r);
     stream = sealed_stream(head, r, &scratch, &packed);
-    err = tide__store_add(&head->store, tide__open_start_ms(head, r), stream.len + skip, r->count,
-                          r->sealed, &id);
+    err = tide__slab_pool_add(&head->slab_pool, tide__open_start_ms(head, r), stream.len + skip,
+                              r->count, r->sealed, &id);
     if (err != TIDE_OK)
         return err;
-    chunk = tide__store_at(&head->store, id);
+    chunk = tide__slab_pool_at(&head->slab_pool, id);
     chunk->packed = packed;
     if (timed) {
         const struct tide__clock *clock = tide__clock(&head->clocks, r->column);
@@ -117,7 +117,7 @@ static enum tide_err seal(struct tide_head *head, uint32_t ref, struct tide__rec
     }
     memcpy(tide__sealed_data(chunk) + skip, stream.ptr, stream.len);
     r->sealed = id;
-    tide__map_slab_later(head, &head->store, &head->mapping.queue);
+    tide__map_slab_later(head, &head->slab_pool, &head->mapping.queue);
     if (r->count >= TIDE__FIT_SAMPLES)
         r->misfits = 0;
     tide__open_drop(head, r);
@@ -132,8 +132,8 @@ static uint16_t choose_cut(struct tide_head *head, uint32_t ref, const struct ti
 {
     uint32_t samples = head->options.chunk_samples;
 
-    if (tide__store_at(&head->store, r->sealed) != NULL &&
-        tide__store_start(&head->store, r->sealed) == start_ms)
+    if (tide__slab_pool_at(&head->slab_pool, r->sealed) != NULL &&
+        tide__slab_pool_start(&head->slab_pool, r->sealed) == start_ms)
         return (uint16_t)samples;
     return (uint16_t)(samples - samples / 2 +
                       tide_index_order_key(tide__head_index_briefly(head), ref) % samples);
@@ -176,11 +176,11 @@ static enum tide_err add_row(struct tide_head *head, struct tide__column *column
     enum tide_err err = TIDE_OK;
 
     if (column->count == column->capacity)
-        err = tide__head_dig(head, 1);
+        err = tide__head_reserve_deferred(head, 1);
     if (err == TIDE_OK)
         err = tide__columns_add_row(&head->columns, column, offset, &old);
     if (old != NULL)
-        tide__head_bury(head, old);
+        tide__head_defer_free(head, old);
     return err;
 }
 
@@ -245,8 +245,8 @@ static enum tide_err begin_in_columns(struct tide_head *head, uint32_t ref, stru
 }
 
 /* Begins a chunk for a series that does not follow a column at present. */
-static enum tide_err begin_anew(struct tide_head *head, uint32_t ref, struct tide__record *r,
-                                int64_t ts_ms, uint64_t bits)
+static enum tide_err begin_chunk(struct tide_head *head, uint32_t ref, struct tide__record *r,
+                                 int64_t ts_ms, uint64_t bits)
 {
     int64_t start_ms = tide__partition_start(head, ts_ms);
     uint64_t target = target_of(head, ref);
@@ -281,7 +281,7 @@ static enum tide_err append_timed(struct tide_head *head, uint32_t ref, struct t
      * attempt. */
     if (r->misfits > TIDE__MISFITS_TIMED)
         r->misfits = TIDE__MISFITS_TIMED;
-    return begin_anew(head, ref, r, ts_ms, bits);
+    return begin_chunk(head, ref, r, ts_ms, bits);
 }
 
 /* Appends a sample that is newer than all others of the series, whose open chunk follows a column,
@@ -323,16 +323,16 @@ static enum tide_err append_slow(struct tide_head *head, uint32_t ref, struct ti
 
     *outcome = TIDE__STORED;
     if (r->count == 0)
-        return begin_anew(head, ref, r, ts_ms, bits);
+        return begin_chunk(head, ref, r, ts_ms, bits);
     last_ms = tide__open_last_ms(head, r);
     if (ts_ms < last_ms)
-        return tide__late_append(head, ref, r, ts_ms, bits, outcome);
+        return tide__ooo_append(head, ref, r, ts_ms, bits, outcome);
     if (ts_ms == last_ms) {
-        *outcome = bits == r->open.last ? TIDE__THERE : TIDE__CONFLICT;
+        *outcome = bits == r->open.last ? TIDE__DUPLICATE : TIDE__CONFLICT;
         return TIDE_OK;
     }
     /* The open chunk may have to be sealed now. */
-    if (!tide__store_accepts(&head->store)) {
+    if (!tide__slab_pool_accepts(&head->slab_pool)) {
         *outcome = TIDE__FULL;
         return TIDE_OK;
     }
@@ -373,8 +373,8 @@ enum tide_err tide__sample_append(struct tide_head *head, uint32_t ref, struct t
     return append_one(head, ref, r, ts_ms, bits, outcome);
 }
 
-enum tide_err tide__start_keep(struct tide_head *head, uint32_t ref, struct tide__record *r,
-                               int64_t ts_ms, int64_t start_ms)
+enum tide_err tide__start_store(struct tide_head *head, uint32_t ref, struct tide__record *r,
+                                int64_t ts_ms, int64_t start_ms)
 {
     int64_t newest_ms = ts_ms;
     bool any;
@@ -393,14 +393,14 @@ enum tide_err tide__start_keep(struct tide_head *head, uint32_t ref, struct tide
     return TIDE_OK;
 }
 
-struct tide_head_time_range tide__head_span(const struct tide_head_time_range *span)
+struct tide_head_time_range tide__head_time_range(const struct tide_head_time_range *time_range)
 {
     struct tide_head_time_range accepted = {-TIDE_HEAD_TIME_MS_MAX, TIDE_HEAD_TIME_MS_MAX};
 
-    if (span != NULL && span->oldest_ms > accepted.oldest_ms)
-        accepted.oldest_ms = span->oldest_ms;
-    if (span != NULL && span->newest_ms < accepted.newest_ms)
-        accepted.newest_ms = span->newest_ms;
+    if (time_range != NULL && time_range->oldest_ms > accepted.oldest_ms)
+        accepted.oldest_ms = time_range->oldest_ms;
+    if (time_range != NULL && time_range->newest_ms < accepted.newest_ms)
+        accepted.newest_ms = time_range->newest_ms;
     return accepted;
 }
 
@@ -455,8 +455,8 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
     for (size_t i = 0; i < count; i++) {
         records[i] = tide__record(&head->records, refs[i]);
         __builtin_prefetch(records[i], 1);
-        if (head->late.count > 0)
-            __builtin_prefetch(tide__late_slot(&head->late, refs[i]));
+        if (head->ooo.count > 0)
+            __builtin_prefetch(tide__ooo_slot(&head->ooo, refs[i]));
     }
     if (head->segments.free != 0)
         __builtin_prefetch(tide_segment_at(&head->segments, head->segments.free), 1);
@@ -467,8 +467,8 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
             continue;
         if (follows_column(r))
             __builtin_prefetch(&head->columns.items[r->column]);
-        if ((r->open.owner & TIDE__LATE) != 0)
-            __builtin_prefetch(tide__late_at(&head->late, refs[i]), 1);
+        if ((r->open.owner & TIDE__OOO) != 0)
+            __builtin_prefetch(tide__ooo_at(&head->ooo, refs[i]), 1);
         if (r->count == r->cut && r->open.newest != 0) {
             __builtin_prefetch(tide_segment_at(&head->segments, r->open.newest));
             chains->ids[chains->count++] = r->open.newest;
@@ -479,66 +479,66 @@ static void prefetch_group(const struct tide_head *head, const uint32_t *refs, s
 
         if (r != NULL && follows_column(r))
             __builtin_prefetch(head->columns.items[r->column], 1);
-        if (r != NULL && (r->open.owner & TIDE__LATE) != 0)
-            tide__late_prefetch(tide__late_at(&head->late, refs[i]));
+        if (r != NULL && (r->open.owner & TIDE__OOO) != 0)
+            tide__ooo_prefetch(tide__ooo_at(&head->ooo, refs[i]));
     }
 }
 
 /* ---- Appending many samples ---- */
 
-/* Checks the rare reasons to refuse a sample: its series is unknown, its timestamp is out of range,
+/* Checks the rare reasons to reject a sample: its series is unknown, its timestamp is out of range,
  * or the series has a histogram at that time. *why is TIDE_OK if there is no such reason. */
 static enum tide_err check_odd(struct tide_head *head, uint32_t ref, const struct tide__record *r,
-                               int64_t ts_ms, const struct tide_head_time_range *span,
+                               int64_t ts_ms, const struct tide_head_time_range *time_range,
                                enum tide_err *why)
 {
-    bool there = false;
+    bool exists = false;
     enum tide_err err = TIDE_OK;
 
     *why = TIDE_ERR_NOT_FOUND;
     if (r != NULL && (r->open.owner & TIDE__LIVE) != 0)
-        *why = tide_head_time_range_check(span, ts_ms);
+        *why = tide_head_time_range_check(time_range, ts_ms);
     if (*why == TIDE_OK)
-        err = tide__histogram_there(head, ref, ts_ms, &there);
-    if (there)
+        err = tide__histogram_exists(head, ref, ts_ms, &exists);
+    if (exists)
         *why = TIDE_ERR_DUPLICATE_TIMESTAMP;
     return err;
 }
 
-/* Times of which tide__head_note() need not be told again while the lock is held: they are in one
- * bucket of the changes, within the time range of the head, and not late. */
-struct noted {
+/* Times for which tide__head_track_sample() need not be called again while the lock is held: they
+ * are in one bucket of the changes, within the time range of the head, and not late. */
+struct tracked {
     int64_t from_ms;
     uint64_t length_ms;
 };
 
-static struct noted note(struct tide_head *head, uint32_t ref, int64_t ts_ms)
+static struct tracked track(struct tide_head *head, uint32_t ref, int64_t ts_ms)
 {
     const int64_t late_ms = tide__late_until(head);
     int64_t from_ms = ts_ms & -TIDE_CHANGES_BUCKET_MS;
     int64_t last_ms = from_ms + TIDE_CHANGES_BUCKET_MS - 1;
 
-    tide__head_note(head, ts_ms);
+    tide__head_track_sample(head, ts_ms);
     if (ts_ms <= late_ms) {
-        tide__late_note(head, ref, ts_ms);
-        return (struct noted){0, 0};
+        tide__late_arrival(head, ref, ts_ms);
+        return (struct tracked){0, 0};
     }
     from_ms = from_ms > late_ms ? from_ms : late_ms + 1;
     from_ms = from_ms > head->min_ms ? from_ms : head->min_ms;
     last_ms = last_ms < head->max_ms ? last_ms : head->max_ms;
-    return (struct noted){from_ms, (uint64_t)(last_ms - from_ms) + 1};
+    return (struct tracked){from_ms, (uint64_t)(last_ms - from_ms) + 1};
 }
 
 static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
                                   const int64_t *times_ms, const uint64_t *bits,
                                   const int64_t *starts_ms, size_t first, size_t end,
-                                  const struct tide_head_time_range *span,
+                                  const struct tide_head_time_range *time_range,
                                   struct tide_head_rejects *rejects)
 {
-    const int64_t oldest_ms = span->oldest_ms, newest_ms = span->newest_ms;
+    const int64_t oldest_ms = time_range->oldest_ms, newest_ms = time_range->newest_ms;
     struct tide__record *records[GROUP_SAMPLES];
     struct chains chains;
-    struct noted noted = {0, 0};
+    struct tracked tracked = {0, 0};
     enum tide_err err = TIDE_OK;
 
     chains.count = 0;
@@ -556,7 +556,7 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
         r = records[at];
         if (r == NULL || (r->open.owner & (TIDE__LIVE | TIDE__HISTOGRAMS)) != TIDE__LIVE ||
             times_ms[i] < oldest_ms || times_ms[i] > newest_ms) {
-            err = check_odd(head, refs[i], r, times_ms[i], span, &why);
+            err = check_odd(head, refs[i], r, times_ms[i], time_range, &why);
             if (err == TIDE_OK && why != TIDE_OK) {
                 err = tide__head_reject(rejects, i, why);
                 continue;
@@ -568,12 +568,12 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
         if (err != TIDE_OK)
             break;
         if (outcome == TIDE__STORED) {
-            if ((uint64_t)times_ms[i] - (uint64_t)noted.from_ms >= noted.length_ms)
-                noted = note(head, refs[i], times_ms[i]);
+            if ((uint64_t)times_ms[i] - (uint64_t)tracked.from_ms >= tracked.length_ms)
+                tracked = track(head, refs[i], times_ms[i]);
             if (starts_ms != NULL || (r->open.owner & TIDE__STARTS) != 0)
-                err = tide__start_keep(head, refs[i], r, times_ms[i],
-                                       starts_ms == NULL ? 0 : starts_ms[i]);
-        } else if (outcome != TIDE__THERE) {
+                err = tide__start_store(head, refs[i], r, times_ms[i],
+                                        starts_ms == NULL ? 0 : starts_ms[i]);
+        } else if (outcome != TIDE__DUPLICATE) {
             err = tide__head_reject(
                 rejects, i, outcome == TIDE__FULL ? TIDE_ERR_LIMIT : TIDE_ERR_DUPLICATE_TIMESTAMP);
         }
@@ -584,10 +584,10 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
 enum tide_err tide_head_append(struct tide_head *head, const uint32_t *refs,
                                const int64_t *times_ms, const uint64_t *bits,
                                const int64_t *starts_ms, size_t count,
-                               const struct tide_head_time_range *span,
+                               const struct tide_head_time_range *time_range,
                                struct tide_head_rejects *rejects)
 {
-    const struct tide_head_time_range accepted = tide__head_span(span);
+    const struct tide_head_time_range accepted = tide__head_time_range(time_range);
     enum tide_err err = TIDE_OK;
 
     for (size_t first = 0; first < count && err == TIDE_OK; first += SLICE_SAMPLES) {

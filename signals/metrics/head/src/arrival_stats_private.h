@@ -7,28 +7,28 @@
 
 #include <stdatomic.h>
 
-#define TIDE__LATE_NOTES_MAX 1024u
+#define TIDE__LATE_ARRIVALS_MAX 1024u
 
-struct tide__late_note {
+struct tide__late_arrival {
     struct tide_late_samples samples;
-    uint64_t place;  /* The answer that tells it first. */
-    int64_t told_ms; /* Monotonic clock: when it did. */
+    uint64_t place;      /* The cursor of the first response that reports it. */
+    int64_t reported_ms; /* Monotonic clock: when it did. */
 };
 
-struct tide__late_notes {
+struct tide__late_arrivals {
     uint64_t memory; /* Random. */
-    uint64_t place;  /* The place of the next answer. */
+    uint64_t place;  /* The cursor of the next response. */
     size_t count;
-    struct tide__late_note list[TIDE__LATE_NOTES_MAX];
-    uint16_t slots[TIDE__LATE_NOTES_MAX]; /* By metric: the index of a note plus 1, or 0. */
+    struct tide__late_arrival list[TIDE__LATE_ARRIVALS_MAX];
+    uint16_t slots[TIDE__LATE_ARRIVALS_MAX]; /* By metric: the index of an entry plus 1, or 0. */
 };
 
 /* Guarded by the head's lock, except for the fields of the writer. */
 struct tide__arrivals {
-    struct tide__late_notes *notes; /* NULL: nobody has asked yet. */
-    int64_t watched_ms;             /* Rules have read the samples up to this time. */
+    struct tide__late_arrivals *late_arrivals; /* NULL until the first request. */
+    int64_t evaluated_ms;                      /* Rules have read the samples up to this time. */
     /* The time of the oldest sample that tide_head_observe_received() has seen since the last
-     * question; INT64_MAX: none. Needs no lock. */
+     * request; INT64_MAX: none. Needs no lock. */
     _Atomic int64_t oldest_ms;
 
     /* Delays in the current period and in the two before it. Relaxed: statistics. */
@@ -38,7 +38,7 @@ struct tide__arrivals {
 };
 
 void tide__arrivals_deinit(struct tide__arrivals *arrivals);
-/* Notes a sample that was just stored, with a time that rules have read. */
-void tide__late_note(struct tide_head *head, uint32_t ref, int64_t ts_ms);
+/* Tracks a sample that was just stored, with a time for which rules have been evaluated. */
+void tide__late_arrival(struct tide_head *head, uint32_t ref, int64_t ts_ms);
 
 #endif

@@ -20,16 +20,16 @@ static void include(struct tide_head_extent *extent, uint64_t samples, int64_t f
     extent->samples += samples;
 }
 
-static void include_late(struct tide_head_extent *extent, const struct tide__late *late)
+static void include_ooo(struct tide_head_extent *extent, const struct tide__ooo *ooo)
 {
-    if (late->count > 0) {
-        struct tide__late_place first = {0, 0};
+    if (ooo->count > 0) {
+        struct tide__ooo_place first = {0, 0};
 
-        include(extent, late->count, tide__late_next(late, &first)->ts_ms,
-                tide__late_before(late, INT64_MAX)->ts_ms);
+        include(extent, ooo->count, tide__ooo_next(ooo, &first)->ts_ms,
+                tide__ooo_before(ooo, INT64_MAX)->ts_ms);
     }
-    for (size_t i = 0; i < late->chunk_count; i++) {
-        const struct tide__late_chunk *chunk = late->chunks[i];
+    for (size_t i = 0; i < ooo->chunk_count; i++) {
+        const struct tide__ooo_chunk *chunk = ooo->chunks[i];
 
         include(extent, chunk->count, chunk->start_ms + chunk->first,
                 chunk->start_ms + chunk->last);
@@ -55,15 +55,15 @@ void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_ext
     r = tide__record(&head->records, ref);
     if (r != NULL && r->count > 0)
         include(out, r->count, tide__open_first_ms(head, r), tide__open_last_ms(head, r));
-    for (uint32_t id = r == NULL ? 0 : r->sealed; (chunk = tide__store_at(&head->store, id));
-         id = chunk->older) {
+    for (uint32_t id = r == NULL ? 0 : r->sealed;
+         (chunk = tide__slab_pool_at(&head->slab_pool, id)); id = chunk->older) {
         int64_t first_ms, last_ms;
 
         tide__sealed_range(head, id, chunk, &first_ms, &last_ms);
         include(out, chunk->count, first_ms, last_ms);
     }
-    if (r != NULL && (r->open.owner & TIDE__LATE) != 0)
-        include_late(out, tide__late_at(&head->late, ref));
+    if (r != NULL && (r->open.owner & TIDE__OOO) != 0)
+        include_ooo(out, tide__ooo_at(&head->ooo, ref));
     if (r != NULL && (r->open.owner & TIDE__HISTOGRAMS) != 0)
         include_histograms(out, tide__histograms_find(&head->histograms, ref));
     tide__head_unlock(head);
@@ -76,8 +76,8 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
     struct tide__sealed *chunk;
     enum tide_err err = TIDE_OK;
 
-    if (r->open.owner & TIDE__LATE)
-        err = tide__late_clear(head, ref);
+    if (r->open.owner & TIDE__OOO)
+        err = tide__ooo_clear(head, ref);
     if (err == TIDE_OK && (r->open.owner & TIDE__HISTOGRAMS) != 0)
         err = tide__histograms_clear(head, ref);
     if (err != TIDE_OK)
@@ -85,8 +85,9 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
     if (r->open.owner & TIDE__STARTS)
         tide__starts_remove(&head->starts, ref);
     r->open.owner &= (uint8_t)~TIDE__STARTS;
-    for (uint32_t id = r->sealed; (chunk = tide__store_at(&head->store, id)); id = chunk->older)
-        tide__store_remove(&head->store, id);
+    for (uint32_t id = r->sealed; (chunk = tide__slab_pool_at(&head->slab_pool, id));
+         id = chunk->older)
+        tide__slab_pool_remove(&head->slab_pool, id);
     r->sealed = 0;
     if (r->count > 0)
         tide__open_drop(head, r);
@@ -94,7 +95,7 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
     return TIDE_OK;
 }
 
-static void note_all_locked(struct tide_head *head)
+static void mark_all_changed_locked(struct tide_head *head)
 {
     if (head->min_ms <= head->max_ms)
         tide_changes_mark(&head->changes, head->min_ms, head->max_ms);
@@ -120,7 +121,7 @@ enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs, siz
 
         if (r != NULL && (r->open.owner & TIDE__LIVE) != 0) {
             if (r->count > 0 || (r->open.owner & TIDE__HISTOGRAMS) != 0)
-                note_all_locked(head);
+                mark_all_changed_locked(head);
             err = clear_locked(head, refs[removed], r);
             if (err != TIDE_OK)
                 break;
@@ -140,9 +141,9 @@ enum tide_err tide_head_clear(struct tide_head *head, uint32_t ref)
     enum tide_err err;
 
     TIDE_ASSERT(r != NULL);
-    TIDE_ASSERT(tide__head_moves(head));
+    TIDE_ASSERT(tide__head_is_flushing(head));
     tide__head_lock_write(head);
-    note_all_locked(head);
+    mark_all_changed_locked(head);
     err = clear_locked(head, ref, r);
     forget_times_locked(head);
     tide__head_unlock(head);
@@ -163,7 +164,7 @@ static enum tide_err append_again(struct tide_head *head, uint32_t ref, struct t
                             : tide__histogram_append(head, ref, r, s->times_ms[i], h, &outcome);
 
     if (err == TIDE_OK && outcome == TIDE__STORED && s->starts_ms != NULL)
-        err = tide__start_keep(head, ref, r, s->times_ms[i], s->starts_ms[i]);
+        err = tide__start_store(head, ref, r, s->times_ms[i], s->starts_ms[i]);
     return err;
 }
 
@@ -178,8 +179,8 @@ enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
     tide__head_lock_write(head);
     tide_changes_mark(&head->changes, min_ms, max_ms);
     if (min_ms <= tide__late_until(head)) {
-        tide__late_note(head, ref, min_ms);
-        tide__late_note(head, ref, max_ms);
+        tide__late_arrival(head, ref, min_ms);
+        tide__late_arrival(head, ref, max_ms);
     }
     err = clear_locked(head, ref, r);
     for (size_t i = 0; i < with->count && err == TIDE_OK; i++)
@@ -190,14 +191,14 @@ enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
 
 /* ---- Freeing memory by copying ---- */
 
-/* The newest chunk of a series in the new store. */
+/* The newest chunk of a series in the new slab pool. */
 struct moved {
     uint32_t ref;
     uint32_t sealed;
 };
 
 struct packing {
-    struct tide__store store;
+    struct tide__slab_pool slab_pool;
     struct tide__map_queue queue; /* Its full slabs. */
     struct tide_buf moved;        /* Array of struct moved. */
     struct tide_buf chain;        /* Array of uint32_t: chunks of one series, newest first. */
@@ -212,41 +213,43 @@ static enum tide_err pack_series(struct tide_head *head, struct packing *packing
 
     packing->chain.len = 0;
     tide__head_lock_read(head); /* Keeps the slabs from being mapped meanwhile. */
-    for (uint32_t id = sealed; (chunk = tide__store_at(&head->store, id)); id = chunk->older)
+    for (uint32_t id = sealed; (chunk = tide__slab_pool_at(&head->slab_pool, id));
+         id = chunk->older)
         tide_buf_add(&packing->chain, &id, sizeof(id));
     err = tide_buf_ok(&packing->chain);
     for (size_t left = packing->chain.len / sizeof(uint32_t); err == TIDE_OK && left > 0; left--) {
         const uint32_t id = ((const uint32_t *)(const void *)packing->chain.ptr)[left - 1];
 
-        err = tide__store_copy(&packing->store, &head->store, id, moved.sealed, &moved.sealed);
+        err = tide__slab_pool_copy(&packing->slab_pool, &head->slab_pool, id, moved.sealed,
+                                   &moved.sealed);
         if (err == TIDE_OK)
-            tide__map_slab_later(head, &packing->store, &packing->queue);
+            tide__map_slab_later(head, &packing->slab_pool, &packing->queue);
     }
     tide__head_unlock(head);
-    tide__map_ahead(head, &packing->store, &packing->queue);
+    tide__map_ahead(head, &packing->slab_pool, &packing->queue);
     tide_buf_add(&packing->moved, &moved, sizeof(moved));
     return err == TIDE_OK ? tide_buf_ok(&packing->moved) : err;
 }
 
-/* Installs the new store. The memory of the old one is freed, or waits for the frozen view. */
+/* Installs the new slab pool. The memory of the old one is freed, or waits for the frozen view. */
 static enum tide_err pack_end(struct tide_head *head, struct packing *packing)
 {
     const struct moved *moved = (const struct moved *)(const void *)packing->moved.ptr;
-    struct tide__store old;
+    struct tide__slab_pool old;
     enum tide_err err;
 
     tide__head_lock_write(head);
-    err = tide__head_dig(head, head->store.slab_count);
+    err = tide__head_reserve_deferred(head, head->slab_pool.slab_count);
     if (err == TIDE_OK) {
         for (size_t i = 0; i < packing->moved.len / sizeof(*moved); i++)
             tide__record(&head->records, moved[i].ref)->sealed = moved[i].sealed;
-        old = head->store;
-        head->store = packing->store;
-        packing->store = old;
+        old = head->slab_pool;
+        head->slab_pool = packing->slab_pool;
+        packing->slab_pool = old;
         tide__map_queue_adopt(head, &packing->queue);
         head->epoch++; /* Makes readers forget the chunk ids they remember. */
         for (size_t i = 0; head->frozen != NULL && i < old.slab_count; i++) {
-            tide__head_bury(head, old.slabs[i].memory);
+            tide__head_defer_free(head, old.slabs[i].memory);
             old.slabs[i].memory = NULL;
         }
     }
@@ -259,7 +262,8 @@ static enum tide_err repack_chunks(struct tide_head *head)
     struct packing packing = {.chain = {0}};
     enum tide_err err = TIDE_OK;
 
-    if (head->store.removed < REPACK_BYTES_MIN || head->store.removed < head->store.bytes / 2)
+    if (head->slab_pool.removed < REPACK_BYTES_MIN ||
+        head->slab_pool.removed < head->slab_pool.bytes / 2)
         return TIDE_OK;
     for (uint32_t ref = 0; err == TIDE_OK && ref < head->records.count; ref++) {
         const struct tide__record *r = tide__record(&head->records, ref);
@@ -271,7 +275,7 @@ static enum tide_err repack_chunks(struct tide_head *head)
         tide_head_verify(head); /* The copies get new checksums. */
         err = pack_end(head, &packing);
     }
-    tide__head_free_store(head, &packing.store);
+    tide__head_free_slab_pool(head, &packing.slab_pool);
     tide_mem_free(packing.queue.items);
     tide_buf_deinit(&packing.moved);
     tide_buf_deinit(&packing.chain);

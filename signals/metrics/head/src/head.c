@@ -77,10 +77,10 @@ enum tide_err tide__head_new(const struct tide_head_options *options, struct tid
     head->options = *options;
     head->epoch = 1;
     head->floor_ms = INT64_MIN;
-    head->moved_ms = INT64_MIN;
+    head->flushed_ms = INT64_MIN;
     head->min_ms = INT64_MAX;
     head->max_ms = INT64_MIN;
-    head->arrivals.watched_ms = INT64_MIN;
+    head->arrivals.evaluated_ms = INT64_MIN;
     atomic_init(&head->arrivals.oldest_ms, INT64_MAX);
     tide_changes_init(&head->changes);
     err = tide_index_new(&index);
@@ -108,9 +108,9 @@ void tide_head_free(struct tide_head *head)
         return;
     TIDE_ASSERT(head->frozen == NULL);
     tide__mapping_stop(head);
-    tide__late_deinit(&head->late, &head->mapping);
+    tide__ooo_deinit(&head->ooo, &head->mapping);
     tide__histograms_deinit(&head->histograms, &head->mapping);
-    tide__head_free_store(head, &head->store);
+    tide__head_free_slab_pool(head, &head->slab_pool);
     tide__mapping_deinit(head);
     tide__starts_deinit(&head->starts);
     tide__arrivals_deinit(&head->arrivals);
@@ -128,7 +128,7 @@ void tide_head_free(struct tide_head *head)
 
 /* ---- Changes ---- */
 
-void tide__head_note(struct tide_head *head, int64_t ts_ms)
+void tide__head_track_sample(struct tide_head *head, int64_t ts_ms)
 {
     head->min_ms = ts_ms < head->min_ms ? ts_ms : head->min_ms;
     head->max_ms = ts_ms > head->max_ms ? ts_ms : head->max_ms;
@@ -152,40 +152,41 @@ void tide_head_changes(struct tide_head *head, uint64_t since, int64_t min_ms, i
 
 /* ---- Memory of the writer ---- */
 
-enum tide_err tide__head_dig(struct tide_head *head, size_t count)
+enum tide_err tide__head_reserve_deferred(struct tide_head *head, size_t count)
 {
     if (head->frozen == NULL)
         return TIDE_OK;
-    return tide_mem_grow((void **)&head->graveyard, &head->grave_capacity,
-                         head->grave_count + count, sizeof(*head->graveyard));
+    return tide_mem_grow((void **)&head->deferred, &head->deferred_capacity,
+                         head->deferred_count + count, sizeof(*head->deferred));
 }
 
-void tide__head_bury(struct tide_head *head, void *memory)
+void tide__head_defer_free(struct tide_head *head, void *memory)
 {
     if (head->frozen == NULL || memory == NULL) {
         if (!tide__mapping_release(head, memory))
             tide_mem_free(memory);
         return;
     }
-    TIDE_ASSERT(head->grave_count < head->grave_capacity);
-    head->graveyard[head->grave_count++] = memory;
+    TIDE_ASSERT(head->deferred_count < head->deferred_capacity);
+    head->deferred[head->deferred_count++] = memory;
 }
 
-void tide__head_bury_chunk(struct tide_head *head, void *chunk, size_t bytes, uint64_t *mapped)
+void tide__head_defer_free_chunk(struct tide_head *head, void *chunk, size_t bytes,
+                                 uint64_t *mapped)
 {
     if (tide__is_mapped(&head->mapping, chunk))
         *mapped -= bytes;
-    tide__head_bury(head, chunk);
+    tide__head_defer_free(head, chunk);
 }
 
-void tide__head_free_store(struct tide_head *head, struct tide__store *store)
+void tide__head_free_slab_pool(struct tide_head *head, struct tide__slab_pool *slab_pool)
 {
     tide__head_lock_write(head);
-    for (size_t i = 0; i < store->slab_count; i++)
-        if (tide__mapping_release(head, store->slabs[i].memory))
-            store->slabs[i].memory = NULL;
+    for (size_t i = 0; i < slab_pool->slab_count; i++)
+        if (tide__mapping_release(head, slab_pool->slabs[i].memory))
+            slab_pool->slabs[i].memory = NULL;
     tide__head_unlock(head);
-    tide__store_deinit(store);
+    tide__slab_pool_deinit(slab_pool);
 }
 
 /* ---- Records and clocks ---- */
@@ -285,7 +286,7 @@ void tide__sealed_range(const struct tide_head *head, uint32_t id, struct tide__
                         int64_t *first_ms, int64_t *last_ms)
 {
     if (chunk->timed) {
-        int64_t start_ms = tide__store_start(&head->store, id);
+        int64_t start_ms = tide__slab_pool_start(&head->slab_pool, id);
         uint32_t last;
 
         memcpy(&last, tide__sealed_data(chunk), sizeof(last));
@@ -361,7 +362,7 @@ uint32_t tide_head_ref_count(struct tide_head *head)
 
 static uint64_t mapped_bytes_locked(const struct tide_head *head)
 {
-    return head->store.mapped + head->late.mapped + head->histograms.mapped;
+    return head->slab_pool.mapped + head->ooo.mapped + head->histograms.mapped;
 }
 
 /* Returns all statistics except those of an index that is awake. */
@@ -373,23 +374,23 @@ static struct tide_head_stats own_stats_locked(const struct tide_head *head)
     return (struct tide_head_stats){
         .series = tide__index_series(head),
         .bytes_labels = bytes == NULL ? 0 : sizeof(*bytes) + bytes->len,
-        .samples = head->open_samples + head->store.samples + head->late.samples +
+        .samples = head->open_samples + head->slab_pool.samples + head->ooo.samples +
                    head->histograms.samples,
-        .chunks = head->store.chunks + head->late.chunks + head->histograms.chunks,
+        .chunks = head->slab_pool.chunks + head->ooo.chunks + head->histograms.chunks,
         .min_ms = head->min_ms,
         .max_ms = head->max_ms,
         .bytes_records = tide_pages_bytes(&head->records, sizeof(struct tide__record)) +
                          sizeof(*head) + head->live_capacity * sizeof(*head->live),
         .bytes_open = tide_segments_bytes(&head->segments) +
                       tide_pages_bytes(&head->clocks, sizeof(struct tide__clock)),
-        .bytes_sealed = head->store.bytes - head->store.mapped +
-                        head->store.slab_capacity * sizeof(*head->store.slabs) +
+        .bytes_sealed = head->slab_pool.bytes - head->slab_pool.mapped +
+                        head->slab_pool.slab_capacity * sizeof(*head->slab_pool.slabs) +
                         mapping->extent_capacity * sizeof(*mapping->extents) +
                         mapping->queue.capacity * sizeof(*mapping->queue.items),
         .bytes_columns = head->columns.bytes +
                          head->columns.capacity * sizeof(struct tide__column *) +
                          head->columns.slot_count * sizeof(*head->columns.slots),
-        .bytes_out_of_order = head->late.bytes - head->late.mapped,
+        .bytes_out_of_order = head->ooo.bytes - head->ooo.mapped,
         .bytes_histograms = head->histograms.bytes - head->histograms.mapped,
         .bytes_starts = head->starts.bytes,
         .bytes_mapped = mapped_bytes_locked(head),
@@ -443,11 +444,11 @@ bool tide_head_has_before(struct tide_head *head, int64_t before_ms, uint64_t *s
     *samples = 0;
     tide__head_lock_read(head);
     has = head->min_ms < before_ms;
-    for (size_t i = 0; has && i < head->store.partition_count; i++)
-        if (head->store.partitions[i]->start_ms < before_ms)
-            *samples += head->store.partitions[i]->samples;
+    for (size_t i = 0; has && i < head->slab_pool.partition_count; i++)
+        if (head->slab_pool.partitions[i]->start_ms < before_ms)
+            *samples += head->slab_pool.partitions[i]->samples;
     if (has)
-        *samples += head->late.samples;
+        *samples += head->ooo.samples;
     /* How many of the other samples are older cannot be said quickly. */
     if (has && head->max_ms < before_ms)
         *samples += head->open_samples + head->histograms.samples;
@@ -461,7 +462,7 @@ uint64_t tide_head_sample_count(struct tide_head *head)
 
     tide__head_lock_read(head);
     count =
-        head->open_samples + head->store.samples + head->late.samples + head->histograms.samples;
+        head->open_samples + head->slab_pool.samples + head->ooo.samples + head->histograms.samples;
     tide__head_unlock(head);
     return count;
 }
@@ -472,8 +473,8 @@ uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t b
     uint64_t samples = 0;
 
     tide__head_lock_read(head);
-    for (size_t i = 0; i < head->store.partition_count; i++) {
-        const struct tide__partition *partition = head->store.partitions[i];
+    for (size_t i = 0; i < head->slab_pool.partition_count; i++) {
+        const struct tide__partition *partition = head->slab_pool.partitions[i];
 
         if (partition->start_ms < from_ms || partition->start_ms >= before_ms)
             continue;

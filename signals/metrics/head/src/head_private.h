@@ -30,7 +30,7 @@
 enum tide__record_flags {
     TIDE__LIVE = 1,       /* The series is in the index. */
     TIDE__TIMED = 2,      /* The open chunk is timed, so `column` is the id of a clock. */
-    TIDE__LATE = 4,       /* The series has an entry in the table of late samples. */
+    TIDE__OOO = 4,        /* The series has an entry in the table of out-of-order samples. */
     TIDE__HISTOGRAMS = 8, /* The series has an entry in the table of histograms. */
     TIDE__STARTS = 16,    /* The series has an entry in the table of start timestamps. */
 };
@@ -70,8 +70,8 @@ struct tide__scratch {
 struct tide_head {
     struct tide_head_options options;
     /* Level 4 in docs/LOCKS.md. Prefers writers. Guards all fields below. Only the writer changes
-     * them, so it reads them without the lock. The exceptions are `frozen`, the graveyard,
-     * `mapping`, and the pointers to chunks that write_queue.c replaces. */
+     * them, so it reads them without the lock. The exceptions are `frozen`, `deferred`, `mapping`,
+     * and the pointers to chunks that write_queue.c replaces. */
     pthread_rwlock_t lock;
     /* NULL while the index hibernates. Use tide__head_index() or tide__index_hold(). */
     _Atomic(struct tide_index *) index;
@@ -82,28 +82,27 @@ struct tide_head {
     struct tide_segments segments;
     struct tide_pages clocks; /* struct tide__clock. */
     uint32_t clock_free;      /* Id of the first free clock, plus 1, or 0. */
-    struct tide__store store;
+    struct tide__slab_pool slab_pool;
     struct tide__columns columns;
     uint32_t epoch; /* Changes whenever columns are removed or floor_ms changes. */
     /* Readers ignore samples before this time. It is set during a truncation, which works in
      * slices, so that no reader sees half of it. Otherwise INT64_MIN. */
     int64_t floor_ms;
-    uint64_t moves; /* Incremented when samples begin to move into blocks, and when they have moved:
-                       odd in between. */
-    uint64_t moved_all; /* Value of moves at the end of the last move that could contain samples of
-                           any time. */
-    int64_t moved_ms;   /* All later moves contained only samples before this time. */
-    struct tide__late_table late;
+    uint64_t flushes; /* Incremented when a flush begins and when it ends: odd in between. */
+    /* Value of moves at the end of the last move that could contain samples of any time. */
+    uint64_t flushed_all;
+    int64_t flushed_ms; /* All later moves contained only samples before this time. */
+    struct tide__ooo_table ooo;
     uint64_t open_samples;
     bool has_empty;              /* The index may have series without samples. */
     int64_t min_ms, max_ms;      /* INT64_MAX and INT64_MIN if there are no samples. */
     struct tide_changes changes; /* Also of the tenant's blocks: see tide_head_mark_changed(). */
 
-    /* While this is set, memory that the view may read goes to the graveyard. */
+    /* While this is set, freeing memory that the view may read is deferred. */
     struct tide_head_frozen *frozen;
-    void **graveyard;
-    size_t grave_count;
-    size_t grave_capacity;
+    void **deferred;
+    size_t deferred_count;
+    size_t deferred_capacity;
 
     struct tide__histogram_table histograms; /* Guarded by the lock as well. */
     struct tide__starts_table starts;
@@ -125,35 +124,39 @@ static inline struct tide_index *tide__head_index_briefly(struct tide_head *head
 
     return index != NULL ? index : tide__index_wake(head);
 }
-/* Returns the index for the writer, who may soon need it again. Readers use tide__index_hold(). */
+/* Returns the index for the writer, which may soon need it again. Readers use
+ * tide__index_hold(). */
 static inline struct tide_index *tide__head_index(struct tide_head *head)
 {
     if (!atomic_load_explicit(&head->hibernation.used, memory_order_relaxed))
         atomic_store_explicit(&head->hibernation.used, true, memory_order_relaxed);
     return tide__head_index_briefly(head);
 }
-/* Returns whether samples are moving into blocks. The caller holds the lock. */
-static inline bool tide__head_moves(const struct tide_head *head)
+/* Returns whether a flush is in progress. The caller holds the lock. */
+static inline bool tide__head_is_flushing(const struct tide_head *head)
 {
-    return head->moves % 2 != 0;
+    return head->flushes % 2 != 0;
 }
 /* Returns whether samples from mint_ms on have moved since `moves` was read. The caller holds the
  * lock. */
-static inline bool tide__head_moved(const struct tide_head *head, uint64_t moves, int64_t mint_ms)
+static inline bool tide__head_has_flushed(const struct tide_head *head, uint64_t flushes,
+                                          int64_t mint_ms)
 {
-    return (moves != head->moves || tide__head_moves(head)) &&
-           (moves < head->moved_all || mint_ms < head->moved_ms);
+    return (flushes != head->flushes || tide__head_is_flushing(head)) &&
+           (flushes < head->flushed_all || mint_ms < head->flushed_ms);
 }
 
-/* Returns the time up to which new samples are late: rules have read it. For the writer. */
+/* Returns the time up to which new samples are late: rules have been evaluated for it. For the
+ * writer. */
 static inline int64_t tide__late_until(const struct tide_head *head)
 {
-    return head->arrivals.origin == TIDE_HEAD_RULE_RESULTS ? INT64_MIN : head->arrivals.watched_ms;
+    return head->arrivals.origin == TIDE_HEAD_RULE_RESULTS ? INT64_MIN
+                                                           : head->arrivals.evaluated_ms;
 }
 
-/* Notes that a sample was stored, with the time range and the changes. The caller holds the lock.
- */
-void tide__head_note(struct tide_head *head, int64_t ts_ms);
+/* Updates the time range and the changes for a sample that was stored. The caller holds the
+ * lock. */
+void tide__head_track_sample(struct tide_head *head, int64_t ts_ms);
 
 /* Returns the record of a series, or NULL if the reference was never assigned or its page has been
  * freed. */
@@ -221,20 +224,21 @@ TIDE_CHECK_RESULT enum tide_err tide__clock_take(struct tide_head *head, uint32_
 void tide__clock_give(struct tide_head *head, uint32_t id);
 /* Drops the open chunk with its samples. */
 void tide__open_drop(struct tide_head *head, struct tide__record *r);
-/* Free memory that a frozen view may still read. If there is a view, tide__head_bury() keeps the
- * memory until the view is freed. Call tide__head_dig() first to reserve space for count pieces, so
- * that nothing fails halfway. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__head_dig(struct tide_head *head, size_t count);
+/* Free memory that a frozen view may still read. If there is a view, tide__head_defer_free() keeps
+ * the memory until the view is freed. Call tide__head_reserve_deferred() first to reserve space for
+ * count pieces, so that nothing fails halfway. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__head_reserve_deferred(struct tide_head *head, size_t count);
 /* NULL is allowed. */
-void tide__head_bury(struct tide_head *head, void *memory);
-/* Does the same for a late chunk or a histogram chunk. If it is mapped, subtracts its bytes from
- * *mapped. */
-void tide__head_bury_chunk(struct tide_head *head, void *chunk, size_t bytes, uint64_t *mapped);
-/* Frees a store that nobody reads. Takes the lock. */
-void tide__head_free_store(struct tide_head *head, struct tide__store *store);
+void tide__head_defer_free(struct tide_head *head, void *memory);
+/* Does the same for an out-of-order chunk or a histogram chunk. If it is mapped, subtracts its
+ * bytes from *mapped. */
+void tide__head_defer_free_chunk(struct tide_head *head, void *chunk, size_t bytes,
+                                 uint64_t *mapped);
+/* Frees a slab pool that has no readers. Takes the lock. */
+void tide__head_free_slab_pool(struct tide_head *head, struct tide__slab_pool *slab_pool);
 
 /* The result of adding a sample: stored, already there, another value is there, or no room. */
-enum tide__outcome { TIDE__STORED, TIDE__THERE, TIDE__CONFLICT, TIDE__FULL };
+enum tide__outcome { TIDE__STORED, TIDE__DUPLICATE, TIDE__CONFLICT, TIDE__FULL };
 
 /* Append one sample under the lock, without checking its series and its time. The histogram must
  * not be in the writer's arena. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
@@ -246,46 +250,45 @@ TIDE_CHECK_RESULT enum tide_err tide__histogram_append(struct tide_head *head, u
                                                        const struct tide_histogram *h,
                                                        enum tide__outcome *outcome);
 /* Appends a sample that is older than the newest one of its series. Errors: TIDE_ERR_NO_MEMORY;
- * TIDE_ERR_CORRUPT, a chunk from a damaged checkpoint cannot be decoded. */
-TIDE_CHECK_RESULT enum tide_err tide__late_append(struct tide_head *head, uint32_t ref,
-                                                  struct tide__record *r, int64_t ts_ms,
-                                                  uint64_t bits, enum tide__outcome *outcome);
-/* Stores a sample among the late ones. The series must have none with this timestamp, and a newer
- * sample must follow. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__late_put(struct tide_head *head, uint32_t ref,
-                                               struct tide__record *r, int64_t ts_ms,
-                                               uint64_t bits);
+ * TIDE_ERR_CORRUPT, a chunk from a corrupt checkpoint cannot be decoded. */
+TIDE_CHECK_RESULT enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref,
+                                                 struct tide__record *r, int64_t ts_ms,
+                                                 uint64_t bits, enum tide__outcome *outcome);
+/* Stores a sample among the out-of-order ones. The series must have none with this timestamp, and a
+ * newer sample must follow. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ooo_put(struct tide_head *head, uint32_t ref,
+                                              struct tide__record *r, int64_t ts_ms, uint64_t bits);
 /* Sets *there to whether the series has a float sample at ts_ms. Errors: like
- * tide__late_append(). */
-TIDE_CHECK_RESULT enum tide_err tide__sample_there(struct tide_head *head, uint32_t ref,
-                                                   const struct tide__record *r, int64_t ts_ms,
-                                                   bool *there);
+ * tide__ooo_append(). */
+TIDE_CHECK_RESULT enum tide_err tide__sample_exists(struct tide_head *head, uint32_t ref,
+                                                    const struct tide__record *r, int64_t ts_ms,
+                                                    bool *exists);
 /* Seals the open histogram chunk of a series. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__head_seal_histograms(struct tide_head *head, uint32_t ref,
                                                            struct tide__histograms *series);
-/* Sets *there to whether the series has a histogram at ts_ms. Errors: like tide__late_append(). */
-TIDE_CHECK_RESULT enum tide_err tide__histogram_there(struct tide_head *head, uint32_t ref,
-                                                      int64_t ts_ms, bool *there);
+/* Sets *there to whether the series has a histogram at ts_ms. Errors: like tide__ooo_append(). */
+TIDE_CHECK_RESULT enum tide_err tide__histogram_exists(struct tide_head *head, uint32_t ref,
+                                                       int64_t ts_ms, bool *exists);
 /* Gets the newest timestamp of floats and histograms. Returns false if the series has no
  * samples. */
 bool tide__newest_ms(const struct tide_head *head, uint32_t ref, const struct tide__record *r,
                      int64_t *ts_ms);
 /* Stores the start timestamp (0: none) of a sample that was just appended. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__start_keep(struct tide_head *head, uint32_t ref,
-                                                 struct tide__record *r, int64_t ts_ms,
-                                                 int64_t start_ms);
+TIDE_CHECK_RESULT enum tide_err tide__start_store(struct tide_head *head, uint32_t ref,
+                                                  struct tide__record *r, int64_t ts_ms,
+                                                  int64_t start_ms);
 TIDE_CHECK_RESULT enum tide_err tide__head_reject(struct tide_head_rejects *rejects, size_t index,
                                                   enum tide_err why);
-/* Limits span, which may be NULL, to timestamps within TIDE_HEAD_TIME_MS_MAX. */
-struct tide_head_time_range tide__head_span(const struct tide_head_time_range *span);
+/* Limits time_range, which may be NULL, to timestamps within TIDE_HEAD_TIME_MS_MAX. */
+struct tide_head_time_range tide__head_time_range(const struct tide_head_time_range *time_range);
 /* Drops the histograms of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__histograms_truncate(struct tide_head *head, int64_t cut_ms);
-/* Drops the late samples of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__late_truncate(struct tide_head *head, int64_t cut_ms);
-/* Drop all histograms, or all late samples, of a series that has some. Errors:
+/* Drops the out-of-order samples of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ooo_truncate(struct tide_head *head, int64_t cut_ms);
+/* Drop all histograms, or all out-of-order samples, of a series that has some. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__histograms_clear(struct tide_head *head, uint32_t ref);
-TIDE_CHECK_RESULT enum tide_err tide__late_clear(struct tide_head *head, uint32_t ref);
+TIDE_CHECK_RESULT enum tide_err tide__ooo_clear(struct tide_head *head, uint32_t ref);
 
 #endif

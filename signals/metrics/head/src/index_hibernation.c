@@ -83,7 +83,7 @@ enum tide_err tide__index_hibernate(struct tide_head *head)
 
 /* Decides how long a woken index stays awake without use: not at all if it is used rarely,
  * otherwise twice as long as before. So an index that is used all the time soon stays awake. */
-static void note_woken(struct tide__hibernation *state)
+static void count_wakeup(struct tide__hibernation *state)
 {
     if (state->calls >= RARELY_CALLS)
         state->patience = 0;
@@ -101,7 +101,7 @@ void tide_head_hibernate(struct tide_head *head)
         atomic_store_explicit(&state->used, false, memory_order_relaxed);
     if (index != NULL && used) {
         if (state->hibernated)
-            note_woken(state);
+            count_wakeup(state);
         state->hibernated = false;
         state->calls = 0;
     } else if (state->calls < UINT16_MAX) {

@@ -1,7 +1,7 @@
-/* The index of a small head hibernates while nobody uses it: the head keeps only the bytes that a
+/* The index of a small head hibernates while it is unused: the head keeps only the bytes that a
  * checkpoint would have, which take a sixth of the memory. Samples are appended without an index,
- * because distributors remember references. Whoever needs the index makes it from the bytes, with
- * the same ids. So checkpoints do not depend on whether the index has hibernated. */
+ * because distributors remember references. The index is rebuilt on demand from the bytes, with the
+ * same ids. So checkpoints do not depend on whether the index has hibernated. */
 #ifndef TIDE_HEAD_INDEX_HIBERNATION_PRIVATE_H
 #define TIDE_HEAD_INDEX_HIBERNATION_PRIVATE_H
 
@@ -41,9 +41,9 @@ struct tide_head;
 /* Makes the index from its bytes, and keeps it for others. If there is no memory, it waits. The
  * caller is the writer or holds the lock. */
 struct tide_index *tide__index_wake(struct tide_head *head);
-/* Returns the index for a reader, who holds the lock now and frees the index later. If the index
- * hibernates, the reader gets one of its own, because many small tenants are only read when their
- * samples go into blocks. A second reader before the next push wakes the index. */
+/* Returns the index for a reader, which holds the lock now and frees the index later. If the index
+ * hibernates, the reader gets one of its own, because many small tenants are only read when they
+ * are flushed. A second reader before the next push wakes the index. */
 struct tide_index *tide__index_hold(struct tide_head *head);
 /* Returns whether the index is small enough to hibernate. */
 bool tide__index_is_small(const struct tide_index *index);

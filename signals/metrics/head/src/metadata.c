@@ -20,12 +20,12 @@ struct tide_metadata_table {
 
 enum tide_err tide_metadata_table_new(struct tide_metadata_table **out)
 {
-    struct tide_metadata_table *store = tide_mem_new(sizeof(*store));
+    struct tide_metadata_table *table = tide_mem_new(sizeof(*table));
 
-    if (store == NULL)
+    if (table == NULL)
         return TIDE_ERR_NO_MEMORY;
-    pthread_mutex_init(&store->lock, NULL);
-    *out = store;
+    pthread_mutex_init(&table->lock, NULL);
+    *out = table;
     return TIDE_OK;
 }
 
@@ -34,32 +34,32 @@ static void record_free(struct tide__link *link)
     tide_mem_free(link); /* The link is the record's first member. */
 }
 
-void tide_metadata_table_free(struct tide_metadata_table *store)
+void tide_metadata_table_free(struct tide_metadata_table *table)
 {
-    if (store == NULL)
+    if (table == NULL)
         return;
-    tide__links_deinit(&store->records, record_free);
-    pthread_mutex_destroy(&store->lock);
-    tide_mem_free(store);
+    tide__links_deinit(&table->records, record_free);
+    pthread_mutex_destroy(&table->lock);
+    tide_mem_free(table);
 }
 
-size_t tide_metadata_table_count(struct tide_metadata_table *store)
+size_t tide_metadata_table_count(struct tide_metadata_table *table)
 {
     size_t count;
 
-    if (store == NULL)
+    if (table == NULL)
         return 0;
-    pthread_mutex_lock(&store->lock);
-    count = store->records.count;
-    pthread_mutex_unlock(&store->lock);
+    pthread_mutex_lock(&table->lock);
+    count = table->records.count;
+    pthread_mutex_unlock(&table->lock);
     return count;
 }
 
 /* Returns the record of a metric, or NULL. */
-static struct record *find(const struct tide_metadata_table *store, struct tide_slice metric,
+static struct record *find(const struct tide_metadata_table *table, struct tide_slice metric,
                            uint64_t hash)
 {
-    struct tide__link *link = tide__links_bucket(&store->records, hash);
+    struct tide__link *link = tide__links_bucket(&table->records, hash);
 
     while (link != NULL &&
            (link->hash != hash || !tide_slice_eq(((struct record *)link)->metadata.metric, metric)))
@@ -111,42 +111,42 @@ static bool same(const struct tide_metadata *a, const struct tide_metadata *b)
            tide_slice_eq(a->unit, cut(b->unit));
 }
 
-static enum tide_err set_locked(struct tide_metadata_table *store,
+static enum tide_err set_locked(struct tide_metadata_table *table,
                                 const struct tide_metadata *metadata)
 {
     const uint64_t hash = tide_hash64(metadata->metric, 0);
-    struct record *old = find(store, metadata->metric, hash);
+    struct record *old = find(table, metadata->metric, hash);
     struct record *record;
     enum tide_err err;
 
     if (old != NULL && same(&old->metadata, metadata))
         return TIDE_OK;
-    if (old == NULL && store->records.count >= TIDE_METADATA_COUNT_MAX)
+    if (old == NULL && table->records.count >= TIDE_METADATA_COUNT_MAX)
         return TIDE_ERR_LIMIT;
     record = record_new(metadata, hash);
     if (record == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide__links_add(&store->records, &record->link);
+    err = tide__links_add(&table->records, &record->link);
     if (err != TIDE_OK) {
         tide_mem_free(record);
         return err;
     }
     if (old != NULL)
-        tide__links_remove(&store->records, &old->link);
+        tide__links_remove(&table->records, &old->link);
     tide_mem_free(old);
     return TIDE_OK;
 }
 
-enum tide_err tide_metadata_table_set(struct tide_metadata_table *store,
+enum tide_err tide_metadata_table_set(struct tide_metadata_table *table,
                                       const struct tide_metadata *metadata)
 {
     enum tide_err err;
 
     if (metadata->metric.len > TIDE_METADATA_TEXT_BYTES_MAX)
         return TIDE_ERR_TOO_LARGE;
-    pthread_mutex_lock(&store->lock);
-    err = set_locked(store, metadata);
-    pthread_mutex_unlock(&store->lock);
+    pthread_mutex_lock(&table->lock);
+    err = set_locked(table, metadata);
+    pthread_mutex_unlock(&table->lock);
     return err;
 }
 
@@ -162,35 +162,35 @@ static enum tide_err copy(const struct record *record, struct tide__link **copie
     return TIDE_OK;
 }
 
-static enum tide_err copy_locked(const struct tide_metadata_table *store, struct tide_slice metric,
+static enum tide_err copy_locked(const struct tide_metadata_table *table, struct tide_slice metric,
                                  struct tide__link **copies)
 {
     enum tide_err err = TIDE_OK;
 
     if (metric.len > 0) {
-        const struct record *record = find(store, metric, tide_hash64(metric, 0));
+        const struct record *record = find(table, metric, tide_hash64(metric, 0));
 
         return record == NULL ? TIDE_OK : copy(record, copies);
     }
-    for (size_t i = 0; err == TIDE_OK && i < store->records.bucket_count; i++)
-        for (const struct tide__link *link = store->records.buckets[i];
+    for (size_t i = 0; err == TIDE_OK && i < table->records.bucket_count; i++)
+        for (const struct tide__link *link = table->records.buckets[i];
              err == TIDE_OK && link != NULL; link = link->next)
             err = copy((const struct record *)link, copies);
     return err;
 }
 
-enum tide_err tide_metadata_table_each(struct tide_metadata_table *store, struct tide_slice metric,
+enum tide_err tide_metadata_table_each(struct tide_metadata_table *table, struct tide_slice metric,
                                        struct tide_response_sink sink)
 {
     struct tide__link *copies = NULL;
     enum tide_err err;
     bool more;
 
-    if (store == NULL)
+    if (table == NULL)
         return TIDE_OK;
-    pthread_mutex_lock(&store->lock);
-    err = copy_locked(store, metric, &copies);
-    pthread_mutex_unlock(&store->lock);
+    pthread_mutex_lock(&table->lock);
+    err = copy_locked(table, metric, &copies);
+    pthread_mutex_unlock(&table->lock);
     more = err == TIDE_OK;
     /* The receiver may wait for another process, so it must not do so under the lock. */
     while (copies != NULL) {
@@ -212,17 +212,17 @@ static int compare(const void *a, const void *b)
     return tide_slice_cmp((*x)->metadata.metric, (*y)->metadata.metric);
 }
 
-static void write_locked(const struct tide_metadata_table *store, struct tide_buf *out)
+static void write_locked(const struct tide_metadata_table *table, struct tide_buf *out)
 {
-    const struct record **sorted = tide_mem_array(store->records.count, sizeof(void *));
+    const struct record **sorted = tide_mem_array(table->records.count, sizeof(void *));
     size_t count = 0;
 
     if (sorted == NULL) {
         out->failed = true;
         return;
     }
-    for (size_t i = 0; i < store->records.bucket_count; i++) {
-        for (const struct tide__link *link = store->records.buckets[i]; link != NULL;
+    for (size_t i = 0; i < table->records.bucket_count; i++) {
+        for (const struct tide__link *link = table->records.buckets[i]; link != NULL;
              link = link->next)
             sorted[count++] = (const struct record *)link;
     }
@@ -237,18 +237,18 @@ static void write_locked(const struct tide_metadata_table *store, struct tide_bu
     tide_mem_free(sorted);
 }
 
-void tide_metadata_table_write(struct tide_metadata_table *store, struct tide_buf *out)
+void tide_metadata_table_write(struct tide_metadata_table *table, struct tide_buf *out)
 {
-    if (store == NULL) {
+    if (table == NULL) {
         tide_buf_uvarint(out, 0);
         return;
     }
-    pthread_mutex_lock(&store->lock);
-    write_locked(store, out);
-    pthread_mutex_unlock(&store->lock);
+    pthread_mutex_lock(&table->lock);
+    write_locked(table, out);
+    pthread_mutex_unlock(&table->lock);
 }
 
-enum tide_err tide_metadata_table_restore(struct tide_metadata_table *store,
+enum tide_err tide_metadata_table_restore(struct tide_metadata_table *table,
                                           struct tide_slice bytes)
 {
     struct tide_reader r = tide_reader(bytes);
@@ -264,7 +264,7 @@ enum tide_err tide_metadata_table_restore(struct tide_metadata_table *store,
         metadata.unit = tide_get_bytes(&r);
         err = tide_get_ok(&r);
         if (err == TIDE_OK)
-            err = tide_metadata_table_set(store, &metadata);
+            err = tide_metadata_table_set(table, &metadata);
         if (err == TIDE_ERR_LIMIT || err == TIDE_ERR_TOO_LARGE)
             err = TIDE_ERR_CORRUPT; /* The limits applied when it was written, too. */
         if (err != TIDE_OK)

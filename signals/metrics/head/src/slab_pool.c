@@ -4,44 +4,44 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* The newest slab of a partition stays on the heap. So from this size on, it is at most one part in
- * SLAB_PARTS of the partition. */
+/* The newest slab of a partition stays on the heap. So from this size on, it is at most
+ * 1/SLAB_PARTS of the partition. */
 #define SLAB_BYTES_SMALL 4096u
 #define SLAB_PARTS 8u
 
 /* Returns the index of the first partition that starts at or after start_ms. */
-static size_t lower_bound(const struct tide__store *store, int64_t start_ms)
+static size_t lower_bound(const struct tide__slab_pool *slab_pool, int64_t start_ms)
 {
-    size_t low = 0, high = store->partition_count;
+    size_t low = 0, high = slab_pool->partition_count;
 
-    TIDE_SEARCH(low, high, mid, store->partitions[mid]->start_ms < start_ms);
+    TIDE_SEARCH(low, high, mid, slab_pool->partitions[mid]->start_ms < start_ms);
     return low;
 }
 
-static enum tide_err find_partition(struct tide__store *store, int64_t start_ms,
+static enum tide_err find_partition(struct tide__slab_pool *slab_pool, int64_t start_ms,
                                     struct tide__partition **out)
 {
-    struct tide__partition *partition = store->recent;
+    struct tide__partition *partition = slab_pool->recent;
     size_t at;
     enum tide_err err;
 
     if (partition == NULL || partition->start_ms != start_ms) {
-        at = lower_bound(store, start_ms);
-        if (at == store->partition_count || store->partitions[at]->start_ms != start_ms) {
-            err = tide_mem_grow((void **)&store->partitions, &store->partition_capacity,
-                                store->partition_count + 1, sizeof(struct tide__partition *));
+        at = lower_bound(slab_pool, start_ms);
+        if (at == slab_pool->partition_count || slab_pool->partitions[at]->start_ms != start_ms) {
+            err = tide_mem_grow((void **)&slab_pool->partitions, &slab_pool->partition_capacity,
+                                slab_pool->partition_count + 1, sizeof(struct tide__partition *));
             if (err != TIDE_OK)
                 return err;
             partition = tide_mem_new(sizeof(*partition));
             if (partition == NULL)
                 return TIDE_ERR_NO_MEMORY;
             partition->start_ms = start_ms;
-            memmove(&store->partitions[at + 1], &store->partitions[at],
-                    (store->partition_count - at) * sizeof(struct tide__partition *));
-            store->partitions[at] = partition;
-            store->partition_count++;
+            memmove(&slab_pool->partitions[at + 1], &slab_pool->partitions[at],
+                    (slab_pool->partition_count - at) * sizeof(struct tide__partition *));
+            slab_pool->partitions[at] = partition;
+            slab_pool->partition_count++;
         }
-        partition = store->recent = store->partitions[at];
+        partition = slab_pool->recent = slab_pool->partitions[at];
     }
     *out = partition;
     return TIDE_OK;
@@ -62,34 +62,34 @@ static size_t slab_bytes(const struct tide__partition *partition, size_t bytes_m
     return bytes;
 }
 
-static enum tide_err add_slab(struct tide__store *store, struct tide__partition *partition,
+static enum tide_err add_slab(struct tide__slab_pool *slab_pool, struct tide__partition *partition,
                               size_t bytes_min)
 {
     const size_t bytes = slab_bytes(partition, bytes_min);
-    uint32_t number = store->free;
+    uint32_t number = slab_pool->free;
     struct tide__slab *slab;
     uint8_t *memory;
     enum tide_err err;
 
     if (number == 0) {
-        if (store->slab_count >= TIDE__SLABS_MAX)
+        if (slab_pool->slab_count >= TIDE__SLABS_MAX)
             return TIDE_ERR_NO_MEMORY;
-        err = tide_mem_grow((void **)&store->slabs, &store->slab_capacity, store->slab_count + 2,
-                            sizeof(*store->slabs));
+        err = tide_mem_grow((void **)&slab_pool->slabs, &slab_pool->slab_capacity,
+                            slab_pool->slab_count + 2, sizeof(*slab_pool->slabs));
         if (err != TIDE_OK)
             return err;
-        if (store->slab_count == 0)
-            store->slabs[store->slab_count++] = (struct tide__slab){0};
+        if (slab_pool->slab_count == 0)
+            slab_pool->slabs[slab_pool->slab_count++] = (struct tide__slab){0};
     }
     memory = tide_mem_alloc(bytes);
     if (memory == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (number == 0)
-        number = (uint32_t)store->slab_count++;
+        number = (uint32_t)slab_pool->slab_count++;
     else
-        store->free = store->slabs[number].next;
-    store->filled = partition->slab;
-    slab = &store->slabs[number];
+        slab_pool->free = slab_pool->slabs[number].next;
+    slab_pool->filled = partition->slab;
+    slab = &slab_pool->slabs[number];
     *slab = (struct tide__slab){.memory = memory,
                                 .partition = partition,
                                 .next = partition->slab,
@@ -97,24 +97,25 @@ static enum tide_err add_slab(struct tide__store *store, struct tide__partition 
     partition->slab = number;
     partition->used = 0;
     partition->bytes += bytes;
-    store->bytes += bytes;
+    slab_pool->bytes += bytes;
     return TIDE_OK;
 }
 
-bool tide__store_accepts(const struct tide__store *store)
+bool tide__slab_pool_accepts(const struct tide__slab_pool *slab_pool)
 {
-    return store->free != 0 || store->slab_count < TIDE__SLABS_FILL_MAX;
+    return slab_pool->free != 0 || slab_pool->slab_count < TIDE__SLABS_FILL_MAX;
 }
 
-bool tide__store_wants(const struct tide__store *store, int64_t start_ms, uint32_t count)
+bool tide__slab_pool_wants(const struct tide__slab_pool *slab_pool, int64_t start_ms,
+                           uint32_t count)
 {
     size_t at;
 
-    if (store->partition_count < TIDE__PARTITIONS_FREE ||
-        (store->partition_count < TIDE__PARTITIONS_MAX && count >= TIDE__PARTITION_SAMPLES_MIN))
+    if (slab_pool->partition_count < TIDE__PARTITIONS_FREE ||
+        (slab_pool->partition_count < TIDE__PARTITIONS_MAX && count >= TIDE__PARTITION_SAMPLES_MIN))
         return true;
-    at = lower_bound(store, start_ms);
-    return at < store->partition_count && store->partitions[at]->start_ms == start_ms;
+    at = lower_bound(slab_pool, start_ms);
+    return at < slab_pool->partition_count && slab_pool->partitions[at]->start_ms == start_ms;
 }
 
 /* Returns the space that a chunk takes, rounded up to a multiple of 8. Padding is not
@@ -124,20 +125,20 @@ static size_t room_of(size_t bytes)
     return (sizeof(struct tide__sealed) + bytes + 7) & ~(size_t)7;
 }
 
-enum tide_err tide__store_add(struct tide__store *store, int64_t start_ms, size_t bytes,
-                              uint32_t count, uint32_t older, uint32_t *id)
+enum tide_err tide__slab_pool_add(struct tide__slab_pool *slab_pool, int64_t start_ms, size_t bytes,
+                                  uint32_t count, uint32_t older, uint32_t *id)
 {
     size_t need = room_of(bytes);
     struct tide__partition *partition = NULL;
     struct tide__sealed *chunk;
-    enum tide_err err = find_partition(store, start_ms, &partition);
+    enum tide_err err = find_partition(slab_pool, start_ms, &partition);
 
     if (err != TIDE_OK)
         return err;
-    store->filled = 0;
+    slab_pool->filled = 0;
     if (partition->slab == 0 ||
-        need + TIDE_CHUNK_PAD > store->slabs[partition->slab].bytes - partition->used) {
-        err = add_slab(store, partition, need + TIDE_CHUNK_PAD);
+        need + TIDE_CHUNK_PAD > slab_pool->slabs[partition->slab].bytes - partition->used) {
+        err = add_slab(slab_pool, partition, need + TIDE_CHUNK_PAD);
         if (err != TIDE_OK)
             return err;
     }
@@ -145,105 +146,106 @@ enum tide_err tide__store_add(struct tide__store *store, int64_t start_ms, size_
     partition->used += (uint32_t)need;
     partition->samples += count;
     partition->chunks++;
-    store->samples += count;
-    store->chunks++;
-    chunk = tide__store_at(store, *id);
+    slab_pool->samples += count;
+    slab_pool->chunks++;
+    chunk = tide__slab_pool_at(slab_pool, *id);
     *chunk =
         (struct tide__sealed){.older = older, .count = (uint16_t)count, .bytes = (uint16_t)bytes};
     return TIDE_OK;
 }
 
-void tide__store_remove(struct tide__store *store, uint32_t id)
+void tide__slab_pool_remove(struct tide__slab_pool *slab_pool, uint32_t id)
 {
-    struct tide__partition *partition = tide__store_slab(store, id)->partition;
-    const struct tide__sealed *chunk = tide__store_at(store, id);
+    struct tide__partition *partition = tide__slab_pool_slab(slab_pool, id)->partition;
+    const struct tide__sealed *chunk = tide__slab_pool_at(slab_pool, id);
     const size_t room = room_of(chunk->bytes);
 
     partition->samples -= chunk->count;
     partition->chunks--;
     partition->removed += room;
-    store->samples -= chunk->count;
-    store->chunks--;
-    store->removed += room;
+    slab_pool->samples -= chunk->count;
+    slab_pool->chunks--;
+    slab_pool->removed += room;
 }
 
-enum tide_err tide__store_copy(struct tide__store *store, const struct tide__store *from,
-                               uint32_t from_id, uint32_t older, uint32_t *id)
+enum tide_err tide__slab_pool_copy(struct tide__slab_pool *slab_pool,
+                                   const struct tide__slab_pool *from, uint32_t from_id,
+                                   uint32_t older, uint32_t *id)
 {
-    const struct tide__sealed *chunk = tide__store_at(from, from_id);
+    const struct tide__sealed *chunk = tide__slab_pool_at(from, from_id);
     struct tide__sealed *copy;
-    enum tide_err err = tide__store_add(store, tide__store_start(from, from_id), chunk->bytes,
-                                        chunk->count, older, id);
+    enum tide_err err = tide__slab_pool_add(slab_pool, tide__slab_pool_start(from, from_id),
+                                            chunk->bytes, chunk->count, older, id);
 
     if (err != TIDE_OK)
         return err;
-    copy = tide__store_at(store, *id);
+    copy = tide__slab_pool_at(slab_pool, *id);
     memcpy(copy, chunk, sizeof(*chunk) + chunk->bytes);
     copy->older = older;
     return TIDE_OK;
 }
 
-enum tide_err tide__store_drop(struct tide__store *store, int64_t cut_ms, struct tide__slab **slabs,
-                               size_t *count)
+enum tide_err tide__slab_pool_drop(struct tide__slab_pool *slab_pool, int64_t cut_ms,
+                                   struct tide__slab **slabs, size_t *count)
 {
-    size_t partitions = lower_bound(store, cut_ms), capacity = 0, n = 0;
+    size_t partitions = lower_bound(slab_pool, cut_ms), capacity = 0, n = 0;
     struct tide__slab *dropped = NULL;
     enum tide_err err;
 
     for (size_t i = 0; i < partitions; i++)
-        for (uint32_t s = store->partitions[i]->slab; s != 0; s = store->slabs[s].next)
+        for (uint32_t s = slab_pool->partitions[i]->slab; s != 0; s = slab_pool->slabs[s].next)
             n++;
     err = tide_mem_grow((void **)&dropped, &capacity, n + 1, sizeof(*dropped));
     if (err != TIDE_OK)
         return err;
     n = 0;
     for (size_t i = 0; i < partitions; i++) {
-        struct tide__partition *partition = store->partitions[i];
+        struct tide__partition *partition = slab_pool->partitions[i];
         uint32_t next;
 
         for (uint32_t s = partition->slab; s != 0; s = next) {
-            next = store->slabs[s].next;
-            dropped[n++] = store->slabs[s];
-            store->slabs[s] = (struct tide__slab){.next = store->dead};
-            store->dead = s;
-            store->dead_count++;
+            next = slab_pool->slabs[s].next;
+            dropped[n++] = slab_pool->slabs[s];
+            slab_pool->slabs[s] = (struct tide__slab){.next = slab_pool->dead};
+            slab_pool->dead = s;
+            slab_pool->dead_count++;
         }
-        store->bytes -= partition->bytes;
-        store->removed -= partition->removed;
-        store->samples -= partition->samples;
-        store->chunks -= partition->chunks;
+        slab_pool->bytes -= partition->bytes;
+        slab_pool->removed -= partition->removed;
+        slab_pool->samples -= partition->samples;
+        slab_pool->chunks -= partition->chunks;
         tide_mem_free(partition);
     }
-    store->partition_count -= partitions;
+    slab_pool->partition_count -= partitions;
     if (partitions > 0)
-        memmove(store->partitions, &store->partitions[partitions],
-                store->partition_count * sizeof(struct tide__partition *));
-    store->recent = NULL;
+        memmove(slab_pool->partitions, &slab_pool->partitions[partitions],
+                slab_pool->partition_count * sizeof(struct tide__partition *));
+    slab_pool->recent = NULL;
     *slabs = dropped;
     *count = n;
     return TIDE_OK;
 }
 
-void tide__store_revive(struct tide__store *store)
+void tide__slab_pool_recycle(struct tide__slab_pool *slab_pool)
 {
     uint32_t next;
 
-    for (uint32_t s = store->dead; s != 0; s = next) {
-        next = store->slabs[s].next;
-        store->slabs[s].next = store->free;
-        store->free = s;
+    for (uint32_t s = slab_pool->dead; s != 0; s = next) {
+        next = slab_pool->slabs[s].next;
+        slab_pool->slabs[s].next = slab_pool->free;
+        slab_pool->free = s;
     }
-    store->dead = 0;
-    store->dead_count = 0;
+    slab_pool->dead = 0;
+    slab_pool->dead_count = 0;
 }
 
-void tide__store_deinit(struct tide__store *store)
+void tide__slab_pool_deinit(struct tide__slab_pool *slab_pool)
 {
-    for (size_t i = 0; i < store->slab_count; i++)
-        tide_mem_free(store->slabs[i].memory);
-    for (size_t i = 0; i < store->partition_count; i++)
-        tide_mem_free(store->partitions[i]);
-    tide_mem_free(store->partitions);
-    tide_mem_free(store->slabs);
-    *store = (struct tide__store){0};
+    for (size_t i = 0; i < slab_pool->slab_count; i++)
+        tide_mem_free(slab_pool->slabs[i].memory);
+    for (size_t i = 0; i < slab_pool->partition_count; i++)
+        tide_mem_free(slab_pool->partitions[i]);
+    tide_mem_free(slab_pool->partitions);
+    tide_mem_free(slab_pool->slabs);
+    *slab_pool = (struct tide__slab_pool){0};
 }

@@ -60,8 +60,8 @@ struct tide__slab {
     uint32_t bytes;
 };
 
-/* A zeroed store is empty. */
-struct tide__store {
+/* A zeroed pool is empty. */
+struct tide__slab_pool {
     struct tide__slab *slabs; /* Number 0 is not used. */
     size_t slab_count;
     size_t slab_capacity;
@@ -69,7 +69,7 @@ struct tide__store {
     /* List of slab numbers whose memory is freed, but to which chains may still refer. */
     uint32_t dead;
     uint32_t dead_count;
-    uint32_t filled; /* The slab that the last tide__store_add() found full, or 0. */
+    uint32_t filled; /* The slab that the last tide__slab_pool_add() found full, or 0. */
     struct tide__partition **partitions; /* Sorted by start. */
     size_t partition_count;
     size_t partition_capacity;
@@ -82,10 +82,10 @@ struct tide__store {
 };
 
 /* Returns the slab of a chunk. Its memory is NULL if the chunk was dropped with its partition. */
-static inline const struct tide__slab *tide__store_slab(const struct tide__store *store,
-                                                        uint32_t id)
+static inline const struct tide__slab *tide__slab_pool_slab(const struct tide__slab_pool *slab_pool,
+                                                            uint32_t id)
 {
-    return &store->slabs[id >> TIDE__SLAB_OFFSET_BITS];
+    return &slab_pool->slabs[id >> TIDE__SLAB_OFFSET_BITS];
 }
 
 static inline struct tide__sealed *tide__slab_chunk(uint8_t *memory, uint32_t id)
@@ -95,13 +95,14 @@ static inline struct tide__sealed *tide__slab_chunk(uint8_t *memory, uint32_t id
 }
 
 /* Returns a chunk, or NULL if it does not exist any more. Chains end at the first NULL. */
-static inline struct tide__sealed *tide__store_at(const struct tide__store *store, uint32_t id)
+static inline struct tide__sealed *tide__slab_pool_at(const struct tide__slab_pool *slab_pool,
+                                                      uint32_t id)
 {
     const struct tide__slab *slab;
 
     if (id == 0)
         return NULL;
-    slab = tide__store_slab(store, id);
+    slab = tide__slab_pool_slab(slab_pool, id);
     return slab->memory == NULL ? NULL : tide__slab_chunk(slab->memory, id);
 }
 
@@ -111,41 +112,44 @@ static inline uint8_t *tide__sealed_data(struct tide__sealed *chunk)
 }
 
 /* Returns the start of the partition of an existing chunk. */
-static inline int64_t tide__store_start(const struct tide__store *store, uint32_t id)
+static inline int64_t tide__slab_pool_start(const struct tide__slab_pool *slab_pool, uint32_t id)
 {
-    return tide__store_slab(store, id)->partition->start_ms;
+    return tide__slab_pool_slab(slab_pool, id)->partition->start_ms;
 }
 
-/* Returns false if no slab numbers are left. Check this before tide__store_add(), which reports
+/* Returns false if no slab numbers are left. Check this before tide__slab_pool_add(), which reports
  * that case as a lack of memory. */
-bool tide__store_accepts(const struct tide__store *store);
+bool tide__slab_pool_accepts(const struct tide__slab_pool *slab_pool);
 /* Returns false if a chunk of count samples is not worth storing, because it would be alone in one
  * of many partitions. */
-bool tide__store_wants(const struct tide__store *store, int64_t start_ms, uint32_t count);
+bool tide__slab_pool_wants(const struct tide__slab_pool *slab_pool, int64_t start_ms,
+                           uint32_t count);
 /* Adds a chunk with room for `bytes` after its header, in the partition that starts at start_ms.
  * Sets the header's fields bytes, count and older; the caller sets all others. Errors:
  * TIDE_ERR_NO_MEMORY, also if all slab numbers are in use (32 GiB). */
-TIDE_CHECK_RESULT enum tide_err tide__store_add(struct tide__store *store, int64_t start_ms,
-                                                size_t bytes, uint32_t count, uint32_t older,
-                                                uint32_t *id);
+TIDE_CHECK_RESULT enum tide_err tide__slab_pool_add(struct tide__slab_pool *slab_pool,
+                                                    int64_t start_ms, size_t bytes, uint32_t count,
+                                                    uint32_t older, uint32_t *id);
 
 /* Counts a chunk as removed. The caller has taken it out of its chain. Its memory stays until the
- * partition is dropped or the store is copied. */
-void tide__store_remove(struct tide__store *store, uint32_t id);
-/* Copies a chunk from another store. Errors: like tide__store_add(). */
-TIDE_CHECK_RESULT enum tide_err tide__store_copy(struct tide__store *store,
-                                                 const struct tide__store *from, uint32_t from_id,
-                                                 uint32_t older, uint32_t *id);
+ * partition is dropped or the pool is copied. */
+void tide__slab_pool_remove(struct tide__slab_pool *slab_pool, uint32_t id);
+/* Copies a chunk from another pool. Errors: like tide__slab_pool_add(). */
+TIDE_CHECK_RESULT enum tide_err tide__slab_pool_copy(struct tide__slab_pool *slab_pool,
+                                                     const struct tide__slab_pool *from,
+                                                     uint32_t from_id, uint32_t older,
+                                                     uint32_t *id);
 
 /* Drops the partitions that start before cut_ms. The caller frees the memory of their slabs, and
  * *slabs, which is an array of *count of them. Errors: TIDE_ERR_NO_MEMORY, and nothing is dropped.
  */
-TIDE_CHECK_RESULT enum tide_err tide__store_drop(struct tide__store *store, int64_t cut_ms,
-                                                 struct tide__slab **slabs, size_t *count);
+TIDE_CHECK_RESULT enum tide_err tide__slab_pool_drop(struct tide__slab_pool *slab_pool,
+                                                     int64_t cut_ms, struct tide__slab **slabs,
+                                                     size_t *count);
 /* Makes all dead slab numbers available again. The caller has removed all references to them from
  * the chains. */
-void tide__store_revive(struct tide__store *store);
-/* Frees a store that has no mapped slabs. */
-void tide__store_deinit(struct tide__store *store);
+void tide__slab_pool_recycle(struct tide__slab_pool *slab_pool);
+/* Frees a pool that has no mapped slabs. */
+void tide__slab_pool_deinit(struct tide__slab_pool *slab_pool);
 
 #endif

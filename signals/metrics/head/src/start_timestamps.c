@@ -127,7 +127,7 @@ enum tide_err tide__starts_set(struct tide__starts_table *table, uint32_t ref, i
     if (err != TIDE_OK)
         return err;
     count = starts->count;
-    /* Samples after a late one keep their start timestamp. */
+    /* Samples after an out-of-order one keep their start timestamp. */
     if (!newest && !(at < count && starts->changes[at].from_ms == ts_ms + 1))
         insert(starts, at, &count, (struct tide__start){ts_ms + 1, before});
     if (at > 0 && starts->changes[at - 1].from_ms == ts_ms)

@@ -1,5 +1,5 @@
 /* Start timestamps: since when the counters of a series have been counting, according to the
- * sender. They change only when a counter is reset, so a series stores the times at which the start
+ * client. They change only when a counter is reset, so a series stores the times at which the start
  * timestamp of its samples changed. The table contains only series with start timestamps. */
 #ifndef TIDE_HEAD_START_TIMESTAMPS_PRIVATE_H
 #define TIDE_HEAD_START_TIMESTAMPS_PRIVATE_H
@@ -66,7 +66,7 @@ TIDE_CHECK_RESULT enum tide_err tide__starts_add(struct tide__starts_table *tabl
 void tide__starts_remove(struct tide__starts_table *table, uint32_t ref);
 /* Drops changes that only concern samples before cut_ms. Returns whether any are left. */
 bool tide__starts_cut(struct tide__starts_table *table, uint32_t ref, int64_t cut_ms);
-/* Gets the start timestamps of count samples at rising times. Returns false if none has one. */
+/* Gets the start timestamps of count samples at increasing times. Returns false if none has one. */
 bool tide__starts_fill(const struct tide__starts *starts, const int64_t *times_ms, size_t count,
                        int64_t *out);
 void tide__starts_deinit(struct tide__starts_table *table);

@@ -1,5 +1,5 @@
 /* Timestamp columns. A column holds the scrape times of one target in one time partition, and the
- * chunks of all its series share it. Each row is a timestamp; rows rise. If several senders write
+ * chunks of all its series share it. Each row is a timestamp; rows rise. If several clients write
  * the same job and instance at different times, the target has one column ("track") for each. */
 #ifndef TIDE_HEAD_TIMESTAMP_COLUMNS_PRIVATE_H
 #define TIDE_HEAD_TIMESTAMP_COLUMNS_PRIVATE_H
@@ -15,16 +15,16 @@
 struct tide__column {
     int64_t start_ms; /* Start of the partition. */
     uint64_t target;  /* Hash that identifies the target; never 0. */
-    /* Milliseconds from start_ms for each row, rising. NULL while the column is regular, which it
-     * is if the target is scraped on time: then row k is first + k * step. */
+    /* Milliseconds from start_ms for each row, increasing. NULL while the column is regular, which
+     * it is if the target is scraped on time: then row k is first + k * step. */
     uint32_t *offsets;
     uint32_t first;
     uint32_t step; /* 0 if there are fewer than two rows. */
     uint32_t count;
     uint32_t capacity;
     uint32_t id;
-    uint32_t next_track; /* Id of the next higher track of the same target and partition, or
-                            TIDE__COLUMN_NONE. */
+    /* Id of the next higher track of the same target and partition, or TIDE__COLUMN_NONE. */
+    uint32_t next_track;
     uint32_t track;
 };
 
@@ -36,8 +36,8 @@ struct tide__columns {
     uint32_t *free_ids;
     size_t free_count;
     size_t free_capacity;
-    uint32_t *slots; /* Hash table by target and start_ms. Holds the id of the lowest track, plus 1;
-                        0 if empty. */
+    /* Hash table by target and start_ms. Holds the id of the lowest track, plus 1; 0 if empty. */
+    uint32_t *slots;
     size_t slot_count;
     size_t slot_used;
     uint64_t bytes;

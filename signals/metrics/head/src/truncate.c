@@ -31,12 +31,13 @@ static enum tide_err drop_sealed(struct tide_head *head, int64_t cut_ms)
     enum tide_err err;
 
     tide__head_lock_write(head);
-    err = tide__head_dig(head, head->store.slab_count);
+    err = tide__head_reserve_deferred(head, head->slab_pool.slab_count);
     if (err == TIDE_OK)
-        err = tide__store_drop(&head->store, cut_ms, &slabs, &count);
+        err = tide__slab_pool_drop(&head->slab_pool, cut_ms, &slabs, &count);
     for (size_t i = 0; i < count; i++) {
         if (head->frozen != NULL || tide__is_mapped(&head->mapping, slabs[i].memory)) {
-            tide__head_bury_chunk(head, slabs[i].memory, slabs[i].bytes, &head->store.mapped);
+            tide__head_defer_free_chunk(head, slabs[i].memory, slabs[i].bytes,
+                                        &head->slab_pool.mapped);
             slabs[i].memory = NULL;
         }
     }
@@ -94,8 +95,8 @@ static uint32_t drop_open(struct tide_head *head, uint32_t first, uint32_t end, 
         if (r->count > 0) {
             if (tide__open_start_ms(head, r) >= cut_ms)
                 continue;
-            TIDE_ASSERT((r->open.owner & TIDE__LATE) == 0);
-            TIDE_ASSERT(tide__store_at(&head->store, r->sealed) == NULL);
+            TIDE_ASSERT((r->open.owner & TIDE__OOO) == 0);
+            TIDE_ASSERT(tide__slab_pool_at(&head->slab_pool, r->sealed) == NULL);
             tide__open_drop(head, r);
             r->sealed = 0;
         }
@@ -121,12 +122,12 @@ static enum tide_err drop_columns(struct tide_head *head, int64_t cut_ms)
 
         if (head->columns.items[i] == NULL || head->columns.items[i]->start_ms >= cut_ms)
             continue;
-        err = tide__head_dig(head, 1);
+        err = tide__head_reserve_deferred(head, 1);
         if (err == TIDE_OK)
             err = tide__columns_remove(&head->columns, (uint32_t)i, &rows);
         if (err != TIDE_OK)
             return err;
-        tide__head_bury(head, rows);
+        tide__head_defer_free(head, rows);
     }
     return TIDE_OK;
 }
@@ -138,7 +139,7 @@ static enum tide_err cut_chain(struct tide_head *head, struct tide__record *r)
     uint32_t id = r->sealed, oldest = 0;
     enum tide_err err;
 
-    for (; (chunk = tide__store_at(&head->store, id)) != NULL; id = chunk->older)
+    for (; (chunk = tide__slab_pool_at(&head->slab_pool, id)) != NULL; id = chunk->older)
         oldest = id;
     if (oldest == 0)
         r->sealed = 0;
@@ -146,12 +147,12 @@ static enum tide_err cut_chain(struct tide_head *head, struct tide__record *r)
         return TIDE_OK;
     err = tide__unmap_slab(head, oldest >> TIDE__SLAB_OFFSET_BITS);
     if (err == TIDE_OK)
-        tide__store_at(&head->store, oldest)->older = 0;
+        tide__slab_pool_at(&head->slab_pool, oldest)->older = 0;
     return err;
 }
 
 /* Makes the numbers of dropped slabs available again. There must be no frozen view. */
-static enum tide_err revive_slabs(struct tide_head *head)
+static enum tide_err recycle_slabs(struct tide_head *head)
 {
     enum tide_err err = TIDE_OK;
 
@@ -167,7 +168,7 @@ static enum tide_err revive_slabs(struct tide_head *head)
                 err = cut_chain(head, r);
         }
         if (err == TIDE_OK && end == head->records.count)
-            tide__store_revive(&head->store);
+            tide__slab_pool_recycle(&head->slab_pool);
         tide__head_unlock(head);
     }
     return err;
@@ -189,20 +190,20 @@ static void cut_starts(struct tide_head *head, int64_t cut_ms)
 void tide_head_flush_begin(struct tide_head *head, int64_t before_ms)
 {
     tide__head_lock_write(head);
-    TIDE_ASSERT(!tide__head_moves(head));
-    head->moves++;
+    TIDE_ASSERT(!tide__head_is_flushing(head));
+    head->flushes++;
     if (before_ms >= TIDE_HEAD_TIME_MS_MAX)
-        head->moved_all = head->moves + 1;
-    else if (before_ms > head->moved_ms)
-        head->moved_ms = before_ms;
+        head->flushed_all = head->flushes + 1;
+    else if (before_ms > head->flushed_ms)
+        head->flushed_ms = before_ms;
     tide__head_unlock(head);
 }
 
 void tide_head_flush_end(struct tide_head *head)
 {
     tide__head_lock_write(head);
-    TIDE_ASSERT(tide__head_moves(head));
-    head->moves++;
+    TIDE_ASSERT(tide__head_is_flushing(head));
+    head->flushes++;
     tide__head_unlock(head);
 }
 
@@ -223,14 +224,14 @@ enum tide_err tide_head_truncate_keeping(struct tide_head *head, int64_t before_
     if (before_ms < -TIDE_HEAD_TIME_MS_MAX)
         return TIDE_OK;
     cut_ms = tide__partition_start(head, before_ms);
-    /* Late samples and histograms are dropped first, because a series is removed when it has
-     * nothing left. It can have late samples only while it has a newer open chunk. */
+    /* Out-of-order samples and histograms are dropped first, because a series is removed when it
+     * has nothing left. It can have out-of-order samples only while it has a newer open chunk. */
     tide__head_lock_write(head);
     head->floor_ms = cut_ms;
     head->epoch++;
     if (head->min_ms < cut_ms)
         tide_changes_mark(&head->changes, head->min_ms, cut_ms - 1);
-    err = tide__late_truncate(head, cut_ms);
+    err = tide__ooo_truncate(head, cut_ms);
     if (err == TIDE_OK)
         err = tide__histograms_truncate(head, cut_ms);
     if (err == TIDE_OK)
@@ -262,7 +263,7 @@ enum tide_err tide_head_truncate_keeping(struct tide_head *head, int64_t before_
         head->min_ms = cut_ms;
     }
     tide__head_unlock(head);
-    if (err != TIDE_OK || head->store.dead_count < DEAD_SLABS_MAX || head->frozen != NULL)
+    if (err != TIDE_OK || head->slab_pool.dead_count < DEAD_SLABS_MAX || head->frozen != NULL)
         return err;
-    return revive_slabs(head);
+    return recycle_slabs(head);
 }

@@ -134,15 +134,15 @@ static bool has_histogram(const struct model_series *s, int64_t ts_ms)
     return at < s->histogram_count && s->histograms[at].ts_ms == ts_ms;
 }
 
-/* Samples after it are refused. */
+/* Samples after it are rejected. */
 static int64_t newest_ms(const struct model *m)
 {
     return m->now_ms + 1000 * m->options.partition_ms;
 }
 
 /* Returns the result that the head must give for a sample. */
-static enum tide_err store(struct model *m, struct model_series *s, int64_t ts_ms, uint64_t bits,
-                           int64_t start_ms)
+static enum tide_err slab_pool(struct model *m, struct model_series *s, int64_t ts_ms,
+                               uint64_t bits, int64_t start_ms)
 {
     size_t at = position(s, ts_ms);
 
@@ -349,14 +349,14 @@ static void expect(struct tide_head_rejects *expected, size_t index, enum tide_e
 /* Appends to both, floats first, and empties the batch. */
 static void send_batch(struct model *m, struct batch *b)
 {
-    const struct tide_head_time_range span = {m->oldest_ms, newest_ms(m)};
+    const struct tide_head_time_range time_range = {m->oldest_ms, newest_ms(m)};
     struct tide_head_rejects rejects = {0}, expected = {0};
 
     for (size_t i = 0; i < b->count; i++)
         expect(&expected, i,
                b->items[i].series == NULL
                    ? TIDE_ERR_NOT_FOUND
-                   : store(m, b->items[i].series, b->items[i].ts_ms, b->bits[i], b->starts[i]));
+                   : slab_pool(m, b->items[i].series, b->items[i].ts_ms, b->bits[i], b->starts[i]));
     for (size_t i = 0; i < b->histogram_count; i++) {
         struct item *item = &b->histogram_items[i];
 
@@ -365,12 +365,12 @@ static void send_batch(struct model *m, struct batch *b)
                                     : store_histogram(m, item->series, item->ts_ms,
                                                       b->histograms[i], b->histogram_starts[i]));
     }
-    assert_int_equal(
-        tide_head_append(m->head, b->refs, b->times, b->bits, b->starts, b->count, &span, &rejects),
-        TIDE_OK);
-    assert_int_equal(tide_head_append_histograms(m->head, b->histogram_refs, b->histogram_times,
-                                                 b->histograms, b->histogram_starts,
-                                                 b->histogram_count, b->count, &span, &rejects),
+    assert_int_equal(tide_head_append(m->head, b->refs, b->times, b->bits, b->starts, b->count,
+                                      &time_range, &rejects),
+                     TIDE_OK);
+    assert_int_equal(tide_head_append_histograms(
+                         m->head, b->histogram_refs, b->histogram_times, b->histograms,
+                         b->histogram_starts, b->histogram_count, b->count, &time_range, &rejects),
                      TIDE_OK);
     assert_int_equal(rejects.count, expected.count);
     for (size_t i = 0; i < rejects.count; i++) {
@@ -704,7 +704,7 @@ void model_compare(struct model *m)
         seen[s - m->series] = true;
         compare_series(s, &batch.series[i], mint_ms, maxt_ms);
     }
-    for (size_t i = 0; i < m->count; i++) /* Series that were left out have no samples. */
+    for (size_t i = 0; i < m->count; i++) /* Series that were omitted have no samples. */
         if (!seen[i])
             compare_series(&m->series[i], &(struct tide_series_samples){0}, mint_ms, INT64_MAX);
     if (set->count > 0) {
@@ -740,7 +740,8 @@ void model_map(struct tide_head *head)
     size_t count;
 
     do {
-        assert_int_equal(tide__map_batch(head, &head->store, &head->mapping.queue, false), TIDE_OK);
+        assert_int_equal(tide__map_batch(head, &head->slab_pool, &head->mapping.queue, false),
+                         TIDE_OK);
         tide__head_lock_read(head);
         count = head->mapping.queue.count;
         tide__head_unlock(head);

@@ -32,7 +32,7 @@ struct model_series {
     unsigned target;
     bool exists; /* Has a reference now. */
     uint32_t ref;
-    struct tide_sample *samples; /* By rising time. */
+    struct tide_sample *samples; /* In time order. */
     int64_t *starts_ms;          /* One for each. */
     size_t start_capacity;
     unsigned start_kind; /* The pattern of its start timestamps. */
@@ -42,7 +42,7 @@ struct model_series {
     unsigned histogram_percent; /* The share of histograms among its samples. */
     unsigned layout;            /* The layout of its next histogram, which sometimes changes. */
     uint64_t observations;
-    struct model_histogram *histograms; /* By rising time. */
+    struct model_histogram *histograms; /* In time order. */
     size_t histogram_count;
     size_t histogram_capacity;
 };
@@ -54,7 +54,7 @@ struct model {
     size_t count;
     uint64_t random;
     int64_t now_ms;
-    int64_t oldest_ms; /* Samples before it are refused. */
+    int64_t oldest_ms; /* Samples before it are rejected. */
 };
 
 void model_init(struct model *m, uint64_t seed);
@@ -63,7 +63,8 @@ void model_init_with(struct model *m, uint64_t seed, struct tide_chunk_file *fil
 void model_deinit(struct model *m);
 /* Labels of series i; storage is static, until the next call. */
 struct tide_labels model_labels(size_t i, const struct model_series *s);
-/* One scrape of all targets, with late samples, duplicates and conflicts among it, in one call. */
+/* One scrape of all targets, with out-of-order samples, duplicates and conflicts among it, in one
+ * call. */
 void model_scrape(struct model *m);
 /* An ascending backfill of one series. */
 void model_backfill(struct model *m);

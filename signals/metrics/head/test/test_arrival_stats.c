@@ -34,7 +34,7 @@ static void append(struct tide_head *head, const char *metric, int64_t ts_ms)
     assert_int_equal(rejects.count, 0);
 }
 
-/* Asks for what came late after the place, which is moved on. The answer is in arena. */
+/* Requests the late samples after the cursor, and advances it. The result is in arena. */
 static struct tide_arrivals ask(struct tide_head *head, int64_t until_ms,
                                 struct tide_arrivals_cursor *place, struct tide_arena *arena)
 {
@@ -55,7 +55,7 @@ static void assert_late(const struct tide_arrivals *a, size_t i, const char *met
     assert_int_equal(a->late[i].max_ms, max_ms);
 }
 
-static void test_arrival_stats__late_samples_are_told_to_everybody_who_asks(void **state)
+static void test_arrival_stats__late_samples_are_reported_to_each_ruler(void **state)
 {
     struct tide_head *head = new_head();
     struct tide_arena *arena = tide_arena_new(0);
@@ -95,7 +95,7 @@ static void test_arrival_stats__late_samples_are_told_to_everybody_who_asks(void
 }
 
 /* They may be the first samples of a tenant in this shard, or the first after a restart. */
-static void test_arrival_stats__samples_before_the_first_question_may_be_late(void **state)
+static void test_arrival_stats__samples_before_the_first_request_may_be_late(void **state)
 {
     static const int64_t times_ms[] = {900, 300, 5000};
     struct tide_head *head = new_head();
@@ -208,8 +208,8 @@ static void test_arrival_stats__any_time_may_come(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_arrival_stats__late_samples_are_told_to_everybody_who_asks),
-        cmocka_unit_test(test_arrival_stats__samples_before_the_first_question_may_be_late),
+        cmocka_unit_test(test_arrival_stats__late_samples_are_reported_to_each_ruler),
+        cmocka_unit_test(test_arrival_stats__samples_before_the_first_request_may_be_late),
         cmocka_unit_test(test_arrival_stats__none_of_many_metrics_is_lost),
         cmocka_unit_test(test_arrival_stats__usual_delays_are_those_that_last),
         cmocka_unit_test(test_arrival_stats__any_time_may_come),

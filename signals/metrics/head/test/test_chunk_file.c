@@ -225,7 +225,7 @@ static void append_histogram(struct tide_head *head, uint32_t ref, int64_t ts_ms
     tide_buf_deinit(&bytes);
 }
 
-static void test_chunk_file__takes_histograms_and_late_chunks(void **state)
+static void test_chunk_file__takes_histograms_and_ooo_chunks(void **state)
 {
     struct world w = world_new(0);
 
@@ -261,9 +261,9 @@ static void test_chunk_file__lets_chains_be_cut(void **state)
     fill(w.head, 0);
     fill(w.head, 1);
     AWAIT(stats_of(w.head).bytes_sealed < PARTITION_BYTES / 2);
-    w.head->store.dead_count = TIDE__SLABS_MAX;
+    w.head->slab_pool.dead_count = TIDE__SLABS_MAX;
     assert_int_equal(tide_head_truncate(w.head, PARTITION_MS), TIDE_OK);
-    assert_int_equal(w.head->store.dead_count, 0);
+    assert_int_equal(w.head->slab_pool.dead_count, 0);
     fill(w.head, 2);
     AWAIT(stats_of(w.head).bytes_sealed < PARTITION_BYTES / 2);
     for (uint32_t ref = 0; ref < SERIES; ref++)
@@ -301,7 +301,7 @@ static void test_chunk_file__is_written_again_after_a_failure(void **state)
     (void)signal(SIGXFSZ, SIG_IGN);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
     for (int i = 0; i < 3 && err == TIDE_OK; i++)
-        err = tide__map_batch(w.head, &w.head->store, &w.head->mapping.queue, true);
+        err = tide__map_batch(w.head, &w.head->slab_pool, &w.head->mapping.queue, true);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     assert_int_not_equal(err, TIDE_OK);
     assert_in_range(stats_of(w.head).bytes_mapped, 1, 400000);
@@ -357,7 +357,7 @@ int main(void)
         cmocka_unit_test(test_chunk_file__takes_the_chunks_and_frees_their_space),
         cmocka_unit_test(test_chunk_file__uses_empty_segments_again),
         cmocka_unit_test(test_chunk_file__is_written_while_a_head_is_restored_or_repacked),
-        cmocka_unit_test(test_chunk_file__takes_histograms_and_late_chunks),
+        cmocka_unit_test(test_chunk_file__takes_histograms_and_ooo_chunks),
         cmocka_unit_test(test_chunk_file__lets_chains_be_cut),
         cmocka_unit_test(test_chunk_file__leaves_the_reserve_of_the_disk),
         cmocka_unit_test(test_chunk_file__is_written_again_after_a_failure),

@@ -1,4 +1,4 @@
-/* The exemplar ring: what is kept, refused, found and restored; against a plain list too. */
+/* The exemplar ring: what is kept, rejected, found and restored; against a plain list too. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -134,7 +134,7 @@ static void test_exemplars__are_deleted_by_series_and_time(void **state)
     assert_int_equal(
         tide_matcher_init(&odd, TIDE_MATCH_RE, TIDE_SLICE("n"), TIDE_SLICE("1|3"), f->arena, NULL),
         TIDE_OK);
-    /* The ring is full, and has begun anew. */
+    /* The ring is full, and has wrapped around. */
     for (uint32_t i = 0; i < 130; i++)
         assert_int_equal(add(f->store, i % 4, "t", i, i), TIDE_OK);
     assert_int_equal(tide_exemplars_delete(f->store, &odd, 1, 0, 126), TIDE_OK);

@@ -47,12 +47,12 @@ static void append(struct tide_head *head, uint32_t ref, int64_t ts_ms, double v
 static enum tide_err append_why(struct tide_head *head, uint32_t ref, int64_t ts_ms, double v,
                                 int64_t oldest_ms)
 {
-    const struct tide_head_time_range span = {oldest_ms, INT64_MAX};
+    const struct tide_head_time_range time_range = {oldest_ms, INT64_MAX};
     struct tide_head_rejects rejects = {0};
     uint64_t bits = tide_value_bits(v);
     enum tide_err why = TIDE_OK;
 
-    assert_int_equal(tide_head_append(head, &ref, &ts_ms, &bits, NULL, 1, &span, &rejects),
+    assert_int_equal(tide_head_append(head, &ref, &ts_ms, &bits, NULL, 1, &time_range, &rejects),
                      TIDE_OK);
     if (rejects.count > 0)
         why = rejects.items[0].why;
@@ -160,7 +160,7 @@ static void test_append__takes_samples_of_any_age(void **state)
     tide_head_free(head);
 }
 
-/* Each increment of a sum asks for it, so it may not cost more for a longer series. */
+/* Each delta of a sum needs it, so it may not cost more for a longer series. */
 static void test_newest__reads_no_older_samples(void **state)
 {
     struct tide_head *head = new_head();
@@ -198,7 +198,7 @@ static void test_read__shares_the_times_of_a_target(void **state)
         for (size_t i = 0; i < 60; i++)
             append(head, refs[i], START_MS + k * 15000 + (int64_t)(i % 3) * 1000 + k % 7,
                    (double)k);
-    for (int64_t k = 0; k < 40; k++) /* Late samples of other times change nothing. */
+    for (int64_t k = 0; k < 40; k++) /* Out-of-order samples of other times change nothing. */
         for (size_t i = 0; i < 60; i += 2)
             append(head, refs[i], START_MS - 86400000 + k * 15000, (double)k);
     append(head, refs[0], START_MS + 13000001, 0);
@@ -307,7 +307,7 @@ static void test_truncate__gives_the_memory_back(void **state)
     tide_head_free(head);
 }
 
-static void test_append__keeps_few_late_samples_in_little_memory(void **state)
+static void test_append__keeps_few_ooo_samples_in_little_memory(void **state)
 {
     struct tide_head *head = new_head();
     struct tide_head_stats stats;
@@ -325,8 +325,9 @@ static void test_append__keeps_few_late_samples_in_little_memory(void **state)
     tide_head_free(head);
 }
 
-/* Every seventh series has late samples, and every other one of these also has older ones. */
-static void test_truncate__frees_late_samples_and_labels_of_an_import(void **state)
+/* Every seventh series has out-of-order samples, and every other one of these also has older
+ * ones. */
+static void test_truncate__frees_ooo_samples_and_labels_of_an_import(void **state)
 {
     const uint32_t series = 1000;
     struct tide_head *head = new_head();
@@ -517,14 +518,14 @@ static void test_truncate__uses_numbers_of_slabs_again(void **state)
 /* Filling all slabs for real would take 28 GiB. */
 static void test_store__accepts_nothing_that_it_could_not_restore(void **state)
 {
-    struct tide__store store = {.slab_count = TIDE__SLABS_FILL_MAX - 1};
+    struct tide__slab_pool slab_pool = {.slab_count = TIDE__SLABS_FILL_MAX - 1};
 
     (void)state;
-    assert_true(tide__store_accepts(&store));
-    store.slab_count++;
-    assert_false(tide__store_accepts(&store));
-    store.free = 7; /* Retention gave some back. */
-    assert_true(tide__store_accepts(&store));
+    assert_true(tide__slab_pool_accepts(&slab_pool));
+    slab_pool.slab_count++;
+    assert_false(tide__slab_pool_accepts(&slab_pool));
+    slab_pool.free = 7; /* Retention gave some back. */
+    assert_true(tide__slab_pool_accepts(&slab_pool));
 }
 
 static uint64_t memory_of(struct tide_head *head)
@@ -647,10 +648,10 @@ static bool count_text(void *context, struct tide_slice text)
 static enum tide_err count_list(struct tide_head *head, const struct tide_select *select,
                                 struct tide_slice name, size_t *count)
 {
-    struct tide_label_collector listing = {.sink = count_text, .sink_context = count};
-    enum tide_err err = tide_head_list(head, select, name, NULL, &listing);
+    struct tide_label_collector collector = {.sink = count_text, .sink_context = count};
+    enum tide_err err = tide_head_list(head, select, name, NULL, &collector);
 
-    tide_label_collector_deinit(&listing);
+    tide_label_collector_deinit(&collector);
     return err;
 }
 
@@ -844,9 +845,9 @@ int main(void)
         cmocka_unit_test(test_append__gives_each_sender_of_a_target_its_own_column),
         cmocka_unit_test(test_append__ends_alternation_of_short_chunks),
         cmocka_unit_test(test_append__backfills_in_little_time_and_memory),
-        cmocka_unit_test(test_append__keeps_few_late_samples_in_little_memory),
+        cmocka_unit_test(test_append__keeps_few_ooo_samples_in_little_memory),
         cmocka_unit_test(test_truncate__gives_the_memory_back),
-        cmocka_unit_test(test_truncate__frees_late_samples_and_labels_of_an_import),
+        cmocka_unit_test(test_truncate__frees_ooo_samples_and_labels_of_an_import),
         cmocka_unit_test(test_repack__gives_back_labels_of_removed_series),
         cmocka_unit_test(test_repack__gives_back_open_chunks_of_removed_series),
         cmocka_unit_test(test_truncate__uses_numbers_of_slabs_again),

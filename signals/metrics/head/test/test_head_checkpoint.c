@@ -92,7 +92,7 @@ static void test_checkpoint__shows_the_moment_of_the_freeze(void **state)
         fill(&m, seed, 100);
         at_once = model_checkpoint(m.head);
         assert_int_equal(tide_head_freeze(m.head, &frozen), TIDE_OK);
-        for (int i = 0; i < 100; i++) { /* Rows move, late chunks merge, partitions go. */
+        for (int i = 0; i < 100; i++) { /* Rows move, out-of-order chunks merge, partitions go. */
             model_scrape(&m);
             model_backfill(&m);
             if (i % 25 == 24)

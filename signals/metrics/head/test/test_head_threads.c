@@ -106,7 +106,7 @@ static void *write_frozen(void *context)
 
 static void write_scrape(struct shared *shared, int64_t ts_ms)
 {
-    static const struct tide_bucket_span span = {0, 2};
+    static const struct tide_bucket_span time_range = {0, 2};
     static const double counts[] = {1, 2};
     struct tide_head_rejects rejects = {0};
     struct tide_buf encoded[SERIES] = {{0}};
@@ -119,7 +119,7 @@ static void write_scrape(struct shared *shared, int64_t ts_ms)
     for (uint32_t i = 0; i < SERIES; i++) {
         struct tide_histogram h = {.count = 3,
                                    .sum = tide_value(bits_at(ts_ms, i)),
-                                   .positive_spans = &span,
+                                   .positive_spans = &time_range,
                                    .positive_span_count = 1,
                                    .positive = counts,
                                    .positive_count = 2};
@@ -189,7 +189,7 @@ static void test_head__lets_readers_in_while_it_is_written(void **state)
     for (int i = 0; i < READERS; i++)
         assert_int_equal(pthread_create(&readers[i], NULL, read_all, &shared), 0);
     for (int64_t k = 2; k < SCRAPES; k++) {
-        if (k % 10 == 5) { /* Two in the wrong order: late samples. */
+        if (k % 10 == 5) { /* Two in the wrong order: out-of-order samples. */
             write_scrape(&shared, (k + 1) * STEP_MS);
             write_scrape(&shared, k * STEP_MS);
             k++;

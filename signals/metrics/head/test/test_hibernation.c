@@ -63,7 +63,7 @@ static void test_hibernation__begins_with_the_first_push_of_a_small_head(void **
     assert_in_range(stats.bytes_labels, 100, 400);
     assert_int_equal(stats.bytes_postings, 0);
     assert_int_equal(tide_head_ref_count(head), 12);
-    /* The first sample of a partition needs the labels only for a moment. */
+    /* The first sample of a partition needs the labels only briefly. */
     push(head, 12, T0_MS + 2 * tide_head_options_default.partition_ms, false);
     assert_false(is_awake(head));
 

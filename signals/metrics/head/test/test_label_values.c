@@ -75,13 +75,13 @@ static size_t count_values(struct tide_head *head, const struct tide_select *sel
                            struct tide_slice name, const char *known)
 {
     struct counting counting = {.head = head};
-    struct tide_label_collector listing = {.sink = count_text, .sink_context = &counting};
+    struct tide_label_collector collector = {.sink = count_text, .sink_context = &counting};
 
     if (known != NULL)
-        assert_true(tide_label_collector_emit(&listing, tide_slice_str(known)));
+        assert_true(tide_label_collector_emit(&collector, tide_slice_str(known)));
     counting.count = 0;
-    assert_int_equal(tide_head_list(head, select, name, NULL, &listing), TIDE_OK);
-    tide_label_collector_deinit(&listing);
+    assert_int_equal(tide_head_list(head, select, name, NULL, &collector), TIDE_OK);
+    tide_label_collector_deinit(&collector);
     return counting.count;
 }
 

@@ -41,7 +41,7 @@ struct walk {
     uint32_t spans;
 };
 
-/* Takes in the next span. Returns what is wrong with it, or NULL. */
+/* Consumes the next span. Returns what is wrong with it, or NULL. */
 static const char *walk_span(struct walk *w, const struct tide_histogram *h,
                              const struct tide_bucket_span *span)
 {

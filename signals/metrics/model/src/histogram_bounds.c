@@ -6,7 +6,7 @@
 
 /* 2^(i/256 - 1): the bounds within one power of two at the finest schema. These are exactly
  * Prometheus' numbers, which deviate from the true values by up to 4 units in the last place,
- * because query answers show them. Source: Prometheus model/histogram/generic.go. */
+ * because they appear in query results. Source: Prometheus model/histogram/generic.go. */
 static const double fractions[1 << TIDE_HISTOGRAM_SCHEMA_MAX] = {
     0x1.0000000000000p-1, 0x1.00b1afa5abcbfp-1, 0x1.0163da9fb3335p-1, 0x1.02168143b0281p-1,
     0x1.02c9a3e778061p-1, 0x1.037d42e11bbccp-1, 0x1.04315e86e7f84p-1, 0x1.04e5f72f654b1p-1,
@@ -94,8 +94,8 @@ double tide_histogram_bound(const struct tide_histogram *h, int64_t index)
         exponent = index * (INT64_C(1) << -h->schema);
     }
     if (exponent == DBL_MAX_EXP && part == 0)
-        return DBL_MAX; /* Infinite values have a bucket of their own, so this one must not end at
-                           +Inf. */
+        /* Infinite values have a bucket of their own, so this one must not end at +Inf. */
+        return DBL_MAX;
     if (exponent >= DBL_MAX_EXP)
         return INFINITY;
     fraction = fractions[part];

@@ -6,104 +6,104 @@
 
 enum state { NEW, NOTED, GIVEN };
 
-void tide_label_collector_deinit(struct tide_label_collector *listing)
+void tide_label_collector_deinit(struct tide_label_collector *collector)
 {
-    tide_symbols_deinit(&listing->seen);
-    tide_buf_deinit(&listing->states);
-    if (listing->charged > 0)
-        (void)!tide_query_charge(listing->limits, -(int64_t)listing->charged);
-    listing->charged = 0;
+    tide_symbols_deinit(&collector->seen);
+    tide_buf_deinit(&collector->states);
+    if (collector->charged > 0)
+        (void)!tide_query_charge(collector->limits, -(int64_t)collector->charged);
+    collector->charged = 0;
 }
 
 /* Charges what the tables have grown by. */
-static enum tide_err charge(struct tide_label_collector *listing)
+static enum tide_err charge(struct tide_label_collector *collector)
 {
-    const struct tide_symbols *seen = &listing->seen;
+    const struct tide_symbols *seen = &collector->seen;
     const uint64_t held = seen->text.capacity + seen->capacity * sizeof(*seen->items) +
-                          seen->slot_count * sizeof(*seen->slots) + listing->states.capacity;
+                          seen->slot_count * sizeof(*seen->slots) + collector->states.capacity;
     enum tide_err err;
 
-    if (held == listing->charged)
+    if (held == collector->charged)
         return TIDE_OK;
-    err = tide_query_charge(listing->limits, (int64_t)(held - listing->charged));
+    err = tide_query_charge(collector->limits, (int64_t)(held - collector->charged));
     if (err == TIDE_OK)
-        listing->charged = held;
+        collector->charged = held;
     return err;
 }
 
 /* Returns the state of a text, or NULL after a failure. */
-static uint8_t *state_of(struct tide_label_collector *listing, struct tide_slice text)
+static uint8_t *state_of(struct tide_label_collector *collector, struct tide_slice text)
 {
-    uint32_t number = listing->guess;
+    uint32_t number = collector->guess;
 
-    if (listing->err != TIDE_OK)
+    if (collector->err != TIDE_OK)
         return NULL;
-    if (number >= listing->states.len ||
-        !tide_slice_eq(tide_symbols_text(&listing->seen, number), text))
-        listing->err = tide_symbols_add(&listing->seen, text, &number);
-    if (listing->err == TIDE_OK && number == listing->states.len) {
-        tide_buf_byte(&listing->states, NEW);
-        listing->err = tide_buf_ok(&listing->states);
-        if (listing->err == TIDE_OK)
-            listing->err = charge(listing);
+    if (number >= collector->states.len ||
+        !tide_slice_eq(tide_symbols_text(&collector->seen, number), text))
+        collector->err = tide_symbols_add(&collector->seen, text, &number);
+    if (collector->err == TIDE_OK && number == collector->states.len) {
+        tide_buf_byte(&collector->states, NEW);
+        collector->err = tide_buf_ok(&collector->states);
+        if (collector->err == TIDE_OK)
+            collector->err = charge(collector);
     }
-    listing->guess = number + 1;
-    return listing->err == TIDE_OK ? &listing->states.ptr[number] : NULL;
+    collector->guess = number + 1;
+    return collector->err == TIDE_OK ? &collector->states.ptr[number] : NULL;
 }
 
 bool tide_label_collector_emit(void *context, struct tide_slice text)
 {
-    struct tide_label_collector *listing = context;
-    uint8_t *state = state_of(listing, text);
+    struct tide_label_collector *collector = context;
+    uint8_t *state = state_of(collector, text);
 
     if (state == NULL)
         return false;
     if (*state != GIVEN) {
-        if (*state == NOTED && listing->open > 0)
-            listing->open--;
+        if (*state == NOTED && collector->open > 0)
+            collector->open--;
         *state = GIVEN;
-        listing->stopped = listing->stopped || !listing->sink(listing->sink_context, text);
+        collector->stopped = collector->stopped || !collector->sink(collector->sink_context, text);
     }
-    return !listing->stopped;
+    return !collector->stopped;
 }
 
 bool tide_label_collector_add_candidate(void *context, struct tide_slice text)
 {
-    struct tide_label_collector *listing = context;
-    uint8_t *state = state_of(listing, text);
+    struct tide_label_collector *collector = context;
+    uint8_t *state = state_of(collector, text);
 
     if (state == NULL)
         return false;
     if (*state != GIVEN) {
         *state = NOTED;
-        listing->open++;
+        collector->open++;
     }
     return true;
 }
 
 bool tide_label_collector_has_emitted(void *context, struct tide_slice text)
 {
-    const struct tide_label_collector *listing = context;
+    const struct tide_label_collector *collector = context;
     uint32_t number;
 
-    return tide_symbols_find(&listing->seen, text, &number) && number < listing->states.len &&
-           listing->states.ptr[number] == GIVEN;
+    return tide_symbols_find(&collector->seen, text, &number) && number < collector->states.len &&
+           collector->states.ptr[number] == GIVEN;
 }
 
-enum tide_err tide_label_collector_narrow(const struct tide_label_collector *listing,
+enum tide_err tide_label_collector_narrow(const struct tide_label_collector *collector,
                                           struct tide_slice name, struct tide_arena *arena,
                                           struct tide_select *select)
 {
     struct tide_matcher *matchers =
         tide_arena_new_array(arena, select->matcher_count + 1, sizeof(*matchers));
-    struct tide_slice *values = tide_arena_new_array(arena, listing->seen.count, sizeof(*values));
+    struct tide_slice *values = tide_arena_new_array(arena, collector->seen.count, sizeof(*values));
     size_t count = 0;
 
-    if (matchers == NULL || (values == NULL && listing->seen.count > 0))
+    if (matchers == NULL || (values == NULL && collector->seen.count > 0))
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < listing->seen.count; i++)
-        if (listing->states.ptr[i] == NOTED)
-            values[count++] = tide_symbols_text(&listing->seen, i);
+    for (size_t i = 0; i < collector->seen.count; i++)
+        if (collector->states.ptr[i] == NOTED)
+            values[count++] = tide_symbols_text(&collector->seen, i);
     if (count > 0)
         qsort(values, count, sizeof(*values), tide_slices_compare);
     if (select->matcher_count > 0)

@@ -20,7 +20,7 @@ enum {
     PART_STARTS = 32,
     PARTS_ALL =
         PART_SERIES | PART_SAMPLES | PART_EXEMPLARS | PART_METADATA | PART_HISTOGRAMS | PART_STARTS,
-    PART_SENDERS = 64 /* Only in version TIDE_PUSH_HA_REPLICAS. */
+    PART_HA_REPLICAS = 64 /* Only in version TIDE_PUSH_HA_REPLICAS. */
 };
 
 /* Smallest encoded size of an item, to check a count before memory is spent on it. Samples may take
@@ -30,9 +30,9 @@ enum {
 #define HISTOGRAM_BYTES_MIN 1
 #define EXEMPLAR_BYTES_MIN (4 + 1 + 1 + 8)
 #define METADATA_BYTES_MIN (1 + 1 + 1 + 1)
-#define SENDER_BYTES_MIN (1 + 1 + 4 + 4 + 4)
+#define HA_REPLICA_BYTES_MIN (1 + 1 + 4 + 4 + 4)
 
-/* Most labels of a series, and most bytes of a name or a value. */
+/* Maximum number of labels of a series, and most bytes of a name or a value. */
 #define LABELS_MAX 1024u
 #define LABEL_BYTES_MAX 65535u
 
@@ -117,9 +117,9 @@ void tide_push_add_metadata(struct tide_push_builder *b, const struct tide_metad
     b->metadata_count++;
 }
 
-/* Returns whether the last sender has these names. */
-static bool is_last_sender(const struct tide_push_builder *b, struct tide_slice cluster,
-                           struct tide_slice replica)
+/* Returns whether the last HA replica has these names. */
+static bool is_last_ha_replica(const struct tide_push_builder *b, struct tide_slice cluster,
+                               struct tide_slice replica)
 {
     struct tide_reader r = tide_reader((struct tide_slice){
         b->ha_replicas.ptr + b->last_ha_replica, b->ha_replicas.len - b->last_ha_replica});
@@ -130,7 +130,7 @@ static bool is_last_sender(const struct tide_push_builder *b, struct tide_slice 
 void tide_push_ha_replica(struct tide_push_builder *b, struct tide_slice cluster,
                           struct tide_slice replica)
 {
-    if (b->ha_replica_count == 0 ? replica.len == 0 : is_last_sender(b, cluster, replica))
+    if (b->ha_replica_count == 0 ? replica.len == 0 : is_last_ha_replica(b, cluster, replica))
         return;
     b->last_ha_replica = b->ha_replicas.len;
     tide_buf_bytes(&b->ha_replicas, cluster);
@@ -231,7 +231,7 @@ static uint8_t parts_of(const struct tide_push_builder *b)
     parts |= b->metadata_count > 0 ? PART_METADATA : 0u;
     parts |= b->histogram_count > 0 ? PART_HISTOGRAMS : 0u;
     parts |= has_starts(b) ? PART_STARTS : 0u;
-    parts |= b->ha_replica_count > 0 ? PART_SENDERS : 0u;
+    parts |= b->ha_replica_count > 0 ? PART_HA_REPLICAS : 0u;
     return (uint8_t)parts;
 }
 
@@ -244,7 +244,7 @@ static void encode_packed(struct tide_buf *out, uint32_t count, const struct tid
     tide_buf_slice(out, tide_buf_view(packed));
 }
 
-static void encode_span(const struct tide_push_rule_range *rule_range, struct tide_buf *out)
+static void encode_rule_range(const struct tide_push_rule_range *rule_range, struct tide_buf *out)
 {
     tide_buf_uvarint(out, rule_range->labels.count);
     for (size_t i = 0; i < rule_range->labels.count; i++) {
@@ -313,7 +313,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
     }
     encode_packed(out, b->ha_replica_count, &b->ha_replicas);
     if (b->rule_range != NULL)
-        encode_span(b->rule_range, out);
+        encode_rule_range(b->rule_range, out);
     if (out->failed)
         return TIDE_ERR_NO_MEMORY;
     if (out->len - start > TIDE_PUSH_BYTES_MAX) {
@@ -510,10 +510,10 @@ static enum tide_err decode_metadata(struct tide_reader *r, struct tide_arena *a
     return tide_get_ok(r);
 }
 
-static enum tide_err decode_senders(struct tide_reader *r, struct tide_arena *arena,
-                                    struct tide_push *out)
+static enum tide_err decode_ha_replicas(struct tide_reader *r, struct tide_arena *arena,
+                                        struct tide_push *out)
 {
-    const size_t count = tide_get_count(r, SENDER_BYTES_MIN);
+    const size_t count = tide_get_count(r, HA_REPLICA_BYTES_MIN);
     struct tide_push_ha_replica before = {.first_sample = 0};
     struct tide_push_ha_replica *ha_replicas =
         tide_arena_alloc(arena, count * sizeof(*ha_replicas));
@@ -540,8 +540,8 @@ static enum tide_err decode_senders(struct tide_reader *r, struct tide_arena *ar
     return tide_get_ok(r);
 }
 
-static enum tide_err decode_span(struct tide_reader *r, struct tide_arena *arena,
-                                 struct tide_push *out)
+static enum tide_err decode_rule_range(struct tide_reader *r, struct tide_arena *arena,
+                                       struct tide_push *out)
 {
     const size_t count = (size_t)tide_get_uvarint_max(r, TIDE_PUSH_RULE_LABELS_MAX);
     struct tide_push_rule_range *rule_range = tide_arena_alloc(arena, sizeof(*rule_range));
@@ -572,7 +572,7 @@ static enum tide_err decode_start(struct tide_reader *r, uint8_t *parts)
 {
     const uint8_t version = tide_get_byte(r);
     const uint8_t possible =
-        version == TIDE_PUSH_HA_REPLICAS ? PARTS_ALL | PART_SENDERS : PARTS_ALL;
+        version == TIDE_PUSH_HA_REPLICAS ? PARTS_ALL | PART_HA_REPLICAS : PARTS_ALL;
 
     if (version < TIDE_PUSH_VERSION ||
         (version > TIDE_PUSH_VERSION_LAST && version > tide_push_version_known()))
@@ -626,10 +626,10 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
         err = decode_starts(&r, arena, push.sample_count, &push.starts_ms);
     if (err == TIDE_OK && (parts & PART_STARTS) != 0)
         err = decode_starts(&r, arena, push.histogram_count, &push.histogram_starts_ms);
-    if (err == TIDE_OK && (parts & PART_SENDERS) != 0)
-        err = decode_senders(&r, arena, &push);
+    if (err == TIDE_OK && (parts & PART_HA_REPLICAS) != 0)
+        err = decode_ha_replicas(&r, arena, &push);
     if (err == TIDE_OK && bytes.ptr[0] == TIDE_PUSH_RULE_RANGE)
-        err = decode_span(&r, arena, &push);
+        err = decode_rule_range(&r, arena, &push);
     if (err == TIDE_OK)
         err = tide_get_end(&r);
     if (err == TIDE_OK)

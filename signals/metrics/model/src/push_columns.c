@@ -1,6 +1,6 @@
 /* Encodes the columns of a push, each in the smallest of several forms. A push is sent to every
  * replica and written to every log, so saving a few bytes per sample is worth a few nanoseconds.
- * Each push can be decoded without earlier ones, because log entries must stand on their own. */
+ * Each push can be decoded without earlier ones, because log entries must be self-contained. */
 #include "push_columns_private.h"
 
 #include "tide/base/assert.h"
@@ -327,7 +327,7 @@ static const uint8_t code_bytes[16] = {0, 1, 2, 3, 4, 5, 6, 1, 2, 3, 4, 5, 6, 4,
 #define SHORT_MAX 140737488355328.0 /* 2^47 */
 
 /* Returns the value of a number of hundredths. Division rounds to nearest, so this is the double
- * nearest to a decimal with two places, which is what a sender has that parsed or divided such a
+ * nearest to a decimal with two places, which is what a client gets by parsing or dividing such a
  * number. */
 static double cents(int64_t number)
 {

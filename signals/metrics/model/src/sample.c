@@ -13,7 +13,7 @@ const char *tide_metric_kind_text(enum tide_metric_kind kind)
         [TIDE_KIND_STATESET] = "stateset",
     };
 
-    /* Kinds come from senders. Unknown ones, negative ones included, are "unknown". */
+    /* Kinds come from clients. Unknown ones, negative ones included, are "unknown". */
     if ((unsigned)kind >= TIDE_KIND_COUNT)
         return text[TIDE_KIND_UNKNOWN];
     return text[kind];
@@ -27,7 +27,8 @@ bool tide_start_resets(int64_t start_before_ms, int64_t before_ms, int64_t start
     if (start_ms != before_ms)
         return start_ms > before_ms;
     /* The second sample starts exactly at the first. That is a reset for deltas, each of which
-     * starts anew. But it also happens without a reset: if the true start of a counter is unknown,
-     * all its samples start at the first one, which itself has no start or its own time. */
+     * starts from zero. But it also happens without a reset: if the true start of a counter is
+     * unknown, all its samples start at the first one, which itself has no start or its own
+     * time. */
     return start_before_ms != 0 && start_before_ms < before_ms;
 }

@@ -1,5 +1,5 @@
-/* Decides which of two samples with the same timestamp counts. The order is total, so the result
- * does not depend on the order in which parts are merged. */
+/* Decides which of two samples with the same timestamp is kept. The order is total, so the result
+ * does not depend on the order in which inputs are merged. */
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"
 

@@ -66,7 +66,7 @@ enum tide_err tide_batch_copy(struct tide_batch *batch, size_t at, const struct 
     return TIDE_OK;
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 void tide_source_stats_add(struct tide_source_stats *sum, const struct tide_source_stats *more)
 {

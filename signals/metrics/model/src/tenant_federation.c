@@ -137,10 +137,11 @@ static const struct tide_series_set_ops set_ops = {.labels = set_labels,
                                                    .count = tide_concat_count};
 
 /* Selects the series of each tenant. */
-static enum tide_err select_parts(const struct tide_source *source,
-                                  const struct tide_select *select, const struct tenants *tenants,
-                                  struct tide_query_limits *limits, struct tide_series_set **parts,
-                                  size_t *part_count, struct tide_diag *diag)
+static enum tide_err select_tenants(const struct tide_source *source,
+                                    const struct tide_select *select, const struct tenants *tenants,
+                                    struct tide_query_limits *limits,
+                                    struct tide_series_set **parts, size_t *part_count,
+                                    struct tide_diag *diag)
 {
     size_t series = 0;
     enum tide_err err = TIDE_OK;
@@ -179,7 +180,7 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     set = tide_mem_new(sizeof(*set));
     err = parts == NULL || set == NULL
               ? TIDE_ERR_NO_MEMORY
-              : select_parts(source, select, &tenants, limits, parts, &part_count, diag);
+              : select_tenants(source, select, &tenants, limits, parts, &part_count, diag);
     tide_mem_free(tenants.matchers);
     if (err == TIDE_OK) {
         set->joined.set.ops = &set_ops;
@@ -197,39 +198,39 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     return err;
 }
 
-/* ---- Other questions ---- */
+/* ---- Other requests ---- */
 
-/* Passes on the answers of one tenant. */
+/* Passes on the responses of one tenant. */
 struct relay {
     const struct tide_response_sink *sink;
     struct tide_slice tenant;
-    _Atomic bool any; /* There was an answer. */
+    _Atomic bool any; /* There was a response. */
     _Atomic bool failed;
 };
 
-static bool note(void *context, const union tide_source_response *answer)
+static bool add_name(void *context, const union tide_source_response *response)
 {
     struct relay *relay = context;
 
-    (void)answer;
+    (void)response;
     atomic_store_explicit(&relay->any, true, memory_order_relaxed);
     return false;
 }
 
-static bool pass_text(void *context, const union tide_source_response *answer)
+static bool pass_text(void *context, const union tide_source_response *response)
 {
     struct relay *relay = context;
 
     atomic_store_explicit(&relay->any, true, memory_order_relaxed);
-    return relay->sink->take(relay->sink->context, answer);
+    return relay->sink->take(relay->sink->context, response);
 }
 
-static bool pass_exemplar(void *context, const union tide_source_response *answer)
+static bool pass_exemplar(void *context, const union tide_source_response *response)
 {
     struct relay *relay = context;
-    union tide_source_response with_tenant = *answer;
-    struct tide_arena *arena = tide_arena_new(0); /* Several shards may answer at once. */
-    bool goes_on = arena != NULL && add_tenant(answer->exemplar.series, relay->tenant, arena,
+    union tide_source_response with_tenant = *response;
+    struct tide_arena *arena = tide_arena_new(0); /* Several shards may respond concurrently. */
+    bool goes_on = arena != NULL && add_tenant(response->exemplar.series, relay->tenant, arena,
                                                &with_tenant.exemplar.series) == TIDE_OK;
 
     if (goes_on)
@@ -240,25 +241,25 @@ static bool pass_exemplar(void *context, const union tide_source_response *answe
     return goes_on;
 }
 
-/* Asks for one tenant. */
-static enum tide_err ask_one(const struct tide_source *source,
-                             const struct tide_source_request *question,
-                             struct tide_query_limits *limits, struct relay *relay,
-                             struct tide_diag *diag)
+/* Sends the request for one tenant. */
+static enum tide_err request_one(const struct tide_source *source,
+                                 const struct tide_source_request *request,
+                                 struct tide_query_limits *limits, struct relay *relay,
+                                 struct tide_diag *diag)
 {
-    const bool for_names = question->kind == TIDE_REQUEST_LABELS && question->name.len == 0;
+    const bool for_names = request->kind == TIDE_REQUEST_LABELS && request->name.len == 0;
     const bool for_tenants =
-        question->kind == TIDE_REQUEST_LABELS && tide_slice_eq(question->name, LABEL);
-    struct tide_source_request inner = *question;
+        request->kind == TIDE_REQUEST_LABELS && tide_slice_eq(request->name, LABEL);
+    struct tide_source_request inner = *request;
     struct tide_response_sink sink = *relay->sink;
     enum tide_err err;
 
     if (for_tenants) { /* Only tenants that have matching series. */
         inner.name = TIDE_SLICE(TIDE_LABEL_METRIC);
-        sink = (struct tide_response_sink){relay, note};
+        sink = (struct tide_response_sink){relay, add_name};
     } else if (for_names) {
         sink = (struct tide_response_sink){relay, pass_text};
-    } else if (question->kind == TIDE_REQUEST_EXEMPLARS) {
+    } else if (request->kind == TIDE_REQUEST_EXEMPLARS) {
         sink = (struct tide_response_sink){relay, pass_exemplar};
     }
     err = source->request(source->context, &inner, limits, sink, diag);
@@ -271,28 +272,29 @@ static enum tide_err ask_one(const struct tide_source *source,
     return err;
 }
 
-static enum tide_err ask(void *context, const struct tide_source_request *question,
-                         struct tide_query_limits *limits, struct tide_response_sink sink,
-                         struct tide_diag *diag)
+static enum tide_err request_all(void *context, const struct tide_source_request *request,
+                                 struct tide_query_limits *limits, struct tide_response_sink sink,
+                                 struct tide_diag *diag)
 {
     const struct tide_source *source = context;
     struct tenants tenants;
     enum tide_err err;
 
-    if (is_one(question->select.tenant))
-        return source->request(source->context, question, limits, sink, diag);
-    if (question->kind == TIDE_REQUEST_PUSHDOWN) { /* Whoever evaluates them reads all tenants. */
-        err = source->request(source->context, question, limits, sink, diag);
+    if (is_one(request->select.tenant))
+        return source->request(source->context, request, limits, sink, diag);
+    if (request->kind == TIDE_REQUEST_PUSHDOWN) { /* The ingester that evaluates the subexpressions
+                                                     reads all tenants itself. */
+        err = source->request(source->context, request, limits, sink, diag);
         /* An older version may still evaluate those of single tenants. */
         return err == TIDE_ERR_UNSUPPORTED ? TIDE_ERR_TOO_LARGE : err;
     }
-    err = choose(&question->select, &tenants);
+    err = choose(&request->select, &tenants);
     for (size_t i = 0; i < tenants.count && err == TIDE_OK; i++) {
-        struct tide_source_request one = *question;
+        struct tide_source_request one = *request;
         struct relay relay = {.sink = &sink, .tenant = tenants.list[i]};
 
-        one.select = select_of(&question->select, &tenants, i);
-        err = ask_one(source, &one, limits, &relay, diag);
+        one.select = select_of(&request->select, &tenants, i);
+        err = request_one(source, &one, limits, &relay, diag);
     }
     tide_mem_free(tenants.matchers);
     return err;
@@ -316,6 +318,6 @@ struct tide_source tide_tenant_federation_source(const struct tide_source *sourc
 {
     return (struct tide_source){.context = (void *)(uintptr_t)source,
                                 .select = select_series,
-                                .request = ask,
+                                .request = request_all,
                                 .changes = source->changes == NULL ? NULL : changes};
 }

@@ -431,7 +431,7 @@ static void fill_senders(struct tide_push_builder *b)
     tide_push_add_sample(b, 4, 1000, 0);
 }
 
-static void test_push__names_its_senders(void **state)
+static void test_push__names_its_ha_replicas(void **state)
 {
     static const struct {
         const char *cluster, *replica;
@@ -478,7 +478,7 @@ static void fill_span(struct tide_push_builder *b)
     b->rule_range = &rule_range;
 }
 
-static void test_push__has_the_span_of_its_results(void **state)
+static void test_push__has_the_range_of_its_rule_results(void **state)
 {
     struct tide_arena *arena = tide_arena_new(1 << 20);
     struct tide_push_builder b = {0};
@@ -725,8 +725,8 @@ int main(void)
         cmocka_unit_test(test_push__histograms_come_back),
         cmocka_unit_test(test_push__starts_have_a_golden_file_of_their_own),
         cmocka_unit_test(test_push__starts_come_back),
-        cmocka_unit_test(test_push__names_its_senders),
-        cmocka_unit_test(test_push__has_the_span_of_its_results),
+        cmocka_unit_test(test_push__names_its_ha_replicas),
+        cmocka_unit_test(test_push__has_the_range_of_its_rule_results),
         cmocka_unit_test(test_push__a_new_version_waits_for_its_level),
         cmocka_unit_test(test_push__every_cut_is_corrupt),
         cmocka_unit_test(test_push__changed_bytes_never_break_the_decoder),

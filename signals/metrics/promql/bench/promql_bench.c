@@ -1,4 +1,4 @@
-/* Question: how fast is the evaluator without storage? The series are arrays in memory.
+/* Request: how fast is the evaluator without storage? The series are arrays in memory.
  * Input: counters with some resets, from a fixed seed, in two shapes. Wide: 100,000 series of 100
  * services and 100 scrape targets, with a sample every 15 s for an hour. Long: 480 series of 20
  * targets, with a sample every minute for 30 days, which stay in the cache like freshly decoded
@@ -22,9 +22,9 @@
 struct shape {
     size_t series;
     size_t targets;
-    size_t samples;  /* In each series. */
-    size_t distinct; /* Number of value arrays, which the series use in turn. A few of them fit in
-                        the cache. */
+    size_t samples; /* In each series. */
+    /* Number of value arrays, which the series use in turn. A few of them fit in the cache. */
+    size_t distinct;
     int64_t interval_ms;
 };
 

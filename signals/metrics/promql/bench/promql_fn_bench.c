@@ -1,4 +1,4 @@
-/* Question: how many windows per second does each range function compute, without the evaluator?
+/* Request: how many windows per second does each range function compute, without the evaluator?
  * Input: one series of 260 samples every 15 s, and 240 steps of 15 s with windows of 5 minutes (20
  * samples). Values and times are in the cache. `prepare` runs once, as for the series of a scrape
  * target.

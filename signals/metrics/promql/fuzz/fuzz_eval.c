@@ -1,4 +1,4 @@
-/* Whatever is asked about whatever samples: the engine answers or refuses with a reason, keeps to
+/* Whatever is asked about whatever samples: the engine answers or rejects with a reason, keeps to
  * its limits, and answers the same bits with one thread and with three. The first byte chooses the
  * samples, the others the query. FUZZ_SHOW=1 in the environment prints what is asked. */
 #include "support_hostile.h"
@@ -56,7 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct tide_buf difference = {0};
     struct tide_engine_params params = support_hostile_query(&g, &text);
     struct tide_query_limits limits[2];
-    struct support_answer answers[2];
+    struct support_result answers[2];
 
     if (engines[0] == NULL)
         engines_start();
@@ -74,12 +74,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(answers[i].err != TIDE_ERR_INTERNAL);
     }
     if (!is_by_limit(answers[0].err) && !is_by_limit(answers[1].err))
-        support_answers_compare(&answers[0], &answers[1], &difference);
+        support_results_compare(&answers[0], &answers[1], &difference);
     if (difference.len > 0)
         show(world, &params, tide_buf_view(&difference));
     TIDE_ASSERT(difference.len == 0);
     for (size_t i = 0; i < 2; i++) {
-        support_answer_free(&answers[i]);
+        support_result_free(&answers[i]);
         TIDE_ASSERT(atomic_load(&limits[i].memory_bytes) == 0); /* All charges were given back. */
     }
     tide_buf_deinit(&difference);

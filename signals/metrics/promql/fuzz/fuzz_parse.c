@@ -1,4 +1,4 @@
-/* Whatever the bytes: a query is refused with a reason and a place in it, or what is printed of it
+/* Whatever the bytes: a query is rejected with a reason and a place in it, or what is printed of it
  * parses and prints as the same text again; and it can be formatted and resolved. */
 #include "tide/promql/parse.h"
 
@@ -21,7 +21,7 @@ static void check_tree(struct tide_promql *query, struct tide_arena *arena)
     text.len = 0;
     tide_promql_print(query->root, &text);
     /* The canonical text may be longer than a query may be. Durations under a millisecond print as
-     * zero, which is refused as one. */
+     * zero, which is rejected as one. */
     if (text.len <= TIDE_PROMQL_BYTES_MAX &&
         tide_promql_parse(tide_buf_view(&text), arena, &reparsed, &diag) == TIDE_OK) {
         tide_promql_print(reparsed.root, &again);

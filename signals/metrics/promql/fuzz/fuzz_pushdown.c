@@ -1,5 +1,5 @@
-/* Whatever bytes a querier or an ingester sends about parts: they are refused or used, and all
- * memory is given back. The first byte says whether the others are a question or an answer. */
+/* Whatever bytes a querier or an ingester sends for pushdown: they are rejected or used, and all
+ * memory is given back. The first byte says whether the others are a request or a response. */
 #include "support_sharded.h"
 
 #include "tide/base/assert.h"
@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 struct fuzz {
     struct support_source *samples;
     struct tide_engine *engines[2];
-    struct support_divided divided;
+    struct support_sharded sharded;
     struct tide_slice bytes;
 };
 static struct fuzz fuzz;
@@ -37,9 +37,9 @@ static void fuzz_start(void)
 
         TIDE_ASSERT(err == TIDE_OK);
     }
-    support_divided_init(&fuzz.divided, fuzz.samples, 1, fuzz.engines[0]);
-    fuzz.divided.spoil = spoil;
-    fuzz.divided.spoil_context = &fuzz;
+    support_sharded_init(&fuzz.sharded, fuzz.samples, 1, fuzz.engines[0]);
+    fuzz.sharded.spoil = spoil;
+    fuzz.sharded.spoil_context = &fuzz;
 }
 
 static bool take(void *context, const union tide_source_response *answer)
@@ -52,14 +52,14 @@ static bool take(void *context, const union tide_source_response *answer)
 static void ask(void)
 {
     static const uint32_t shard = 0;
-    const struct tide_source *source = tide_pushdown_source(fuzz.divided.parts[0]);
-    const struct tide_source_request question = {.kind = TIDE_REQUEST_PUSHDOWN,
-                                                 .select = {.shards = &shard, .shard_count = 1},
-                                                 .name = fuzz.bytes,
-                                                 .columns = fuzz.bytes.len % 2 > 0};
+    const struct tide_source *source = tide_pushdown_source(fuzz.sharded.pushdowns[0]);
+    const struct tide_source_request request = {.kind = TIDE_REQUEST_PUSHDOWN,
+                                                .select = {.shards = &shard, .shard_count = 1},
+                                                .name = fuzz.bytes,
+                                                .columns = fuzz.bytes.len % 2 > 0};
     struct tide_query_limits limits = {.memory_bytes_max = MEMORY_MAX};
     struct tide_diag diag = {{0}};
-    enum tide_err err = source->request(source->context, &question, &limits,
+    enum tide_err err = source->request(source->context, &request, &limits,
                                         (struct tide_response_sink){.take = take}, &diag);
 
     TIDE_ASSERT(err == TIDE_OK || diag.text[0] != '\0');
@@ -83,7 +83,7 @@ static void answer(uint8_t which)
     struct tide_engine_result *result = NULL;
     struct tide_diag diag = {{0}};
     enum tide_err err =
-        tide_engine_query(fuzz.engines[1], &params, &fuzz.divided.source, &limits, &result, &diag);
+        tide_engine_query(fuzz.engines[1], &params, &fuzz.sharded.source, &limits, &result, &diag);
 
     TIDE_ASSERT(err == TIDE_OK || diag.text[0] != '\0');
     tide_engine_result_free(result);

@@ -8,22 +8,22 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-void tide__notes_init(struct tide__notes *notes)
+void tide__annotations_init(struct tide__annotations *annotations)
 {
-    *notes = (struct tide__notes){.count = 0};
-    (void)pthread_mutex_init(&notes->lock, NULL);
+    *annotations = (struct tide__annotations){.count = 0};
+    (void)pthread_mutex_init(&annotations->lock, NULL);
 }
 
-void tide__notes_deinit(struct tide__notes *notes)
+void tide__annotations_deinit(struct tide__annotations *annotations)
 {
-    for (size_t i = 0; i < notes->count; i++)
-        tide_mem_free(notes->list[i]);
-    tide_mem_free(notes->list);
-    (void)pthread_mutex_destroy(&notes->lock);
+    for (size_t i = 0; i < annotations->count; i++)
+        tide_mem_free(annotations->list[i]);
+    tide_mem_free(annotations->list);
+    (void)pthread_mutex_destroy(&annotations->lock);
 }
 
 /* Gets the line and column of a byte in the query, both from 1. */
-static void note_place(struct tide_slice text, uint32_t at, unsigned *line, unsigned *column)
+static void annotation_place(struct tide_slice text, uint32_t at, unsigned *line, unsigned *column)
 {
     *line = 1;
     *column = 1;
@@ -37,25 +37,27 @@ static void note_place(struct tide_slice text, uint32_t at, unsigned *line, unsi
     }
 }
 
-static int compare_note(const struct tide__note *note, bool info, struct tide_slice text)
+static int compare_annotation(const struct tide__annotation *annotation, bool info,
+                              struct tide_slice text)
 {
-    if (note->info != info)
-        return note->info ? 1 : -1;
-    return tide_slice_cmp(tide__note_text(note), text);
+    if (annotation->info != info)
+        return annotation->info ? 1 : -1;
+    return tide_slice_cmp(tide__annotation_text(annotation), text);
 }
 
-/* Adds a note to the sorted list, unless it is there. A full list keeps the first notes in
- * alphabetical order, so that it does not matter which came first. If there is no memory, the note
- * is lost. The query will soon fail for the same reason. */
-static void note_add_locked(struct tide__notes *notes, bool info, struct tide_slice text)
+/* Adds an annotation to the sorted list, unless it is there. A full list keeps the first
+ * annotations in alphabetical order, so that it does not matter which came first. If there is no
+ * memory, the annotation is lost. The query will soon fail for the same reason. */
+static void annotation_add_locked(struct tide__annotations *annotations, bool info,
+                                  struct tide_slice text)
 {
-    void *list = notes->list;
-    struct tide__note *note;
+    void *list = annotations->list;
+    struct tide__annotation *annotation;
     size_t at = 0;
 
-    for (size_t end = notes->count; at < end;) {
+    for (size_t end = annotations->count; at < end;) {
         size_t middle = at + (end - at) / 2;
-        int order = compare_note(notes->list[middle], info, text);
+        int order = compare_annotation(annotations->list[middle], info, text);
 
         if (order == 0)
             return;
@@ -64,38 +66,39 @@ static void note_add_locked(struct tide__notes *notes, bool info, struct tide_sl
         else
             end = middle;
     }
-    if (at == TIDE__NOTES_MAX || tide_mem_grow(&list, &notes->capacity, notes->count + 1,
-                                               sizeof(struct tide__note *)) != TIDE_OK)
+    if (at == TIDE__ANNOTATIONS_MAX ||
+        tide_mem_grow(&list, &annotations->capacity, annotations->count + 1,
+                      sizeof(struct tide__annotation *)) != TIDE_OK)
         return;
-    notes->list = list;
-    note = tide_mem_alloc(sizeof(*note) + text.len);
-    if (note == NULL)
+    annotations->list = list;
+    annotation = tide_mem_alloc(sizeof(*annotation) + text.len);
+    if (annotation == NULL)
         return;
-    note->info = info;
-    note->len = text.len;
-    memcpy(note->text, text.ptr, text.len);
-    if (notes->count == TIDE__NOTES_MAX)
-        tide_mem_free(notes->list[--notes->count]);
-    memmove(&notes->list[at + 1], &notes->list[at],
-            (notes->count - at) * sizeof(struct tide__note *));
-    notes->list[at] = note;
-    notes->count++;
+    annotation->info = info;
+    annotation->len = text.len;
+    memcpy(annotation->text, text.ptr, text.len);
+    if (annotations->count == TIDE__ANNOTATIONS_MAX)
+        tide_mem_free(annotations->list[--annotations->count]);
+    memmove(&annotations->list[at + 1], &annotations->list[at],
+            (annotations->count - at) * sizeof(struct tide__annotation *));
+    annotations->list[at] = annotation;
+    annotations->count++;
 }
 
-void tide__note_keep(struct tide__eval *eval, bool info, struct tide_slice text)
+void tide__annotation_keep(struct tide__eval *eval, bool info, struct tide_slice text)
 {
-    (void)pthread_mutex_lock(&eval->notes.lock);
-    note_add_locked(&eval->notes, info, text);
-    (void)pthread_mutex_unlock(&eval->notes.lock);
+    (void)pthread_mutex_lock(&eval->annotations.lock);
+    annotation_add_locked(&eval->annotations, info, text);
+    (void)pthread_mutex_unlock(&eval->annotations.lock);
 }
 
-static void note_format(struct tide__eval *eval, bool info, struct tide_promql_range pos,
-                        const char *format, va_list arguments) TIDE_PRINTF(4, 0);
+static void annotation_format(struct tide__eval *eval, bool info, struct tide_promql_range pos,
+                              const char *format, va_list arguments) TIDE_PRINTF(4, 0);
 
-static void note_format(struct tide__eval *eval, bool info, struct tide_promql_range pos,
-                        const char *format, va_list arguments)
+static void annotation_format(struct tide__eval *eval, bool info, struct tide_promql_range pos,
+                              const char *format, va_list arguments)
 {
-    char text[TIDE__NOTE_BYTES_MAX];
+    char text[TIDE__ANNOTATION_BYTES_MAX];
     int head = snprintf(text, sizeof(text), "PromQL %s: ", info ? "info" : "warning");
     size_t len = (size_t)head;
     unsigned line;
@@ -110,21 +113,21 @@ static void note_format(struct tide__eval *eval, bool info, struct tide_promql_r
         while (len > 0 && ((unsigned char)text[len] & 0xc0) == 0x80)
             len--; /* Do not cut a character in half. */
     }
-    note_place(eval->query.text, pos.start, &line, &column);
+    annotation_place(eval->query.text, pos.start, &line, &column);
     more = snprintf(text + len, sizeof(text) - len, " (%u:%u)", line, column);
     if (more < 0)
         return;
     len += (size_t)more;
-    tide__note_keep(eval, info, (struct tide_slice){(const uint8_t *)text, len});
+    tide__annotation_keep(eval, info, (struct tide_slice){(const uint8_t *)text, len});
 }
 
-void tide__note_at(struct tide__eval *eval, bool info, struct tide_promql_range pos,
-                   const char *format, ...)
+void tide__annotate(struct tide__eval *eval, bool info, struct tide_promql_range pos,
+                    const char *format, ...)
 {
     va_list arguments;
 
     va_start(arguments, format);
-    note_format(eval, info, pos, format, arguments);
+    annotation_format(eval, info, pos, format, arguments);
     va_end(arguments);
 }
 
@@ -141,7 +144,7 @@ void tide__call_warn(const struct tide__call *call, size_t arg, const char *form
     va_list arguments;
 
     va_start(arguments, format);
-    note_format(call->eval, false, call_pos(call, arg), format, arguments);
+    annotation_format(call->eval, false, call_pos(call, arg), format, arguments);
     va_end(arguments);
 }
 
@@ -150,21 +153,21 @@ void tide__call_info(const struct tide__call *call, size_t arg, const char *form
     va_list arguments;
 
     va_start(arguments, format);
-    note_format(call->eval, true, call_pos(call, arg), format, arguments);
+    annotation_format(call->eval, true, call_pos(call, arg), format, arguments);
     va_end(arguments);
 }
 
-/* ---- Lists of notes ---- */
+/* ---- Lists of annotations ---- */
 
-void tide__notes_clear(struct tide__notes *notes)
+void tide__annotations_clear(struct tide__annotations *annotations)
 {
-    while (notes->count > 0)
-        tide_mem_free(notes->list[--notes->count]);
+    while (annotations->count > 0)
+        tide_mem_free(annotations->list[--annotations->count]);
 }
 
-void tide__notes_swap(struct tide__notes *a, struct tide__notes *b)
+void tide__annotations_swap(struct tide__annotations *a, struct tide__annotations *b)
 {
-    struct tide__note **const list = a->list;
+    struct tide__annotation **const list = a->list;
     const size_t count = a->count, capacity = a->capacity;
 
     a->list = b->list;
@@ -175,18 +178,21 @@ void tide__notes_swap(struct tide__notes *a, struct tide__notes *b)
     b->capacity = capacity;
 }
 
-void tide__notes_join(struct tide__notes *notes, const struct tide__notes *more)
+void tide__annotations_join(struct tide__annotations *annotations,
+                            const struct tide__annotations *more)
 {
     for (size_t i = 0; i < more->count; i++)
-        note_add_locked(notes, more->list[i]->info, tide__note_text(more->list[i]));
+        annotation_add_locked(annotations, more->list[i]->info,
+                              tide__annotation_text(more->list[i]));
 }
 
-bool tide__notes_equal(const struct tide__notes *a, const struct tide__notes *b)
+bool tide__annotations_equal(const struct tide__annotations *a, const struct tide__annotations *b)
 {
     if (a->count != b->count)
         return false;
     for (size_t i = 0; i < a->count; i++)
-        if (compare_note(a->list[i], b->list[i]->info, tide__note_text(b->list[i])) != 0)
+        if (compare_annotation(a->list[i], b->list[i]->info, tide__annotation_text(b->list[i])) !=
+            0)
             return false;
     return true;
 }

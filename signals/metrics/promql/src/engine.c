@@ -11,7 +11,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* Memory that a query asks for before it takes it. Smaller pieces are counted afterwards. */
+/* Memory that a query charges before it allocates it. Smaller pieces are counted afterwards. */
 #define ALLOC_ASK_BYTES ((size_t)1 << 20)
 
 /* See tide_engine_options.matrix_bytes_max. An operator holds three matrices at a time. */
@@ -28,14 +28,15 @@ struct tide_engine {
     uint64_t matrix_bytes_max;
     bool uses_pushdown;
     bool use_start_timestamps;
-    _Atomic int64_t parts_from_ms; /* Before this time, no parts are asked for. */
-    struct tide__results *results; /* NULL: there is none. */
+    _Atomic int64_t pushdown_from_ms;    /* Nothing is pushed down before this time. */
+    struct tide__results_cache *results; /* NULL: there is none. */
     void (*selects)(void *context, struct tide_slice tenant, const struct tide_selector *selector);
     void *selects_context;
 };
 
-/* After a process did not know parts, the querier asks for none for this long. */
-#define PARTS_PAUSE_MS 60000
+/* After an ingester has reported that it does not support pushdown, the querier does not try it for
+ * this long. */
+#define PUSHDOWN_PAUSE_MS 60000
 
 enum tide_err tide_engine_new(const struct tide_engine_options *options, struct tide_engine **out)
 {
@@ -60,7 +61,7 @@ enum tide_err tide_engine_new(const struct tide_engine_options *options, struct 
     if (options->cache_bytes_max > 0)
         tide_metrics_register("tide_promql_cache_");
     if (err == TIDE_OK && options->cache_bytes_max > 0)
-        err = tide__results_new(options->cache_bytes_max, &engine->results);
+        err = tide__results_cache_new(options->cache_bytes_max, &engine->results);
     if (err != TIDE_OK) {
         tide_engine_free(engine);
         return err;
@@ -74,17 +75,17 @@ void tide_engine_free(struct tide_engine *engine)
     if (engine == NULL)
         return;
     tide__pool_free(engine->pool);
-    tide__results_free(engine->results);
+    tide__results_cache_free(engine->results);
     tide_mem_free(engine);
 }
 
 void tide_engine_cache_clear(struct tide_engine *engine)
 {
     if (engine->results != NULL)
-        tide__results_clear(engine->results);
+        tide__results_cache_clear(engine->results);
 }
 
-/* ---- Services for the parts of the evaluator ---- */
+/* ---- Services for the evaluator ---- */
 
 enum tide_err tide__charge(struct tide__eval *eval, uint64_t bytes)
 {
@@ -125,7 +126,7 @@ static void *alloc_in(struct tide__eval *eval, struct tide_arena *arena, uint64_
 {
     void *memory;
 
-    /* Ask first: a query of another process may have billions of steps. */
+    /* Charge first: a query of another process may have billions of steps. */
     if (bytes > ALLOC_ASK_BYTES) {
         if (tide__charge(eval, bytes) != TIDE_OK)
             return NULL;
@@ -222,9 +223,9 @@ void tide__eval_drop(struct tide__eval *eval, const struct tide__shared *shared,
         eval->sets->set->ops->free(eval->sets->set);
 }
 
-void tide_engine_result_free(struct tide_engine_result *answer)
+void tide_engine_result_free(struct tide_engine_result *base)
 {
-    struct tide__result *result = (struct tide__result *)(void *)answer;
+    struct tide__result *result = (struct tide__result *)(void *)base;
     struct tide__eval *eval;
 
     if (result == NULL)
@@ -233,7 +234,7 @@ void tide_engine_result_free(struct tide_engine_result *answer)
     tide__matrix_free(result->matrix);
     tide__eval_drop(eval, NULL, NULL);
     tide_promql_release(&eval->query);
-    tide__notes_deinit(&eval->notes);
+    tide__annotations_deinit(&eval->annotations);
     for (size_t slot = 0; slot < TIDE__SLOTS_MAX; slot++) {
         tide_arena_free(eval->slot_arenas[slot]);
         tide__release(eval, eval->slot_charged[slot]);
@@ -268,12 +269,12 @@ unsigned tide_engine_threads(const struct tide_engine *engine)
     return tide__pool_threads(engine->pool);
 }
 
-void tide__engine_reuse(const struct tide_engine *engine, struct tide__eval *eval)
+void tide__engine_use_cache(const struct tide_engine *engine, struct tide__eval *eval)
 {
     if (eval->no_cache || engine->results == NULL)
         return;
     eval->results = engine->results;
-    eval->moment = tide_epoch_end();
+    eval->epoch = tide_epoch_end();
 }
 
 static uint64_t matrix_bytes_of(const struct tide_engine *engine,
@@ -319,12 +320,12 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
     eval->matrix_bytes_max = matrix_bytes_of(engine, eval->limits);
     /* A result that lacks shards is not one for others. */
     if (eval->limits->missing == NULL)
-        tide__engine_reuse(engine, eval);
+        tide__engine_use_cache(engine, eval);
     (void)pthread_mutex_init(&eval->fail_lock, NULL);
-    tide__notes_init(&eval->notes);
+    tide__annotations_init(&eval->annotations);
     eval->arena = tide_arena_new(0);
     if (eval->arena == NULL) {
-        tide_engine_result_free(&result->answer);
+        tide_engine_result_free(&result->base);
         return TIDE_ERR_NO_MEMORY;
     }
     *out = result;
@@ -372,7 +373,7 @@ void tide__engine_end(struct tide__eval *eval, enum tide_err err, struct tide_di
     if (err != TIDE_OK)
         tide_diag_set(diag, "%s",
                       eval->diag.text[0] != '\0' ? eval->diag.text : tide_err_text(err));
-    tide_engine_result_free(&tide__result_of(eval)->answer);
+    tide_engine_result_free(&tide__result_of(eval)->base);
 }
 
 enum tide_err tide__engine_begin(struct tide_engine *engine,
@@ -393,30 +394,30 @@ enum tide_err tide__engine_begin(struct tide_engine *engine,
     return err;
 }
 
-/* Evaluates a query, and has its parts evaluated by the source. If a process does not know them,
- * such as during an upgrade, no parts are asked for in the next time. */
-static enum tide_err run_with_parts(struct tide_engine *engine, struct tide__eval *eval)
+/* Evaluates a query with pushdown. If an ingester does not support it, such as during an upgrade,
+ * pushdown is paused. */
+static enum tide_err run_with_pushdown(struct tide_engine *engine, struct tide__eval *eval)
 {
     enum tide_err err = TIDE_OK;
 
-    if (engine->uses_pushdown && tide_clock_mono_ms() >= atomic_load(&engine->parts_from_ms))
-        err = tide__parts_plan(eval);
+    if (engine->uses_pushdown && tide_clock_mono_ms() >= atomic_load(&engine->pushdown_from_ms))
+        err = tide__pushdown_plan(eval);
     if (err == TIDE_OK)
         err = tide__engine_run(eval);
-    if (eval->parts_use.is_unsupported)
-        atomic_store(&engine->parts_from_ms, tide_clock_mono_ms() + PARTS_PAUSE_MS);
+    if (eval->pushdown_state.is_unsupported)
+        atomic_store(&engine->pushdown_from_ms, tide_clock_mono_ms() + PUSHDOWN_PAUSE_MS);
     return err;
 }
 
-static void tell_selectors(const struct tide_engine *engine, const struct tide__eval *eval,
-                           const struct tide_expr *expr)
+static void report_selectors(const struct tide_engine *engine, const struct tide__eval *eval,
+                             const struct tide_expr *expr)
 {
     const struct tide_expr *child;
 
     if (expr->kind == TIDE_EXPR_SELECTOR)
         engine->selects(engine->selects_context, eval->tenant, &expr->u.selector);
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        tell_selectors(engine, eval, child);
+        report_selectors(engine, eval, child);
 }
 
 enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_engine_params *params,
@@ -432,15 +433,15 @@ enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_en
         return err;
     prepared_ns = tide_clock_mono_ns();
     if (eval->explains) {
-        err = tide__explain(eval, engine->uses_pushdown, &tide__result_of(eval)->answer.plan);
+        err = tide__explain(eval, engine->uses_pushdown, &tide__result_of(eval)->base.plan);
     } else {
-        err = run_with_parts(engine, eval);
+        err = run_with_pushdown(engine, eval);
         if (err == TIDE_OK && engine->selects != NULL && !params->is_exploratory &&
             atomic_load(&eval->limits->series) > 0)
-            tell_selectors(engine, eval, eval->query.root);
+            report_selectors(engine, eval, eval->query.root);
     }
     if (err == TIDE_OK) {
-        *out = &tide__result_of(eval)->answer;
+        *out = &tide__result_of(eval)->base;
         (*out)->stats.prepare_ns = prepared_ns - start_ns;
         (*out)->stats.eval_ns = tide_clock_mono_ns() - prepared_ns;
     } else

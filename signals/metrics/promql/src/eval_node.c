@@ -84,7 +84,7 @@ static enum tide_err scalar_of_vector(struct tide__eval *eval, const struct tide
         size_t count = 0;
 
         /* If the query is only explained, there are no values. As a parameter, NaN is often an
-         * error, but hardly any function refuses one half. */
+         * error, but hardly any function rejects one half. */
         values[s] = eval->explains ? 0.5 : NAN;
         for (size_t i = 0; i < m->row_count && count < 2; i++) {
             if (!tide__bit(m->rows[i].present, s) || tide__row_histogram(&m->rows[i], s) != NULL)
@@ -626,10 +626,10 @@ enum tide_err tide__eval_vector(struct tide__eval *eval, const struct tide_expr 
         return err;
     TIDE_ASSERT(*out != NULL);
     tide__node_series(eval, expr, *out);
-    /* Functions over values in memory do not look at the deadline themselves. */
+    /* Functions over values in memory do not check the deadline themselves. */
     err = tide__eval_check(eval);
     if (err == TIDE_OK)
-        err = tide__usage_of_value(eval, expr, *out);
+        err = tide__sample_stats_of_value(eval, expr, *out);
     if (err != TIDE_OK) {
         tide__matrix_free(*out);
         *out = NULL;

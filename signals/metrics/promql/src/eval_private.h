@@ -1,5 +1,4 @@
-/* The state of one query, and the functions that the parts of the evaluator call from each
- * other. */
+/* The state of one query, and the functions that the files of the evaluator share. */
 #ifndef TIDE_PROMQL_EVAL_PRIVATE_H
 #define TIDE_PROMQL_EVAL_PRIVATE_H
 
@@ -13,7 +12,7 @@
 
 #include <pthread.h>
 
-/* Most threads that may work on one query, regardless of the pool's size. */
+/* Maximum number of threads that may work on one query, regardless of the pool's size. */
 #define TIDE__SLOTS_MAX 64
 
 /* The steps at which an expression is evaluated: those of the query or of a subquery, or a single
@@ -32,7 +31,7 @@ struct tide__set_entry {
     struct tide_hash128 key; /* Hash of the selector. */
     int64_t mint_ms;
     int64_t maxt_ms;
-    struct tide_downsample_hints rows;
+    struct tide_downsample_hints downsample;
     int64_t too_coarse_ms; /* See struct tide_downsample_hints. */
     struct tide_series_set *set;
     struct tide__set_entry *next;
@@ -46,27 +45,27 @@ struct tide__shared {
 };
 
 /* A warning, or an info if `info` is true. See annotations.c. */
-struct tide__note {
+struct tide__annotation {
     bool info;
     size_t len;
     uint8_t text[];
 };
-static inline struct tide_slice tide__note_text(const struct tide__note *note)
+static inline struct tide_slice tide__annotation_text(const struct tide__annotation *annotation)
 {
-    return (struct tide_slice){note->text, note->len};
+    return (struct tide_slice){annotation->text, annotation->len};
 }
-struct tide__notes {
+struct tide__annotations {
     pthread_mutex_t lock; /* Protects the other members. No other lock is taken while it is held. */
-    struct tide__note **list; /* Warnings, then infos, in alphabetical order. */
+    struct tide__annotation **list; /* Warnings, then infos, in alphabetical order. */
     size_t count;
     size_t capacity;
 };
 
-/* How a query with a plan asks for its parts. See client.c. */
-struct tide__parts_use {
-    bool defers_subqueries; /* Each subquery asks for its own parts, so that it can be split. */
-    bool lacks_subqueries;  /* Some subquery has to. */
-    bool is_unsupported;    /* A process did not know parts. */
+/* The state of pushdown in a query. See pushdown/client.c. */
+struct tide__pushdown_state {
+    bool defers_subqueries;     /* Each subquery sends its own request, so that it can be split. */
+    bool must_defer_subqueries; /* Some subquery has to. */
+    bool is_unsupported;        /* An ingester does not support pushdown. */
     /* The last request has failed, but changed the plan or the members above. The evaluation must
      * be repeated. */
     bool has_changed;
@@ -83,19 +82,20 @@ struct tide__eval {
     struct tide_promql_times times;
     bool instant;
     bool no_cache; /* tide_engine_params explains it. */
-    /* Downsampled rows may have been read in place of samples. Which ones depends on the steps that
-     * are evaluated together, so the result must not be used again. */
-    bool reads_rows;
-    atomic_bool lacks_samples; /* Some could not be read, so no result is kept. Relaxed. */
+    /* Downsampled data may have been read in place of raw samples. Where it is used depends on the
+     * steps that are evaluated together, so the result must not be cached. */
+    bool reads_downsampled;
+    atomic_bool is_incomplete; /* Some could not be read, so no result is kept. Relaxed. */
     bool columns; /* States are written in columns. False if they are for an older querier. */
     bool use_start_timestamps; /* tide_engine_options explains it. */
     int64_t lookback_ms;
     int64_t subquery_step_ms;
     int64_t resolution_max_ms;
-    struct tide__results *results; /* NULL: the query must not use results of others. */
-    unsigned reuse_depth;          /* Nodes that use results of others and are being evaluated. */
-    uint64_t moment; /* It ended before the query read anything (tide/signal/changes.h). */
-    uint64_t scope;  /* A hash of the shards that the source reads, if those are not all. */
+    struct tide__results_cache *results; /* NULL: the query must not use the results cache. */
+    /* Nodes that use the results cache and are being evaluated. */
+    unsigned incremental_depth;
+    uint64_t epoch; /* It ended before the query read anything (tide/signal/changes.h). */
+    uint64_t scope; /* A hash of the shards that the source reads, if those are not all. */
 
     const struct tide__grid *grid; /* The steps of the node that is being evaluated. */
     struct tide_arena *arena;
@@ -116,25 +116,26 @@ struct tide__eval {
     struct tide__shared *shared;
     bool explains;                /* Samples are only counted (explain_private.h). */
     struct tide__plan_node *plan; /* The nodes that other processes evaluate. NULL: none. */
-    struct tide__parts_use parts_use;
+    struct tide__pushdown_state pushdown_state;
     bool wants_sample_stats; /* Whether nodes are counted (sample_stats_private.h). */
-    struct tide__usage *usages;
-    struct tide__usage **usage_buckets; /* The same by key. NULL: there are none. */
-    struct tide_node_stats *nodes;      /* By node id. NULL: they are not counted (node_stats.c). */
-    struct tide_node_stats *node;       /* The node that is being evaluated, since node_since_ns. */
+    struct tide__sample_stats *sample_stats;
+    struct tide__sample_stats **sample_stats_buckets; /* The same by key. NULL: there are none. */
+    struct tide_node_stats *nodes; /* By node id. NULL: they are not counted (node_stats.c). */
+    struct tide_node_stats *node;  /* The node that is being evaluated, since node_since_ns. */
     int64_t node_since_ns;
-    struct tide_pushdown_stats *parts; /* The parts that other processes have evaluated. */
-    size_t part_count;
-    uint32_t *part_numbers;      /* By node id: its index in `parts` plus 1, or 0. */
+    struct tide_pushdown_stats *pushdowns; /* The subexpressions that ingesters have evaluated. */
+    size_t pushdown_count;
+    uint32_t *pushdown_numbers;  /* By node id: its index in `pushdowns` plus 1, or 0. */
     struct tide_hash128 *hashes; /* By node id: a hash of the subtree. */
     bool *is_shared;             /* By node id: whether the value is kept or worth keeping. */
-    bool *is_fixed; /* By node id: whether the value is the same at all steps, because all selectors
-                       in it have an `@`. */
+    /* By node id: whether the value is the same at all steps, because all selectors in it have an
+     * `@`. */
+    bool *is_fixed;
     /* By node id: whether only counts and sums of a selector's histograms are used, without a
      * subquery in between. The evaluator then detects counter resets itself. For other selectors it
-     * uses what the sender reported. */
+     * uses what the client reported. */
     bool *finds_resets;
-    struct tide__notes notes;
+    struct tide__annotations annotations;
 
     /* Protects the text of `diag`. No other lock is taken while it is held. */
     pthread_mutex_t fail_lock;
@@ -145,8 +146,8 @@ struct tide__eval {
 /* ---- engine.c, result.c ---- */
 
 /* Creates an arena that cannot exceed the memory limit of the query. Use it where memory is charged
- * only after allocation. If an allocation in it fails, return tide__arena_no_memory(), which tells
- * a reached limit from a lack of memory. */
+ * only after allocation. If an allocation in it fails, return tide__arena_no_memory(), which
+ * distinguishes a reached limit from a lack of memory. */
 struct tide_arena *tide__arena_new(const struct tide__eval *eval);
 enum tide_err tide__arena_no_memory(struct tide__eval *eval, const struct tide_arena *arena);
 /* Returns a worker's arena that lives as long as the query, or NULL if there is no memory. */
@@ -171,9 +172,9 @@ TIDE_CHECK_RESULT enum tide_err tide__engine_begin(struct tide_engine *engine,
                                                    const struct tide_source *source,
                                                    struct tide_query_limits *limits,
                                                    struct tide__eval **out, struct tide_diag *diag);
-/* Lets a query use results of earlier ones, and keep its own. Without this call, it may do so only
- * if it must not leave out shards. */
-void tide__engine_reuse(const struct tide_engine *engine, struct tide__eval *eval);
+/* Lets a query use the results cache. Without this call, it may do so only if it must not omit
+ * shards. */
+void tide__engine_use_cache(const struct tide_engine *engine, struct tide__eval *eval);
 /* Evaluates the query for its result. Errors: as tide_engine_query(). */
 TIDE_CHECK_RESULT enum tide_err tide__engine_run(struct tide__eval *eval);
 /* Frees the query. After an error, gives its message to diag first. */
@@ -264,25 +265,27 @@ static inline uint32_t tide__label_map_put(struct tide__label_map *map, struct t
 
 /* ---- annotations.c ---- */
 
-/* Kept notes of both kinds together. A result shows at most 10 of each kind, like Prometheus, and
- * the number of the others. */
-#define TIDE__NOTES_MAX 1000
-/* Longest text of a note. */
-#define TIDE__NOTE_BYTES_MAX 1024
+/* Kept annotations of both kinds together. A result shows at most 10 of each kind, like Prometheus,
+ * and the number of the others. */
+#define TIDE__ANNOTATIONS_MAX 1000
+/* Longest text of an annotation. */
+#define TIDE__ANNOTATION_BYTES_MAX 1024
 /* Adds a complete text, as another evaluation of the query has made it. */
-void tide__note_keep(struct tide__eval *eval, bool info, struct tide_slice text);
-void tide__note_at(struct tide__eval *eval, bool info, struct tide_promql_range pos,
-                   const char *format, ...) TIDE_PRINTF(4, 5);
-void tide__notes_init(struct tide__notes *notes);
-void tide__notes_deinit(struct tide__notes *notes);
-/* The functions below need no lock, because they are called while no other thread adds notes. */
-void tide__notes_clear(struct tide__notes *notes);
+void tide__annotation_keep(struct tide__eval *eval, bool info, struct tide_slice text);
+void tide__annotate(struct tide__eval *eval, bool info, struct tide_promql_range pos,
+                    const char *format, ...) TIDE_PRINTF(4, 5);
+void tide__annotations_init(struct tide__annotations *annotations);
+void tide__annotations_deinit(struct tide__annotations *annotations);
+/* The functions below need no lock, because they are called while no other thread adds
+ * annotations. */
+void tide__annotations_clear(struct tide__annotations *annotations);
 /* Exchanges two lists. */
-void tide__notes_swap(struct tide__notes *a, struct tide__notes *b);
+void tide__annotations_swap(struct tide__annotations *a, struct tide__annotations *b);
 /* Adds those of another list. */
-void tide__notes_join(struct tide__notes *notes, const struct tide__notes *more);
-/* Returns whether both lists have the same notes. */
-bool tide__notes_equal(const struct tide__notes *a, const struct tide__notes *b);
+void tide__annotations_join(struct tide__annotations *annotations,
+                            const struct tide__annotations *more);
+/* Returns whether both lists have the same annotations. */
+bool tide__annotations_equal(const struct tide__annotations *a, const struct tide__annotations *b);
 
 /* ---- eval_node.c ---- */
 
@@ -326,14 +329,14 @@ TIDE_CHECK_RESULT enum tide_err tide__grid_new(struct tide__eval *eval, int64_t 
 /* ---- client.c ---- */
 
 /* Sets eval->plan. Errors: as tide__eval_no_memory(). */
-TIDE_CHECK_RESULT enum tide_err tide__parts_plan(struct tide__eval *eval);
-/* Has the parts of an expression evaluated by the source for the steps of eval->grid, and keeps
- * their values. If the query is only explained, the source tells what the whole query reads.
- * Errors: as tide_engine_query(); see also tide__parts_use.has_changed. TIDE_ERR_TOO_LARGE if the
- * parts of this query must be read as series, and TIDE_ERR_UNSUPPORTED if those of all queries
- * must. */
-TIDE_CHECK_RESULT enum tide_err tide__parts_ask(struct tide__eval *eval,
-                                                const struct tide_expr *expr);
+TIDE_CHECK_RESULT enum tide_err tide__pushdown_plan(struct tide__eval *eval);
+/* Pushes the subexpressions of an expression down to the source for the steps of eval->grid, and
+ * keeps their values. If the query is only explained, the source reports what the whole query
+ * reads.
+ * Errors: as tide_engine_query(); see also tide__pushdown_state.has_changed. TIDE_ERR_TOO_LARGE if
+ * this query must read series instead, and TIDE_ERR_UNSUPPORTED if all queries must. */
+TIDE_CHECK_RESULT enum tide_err tide__pushdown_eval(struct tide__eval *eval,
+                                                    const struct tide_expr *expr);
 
 /* ---- expr_info.c ---- */
 
@@ -373,10 +376,10 @@ TIDE_CHECK_RESULT enum tide_err
 tide__aggregate(struct tide__eval *eval, const struct tide_expr *expr, struct tide__matrix **out);
 /* Evaluates topk, bottomk, limitk, limit_ratio, quantile and count_values, which need the whole
  * matrix. Takes ownership of m. */
-TIDE_CHECK_RESULT enum tide_err tide__aggregate_whole(struct tide__eval *eval,
-                                                      const struct tide_expr *expr,
-                                                      struct tide__matrix *m,
-                                                      struct tide__matrix **out);
+TIDE_CHECK_RESULT enum tide_err tide__aggregate_grouped(struct tide__eval *eval,
+                                                        const struct tide_expr *expr,
+                                                        struct tide__matrix *m,
+                                                        struct tide__matrix **out);
 /* Returns true if the expression determines the order of its rows, as sort() and topk() do. */
 bool tide__is_ordered(const struct tide_expr *expr);
 /* Evaluates sort, sort_desc, sort_by_label and sort_by_label_desc. */

@@ -218,7 +218,7 @@ void tide__matrix_free(struct tide__matrix *m);
  * tide__eval_no_memory(eval). Only the thread that evaluates the tree may call this, not the
  * functions that run in worker threads. */
 void *tide__eval_alloc(struct tide__eval *eval, size_t bytes);
-/* Does the same for statistics and notes that outlive all intervals. */
+/* Does the same for statistics and annotations that outlive all intervals. */
 void *tide__eval_alloc_lasting(struct tide__eval *eval, size_t bytes);
 bool tide__eval_over_limit(struct tide__eval *eval);
 static inline enum tide_err tide__eval_no_memory(struct tide__eval *eval)

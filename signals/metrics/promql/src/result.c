@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 /* Most warnings, and most infos, in one result. Prometheus uses the same number. */
-#define NOTES_SHOWN_MAX 10
+#define ANNOTATIONS_SHOWN_MAX 10
 
 /* Removes the metric names that functions marked for removal. Fails if this makes two series equal.
  * Skips this check if all rows lose the same name and nothing else, because they then remain
@@ -57,7 +57,7 @@ static int series_order(const void *a, const void *b)
     return tide_labels_cmp(x->labels, y->labels);
 }
 
-static enum tide_err answer_rows(struct tide__result *result, bool sorted)
+static enum tide_err result_rows(struct tide__result *result, bool sorted)
 {
     struct tide__eval *eval = &result->eval;
     struct tide__matrix *m = result->matrix;
@@ -81,12 +81,12 @@ static enum tide_err answer_rows(struct tide__result *result, bool sorted)
             .present = m->is_sparse ? NULL : m->rows[i].present,
             .count = m->is_sparse ? m->rows[i].point_count : m->step_count,
         };
-    result->answer.series = series;
-    result->answer.series_count = m->row_count;
+    result->base.series = series;
+    result->base.series_count = m->row_count;
     return TIDE_OK;
 }
 
-static enum tide_err answer_vector(struct tide__result *result)
+static enum tide_err result_vector(struct tide__result *result)
 {
     struct tide__eval *eval = &result->eval;
     struct tide__matrix *m;
@@ -97,21 +97,21 @@ static enum tide_err answer_vector(struct tide__result *result)
     if (err != TIDE_OK)
         return err;
     result->matrix = m;
-    result->answer.kind = eval->instant ? TIDE_RESULT_VECTOR : TIDE_RESULT_MATRIX;
-    return answer_rows(result, !eval->instant || !tide__is_ordered(eval->query.root));
+    result->base.kind = eval->instant ? TIDE_RESULT_VECTOR : TIDE_RESULT_MATRIX;
+    return result_rows(result, !eval->instant || !tide__is_ordered(eval->query.root));
 }
 
-static enum tide_err answer_scalar(struct tide__result *result)
+static enum tide_err result_scalar(struct tide__result *result)
 {
     struct tide__eval *eval = &result->eval;
     const enum tide_err err = tide__eval_intervals(eval, eval->query.root, &result->matrix);
 
     if (err != TIDE_OK)
         return err;
-    result->answer.kind = eval->instant ? TIDE_RESULT_SCALAR : TIDE_RESULT_MATRIX;
+    result->base.kind = eval->instant ? TIDE_RESULT_SCALAR : TIDE_RESULT_MATRIX;
     if (!eval->instant)
-        return answer_rows(result, false);
-    result->answer.scalar = result->matrix->rows[0].values[0];
+        return result_rows(result, false);
+    result->base.scalar = result->matrix->rows[0].values[0];
     return TIDE_OK;
 }
 
@@ -175,8 +175,8 @@ static enum tide_err extended_points(struct tide__eval *eval,
     return TIDE_OK;
 }
 
-/* Answers a range selector such as `up[5m]` with its samples. */
-static enum tide_err answer_samples(struct tide__result *result, const struct tide_expr *range)
+/* Returns the samples of a range selector such as `up[5m]` as the result. */
+static enum tide_err result_samples(struct tide__result *result, const struct tide_expr *range)
 {
     struct tide__eval *eval = &result->eval;
     const struct tide_expr *selector = range->u.matrix.selector;
@@ -193,7 +193,7 @@ static enum tide_err answer_samples(struct tide__result *result, const struct ti
     enum tide_err err;
 
     err = tide__select(eval, selector, read_start, read_end,
-                       (struct tide_downsample_hints){.lanes = 0}, &set);
+                       (struct tide_downsample_hints){.aggregates = 0}, &set);
     if (err != TIDE_OK)
         return err;
     if (eval->explains)
@@ -216,17 +216,17 @@ static enum tide_err answer_samples(struct tide__result *result, const struct ti
             err = set->ops->labels(set, i, eval->arena, &series[kept++].labels);
     }
     if (err == TIDE_OK)
-        err = tide__usage_of_samples(eval, range, series, kept);
+        err = tide__sample_stats_of_samples(eval, range, series, kept);
     if (err != TIDE_OK)
         return err;
     tide__node_samples(eval, range, kept, &batch);
     qsort(series, kept, sizeof(*series), series_order);
-    result->answer.series = series;
-    result->answer.series_count = kept;
+    result->base.series = series;
+    result->base.series_count = kept;
     return TIDE_OK;
 }
 
-static enum tide_err answer_range(struct tide__result *result)
+static enum tide_err result_range(struct tide__result *result)
 {
     struct tide__eval *eval = &result->eval;
     const struct tide_expr *range = tide_expr_unparen(eval->query.root);
@@ -234,9 +234,9 @@ static enum tide_err answer_range(struct tide__result *result)
     int64_t end;
     enum tide_err err;
 
-    result->answer.kind = TIDE_RESULT_MATRIX;
+    result->base.kind = TIDE_RESULT_MATRIX;
     if (range->kind == TIDE_EXPR_MATRIX)
-        return answer_samples(result, range);
+        return result_samples(result, range);
     TIDE_ASSERT(range->kind == TIDE_EXPR_SUBQUERY);
     end = tide__shifted(&range->u.subquery.shift, eval->times.start_ms);
     err =
@@ -247,29 +247,29 @@ static enum tide_err answer_range(struct tide__result *result)
     err = tide__matrix_own(result->matrix, &result->matrix);
     if (err != TIDE_OK)
         return err;
-    return answer_rows(result, true);
+    return result_rows(result, true);
 }
 
-static enum tide_err answer_notes(struct tide__eval *eval, bool info, const struct tide_slice **out,
-                                  size_t *out_count)
+static enum tide_err result_annotations(struct tide__eval *eval, bool info,
+                                        const struct tide_slice **out, size_t *out_count)
 {
-    struct tide__notes *notes = &eval->notes;
-    struct tide_slice *list = tide__eval_alloc(eval, (notes->count + 1) * sizeof(*list));
+    struct tide__annotations *annotations = &eval->annotations;
+    struct tide_slice *list = tide__eval_alloc(eval, (annotations->count + 1) * sizeof(*list));
     size_t count = 0;
     char *more;
 
     if (list == NULL)
         return tide__eval_no_memory(eval);
-    for (size_t i = 0; i < notes->count; i++)
-        if (notes->list[i]->info == info)
-            list[count++] = tide__note_text(notes->list[i]);
-    if (count > NOTES_SHOWN_MAX) {
+    for (size_t i = 0; i < annotations->count; i++)
+        if (annotations->list[i]->info == info)
+            list[count++] = tide__annotation_text(annotations->list[i]);
+    if (count > ANNOTATIONS_SHOWN_MAX) {
         more = tide_arena_printf(eval->arena, "%zu more %s annotations omitted",
-                                 count - NOTES_SHOWN_MAX, info ? "info" : "warning");
+                                 count - ANNOTATIONS_SHOWN_MAX, info ? "info" : "warning");
         if (more == NULL)
             return TIDE_ERR_NO_MEMORY;
-        list[NOTES_SHOWN_MAX] = tide_slice_str(more);
-        count = NOTES_SHOWN_MAX + 1;
+        list[ANNOTATIONS_SHOWN_MAX] = tide_slice_str(more);
+        count = ANNOTATIONS_SHOWN_MAX + 1;
     }
     *out = list;
     *out_count = count;
@@ -279,38 +279,38 @@ static enum tide_err answer_notes(struct tide__eval *eval, bool info, const stru
 enum tide_err tide__engine_run(struct tide__eval *eval)
 {
     struct tide__result *result = tide__result_of(eval);
-    struct tide_engine_result *answer = &result->answer;
+    struct tide_engine_result *base = &result->base;
     const struct tide__grid *grid = eval->grid;
     enum tide_err err;
 
-    answer->time_ms = eval->times.start_ms;
+    base->time_ms = eval->times.start_ms;
     switch (eval->query.root->type) {
     case TIDE_PROMQL_STRING:
-        answer->kind = TIDE_RESULT_STRING;
-        answer->string = tide_expr_unparen(eval->query.root)->u.string;
+        base->kind = TIDE_RESULT_STRING;
+        base->string = tide_expr_unparen(eval->query.root)->u.string;
         err = TIDE_OK;
         break;
     case TIDE_PROMQL_SCALAR:
-        err = answer_scalar(result);
+        err = result_scalar(result);
         break;
     case TIDE_PROMQL_MATRIX:
-        err = answer_range(result);
+        err = result_range(result);
         break;
     default:
-        err = answer_vector(result);
+        err = result_vector(result);
         break;
     }
     if (err == TIDE_OK)
-        err = answer_notes(eval, false, &answer->warnings, &answer->warning_count);
+        err = result_annotations(eval, false, &base->warnings, &base->warning_count);
     if (err == TIDE_OK)
-        err = answer_notes(eval, true, &answer->infos, &answer->info_count);
-    answer->stats = (struct tide_engine_stats){
+        err = result_annotations(eval, true, &base->infos, &base->info_count);
+    base->stats = (struct tide_engine_stats){
         .series = atomic_load(&eval->limits->series),
         .samples = atomic_load(&eval->limits->samples),
         .memory_peak_bytes = atomic_load(&eval->limits->memory_peak_bytes),
         .steps = grid->step_count,
-        .parts = eval->parts,
-        .part_count = eval->part_count,
+        .pushdowns = eval->pushdowns,
+        .pushdown_count = eval->pushdown_count,
         .root = eval->query.root,
         .nodes = eval->nodes,
         .bytes = tide__node_bytes(eval),
@@ -318,6 +318,6 @@ enum tide_err tide__engine_run(struct tide__eval *eval)
     tide__node_leave(eval, NULL);
     eval->grid = grid;
     if (err == TIDE_OK && eval->wants_sample_stats)
-        err = tide__usage_sum(eval, &answer->stats);
+        err = tide__sample_stats_sum(eval, &base->stats);
     return err;
 }

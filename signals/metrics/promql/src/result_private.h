@@ -9,7 +9,7 @@
 /* The caller of tide_engine_query() gets a pointer to the first member. The other members own the
  * memory that it points to. */
 struct tide__result {
-    struct tide_engine_result answer;
+    struct tide_engine_result base;
     struct tide__eval eval;
     struct tide__matrix *matrix;
     struct tide_arena *raw; /* Samples, if the query is a range selector. */

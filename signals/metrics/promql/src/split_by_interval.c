@@ -1,5 +1,5 @@
 /* All steps are first tried together, which is fastest and suffices for most queries. A value that
- * grows too large ends the attempt early, and tells how much shorter the intervals must be. From
+ * grows too large ends the attempt early, and shows how much shorter the intervals must be. From
  * then on, the size of each interval's largest value decides the length of the next one. */
 #include "split_by_interval_private.h"
 
@@ -18,9 +18,9 @@
 TIDE_COUNTER(intervals_total, "tide_promql_split_intervals_total", "",
              "Time intervals in which large queries and subqueries were evaluated.");
 
-/* A value is sparse if it has points at less than this part of its steps. Splitting it costs
- * little, because most of its series are in one interval only. So it may have only a part of the
- * memory of a dense value, whose series are selected and matched again for each interval. */
+/* A value is sparse if it has points at fewer than its steps divided by this. Splitting it costs
+ * little, because most of its series are in one interval only. So it may have only a fraction of
+ * the memory of a dense value, whose series are selected and matched again for each interval. */
 #define SPARSE_POINTS_PART 4
 #define SPARSE_BYTES_PART 8
 /* Memory of a row that does not depend on its steps: mostly its labels. */
@@ -119,7 +119,7 @@ static bool exceeds(const _Atomic uint64_t *count, uint64_t max)
     return max != 0 && atomic_load(count) > max;
 }
 
-bool tide__lacks_memory(const struct tide__eval *eval, enum tide_err err)
+bool tide__is_memory_limit(const struct tide__eval *eval, enum tide_err err)
 {
     const struct tide_query_limits *limits = eval->limits;
 
@@ -137,7 +137,7 @@ struct savepoint {
     const void *slot_arenas[TIDE__SLOTS_MAX];
     const struct tide__set_entry *sets;
     const struct tide__shared *shared;
-    const struct tide__usage *usages;
+    const struct tide__sample_stats *sample_stats;
     struct tide_node_stats *nodes; /* NULL: nodes are not counted. */
     uint64_t samples;
 };
@@ -150,7 +150,7 @@ static void savepoint_take(struct savepoint *p, const struct tide__eval *eval)
             eval->slot_arenas[slot] == NULL ? NULL : tide_arena_mark(eval->slot_arenas[slot]);
     p->sets = eval->sets;
     p->shared = eval->shared;
-    p->usages = eval->usages;
+    p->sample_stats = eval->sample_stats;
     if (p->nodes != NULL)
         memcpy(p->nodes, eval->nodes, eval->query.node_count * sizeof(*p->nodes));
     p->samples = atomic_load(&eval->limits->samples);
@@ -177,11 +177,11 @@ static void savepoint_free_since(const struct savepoint *p, struct tide__eval *e
                          &eval->slot_charged[slot]);
 }
 
-/* Undoes an attempt that has failed, except for its time. Its notes stay: they are true. */
+/* Undoes an attempt that has failed, except for its time. Its annotations stay: they are true. */
 static void savepoint_roll_back(const struct savepoint *p, struct tide__eval *eval)
 {
     savepoint_free_since(p, eval);
-    tide__usage_forget(eval, p->usages);
+    tide__sample_stats_forget(eval, p->sample_stats);
     for (uint32_t id = 0; p->nodes != NULL && id < eval->query.node_count; id++) {
         const int64_t own_ns = eval->nodes[id].own_ns;
 
@@ -204,7 +204,7 @@ struct split {
     /* The interval around a subquery, if a shorter one would make the subquery much shorter. */
     struct tide__interval *outer;
     struct savepoint savepoint;
-    bool asks_parts;      /* They have not been evaluated with those of an outer expression. */
+    bool pushes_down;     /* They have not been evaluated with those of an outer expression. */
     size_t length;        /* Steps of the next interval. */
     size_t length_failed; /* Intervals only slowly approach a length that has failed. */
     /* Intervals select many series again, so the limit on series applies to each of them. */
@@ -232,15 +232,15 @@ static enum tide_err value_of(struct tide__eval *eval, const struct tide_expr *e
                               struct tide__matrix **out)
 {
     return expr->type == TIDE_PROMQL_SCALAR ? tide__eval_scalar_row(eval, expr, out)
-                                            : tide__reuse_vector(eval, expr, out);
+                                            : tide__incremental_vector(eval, expr, out);
 }
 
 static enum tide_err evaluate(const struct split *s, struct tide__matrix **out)
 {
     enum tide_err err = TIDE_OK;
 
-    if (s->asks_parts && s->eval->plan != NULL)
-        err = tide__parts_ask(s->eval, s->expr);
+    if (s->pushes_down && s->eval->plan != NULL)
+        err = tide__pushdown_eval(s->eval, s->expr);
     return err == TIDE_OK ? value_of(s->eval, s->expr, out) : err;
 }
 
@@ -263,10 +263,10 @@ static enum tide_err attempt(struct split *s, struct tide__matrix **out)
                                 steps > 4 * s->all->step_count / MEMORY_INTERVALS_MAX &&
                                 eval->memory_retries < MEMORY_RETRIES_MAX;
         err = evaluate(s, out);
-        if (err == TIDE_OK || !eval->parts_use.has_changed)
+        if (err == TIDE_OK || !eval->pushdown_state.has_changed)
             return err;
-        /* The parts have to be asked for in another way, or not at all. */
-        eval->parts_use.has_changed = false;
+        /* Pushdown must be repeated in another way, or not at all. */
+        eval->pushdown_state.has_changed = false;
         savepoint_roll_back(&s->savepoint, eval);
     }
 }
@@ -302,7 +302,7 @@ static bool shorten(struct split *s, size_t steps, enum tide_err err)
 {
     struct tide__eval *eval = s->eval;
 
-    if (!tide__lacks_memory(eval, err) || steps < 2 * STEPS_MIN)
+    if (!tide__is_memory_limit(eval, err) || steps < 2 * STEPS_MIN)
         return false;
     s->length_failed = steps;
     if (atomic_load(&s->interval.is_too_long)) {
@@ -319,7 +319,7 @@ static bool shorten(struct split *s, size_t steps, enum tide_err err)
     return true;
 }
 
-/* Asks for a shorter outer interval if the points of a subquery up to step `at` are too many. */
+/* Requests a shorter outer interval if the points of a subquery up to step `at` are too many. */
 static enum tide_err check_outer(const struct split *s, const struct tide__sparse *sparse,
                                  size_t at)
 {
@@ -356,7 +356,7 @@ static enum tide_err add_interval(struct split *s, struct tide__sparse *sparse, 
     tide_metric_add(&intervals_total, 1);
     count_series(s);
     tide__node_series_raise(eval, s->savepoint.nodes);
-    err = tide__usage_join(eval, s->expr, s->all);
+    err = tide__sample_stats_join(eval, s->expr, s->all);
     if (err == TIDE_OK)
         err = tide__sparse_append(sparse, m, *at);
     tide__matrix_free(m);
@@ -377,11 +377,11 @@ static enum tide_err add_intervals(void *context, struct tide__matrix **out)
 {
     struct split *s = context;
     struct tide__eval *eval = s->eval;
-    struct tide__results *results = eval->results;
+    struct tide__results_cache *results = eval->results;
     struct tide__sparse sparse;
     enum tide_err err = tide__sparse_begin(&sparse, eval);
 
-    s->asks_parts = true;
+    s->pushes_down = true;
     eval->results = NULL; /* Intervals would replace each other in the cache. */
     eval->split_depth++;
     for (size_t at = 0; err == TIDE_OK && at < s->all->step_count;)
@@ -411,7 +411,7 @@ static enum tide_err split_if_needed(struct split *s, struct tide__matrix **out)
 
     if (err == TIDE_OK || !shorten(s, s->all->step_count, err))
         return err;
-    err = tide__reuse_keep(eval, s->expr, add_intervals, s, out);
+    err = tide__incremental_keep(eval, s->expr, add_intervals, s, out);
     if (err != TIDE_OK)
         return err;
     if (s->expr->type == TIDE_PROMQL_VECTOR)
@@ -420,7 +420,7 @@ static enum tide_err split_if_needed(struct split *s, struct tide__matrix **out)
     return tide__shared_add(eval, sparse_key(eval, s->expr), *out);
 }
 
-/* Evaluates an expression at the steps of eval->grid. `shrinks` tells that a shorter outer interval
+/* Evaluates an expression at the steps of eval->grid. `shrinks` means that a shorter outer interval
  * would reduce them. */
 static enum tide_err eval_steps(struct tide__eval *eval, const struct tide_expr *expr, bool shrinks,
                                 struct tide__matrix **out)
@@ -445,7 +445,7 @@ static enum tide_err eval_steps(struct tide__eval *eval, const struct tide_expr 
     s->outer = shrinks ? outer : NULL;
     s->interval.steps_max = steps_max_of(eval, expr);
     s->savepoint.nodes = eval->nodes == NULL ? NULL : (struct tide_node_stats *)(void *)(s + 1);
-    s->asks_parts = outer == NULL || eval->parts_use.lacks_subqueries;
+    s->pushes_down = outer == NULL || eval->pushdown_state.must_defer_subqueries;
     s->series_before = s->series_most = atomic_load(&eval->limits->series);
     eval->interval = &s->interval;
     err = split_if_needed(s, out);

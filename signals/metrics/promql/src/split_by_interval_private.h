@@ -22,8 +22,8 @@ struct tide__interval {
 };
 
 /* Evaluates a vector or a scalar that is the whole query at the steps of eval->grid. A scalar is
- * returned as one row. Has the parts evaluated by the source if there is a plan, and uses the
- * results cache. If the steps were split, the matrix is sparse and belongs to the query. Errors: as
+ * returned as one row. Pushes subexpressions down if there is a plan, and uses the results cache.
+ * If the steps were split, the matrix is sparse and belongs to the query. Errors: as
  * tide_engine_query(). */
 TIDE_CHECK_RESULT enum tide_err tide__eval_intervals(struct tide__eval *eval,
                                                      const struct tide_expr *expr,
@@ -55,6 +55,6 @@ enum tide_err tide__interval_too_long(struct tide__eval *eval, uint32_t load);
 /* Returns the size below which no value splits an interval. */
 uint64_t tide__interval_small_bytes(const struct tide__eval *eval);
 /* Returns whether an error of the evaluation is for the query's limit on memory. */
-bool tide__lacks_memory(const struct tide__eval *eval, enum tide_err err);
+bool tide__is_memory_limit(const struct tide__eval *eval, enum tide_err err);
 
 #endif

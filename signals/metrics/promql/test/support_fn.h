@@ -60,7 +60,7 @@ static inline void fn_eval_init(struct fn_eval *e, size_t step_count)
     e->eval.limits = &e->eval.own_limits;
     e->eval.arena = tide_arena_new(0);
     assert_non_null(e->eval.arena);
-    tide__notes_init(&e->eval.notes);
+    tide__annotations_init(&e->eval.annotations);
     assert_int_equal(pthread_mutex_init(&e->eval.fail_lock, NULL), 0);
     e->grid.step_count = step_count;
     e->grid.word_count = tide__word_count(step_count);
@@ -87,7 +87,7 @@ static inline void fn_eval_init(struct fn_eval *e, size_t step_count)
 
 static inline void fn_eval_deinit(struct fn_eval *e)
 {
-    tide__notes_deinit(&e->eval.notes);
+    tide__annotations_deinit(&e->eval.annotations);
     pthread_mutex_destroy(&e->eval.fail_lock);
     tide_arena_free(e->eval.arena);
 }
@@ -106,12 +106,12 @@ static inline void fn_set_string(struct fn_eval *e, size_t i, const char *text)
 }
 
 /* True when a warning or info that contains text was given. */
-static inline bool fn_was_noted(const struct fn_eval *e, bool info, const char *text)
+static inline bool fn_was_annotated(const struct fn_eval *e, bool info, const char *text)
 {
-    for (size_t i = 0; i < e->eval.notes.count; i++)
-        if (e->eval.notes.list[i]->info == info &&
-            tide_slice_find(tide__note_text(e->eval.notes.list[i]), tide_slice_str(text)) !=
-                SIZE_MAX)
+    for (size_t i = 0; i < e->eval.annotations.count; i++)
+        if (e->eval.annotations.list[i]->info == info &&
+            tide_slice_find(tide__annotation_text(e->eval.annotations.list[i]),
+                            tide_slice_str(text)) != SIZE_MAX)
             return true;
     return false;
 }

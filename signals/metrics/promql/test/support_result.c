@@ -4,18 +4,18 @@
 
 #include <math.h>
 
-struct support_answer support_ask(struct tide_engine *engine,
+struct support_result support_ask(struct tide_engine *engine,
                                   const struct tide_engine_params *params,
                                   const struct tide_source *source,
                                   struct tide_query_limits *limits)
 {
-    struct support_answer answer = {0};
+    struct support_result answer = {0};
 
     answer.err = tide_engine_query(engine, params, source, limits, &answer.result, &answer.diag);
     return answer;
 }
 
-void support_answer_free(struct support_answer *answer)
+void support_result_free(struct support_result *answer)
 {
     tide_engine_result_free(answer->result);
     answer->result = NULL;
@@ -97,16 +97,17 @@ static void compare_series(const struct tide_result_series *a, const struct tide
     }
 }
 
-/* A note without its place in the query, "… (1:5)": the same may be asked in other words. */
-static struct tide_slice without_place(struct tide_slice note)
+/* An annotation without its place in the query, "… (1:5)": the same may be asked in other words. */
+static struct tide_slice without_place(struct tide_slice annotation)
 {
-    while (note.len > 0 && note.ptr[note.len - 1] != '(')
-        note.len--;
-    return note;
+    while (annotation.len > 0 && annotation.ptr[annotation.len - 1] != '(')
+        annotation.len--;
+    return annotation;
 }
 
-static void compare_notes(const struct tide_slice *a, size_t a_count, const struct tide_slice *b,
-                          size_t b_count, struct tide_buf *difference)
+static void compare_annotations(const struct tide_slice *a, size_t a_count,
+                                const struct tide_slice *b, size_t b_count,
+                                struct tide_buf *difference)
 {
     for (size_t i = 0; i < a_count && i < b_count; i++) {
         if (!tide_slice_eq(without_place(a[i]), without_place(b[i]))) {
@@ -124,7 +125,7 @@ static void compare_notes(const struct tide_slice *a, size_t a_count, const stru
     }
 }
 
-void support_answers_compare(const struct support_answer *a, const struct support_answer *b,
+void support_results_compare(const struct support_result *a, const struct support_result *b,
                              struct tide_buf *difference)
 {
     const struct tide_engine_result *x = a->result;
@@ -146,7 +147,8 @@ void support_answers_compare(const struct support_answer *a, const struct suppor
     for (size_t i = 0; i < x->series_count && difference->len == 0; i++)
         compare_series(&x->series[i], &y->series[i], a->ignores_reset_hints, difference);
     if (difference->len == 0)
-        compare_notes(x->warnings, x->warning_count, y->warnings, y->warning_count, difference);
+        compare_annotations(x->warnings, x->warning_count, y->warnings, y->warning_count,
+                            difference);
     if (difference->len == 0)
-        compare_notes(x->infos, x->info_count, y->infos, y->info_count, difference);
+        compare_annotations(x->infos, x->info_count, y->infos, y->info_count, difference);
 }

@@ -4,7 +4,7 @@
 
 #include "tide/promql/engine.h"
 
-struct support_answer {
+struct support_result {
     enum tide_err err;
     struct tide_diag diag;
     struct tide_engine_result *result; /* NULL after an error. */
@@ -14,16 +14,16 @@ struct support_answer {
 };
 
 /* Runs one query. limits may be NULL. */
-struct support_answer support_ask(struct tide_engine *engine,
+struct support_result support_ask(struct tide_engine *engine,
                                   const struct tide_engine_params *params,
                                   const struct tide_source *source,
                                   struct tide_query_limits *limits);
-void support_answer_free(struct support_answer *answer);
+void support_result_free(struct support_result *answer);
 
 /* Appends to *difference what differs first; nothing when the answers are the same: error, labels,
  * times, bits of values and histograms (all NaNs count as one), warnings and infos
  * but for their places in the query. */
-void support_answers_compare(const struct support_answer *a, const struct support_answer *b,
+void support_results_compare(const struct support_result *a, const struct support_result *b,
                              struct tide_buf *difference);
 
 #endif

@@ -342,13 +342,13 @@ static void check_point(const struct script *s, const struct tide_result_series 
     fail_at(s, s->query->line, "%s: step %zu is another: %s", series, i, (const char *)text.ptr);
 }
 
-static void check_notes(const struct script *s, const char *kind, const char *expected,
-                        const struct tide_slice *notes, size_t count)
+static void check_annotations(const struct script *s, const char *kind, const char *expected,
+                              const struct tide_slice *annotations, size_t count)
 {
     if (expected[0] == '\0' && count > 0)
-        fail_at(s, s->query->line, "%s not expected: %.*s", kind, TIDE_SLICE_ARGS(notes[0]));
+        fail_at(s, s->query->line, "%s not expected: %.*s", kind, TIDE_SLICE_ARGS(annotations[0]));
     for (size_t i = 0; i < count; i++)
-        if (tide_slice_find(notes[i], tide_slice_str(expected)) != SIZE_MAX)
+        if (tide_slice_find(annotations[i], tide_slice_str(expected)) != SIZE_MAX)
             return;
     if (expected[0] != '\0')
         fail_at(s, s->query->line, "no %s says: %s; %zu others do", kind, expected, count);
@@ -399,8 +399,8 @@ static void check_answer(const struct script *s, const struct tide_engine_result
 
     if (q->error[0] != '\0')
         fail_at(s, q->line, "no error, where one was expected");
-    check_notes(s, "warning", q->warning, r->warnings, r->warning_count);
-    check_notes(s, "info", q->info, r->infos, r->info_count);
+    check_annotations(s, "warning", q->warning, r->warnings, r->warning_count);
+    check_annotations(s, "info", q->info, r->infos, r->info_count);
     if (q->is_scalar) {
         if (r->kind != TIDE_RESULT_SCALAR || !same(r->scalar, q->scalar))
             fail_at(s, q->line, "scalar %.17g", r->scalar);

@@ -1,4 +1,5 @@
-/* Cells get the same series in any order, divided among several cells, by steps, and as bytes. */
+/* Accumulators get the same series in any order, divided among several accumulators, by steps, and
+ * as bytes. */
 #include "aggregate/aggregate_private.h"
 #include "support_histogram.h"
 #include "support_rng.h"
@@ -43,14 +44,14 @@ static void some_series(struct series *s, size_t step_count)
 }
 
 static void cell_new(enum tide_aggregate op, size_t step_count, struct tide_arena *arena,
-                     struct tide__cell *cell)
+                     struct tide__accumulator *accumulator)
 {
-    assert_true(tide__cell_new(op, step_count, arena, cell));
+    assert_true(tide__accumulator_new(op, step_count, arena, accumulator));
 }
 
 /* Adds `from` to `to` in two pieces of steps, each merged or written and read. */
-static void join(enum tide_aggregate op, struct tide__cell *to, const struct tide__cell *from,
-                 size_t step_count, struct tide_arena *arena)
+static void join(enum tide_aggregate op, struct tide__accumulator *to,
+                 const struct tide__accumulator *from, size_t step_count, struct tide_arena *arena)
 {
     const size_t cut = below(step_count + 1);
     const size_t pieces[2][2] = {{0, cut}, {cut, step_count - cut}};
@@ -62,20 +63,20 @@ static void join(enum tide_aggregate op, struct tide__cell *to, const struct tid
         struct tide_reader in;
 
         if (below(2) == 0) {
-            assert_true(tide__cell_merge(op, to, first, from, first, count));
+            assert_true(tide__accumulator_merge(op, to, first, from, first, count));
             continue;
         }
-        if (tide__cell_has_columns(from) && below(2) == 0) {
-            tide__cell_write_columns(from, step_count, &bytes);
+        if (tide__accumulator_has_columns(from) && below(2) == 0) {
+            tide__accumulator_write_columns(from, step_count, &bytes);
+            in = tide_reader(tide_buf_view(&bytes));
+            assert_int_equal(tide__accumulator_read_columns(op, to, first, first + count, 0,
+                                                            step_count, arena, &in),
+                             TIDE_OK);
+        } else {
+            tide__accumulator_write(op, from, first, count, &bytes);
             in = tide_reader(tide_buf_view(&bytes));
             assert_int_equal(
-                tide__cell_read_columns(op, to, first, first + count, 0, step_count, arena, &in),
-                TIDE_OK);
-        } else {
-            tide__cell_write(op, from, first, count, &bytes);
-            in = tide_reader(tide_buf_view(&bytes));
-            assert_int_equal(tide__cell_read(op, to, 0, step_count, (int64_t)first, count, &in),
-                             TIDE_OK);
+                tide__accumulator_read(op, to, 0, step_count, (int64_t)first, count, &in), TIDE_OK);
         }
         assert_int_equal(tide_buf_ok(&bytes), TIDE_OK);
         assert_int_equal(tide_get_end(&in), TIDE_OK);
@@ -90,9 +91,9 @@ static void test_cell__is_the_same_however_it_came_about(void **state)
         const size_t step_count = 1 + below(STEPS_MAX);
         const size_t series_count = 1 + below(SERIES_MAX);
         struct series series[SERIES_MAX];
-        struct tide__cell plain;
-        struct tide__cell parts[3];
-        struct tide__cell joined;
+        struct tide__accumulator plain;
+        struct tide__accumulator pushdowns[3];
+        struct tide__accumulator joined;
         double want[STEPS_MAX] = {0};
         double got[STEPS_MAX] = {0};
 
@@ -100,23 +101,25 @@ static void test_cell__is_the_same_however_it_came_about(void **state)
         cell_new(op, step_count, *state, &plain);
         cell_new(op, step_count, *state, &joined);
         for (size_t p = 0; p < 3; p++)
-            cell_new(op, step_count, *state, &parts[p]);
+            cell_new(op, step_count, *state, &pushdowns[p]);
         for (size_t i = 0; i < series_count; i++) {
             some_series(&series[i], step_count);
-            assert_true(tide__cell_add(op, &plain,
-                                       &(struct tide__segment){.count = step_count,
-                                                               .values = series[i].values,
-                                                               .present = series[i].present}));
+            assert_true(
+                tide__accumulator_add(op, &plain,
+                                      &(struct tide__segment){.count = step_count,
+                                                              .values = series[i].values,
+                                                              .present = series[i].present}));
         }
         for (size_t i = series_count; i-- > 0;)
-            assert_true(tide__cell_add(op, &parts[below(3)],
-                                       &(struct tide__segment){.count = step_count,
-                                                               .values = series[i].values,
-                                                               .present = series[i].present}));
+            assert_true(
+                tide__accumulator_add(op, &pushdowns[below(3)],
+                                      &(struct tide__segment){.count = step_count,
+                                                              .values = series[i].values,
+                                                              .present = series[i].present}));
         for (size_t p = 0; p < 3; p++)
-            join(op, &joined, &parts[p], step_count, *state);
-        tide__cell_finish(op, &plain, step_count, want);
-        tide__cell_finish(op, &joined, step_count, got);
+            join(op, &joined, &pushdowns[p], step_count, *state);
+        tide__accumulator_finish(op, &plain, step_count, want);
+        tide__accumulator_finish(op, &joined, step_count, got);
         for (size_t s = 0; s < step_count; s++) {
             assert_int_equal(tide__bit(plain.present, s), tide__bit(joined.present, s));
             if (tide_value_bits(want[s]) != tide_value_bits(got[s]))
@@ -142,12 +145,12 @@ static void test_cell__adds_histograms_in_any_order(void **state)
     for (size_t round = 0; round < 50; round++) {
         const struct tide_histogram *histograms[3][70] = {{NULL}};
         uint64_t present[3][2] = {{0}};
-        struct tide__cell cells[2];
-        struct tide__cell parts[3];
+        struct tide__accumulator accumulators[2];
+        struct tide__accumulator pushdowns[3];
 
         tide_arena_reset(*state);
-        cell_new(TIDE_AGG_SUM, steps, *state, &cells[0]);
-        cell_new(TIDE_AGG_SUM, steps, *state, &cells[1]);
+        cell_new(TIDE_AGG_SUM, steps, *state, &accumulators[0]);
+        cell_new(TIDE_AGG_SUM, steps, *state, &accumulators[1]);
         for (size_t i = 0; i < 3; i++) {
             for (size_t s = 0; s < steps; s++) {
                 if (below(3) == 0)
@@ -156,24 +159,24 @@ static void test_cell__adds_histograms_in_any_order(void **state)
                 histograms[i][s] = tide_histogram_parse(
                     tide_slice_str(texts[below(8) == 0 ? 2 : below(2)]), *state);
             }
-            assert_true(tide__native_add(&cells[0],
+            assert_true(tide__native_add(&accumulators[0],
                                          &(struct tide__segment){.count = steps,
                                                                  .present = present[i],
                                                                  .histograms = histograms[i]},
                                          tide_slice_str(names[i]), scratch));
         }
         for (size_t i = 3; i-- > 0;) {
-            cell_new(TIDE_AGG_SUM, steps, *state, &parts[i]);
-            assert_true(tide__native_add(&parts[i],
+            cell_new(TIDE_AGG_SUM, steps, *state, &pushdowns[i]);
+            assert_true(tide__native_add(&pushdowns[i],
                                          &(struct tide__segment){.count = steps,
                                                                  .present = present[i],
                                                                  .histograms = histograms[i]},
                                          tide_slice_str(names[i]), scratch));
-            join(TIDE_AGG_SUM, &cells[1], &parts[i], steps, *state);
+            join(TIDE_AGG_SUM, &accumulators[1], &pushdowns[i], steps, *state);
         }
         for (size_t s = 0; s < steps; s++) {
-            const struct tide__native *a = cells[0].native[s];
-            const struct tide__native *b = cells[1].native[s];
+            const struct tide__native *a = accumulators[0].native[s];
+            const struct tide__native *b = accumulators[1].native[s];
 
             assert_int_equal(a == NULL, b == NULL);
             if (a == NULL)
@@ -189,33 +192,33 @@ static void test_cell__adds_histograms_in_any_order(void **state)
     tide_arena_free(scratch);
 }
 
-/* Reads five steps to the first three of a cell. */
-static enum tide_err read_cell(enum tide_aggregate op, bool columns, struct tide__cell *to,
+/* Reads five steps to the first three of an accumulator. */
+static enum tide_err read_cell(enum tide_aggregate op, bool columns, struct tide__accumulator *to,
                                int64_t at, struct tide_arena *arena, struct tide_reader *in)
 {
-    return columns ? tide__cell_read_columns(op, to, 0, 3, at, 5, arena, in)
-                   : tide__cell_read(op, to, 0, 3, at, 5, in);
+    return columns ? tide__accumulator_read_columns(op, to, 0, 3, at, 5, arena, in)
+                   : tide__accumulator_read(op, to, 0, 3, at, 5, in);
 }
 
-/* Writes a cell, and reads it with steps outside and with damage. */
+/* Writes an accumulator, and reads it with steps outside and with damage. */
 static void expect_harmless(enum tide_aggregate op, bool columns, const double *values,
                             struct tide_arena *arena)
 {
     const uint64_t present = 0x1f;
-    struct tide__cell from;
-    struct tide__cell to;
+    struct tide__accumulator from;
+    struct tide__accumulator to;
     struct tide_buf bytes = {0};
     struct tide_reader in;
 
     tide_arena_reset(arena);
     cell_new(op, 5, arena, &from);
     cell_new(op, 3, arena, &to);
-    assert_true(tide__cell_add(
+    assert_true(tide__accumulator_add(
         op, &from, &(struct tide__segment){.count = 5, .values = values, .present = &present}));
     if (columns)
-        tide__cell_write_columns(&from, 5, &bytes);
+        tide__accumulator_write_columns(&from, 5, &bytes);
     else
-        tide__cell_write(op, &from, 0, 5, &bytes);
+        tide__accumulator_write(op, &from, 0, 5, &bytes);
     in = tide_reader(tide_buf_view(&bytes));
     assert_int_equal(read_cell(op, columns, &to, -3, arena, &in), TIDE_OK);
     assert_int_equal(tide_get_end(&in), TIDE_OK);
@@ -231,7 +234,7 @@ static void expect_harmless(enum tide_aggregate op, bool columns, const double *
         bytes.ptr[i / 20] = (uint8_t)below(256);
         in = tide_reader(tide_buf_view(&bytes));
         (void)!read_cell(op, columns, &to, 0, arena, &in);
-        tide__cell_finish(op, &to, 3, out);
+        tide__accumulator_finish(op, &to, 3, out);
         bytes.ptr[i / 20] = before;
     }
     tide_buf_deinit(&bytes);

@@ -237,7 +237,7 @@ static void test_query__refuses_bad_queries(void **state)
                      TIDE_ERR_INVALID);
 }
 
-static void test_query__bounds_its_notes(void **state)
+static void test_query__bounds_its_annotations(void **state)
 {
     struct tide_diag diag = {0};
     struct tide_engine_result *result;
@@ -286,7 +286,7 @@ static void test_query__survives_each_failed_allocation(void **state)
                 assert_int_equal(err, TIDE_OK);
                 break;
             }
-            if (err != TIDE_OK) /* A note may be lost without failing the query. */
+            if (err != TIDE_OK) /* An annotation may be lost without failing the query. */
                 assert_int_equal(err, TIDE_ERR_NO_MEMORY);
         }
     }
@@ -307,7 +307,8 @@ static void test_subquery__with_many_steps_is_split(void **state)
     for (size_t i = 0; i < sizeof(exprs) / sizeof(exprs[0]); i++) {
         struct tide_engine_params params = {
             .instant = true, .start_ms = 420000, .lookback_ms = 16000};
-        struct tide_query_limits limits = {.series_max = 10}; /* Each interval selects them anew. */
+        /* Each interval selects them again. */
+        struct tide_query_limits limits = {.series_max = 10};
         struct tide_engine_result *results[2];
         struct tide_diag diag = {0};
 
@@ -397,7 +398,7 @@ int main(void)
         cmocka_unit_test(test_query__streams_in_little_memory),
         cmocka_unit_test(test_query__passes_on_what_the_source_says),
         cmocka_unit_test(test_query__refuses_bad_queries),
-        cmocka_unit_test(test_query__bounds_its_notes),
+        cmocka_unit_test(test_query__bounds_its_annotations),
         cmocka_unit_test(test_query__survives_each_failed_allocation),
         cmocka_unit_test(test_subquery__with_many_steps_is_split),
         cmocka_unit_test(test_result__points_at_the_samples_of_a_range_vector),

@@ -102,7 +102,7 @@ static void survive(const char *expr, bool instant)
         tide_engine_result_free(result);
         if (tide_test_mem_live() != live || limits.memory_bytes != 0)
             fail_msg("%s: memory is lost after allocation %d failed", expr, nth);
-        /* A note may be lost without failing the query. */
+        /* An annotation may be lost without failing the query. */
         if (err != expected && !(fired && err == TIDE_ERR_NO_MEMORY))
             fail_msg("%s: allocation %d failed: %s %s", expr, nth, tide_err_name(err), diag.text);
     }

@@ -122,7 +122,7 @@ static struct support_source *some_samples(struct generator *g)
     return src;
 }
 
-static struct support_answer ask(struct tide_engine *engine, struct support_source *src,
+static struct support_result ask(struct tide_engine *engine, struct support_source *src,
                                  struct tide_slice expr, int64_t start, int64_t end, int64_t step)
 {
     const struct tide_engine_params params = {
@@ -137,16 +137,16 @@ static bool same_bits(double a, double b)
 }
 
 /* Both answers are the same in every bit; frees them. */
-static void expect_same(struct tide_slice expr, struct support_answer a, struct support_answer b)
+static void expect_same(struct tide_slice expr, struct support_result a, struct support_result b)
 {
     struct tide_buf difference = {0};
 
-    support_answers_compare(&a, &b, &difference);
+    support_results_compare(&a, &b, &difference);
     if (difference.len > 0)
         fail_msg("%.*s: %.*s", TIDE_SLICE_ARGS(expr), TIDE_SLICE_ARGS(tide_buf_view(&difference)));
     tide_buf_deinit(&difference);
-    support_answer_free(&a);
-    support_answer_free(&b);
+    support_result_free(&a);
+    support_result_free(&b);
 }
 
 static bool any_function(enum tide_fn fn)
@@ -199,8 +199,8 @@ static void test_query__answers_the_same_with_any_threads_order_and_sharing(void
     (void)state;
     for (int i = 0; i < 3000; i++) {
         struct tide_buf expr = {0};
-        struct support_answer a;
-        struct support_answer b;
+        struct support_result a;
+        struct support_result b;
         const int64_t step =
             i % 3 == 0 ? 0 : 16100; /* The order of an instant query's result shows. */
 
@@ -265,12 +265,12 @@ static void test_range__is_the_instant_query_at_each_step(void **state)
     (void)state;
     for (int i = 0; i < 1500; i++) {
         struct tide_buf expr = {0};
-        struct support_answer range;
+        struct support_result range;
 
         generator_query(&g, TIDE_PROMQL_VECTOR, 1 + i % 4, &expr);
         range = ask(engine, src, tide_buf_view(&expr), RANGE_START_MS, RANGE_END_MS, RANGE_STEP_MS);
         for (size_t s = 0; range.err == TIDE_OK && s < RANGE_STEPS; s += 13) {
-            struct support_answer one;
+            struct support_result one;
 
             if (tide_slice_find(tide_buf_view(&expr), TIDE_SLICE("start()")) != SIZE_MAX ||
                 tide_slice_find(tide_buf_view(&expr), TIDE_SLICE("end()")) != SIZE_MAX)
@@ -318,8 +318,8 @@ static void test_aggregation__streams_without_changing_a_bit(void **state)
         for (size_t n = 0; n < 20; n++) { /* 4 groups by 5 inner ones. */
             char streamed[128];
             char whole[192];
-            struct support_answer a;
-            struct support_answer b;
+            struct support_result a;
+            struct support_result b;
 
             (void)snprintf(streamed, sizeof(streamed), "%s %s (%s)", folds[f], groups[n % 4],
                            inner[n / 4]);
@@ -352,17 +352,18 @@ static void test_range__many_steps_say_what_few_say(void **state)
     struct tide_engine *engine = engine_new(1);
     struct generator g = generator_of(9, any_function);
     struct support_source *src = some_samples(&g);
-    const int64_t step_ms = 100, parts = 18, part_ms = 100000;
+    const int64_t step_ms = 100, pushdowns = 18, part_ms = 100000;
 
     (void)state;
     for (size_t q = 0; q < sizeof(queries) / sizeof(*queries); q++) {
         struct tide_slice expr = tide_slice_str(queries[q]);
-        struct support_answer many = ask(engine, src, expr, 0, parts * part_ms - step_ms, step_ms);
+        struct support_result many =
+            ask(engine, src, expr, 0, pushdowns * part_ms - step_ms, step_ms);
 
         assert_int_equal(many.err, TIDE_OK);
         assert_true(many.result->series_count > 0);
-        for (int64_t part = 0; part < parts; part++) {
-            struct support_answer few =
+        for (int64_t part = 0; part < pushdowns; part++) {
+            struct support_result few =
                 ask(engine, src, expr, part * part_ms, (part + 1) * part_ms - step_ms, step_ms);
 
             assert_int_equal(few.err, TIDE_OK);
@@ -378,9 +379,9 @@ static void test_range__many_steps_say_what_few_say(void **state)
                         assert_true(same_bits(s->values[k], whole->values[from + k]));
                 }
             }
-            support_answer_free(&few);
+            support_result_free(&few);
         }
-        support_answer_free(&many);
+        support_result_free(&many);
     }
     support_source_free(src);
     tide_engine_free(engine);

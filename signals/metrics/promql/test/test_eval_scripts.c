@@ -71,7 +71,7 @@ static void test_histogram__is_a_value_like_a_float(void **state)
     run("test/scripts/histogram.txt", 60);
 }
 
-static void test_start_timestamp__tells_resets(void **state)
+static void test_start_timestamp__shows_resets(void **state)
 {
     (void)state;
     run("test/scripts/starts.txt", 20);
@@ -86,7 +86,7 @@ int main(void)
         cmocka_unit_test(test_subquery__evaluates_at_absolute_steps),
         cmocka_unit_test(test_function__is_called_by_the_evaluator),
         cmocka_unit_test(test_histogram__is_a_value_like_a_float),
-        cmocka_unit_test(test_start_timestamp__tells_resets),
+        cmocka_unit_test(test_start_timestamp__shows_resets),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

@@ -203,14 +203,14 @@ static void shuffle(double *values, size_t count)
 static void add_up(struct tide_arena *arena, const double *values, size_t count,
                    struct tide__exact *sum, struct tide__exact *squares)
 {
-    struct tide__exact parts[PARTS_MAX][2];
-    const size_t part_count = 1 + below(PARTS_MAX);
+    struct tide__exact pushdowns[PARTS_MAX][2];
+    const size_t pushdown_count = 1 + below(PARTS_MAX);
 
-    for (size_t p = 0; p < part_count; p++)
+    for (size_t p = 0; p < pushdown_count; p++)
         for (size_t k = 0; k < 2; k++)
-            assert_true(tide__exact_init(&parts[p][k], arena, 3));
+            assert_true(tide__exact_init(&pushdowns[p][k], arena, 3));
     for (size_t i = 0; i < count; i++) {
-        struct tide__exact *part = parts[below(part_count)];
+        struct tide__exact *part = pushdowns[below(pushdown_count)];
         double three[3] = {1, values[i], -0.5};
 
         assert_true(below(2) == 0 ? tide__exact_add(&part[0], 1, values[i])
@@ -219,9 +219,9 @@ static void add_up(struct tide_arena *arena, const double *values, size_t count,
     }
     assert_true(tide__exact_init(sum, arena, 3));
     assert_true(tide__exact_init(squares, arena, 3));
-    for (size_t p = 0; p < part_count; p++) {
-        assert_true(tide__exact_merge(sum, 1, &parts[p][0], 1, 1));
-        assert_true(tide__exact_merge(squares, 1, &parts[p][1], 1, 1));
+    for (size_t p = 0; p < pushdown_count; p++) {
+        assert_true(tide__exact_merge(sum, 1, &pushdowns[p][0], 1, 1));
+        assert_true(tide__exact_merge(squares, 1, &pushdowns[p][1], 1, 1));
     }
 }
 

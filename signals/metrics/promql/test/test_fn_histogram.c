@@ -72,7 +72,7 @@ static void test_fn_histogram__quantiles_out_of_range_are_infinite(void **state)
     fn_assert_same(tide__bucket_quantile(0.5, buckets, 0, &forced), NAN);
 }
 
-static void test_fn_histogram__falling_counts_are_raised_and_told(void **state)
+static void test_fn_histogram__falling_counts_are_raised_and_reported(void **state)
 {
     struct tide__bucket buckets[] = {{0.1, 20}, {1, 10},    {10, 50},
                                      {100, 40}, {1000, 90}, {INFINITY, 80}};
@@ -85,7 +85,7 @@ static void test_fn_histogram__falling_counts_are_raised_and_told(void **state)
     fn_assert_same(forced.bound_min, 1);
     fn_assert_same(forced.bound_max, INFINITY);
     fn_assert_same(forced.difference_max, 10);
-    /* Differences caused by rounding are corrected without a note. */
+    /* Differences caused by rounding are corrected without an annotation. */
     fn_assert_same(tide__bucket_quantile(1, rounded, 3, &forced), 1);
     assert_false(forced.is_forced);
 }
@@ -251,11 +251,12 @@ static void test_fn_histogram_quantile__groups_by_all_labels_but_le(void **state
     fn_assert_same(out->rows[0].values[1], INFINITY);
     assert_int_equal(out->rows[1].present[0], 3);
     fn_assert_same(out->rows[1].values[0], NAN);
-    assert_true(fn_was_noted(&e, false, "quantile value should be between 0 and 1, got 7"));
-    assert_true(fn_was_noted(&e, false,
-                             "bucket label \"le\" is missing or has a malformed value of \"oops\" "
-                             "for metric name \"x_bucket\""));
-    assert_true(fn_was_noted(&e, false, "malformed value of \"\" for metric name"));
+    assert_true(fn_was_annotated(&e, false, "quantile value should be between 0 and 1, got 7"));
+    assert_true(
+        fn_was_annotated(&e, false,
+                         "bucket label \"le\" is missing or has a malformed value of \"oops\" "
+                         "for metric name \"x_bucket\""));
+    assert_true(fn_was_annotated(&e, false, "malformed value of \"\" for metric name"));
     tide__matrix_free(out);
     tide__matrix_free(in);
     fn_eval_deinit(&e);
@@ -315,7 +316,7 @@ static void test_fn_histogram_fraction__works_per_step(void **state)
     fn_eval_deinit(&e);
 }
 
-static void test_fn_histogram_quantile__tells_of_falling_counts_once(void **state)
+static void test_fn_histogram_quantile__reports_falling_counts_once(void **state)
 {
     struct fn_eval e;
     struct tide__matrix *in, *out;
@@ -336,10 +337,11 @@ static void test_fn_histogram_quantile__tells_of_falling_counts_once(void **stat
     fn_set_scalar(&e, 0, 0.5);
     e.args[1] = (struct tide__arg){.kind = TIDE__ARG_MATRIX, .matrix = in};
     assert_int_equal(tide__function(TIDE_FN_HISTOGRAM_QUANTILE)->matrix(&e.call, &out), TIDE_OK);
-    assert_int_equal(e.eval.notes.count, 1);
-    assert_true(fn_was_noted(&e, true,
-                             " for metric name \"x\", from buckets 2 to 2, with a max diff of 2, "
-                             "over 2 samples from 1970-01-01T00:01:00Z to 1970-01-01T00:02:00Z"));
+    assert_int_equal(e.eval.annotations.count, 1);
+    assert_true(
+        fn_was_annotated(&e, true,
+                         " for metric name \"x\", from buckets 2 to 2, with a max diff of 2, "
+                         "over 2 samples from 1970-01-01T00:01:00Z to 1970-01-01T00:02:00Z"));
     tide__matrix_free(out);
     tide__matrix_free(in);
     fn_eval_deinit(&e);
@@ -350,14 +352,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_fn_histogram__quantiles_interpolate),
         cmocka_unit_test(test_fn_histogram__quantiles_out_of_range_are_infinite),
-        cmocka_unit_test(test_fn_histogram__falling_counts_are_raised_and_told),
+        cmocka_unit_test(test_fn_histogram__falling_counts_are_raised_and_reported),
         cmocka_unit_test(test_fn_histogram__fractions_interpolate),
         cmocka_unit_test(test_fn_histogram__quantile_is_in_the_bucket_of_its_rank),
         cmocka_unit_test(test_fn_histogram__reads_bounds_as_go_does),
         cmocka_unit_test(test_fn_histogram_quantile__groups_by_all_labels_but_le),
         cmocka_unit_test(test_fn_histogram_quantiles__make_a_row_for_each),
         cmocka_unit_test(test_fn_histogram_fraction__works_per_step),
-        cmocka_unit_test(test_fn_histogram_quantile__tells_of_falling_counts_once),
+        cmocka_unit_test(test_fn_histogram_quantile__reports_falling_counts_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

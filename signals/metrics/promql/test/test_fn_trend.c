@@ -278,7 +278,7 @@ static void test_fn_trend__sliding_quantiles_equal_sorting_each_window(void **st
         check_quantiles(f, &e, TIDE_FN_QUANTILE_OVER_TIME, quantile);
         check_quantiles(f, &e, TIDE_FN_MAD_OVER_TIME, mad);
     }
-    assert_int_equal(e.eval.notes.count, 0);
+    assert_int_equal(e.eval.annotations.count, 0);
     fn_eval_deinit(&e);
     tide_mem_free(f);
 }
@@ -306,7 +306,7 @@ static void test_fn_trend__quantile_warns_of_what_is_none(void **state)
         fn_eval_init(&e, 1);
         fn_set_scalar(&e, 0, examples[i].q);
         fn_assert_same(fn_over(f, &e, TIDE_FN_QUANTILE_OVER_TIME, values, 3), examples[i].want);
-        assert_true(fn_was_noted(&e, false, examples[i].text));
+        assert_true(fn_was_annotated(&e, false, examples[i].text));
         fn_eval_deinit(&e);
     }
     tide_mem_free(f);

@@ -198,8 +198,7 @@ static void expect_sum(const struct tide_histogram *sum, const struct tide_histo
     assert_true(sum->sum == a->sum + sign * b->sum);
 }
 
-/* A bucket within the other's zero bucket, which Prometheus leaves out: not a case for
- * expect_sum(). */
+/* A bucket within the other's zero bucket, which Prometheus omits: not a case for expect_sum(). */
 static bool has_hidden_buckets(const struct tide_histogram *h, double threshold)
 {
     struct tide__hist_side side;
@@ -527,24 +526,24 @@ static const struct tide_histogram *random_part(struct tide_arena *arena)
 static void add_in_parts(struct tide_arena *arena, const struct tide_histogram *const *list,
                          size_t count, struct tide__exact_hist *out)
 {
-    struct tide__exact_hist parts[3] = {{.arena = arena}, {.arena = arena}, {.arena = arena}};
+    struct tide__exact_hist pushdowns[3] = {{.arena = arena}, {.arena = arena}, {.arena = arena}};
 
     for (size_t i = 0; i < count; i++)
-        assert_true(tide__exact_hist_add(&parts[below(3)], list[i], arena));
+        assert_true(tide__exact_hist_add(&pushdowns[below(3)], list[i], arena));
     for (size_t p = 0; p < 3; p++) {
         struct tide_buf bytes = {0};
 
-        if (parts[p].n == 0)
+        if (pushdowns[p].n == 0)
             continue;
         if (below(2) == 0) {
             struct tide_reader in;
 
-            tide__exact_hist_write(&parts[p], &bytes);
+            tide__exact_hist_write(&pushdowns[p], &bytes);
             in = tide_reader(tide_buf_view(&bytes));
-            assert_true(tide__exact_hist_read(&parts[p], arena, &in));
+            assert_true(tide__exact_hist_read(&pushdowns[p], arena, &in));
             assert_int_equal(tide_get_end(&in), TIDE_OK);
         }
-        assert_true(tide__exact_hist_merge(out, &parts[p], arena));
+        assert_true(tide__exact_hist_merge(out, &pushdowns[p], arena));
         tide_buf_deinit(&bytes);
     }
 }

@@ -18,8 +18,8 @@
 #define QUERIES 60
 
 /* Samples that change, and three ways to query them: every sample is read, or a cache is used, or
- * the samples are divided among shards that evaluate parts of queries with a cache. */
-enum way { PLAIN, CACHED, DIVIDED, WAYS };
+ * the samples are divided among shards that evaluate pushed-down subexpressions with a cache. */
+enum way { PLAIN, CACHED, SHARDED, WAYS };
 
 struct world {
     struct support_source *samples;
@@ -48,7 +48,7 @@ static void world_init(struct world *w)
     w->samples->changes = &w->changes;
     w->engines[PLAIN] = engine_new((struct tide_engine_options){0});
     w->engines[CACHED] = engine_new(cached);
-    w->engines[DIVIDED] = engine_new((struct tide_engine_options){.uses_pushdown = true});
+    w->engines[SHARDED] = engine_new((struct tide_engine_options){.uses_pushdown = true});
     w->shards = engine_new(cached);
 }
 
@@ -67,7 +67,7 @@ static int by_labels(const void *a, const void *b)
                            ((const struct support_series *)b)->labels);
 }
 
-/* Sorts the series as the states of parts are sorted: topk() prefers the first of equal rows. */
+/* Sorts the series as partial results are sorted: topk() prefers the first of equal rows. */
 static void sort_series(struct world *w)
 {
     qsort(w->samples->series, w->samples->count, sizeof(*w->samples->series), by_labels);
@@ -130,7 +130,7 @@ static void change(struct world *w, struct generator *g)
     char text[64];
 
     switch (generator_below(g, 12)) {
-    case 0: /* A late sample, or a backfill. */
+    case 0: /* An out-of-order sample, or a backfill. */
         for (uint32_t i = 1 + generator_below(g, 4) * 10; i > 0; i--)
             put(w, s, w->now_ms - ago_ms - (int64_t)i * 1000, (double)generator_below(g, 1000));
         break;
@@ -164,9 +164,9 @@ static struct tide_engine_params last_steps(const struct world *w, struct tide_s
 
 /* An answer with what it borrows. */
 struct asked {
-    struct support_divided divided;
+    struct support_sharded sharded;
     struct tide_query_limits limits;
-    struct support_answer answer;
+    struct support_result answer;
 };
 
 static void ask(struct world *w, enum way way, const struct tide_engine_params *params,
@@ -175,11 +175,11 @@ static void ask(struct world *w, enum way way, const struct tide_engine_params *
     const struct tide_source *source = &w->samples->source;
 
     *out = (struct asked){.limits = {.memory_bytes_max = 0}};
-    if (way == DIVIDED) {
-        support_divided_init(&out->divided, w->samples, 3, w->shards);
-        for (uint32_t i = 0; i < out->divided.shard_count; i++)
-            out->divided.shards[i]->changes = &w->changes;
-        source = &out->divided.source;
+    if (way == SHARDED) {
+        support_sharded_init(&out->sharded, w->samples, 3, w->shards);
+        for (uint32_t i = 0; i < out->sharded.shard_count; i++)
+            out->sharded.shards[i]->changes = &w->changes;
+        source = &out->sharded.source;
     }
     out->answer = support_ask(w->engines[way], params, source, &out->limits);
     w->samples_read[way] += atomic_load(&out->limits.samples);
@@ -187,9 +187,9 @@ static void ask(struct world *w, enum way way, const struct tide_engine_params *
 
 static void asked_free(struct asked *asked)
 {
-    support_answer_free(&asked->answer);
+    support_result_free(&asked->answer);
     assert_int_equal(atomic_load(&asked->limits.memory_bytes), 0);
-    support_divided_deinit(&asked->divided);
+    support_sharded_deinit(&asked->sharded);
 }
 
 /* Compares the answers of all engines. */
@@ -202,8 +202,8 @@ static void expect_same(struct world *w, const struct tide_engine_params *params
         struct tide_buf difference = {0};
 
         ask(w, way, params, &other);
-        support_answers_compare(&plain.answer, &other.answer, &difference);
-        /* Parts come in another order than series, and messages name the first ones. */
+        support_results_compare(&plain.answer, &other.answer, &difference);
+        /* Partial results come in another order than series, and messages name the first ones. */
         if (difference.len == 0 && way == CACHED && plain.answer.err != TIDE_OK &&
             strcmp(plain.answer.diag.text, other.answer.diag.text) != 0)
             tide_buf_printf(&difference, "\"%s\" and \"%s\"", plain.answer.diag.text,
@@ -278,11 +278,12 @@ static void test_incremental_eval__gives_the_same_answers_whatever_changes(void 
     for (int i = 0; i < QUERIES; i++)
         tide_buf_deinit(&queries[i]);
     assert_true(w.samples_read[CACHED] < w.samples_read[PLAIN] / 4 * 3);
-    assert_true(w.samples_read[DIVIDED] < w.samples_read[PLAIN] / 4 * 3);
+    assert_true(w.samples_read[SHARDED] < w.samples_read[PLAIN] / 4 * 3);
     world_deinit(&w);
 }
 
-/* A dashboard that is refreshed reads the samples of few steps, also if its queries have notes. */
+/* A dashboard that is refreshed reads the samples of few steps, also if its queries have
+ * annotations. */
 static void test_incremental_eval__a_refresh_computes_what_is_new(void **state)
 {
     static const char *const queries[] = {"sum by (job) (rate(a_total[1m]))", "rate(b[1m])",
@@ -306,7 +307,7 @@ static void test_incremental_eval__a_refresh_computes_what_is_new(void **state)
         expect_same(&w, &params);
     }
     assert_true(w.samples_read[CACHED] < w.samples_read[PLAIN] / 15);
-    assert_true(w.samples_read[DIVIDED] < w.samples_read[PLAIN] / 15);
+    assert_true(w.samples_read[SHARDED] < w.samples_read[PLAIN] / 15);
     world_deinit(&w);
 }
 
@@ -335,12 +336,12 @@ static void test_incremental_eval__an_instant_query_computes_what_is_new(void **
         memcpy(read, w.samples_read, sizeof(read));
         expect_same(&w, &params);
         assert_int_equal(w.samples_read[CACHED], read[CACHED]);
-        assert_int_equal(w.samples_read[DIVIDED], read[DIVIDED]);
+        assert_int_equal(w.samples_read[SHARDED], read[SHARDED]);
         if (i % 2 == 1)
             scrape(&w, &g);
     }
     assert_true(w.samples_read[CACHED] < w.samples_read[PLAIN] / 15);
-    assert_true(w.samples_read[DIVIDED] < w.samples_read[PLAIN] / 15);
+    assert_true(w.samples_read[SHARDED] < w.samples_read[PLAIN] / 15);
     world_deinit(&w);
 }
 
@@ -405,7 +406,7 @@ static void test_incremental_eval__values_are_as_old_as_what_they_are_made_of(vo
     struct tide_engine_params params;
     struct changing changing;
     struct tide_source source;
-    struct support_answer first;
+    struct support_result first;
     struct world w;
 
     (void)state;
@@ -424,12 +425,12 @@ static void test_incremental_eval__values_are_as_old_as_what_they_are_made_of(vo
     first = support_ask(w.engines[CACHED], &params, &source, NULL);
     assert_int_equal(first.err, TIDE_OK);
     assert_int_equal(changing.selections, 2);
-    support_answer_free(&first);
+    support_result_free(&first);
     expect_same(&w, &params);
     world_deinit(&w);
 }
 
-/* Each subquery with a note is evaluated for one step more, but not all within it again. */
+/* Each subquery with an annotation is evaluated for one step more, but not all within it again. */
 static void test_incremental_eval__of_nested_subqueries_costs_little(void **state)
 {
     struct generator g = {.state = 1};
@@ -437,7 +438,7 @@ static void test_incremental_eval__of_nested_subqueries_costs_little(void **stat
     struct tide_buf expr = {0};
     struct changing counting;
     struct tide_source source;
-    struct support_answer answer;
+    struct support_result answer;
     struct world w;
 
     (void)state;
@@ -457,7 +458,7 @@ static void test_incremental_eval__of_nested_subqueries_costs_little(void **stat
     answer = support_ask(w.engines[CACHED], &params, &source, NULL);
     assert_int_equal(answer.err, TIDE_OK);
     assert_in_range(counting.selections - 2, 1, 10);
-    support_answer_free(&answer);
+    support_result_free(&answer);
     expect_same(&w, &params);
     tide_buf_deinit(&expr);
     world_deinit(&w);

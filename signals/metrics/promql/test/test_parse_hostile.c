@@ -260,7 +260,7 @@ static void test_parse__survives_each_failed_allocation(void **state)
     }
 }
 
-/* Queries with a byte changed, left out or doubled: whatever the answer, it is one. */
+/* Queries with a byte changed, omitted or doubled: whatever the answer, it is one. */
 static void test_parse__answers_spoiled_queries(void **state)
 {
     struct generator generator = {.state = 7, .odd_spelling = true, .duration_expressions = true};

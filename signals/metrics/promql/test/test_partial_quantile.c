@@ -35,26 +35,26 @@ static int by_rank(const void *a, const void *b)
 }
 
 /* Makes sets of consecutive values. They have crossed a wire. */
-static struct tide__ranked *divide(double q, const double *values, size_t count, size_t set_count,
-                                   struct tide_arena *arena)
+static struct tide__rank_set *divide(double q, const double *values, size_t count, size_t set_count,
+                                     struct tide_arena *arena)
 {
-    struct tide__ranked *sets = NULL;
+    struct tide__rank_set *sets = NULL;
     double own[VALUES_MAX];
 
     for (size_t i = 0; i < set_count; i++) {
         const size_t first = count * i / set_count, end_of = count * (i + 1) / set_count;
         struct tide_buf bytes = {0};
-        struct tide__ranked *set;
+        struct tide__rank_set *set;
         struct tide_reader r;
 
         if (first == end_of)
             continue;
         memcpy(own, values + first, (end_of - first) * sizeof(*own));
-        set = tide__ranked_new(q, own, end_of - first, arena);
+        set = tide__rank_set_new(q, own, end_of - first, arena);
         assert_non_null(set);
-        tide__ranked_write(set, &bytes);
+        tide__rank_set_write(set, &bytes);
         r = tide_reader(tide_buf_view(&bytes));
-        assert_true(tide__ranked_read(&sets, arena, &r));
+        assert_true(tide__rank_set_read(&sets, arena, &r));
         assert_int_equal(tide_get_end(&r), TIDE_OK);
         tide_buf_deinit(&bytes);
     }
@@ -66,13 +66,13 @@ static bool has_quantile(double q, const double *values, size_t count, size_t se
                          struct tide_arena *arena)
 {
     double room[VALUES_MAX], all[VALUES_MAX], expected, got;
-    struct tide__ranked *sets;
+    struct tide__rank_set *sets;
 
     tide_arena_reset(arena);
     sets = divide(q, values, count, set_count, arena);
     memcpy(all, values, count * sizeof(*all));
     expected = tide__quantile(q, all, count);
-    if (!tide__ranked_quantile(q, sets, room, &got))
+    if (!tide__rank_set_quantile(q, sets, room, &got))
         return false;
     if (isnan(expected))
         assert_true(isnan(got));
@@ -106,8 +106,9 @@ static void test_partial_quantile__keeps_few_values(void **state)
 
     for (size_t i = 0; i < VALUES_MAX; i++)
         values[i] = some_value(0);
-    assert_true(tide__ranked_count(divide(0.5, values, VALUES_MAX, 1, *state)) < VALUES_MAX / 6);
-    assert_true(tide__ranked_count(divide(0.99, values, VALUES_MAX, 1, *state)) < VALUES_MAX / 30);
+    assert_true(tide__rank_set_count(divide(0.5, values, VALUES_MAX, 1, *state)) < VALUES_MAX / 6);
+    assert_true(tide__rank_set_count(divide(0.99, values, VALUES_MAX, 1, *state)) <
+                VALUES_MAX / 30);
 }
 
 static void test_partial_quantile__knows_if_sets_lack_the_quantile(void **state)
@@ -135,10 +136,10 @@ static void test_partial_quantile__refuses_bytes_that_lie(void **state)
                                             {too_large, sizeof(too_large)}};
 
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++) {
-        struct tide__ranked *sets = NULL;
+        struct tide__rank_set *sets = NULL;
         struct tide_reader r = tide_reader(all[i]);
 
-        assert_true(tide__ranked_read(i % 2 == 0 ? &sets : NULL, *state, &r));
+        assert_true(tide__rank_set_read(i % 2 == 0 ? &sets : NULL, *state, &r));
         assert_int_equal(tide_get_end(&r), TIDE_ERR_CORRUPT);
         assert_null(sets);
     }

@@ -1,4 +1,4 @@
-/* Queries whose parts are evaluated by several shards. */
+/* Queries that are pushed down to several shards. */
 #include "pushdown/wire_private.h"
 #include "support_generate.h"
 #include "support_histogram.h"
@@ -22,10 +22,10 @@
 #define STEP_MS 21000
 
 struct world {
-    struct tide_engine *whole; /* Reads series. */
-    struct tide_engine *parts; /* Asks for parts. */
+    struct tide_engine *whole;     /* Reads series. */
+    struct tide_engine *pushdowns; /* Uses pushdown. */
     struct support_source *samples;
-    struct support_divided divided;
+    struct support_sharded sharded;
     size_t asked; /* Every second query counts what it loads. */
     /* Queries that were explained, and those that read at least half as much as was said. */
     size_t explained, close;
@@ -44,18 +44,18 @@ static struct tide_engine *engine_new(bool uses_pushdown)
 static void world_init(struct world *w, struct support_source *samples, uint32_t shard_count)
 {
     w->whole = engine_new(false);
-    w->parts = engine_new(true);
+    w->pushdowns = engine_new(true);
     w->asked = w->explained = w->close = 0;
     w->samples = samples;
-    support_divided_init(&w->divided, samples, shard_count, w->whole);
+    support_sharded_init(&w->sharded, samples, shard_count, w->whole);
 }
 
 static void world_deinit(struct world *w)
 {
-    support_divided_deinit(&w->divided);
+    support_sharded_deinit(&w->sharded);
     support_source_free(w->samples);
     tide_engine_free(w->whole);
-    tide_engine_free(w->parts);
+    tide_engine_free(w->pushdowns);
 }
 
 static int by_labels(const void *a, const void *b)
@@ -145,7 +145,7 @@ static void expect_plan(struct world *w, struct tide_engine *engine,
                         const struct tide_engine_stats *stats)
 {
     const struct tide_engine_plan *plan;
-    struct support_answer answer;
+    struct support_result answer;
 
     params.explains = true;
     params.wants_sample_stats = false;
@@ -167,7 +167,7 @@ static void expect_plan(struct world *w, struct tide_engine *engine,
                  (unsigned long long)stats->memory_peak_bytes);
     w->explained++;
     w->close += plan->series <= 2 * stats->series && plan->samples <= 2 * stats->samples;
-    support_answer_free(&answer);
+    support_result_free(&answer);
 }
 
 /* Asks both engines and compares the answers bit by bit, and what they read if either the querier
@@ -176,41 +176,41 @@ static bool expect_same(struct world *w, struct tide_engine_params *params)
 {
     struct tide_buf difference = {0};
     struct tide_query_limits limits[2] = {{.memory_bytes_max = 0}};
-    struct support_answer a, b;
+    struct support_result a, b;
     bool answered;
 
     params->wants_sample_stats = params->wants_node_stats = w->asked++ % 2 == 1;
     a = support_ask(w->whole, params, &w->samples->source, &limits[0]);
-    b = support_ask(w->parts, params, &w->divided.source, &limits[1]);
+    b = support_ask(w->pushdowns, params, &w->sharded.source, &limits[1]);
     answered = a.err == TIDE_OK && a.result->series_count > 0;
 
-    support_answers_compare(&a, &b, &difference);
+    support_results_compare(&a, &b, &difference);
     if (difference.len > 0)
         fail_msg("%.*s: %.*s", TIDE_SLICE_ARGS(params->expr),
                  TIDE_SLICE_ARGS(tide_buf_view(&difference)));
     tide_buf_deinit(&difference);
-    if ((w->divided.selections == 0 || w->divided.last != TIDE_OK) && answered) {
+    if ((w->sharded.selections == 0 || w->sharded.last != TIDE_OK) && answered) {
         assert_int_equal(a.result->stats.series, b.result->stats.series);
         assert_int_equal(a.result->stats.samples, b.result->stats.samples);
     }
     if (a.err == TIDE_OK && params->wants_sample_stats)
         expect_same_usage(&a.result->stats, &b.result->stats, params->expr);
-    if (a.err == TIDE_OK && params->wants_node_stats && w->divided.last == TIDE_OK) {
+    if (a.err == TIDE_OK && params->wants_node_stats && w->sharded.last == TIDE_OK) {
         const struct tide_engine_stats *x = &a.result->stats, *y = &b.result->stats;
 
         assert_int_equal(expect_same_nodes(x, y, x->root), x->samples);
         assert_int_equal(expect_same_nodes(y, x, y->root), y->samples);
     }
-    if (a.err == TIDE_OK && w->divided.last == TIDE_OK && w->asked % 4 == 0) {
-        const size_t selections = w->divided.selections, answers = w->divided.answered;
+    if (a.err == TIDE_OK && w->sharded.last == TIDE_OK && w->asked % 4 == 0) {
+        const size_t selections = w->sharded.selections, answers = w->sharded.answered;
 
         expect_plan(w, w->whole, &w->samples->source, *params, &a.result->stats);
-        expect_plan(w, w->parts, &w->divided.source, *params, &b.result->stats);
-        w->divided.selections = selections;
-        w->divided.answered = answers;
+        expect_plan(w, w->pushdowns, &w->sharded.source, *params, &b.result->stats);
+        w->sharded.selections = selections;
+        w->sharded.answered = answers;
     }
-    support_answer_free(&a);
-    support_answer_free(&b);
+    support_result_free(&a);
+    support_result_free(&b);
     assert_int_equal(atomic_load(&limits[1].memory_bytes), 0);
     return answered;
 }
@@ -221,62 +221,62 @@ static struct tide_engine_params range_query(struct tide_slice expr)
         .expr = expr, .start_ms = START_MS, .end_ms = END_MS, .step_ms = STEP_MS};
 }
 
-static void test_pushdown__tell_what_they_took(void **state)
+static void test_pushdown__reports_its_cost(void **state)
 {
     struct tide_engine_params params = range_query(TIDE_SLICE("sum(a_total) / max( b )"));
     const struct tide_engine_stats *stats;
-    struct support_answer answer;
+    struct support_result answer;
     struct world w;
 
     (void)state;
     world_init(&w, some_samples(), 3);
     params.wants_sample_stats = true;
-    answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+    answer = support_ask(w.pushdowns, &params, &w.sharded.source, NULL);
     assert_int_equal(answer.err, TIDE_OK);
     stats = &answer.result->stats;
-    assert_int_equal(stats->part_count, 2);
-    assert_true(tide_slice_eq(stats->parts[0].expr, TIDE_SLICE("sum(a_total)")));
-    assert_true(tide_slice_eq(stats->parts[1].expr, TIDE_SLICE("max(b)")));
-    assert_int_equal(stats->parts[0].samples + stats->parts[1].samples, stats->samples);
+    assert_int_equal(stats->pushdown_count, 2);
+    assert_true(tide_slice_eq(stats->pushdowns[0].expr, TIDE_SLICE("sum(a_total)")));
+    assert_true(tide_slice_eq(stats->pushdowns[1].expr, TIDE_SLICE("max(b)")));
+    assert_int_equal(stats->pushdowns[0].samples + stats->pushdowns[1].samples, stats->samples);
     for (size_t i = 0; i < 2; i++) {
-        assert_true(stats->parts[i].samples > 0);
-        assert_true(stats->parts[i].bytes > 0);
-        assert_true(stats->parts[i].eval_ns > 0);
+        assert_true(stats->pushdowns[i].samples > 0);
+        assert_true(stats->pushdowns[i].bytes > 0);
+        assert_true(stats->pushdowns[i].eval_ns > 0);
     }
-    support_answer_free(&answer);
+    support_result_free(&answer);
     world_deinit(&w);
 }
 
-static void test_explain__tells_where_nodes_are_evaluated_and_why(void **state)
+static void test_explain__reports_where_nodes_are_evaluated_and_why(void **state)
 {
     struct tide_engine_params params =
         range_query(TIDE_SLICE("sum(rate(a_total[5m])) / absent(b)"));
     const struct tide_expr *root, *sum, *absent;
     const struct tide_engine_plan *plan;
-    struct support_answer answer;
+    struct support_result answer;
     struct world w;
 
     (void)state;
     world_init(&w, some_samples(), 3);
     params.explains = true;
-    answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+    answer = support_ask(w.pushdowns, &params, &w.sharded.source, NULL);
     assert_int_equal(answer.err, TIDE_OK);
     plan = answer.result->plan;
     root = plan->root;
     sum = root->u.binary.lhs;
     absent = root->u.binary.rhs;
-    assert_false(plan->nodes[root->id].elsewhere);
+    assert_false(plan->nodes[root->id].is_pushed_down);
     assert_null(plan->nodes[root->id].reason);
-    assert_true(plan->nodes[sum->id].elsewhere);
+    assert_true(plan->nodes[sum->id].is_pushed_down);
     assert_false(plan->nodes[sum->id].reads);
-    assert_true(plan->nodes[sum->u.aggregation.expr->id].elsewhere);
+    assert_true(plan->nodes[sum->u.aggregation.expr->id].is_pushed_down);
     assert_int_equal(plan->nodes[sum->u.aggregation.expr->id].series, 40);
-    assert_false(plan->nodes[absent->id].elsewhere);
+    assert_false(plan->nodes[absent->id].is_pushed_down);
     assert_string_equal(plan->nodes[absent->id].reason, "the function compares or joins series");
-    assert_true(plan->nodes[absent->u.call.args[0]->id].elsewhere);
+    assert_true(plan->nodes[absent->u.call.args[0]->id].is_pushed_down);
     assert_int_equal(plan->series, 80);
-    assert_int_equal(w.divided.selections, 0);
-    support_answer_free(&answer);
+    assert_int_equal(w.sharded.selections, 0);
+    support_result_free(&answer);
     world_deinit(&w);
 }
 
@@ -328,12 +328,12 @@ static void test_pushdown__are_evaluated_by_the_shards(void **state)
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
         struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
 
-        w.divided.selections = w.divided.answered = 0;
+        w.sharded.selections = w.sharded.answered = 0;
         if (!expect_same(&w, &params) && strstr(queries[i], "absent") == NULL)
             fail_msg("%s has no result", queries[i]);
-        if (w.divided.selections != 0 || w.divided.answered != 1)
-            fail_msg("%s: %zu selections and %zu answers", queries[i], w.divided.selections,
-                     w.divided.answered);
+        if (w.sharded.selections != 0 || w.sharded.answered != 1)
+            fail_msg("%s: %zu selections and %zu answers", queries[i], w.sharded.selections,
+                     w.sharded.answered);
     }
     world_deinit(&w);
 }
@@ -371,9 +371,9 @@ static void test_pushdown__of_quantiles_are_few_values(void **state)
 
         world_init(&w, many_values(apart == 1), 2);
         for (int i = 0; i < 2; i++) { /* With and without statistics. */
-            w.divided.selections = 0;
+            w.sharded.selections = 0;
             assert_true(expect_same(&w, &params));
-            assert_int_equal(w.divided.selections > 0, apart);
+            assert_int_equal(w.sharded.selections > 0, apart);
         }
         world_deinit(&w);
     }
@@ -383,23 +383,23 @@ static void test_pushdown__of_quantiles_are_few_values(void **state)
 static void test_pushdown__that_come_to_nothing_do_not_count(void **state)
 {
     static const enum tide_err errors[] = {TIDE_ERR_TOO_LARGE, TIDE_ERR_UNSUPPORTED};
-    /* It has a note, since the name does not end in "_total". */
+    /* It has an annotation, since the name does not end in "_total". */
     struct tide_engine_params params = range_query(TIDE_SLICE("sum(rate(b[5m]))"));
     struct world w;
 
     (void)state;
     world_init(&w, some_samples(), 3);
     for (size_t i = 0; i < 2; i++) {
-        w.divided.last = errors[i];
-        w.divided.selections = 0;
+        w.sharded.last = errors[i];
+        w.sharded.selections = 0;
         assert_true(expect_same(&w, &params));
-        assert_int_equal(w.divided.selections, 1);
+        assert_int_equal(w.sharded.selections, 1);
     }
     world_deinit(&w);
 }
 
 /* Whatever the query and however many the shards, the answer has the same bits. */
-static void test_pushdown__do_not_change_answers(void **state)
+static void test_pushdown__does_not_change_results(void **state)
 {
     static const char *const metrics[] = {"a_total", "b", "h_bucket"};
     static const char *const labels[] = {"job", "le"};
@@ -428,7 +428,7 @@ static void test_pushdown__do_not_change_answers(void **state)
             tide_buf_deinit(&expr);
         }
         assert_true(answered > 100);
-        assert_true(w.divided.answered > 300);
+        assert_true(w.sharded.answered > 300);
         assert_true(w.close > w.explained / 2);
         world_deinit(&w);
     }
@@ -437,7 +437,7 @@ static void test_pushdown__do_not_change_answers(void **state)
 /* The same holds for native histograms, and for samples and queries at the edges of what is
  * possible.
  */
-static void test_pushdown__do_not_change_answers_about_hostile_samples(void **state)
+static void test_pushdown__does_not_change_results_for_hostile_samples(void **state)
 {
     size_t answered = 0;
 
@@ -506,15 +506,15 @@ static bool count_answer(void *context, const union tide_source_response *answer
     return true;
 }
 
-/* Keeps the question that the engine asks, and answers nothing. */
-static enum tide_err keep_question(void *context, const struct tide_source_request *question,
-                                   struct tide_query_limits *limits, struct tide_response_sink sink,
-                                   struct tide_diag *diag)
+/* Keeps the request that the engine asks, and answers nothing. */
+static enum tide_err keep_request(void *context, const struct tide_source_request *request,
+                                  struct tide_query_limits *limits, struct tide_response_sink sink,
+                                  struct tide_diag *diag)
 {
     (void)limits;
     (void)sink;
     (void)diag;
-    tide_buf_slice(context, question->name);
+    tide_buf_slice(context, request->name);
     return TIDE_OK;
 }
 
@@ -524,29 +524,29 @@ static enum tide_err answer_from(const struct world *w, const struct tide_source
                                  struct told *told)
 {
     static const uint32_t shards[] = {5, 7};
-    struct tide_buf question = {0};
-    const struct tide_source asks = {.context = &question, .request = keep_question};
+    struct tide_buf request = {0};
+    const struct tide_source asks = {.context = &request, .request = keep_request};
     const struct tide_engine_params params = range_query(expr);
-    struct support_answer answer = support_ask(w->parts, &params, &asks, NULL);
-    struct tide_pushdown *parts;
+    struct support_result answer = support_ask(w->pushdowns, &params, &asks, NULL);
+    struct tide_pushdown *pushdowns;
     enum tide_err err;
 
     assert_int_equal(answer.err, TIDE_OK);
-    support_answer_free(&answer);
+    support_result_free(&answer);
     assert_int_equal(
         tide_pushdown_new(&(struct tide_pushdown_options){.engine = w->whole, .samples = samples},
-                          &parts),
+                          &pushdowns),
         TIDE_OK);
     limits->missing = on_missing;
     limits->missing_context = told;
-    err = tide_pushdown_source(parts)->request(
-        tide_pushdown_source(parts)->context,
+    err = tide_pushdown_source(pushdowns)->request(
+        tide_pushdown_source(pushdowns)->context,
         &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
                                       .select = {.shards = shards, .shard_count = 2},
-                                      .name = tide_buf_view(&question)},
+                                      .name = tide_buf_view(&request)},
         limits, (struct tide_response_sink){told, count_answer}, NULL);
-    tide_pushdown_free(parts);
-    tide_buf_deinit(&question);
+    tide_pushdown_free(pushdowns);
+    tide_buf_deinit(&request);
     return err;
 }
 
@@ -577,7 +577,7 @@ static void test_pushdown__leave_out_a_shard_that_is_lost_meanwhile(void **state
 static const struct tide_series_set_ops *true_ops;
 static struct tide_query_limits *reading;
 
-/* A block turns out to be damaged when its samples are read. */
+/* A block turns out to be corrupt when its samples are read. */
 static enum tide_err read_without_block(struct tide_series_set *set, size_t first, size_t count,
                                         int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
@@ -639,14 +639,14 @@ static void test_pushdown__survive_each_failed_allocation(void **state)
 
         for (int nth = 1; fired; nth++) {
             const long before = tide_test_mem_live();
-            struct support_answer answer;
+            struct support_result answer;
 
             tide_test_mem_fail_nth(nth);
-            answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+            answer = support_ask(w.pushdowns, &params, &w.sharded.source, NULL);
             fired = tide_test_mem_fired();
             assert_true(answer.err == TIDE_OK || answer.err == TIDE_ERR_NO_MEMORY);
             assert_true(fired || answer.err == TIDE_OK);
-            support_answer_free(&answer);
+            support_result_free(&answer);
             assert_int_equal(tide_test_mem_live(), before);
         }
     }
@@ -662,22 +662,22 @@ static struct tide_slice cut(void *context, struct tide_slice answer)
 }
 
 /* An answer that ends too early is an error, wherever it ends. */
-static void test_pushdown__refuse_cut_answers(void **state)
+static void test_pushdown__rejects_truncated_responses(void **state)
 {
     static const char *const queries[] = {"stddev by (job) (b)", "b", "min(b)", "quantile(0.5, b)"};
     struct world w;
 
     (void)state;
     world_init(&w, some_samples(), 1);
-    w.divided.spoil = cut;
+    w.sharded.spoil = cut;
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
         for (size_t len = 0; len < 200; len++) {
             struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
-            struct support_answer answer;
+            struct support_result answer;
 
             params.wants_sample_stats = len % 2 == 0;
-            w.divided.spoil_context = &len;
-            answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+            w.sharded.spoil_context = &len;
+            answer = support_ask(w.pushdowns, &params, &w.sharded.source, NULL);
             assert_int_equal(answer.err, TIDE_ERR_CORRUPT);
             assert_string_equal(answer.diag.text,
                                 "an ingester sent an unreadable part of the result");
@@ -692,10 +692,10 @@ static struct tide_slice shorten_usage(void *context, struct tide_slice answer)
     struct tide_buf *out = context;
     struct tide_reader r = tide_reader(answer);
 
-    if (tide_get_byte(&r) != TIDE__PARTS_USAGE)
+    if (tide_get_byte(&r) != TIDE__PUSHDOWN_USAGE)
         return answer;
     out->len = 0;
-    tide_buf_byte(out, TIDE__PARTS_USAGE);
+    tide_buf_byte(out, TIDE__PUSHDOWN_USAGE);
     tide_buf_u64(out, tide_get_u64(&r));
     tide_buf_u64(out, tide_get_u64(&r));
     tide_buf_uvarint(out, tide_get_uvarint(&r));
@@ -705,7 +705,7 @@ static struct tide_slice shorten_usage(void *context, struct tide_slice answer)
     return tide_buf_view(out);
 }
 
-/* An ingester does not decide how many steps a query has. Its counts are refused or left out, and
+/* An ingester does not decide how many steps a query has. Its counts are rejected or omitted, and
  * nobody reads behind them. */
 static void test_pushdown__use_no_statistics_of_other_steps(void **state)
 {
@@ -715,17 +715,17 @@ static void test_pushdown__use_no_statistics_of_other_steps(void **state)
 
     (void)state;
     world_init(&w, some_samples(), 1);
-    w.divided.spoil = shorten_usage;
-    w.divided.spoil_context = &text;
+    w.sharded.spoil = shorten_usage;
+    w.sharded.spoil_context = &text;
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
         struct tide_engine_params params = range_query(tide_slice_str(queries[i]));
-        struct support_answer answer;
+        struct support_result answer;
 
         params.wants_sample_stats = true;
         params.step_ms = 100; /* More steps than there are bytes behind the counts. */
-        answer = support_ask(w.parts, &params, &w.divided.source, NULL);
+        answer = support_ask(w.pushdowns, &params, &w.sharded.source, NULL);
         assert_true(answer.err == TIDE_ERR_CORRUPT || answer.err == TIDE_OK);
-        support_answer_free(&answer);
+        support_result_free(&answer);
     }
     tide_buf_deinit(&text);
     world_deinit(&w);
@@ -752,7 +752,7 @@ static void test_pushdown__with_long_labels_take_little_memory(void **state)
                                               .lookback_ms = 300000};
     struct support_source *src = support_source_new();
     struct tide_query_limits limits = {.memory_bytes_max = 0};
-    struct support_answer answer;
+    struct support_result answer;
     size_t longest = 0;
     struct world w;
 
@@ -765,15 +765,15 @@ static void test_pushdown__with_long_labels_take_little_memory(void **state)
         support_series_append(support_source_series(src, text), 15000, 1);
     }
     world_init(&w, src, SHARDS);
-    w.divided.spoil = measure;
-    w.divided.spoil_context = &longest;
-    answer = support_ask(w.parts, &params, &w.divided.source, &limits);
+    w.sharded.spoil = measure;
+    w.sharded.spoil_context = &longest;
+    answer = support_ask(w.pushdowns, &params, &w.sharded.source, &limits);
     assert_int_equal(answer.err, TIDE_OK);
     assert_int_equal(answer.result->series_count, GROUPS);
-    assert_int_equal(w.divided.selections, 0);
+    assert_int_equal(w.sharded.selections, 0);
     assert_true(longest < (1 << 20) + 2 * LABEL_BYTES);
     assert_true(limits.memory_peak_bytes < GROUPS * LABEL_BYTES + (1 << 20));
-    support_answer_free(&answer);
+    support_result_free(&answer);
     world_deinit(&w);
 }
 
@@ -805,15 +805,15 @@ static void test_pushdown__use_start_timestamps_as_the_querier_does(void **state
         const struct tide_engine_params params = {
             .expr = tide_slice_str(cases[i / 2].query), .instant = true, .start_ms = 60000};
         const double expected = i % 2 == 0 ? cases[i / 2].without : cases[i / 2].with;
-        struct support_answer answer =
-            support_ask(i % 2 == 0 ? plain : w.parts, &params, &w.divided.source, NULL);
+        struct support_result answer =
+            support_ask(i % 2 == 0 ? plain : w.pushdowns, &params, &w.sharded.source, NULL);
 
         assert_int_equal(answer.err, TIDE_OK);
         assert_int_equal(answer.result->series_count, 1);
         assert_float_equal(answer.result->series[0].values[0], expected, 1e-3);
-        support_answer_free(&answer);
+        support_result_free(&answer);
     }
-    assert_true(w.divided.answered > 0);
+    assert_true(w.sharded.answered > 0);
     tide_engine_free(plain);
     world_deinit(&w);
 }
@@ -821,17 +821,17 @@ static void test_pushdown__use_start_timestamps_as_the_querier_does(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pushdown__tell_what_they_took),
-        cmocka_unit_test(test_explain__tells_where_nodes_are_evaluated_and_why),
+        cmocka_unit_test(test_pushdown__reports_its_cost),
+        cmocka_unit_test(test_explain__reports_where_nodes_are_evaluated_and_why),
         cmocka_unit_test(test_pushdown__are_evaluated_by_the_shards),
         cmocka_unit_test(test_pushdown__of_quantiles_are_few_values),
         cmocka_unit_test(test_pushdown__that_come_to_nothing_do_not_count),
-        cmocka_unit_test(test_pushdown__do_not_change_answers),
-        cmocka_unit_test(test_pushdown__do_not_change_answers_about_hostile_samples),
+        cmocka_unit_test(test_pushdown__does_not_change_results),
+        cmocka_unit_test(test_pushdown__does_not_change_results_for_hostile_samples),
         cmocka_unit_test(test_pushdown__leave_out_a_shard_that_is_lost_meanwhile),
         cmocka_unit_test(test_pushdown__are_declined_if_a_block_cannot_be_read),
         cmocka_unit_test(test_pushdown__survive_each_failed_allocation),
-        cmocka_unit_test(test_pushdown__refuse_cut_answers),
+        cmocka_unit_test(test_pushdown__rejects_truncated_responses),
         cmocka_unit_test(test_pushdown__use_start_timestamps_as_the_querier_does),
         cmocka_unit_test(test_pushdown__use_no_statistics_of_other_steps),
         cmocka_unit_test(test_pushdown__with_long_labels_take_little_memory),

@@ -87,21 +87,21 @@ static struct support_source *churn(unsigned alive, unsigned life, unsigned scra
     return src;
 }
 
-static bool is_split(const struct support_answer *answer)
+static bool is_split(const struct support_result *answer)
 {
     return answer->err == TIDE_OK && answer->result->series_count > 0 &&
            answer->result->series[0].present == NULL;
 }
 
-static void expect_same(struct tide_slice expr, const struct support_answer *a,
-                        const struct support_answer *b)
+static void expect_same(struct tide_slice expr, const struct support_result *a,
+                        const struct support_result *b)
 {
     struct tide_buf difference = {0};
 
     /* Of several errors, a split query reports one of its first interval that has any. */
     if (a->err == TIDE_ERR_EXECUTION && b->err == TIDE_ERR_EXECUTION)
         return;
-    support_answers_compare(a, b, &difference);
+    support_results_compare(a, b, &difference);
     if (difference.len == 0 && a->err == TIDE_OK && a->result->stats.loaded_steps != NULL &&
         memcmp(a->result->stats.loaded_steps, b->result->stats.loaded_steps,
                a->result->stats.steps * sizeof(uint64_t)) != 0)
@@ -117,10 +117,10 @@ static bool any_function(enum tide_fn fn)
     return true;
 }
 
-/* The same series, with engines that do not split, that split, and that have parts evaluated. */
+/* The same series, with engines that do not split, that split, and that use pushdown. */
 struct world {
     struct support_source *src;
-    struct support_divided divided;
+    struct support_sharded sharded;
     struct tide_engine *whole, *split, *cluster;
     size_t split_count, cluster_count;
 };
@@ -135,12 +135,12 @@ static void world_init(struct world *w, struct support_source *src, uint64_t mat
         .cluster = engine_new((struct tide_engine_options){
             .threads = 1, .uses_pushdown = true, .matrix_bytes_max = matrix_bytes_max}),
     };
-    support_divided_init(&w->divided, src, 2, w->whole);
+    support_sharded_init(&w->sharded, src, 2, w->whole);
 }
 
 static void world_deinit(struct world *w)
 {
-    support_divided_deinit(&w->divided);
+    support_sharded_deinit(&w->sharded);
     support_source_free(w->src);
     tide_engine_free(w->whole);
     tide_engine_free(w->split);
@@ -150,18 +150,18 @@ static void world_deinit(struct world *w)
 static void compare(struct world *w, const struct tide_engine_params *params)
 {
     struct tide_query_limits limits = {.memory_bytes_max = 0};
-    struct support_answer whole = support_ask(w->whole, params, &w->src->source, NULL);
-    struct support_answer split = support_ask(w->split, params, &w->src->source, &limits);
-    struct support_answer cluster = support_ask(w->cluster, params, &w->divided.source, &limits);
+    struct support_result whole = support_ask(w->whole, params, &w->src->source, NULL);
+    struct support_result split = support_ask(w->split, params, &w->src->source, &limits);
+    struct support_result cluster = support_ask(w->cluster, params, &w->sharded.source, &limits);
 
     whole.ignores_reset_hints = true;
     expect_same(params->expr, &whole, &split);
     expect_same(params->expr, &whole, &cluster);
     w->split_count += is_split(&split);
     w->cluster_count += is_split(&cluster);
-    support_answer_free(&whole);
-    support_answer_free(&split);
-    support_answer_free(&cluster);
+    support_result_free(&whole);
+    support_result_free(&split);
+    support_result_free(&cluster);
     assert_int_equal(limits.memory_bytes, 0);
 }
 
@@ -171,7 +171,7 @@ static struct tide_engine_params range_of(const char *expr, int64_t end_ms, int6
         .expr = tide_slice_str(expr), .end_ms = end_ms, .step_ms = step_ms, .lookback_ms = 60000};
 }
 
-static void test_split__changes_no_bit_note_or_count(void **state)
+static void test_split__changes_no_bit_annotation_or_count(void **state)
 {
     struct generator g = {.state = 1,
                           .metrics = metrics,
@@ -236,7 +236,7 @@ static void test_split__joins_what_depends_on_several_intervals(void **state)
     }
     assert_int_equal(w.split_count, 2 * (sizeof(queries) / sizeof(*queries) - 1));
     assert_int_equal(w.cluster_count, w.split_count);
-    assert_int_equal(w.divided.selections, 0); /* All parts were evaluated by the shards. */
+    assert_int_equal(w.sharded.selections, 0); /* All subexpressions were pushed down. */
     world_deinit(&w);
 }
 
@@ -260,11 +260,11 @@ static void test_split__has_one_series_after_its_name_is_removed(void **state)
     world_init(&w, short_lives(&g), 1000);
     for (size_t i = 0; i < sizeof(queries) / sizeof(*queries); i++) {
         const struct tide_engine_params params = range_of(queries[i], 2400000, 20000);
-        struct support_answer answer = support_ask(w.whole, &params, &w.src->source, NULL);
+        struct support_result answer = support_ask(w.whole, &params, &w.src->source, NULL);
 
         assert_int_equal(answer.err, TIDE_OK);
         assert_int_equal(answer.result->series_count, 12);
-        support_answer_free(&answer);
+        support_result_free(&answer);
         compare(&w, &params);
     }
     assert_true(w.split_count > 0);
@@ -275,12 +275,12 @@ static uint64_t peak_of(struct tide_engine *engine, const struct tide_source *so
                         const struct tide_engine_params *params)
 {
     struct tide_query_limits limits = {.memory_bytes_max = 8 << 20};
-    struct support_answer answer = support_ask(engine, params, source, &limits);
+    struct support_result answer = support_ask(engine, params, source, &limits);
 
     if (answer.err != TIDE_OK)
         fail_msg("%.*s: %s", TIDE_SLICE_ARGS(params->expr), answer.diag.text);
     assert_true(answer.result->series_count > 0);
-    support_answer_free(&answer);
+    support_result_free(&answer);
     return limits.memory_peak_bytes;
 }
 
@@ -308,7 +308,7 @@ static void test_memory__stays_flat_if_the_range_grows_tenfold(void **state)
         const struct tide_engine_params all = range_of(queries[i / 2], scrapes * SCRAPE_MS, 60000);
         const struct tide_engine_params tenth = range_of(queries[i / 2], all.end_ms / 10, 60000);
         struct tide_engine *engine = i % 2 == 0 ? w.whole : w.cluster;
-        const struct tide_source *source = i % 2 == 0 ? &w.src->source : &w.divided.source;
+        const struct tide_source *source = i % 2 == 0 ? &w.src->source : &w.sharded.source;
         const uint64_t few = peak_of(engine, source, &tenth), many = peak_of(engine, source, &all);
 
         /* A matrix of all series and steps has 48 MB, and their labels have 3 MB. */
@@ -316,7 +316,7 @@ static void test_memory__stays_flat_if_the_range_grows_tenfold(void **state)
             fail_msg("%s: %llu and %llu bytes", queries[i / 2], (unsigned long long)few,
                      (unsigned long long)many);
     }
-    assert_int_equal(w.divided.selections, 0);
+    assert_int_equal(w.sharded.selections, 0);
     /* A result has memory for its points. */
     for (int i = 0; i < 2; i++) {
         struct tide_engine_params params =
@@ -326,7 +326,7 @@ static void test_memory__stays_flat_if_the_range_grows_tenfold(void **state)
         params.instant = i == 1;
         params.start_ms = params.instant ? params.end_ms : 0;
         assert_true(peak_of(w.whole, &w.src->source, &params) < 6 << 20);
-        assert_true(peak_of(w.cluster, &w.divided.source, &params) < 6 << 20);
+        assert_true(peak_of(w.cluster, &w.sharded.source, &params) < 6 << 20);
     }
     world_deinit(&w);
 }
@@ -340,15 +340,15 @@ static void test_limits__shorten_intervals_or_end_the_query(void **state)
     struct tide_engine_params params =
         range_of("sum(a_total / b_total)", 999 * SCRAPE_MS, SCRAPE_MS);
     struct tide_query_limits limits = {.memory_bytes_max = 1 << 20, .series_max = 400};
-    struct support_answer whole = support_ask(engine, &params, &src->source, NULL);
-    struct support_answer answer = support_ask(engine, &params, &src->source, &limits);
+    struct support_result whole = support_ask(engine, &params, &src->source, NULL);
+    struct support_result answer = support_ask(engine, &params, &src->source, &limits);
 
     (void)state;
     assert_true(is_split(&answer) && !is_split(&whole));
     expect_same(params.expr, &whole, &answer);
     assert_int_equal(answer.result->stats.series, 400);
-    support_answer_free(&whole);
-    support_answer_free(&answer);
+    support_result_free(&whole);
+    support_result_free(&answer);
 
     limits = (struct tide_query_limits){.memory_bytes_max = 1 << 20, .samples_max = 300000};
     answer = support_ask(engine, &params, &src->source, &limits);
@@ -371,7 +371,7 @@ static void test_cache__keeps_the_result_of_a_split_query(void **state)
     const struct tide_engine_params params =
         range_of("sum(a_total / b_total)", 1000 * SCRAPE_MS, 60000);
     struct tide_changes changes;
-    struct support_answer first, second;
+    struct support_result first, second;
 
     (void)state;
     tide_changes_init(&changes);
@@ -381,8 +381,8 @@ static void test_cache__keeps_the_result_of_a_split_query(void **state)
     assert_true(is_split(&first));
     expect_same(params.expr, &first, &second);
     assert_int_equal(second.result->stats.samples, 0);
-    support_answer_free(&first);
-    support_answer_free(&second);
+    support_result_free(&first);
+    support_result_free(&second);
     tide_changes_deinit(&changes);
     support_source_free(src);
     tide_engine_free(engine);
@@ -403,7 +403,7 @@ static void test_split__survives_the_failure_of_each_allocation(void **state)
     params.wants_sample_stats = true;
     for (int nth = 1; has_failed; nth++) {
         struct tide_query_limits limits = {.memory_bytes_max = 0};
-        struct support_answer answer;
+        struct support_result answer;
 
         tide_test_mem_fail_nth(nth);
         answer = support_ask(engine, &params, &src->source, &limits);
@@ -411,7 +411,7 @@ static void test_split__survives_the_failure_of_each_allocation(void **state)
         tide_test_mem_fail_nth(0);
         assert_true(has_failed ? answer.err == TIDE_OK || answer.err == TIDE_ERR_NO_MEMORY
                                : is_split(&answer));
-        support_answer_free(&answer);
+        support_result_free(&answer);
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(tide_test_mem_live(), live);
     }
@@ -422,7 +422,7 @@ static void test_split__survives_the_failure_of_each_allocation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_split__changes_no_bit_note_or_count),
+        cmocka_unit_test(test_split__changes_no_bit_annotation_or_count),
         cmocka_unit_test(test_split__joins_what_depends_on_several_intervals),
         cmocka_unit_test(test_split__has_one_series_after_its_name_is_removed),
         cmocka_unit_test(test_memory__stays_flat_if_the_range_grows_tenfold),

@@ -1,8 +1,8 @@
-/* Question: what does it cost that samples stand in several blocks instead of one? Input: targets
- * of 100 series each, scraped every minute, cut into 1 to 360 blocks by time; of the series 4 in 10
+/* Question: what does it cost that samples are in several blocks instead of one? Input: targets of
+ * 100 series each, scraped every minute, cut into 1 to 360 blocks by time; of the series 4 in 10
  * are constant, 3 are counters, 2 move now and then, 1 is noise. Seeded. They are read as the
  * evaluator reads them, the second time, when pages are in memory. Then many series with few
- * samples each, in three parts: what finding them costs. CPU time, the least of some runs.
+ * samples each, in three inputs: what finding them costs. CPU time, the least of some runs.
  * Usage: merge_bench [series [days [series of the second question]]]. Baseline: one block. One JSON
  * line a figure. */
 #include "tide/base/clock.h"
@@ -20,7 +20,7 @@
 #define DAY_MS INT64_C(86400000)
 #define SLICE_MS INT64_C(7200000)
 #define START_MS (INT64_C(19675) * DAY_MS)
-#define PARTS_MAX 360u
+#define INPUTS_MAX 360u
 #define RUNS 10
 /* As the evaluator: series of a batch, and samples of a read. */
 #define BATCH_SERIES 64u
@@ -142,16 +142,16 @@ static struct tide_series_set *merge(struct tide_block **blocks, size_t count,
 {
     const struct tide_select select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
     const struct tide_merge_options options = {.tenant = TIDE_SLICE("t"), .limits = limits};
-    struct tide_merge_input parts[PARTS_MAX];
+    struct tide_merge_input inputs[INPUTS_MAX];
     struct tide_series_set *set;
     const struct tide_diag diag = {""};
 
     for (size_t p = 0; p < count; p++) {
-        parts[p] = (struct tide_merge_input){.min_ms = tide_block_info(blocks[p])->min_ms,
-                                             .max_ms = tide_block_info(blocks[p])->max_ms};
-        check(tide_block_select(blocks[p], &select, limits, &parts[p].set), &diag);
+        inputs[p] = (struct tide_merge_input){.min_ms = tide_block_info(blocks[p])->min_ms,
+                                              .max_ms = tide_block_info(blocks[p])->max_ms};
+        check(tide_block_select(blocks[p], &select, limits, &inputs[p].set), &diag);
     }
-    check(tide_merge_sets(&options, parts, count, &set), &diag);
+    check(tide_merge_sets(&options, inputs, count, &set), &diag);
     return set;
 }
 
@@ -201,34 +201,34 @@ static double decode_all(struct tide_block **blocks, size_t count)
     return least_ns;
 }
 
-static void print(const char *name, size_t parts, const char *unit, double value)
+static void print(const char *name, size_t inputs, const char *unit, double value)
 {
-    printf("{\"bench\":\"merge_%s\",\"parts\":%zu,\"unit\":\"%s\",\"value\":%.2f}\n", name, parts,
+    printf("{\"bench\":\"merge_%s\",\"parts\":%zu,\"unit\":\"%s\",\"value\":%.2f}\n", name, inputs,
            unit, value);
     (void)fflush(stdout);
 }
 
 static void long_rows(size_t series, size_t days)
 {
-    static const size_t part_counts[] = {1, 2, 15, 30, 360};
+    static const size_t input_counts[] = {1, 2, 15, 30, 360};
     struct data d = {.series = series, .samples = days * (size_t)(DAY_MS / STEP_MS)};
 
     data_make(&d);
-    for (size_t c = 0; c < sizeof(part_counts) / sizeof(part_counts[0]); c++) {
-        const size_t parts = part_counts[c], length = d.samples / parts;
+    for (size_t c = 0; c < sizeof(input_counts) / sizeof(input_counts[0]); c++) {
+        const size_t inputs = input_counts[c], length = d.samples / inputs;
         struct tide_query_limits limits = {.memory_bytes_max = (uint64_t)8 << 30};
-        struct tide_block *blocks[PARTS_MAX];
+        struct tide_block *blocks[INPUTS_MAX];
         struct tide_block_cache *cache;
         const struct tide_diag diag = {""};
         double find_ns = 1e18, read_ns = 1e18;
         uint64_t samples = 0;
 
         check(tide_block_cache_new((uint64_t)4 << 30, &cache), &diag);
-        for (size_t p = 0; p < parts; p++)
+        for (size_t p = 0; p < inputs; p++)
             blocks[p] = block_make(&d, p * length, length, cache);
         for (int run = 0; run <= RUNS; run++) { /* The first fills the cache. */
             const double start_ns = cpu_ns();
-            struct tide_series_set *set = merge(blocks, parts, &limits);
+            struct tide_series_set *set = merge(blocks, inputs, &limits);
             const double found_ns = cpu_ns() - start_ns;
             const double ns = read_all(set, d.samples, &samples);
 
@@ -238,10 +238,10 @@ static void long_rows(size_t series, size_t days)
                 read_ns = ns;
             set->ops->free(set);
         }
-        print("decode", parts, "Msamples/s", (double)samples * 1000 / decode_all(blocks, parts));
-        print("find", parts, "ms", find_ns / 1e6);
-        print("read", parts, "Msamples/s", (double)samples * 1000 / read_ns);
-        for (size_t p = 0; p < parts; p++)
+        print("decode", inputs, "Msamples/s", (double)samples * 1000 / decode_all(blocks, inputs));
+        print("find", inputs, "ms", find_ns / 1e6);
+        print("read", inputs, "Msamples/s", (double)samples * 1000 / read_ns);
+        for (size_t p = 0; p < inputs; p++)
             tide_block_unref(blocks[p]);
         tide_block_cache_free(cache);
     }
@@ -259,16 +259,16 @@ static void many_series(size_t series)
     check(tide_block_cache_new((uint64_t)4 << 30, &cache), &diag);
     for (size_t p = 0; p < 3; p++)
         blocks[p] = block_make(&d, p * 8, 8, cache);
-    for (size_t parts = 1; parts <= 3; parts++) {
+    for (size_t inputs = 1; inputs <= 3; inputs++) {
         struct tide_query_limits limits = {.memory_bytes_max = (uint64_t)8 << 30};
         double find_ns = 1e18, read_ns = 1e18;
         uint64_t samples = 0;
 
         for (int run = 0; run <= RUNS; run++) {
             const double start_ns = cpu_ns();
-            struct tide_series_set *set = merge(blocks, parts, &limits);
+            struct tide_series_set *set = merge(blocks, inputs, &limits);
             const double found_ns = cpu_ns() - start_ns;
-            const double ns = read_all(set, 8 * parts, &samples);
+            const double ns = read_all(set, 8 * inputs, &samples);
 
             if (run > 0 && found_ns < find_ns)
                 find_ns = found_ns;
@@ -276,8 +276,8 @@ static void many_series(size_t series)
                 read_ns = ns;
             set->ops->free(set);
         }
-        print("many_find", parts, "ns/series", find_ns / (double)series);
-        print("many_read", parts, "ns/series", read_ns / (double)series);
+        print("many_find", inputs, "ns/series", find_ns / (double)series);
+        print("many_read", inputs, "ns/series", read_ns / (double)series);
     }
     for (size_t p = 0; p < 3; p++)
         tide_block_unref(blocks[p]);

@@ -85,7 +85,7 @@ enum tide_err tide__block_list_init(struct tide__block_list *list, const struct 
                                       .matcher_count = select->matcher_count,
                                       .mint_ms = select->mint_ms,
                                       .maxt_ms = select->maxt_ms,
-                                      .rows = select->rows,
+                                      .downsample = select->downsample,
                                       .arena = tide_arena_new(0)};
     return list->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }

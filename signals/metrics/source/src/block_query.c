@@ -1,23 +1,24 @@
-/* Opens the blocks that one call needs, and works on them: on many at once if the store is remote
- * and their pages are not cached. */
+/* Opens the blocks that one call needs, and works on them: in parallel if the object store is
+ * remote and their pages are not cached. */
 #include "storage_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
-/* How long a query goes on looking for blocks that are not in the store. */
+/* How long a query retries if blocks are missing from the object store. */
 #define MISSED_MS_MAX 2000
 
-enum tide_err tide__asking_begin(struct tide__asking *a, struct tide_storage *tier,
-                                 const struct tide_select *select, struct tide_query_limits *limits)
+enum tide_err tide__block_query_begin(struct tide__block_query *a, struct tide_storage *storage,
+                                      const struct tide_select *select,
+                                      struct tide_query_limits *limits)
 {
-    *a = (struct tide__asking){.tier = tier, .limits = limits};
+    *a = (struct tide__block_query){.storage = storage, .limits = limits};
     pthread_mutex_init(&a->lock, NULL);
     return tide__block_list_init(&a->list, select);
 }
 
-void tide__asking_end(struct tide__asking *a)
+void tide__block_query_end(struct tide__block_query *a)
 {
     for (size_t i = 0; a->blocks != NULL && i < a->list.block_count; i++)
         tide_block_unref(a->blocks[i]);
@@ -26,7 +27,7 @@ void tide__asking_end(struct tide__asking *a)
     pthread_mutex_destroy(&a->lock);
 }
 
-/* Returns whether the block is at fault, not the call. */
+/* Returns whether the block caused the error, not the call. */
 static bool is_of_block(enum tide_err err)
 {
     return err != TIDE_ERR_NO_MEMORY && err != TIDE_ERR_LIMIT && err != TIDE_ERR_TIMEOUT &&
@@ -34,7 +35,7 @@ static bool is_of_block(enum tide_err err)
 }
 
 /* Makes the call fail because of block i, or reports its shard as missing. */
-static void block_failed(struct tide__asking *a, size_t i, enum tide_err err, const char *why)
+static void block_failed(struct tide__block_query *a, size_t i, enum tide_err err, const char *why)
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];
     struct tide_diag diag = {""};
@@ -55,7 +56,7 @@ static void block_failed(struct tide__asking *a, size_t i, enum tide_err err, co
     pthread_mutex_unlock(&a->lock);
 }
 
-static bool has_failed(struct tide__asking *a)
+static bool has_failed(struct tide__block_query *a)
 {
     bool failed;
 
@@ -65,9 +66,9 @@ static bool has_failed(struct tide__asking *a)
     return failed;
 }
 
-/* Returns what a block that was not found means. At first that the query should ask again: another
- * block may stand in its place by now. Later that blocks are lost, or their folder is not mounted,
- * which waiting for the deadline would not change. */
+/* Returns the error for a missing block. At first the query should retry, because the block may
+ * have been replaced by now. Later the error says that blocks are lost or their folder is not
+ * mounted, which further retries would not change. */
 static enum tide_err block_missed(struct tide_query_limits *limits)
 {
     const int64_t now_ms = tide_clock_mono_ms();
@@ -79,7 +80,7 @@ static enum tide_err block_missed(struct tide_query_limits *limits)
     return now_ms - first_ms < MISSED_MS_MAX ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO;
 }
 
-static enum tide_err result(struct tide__asking *a, struct tide_diag *diag)
+static enum tide_err result(struct tide__block_query *a, struct tide_diag *diag)
 {
     if (a->err != TIDE_OK)
         tide_diag_set(diag, "%s", a->diag.text);
@@ -88,7 +89,7 @@ static enum tide_err result(struct tide__asking *a, struct tide_diag *diag)
 
 /* Work on each block from `first` on. */
 struct job {
-    struct tide__asking *asking;
+    struct tide__block_query *query;
     size_t first;
     enum tide_err (*call)(void *context, size_t i); /* NULL: the block is opened. */
     void *context;
@@ -97,7 +98,7 @@ struct job {
 static void job_run(void *context, size_t k)
 {
     const struct job *job = context;
-    struct tide__asking *a = job->asking;
+    struct tide__block_query *a = job->query;
     const size_t i = job->first + k;
     struct tide_diag diag;
     enum tide_err err;
@@ -109,14 +110,14 @@ static void job_run(void *context, size_t k)
     if (err == TIDE_OK && job->call != NULL)
         err = job->call(job->context, i);
     else if (err == TIDE_OK)
-        err = tide__open_blocks_get(a->tier->blocks, &a->list.blocks[i], &a->blocks[i], &diag);
+        err = tide__open_blocks_get(a->storage->blocks, &a->list.blocks[i], &a->blocks[i], &diag);
     if (err != TIDE_OK)
         block_failed(a, i, err == TIDE_ERR_NOT_FOUND ? block_missed(a->limits) : err, diag.text);
 }
 
 static void jobs_run(struct job job)
 {
-    struct tide__asking *a = job.asking;
+    struct tide__block_query *a = job.query;
     const struct tide_waiter before = tide_waiter_set(tide_query_waiter(a->limits));
     const uint64_t waits = tide_waiter_waits();
 
@@ -129,7 +130,7 @@ static void jobs_run(struct job job)
     tide_waiter_set(before);
 }
 
-enum tide_err tide__asking_open(struct tide__asking *a, struct tide_diag *diag)
+enum tide_err tide__block_query_open(struct tide__block_query *a, struct tide_diag *diag)
 {
     size_t closed = 0;
     enum tide_err err = tide__block_list_finish(&a->list);
@@ -140,20 +141,20 @@ enum tide_err tide__asking_open(struct tide__asking *a, struct tide_diag *diag)
     if (a->blocks == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < a->list.block_count; i++) {
-        a->blocks[i] = tide__open_blocks_find(a->tier->blocks, a->list.blocks[i].name);
+        a->blocks[i] = tide__open_blocks_find(a->storage->blocks, a->list.blocks[i].name);
         closed += a->blocks[i] == NULL;
     }
     if (closed > 0) {
-        a->parallel = closed > 1 && tide_objects_is_remote(a->tier->objects);
-        jobs_run((struct job){.asking = a});
-        /* Some or all blocks of a cluster's own store are on this node. */
-        a->parallel = a->parallel && tide__asking_remote(a) > 1;
+        a->parallel = closed > 1 && tide_objects_is_remote(a->storage->objects);
+        jobs_run((struct job){.query = a});
+        /* Some or all blocks of the peer store are on this node. */
+        a->parallel = a->parallel && tide__block_query_remote(a) > 1;
     }
-    tide__open_blocks_trim(a->tier->blocks);
+    tide__open_blocks_trim(a->storage->blocks);
     return result(a, diag);
 }
 
-size_t tide__asking_remote(const struct tide__asking *a)
+size_t tide__block_query_remote(const struct tide__block_query *a)
 {
     size_t count = 0;
 
@@ -162,19 +163,19 @@ size_t tide__asking_remote(const struct tide__asking *a)
     return count;
 }
 
-enum tide_err tide__asking_each(struct tide__asking *a,
-                                enum tide_err (*call)(void *context, size_t i), void *context,
-                                struct tide_diag *diag)
+enum tide_err tide__block_query_each(struct tide__block_query *a,
+                                     enum tide_err (*call)(void *context, size_t i), void *context,
+                                     struct tide_diag *diag)
 {
-    jobs_run((struct job){.asking = a, .call = call, .context = context});
+    jobs_run((struct job){.query = a, .call = call, .context = context});
     return result(a, diag);
 }
 
-struct tide_merge_options tide__asking_merge_options(const struct tide__asking *a,
-                                                     const struct tide_select *select)
+struct tide_merge_options tide__block_query_merge_options(const struct tide__block_query *a,
+                                                          const struct tide_select *select)
 {
     return (struct tide_merge_options){.tenant = select->tenant,
-                                       .identity_seed = a->tier->identity_seed,
+                                       .identity_seed = a->storage->identity_seed,
                                        .order = select->any_order ? TIDE_MERGE_ANY_ORDER
                                                                   : TIDE_MERGE_BY_IDENTITY,
                                        .tombstones = a->list.tombstones,
@@ -187,29 +188,31 @@ struct tide_merge_options tide__asking_merge_options(const struct tide__asking *
 
 /* ---- Tombstones ---- */
 
-enum hiding { HIDES_NONE, HIDES_SOME, HIDES_ALL };
+enum deletion { DELETES_NONE, DELETES_SOME, DELETES_ALL };
 
-/* Returns which of a matching series' samples in a block and in the range of the call are hidden.
- */
-static enum hiding hiding_of(const struct tide__asking *a, const struct tide_block_entry *entry,
-                             const struct tide_tombstone *t)
+/* Returns which of a matching series' samples in a block and in the range of the call are
+ * deleted. */
+static enum deletion deletion_of(const struct tide__block_query *a,
+                                 const struct tide_block_entry *entry,
+                                 const struct tide_tombstone *t)
 {
     const int64_t min_ms = entry->min_ms > a->list.mint_ms ? entry->min_ms : a->list.mint_ms,
                   max_ms = entry->max_ms < a->list.maxt_ms ? entry->max_ms : a->list.maxt_ms;
 
-    if (t->shard != tide__part_shard(entry) || t->index <= entry->index || t->min_ms > max_ms ||
+    if (t->shard != tide__input_shard(entry) || t->index <= entry->index || t->min_ms > max_ms ||
         t->max_ms < min_ms)
-        return HIDES_NONE;
-    return t->step_ms == 0 && t->min_ms <= min_ms && t->max_ms >= max_ms ? HIDES_ALL : HIDES_SOME;
+        return DELETES_NONE;
+    return t->step_ms == 0 && t->min_ms <= min_ms && t->max_ms >= max_ms ? DELETES_ALL
+                                                                         : DELETES_SOME;
 }
 
-size_t tide__asking_hidden(const struct tide__asking *a, size_t i,
-                           const struct tide_tombstone **out)
+size_t tide__block_query_deleted(const struct tide__block_query *a, size_t i,
+                                 const struct tide_tombstone **out)
 {
     size_t count = 0;
 
     for (size_t k = 0; k < a->list.tombstone_count; k++) {
-        if (hiding_of(a, &a->list.blocks[i], &a->list.tombstones[k]) != HIDES_ALL)
+        if (deletion_of(a, &a->list.blocks[i], &a->list.tombstones[k]) != DELETES_ALL)
             continue;
         if (out != NULL)
             out[count] = &a->list.tombstones[k];
@@ -218,14 +221,14 @@ size_t tide__asking_hidden(const struct tide__asking *a, size_t i,
     return count;
 }
 
-bool tide__asking_present(const struct tide__asking *a, size_t i)
+bool tide__block_query_present(const struct tide__block_query *a, size_t i)
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];
 
     if (tide_level_resolution_ms(entry->level) > 0)
         return true;
     for (size_t k = 0; k < a->list.tombstone_count; k++)
-        if (hiding_of(a, entry, &a->list.tombstones[k]) == HIDES_SOME)
+        if (deletion_of(a, entry, &a->list.tombstones[k]) == DELETES_SOME)
             return false;
     return true;
 }

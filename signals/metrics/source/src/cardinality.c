@@ -8,36 +8,38 @@
 /* Separates the name from the value in a key. No UTF-8 text has this byte. */
 #define BETWEEN 0xffu
 
-static bool add_stats(void *context, const union tide_source_response *answer)
+static bool add_stats(void *context, const union tide_source_response *response)
 {
-    tide_source_stats_add(context, &answer->stats);
+    tide_source_stats_add(context, &response->stats);
     return true;
 }
 
-/* Asks the heads for the figures of the tenant, and for its blocks. The caller deinitialises list,
- * also after a failure. */
-static enum tide_err ask_recent(const struct tide_storage *tier, const struct tide_select *select,
-                                struct tide_query_limits *limits, struct tide_source_stats *stats,
-                                struct tide__block_list *list, struct tide_diag *diag)
+/* Requests the tenant's statistics and its list of blocks from the heads. The caller deinitialises
+ * list, also after a failure. */
+static enum tide_err request_recent(const struct tide_storage *storage,
+                                    const struct tide_select *select,
+                                    struct tide_query_limits *limits,
+                                    struct tide_source_stats *stats, struct tide__block_list *list,
+                                    struct tide_diag *diag)
 {
-    struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
-                                           .select = {.tenant = select->tenant,
-                                                      .mint_ms = INT64_MIN,
-                                                      .maxt_ms = INT64_MAX,
-                                                      .shards = select->shards,
-                                                      .shard_count = select->shard_count}};
-    enum tide_err err = tide__block_list_init(list, &question.select);
+    struct tide_source_request request = {.kind = TIDE_REQUEST_STATS,
+                                          .select = {.tenant = select->tenant,
+                                                     .mint_ms = INT64_MIN,
+                                                     .maxt_ms = INT64_MAX,
+                                                     .shards = select->shards,
+                                                     .shard_count = select->shard_count}};
+    enum tide_err err = tide__block_list_init(list, &request.select);
 
-    question.select.catalog = &list->sink;
+    request.select.catalog = &list->sink;
     *stats = TIDE_SOURCE_STATS_NONE;
     if (err == TIDE_OK)
-        err = tier->recent->request(tier->recent->context, &question, limits,
-                                    (struct tide_response_sink){stats, add_stats}, diag);
+        err = storage->recent->request(storage->recent->context, &request, limits,
+                                       (struct tide_response_sink){stats, add_stats}, diag);
     return err == TIDE_OK ? tide__block_list_finish(list) : err;
 }
 
 /* Selects all series that have a sample. */
-static enum tide_err select_all(struct tide_storage *tier, const struct tide_select *select,
+static enum tide_err select_all(struct tide_storage *storage, const struct tide_select *select,
                                 struct tide_query_limits *limits, struct tide_series_set **out,
                                 struct tide_diag *diag)
 {
@@ -49,36 +51,37 @@ static enum tide_err select_all(struct tide_storage *tier, const struct tide_sel
                                     .shards = select->shards,
                                     .shard_count = select->shard_count};
 
-    return tide__tier_select(tier, &all, limits, out, diag);
+    return tide__storage_select(storage, &all, limits, out, diag);
 }
 
-enum tide_err tide__tier_stats(struct tide_storage *tier,
-                               const struct tide_source_request *question,
-                               struct tide_query_limits *limits, struct tide_response_sink sink,
-                               struct tide_diag *diag)
+enum tide_err tide__storage_stats(struct tide_storage *storage,
+                                  const struct tide_source_request *request,
+                                  struct tide_query_limits *limits, struct tide_response_sink sink,
+                                  struct tide_diag *diag)
 {
     struct tide_series_set *set = NULL;
-    union tide_source_response answer;
+    union tide_source_response response;
     struct tide__block_list list;
-    enum tide_err err = ask_recent(tier, &question->select, limits, &answer.stats, &list, diag);
+    enum tide_err err =
+        request_recent(storage, &request->select, limits, &response.stats, &list, diag);
 
     if (err == TIDE_OK && list.block_count > 0)
-        err = select_all(tier, &question->select, limits, &set, diag);
+        err = select_all(storage, &request->select, limits, &set, diag);
     for (size_t i = 0; i < list.block_count; i++) {
         const struct tide_block_entry *entry = &list.blocks[i];
-        const bool rows = tide_level_resolution_ms(entry->level) > 0;
+        const bool downsampled = tide_level_resolution_ms(entry->level) > 0;
 
-        tide_source_stats_add(&answer.stats,
-                              &(struct tide_source_stats){.samples = rows ? 0 : entry->samples,
-                                                          .min_ms = entry->min_ms,
-                                                          .max_ms = entry->max_ms});
+        tide_source_stats_add(&response.stats, &(struct tide_source_stats){
+                                                   .samples = downsampled ? 0 : entry->samples,
+                                                   .min_ms = entry->min_ms,
+                                                   .max_ms = entry->max_ms});
     }
     if (set != NULL) {
-        answer.stats.series = set->count;
+        response.stats.series = set->count;
         set->ops->free(set);
     }
     if (err == TIDE_OK)
-        sink.take(sink.context, &answer);
+        sink.take(sink.context, &response);
     tide__block_list_deinit(&list);
     return err;
 }
@@ -150,7 +153,7 @@ static enum tide_err count_series(struct counting *c, struct tide_series_set *se
     return err;
 }
 
-static void tell_counts(const struct counting *c, struct tide_response_sink sink)
+static void emit_counts(const struct counting *c, struct tide_response_sink sink)
 {
     const uint64_t *counts = (const uint64_t *)(const void *)c->counts.ptr;
     bool more = true;
@@ -164,28 +167,28 @@ static void tell_counts(const struct counting *c, struct tide_response_sink sink
     }
 }
 
-enum tide_err tide__tier_pairs(struct tide_storage *tier,
-                               const struct tide_source_request *question,
-                               struct tide_query_limits *limits, struct tide_response_sink sink,
-                               struct tide_diag *diag)
+enum tide_err tide__storage_pairs(struct tide_storage *storage,
+                                  const struct tide_source_request *request,
+                                  struct tide_query_limits *limits, struct tide_response_sink sink,
+                                  struct tide_diag *diag)
 {
-    struct counting counting = {.name = question->name, .limits = limits};
+    struct counting counting = {.name = request->name, .limits = limits};
     struct tide_series_set *set = NULL;
     struct tide_source_stats stats;
     struct tide__block_list list;
-    enum tide_err err = ask_recent(tier, &question->select, limits, &stats, &list, diag);
+    enum tide_err err = request_recent(storage, &request->select, limits, &stats, &list, diag);
     const bool blocks = list.block_count > 0;
 
     tide__block_list_deinit(&list);
     if (err != TIDE_OK)
         return err;
     if (!blocks) /* Heads keep these counts. */
-        return tier->recent->request(tier->recent->context, question, limits, sink, diag);
-    err = select_all(tier, &question->select, limits, &set, diag);
+        return storage->recent->request(storage->recent->context, request, limits, sink, diag);
+    err = select_all(storage, &request->select, limits, &set, diag);
     if (err == TIDE_OK)
         err = count_series(&counting, set);
     if (err == TIDE_OK)
-        tell_counts(&counting, sink);
+        emit_counts(&counting, sink);
     if (tide_query_charge(limits, -(int64_t)counting.charged) != TIDE_OK)
         err = TIDE_ERR_LIMIT; /* Giving back cannot fail. */
     if (set != NULL)

@@ -1,5 +1,5 @@
 /* Open blocks, by name. An open block is a small header. It stays open for later queries, because
- * opening takes a request to the store, and its cached pages go with it. */
+ * opening takes a request to the object store, and its cached pages go with it. */
 #include "storage_private.h"
 
 #include "tide/base/clock.h"
@@ -12,7 +12,7 @@
 
 #define BUCKETS 8192u
 /* Unused blocks are closed while more than this many are open, or while the open ones take more
- * than this part of the size of the page cache. */
+ * than the size of the page cache divided by this. */
 #define OPEN_MAX 16384u
 #define CACHE_PART 4u
 /* Open blocks are checked for deleted files this often. */

@@ -1,91 +1,93 @@
-/* Selects series. When recent selects, it also tells which blocks exist at that instant. These are
- * opened and get the same selection, and the results are merged. */
+/* Selects series. The selection in the heads also reports which blocks exist at that instant. These
+ * are opened and get the same selection, and the results are merged. */
 #include "merge/merge_private.h"
 #include "storage_private.h"
 
 #include "tide/base/mem.h"
 
 #define HASHES_AT_ONCE 256u
-/* What the blocks of one selection prefetch at a time takes at most this part of the page cache. */
+/* What the blocks of one selection prefetch at a time takes at most the size of the page cache
+ * divided by this. */
 #define PREFETCH_CACHE_PART 8u
 
-/* The parts of one block. */
+/* The inputs of one block. */
 struct selected {
-    size_t first;    /* Where they begin among all parts. */
+    size_t first;    /* Where they begin among all inputs. */
     uint64_t digest; /* The sum of the fingerprints of their series. */
 };
 
 struct selection {
-    struct tide__asking asking;
+    struct tide__block_query query;
     struct tide_select select;
-    uint64_t prefetch_bytes;        /* For each remote block. */
-    struct selected *blocks;        /* One more than there are blocks. */
-    struct tide_merge_input *parts; /* One for each lane of each block. Some have no set. */
+    uint64_t prefetch_bytes;         /* For each remote block. */
+    struct selected *blocks;         /* One more than there are blocks. */
+    struct tide_merge_input *inputs; /* One for each aggregate of each block. Some have no set. */
 };
 
-/* ---- One part ---- */
+/* ---- One input ---- */
 
-void tide__rows_select_all(struct tide_select *select)
+void tide__downsampled_select_all(struct tide_select *select)
 {
     select->present = false;
     select->mint_ms = INT64_MIN;
     select->maxt_ms = INT64_MAX;
 }
 
-enum tide_err tide__part_select(const struct tide__asking *a, size_t i,
-                                const struct tide_select *select,
-                                enum tide_downsample_aggregate lane, struct tide_merge_input *out)
+enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
+                                 const struct tide_select *select,
+                                 enum tide_downsample_aggregate aggregate,
+                                 struct tide_merge_input *out)
 {
     const struct tide_block_entry *entry = &a->list.blocks[i];
     const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
-    const size_t hidden_count = tide__asking_hidden(a, i, NULL);
-    const struct tide_tombstone **hidden = NULL;
+    const size_t deleted_count = tide__block_query_deleted(a, i, NULL);
+    const struct tide_tombstone **deleted = NULL;
     struct tide_series_set *set;
     struct tide_select own = *select;
     enum tide_err err;
 
     *out = (struct tide_merge_input){.index = entry->index,
-                                     .shard = tide__part_shard(entry),
+                                     .shard = tide__input_shard(entry),
                                      .min_ms = entry->min_ms,
                                      .max_ms = entry->max_ms,
-                                     .present = select->present && tide__asking_present(a, i)};
-    if (select->present && !out->present) /* Some of the first series may be left out. */
+                                     .present = select->present && tide__block_query_present(a, i)};
+    if (select->present && !out->present) /* Some of the first series may be omitted. */
         own.limit = 0;
     if (resolution_ms > 0) {
         out->max_ms = tide_downsample_interval_end(entry->max_ms, resolution_ms);
         out->resolution_ms = resolution_ms;
         out->samples_max_ms = entry->max_ms;
-        out->precedence = tide__rows_precedence(&select->rows, resolution_ms);
+        out->precedence = tide__resolution_precedence(&select->downsample, resolution_ms);
         own.mint_ms = tide_downsampled_time(
-            tide__time_moved(select->mint_ms, -TIDE_MERGE_RESOLUTION_MS_MAX), lane);
+            tide__time_moved(select->mint_ms, -TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);
         own.maxt_ms = tide_downsampled_time(
-            tide__time_moved(select->maxt_ms, TIDE_MERGE_RESOLUTION_MS_MAX), lane);
+            tide__time_moved(select->maxt_ms, TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);
         if (select->present)
-            tide__rows_select_all(&own);
+            tide__downsampled_select_all(&own);
     }
-    if (hidden_count > 0) {
-        hidden = tide_mem_array(hidden_count, sizeof(const struct tide_tombstone *));
-        if (hidden == NULL)
+    if (deleted_count > 0) {
+        deleted = tide_mem_array(deleted_count, sizeof(const struct tide_tombstone *));
+        if (deleted == NULL)
             return TIDE_ERR_NO_MEMORY;
-        tide__asking_hidden(a, i, hidden);
+        tide__block_query_deleted(a, i, deleted);
     }
-    err = tide_block_select_without(a->blocks[i], &own, hidden, hidden_count, a->limits, &set);
-    tide_mem_free(hidden);
+    err = tide_block_select_without(a->blocks[i], &own, deleted, deleted_count, a->limits, &set);
+    tide_mem_free(deleted);
     if (err != TIDE_OK)
         return err;
     out->by_labels = select->any_order;
     if (resolution_ms > 0)
-        return tide_downsampled_set(set, lane, &out->set);
+        return tide_downsampled_set(set, aggregate, &out->set);
     out->set = set;
     return TIDE_OK;
 }
 
-/* Finds the range of a part's keys. It is taken from the series, not from the block's shard, so
+/* Finds the range of an input's keys. It is taken from the series, not from the block's shard, so
  * that it holds however shards were split or restored. */
-static enum tide_err part_hashes(const struct tide__asking *a, struct tide_merge_input *part,
-                                 uint64_t *digest)
+static enum tide_err input_hashes(const struct tide__block_query *a, struct tide_merge_input *input,
+                                  uint64_t *digest)
 {
-    struct tide_series_set *set = part->set;
+    struct tide_series_set *set = input->set;
     uint32_t min_key = UINT32_MAX, max_key = 0;
     enum tide_err err = TIDE_OK;
 
@@ -94,7 +96,7 @@ static enum tide_err part_hashes(const struct tide__asking *a, struct tide_merge
         uint64_t fingerprints[HASHES_AT_ONCE];
 
         count = set->count - first < HASHES_AT_ONCE ? set->count - first : HASHES_AT_ONCE;
-        err = set->ops->hashes(set, first, count, a->tier->identity_seed, keys,
+        err = set->ops->hashes(set, first, count, a->storage->identity_seed, keys,
                                digest == NULL ? NULL : fingerprints);
         for (size_t i = 0; err == TIDE_OK && i < count; i++) {
             min_key = keys[i] < min_key ? keys[i] : min_key;
@@ -103,88 +105,92 @@ static enum tide_err part_hashes(const struct tide__asking *a, struct tide_merge
         for (size_t i = 0; err == TIDE_OK && digest != NULL && i < count; i++)
             *digest += fingerprints[i];
     }
-    part->min_key = min_key;
-    part->max_key = max_key;
+    input->min_key = min_key;
+    input->max_key = max_key;
     return err;
 }
 
-/* ---- Lanes ---- */
+/* ---- Aggregates ---- */
 
-/* Returns the lanes to read of a block. One with samples has one lane. */
-static unsigned lanes_of(const struct tide_select *select, const struct tide_block_entry *entry)
+/* Returns the aggregates to read of a block. One with samples has one aggregate. */
+static unsigned aggregates_of(const struct tide_select *select,
+                              const struct tide_block_entry *entry)
 {
-    const struct tide_downsample_hints *use = &select->rows;
+    const struct tide_downsample_hints *use = &select->downsample;
     const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
-    unsigned lanes = use->lanes;
+    unsigned aggregates = use->aggregates;
 
     if (resolution_ms == 0 || select->present)
         return 1;
-    if (lanes == 0)
-        lanes =
+    if (aggregates == 0)
+        aggregates =
             TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
-    if ((lanes & TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS)) != 0 &&
+    if ((aggregates & TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS)) != 0 &&
         resolution_ms > use->aligned_ms)
-        lanes &= ~TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
-    return lanes;
+        aggregates &= ~TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
+    return aggregates;
 }
 
-/* Returns whether shorter rows of the same samples are read, too: a restore lists them apart. */
-static bool has_shorter_rows(const struct tide__block_list *list,
-                             const struct tide_block_entry *rows)
+/* Returns whether a finer resolution of the same samples is read, too: a restore lists them
+ * separately. */
+static bool has_finer_resolution(const struct tide__block_list *list,
+                                 const struct tide_block_entry *downsampled)
 {
-    const struct tide_block_entry *other = rows, *end = list->blocks + list->block_count;
+    const struct tide_block_entry *other = downsampled, *end = list->blocks + list->block_count;
 
-    while (other > list->blocks && other[-1].min_ms == rows->min_ms)
+    while (other > list->blocks && other[-1].min_ms == downsampled->min_ms)
         other--;
-    for (; other < end && other->min_ms == rows->min_ms; other++) {
-        if (other->shard == rows->shard && other->max_ms == rows->max_ms &&
-            tide_level_resolution_ms(other->level) > 0 && other->level < rows->level)
+    for (; other < end && other->min_ms == downsampled->min_ms; other++) {
+        if (other->shard == downsampled->shard && other->max_ms == downsampled->max_ms &&
+            tide_level_resolution_ms(other->level) > 0 && other->level < downsampled->level)
             return true;
     }
     return false;
 }
 
-/* Returns whether the reader can use a lane of block i, and tells it of rows that are longer than
- * its windows. The first and the last sample of a row are real ones, which fit into any window. */
+/* Returns whether the reader can use an aggregate of block i, and reports a resolution that is
+ * coarser than its windows. The first and the last sample of an interval are real ones, which fit
+ * into any window. */
 static bool fits_windows(const struct tide__block_list *list, size_t i,
-                         const struct tide_merge_input *part, enum tide_downsample_aggregate lane)
+                         const struct tide_merge_input *input,
+                         enum tide_downsample_aggregate aggregate)
 {
-    const struct tide_downsample_hints *use = &list->rows;
+    const struct tide_downsample_hints *use = &list->downsample;
 
-    if (use->window_ms == 0 || part->resolution_ms <= use->window_ms ||
-        part->resolution_ms <= use->resolution_max_ms || part->set->count == 0)
+    if (use->window_ms == 0 || input->resolution_ms <= use->window_ms ||
+        input->resolution_ms <= use->resolution_max_ms || input->set->count == 0)
         return true;
-    if (use->too_coarse_ms != NULL && part->resolution_ms > *use->too_coarse_ms &&
-        !has_shorter_rows(list, &list->blocks[i]))
-        *use->too_coarse_ms = part->resolution_ms;
-    return lane != TIDE_DOWNSAMPLE_MIN && lane != TIDE_DOWNSAMPLE_MAX &&
-           lane != TIDE_DOWNSAMPLE_SUM;
+    if (use->too_coarse_ms != NULL && input->resolution_ms > *use->too_coarse_ms &&
+        !has_finer_resolution(list, &list->blocks[i]))
+        *use->too_coarse_ms = input->resolution_ms;
+    return aggregate != TIDE_DOWNSAMPLE_MIN && aggregate != TIDE_DOWNSAMPLE_MAX &&
+           aggregate != TIDE_DOWNSAMPLE_SUM;
 }
 
 /* ---- All blocks ---- */
 
-static void part_free(struct tide_merge_input *part)
+static void input_free(struct tide_merge_input *input)
 {
-    if (part->set != NULL)
-        part->set->ops->free(part->set);
-    part->set = NULL;
+    if (input->set != NULL)
+        input->set->ops->free(input->set);
+    input->set = NULL;
 }
 
-/* Loads what the merge will need of a part, while other threads wait for other blocks. */
-static enum tide_err part_prepare(struct selection *s, size_t i, struct tide_merge_input *part)
+/* Loads what the merge will need of an input, while other threads wait for other blocks. */
+static enum tide_err input_prepare(struct selection *s, size_t i, struct tide_merge_input *input)
 {
-    struct tide__asking *a = &s->asking;
+    struct tide__block_query *a = &s->query;
     const struct tide_block_info *info = tide_block_info(a->blocks[i]);
-    struct tide_series_set *set = part->set;
+    struct tide_series_set *set = input->set;
 
     if (set->count > 0 && tide_block_is_remote(a->blocks[i])) {
         const uint64_t series = s->prefetch_bytes / (info->sample_bytes / info->series + 1) + 1;
 
-        part->prefetch_series = series < set->count ? (size_t)series : set->count;
+        input->prefetch_series = series < set->count ? (size_t)series : set->count;
     }
-    if (a->parallel && part->prefetch_series > 0 && !s->select.present)
-        set->ops->prefetch(set, 0, part->prefetch_series, s->select.mint_ms, s->select.maxt_ms);
-    return part_hashes(a, part, a->parallel ? &s->blocks[i].digest : NULL);
+    if (a->parallel && input->prefetch_series > 0 && !s->select.present)
+        set->ops->prefetch(set, 0, input->prefetch_series, s->select.mint_ms, s->select.maxt_ms);
+    return input_hashes(a, input, a->parallel ? &s->blocks[i].digest : NULL);
 }
 
 /* Loads the first labels of a block, unless the next block of its shard has the same series. The
@@ -192,13 +198,13 @@ static enum tide_err part_prepare(struct selection *s, size_t i, struct tide_mer
 static enum tide_err labels_prefetch(void *context, size_t i)
 {
     const struct selection *s = context;
-    const struct tide__block_list *list = &s->asking.list;
-    struct tide_series_set *set = s->parts[s->blocks[i].first].set;
+    const struct tide__block_list *list = &s->query.list;
+    struct tide_series_set *set = s->inputs[s->blocks[i].first].set;
     struct tide_arena *arena;
     struct tide_labels labels;
     size_t next = i + 1;
 
-    if (set == NULL || set->count == 0 || !tide_block_is_remote(s->asking.blocks[i]))
+    if (set == NULL || set->count == 0 || !tide_block_is_remote(s->query.blocks[i]))
         return TIDE_OK;
     while (next < list->block_count && list->blocks[next].shard != list->blocks[i].shard)
         next++;
@@ -207,7 +213,7 @@ static enum tide_err labels_prefetch(void *context, size_t i)
     arena = tide_arena_new(0);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    (void)!set->ops->labels(set, 0, arena, &labels); /* Whoever needs them gets the error. */
+    (void)!set->ops->labels(set, 0, arena, &labels); /* A later read gets the error. */
     tide_arena_free(arena);
     return TIDE_OK;
 }
@@ -215,53 +221,54 @@ static enum tide_err labels_prefetch(void *context, size_t i)
 static enum tide_err block_select(void *context, size_t i)
 {
     struct selection *s = context;
-    const unsigned lanes = lanes_of(&s->select, &s->asking.list.blocks[i]);
-    struct tide_merge_input *first = &s->parts[s->blocks[i].first], *part = first;
+    const unsigned aggregates = aggregates_of(&s->select, &s->query.list.blocks[i]);
+    struct tide_merge_input *first = &s->inputs[s->blocks[i].first], *input = first;
     enum tide_err err = TIDE_OK;
 
-    for (unsigned lane = 0; err == TIDE_OK && lane < TIDE_DOWNSAMPLE_AGGREGATES; lane++) {
-        if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
+    for (unsigned aggregate = 0; err == TIDE_OK && aggregate < TIDE_DOWNSAMPLE_AGGREGATES;
+         aggregate++) {
+        if ((aggregates & TIDE_DOWNSAMPLE_BIT(aggregate)) == 0)
             continue;
-        err = tide__part_select(&s->asking, i, &s->select, (enum tide_downsample_aggregate)lane,
-                                part);
+        err = tide__input_select(&s->query, i, &s->select,
+                                 (enum tide_downsample_aggregate)aggregate, input);
         if (err == TIDE_OK)
-            err = part_prepare(s, i, part);
-        part++;
+            err = input_prepare(s, i, input);
+        input++;
     }
-    while (err != TIDE_OK && part > first)
-        part_free(--part);
+    while (err != TIDE_OK && input > first)
+        input_free(--input);
     return err;
 }
 
-/* Moves the parts that the reader can use to the front, and frees the others. Returns their number.
- */
-static size_t parts_gather(struct selection *s)
+/* Moves the inputs that the reader can use to the front, and frees the others. Returns their
+ * number. */
+static size_t inputs_gather(struct selection *s)
 {
-    const struct tide__block_list *list = &s->asking.list;
+    const struct tide__block_list *list = &s->query.list;
     size_t count = 0;
 
     for (size_t i = 0; i < list->block_count; i++) {
-        const unsigned lanes = lanes_of(&s->select, &list->blocks[i]);
-        struct tide_merge_input *part = &s->parts[s->blocks[i].first];
+        const unsigned aggregates = aggregates_of(&s->select, &list->blocks[i]);
+        struct tide_merge_input *input = &s->inputs[s->blocks[i].first];
 
-        for (unsigned lane = 0; lane < TIDE_DOWNSAMPLE_AGGREGATES; lane++) {
-            if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
+        for (unsigned aggregate = 0; aggregate < TIDE_DOWNSAMPLE_AGGREGATES; aggregate++) {
+            if ((aggregates & TIDE_DOWNSAMPLE_BIT(aggregate)) == 0)
                 continue;
-            if (part->set != NULL &&
-                !fits_windows(list, i, part, (enum tide_downsample_aggregate)lane))
-                part_free(part);
-            if (part->set != NULL)
-                s->parts[count++] = *part;
-            part++;
+            if (input->set != NULL &&
+                !fits_windows(list, i, input, (enum tide_downsample_aggregate)aggregate))
+                input_free(input);
+            if (input->set != NULL)
+                s->inputs[count++] = *input;
+            input++;
         }
     }
     return count;
 }
 
-/* Selects the series of all open blocks. Leaves *count parts, and room for one more. */
+/* Selects the series of all open blocks. Leaves *count inputs, and room for one more. */
 static enum tide_err blocks_select(struct selection *s, size_t *count, struct tide_diag *diag)
 {
-    const struct tide__block_list *list = &s->asking.list;
+    const struct tide__block_list *list = &s->query.list;
     enum tide_err err;
 
     s->blocks = tide_mem_array(list->block_count + 1, sizeof(*s->blocks));
@@ -269,25 +276,27 @@ static enum tide_err blocks_select(struct selection *s, size_t *count, struct ti
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < list->block_count; i++)
         s->blocks[i + 1].first =
-            s->blocks[i].first + (size_t)__builtin_popcount(lanes_of(&s->select, &list->blocks[i]));
-    s->parts = tide_mem_array(s->blocks[list->block_count].first + 1, sizeof(*s->parts));
-    if (s->parts == NULL)
+            s->blocks[i].first +
+            (size_t)__builtin_popcount(aggregates_of(&s->select, &list->blocks[i]));
+    s->inputs = tide_mem_array(s->blocks[list->block_count].first + 1, sizeof(*s->inputs));
+    if (s->inputs == NULL)
         return TIDE_ERR_NO_MEMORY;
-    s->prefetch_bytes = s->asking.tier->cache_bytes_max / PREFETCH_CACHE_PART /
-                        (tide__asking_remote(&s->asking) + 1);
-    err = tide__asking_each(&s->asking, block_select, s, diag);
-    if (err == TIDE_OK && s->asking.parallel)
-        err = tide__asking_each(&s->asking, labels_prefetch, s, diag);
-    *count = parts_gather(s);
+    s->prefetch_bytes = s->query.storage->cache_bytes_max / PREFETCH_CACHE_PART /
+                        (tide__block_query_remote(&s->query) + 1);
+    err = tide__block_query_each(&s->query, block_select, s, diag);
+    if (err == TIDE_OK && s->query.parallel)
+        err = tide__block_query_each(&s->query, labels_prefetch, s, diag);
+    *count = inputs_gather(s);
     return err;
 }
 
-/* Merges the series of blocks with recent, which is taken over, and counts those that recent lacks.
- */
+/* Merges the series of blocks with recent, which is ownership is transferred, and counts those that
+ * recent lacks. */
 static enum tide_err select_all(struct selection *s, struct tide_series_set *recent,
                                 struct tide_series_set **out, struct tide_diag *diag)
 {
-    const struct tide_merge_options options = tide__asking_merge_options(&s->asking, &s->select);
+    const struct tide_merge_options options =
+        tide__block_query_merge_options(&s->query, &s->select);
     const size_t counted = recent->count;
     struct tide_series_set *set;
     size_t count = 0;
@@ -295,19 +304,19 @@ static enum tide_err select_all(struct selection *s, struct tide_series_set *rec
 
     if (err != TIDE_OK) {
         while (count > 0)
-            part_free(&s->parts[--count]);
+            input_free(&s->inputs[--count]);
         recent->ops->free(recent);
         return err;
     }
-    s->parts[count++] =
+    s->inputs[count++] =
         (struct tide_merge_input){.set = recent, .shard = TIDE__RECENT_SHARD, .present = true};
-    err = tide_merge_sets(&options, s->parts, count, &set);
+    err = tide_merge_sets(&options, s->inputs, count, &set);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "selecting series: %s", tide_err_text(err));
     if (s->select.limit > 0 && set->count > s->select.limit)
         set->count = s->select.limit;
     if (set->count > counted)
-        err = tide_query_count_series(s->asking.limits, set->count - counted);
+        err = tide_query_count_series(s->query.limits, set->count - counted);
     if (err != TIDE_OK) {
         set->ops->free(set);
         return tide_diag_err(diag, err, "more series than a query may select");
@@ -316,30 +325,30 @@ static enum tide_err select_all(struct selection *s, struct tide_series_set *rec
     return TIDE_OK;
 }
 
-enum tide_err tide__tier_select(void *context, const struct tide_select *select,
-                                struct tide_query_limits *limits, struct tide_series_set **out,
-                                struct tide_diag *diag)
+enum tide_err tide__storage_select(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag)
 {
-    struct tide_storage *tier = context;
-    const struct tide_source *recent = tier->recent;
+    struct tide_storage *storage = context;
+    const struct tide_source *recent = storage->recent;
     struct selection s = {.select = *select};
     struct tide_series_set *set = NULL;
-    enum tide_err err = tide__asking_begin(&s.asking, tier, select, limits);
+    enum tide_err err = tide__block_query_begin(&s.query, storage, select, limits);
 
     /* Which series are the first ones must not depend on where they are stored. */
     s.select.any_order = select->any_order && select->limit == 0;
-    s.select.catalog = &s.asking.list.sink;
+    s.select.catalog = &s.query.list.sink;
     if (err == TIDE_OK)
         err = recent->select(recent->context, &s.select, limits, &set, diag);
     s.select.catalog = NULL;
     if (err == TIDE_OK)
-        err = tide__asking_open(&s.asking, diag);
+        err = tide__block_query_open(&s.query, diag);
     if (err == TIDE_OK)
         err = select_all(&s, set, out, diag);
     else if (set != NULL)
         set->ops->free(set);
-    tide_mem_free(s.parts);
+    tide_mem_free(s.inputs);
     tide_mem_free(s.blocks);
-    tide__asking_end(&s.asking);
+    tide__block_query_end(&s.query);
     return err;
 }

@@ -3,72 +3,73 @@
 
 #include "tide/base/mem.h"
 
-/* ---- Questions ---- */
+/* ---- Requests ---- */
 
-static enum tide_err tier_ask(void *context, const struct tide_source_request *question,
-                              struct tide_query_limits *limits, struct tide_response_sink sink,
-                              struct tide_diag *diag)
+static enum tide_err storage_request(void *context, const struct tide_source_request *request,
+                                     struct tide_query_limits *limits,
+                                     struct tide_response_sink sink, struct tide_diag *diag)
 {
-    struct tide_storage *tier = context;
+    struct tide_storage *storage = context;
 
-    switch (question->kind) {
+    switch (request->kind) {
     case TIDE_REQUEST_LABELS:
-        return tide__tier_labels(tier, question, limits, sink, diag);
+        return tide__storage_labels(storage, request, limits, sink, diag);
     case TIDE_REQUEST_STATS:
-        return tide__tier_stats(tier, question, limits, sink, diag);
+        return tide__storage_stats(storage, request, limits, sink, diag);
     case TIDE_REQUEST_PAIRS:
-        return tide__tier_pairs(tier, question, limits, sink, diag);
+        return tide__storage_pairs(storage, request, limits, sink, diag);
     default: /* Only heads have exemplars and metadata. */
-        return tier->recent->request(tier->recent->context, question, limits, sink, diag);
+        return storage->recent->request(storage->recent->context, request, limits, sink, diag);
     }
 }
 
-/* Implements tide_source.changes. recent knows about the changes of blocks, because it tells which
- * blocks exist. */
-static enum tide_err tier_changes(void *context, const struct tide_select *select, uint64_t since,
-                                  const struct tide_query_limits *limits,
-                                  const struct tide_changes_sink *sink, struct tide_diag *diag)
+/* Implements tide_source.changes. recent knows about the changes of blocks, because it lists the
+ * blocks. */
+static enum tide_err storage_changes(void *context, const struct tide_select *select,
+                                     uint64_t since, const struct tide_query_limits *limits,
+                                     const struct tide_changes_sink *sink, struct tide_diag *diag)
 {
-    const struct tide_storage *tier = context;
+    const struct tide_storage *storage = context;
 
-    return tier->recent->changes(tier->recent->context, select, since, limits, sink, diag);
+    return storage->recent->changes(storage->recent->context, select, since, limits, sink, diag);
 }
 
-/* ---- The tier ---- */
+/* ---- The storage ---- */
 
 enum tide_err tide_storage_new(const struct tide_storage_options *options,
                                struct tide_storage **out)
 {
-    struct tide_storage *tier = tide_mem_new(sizeof(*tier));
+    struct tide_storage *storage = tide_mem_new(sizeof(*storage));
     enum tide_err err;
 
-    if (tier == NULL)
+    if (storage == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tier->recent = options->recent;
-    tier->objects = options->objects;
-    tier->cache_bytes_max = options->cache_bytes_max;
-    tier->identity_seed = options->identity_seed;
-    err = tide__open_blocks_new(options->objects, options->cache_bytes_max, &tier->blocks);
+    storage->recent = options->recent;
+    storage->objects = options->objects;
+    storage->cache_bytes_max = options->cache_bytes_max;
+    storage->identity_seed = options->identity_seed;
+    err = tide__open_blocks_new(options->objects, options->cache_bytes_max, &storage->blocks);
     if (err != TIDE_OK) {
-        tide_mem_free(tier);
+        tide_mem_free(storage);
         return err;
     }
-    *out = tier;
+    *out = storage;
     return TIDE_OK;
 }
 
-void tide_storage_free(struct tide_storage *tier)
+void tide_storage_free(struct tide_storage *storage)
 {
-    if (tier == NULL)
+    if (storage == NULL)
         return;
-    tide__open_blocks_free(tier->blocks);
-    tide_mem_free(tier);
+    tide__open_blocks_free(storage->blocks);
+    tide_mem_free(storage);
 }
 
-struct tide_source tide_storage_source(struct tide_storage *tier)
+struct tide_source tide_storage_source(struct tide_storage *storage)
 {
-    return (struct tide_source){.context = tier,
-                                .select = tide__tier_select,
-                                .request = tier_ask,
-                                .changes = tier->recent->changes == NULL ? NULL : tier_changes};
+    return (struct tide_source){.context = storage,
+                                .select = tide__storage_select,
+                                .request = storage_request,
+                                .changes =
+                                    storage->recent->changes == NULL ? NULL : storage_changes};
 }

@@ -18,7 +18,7 @@ struct tide__block_list {
     const struct tide_matcher *matchers;
     size_t matcher_count;
     int64_t mint_ms, maxt_ms;
-    struct tide_downsample_hints rows;
+    struct tide_downsample_hints downsample;
     struct tide_arena *arena;
     struct tide_block_entry *blocks; /* name is NUL-terminated. */
     size_t block_count, block_capacity;
@@ -30,44 +30,45 @@ struct tide__block_list {
 TIDE_CHECK_RESULT enum tide_err tide__block_list_init(struct tide__block_list *list,
                                                       const struct tide_select *select);
 void tide__block_list_deinit(struct tide__block_list *list);
-/* Leaves the blocks to read, in the order of their time: samples or rows for each span of it.
+/* Keeps only the blocks to read, in time order: raw or downsampled ones for each time range.
  * Errors: TIDE_ERR_NO_MEMORY, also of the sink. */
 TIDE_CHECK_RESULT enum tide_err tide__block_list_finish(struct tide__block_list *list);
 
-/* Returns tide_merge_input.precedence for rows of this length. The longest rows that the reader
- * accepts come first; after those, the shortest ones. */
-uint32_t tide__rows_precedence(const struct tide_downsample_hints *use, int64_t resolution_ms);
+/* Returns tide_merge_input.precedence for a resolution. The coarsest resolution that the reader
+ * accepts comes first; after those that it accepts, the finest one. */
+uint32_t tide__resolution_precedence(const struct tide_downsample_hints *use,
+                                     int64_t resolution_ms);
 
-/* The shard whose tombstones hide samples of a merged part (tide_merge_input.shard). Heads have
- * none, and blocks of rows have their own, made by tide__block_list_finish(). */
+/* The shard whose tombstones delete samples of a merged input (tide_merge_input.shard). Heads have
+ * none, and downsampled blocks have their own, made by tide__block_list_finish(). */
 #define TIDE__RECENT_SHARD UINT32_MAX
-static inline uint32_t tide__part_shard(const struct tide_block_entry *entry)
+static inline uint32_t tide__input_shard(const struct tide_block_entry *entry)
 {
     return entry->shard | (tide_level_resolution_ms(entry->level) > 0 ? entry->level : 0);
 }
 
 /* ---- select.c, label_values.c, cardinality.c ---- */
 
-/* Implements tide_source.select; context is the tier. */
-enum tide_err tide__tier_select(void *context, const struct tide_select *select,
-                                struct tide_query_limits *limits, struct tide_series_set **out,
-                                struct tide_diag *diag);
-/* Answer TIDE_REQUEST_LABELS, TIDE_REQUEST_STATS and TIDE_REQUEST_PAIRS. */
-TIDE_CHECK_RESULT enum tide_err tide__tier_labels(struct tide_storage *tier,
-                                                  const struct tide_source_request *question,
-                                                  struct tide_query_limits *limits,
-                                                  struct tide_response_sink sink,
-                                                  struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__tier_stats(struct tide_storage *tier,
-                                                 const struct tide_source_request *question,
-                                                 struct tide_query_limits *limits,
-                                                 struct tide_response_sink sink,
-                                                 struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__tier_pairs(struct tide_storage *tier,
-                                                 const struct tide_source_request *question,
-                                                 struct tide_query_limits *limits,
-                                                 struct tide_response_sink sink,
-                                                 struct tide_diag *diag);
+/* Implements tide_source.select; context is the storage. */
+enum tide_err tide__storage_select(void *context, const struct tide_select *select,
+                                   struct tide_query_limits *limits, struct tide_series_set **out,
+                                   struct tide_diag *diag);
+/* Serve TIDE_REQUEST_LABELS, TIDE_REQUEST_STATS and TIDE_REQUEST_PAIRS. */
+TIDE_CHECK_RESULT enum tide_err tide__storage_labels(struct tide_storage *storage,
+                                                     const struct tide_source_request *request,
+                                                     struct tide_query_limits *limits,
+                                                     struct tide_response_sink sink,
+                                                     struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__storage_stats(struct tide_storage *storage,
+                                                    const struct tide_source_request *request,
+                                                    struct tide_query_limits *limits,
+                                                    struct tide_response_sink sink,
+                                                    struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__storage_pairs(struct tide_storage *storage,
+                                                    const struct tide_source_request *request,
+                                                    struct tide_query_limits *limits,
+                                                    struct tide_response_sink sink,
+                                                    struct tide_diag *diag);
 
 /* ---- Open blocks ---- */
 
@@ -79,9 +80,9 @@ TIDE_CHECK_RESULT enum tide_err tide__open_blocks_new(struct tide_objects *objec
 void tide__open_blocks_free(struct tide__open_blocks *blocks); /* NULL is allowed. */
 /* Returns a reference to the block if it is open, else NULL. Threads: any. */
 struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, struct tide_slice name);
-/* Gives a reference to the block, which is opened first if need be, once for all who wait. The name
- * of the entry is NUL-terminated. Errors: those of tide_objects_get(), tide_block_open_entry() and
- * tide_waiter_check(). Threads: any. */
+/* Gets a reference to the block, and opens it if necessary, once for all concurrent callers. The
+ * name of the entry is NUL-terminated. Errors: those of tide_objects_get(), tide_block_open_entry()
+ * and tide_waiter_check(). Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
                                                       const struct tide_block_entry *entry,
                                                       struct tide_block **out,
@@ -102,8 +103,8 @@ struct tide_storage {
 /* ---- Opening the blocks of a call ---- */
 
 /* One call, and the blocks that it opens. */
-struct tide__asking {
-    struct tide_storage *tier;
+struct tide__block_query {
+    struct tide_storage *storage;
     struct tide_query_limits *limits;
     struct tide__block_list list;
     struct tide_block **blocks; /* One for each of list. NULL: missing. */
@@ -111,44 +112,46 @@ struct tide__asking {
 
     pthread_mutex_t lock; /* A leaf. Guards the fields below. */
     enum tide_err err;
-    size_t failed; /* The first block that failed, whichever was faster: the error is always the
-                      same. */
+    /* The first block that failed, whichever was faster: the error is always the same. */
+    size_t failed;
     struct tide_diag diag;
 };
-/* Begins a call. Next, recent is asked with list.sink as select.catalog. */
-TIDE_CHECK_RESULT enum tide_err tide__asking_begin(struct tide__asking *asking,
-                                                   struct tide_storage *tier,
-                                                   const struct tide_select *select,
-                                                   struct tide_query_limits *limits);
-void tide__asking_end(struct tide__asking *asking); /* Also after begin has failed. */
+/* Begins a call. Next, the caller queries recent with list.sink as select.catalog. */
+TIDE_CHECK_RESULT enum tide_err tide__block_query_begin(struct tide__block_query *query,
+                                                        struct tide_storage *storage,
+                                                        const struct tide_select *select,
+                                                        struct tide_query_limits *limits);
+void tide__block_query_end(struct tide__block_query *query); /* Also after begin has failed. */
 /* Opens the blocks. */
-TIDE_CHECK_RESULT enum tide_err tide__asking_open(struct tide__asking *asking,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__block_query_open(struct tide__block_query *query,
+                                                       struct tide_diag *diag);
 /* Calls `call` for each block that is open: on this thread, and on several ones once a remote store
  * had to be waited for. An error makes the call fail, or reports the block's shard as missing. */
-TIDE_CHECK_RESULT enum tide_err tide__asking_each(struct tide__asking *asking,
-                                                  enum tide_err (*call)(void *context, size_t i),
-                                                  void *context, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__block_query_each(struct tide__block_query *query,
+                                                       enum tide_err (*call)(void *context,
+                                                                             size_t i),
+                                                       void *context, struct tide_diag *diag);
 /* Returns how many of the open blocks are read over a network. */
-size_t tide__asking_remote(const struct tide__asking *asking);
-/* Returns the options for merging the parts of a selection. They borrow from asking. */
-struct tide_merge_options tide__asking_merge_options(const struct tide__asking *asking,
-                                                     const struct tide_select *select);
-/* Finds the tombstones that hide all samples of block i in the range of the call. Returns their
+size_t tide__block_query_remote(const struct tide__block_query *query);
+/* Returns the options for merging the inputs of a selection. They borrow from query. */
+struct tide_merge_options tide__block_query_merge_options(const struct tide__block_query *query,
+                                                          const struct tide_select *select);
+/* Finds the tombstones that delete all samples of block i in the range of the call. Returns their
  * number. out has room for them, or is NULL. */
-size_t tide__asking_hidden(const struct tide__asking *asking, size_t i,
-                           const struct tide_tombstone **out);
-/* Returns whether no tombstone hides a sample of block i in the range of the call, apart from those
- * of tide__asking_hidden(). Then the block knows which series are present. Rows are assumed to be,
- * since they only know times to the length of a row. */
-bool tide__asking_present(const struct tide__asking *asking, size_t i);
+size_t tide__block_query_deleted(const struct tide__block_query *query, size_t i,
+                                 const struct tide_tombstone **out);
+/* Returns whether no tombstone deletes a sample of block i in the range of the call, apart from
+ * those of tide__block_query_deleted(). Then the block knows which series are present. Downsampled
+ * series are assumed to be present, since their times are only as precise as the resolution. */
+bool tide__block_query_present(const struct tide__block_query *query, size_t i);
 
-/* Selects the series of block i: one lane of its rows, or its samples. Threads: any. */
-TIDE_CHECK_RESULT enum tide_err tide__part_select(const struct tide__asking *asking, size_t i,
-                                                  const struct tide_select *select,
-                                                  enum tide_downsample_aggregate lane,
-                                                  struct tide_merge_input *out);
-/* Makes a selection of labels take the series of a block of rows whatever their times. */
-void tide__rows_select_all(struct tide_select *select);
+/* Selects the series of block i: one aggregate if it is downsampled, or its raw samples. Threads:
+ * any. */
+TIDE_CHECK_RESULT enum tide_err tide__input_select(const struct tide__block_query *query, size_t i,
+                                                   const struct tide_select *select,
+                                                   enum tide_downsample_aggregate aggregate,
+                                                   struct tide_merge_input *out);
+/* Makes a selection of labels take the series of a downsampled block whatever their times. */
+void tide__downsampled_select_all(struct tide_select *select);
 
 #endif

@@ -14,7 +14,7 @@
 struct plain_set {
     struct tide_series_set base;
     const struct world *world;
-    const struct plain_part *part;
+    const struct plain_input *input;
     struct tide_query_limits *limits;
     _Atomic long *live;
     size_t numbers[SERIES_MAX]; /* Of its series in the world. */
@@ -22,7 +22,7 @@ struct plain_set {
 
 /* Timestamps that stay from read to read. */
 struct kept {
-    const struct plain_part *part;
+    const struct plain_input *input;
     struct tide_arena *arena;
     size_t count;
     struct {
@@ -118,11 +118,11 @@ const struct tide_histogram *histogram_at(size_t i)
     return &histograms[i % 4];
 }
 
-void part_add(struct plain_part *part, size_t series, const struct plain_sample *sample)
+void input_add(struct plain_input *input, size_t series, const struct plain_sample *sample)
 {
-    assert_true(part->series[series].count < SAMPLES_MAX);
-    part->has[series] = true;
-    part->series[series].samples[part->series[series].count++] = *sample;
+    assert_true(input->series[series].count < SAMPLES_MAX);
+    input->has[series] = true;
+    input->series[series].samples[input->series[series].count++] = *sample;
 }
 
 static struct plain_set *set_of(struct tide_series_set *set)
@@ -160,11 +160,11 @@ static void kept_free(void *memory)
     tide_mem_free(kept);
 }
 
-static struct kept *kept_of(const struct plain_part *part, struct tide_batch *batch)
+static struct kept *kept_of(const struct plain_input *input, struct tide_batch *batch)
 {
     struct kept *kept = batch->kept;
 
-    if (kept != NULL && (batch->free_kept != kept_free || kept->part != part)) {
+    if (kept != NULL && (batch->free_kept != kept_free || kept->input != input)) {
         tide_batch_end(batch);
         kept = NULL;
     }
@@ -174,7 +174,7 @@ static struct kept *kept_of(const struct plain_part *part, struct tide_batch *ba
     kept = tide_mem_new(sizeof(*kept));
     if (kept == NULL)
         return NULL;
-    kept->part = part;
+    kept->input = input;
     kept->arena = tide_arena_new(0);
     if (kept->arena == NULL) {
         tide_mem_free(kept);
@@ -253,7 +253,7 @@ static enum tide_err plain_read(struct tide_series_set *set, size_t first, size_
                                 int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
     struct plain_set *s = set_of(set);
-    const bool keeps = batch->keeps && s->part->keeps;
+    const bool keeps = batch->keeps && s->input->keeps;
     struct kept own = {.count = 0};
     struct kept *known = &own;
     uint64_t samples = 0;
@@ -268,11 +268,11 @@ static enum tide_err plain_read(struct tide_series_set *set, size_t first, size_
     if (batch->series == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (keeps)
-        known = kept_of(s->part, batch);
+        known = kept_of(s->input, batch);
     if (known == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        err = series_read(&s->part->series[s->numbers[first + i]], mint_ms, maxt_ms, known,
+        err = series_read(&s->input->series[s->numbers[first + i]], mint_ms, maxt_ms, known,
                           keeps ? known->arena : batch->arena, batch->arena, &batch->series[i]);
         samples += batch->series[i].count;
     }
@@ -288,7 +288,7 @@ static enum tide_err plain_count(struct tide_series_set *set, size_t first, size
     (void)diag;
     assert_true(count > 0 && first < set->count && count <= set->count - first);
     for (size_t i = first; i < first + count; i++) {
-        const struct plain_series *series = &s->part->series[s->numbers[i]];
+        const struct plain_series *series = &s->input->series[s->numbers[i]];
 
         for (size_t k = 0; k < series->count; k++) {
             const struct tide_histogram *const h = series->samples[k].histogram;
@@ -361,21 +361,21 @@ static const struct tide_series_set_ops without_key = {.labels = plain_labels,
                                                        .free = plain_free,
                                                        .count = plain_count};
 
-struct tide_series_set *part_set(const struct world *world, const struct plain_part *part,
-                                 const struct tide_select *select, struct tide_query_limits *limits,
-                                 _Atomic long *live)
+struct tide_series_set *input_set(const struct world *world, const struct plain_input *input,
+                                  const struct tide_select *select,
+                                  struct tide_query_limits *limits, _Atomic long *live)
 {
     struct plain_set *set = tide_mem_new(sizeof(*set));
 
     if (set == NULL)
         return NULL;
-    *set = (struct plain_set){.base.ops = part->without_key ? &without_key : &with_key,
+    *set = (struct plain_set){.base.ops = input->without_key ? &without_key : &with_key,
                               .world = world,
-                              .part = part,
+                              .input = input,
                               .limits = limits,
                               .live = live};
     for (size_t i = 0; i < world->series_count; i++)
-        if (part->has[i] &&
+        if (input->has[i] &&
             (select == NULL ||
              tide_matchers_match(select->matchers, select->matcher_count, world_labels(world, i))))
             set->numbers[set->base.count++] = i;
@@ -387,7 +387,7 @@ struct tide_series_set *part_set(const struct world *world, const struct plain_p
     return &set->base;
 }
 
-/* ---- Making parts ---- */
+/* ---- Making inputs ---- */
 
 static int compare_times(const void *a, const void *b)
 {
@@ -418,43 +418,43 @@ static struct plain_sample sample_draw(struct world *world, size_t series, int64
     return s;
 }
 
-void world_fill(struct world *world, enum split split, size_t part_count)
+void world_fill(struct world *world, enum split split, size_t input_count)
 {
     int64_t times_ms[TARGETS][SAMPLES_MAX / 2];
 
-    world->part_count = part_count;
+    world->input_count = input_count;
     for (size_t t = 0; t < TARGETS; t++) {
         int64_t now = -100 + (int64_t)(draw(world) % 20);
 
         for (size_t k = 0; k < SAMPLES_MAX / 2; k++)
             times_ms[t][k] = now += 1 + (int64_t)(draw(world) % (2 * STEP_MS));
     }
-    for (size_t p = 0; p < part_count; p++) {
-        struct plain_part *part = &world->parts[p];
+    for (size_t p = 0; p < input_count; p++) {
+        struct plain_input *input = &world->inputs[p];
 
-        part->index = draw(world) % 10;
-        part->shard = (uint32_t)(draw(world) % 2);
-        part->keeps = draw(world) % 2 == 0;
+        input->index = draw(world) % 10;
+        input->shard = (uint32_t)(draw(world) % 2);
+        input->keeps = draw(world) % 2 == 0;
     }
     for (size_t i = 0; i < world->series_count; i++) {
         const size_t length = i % 11 == 10 ? 0 : SAMPLES_MAX / 2;
 
         for (size_t k = 0; k < length; k++) {
             const struct plain_sample s = sample_draw(world, i, times_ms[i % TARGETS][k]);
-            size_t p = draw(world) % part_count;
+            size_t p = draw(world) % input_count;
 
             if (i % 6 == 5 && draw(world) % 4 == 0)
                 continue; /* A gap. */
             if (split == BY_TIME)
-                p = k * part_count / length;
+                p = k * input_count / length;
             else if (split == BY_SERIES)
-                p = i % part_count;
-            part_add(&world->parts[p], i, &s);
-            if (split == WITH_DOUBLES && part_count > 1 && draw(world) % 2 == 0) {
+                p = i % input_count;
+            input_add(&world->inputs[p], i, &s);
+            if (split == WITH_DOUBLES && input_count > 1 && draw(world) % 2 == 0) {
                 const struct plain_sample other = sample_draw(world, i, s.ts_ms);
-                const size_t q = (p + 1 + draw(world) % (part_count - 1)) % part_count;
+                const size_t q = (p + 1 + draw(world) % (input_count - 1)) % input_count;
 
-                part_add(&world->parts[q], i, draw(world) % 2 == 0 ? &s : &other);
+                input_add(&world->inputs[q], i, draw(world) % 2 == 0 ? &s : &other);
             }
         }
     }
@@ -462,13 +462,13 @@ void world_fill(struct world *world, enum split split, size_t part_count)
 
 /* ---- The model ---- */
 
-static bool is_hidden(const struct world *world, const struct plain_part *part, size_t series,
-                      int64_t ts_ms, const struct tide_tombstone *tombstones, size_t count)
+static bool is_deleted(const struct world *world, const struct plain_input *input, size_t series,
+                       int64_t ts_ms, const struct tide_tombstone *tombstones, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const struct tide_tombstone *t = &tombstones[i];
 
-        if (t->shard == part->shard && t->index > part->index && ts_ms >= t->min_ms &&
+        if (t->shard == input->shard && t->index > input->index && ts_ms >= t->min_ms &&
             ts_ms <= t->max_ms && tide_slice_eq(t->tenant, TENANT) &&
             tide_matchers_match(t->matchers, t->matcher_count, world_labels(world, series)))
             return true;
@@ -476,22 +476,22 @@ static bool is_hidden(const struct world *world, const struct plain_part *part, 
     return false;
 }
 
-/* All that counts of a series, in rising time. */
+/* All that counts of a series, in time order. */
 size_t expected(const struct world *world, size_t series, int64_t mint_ms, int64_t maxt_ms,
                 const struct tide_tombstone *tombstones, size_t tombstone_count,
                 struct plain_sample *out)
 {
     size_t count = 0;
 
-    for (size_t p = 0; p < world->part_count; p++) {
-        const struct plain_part *part = &world->parts[p];
+    for (size_t p = 0; p < world->input_count; p++) {
+        const struct plain_input *input = &world->inputs[p];
 
-        for (size_t i = 0; i < part->series[series].count; i++) {
-            const struct plain_sample *s = &part->series[series].samples[i];
+        for (size_t i = 0; i < input->series[series].count; i++) {
+            const struct plain_sample *s = &input->series[series].samples[i];
             size_t at = 0;
 
             if (s->ts_ms < mint_ms || s->ts_ms > maxt_ms ||
-                is_hidden(world, part, series, s->ts_ms, tombstones, tombstone_count))
+                is_deleted(world, input, series, s->ts_ms, tombstones, tombstone_count))
                 continue;
             while (at < count && out[at].ts_ms != s->ts_ms)
                 at++;

@@ -11,7 +11,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The model's times are multiplied by this, so that series are long enough to be read in parts. */
+/* The model's times are multiplied by this, so that series are long enough to be read in
+ * batches. */
 #define SCALE INT64_C(100000)
 #define SLICE_MS (10 * SCALE)
 #define TOMBSTONES 4u
@@ -51,7 +52,7 @@ static void series_add(struct tide_block_builder *builder, size_t series, struct
 }
 
 /* Returns the block of a part, or NULL if it has no samples. */
-static struct tide_block *block_of(struct plain_part *part)
+static struct tide_block *block_of(struct plain_input *input)
 {
     const struct tide_block_builder_options options = {
         .tenant = TENANT, .slice_ms = SLICE_MS, .identity_seed = IDENTITY_SEED};
@@ -65,7 +66,7 @@ static struct tide_block *block_of(struct plain_part *part)
     snprintf(path, sizeof(path), "/tmp/tidemark-block-merge-%ld", (long)getpid());
     assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
     for (size_t i = 0; i < world.series_count; i++)
-        series_add(builder, order[i], &part->series[order[i]]);
+        series_add(builder, order[i], &input->series[order[i]]);
     err = tide_block_builder_finish(builder, &info, NULL);
     if (err == TIDE_END)
         return NULL;
@@ -106,7 +107,7 @@ static size_t merge_compare(const struct tide_block_merge_options *options)
     assert_int_equal(tide_block_merge_new(options, &merge, NULL), TIDE_OK);
     err = tide_block_merge_next(merge, &labels, &key, NULL);
     for (size_t i = 0; i < world.series_count; i++) {
-        struct plain_sample want[PARTS_MAX * 2];
+        struct plain_sample want[INPUTS_MAX * 2];
         const size_t count =
             expected(&world, order[i], options->select.mint_ms, options->select.maxt_ms,
                      options->tombstones, options->tombstone_count, want);
@@ -135,14 +136,14 @@ static void test_block_merge__gives_the_samples_of_the_model(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher odd;
-    unsigned in_parts = 0;
+    unsigned in_inputs = 0;
 
     (void)state;
     assert_int_equal(
         tide_matcher_init(&odd, TIDE_MATCH_EQ, TIDE_SLICE("odd"), TIDE_SLICE("yes"), arena, NULL),
         TIDE_OK);
     for (uint64_t seed = 0; seed < 12; seed++) {
-        struct tide_block_merge_source sources[PARTS_MAX];
+        struct tide_block_merge_source sources[INPUTS_MAX];
         struct tide_tombstone tombstones[TOMBSTONES];
         struct tide_block_merge_options options = {
             .sources = sources,
@@ -155,14 +156,15 @@ static void test_block_merge__gives_the_samples_of_the_model(void **state)
         for (size_t i = 0; i < SERIES_MAX; i++)
             order[i] = i;
         qsort(order, SERIES_MAX, sizeof(*order), by_series);
-        for (struct plain_part *part = world.parts; part < world.parts + world.part_count; part++) {
+        for (struct plain_input *input = world.inputs; input < world.inputs + world.input_count;
+             input++) {
             sources[options.source_count] =
-                (struct tide_block_merge_source){block_of(part), part->shard, part->index};
+                (struct tide_block_merge_source){block_of(input), input->shard, input->index};
             options.source_count += sources[options.source_count].block != NULL;
         }
         assert_int_equal(merge_compare(&options), 1);
         options.read_bytes_max = 48 * options.source_count;
-        in_parts += merge_compare(&options) > 1;
+        in_inputs += merge_compare(&options) > 1;
         for (; options.tombstone_count < TOMBSTONES; options.tombstone_count++)
             tombstones[options.tombstone_count] =
                 (struct tide_tombstone){.shard = (uint32_t)(draw(&world) % 2),
@@ -180,7 +182,7 @@ static void test_block_merge__gives_the_samples_of_the_model(void **state)
         for (size_t i = 0; i < options.source_count; i++)
             tide_block_unref(sources[i].block);
     }
-    assert_true(in_parts >= 6);
+    assert_true(in_inputs >= 6);
     tide_matcher_release(&odd);
     tide_arena_free(arena);
 }

@@ -1,4 +1,5 @@
-/* Rows against the samples they stand for: made, put into a block, read from it. */
+/* Compares downsampled data with its raw samples: computed, written to a block, and read from
+ * it. */
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
 #include "tide/source/block_merge.h"
@@ -182,27 +183,27 @@ static struct tide_block *samples_block(int64_t from_ms, int64_t to_ms)
         const char name[] = {(char)('a' + i), '\0'};
         const struct tide_label label = {TIDE_SLICE("__name__"), tide_slice_str(name)};
         const struct tide_labels labels = {&label, 1};
-        struct tide_series_samples part = series[i].samples;
+        struct tide_series_samples input = series[i].samples;
 
-        while (part.count > 0 && part.times_ms[part.count - 1] >= to_ms)
-            part.count--;
-        while (part.count > 0 && part.times_ms[0] < from_ms) {
-            part.times_ms++;
-            part.values++;
-            part.histograms += part.histograms != NULL;
-            part.count--;
+        while (input.count > 0 && input.times_ms[input.count - 1] >= to_ms)
+            input.count--;
+        while (input.count > 0 && input.times_ms[0] < from_ms) {
+            input.times_ms++;
+            input.values++;
+            input.histograms += input.histograms != NULL;
+            input.count--;
         }
 
         assert_int_equal(
             tide_block_builder_series(builder, tide_labels_identity(TIDE_SLICE("t"), labels, SEED),
                                       labels, NULL),
             TIDE_OK);
-        assert_int_equal(tide_block_builder_add(builder, &part, NULL), TIDE_OK);
+        assert_int_equal(tide_block_builder_add(builder, &input, NULL), TIDE_OK);
     }
     return block_of(builder);
 }
 
-/* Downsamples a block, or copies one that has rows. */
+/* Downsamples a block, or copies a downsampled one. */
 static struct tide_block *merged_block(struct tide_block *samples, int64_t resolution_ms,
                                        uint64_t read_bytes_max)
 {
@@ -237,15 +238,15 @@ static struct tide_block *merged_block(struct tide_block *samples, int64_t resol
     return block_of(builder);
 }
 
-/* In half of the blocks all series are read in parts, and so are their rows when they are copied.
- */
+/* In half of the blocks all series are read in batches, and so are their aggregates when they are
+ * copied. */
 static struct tide_block *rows_block(struct tide_block *samples, int64_t resolution_ms)
 {
     static unsigned calls;
-    const bool in_parts = calls++ % 4 < 2;
-    struct tide_block *rows = merged_block(samples, resolution_ms, in_parts ? 10000 : 0), *copy;
+    const bool in_inputs = calls++ % 4 < 2;
+    struct tide_block *rows = merged_block(samples, resolution_ms, in_inputs ? 10000 : 0), *copy;
 
-    if (!in_parts)
+    if (!in_inputs)
         return rows;
     copy = merged_block(rows, resolution_ms, 10000);
     assert_int_equal(tide_block_info(copy)->samples, tide_block_info(rows)->samples);
@@ -253,29 +254,30 @@ static struct tide_block *rows_block(struct tide_block *samples, int64_t resolut
     return copy;
 }
 
-/* Blocks end at midnight: so do rows. */
+/* Blocks end at midnight: so do intervals. */
 #define BLOCKS 2u
 
-/* Some lanes of all series, as one set. */
-static struct tide_series_set *lanes_of(struct tide_block *const blocks[BLOCKS], unsigned lanes)
+/* Some aggregates of all series, as one set. */
+static struct tide_series_set *aggregates_of(struct tide_block *const blocks[BLOCKS],
+                                             unsigned aggregates)
 {
     const struct tide_merge_options options = {.tenant = TIDE_SLICE("t"), .identity_seed = SEED};
-    struct tide_merge_input parts[BLOCKS * TIDE_DOWNSAMPLE_AGGREGATES];
+    struct tide_merge_input inputs[BLOCKS * TIDE_DOWNSAMPLE_AGGREGATES];
     struct tide_series_set *set;
     size_t count = 0;
 
     for (unsigned i = 0; i < BLOCKS * TIDE_DOWNSAMPLE_AGGREGATES; i++) {
-        const enum tide_downsample_aggregate lane =
+        const enum tide_downsample_aggregate aggregate =
             (enum tide_downsample_aggregate)(i % TIDE_DOWNSAMPLE_AGGREGATES);
 
-        if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
+        if ((aggregates & TIDE_DOWNSAMPLE_BIT(aggregate)) == 0)
             continue;
-        parts[count] = (struct tide_merge_input){.index = 1};
-        assert_int_equal(tide_downsampled_set(all_of(blocks[i / TIDE_DOWNSAMPLE_AGGREGATES]), lane,
-                                              &parts[count++].set),
+        inputs[count] = (struct tide_merge_input){.index = 1};
+        assert_int_equal(tide_downsampled_set(all_of(blocks[i / TIDE_DOWNSAMPLE_AGGREGATES]),
+                                              aggregate, &inputs[count++].set),
                          TIDE_OK);
     }
-    assert_int_equal(tide_merge_sets(&options, parts, count, &set), TIDE_OK);
+    assert_int_equal(tide_merge_sets(&options, inputs, count, &set), TIDE_OK);
     return set;
 }
 
@@ -289,7 +291,7 @@ static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct 
 
 /* ---- Tests ---- */
 
-/* Reads a window of a series of which some lanes are a set. */
+/* Reads a window of a series of which some aggregates are a set. */
 static struct window read_window(struct tide_series_set *set, enum kind kind, int64_t from_ms,
                                  int64_t to_ms, struct tide_batch *batch)
 {
@@ -305,12 +307,12 @@ static void check_windows(struct tide_block *const blocks[BLOCKS], int64_t resol
 {
     const unsigned ends =
         TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
-    struct tide_series_set *sum = lanes_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM)),
-                           *least = lanes_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN)),
-                           *most = lanes_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX)),
-                           *last = lanes_of(blocks, ends),
-                           *growth =
-                               lanes_of(blocks, ends | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS));
+    struct tide_series_set *sum = aggregates_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM)),
+                           *least = aggregates_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MIN)),
+                           *most = aggregates_of(blocks, TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_MAX)),
+                           *last = aggregates_of(blocks, ends),
+                           *growth = aggregates_of(
+                               blocks, ends | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS));
     struct tide_batch batch = {.arena = tide_arena_new(0)};
 
     for (int round = 0; round < 2000; round++) {
@@ -372,7 +374,7 @@ static void test_downsample__have_what_samples_have(void **state)
     }
 }
 
-/* Histograms that do not add up stand at their own times, and one may be where the row ends. */
+/* Histograms that do not add up stay at their own times, and one may be where the interval ends. */
 static void test_downsample__floats_and_unlike_histograms_in_one(void **state)
 {
     static const double bounds[] = {1, 2};
@@ -390,13 +392,13 @@ static void test_downsample__floats_and_unlike_histograms_in_one(void **state)
     struct tide_series_samples rows;
 
     (void)state;
-    assert_int_equal(tide__rows_make(&samples, 300000, ~0u, arena, &rows), TIDE_OK);
+    assert_int_equal(tide__downsample(&samples, 300000, ~0u, arena, &rows), TIDE_OK);
     for (size_t i = 1; i < rows.count; i++)
         assert_true(rows.times_ms[i] > rows.times_ms[i - 1]);
     tide_arena_free(arena);
 }
 
-/* The value goes on at the first new start timestamp, and falls at the second. */
+/* The value continues at the first new start timestamp, and falls at the second. */
 static void test_downsample__leave_it_to_queries_whether_starts_are_resets(void **state)
 {
     const int64_t times_ms[] = {10000, 20000, 30000, 40000, 50000, 60000, 70000};
@@ -410,7 +412,7 @@ static void test_downsample__leave_it_to_queries_whether_starts_are_resets(void 
     size_t at = 0;
 
     (void)state;
-    assert_int_equal(tide__rows_make(&samples, 300000, ~0u, arena, &rows), TIDE_OK);
+    assert_int_equal(tide__downsample(&samples, 300000, ~0u, arena, &rows), TIDE_OK);
     while (rows.times_ms[at] < TIDE_DOWNSAMPLE_RESETS * TIDE_DOWNSAMPLE_SHIFT_MS)
         at++;
     for (size_t i = 0; i < 4; i++, at++) {
@@ -425,7 +427,8 @@ static void test_downsample__leave_it_to_queries_whether_starts_are_resets(void 
 
 /* ---- Which blocks are read ---- */
 
-/* Blocks as "index min-max" of samples, or with the minutes of a row; tombstones as they are. */
+/* Blocks as "index min-max" of samples, or with the resolution in minutes; tombstones as they
+ * are. */
 struct listed {
     uint64_t index;
     int64_t min_ms, max_ms;
@@ -437,7 +440,7 @@ static void list_fill(struct tide__block_list *list, const struct tide_downsampl
                       const struct tide_tombstone *tombstone)
 {
     const struct tide_select select = {
-        .tenant = TIDE_SLICE("t"), .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX, .rows = *use};
+        .tenant = TIDE_SLICE("t"), .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX, .downsample = *use};
 
     assert_int_equal(tide__block_list_init(list, &select), TIDE_OK);
     for (size_t i = 0; i < count; i++) {
@@ -474,21 +477,22 @@ static void test_downsample__each_time_is_read_once(void **state)
     static const struct listed all[] = {
         {5, 1000000, 9000000, 0},   {5, 1000000, 9000000, 5},   {5, 1000000, 9000000, 60},
         {6, 20000000, 29000000, 0}, {6, 20000000, 29000000, 5}, {6, 20000000, 29000000, 60},
-        {7, 28000000, 40000000, 0}, /* Late samples of the fortnight before. */
+        {7, 28000000, 40000000, 0}, /* Out-of-order samples of the previous block range. */
     };
     static const struct listed gone[] = {
         {5, 1000000, 9000000, 5}, {5, 1000000, 9000000, 60}, {7, 8000000, 12000000, 0}};
-    /* Samples that came for a time before that of the rows, or for both. */
+    /* Samples that came for a time before that of the downsampled block, or for both. */
     static const struct listed before[] = {{7, 1000000, 9000000, 0}, {5, 20000000, 29000000, 5}};
     static const struct listed into[] = {{7, 1000000, 25000000, 0}, {5, 20000000, 29000000, 5}};
     static const struct listed around[] = {{7, 1000000, 40000000, 0}, {5, 20000000, 29000000, 5}};
-    /* What comes next begins inside of the last hour's row, and may have a sample at its time. */
+    /* What comes next begins inside of the last hour's interval, and may have a sample at its
+     * time. */
     static const struct listed next[] = {{5, 1000000, 9000000, 0},
                                          {5, 1000000, 9000000, 5},
                                          {5, 1000000, 9000000, 60},
                                          {7, 10000000, 12000000, 0}};
     /* Restored from a backup: each has some of the series. */
-    static const struct listed divided[] = {{5, 1000000, 9000000, 5},
+    static const struct listed sharded[] = {{5, 1000000, 9000000, 5},
                                             {7, 1000000, 9000000, 5},
                                             {9, 1000000, 9000000, 60},
                                             {11, 1000000, 9000000, 60}};
@@ -499,7 +503,8 @@ static void test_downsample__each_time_is_read_once(void **state)
                                            {7, 1000000, 9000000, 5}};
     const struct tide_tombstone deleted = {
         .index = 8, .tenant = TIDE_SLICE("t"), .min_ms = 2000000, .max_ms = 2000001};
-    const struct tide_downsample_hints exact = {.lanes = 0}, five = {.resolution_max_ms = 300000},
+    const struct tide_downsample_hints exact = {.aggregates = 0},
+                                       five = {.resolution_max_ms = 300000},
                                        hour = {.resolution_max_ms = 3600000};
     const struct {
         const struct tide_downsample_hints *use;
@@ -514,8 +519,8 @@ static void test_downsample__each_time_is_read_once(void **state)
         {&hour, gone, 3, NULL, "12"},      {&exact, gone, 3, &deleted, "02"},
         {&five, next, 4, NULL, "13"},      {&hour, next, 4, NULL, "03"},
         {&exact, before, 2, NULL, "01"},   {&exact, into, 2, NULL, "01"},
-        {&exact, around, 2, NULL, "01"},   {&exact, divided, 4, NULL, "0123"},
-        {&hour, divided, 4, NULL, "0123"}, {&exact, beside, 4, NULL, "03"},
+        {&exact, around, 2, NULL, "01"},   {&exact, sharded, 4, NULL, "0123"},
+        {&hour, sharded, 4, NULL, "0123"}, {&exact, beside, 4, NULL, "03"},
         {&hour, beside, 4, NULL, "23"},
     };
 
@@ -534,19 +539,19 @@ static void test_downsample__are_deleted_whole(void **state)
     static const struct listed gone[] = {{5, 1000000, 9000000, 5}};
     const struct tide_tombstone deleted = {
         .index = 8, .tenant = TIDE_SLICE("t"), .min_ms = 2000000, .max_ms = 2000001};
-    const struct tide_downsample_hints exact = {.lanes = 0};
+    const struct tide_downsample_hints exact = {.aggregates = 0};
     struct tide__block_list list;
 
     (void)state;
     list_fill(&list, &exact, gone, 1, &deleted);
     assert_int_equal(list.tombstone_count, 2);
-    assert_int_equal(list.tombstones[1].shard, tide__part_shard(&list.blocks[0]));
+    assert_int_equal(list.tombstones[1].shard, tide__input_shard(&list.blocks[0]));
     assert_int_equal(list.tombstones[1].min_ms, 1800001);
     assert_int_equal(list.tombstones[1].max_ms, 2100000);
     tide__block_list_deinit(&list);
 }
 
-/* Otherwise one corrected rule would keep all queries from using rows. */
+/* Otherwise one corrected rule would keep all queries from using downsampled data. */
 static void test_downsample__tombstones_of_other_series_do_not_count(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -624,20 +629,21 @@ static void store(struct tide_objects *objects, size_t i, const char *name,
                                           .samples = tide_block_info(block)->samples};
 }
 
-/* Only rows are left of a day, and another block has samples of it and of later ones. */
+/* Only downsampled data is left of a day, and another block has samples of it and of later ones. */
 static void test_downsample__count_once_beside_samples(void **state)
 {
     const struct tide_source recent = {.select = stored_select};
     struct tide_storage_options options = {
         .recent = &recent, .identity_seed = SEED, .cache_bytes_max = 1 << 24};
-    const struct tide_select sums = {.tenant = TIDE_SLICE("t"),
-                                     .mint_ms = INT64_MIN,
-                                     .maxt_ms = INT64_MAX,
-                                     .rows = {.lanes = TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM)}};
+    const struct tide_select sums = {
+        .tenant = TIDE_SLICE("t"),
+        .mint_ms = INT64_MIN,
+        .maxt_ms = INT64_MAX,
+        .downsample = {.aggregates = TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM)}};
     struct tide_batch batch = {.arena = tide_arena_new(0)};
     struct tide_block *day, *rows, *all;
     struct tide_series_set *set;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     struct tide_source source;
     char folder[80], command[96];
 
@@ -654,14 +660,14 @@ static void test_downsample__count_once_beside_samples(void **state)
     store(options.objects, 0, "t/rows", rows, day);
     all = samples_block(INT64_MIN, INT64_MAX);
     store(options.objects, 1, "t/samples", all, all);
-    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
-    source = tide_storage_source(tier);
+    assert_int_equal(tide_storage_new(&options, &storage), TIDE_OK);
+    source = tide_storage_source(storage);
     assert_int_equal(source.select(source.context, &sums, NULL, &set, NULL), TIDE_OK);
     assert_same(read_window(set, COUNTER, 0, INT64_MAX, &batch).count,
                 window_of(&series[COUNTER].samples, 0, INT64_MAX).count);
     set->ops->free(set);
     tide_arena_free(batch.arena);
-    tide_storage_free(tier);
+    tide_storage_free(storage);
     tide_objects_close(options.objects);
     snprintf(command, sizeof(command), "rm -r '%s'", folder);
     assert_int_equal(system(command), 0);

@@ -1,4 +1,4 @@
-/* Merges sets of thousands of series, and watches what that costs. Series n of part p has one
+/* Merges sets of thousands of series, and watches what that costs. Series n of input p has one
  * sample, with the time p and the value n. */
 #include "tide/base/mem.h"
 #include "tide/source/merge.h"
@@ -14,9 +14,9 @@
 #define SHARDS 4u
 #define BLOCKS 7u /* Of each shard. */
 #define HEAD (SHARDS * BLOCKS)
-#define PARTS (HEAD + 1)
+#define INPUTS (HEAD + 1)
 
-struct part {
+struct input {
     struct tide_series_set base;
     uint32_t numbers[SERIES];
     size_t read_end; /* Where the last read ended. */
@@ -25,8 +25,8 @@ struct part {
 };
 
 static char texts[SERIES][8];
-static bool has[PARTS][SERIES];
-static struct part parts[PARTS];
+static bool has[INPUTS][SERIES];
+static struct input inputs[INPUTS];
 static size_t decoded;
 
 /* Has nothing to do with the order of the labels, and some series share one. */
@@ -47,61 +47,61 @@ static uint32_t mix(uint32_t a, uint32_t b)
 
 /* ---- Sets ---- */
 
-static struct part *part_of(struct tide_series_set *set)
+static struct input *input_of(struct tide_series_set *set)
 {
-    return (struct part *)set;
+    return (struct input *)set;
 }
 
-static struct tide_slice part_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+static struct tide_slice input_label(struct tide_series_set *set, size_t i, struct tide_slice name)
 {
     (void)name;
     assert_true(i < set->count);
-    return tide_slice_str(texts[part_of(set)->numbers[i]]);
+    return tide_slice_str(texts[input_of(set)->numbers[i]]);
 }
 
-static enum tide_err part_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
-                                 struct tide_labels *out)
+static enum tide_err input_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
+                                  struct tide_labels *out)
 {
-    struct tide_label pair = {TIDE_SLICE("n"), part_label(set, i, TIDE_SLICE("n"))};
+    struct tide_label pair = {TIDE_SLICE("n"), input_label(set, i, TIDE_SLICE("n"))};
 
     decoded++;
     return tide_labels_copy(arena, (struct tide_labels){&pair, 1}, out);
 }
 
-static enum tide_err part_hashes(struct tide_series_set *set, size_t first, size_t count,
-                                 uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
+static enum tide_err input_hashes(struct tide_series_set *set, size_t first, size_t count,
+                                  uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
     assert_true(first + count <= set->count);
     for (size_t i = 0; i < count; i++) {
-        keys[i] = key_of(part_of(set)->numbers[first + i]);
+        keys[i] = key_of(input_of(set)->numbers[first + i]);
         /* Some are equal, too, but not those of equal keys. */
         fingerprints[i] =
-            tide_hash64(tide_slice_str(texts[part_of(set)->numbers[first + i] % 2900]), seed);
+            tide_hash64(tide_slice_str(texts[input_of(set)->numbers[first + i] % 2900]), seed);
     }
     return TIDE_OK;
 }
 
-static enum tide_err part_read(struct tide_series_set *set, size_t first, size_t count,
-                               int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+static enum tide_err input_read(struct tide_series_set *set, size_t first, size_t count,
+                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
-    struct part *part = part_of(set);
+    struct input *input = input_of(set);
     int64_t *time_ms;
     double *values;
 
     (void)mint_ms;
     (void)maxt_ms;
     assert_true(count > 0 && first + count + batch->ahead <= set->count);
-    part->reads++;
-    part->reads_back += first < part->read_end;
-    part->read_end = first + count;
+    input->reads++;
+    input->reads_back += first < input->read_end;
+    input->read_end = first + count;
     tide_arena_reset(batch->arena);
     batch->series = tide_arena_new_array(batch->arena, count, sizeof(*batch->series));
     batch->count = count;
     values = tide_arena_new_array(batch->arena, count, sizeof(*values));
     time_ms = tide_arena_alloc(batch->arena, sizeof(*time_ms));
-    *time_ms = part - parts;
+    *time_ms = input - inputs;
     for (size_t i = 0; i < count; i++) {
-        values[i] = part->numbers[first + i];
+        values[i] = input->numbers[first + i];
         batch->series[i] =
             (struct tide_series_samples){.times_ms = time_ms, .values = &values[i], .count = 1};
     }
@@ -116,41 +116,41 @@ static int by_identity(const void *a, const void *b)
                                   : (x > y) - (x < y);
 }
 
-static enum tide_err part_sort(struct tide_series_set *set)
+static enum tide_err input_sort(struct tide_series_set *set)
 {
-    part_of(set)->sorts++;
-    qsort(part_of(set)->numbers, set->count, sizeof(uint32_t), by_identity);
+    input_of(set)->sorts++;
+    qsort(input_of(set)->numbers, set->count, sizeof(uint32_t), by_identity);
     return TIDE_OK;
 }
 
 /* Like the set of all heads, it keeps each series in the range of its shard. */
-static enum tide_err part_reorder(struct tide_series_set *set, const uint32_t *order)
+static enum tide_err input_reorder(struct tide_series_set *set, const uint32_t *order)
 {
-    struct part *part = part_of(set);
+    struct input *input = input_of(set);
     uint32_t numbers[SERIES];
 
     for (size_t i = 0; i < set->count; i++) {
         assert_true(order[i] < set->count);
-        numbers[i] = part->numbers[order[i]];
-        if (part->refuses || shard_of(numbers[i]) != shard_of(part->numbers[i]))
+        numbers[i] = input->numbers[order[i]];
+        if (input->refuses || shard_of(numbers[i]) != shard_of(input->numbers[i]))
             return TIDE_ERR_UNSUPPORTED;
     }
-    memcpy(part->numbers, numbers, set->count * sizeof(*numbers));
+    memcpy(input->numbers, numbers, set->count * sizeof(*numbers));
     return TIDE_OK;
 }
 
-static void part_free(struct tide_series_set *set)
+static void input_free(struct tide_series_set *set)
 {
     (void)set;
 }
 
-static const struct tide_series_set_ops part_ops = {.labels = part_labels,
-                                                    .label = part_label,
-                                                    .read = part_read,
-                                                    .free = part_free,
-                                                    .sort = part_sort,
-                                                    .reorder = part_reorder,
-                                                    .hashes = part_hashes};
+static const struct tide_series_set_ops input_ops = {.labels = input_labels,
+                                                     .label = input_label,
+                                                     .read = input_read,
+                                                     .free = input_free,
+                                                     .sort = input_sort,
+                                                     .reorder = input_reorder,
+                                                     .hashes = input_hashes};
 
 enum fleet {
     STABLE,   /* Each block has all series of its shard. */
@@ -178,21 +178,21 @@ static struct tide_series_set *merge(enum fleet fleet, enum tide_merge_order ord
                                      bool refuses, struct tide_query_limits *limits)
 {
     const struct tide_merge_options options = {.order = order, .limits = limits};
-    struct tide_merge_input given[PARTS];
+    struct tide_merge_input given[INPUTS];
     struct tide_series_set *set;
 
-    for (uint32_t p = 0; p < PARTS; p++) {
-        struct part *part = &parts[p];
+    for (uint32_t p = 0; p < INPUTS; p++) {
+        struct input *input = &inputs[p];
 
-        *part = (struct part){.base.ops = &part_ops, .refuses = refuses};
+        *input = (struct input){.base.ops = &input_ops, .refuses = refuses};
         given[p] = (struct tide_merge_input){
-            .set = &part->base, .by_labels = p != HEAD, .min_key = p == HEAD ? 0 : UINT32_MAX};
+            .set = &input->base, .by_labels = p != HEAD, .min_key = p == HEAD ? 0 : UINT32_MAX};
         for (uint32_t i = 0; i < SERIES; i++) {
             const uint32_t n = p == HEAD ? SERIES - 1 - i : i;
 
             has[p][n] = is_in(fleet, p, n) && (head || p != HEAD);
             if (has[p][n])
-                part->numbers[part->base.count++] = n;
+                input->numbers[input->base.count++] = n;
             if (has[p][n] && p != HEAD && key_of(n) < given[p].min_key)
                 given[p].min_key = key_of(n);
             if (has[p][n] && p != HEAD && key_of(n) > given[p].max_key)
@@ -200,11 +200,11 @@ static struct tide_series_set *merge(enum fleet fleet, enum tide_merge_order ord
         }
     }
     decoded = 0;
-    assert_int_equal(tide_merge_sets(&options, given, PARTS, &set), TIDE_OK);
+    assert_int_equal(tide_merge_sets(&options, given, INPUTS, &set), TIDE_OK);
     return set;
 }
 
-/* Checks that the set has each series once, with the samples of exactly its parts. */
+/* Checks that the set has each series once, with the samples of exactly its inputs. */
 static void check(struct tide_series_set *set, enum tide_merge_order order, size_t step)
 {
     static struct tide_slice values[SERIES];
@@ -233,7 +233,7 @@ static void check(struct tide_series_set *set, enum tide_merge_order order, size
                 assert_true(order == TIDE_MERGE_BY_LABELS ? before < n
                                                           : by_identity(&before, &n) < 0);
             before = n;
-            for (uint32_t p = 0; p < PARTS; p++) {
+            for (uint32_t p = 0; p < INPUTS; p++) {
                 if (!has[p][n])
                     continue;
                 assert_true(at < got->count && got->times_ms[at] == p && got->values[at] == n);
@@ -242,11 +242,11 @@ static void check(struct tide_series_set *set, enum tide_merge_order order, size
             assert_int_equal(at, got->count);
         }
     }
-    for (uint32_t p = 0; p < PARTS; p++) {
+    for (uint32_t p = 0; p < INPUTS; p++) {
         for (uint32_t n = 0; n < SERIES; n++)
             assert_true(seen[n] || !has[p][n]);
-        assert_int_equal(parts[p].reads_back, 0);
-        parts[p].read_end = 0;
+        assert_int_equal(inputs[p].reads_back, 0);
+        inputs[p].read_end = 0;
     }
     tide_batch_end(&batch);
     tide_arena_free(batch.arena);
@@ -271,8 +271,8 @@ static void test_match_series__each_order_has_each_series_once(void **state)
             merge(fleet, order, order != TIDE_MERGE_BY_LABELS, refuses, &limits);
 
         /* Blocks keep their order, unless the head cannot follow it. */
-        assert_int_equal(parts[0].sorts, order == TIDE_MERGE_BY_IDENTITY || refuses ||
-                                             (way == 2 && fleet == UNSPLIT));
+        assert_int_equal(inputs[0].sorts, order == TIDE_MERGE_BY_IDENTITY || refuses ||
+                                              (way == 2 && fleet == UNSPLIT));
         check(set, order, steps[round % 4]);
         assert_int_equal(set->ops->sort(set), TIDE_OK);
         check(set, TIDE_MERGE_BY_IDENTITY, 100);
@@ -281,7 +281,7 @@ static void test_match_series__each_order_has_each_series_once(void **state)
     }
 }
 
-static void test_match_series__labels_are_decoded_only_where_parts_differ(void **state)
+static void test_match_series__labels_are_decoded_only_where_inputs_differ(void **state)
 {
     static const size_t most[] = {[STABLE] = 0, [CHURNING] = SERIES / 4, [MOSTLY] = 400};
 
@@ -292,13 +292,13 @@ static void test_match_series__labels_are_decoded_only_where_parts_differ(void *
             merge((enum fleet)fleet, TIDE_MERGE_ANY_ORDER, true, false, &limits);
 
         assert_in_range(decoded, 0, most[fleet]);
-        /* Less than a byte for each series of each part, where fixed costs count as well. */
+        /* Less than a byte for each series of each input, where fixed costs count as well. */
         assert_in_range(limits.memory_bytes, 1, SERIES * (BLOCKS + 1));
         set->ops->free(set);
     }
 }
 
-static void test_match_series__a_series_is_read_from_its_parts_alone(void **state)
+static void test_match_series__a_series_is_read_from_its_inputs_alone(void **state)
 {
     struct tide_series_set *set = merge(CHURNING, TIDE_MERGE_ANY_ORDER, true, false, NULL);
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
@@ -309,8 +309,8 @@ static void test_match_series__a_series_is_read_from_its_parts_alone(void **stat
         assert_int_equal(set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
         samples += batch.series[0].count;
     }
-    for (uint32_t p = 0; p < PARTS; p++)
-        reads += parts[p].reads;
+    for (uint32_t p = 0; p < INPUTS; p++)
+        reads += inputs[p].reads;
     assert_int_equal(reads, samples);
     tide_batch_end(&batch);
     tide_arena_free(batch.arena);
@@ -321,8 +321,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_match_series__each_order_has_each_series_once),
-        cmocka_unit_test(test_match_series__labels_are_decoded_only_where_parts_differ),
-        cmocka_unit_test(test_match_series__a_series_is_read_from_its_parts_alone),
+        cmocka_unit_test(test_match_series__labels_are_decoded_only_where_inputs_differ),
+        cmocka_unit_test(test_match_series__a_series_is_read_from_its_inputs_alone),
     };
 
     for (unsigned i = 0; i < SERIES; i++)

@@ -1,4 +1,4 @@
-/* Merged sets against a model that knows every sample of every part. */
+/* Merged sets against a model that knows every sample of every input. */
 #include "support_inputs.h"
 
 #include "tide/base/mem.h"
@@ -15,35 +15,35 @@ static _Atomic long live;
 /* Of the sets that are merged. Tests that do not set it hold for each order. */
 static enum tide_merge_order order;
 
-/* In any order, the first part stands for a head. */
-static struct tide_merge_input part_of(size_t p, struct tide_query_limits *limits)
+/* In any order, the first input stands for a head. */
+static struct tide_merge_input input_of(size_t p, struct tide_query_limits *limits)
 {
     const struct tide_select select = {.any_order = order != TIDE_MERGE_BY_IDENTITY};
-    struct tide_merge_input part = {
-        .set = part_set(&world, &world.parts[p], &select, limits, &live),
+    struct tide_merge_input input = {
+        .set = input_set(&world, &world.inputs[p], &select, limits, &live),
         .by_labels = order == TIDE_MERGE_BY_LABELS || (select.any_order && p > 0),
         .min_key = UINT32_MAX,
-        .index = world.parts[p].index,
-        .shard = world.parts[p].shard};
+        .index = world.inputs[p].index,
+        .shard = world.inputs[p].shard};
 
     for (size_t i = 0; i < world.series_count; i++) {
-        if (world.parts[p].has[i] && world.keys[i] < part.min_key)
-            part.min_key = world.keys[i];
-        if (world.parts[p].has[i] && world.keys[i] > part.max_key)
-            part.max_key = world.keys[i];
+        if (world.inputs[p].has[i] && world.keys[i] < input.min_key)
+            input.min_key = world.keys[i];
+        if (world.inputs[p].has[i] && world.keys[i] > input.max_key)
+            input.max_key = world.keys[i];
     }
-    return part;
+    return input;
 }
 
 static struct tide_series_set *merge_with(const struct tide_merge_options *options)
 {
     struct tide_query_limits *limits = options->limits;
-    struct tide_merge_input parts[PARTS_MAX];
+    struct tide_merge_input inputs[INPUTS_MAX];
     struct tide_series_set *set = NULL;
 
-    for (size_t p = 0; p < world.part_count; p++)
-        parts[p] = part_of(p, limits);
-    assert_int_equal(tide_merge_sets(options, parts, world.part_count, &set), TIDE_OK);
+    for (size_t p = 0; p < world.input_count; p++)
+        inputs[p] = input_of(p, limits);
+    assert_int_equal(tide_merge_sets(options, inputs, world.input_count, &set), TIDE_OK);
     return set;
 }
 
@@ -84,14 +84,14 @@ static void numbers_check(struct tide_series_set *set, const bool *wanted, size_
     tide_arena_free(arena);
 }
 
-/* Does the same for a set of all series that some part has. */
+/* Does the same for a set of all series that some input has. */
 static void numbers_of(struct tide_series_set *set, size_t *numbers)
 {
     bool wanted[SERIES_MAX] = {false};
 
     for (size_t i = 0; i < world.series_count; i++)
-        for (size_t p = 0; p < world.part_count; p++)
-            wanted[i] |= world.parts[p].has[i];
+        for (size_t p = 0; p < world.input_count; p++)
+            wanted[i] |= world.inputs[p].has[i];
     numbers_check(set, wanted, numbers);
 }
 
@@ -150,7 +150,7 @@ static void read_and_compare(struct tide_series_set *set, const struct tide_tomb
             assert_int_equal(set->ops->count(set, first, count, mint_ms, maxt_ms, &most, NULL),
                              TIDE_OK);
             for (size_t i = 0; i < count; i++) {
-                struct plain_sample want[PARTS_MAX * 2];
+                struct plain_sample want[INPUTS_MAX * 2];
                 const size_t n = expected(&world, numbers[first + i], mint_ms, maxt_ms, tombstones,
                                           tombstone_count, want);
 
@@ -182,9 +182,9 @@ static void test_merge__reads_what_the_model_says(void **state)
         order = (enum tide_merge_order)(round / 7 % 3);
         world_init(&world, round + 1, 1 + round % SERIES_MAX, round % 3 == 0);
         world_fill(&world, (enum split)(round % 4),
-                   1 + draw(&world) % (round % 10 == 9 ? PARTS_MAX : 5));
-        for (size_t p = 0; round % 3 > 0 && p < world.part_count; p++)
-            world.parts[p].without_key = draw(&world) % 4 == 0;
+                   1 + draw(&world) % (round % 10 == 9 ? INPUTS_MAX : 5));
+        for (size_t p = 0; round % 3 > 0 && p < world.input_count; p++)
+            world.inputs[p].without_key = draw(&world) % 4 == 0;
         set = merge(&limits, NULL, 0);
         read_and_compare(set, NULL, 0);
         set->ops->free(set);
@@ -193,12 +193,12 @@ static void test_merge__reads_what_the_model_says(void **state)
     }
 }
 
-static void test_merge__tombstones_hide_older_parts(void **state)
+static void test_merge__tombstones_hide_older_inputs(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher matchers[3];
     struct tide_diag diag = {""};
-    size_t hidden = 0;
+    size_t deleted = 0;
 
     (void)state;
     assert_int_equal(tide_matcher_init(&matchers[0], TIDE_MATCH_RE, TIDE_SLICE("n"),
@@ -236,10 +236,10 @@ static void test_merge__tombstones_hide_older_parts(void **state)
                 tombstones[i].max_ms = INT64_MAX;
         }
         for (size_t i = 0; i < world.series_count; i++) {
-            struct plain_sample all[PARTS_MAX * 2], seen[PARTS_MAX * 2];
+            struct plain_sample all[INPUTS_MAX * 2], seen[INPUTS_MAX * 2];
 
-            hidden += expected(&world, i, INT64_MIN, INT64_MAX, NULL, 0, all) -
-                      expected(&world, i, INT64_MIN, INT64_MAX, tombstones, count, seen);
+            deleted += expected(&world, i, INT64_MIN, INT64_MAX, NULL, 0, all) -
+                       expected(&world, i, INT64_MIN, INT64_MAX, tombstones, count, seen);
         }
         set = merge(&limits, tombstones, count);
         read_and_compare(set, tombstones, count);
@@ -247,7 +247,7 @@ static void test_merge__tombstones_hide_older_parts(void **state)
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(live, 0);
     }
-    assert_true(hidden > 5000); /* The tombstones were not beside it all. */
+    assert_true(deleted > 5000); /* The tombstones were not beside it all. */
     for (size_t i = 0; i < 3; i++)
         tide_matcher_release(&matchers[i]);
     tide_arena_free(arena);
@@ -282,7 +282,7 @@ static void test_merge__lists_only_series_that_are_present(void **state)
             options.maxt_ms = 50;
         set = merge_with(&options);
         for (size_t i = 0; i < world.series_count; i++) {
-            struct plain_sample want[PARTS_MAX * 2];
+            struct plain_sample want[INPUTS_MAX * 2];
 
             wanted[i] = expected(&world, i, options.mint_ms, options.maxt_ms, &tombstone,
                                  options.tombstone_count, want) > 0;
@@ -345,21 +345,21 @@ static void set_print(struct tide_series_set *set, struct tide_buf *out)
     set->ops->free(set);
 }
 
-/* Puts all samples that count into one part. */
+/* Puts all samples that count into one input. */
 static void world_unite(void)
 {
-    static struct plain_part one;
+    static struct plain_input one;
 
     memset(&one, 0, sizeof(one));
     for (size_t i = 0; i < world.series_count; i++) {
-        struct plain_sample samples[PARTS_MAX * 2];
+        struct plain_sample samples[INPUTS_MAX * 2];
         const size_t count = expected(&world, i, INT64_MIN, INT64_MAX, NULL, 0, samples);
 
         for (size_t k = 0; k < count; k++)
-            part_add(&one, i, &samples[k]);
+            input_add(&one, i, &samples[k]);
     }
-    world.parts[0] = one;
-    world.part_count = 1;
+    world.inputs[0] = one;
+    world.input_count = 1;
 }
 
 static void test_merge__any_split_gives_the_same_bytes(void **state)
@@ -372,12 +372,12 @@ static void test_merge__any_split_gives_the_same_bytes(void **state)
         world_init(&world, round + 1, SERIES_MAX, round % 2 == 0);
         world_fill(&world, (enum split)(round % 4), 2 + draw(&world) % 12);
         set_print(merge(NULL, NULL, 0), &first);
-        for (size_t p = 0; p < world.part_count / 2; p++) {
-            static struct plain_part swap;
+        for (size_t p = 0; p < world.input_count / 2; p++) {
+            static struct plain_input swap;
 
-            swap = world.parts[p];
-            world.parts[p] = world.parts[world.part_count - 1 - p];
-            world.parts[world.part_count - 1 - p] = swap;
+            swap = world.inputs[p];
+            world.inputs[p] = world.inputs[world.input_count - 1 - p];
+            world.inputs[world.input_count - 1 - p] = swap;
         }
         set_print(merge(NULL, NULL, 0), &turned);
         world_unite();
@@ -402,19 +402,19 @@ static void test_merge__series_of_one_target_share_timestamps(void **state)
         size_t numbers[SERIES_MAX], distinct = 0;
 
         world_init(&world, 5 + round, SERIES_MAX, false);
-        world.part_count = 3;
+        world.input_count = 3;
         for (size_t i = 0; i < SERIES_MAX; i++)
             for (size_t k = 0; k < 30; k++) {
                 const struct plain_sample s = {.ts_ms = (int64_t)(k * 10 + i % TARGETS + 1)};
 
-                part_add(&world.parts[k / 10], i, &s);
+                input_add(&world.inputs[k / 10], i, &s);
                 if (round == 1 && k % 5 == 0) /* With overlaps. */
-                    part_add(&world.parts[(k / 10 + 1) % 3], i, &s);
+                    input_add(&world.inputs[(k / 10 + 1) % 3], i, &s);
             }
         if (round == 1)
             for (size_t p = 0; p < 3; p++)
                 for (size_t i = 0; i < SERIES_MAX; i++)
-                    series_sort(&world.parts[p].series[i]);
+                    series_sort(&world.inputs[p].series[i]);
         set = merge(NULL, NULL, 0);
         numbers_of(set, numbers);
         assert_int_equal(set->ops->read(set, 0, set->count, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
@@ -442,11 +442,11 @@ static void test_merge__timestamps_stay_as_long_as_it_says(void **state)
 
     (void)state;
     world_init(&world, 6, 2, false);
-    world.part_count = 2;
+    world.input_count = 2;
     for (size_t p = 0; p < 2; p++) { /* Each has a series of its own. */
-        world.parts[p].keeps = true;
+        world.inputs[p].keeps = true;
         for (int64_t k = 0; k < 10; k++)
-            part_add(&world.parts[p], p, &(struct plain_sample){.ts_ms = k * 10 + (int64_t)p});
+            input_add(&world.inputs[p], p, &(struct plain_sample){.ts_ms = k * 10 + (int64_t)p});
     }
     set = merge(NULL, NULL, 0);
     /* Both in turn, so that the arrays of both are to stay; then one alone, for long. */
@@ -536,17 +536,17 @@ static enum tide_err merge_and_read(struct tide_query_limits *limits,
                                                .tombstone_count = 1,
                                                .limits = limits};
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = keeps};
-    struct tide_merge_input parts[PARTS_MAX];
+    struct tide_merge_input inputs[INPUTS_MAX];
     struct tide_series_set *set = NULL;
     enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     if (err != TIDE_OK)
         return err;
-    for (size_t p = 0; p < world.part_count; p++)
-        parts[p] = part_of(p, limits);
-    tide_test_mem_fail_nth((int)limits->samples_max); /* The parts are there now. */
+    for (size_t p = 0; p < world.input_count; p++)
+        inputs[p] = input_of(p, limits);
+    tide_test_mem_fail_nth((int)limits->samples_max); /* The inputs are there now. */
     limits->samples_max = 0;
-    err = tide_merge_sets(&options, parts, world.part_count, &set);
+    err = tide_merge_sets(&options, inputs, world.input_count, &set);
     for (size_t first = 0; err == TIDE_OK && first < set->count; first += 16)
         err = set->ops->read(set, first, set->count - first < 16 ? set->count - first : 16,
                              INT64_MIN, INT64_MAX, &batch);
@@ -598,7 +598,7 @@ static void test_merge__limits_are_kept(void **state)
     struct tide_query_limits limits = {.memory_bytes_max = 0};
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
     const struct tide_merge_options options = {.limits = &limits};
-    struct tide_merge_input parts[2];
+    struct tide_merge_input inputs[2];
     struct tide_series_set *set;
     uint64_t samples = 0;
 
@@ -623,9 +623,9 @@ static void test_merge__limits_are_kept(void **state)
 
     limits = (struct tide_query_limits){.memory_bytes_max = 100};
     for (size_t p = 0; p < 2; p++)
-        parts[p] = (struct tide_merge_input){
-            .set = part_set(&world, &world.parts[p], NULL, &limits, &live)};
-    assert_int_equal(tide_merge_sets(&options, parts, 2, &set), TIDE_ERR_LIMIT);
+        inputs[p] = (struct tide_merge_input){
+            .set = input_set(&world, &world.inputs[p], NULL, &limits, &live)};
+    assert_int_equal(tide_merge_sets(&options, inputs, 2, &set), TIDE_ERR_LIMIT);
     assert_int_equal(limits.memory_bytes, 0);
     assert_int_equal(live, 0);
     tide_arena_free(batch.arena);
@@ -653,10 +653,10 @@ static void test_merge__reads_nothing_ahead_of_who_does_not_go_on(void **state)
     tide_arena_free(batch.arena);
 }
 
-static void test_merge__refuses_parts_that_are_not_in_order(void **state)
+static void test_merge__refuses_inputs_that_are_not_in_order(void **state)
 {
     const struct tide_merge_options options = {.tenant = TENANT};
-    struct tide_merge_input parts[2];
+    struct tide_merge_input inputs[2];
     struct tide_series_set *set;
 
     (void)state;
@@ -664,8 +664,8 @@ static void test_merge__refuses_parts_that_are_not_in_order(void **state)
         world_init(&world, 4, SERIES_MAX, what == 1);
         world_fill(&world, BY_TIME, 2);
         for (size_t p = 0; p < 2; p++)
-            parts[p] = (struct tide_merge_input){
-                .set = part_set(&world, &world.parts[p], NULL, NULL, &live)};
+            inputs[p] = (struct tide_merge_input){
+                .set = input_set(&world, &world.inputs[p], NULL, NULL, &live)};
         /* By key, and by labels where that is the same. */
         if (what == 0) {
             world.keys[5] = world.keys[20];
@@ -676,7 +676,7 @@ static void test_merge__refuses_parts_that_are_not_in_order(void **state)
             world.labels[0][1] = world.labels[1][1];
             world.labels[1][1] = swap;
         }
-        assert_int_equal(tide_merge_sets(&options, parts, 2, &set), TIDE_ERR_CORRUPT);
+        assert_int_equal(tide_merge_sets(&options, inputs, 2, &set), TIDE_ERR_CORRUPT);
         assert_int_equal(live, 0);
     }
 }
@@ -684,7 +684,7 @@ static void test_merge__refuses_parts_that_are_not_in_order(void **state)
 static void test_merge__nothing_and_one_cost_nothing(void **state)
 {
     const struct tide_merge_options options = {.tenant = TENANT};
-    struct tide_merge_input parts[2];
+    struct tide_merge_input inputs[2];
     struct tide_series_set *set;
 
     (void)state;
@@ -693,13 +693,13 @@ static void test_merge__nothing_and_one_cost_nothing(void **state)
     set->ops->free(set);
     world_init(&world, 4, SERIES_MAX, false);
     world_fill(&world, BY_TIME, 1);
-    parts[0] =
-        (struct tide_merge_input){.set = part_set(&world, &world.parts[1], NULL, NULL, &live)};
-    parts[1] =
-        (struct tide_merge_input){.set = part_set(&world, &world.parts[0], NULL, NULL, &live)};
-    assert_int_equal(parts[0].set->count, 0);
-    assert_int_equal(tide_merge_sets(&options, parts, 2, &set), TIDE_OK);
-    assert_ptr_equal(set, parts[1].set);
+    inputs[0] =
+        (struct tide_merge_input){.set = input_set(&world, &world.inputs[1], NULL, NULL, &live)};
+    inputs[1] =
+        (struct tide_merge_input){.set = input_set(&world, &world.inputs[0], NULL, NULL, &live)};
+    assert_int_equal(inputs[0].set->count, 0);
+    assert_int_equal(tide_merge_sets(&options, inputs, 2, &set), TIDE_OK);
+    assert_ptr_equal(set, inputs[1].set);
     assert_int_equal(live, 1);
     set->ops->free(set);
 }
@@ -708,7 +708,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_merge__reads_what_the_model_says),
-        cmocka_unit_test(test_merge__tombstones_hide_older_parts),
+        cmocka_unit_test(test_merge__tombstones_hide_older_inputs),
         cmocka_unit_test(test_merge__lists_only_series_that_are_present),
         cmocka_unit_test(test_merge__any_split_gives_the_same_bytes),
         cmocka_unit_test(test_merge__series_of_one_target_share_timestamps),
@@ -717,7 +717,7 @@ int main(void)
         cmocka_unit_test(test_merge__survives_each_failed_allocation),
         cmocka_unit_test(test_merge__limits_are_kept),
         cmocka_unit_test(test_merge__reads_nothing_ahead_of_who_does_not_go_on),
-        cmocka_unit_test(test_merge__refuses_parts_that_are_not_in_order),
+        cmocka_unit_test(test_merge__refuses_inputs_that_are_not_in_order),
         cmocka_unit_test(test_merge__nothing_and_one_cost_nothing),
     };
 

@@ -30,12 +30,12 @@ static struct tide_objects *objects;
 
 /* ---- What recent is ---- */
 
-/* Part 0 is the head's; the others are blocks, whose objects have the part's number as name. */
+/* Input 0 is the head's; the others are blocks, whose objects have the input's number as name. */
 struct recent {
     const struct tide_tombstone *tombstones;
     size_t tombstone_count;
-    char names[PARTS_MAX][32];
-    struct tide_block_entry entries[PARTS_MAX];
+    char names[INPUTS_MAX][32];
+    struct tide_block_entry entries[INPUTS_MAX];
 };
 static struct recent recent;
 
@@ -45,7 +45,7 @@ static void tell(const struct tide_select *select)
 
     if (sink == NULL)
         return;
-    for (size_t p = 1; p < world.part_count; p++)
+    for (size_t p = 1; p < world.input_count; p++)
         if (recent.entries[p].samples > 0)
             sink->block(sink->context, &recent.entries[p]);
     for (size_t i = 0; i < recent.tombstone_count; i++)
@@ -56,7 +56,7 @@ static enum tide_err recent_select(void *context, const struct tide_select *sele
                                    struct tide_query_limits *limits, struct tide_series_set **out,
                                    struct tide_diag *diag)
 {
-    struct tide_series_set *set = part_set(&world, &world.parts[0], select, limits, &live);
+    struct tide_series_set *set = input_set(&world, &world.inputs[0], select, limits, &live);
     enum tide_err err;
 
     (void)context;
@@ -74,9 +74,9 @@ static enum tide_err recent_select(void *context, const struct tide_select *sele
     return err;
 }
 
-static enum tide_err recent_ask(void *context, const struct tide_source_request *question,
-                                struct tide_query_limits *limits, struct tide_response_sink sink,
-                                struct tide_diag *diag)
+static enum tide_err recent_request(void *context, const struct tide_source_request *request,
+                                    struct tide_query_limits *limits,
+                                    struct tide_response_sink sink, struct tide_diag *diag)
 {
     const struct tide_source_stats stats = {
         .series = 3, .samples = 1000, .min_ms = INT64_MAX, .max_ms = INT64_MIN};
@@ -85,25 +85,26 @@ static enum tide_err recent_ask(void *context, const struct tide_source_request 
     (void)context;
     (void)limits;
     (void)diag;
-    tell(&question->select);
-    if (question->kind == TIDE_REQUEST_STATS)
+    tell(&request->select);
+    if (request->kind == TIDE_REQUEST_STATS)
         sink.take(sink.context, &(union tide_source_response){.stats = stats});
-    if (question->kind != TIDE_REQUEST_LABELS)
+    if (request->kind != TIDE_REQUEST_LABELS)
         return TIDE_OK;
-    if (question->name.len == 0)
+    if (request->name.len == 0)
         tide_response_text(&sink, TIDE_SLICE("__name__"));
-    for (size_t i = 0; more && question->name.len > 0 && i < world.series_count; i++) {
-        const struct tide_slice value = tide_labels_get(world_labels(&world, i), question->name);
+    for (size_t i = 0; more && request->name.len > 0 && i < world.series_count; i++) {
+        const struct tide_slice value = tide_labels_get(world_labels(&world, i), request->name);
 
-        if (world.parts[0].has[i] && value.len > 0 &&
-            tide_matchers_match(question->select.matchers, question->select.matcher_count,
+        if (world.inputs[0].has[i] && value.len > 0 &&
+            tide_matchers_match(request->select.matchers, request->select.matcher_count,
                                 world_labels(&world, i)))
             more = tide_response_text(&sink, value);
     }
     return TIDE_OK;
 }
 
-static const struct tide_source recent_source = {.select = recent_select, .request = recent_ask};
+static const struct tide_source recent_source = {.select = recent_select,
+                                                 .request = recent_request};
 
 /* ---- Blocks ---- */
 
@@ -113,11 +114,11 @@ static int numbers_compare(const void *a, const void *b)
                            world_labels(&world, *(const size_t *)b));
 }
 
-static void part_to_block(size_t p)
+static void input_to_block(size_t p)
 {
-    struct plain_part *part = &world.parts[p];
+    struct plain_input *input = &world.inputs[p];
     const struct tide_block_builder_options options = {
-        .tenant = TENANT, .shard = part->shard, .slice_ms = 100};
+        .tenant = TENANT, .shard = input->shard, .slice_ms = 100};
     struct tide_block_builder *builder;
     struct tide_block_info info;
     struct tide_diag diag = {""};
@@ -133,14 +134,14 @@ static void part_to_block(size_t p)
     assert_int_equal(tide_block_builder_new(&options, path, &builder, &diag), TIDE_OK);
     for (size_t n = 0; n < world.series_count; n++) {
         const size_t i = order[n];
-        const struct plain_series *s = &part->series[i];
+        const struct plain_series *s = &input->series[i];
         const struct tide_labels labels = world_labels(&world, i);
         const struct tide_histogram *histograms[SAMPLES_MAX];
         int64_t times_ms[SAMPLES_MAX], starts_ms[SAMPLES_MAX];
         double values[SAMPLES_MAX];
         bool has_histograms = false;
 
-        part->has[i] = s->count > 0;
+        input->has[i] = s->count > 0;
         for (size_t k = 0; k < s->count; k++) {
             times_ms[k] = s->samples[k].ts_ms;
             values[k] = tide_value(s->samples[k].bits);
@@ -170,8 +171,8 @@ static void part_to_block(size_t p)
     assert_int_equal(err, TIDE_OK);
     assert_int_equal(tide_objects_put(objects, recent.names[p], path, &diag), TIDE_OK);
     unlink(path);
-    recent.entries[p] = (struct tide_block_entry){.shard = part->shard,
-                                                  .index = part->index,
+    recent.entries[p] = (struct tide_block_entry){.shard = input->shard,
+                                                  .index = input->index,
                                                   .tenant = TENANT,
                                                   .name = tide_slice_str(recent.names[p]),
                                                   .min_ms = info.min_ms,
@@ -181,26 +182,26 @@ static void part_to_block(size_t p)
                                                   .samples = info.samples};
 }
 
-static struct tide_storage *tier_new(uint64_t cache_bytes_max)
+static struct tide_storage *storage_new(uint64_t cache_bytes_max)
 {
     const struct tide_storage_options options = {.recent = &recent_source,
                                                  .objects = objects,
                                                  .identity_seed = IDENTITY_SEED,
                                                  .cache_bytes_max = cache_bytes_max};
-    struct tide_storage *tier = NULL;
+    struct tide_storage *storage = NULL;
 
-    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
-    return tier;
+    assert_int_equal(tide_storage_new(&options, &storage), TIDE_OK);
+    return storage;
 }
 
-static void store_make(uint64_t seed, enum split split, size_t part_count)
+static void store_make(uint64_t seed, enum split split, size_t input_count)
 {
     recent = (struct recent){.tombstones = NULL};
     world_init(&world, seed, SERIES_MAX, false);
-    world_fill(&world, split, part_count);
-    world.parts[0].index = UINT64_MAX;
-    for (size_t p = 1; p < part_count; p++)
-        part_to_block(p);
+    world_fill(&world, split, input_count);
+    world.inputs[0].index = UINT64_MAX;
+    for (size_t p = 1; p < input_count; p++)
+        input_to_block(p);
 }
 
 static struct tide_select select_all(void)
@@ -235,7 +236,7 @@ static uint64_t compare_set(struct tide_series_set *set, const struct tide_selec
 
     for (size_t i = 0; i < set->count; i++) {
         const size_t number = world_number(&world, set, i);
-        struct plain_sample want[PARTS_MAX * 2];
+        struct plain_sample want[INPUTS_MAX * 2];
         const size_t n = expected(&world, number, select->mint_ms, select->maxt_ms,
                                   recent.tombstones, recent.tombstone_count, want);
 
@@ -258,7 +259,7 @@ static uint64_t samples_expected(const struct tide_select *select)
     uint64_t samples = 0;
 
     for (size_t i = 0; i < world.series_count; i++) {
-        struct plain_sample want[PARTS_MAX * 2];
+        struct plain_sample want[INPUTS_MAX * 2];
 
         if (tide_matchers_match(select->matchers, select->matcher_count, world_labels(&world, i)))
             samples += expected(&world, i, select->mint_ms, select->maxt_ms, recent.tombstones,
@@ -269,15 +270,15 @@ static uint64_t samples_expected(const struct tide_select *select)
 
 /* ---- Tests ---- */
 
-static bool value_mark(void *seen, const union tide_source_response *answer)
+static bool value_mark(void *seen, const union tide_source_response *response)
 {
-    ((bool *)seen)[number_of(answer->text)] = true;
+    ((bool *)seen)[number_of(response->text)] = true;
     return true;
 }
 
-static bool odd_mark(void *seen, const union tide_source_response *answer)
+static bool odd_mark(void *seen, const union tide_source_response *response)
 {
-    *(bool *)seen |= tide_slice_eq(answer->text, TIDE_SLICE("odd"));
+    *(bool *)seen |= tide_slice_eq(response->text, TIDE_SLICE("odd"));
     return true;
 }
 
@@ -285,19 +286,20 @@ static bool odd_mark(void *seen, const union tide_source_response *answer)
 static void presence_check(const struct tide_source *source, struct tide_select select)
 {
     bool wanted[SERIES_MAX], listed[SERIES_MAX] = {false}, odd_wanted = false, odd = false;
-    struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS};
+    struct tide_source_request request = {.kind = TIDE_REQUEST_LABELS};
     struct tide_series_set *set;
     size_t count = 0;
 
     for (size_t i = 0; i < SERIES_MAX; i++) {
-        struct plain_sample all[PARTS_MAX * 2];
+        struct plain_sample all[INPUTS_MAX * 2];
 
         wanted[i] =
             tide_matchers_match(select.matchers, select.matcher_count, world_labels(&world, i)) &&
-            (world.parts[0].has[i] || expected(&world, i, select.mint_ms, select.maxt_ms,
-                                               recent.tombstones, recent.tombstone_count, all) > 0);
+            (world.inputs[0].has[i] ||
+             expected(&world, i, select.mint_ms, select.maxt_ms, recent.tombstones,
+                      recent.tombstone_count, all) > 0);
         count += wanted[i];
-        odd_wanted |= wanted[i] && !world.parts[0].has[i] && world.label_counts[i] == 3;
+        odd_wanted |= wanted[i] && !world.inputs[0].has[i] && world.label_counts[i] == 3;
     }
     select.present = true;
     assert_int_equal(source->select(source->context, &select, NULL, &set, NULL), TIDE_OK);
@@ -305,13 +307,13 @@ static void presence_check(const struct tide_source *source, struct tide_select 
     for (size_t i = 0; i < count; i++)
         assert_true(wanted[world_number(&world, set, i)]);
     set->ops->free(set);
-    question.select = select;
-    assert_int_equal(source->request(source->context, &question, NULL,
+    request.select = select;
+    assert_int_equal(source->request(source->context, &request, NULL,
                                      (struct tide_response_sink){&odd, odd_mark}, NULL),
                      TIDE_OK);
     assert_true(odd || !odd_wanted);
-    question.name = TIDE_SLICE("n");
-    assert_int_equal(source->request(source->context, &question, NULL,
+    request.name = TIDE_SLICE("n");
+    assert_int_equal(source->request(source->context, &request, NULL,
                                      (struct tide_response_sink){listed, value_mark}, NULL),
                      TIDE_OK);
     assert_memory_equal(listed, wanted, sizeof(wanted));
@@ -331,7 +333,7 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
                      TIDE_OK);
     for (uint64_t round = 0; round < rounds; round++) {
         struct tide_tombstone tombstones[3];
-        struct tide_storage *tier;
+        struct tide_storage *storage;
         struct tide_source source;
 
         store_make(round + 1, (enum split)(round % 4), 1 + draw(&world) % 8);
@@ -348,8 +350,8 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
         }
         recent.tombstones = tombstones;
         recent.tombstone_count = round % 4;
-        tier = tier_new(cache_bytes_max);
-        source = tide_storage_source(tier);
+        storage = storage_new(cache_bytes_max);
+        source = tide_storage_source(storage);
         for (int k = 0; k < 10; k++) {
             struct tide_query_limits limits = {.memory_bytes_max = 0};
             struct tide_select select = select_all();
@@ -372,7 +374,7 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
             presence_check(&source, select);
             assert_int_equal(live, 0);
         }
-        tide_storage_free(tier);
+        tide_storage_free(storage);
     }
     tide_matcher_release(&odd);
     tide_matcher_release(&some);
@@ -391,7 +393,7 @@ static void test_storage__answers_need_no_cache(void **state)
     random_stores_check(1, 12);
 }
 
-/* ---- Long rows ---- */
+/* ---- Long time ranges ---- */
 
 #define LONG_SERIES ((size_t)100)
 #define LONG_SAMPLES ((size_t)3000)
@@ -446,26 +448,26 @@ static struct tide_block *long_block(size_t first, size_t end)
     return block;
 }
 
-/* Parts put samples of a series that is read alone side by side: its own timestamps too, once the
+/* Inputs put samples of a series that is read alone side by side: its own timestamps too, once the
  * reader has seen that few are shared. */
-static void test_storage__long_rows_of_blocks_are_joined(void **state)
+static void test_storage__many_consecutive_blocks_are_joined(void **state)
 {
     static const size_t cuts[] = {0, 1100, 2300, LONG_SAMPLES};
     const struct tide_select select = select_all();
     const struct tide_merge_options options = {.tenant = TENANT, .identity_seed = IDENTITY_SEED};
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
-    struct tide_merge_input parts[3];
+    struct tide_merge_input inputs[3];
     struct tide_block *blocks[3];
     struct tide_series_set *set;
 
     (void)state;
     for (size_t p = 0; p < 3; p++) {
         blocks[p] = long_block(cuts[p], cuts[p + 1]);
-        parts[p] = (struct tide_merge_input){.min_ms = tide_block_info(blocks[p])->min_ms,
-                                             .max_ms = tide_block_info(blocks[p])->max_ms};
-        assert_int_equal(tide_block_select(blocks[p], &select, NULL, &parts[p].set), TIDE_OK);
+        inputs[p] = (struct tide_merge_input){.min_ms = tide_block_info(blocks[p])->min_ms,
+                                              .max_ms = tide_block_info(blocks[p])->max_ms};
+        assert_int_equal(tide_block_select(blocks[p], &select, NULL, &inputs[p].set), TIDE_OK);
     }
-    assert_int_equal(tide_merge_sets(&options, parts, 3, &set), TIDE_OK);
+    assert_int_equal(tide_merge_sets(&options, inputs, 3, &set), TIDE_OK);
     assert_int_equal(set->count, LONG_SERIES);
     for (size_t turn = 0; turn < 3 * LONG_SERIES; turn++) {
         const int64_t mint_ms = turn < 2 * LONG_SERIES ? INT64_MIN : 500500;
@@ -500,17 +502,17 @@ struct strings {
     size_t count, max;
 };
 
-static bool take_value(void *context, const union tide_source_response *answer)
+static bool take_value(void *context, const union tide_source_response *response)
 {
     struct strings *s = context;
 
-    s->seen[number_of(answer->text)] = true;
+    s->seen[number_of(response->text)] = true;
     return ++s->count < s->max;
 }
 
-static bool take_name(void *context, const union tide_source_response *answer)
+static bool take_name(void *context, const union tide_source_response *response)
 {
-    const struct tide_slice text = answer->text;
+    const struct tide_slice text = response->text;
     struct strings *s = context;
 
     s->seen[tide_slice_eq(text, TIDE_SLICE("odd")) ? 1
@@ -546,14 +548,14 @@ static void test_storage__labels_are_those_of_blocks_too(void **state)
         TIDE_OK);
     for (size_t deleted = 0; deleted < 2; deleted++) {
         struct strings values = {.max = SIZE_MAX}, few = {.max = 3}, names = {.max = SIZE_MAX};
-        struct tide_storage *tier;
+        struct tide_storage *storage;
         struct tide_source source;
 
         store_make(7, BY_SERIES, 4);
         recent.tombstones = tombstones;
         recent.tombstone_count = deleted * 2;
-        tier = tier_new(ROOM);
-        source = tide_storage_source(tier);
+        storage = storage_new(ROOM);
+        source = tide_storage_source(storage);
         assert_int_equal(source.request(source.context,
                                         &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
                                                                       .select = select,
@@ -562,7 +564,7 @@ static void test_storage__labels_are_those_of_blocks_too(void **state)
                                         &diag),
                          TIDE_OK);
         for (size_t i = 0; i < world.series_count; i++) {
-            struct plain_sample all[PARTS_MAX];
+            struct plain_sample all[INPUTS_MAX];
 
             assert_int_equal(values.seen[i],
                              expected(&world, i, INT64_MIN, INT64_MAX, recent.tombstones,
@@ -575,7 +577,7 @@ static void test_storage__labels_are_those_of_blocks_too(void **state)
                                         NULL, (struct tide_response_sink){&few, take_value}, &diag),
                          TIDE_OK);
         assert_int_equal(few.count, 3); /* Nothing comes after it had enough. */
-        world.part_count = 4;
+        world.input_count = 4;
         assert_int_equal(source.request(source.context,
                                         &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
                                                                       .select = select},
@@ -585,7 +587,7 @@ static void test_storage__labels_are_those_of_blocks_too(void **state)
         assert_true(names.seen[0]);
         assert_true(names.seen[2]);
         assert_int_equal(names.seen[1], deleted == 0);
-        tide_storage_free(tier);
+        tide_storage_free(storage);
     }
     tide_matcher_release(&odd);
     tide_arena_free(arena);
@@ -616,12 +618,12 @@ static void test_storage__a_block_that_is_gone_is_named(void **state)
     struct tide_diag diag = {""};
     struct tide_series_set *set = NULL;
     struct tide_source source;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
 
     (void)state;
     store_make(3, BY_TIME, 4);
-    tier = tier_new(ROOM);
-    source = tide_storage_source(tier);
+    storage = storage_new(ROOM);
+    source = tide_storage_source(storage);
     assert_int_equal(tide_objects_remove(objects, "t/2.block", &diag), TIDE_OK);
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag),
                      TIDE_ERR_UNAVAILABLE);
@@ -638,12 +640,12 @@ static void test_storage__a_block_that_is_gone_is_named(void **state)
     limits.missing_context = &missing;
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(missing.count, 1);
-    assert_int_equal(missing.shard, world.parts[2].shard);
+    assert_int_equal(missing.shard, world.inputs[2].shard);
     assert_int_equal(missing.why, TIDE_ERR_UNAVAILABLE);
-    memset(world.parts[2].series, 0, sizeof(world.parts[2].series));
+    memset(world.inputs[2].series, 0, sizeof(world.inputs[2].series));
     assert_int_equal(compare_set(set, &select), samples_expected(&select));
     set->ops->free(set);
-    tide_storage_free(tier);
+    tide_storage_free(storage);
 }
 
 static enum tide_err first_page(void *context, const struct tide_block_page *page)
@@ -686,14 +688,14 @@ static void test_storage__samples_that_cannot_be_read_are_named(void **state)
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true, .diag = &why};
     struct tide_series_set *set = NULL;
     struct tide_source source;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     size_t failed = 0;
 
     (void)state;
     store_make(3, BY_TIME, 3);
     block_spoil(1);
-    tier = tier_new(ROOM);
-    source = tide_storage_source(tier);
+    storage = storage_new(ROOM);
+    source = tide_storage_source(storage);
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_OK);
     for (size_t i = 0; i < set->count; i++)
         failed += set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch) == TIDE_ERR_CORRUPT;
@@ -709,12 +711,12 @@ static void test_storage__samples_that_cannot_be_read_are_named(void **state)
     for (size_t i = 0; i < set->count; i++)
         assert_int_equal(set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
     assert_int_equal(missing.count, 1);
-    assert_int_equal(missing.shard, world.parts[1].shard);
+    assert_int_equal(missing.shard, world.inputs[1].shard);
     assert_int_equal(missing.why, TIDE_ERR_CORRUPT);
     tide_batch_end(&batch);
     set->ops->free(set);
     assert_int_equal(limits.memory_bytes, 0);
-    tide_storage_free(tier);
+    tide_storage_free(storage);
     tide_arena_free(batch.arena);
 }
 
@@ -725,14 +727,14 @@ static void test_storage__limits_hold_for_heads_and_blocks_together(void **state
     struct tide_diag diag = {""};
     struct tide_series_set *set = NULL;
     struct tide_source source;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
 
     (void)state;
     store_make(3, BY_SERIES, 4);
     for (size_t i = 0; i < world.series_count; i++)
-        world.parts[0].has[i] = i < 2;
-    tier = tier_new(ROOM);
-    source = tide_storage_source(tier);
+        world.inputs[0].has[i] = i < 2;
+    storage = storage_new(ROOM);
+    source = tide_storage_source(storage);
     select.limit = 5;
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(set->count, 5);
@@ -752,7 +754,7 @@ static void test_storage__limits_hold_for_heads_and_blocks_together(void **state
                      TIDE_ERR_CANCELED);
     assert_int_equal(limits.memory_bytes, 0);
     assert_int_equal(live, 0);
-    tide_storage_free(tier);
+    tide_storage_free(storage);
 }
 
 static unsigned open_files(void)
@@ -770,8 +772,8 @@ static void test_storage__unused_blocks_are_closed_if_they_take_too_much(void **
     store_make(3, BY_TIME, 4);
     for (int small = 0; small < 2; small++) {
         const unsigned before = open_files();
-        struct tide_storage *tier = tier_new(small ? 1 : ROOM);
-        const struct tide_source source = tide_storage_source(tier);
+        struct tide_storage *storage = storage_new(small ? 1 : ROOM);
+        const struct tide_source source = tide_storage_source(storage);
         struct tide_select select = select_all();
 
         for (int i = 0; i < 2; i++) {
@@ -782,7 +784,7 @@ static void test_storage__unused_blocks_are_closed_if_they_take_too_much(void **
             set->ops->free(set);
             select.mint_ms = recent.entries[3].max_ms;
         }
-        tide_storage_free(tier);
+        tide_storage_free(storage);
     }
 }
 
@@ -792,7 +794,7 @@ static void test_storage__reads_more_blocks_than_there_are_descriptors(void **st
     struct tide_batch batch = {.arena = tide_arena_new(0)};
     struct tide_series_set *set;
     struct tide_source source;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     struct rlimit usual;
 
     (void)state;
@@ -800,8 +802,8 @@ static void test_storage__reads_more_blocks_than_there_are_descriptors(void **st
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
     assert_int_equal(
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){2 * open_files() + 16, usual.rlim_max}), 0);
-    tier = tier_new(1);
-    source = tide_storage_source(tier);
+    storage = storage_new(1);
+    source = tide_storage_source(storage);
     assert_int_equal(source.select(source.context, &select, NULL, &set, NULL), TIDE_OK);
     assert_int_equal(compare_set(set, &select), samples_expected(&select));
     set->ops->free(set);
@@ -809,12 +811,12 @@ static void test_storage__reads_more_blocks_than_there_are_descriptors(void **st
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
     /* Without a descriptor, a block that is deleted cannot be read any more: the query is retried.
      */
-    for (size_t p = 1; p < world.part_count; p++)
+    for (size_t p = 1; p < world.input_count; p++)
         assert_int_equal(tide_objects_remove(objects, recent.names[p], NULL), TIDE_OK);
     assert_int_equal(set->ops->read(set, 0, set->count, INT64_MIN, INT64_MAX, &batch),
                      TIDE_ERR_UNAVAILABLE);
     set->ops->free(set);
-    tide_storage_free(tier);
+    tide_storage_free(storage);
     tide_arena_free(batch.arena);
 }
 
@@ -827,7 +829,7 @@ static struct {
     pthread_cond_t begun;
     const void *first, *waiting; /* Blobs. */
     bool met, alone;
-    struct tide_blob blobs[PARTS_MAX];
+    struct tide_blob blobs[INPUTS_MAX];
     atomic_size_t blob_count;
 } far = {.lock = PTHREAD_MUTEX_INITIALIZER, .begun = PTHREAD_COND_INITIALIZER};
 
@@ -894,14 +896,14 @@ static void test_storage__remote_blocks_are_read_at_once_unless_they_are_cached(
     struct tide_select all = select_all(), *select = &all;
     struct tide_series_set *set;
     struct tide_source source;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     uint64_t waits;
 
     (void)state;
     store_make(3, BY_TIME, 9);
     select->any_order = true;
-    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
-    source = tide_storage_source(tier);
+    assert_int_equal(tide_storage_new(&options, &storage), TIDE_OK);
+    source = tide_storage_source(storage);
     presence_check(&source, *select); /* Opens the blocks, and reads their indexes. */
     assert_true(far_has_met());
     for (int cached = 0; cached < 2; cached++) {
@@ -912,7 +914,7 @@ static void test_storage__remote_blocks_are_read_at_once_unless_they_are_cached(
         assert_int_equal(far_has_met(), !cached);
         assert_int_equal(tide_waiter_waits() == waits, cached); /* Starting threads counts, too. */
     }
-    tide_storage_free(tier);
+    tide_storage_free(storage);
 }
 
 /* Returns how many open files of this process were deleted. */
@@ -935,13 +937,13 @@ static void test_storage__deleted_blocks_are_closed(void **state)
     struct tide_select select = select_all();
     struct tide_diag diag = {""};
     struct tide_series_set *set = NULL;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     struct tide_source source;
 
     (void)state;
     store_make(3, BY_TIME, 4);
-    tier = tier_new(ROOM);
-    source = tide_storage_source(tier);
+    storage = storage_new(ROOM);
+    source = tide_storage_source(storage);
     select.maxt_ms = recent.entries[1].max_ms;
     assert_int_equal(source.select(source.context, &select, NULL, &set, &diag), TIDE_OK);
     set->ops->free(set);
@@ -954,22 +956,22 @@ static void test_storage__deleted_blocks_are_closed(void **state)
     assert_int_equal(source.select(source.context, &select, NULL, &set, &diag), TIDE_OK);
     set->ops->free(set);
     assert_int_equal(deleted_files(), before);
-    tide_storage_free(tier);
+    tide_storage_free(storage);
 }
 
-static bool count_numbers(void *context, const union tide_source_response *answer)
+static bool count_numbers(void *context, const union tide_source_response *response)
 {
-    if (tide_slice_eq(answer->pair.pair.name, TIDE_SLICE("n"))) {
-        assert_true(answer->pair.pair.value.len > 0);
-        assert_int_equal(answer->pair.series, 1);
+    if (tide_slice_eq(response->pair.pair.name, TIDE_SLICE("n"))) {
+        assert_true(response->pair.pair.value.len > 0);
+        assert_int_equal(response->pair.series, 1);
         ++*(size_t *)context;
     }
     return true;
 }
 
-static bool add_stats(void *context, const union tide_source_response *answer)
+static bool add_stats(void *context, const union tide_source_response *response)
 {
-    tide_source_stats_add(context, &answer->stats);
+    tide_source_stats_add(context, &response->stats);
     return true;
 }
 
@@ -978,7 +980,7 @@ static size_t series_with_samples(void)
     size_t count = 0;
 
     for (size_t i = 0; i < world.series_count; i++) {
-        struct plain_sample samples[PARTS_MAX * 2];
+        struct plain_sample samples[INPUTS_MAX * 2];
 
         count += expected(&world, i, INT64_MIN, INT64_MAX, NULL, 0, samples) > 0;
     }
@@ -991,14 +993,14 @@ static void test_storage__statistics_are_those_of_blocks_too(void **state)
     struct tide_source_stats stats = TIDE_SOURCE_STATS_NONE;
     struct tide_diag diag = {""};
     struct tide_source source;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     uint64_t samples = 1000;
     size_t numbers = 0;
 
     (void)state;
     store_make(3, BY_TIME, 4);
-    tier = tier_new(ROOM);
-    source = tide_storage_source(tier);
+    storage = storage_new(ROOM);
+    source = tide_storage_source(storage);
     assert_int_equal(
         source.request(source.context,
                        &(struct tide_source_request){.kind = TIDE_REQUEST_STATS, .select = select},
@@ -1016,7 +1018,7 @@ static void test_storage__statistics_are_those_of_blocks_too(void **state)
                        NULL, (struct tide_response_sink){&numbers, count_numbers}, &diag),
         TIDE_OK);
     assert_int_equal(numbers, stats.series);
-    tide_storage_free(tier);
+    tide_storage_free(storage);
     assert_int_equal(live, 0);
 }
 
@@ -1040,21 +1042,21 @@ static void *thread_select(void *context)
 
 static void test_storage__threads_share_open_blocks(void **state)
 {
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     pthread_t threads[4];
 
     (void)state;
     store_make(3, WITH_DOUBLES, 12);
-    tier = tier_new(ROOM);
+    storage = storage_new(ROOM);
     for (size_t i = 0; i < 4; i++)
-        assert_int_equal(pthread_create(&threads[i], NULL, thread_select, tier), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, thread_select, storage), 0);
     for (size_t i = 0; i < 4; i++) {
         void *failed;
 
         assert_int_equal(pthread_join(threads[i], &failed), 0);
         assert_null(failed);
     }
-    tide_storage_free(tier);
+    tide_storage_free(storage);
     assert_int_equal(live, 0);
 }
 
@@ -1067,8 +1069,8 @@ static void test_storage__survives_each_failed_allocation(void **state)
     store_make(5, BY_TIME, 2); /* One block: no other threads. */
     for (int nth = 1;; nth++) {
         struct tide_query_limits limits = {.memory_bytes_max = 0};
-        struct tide_storage *tier = tier_new(ROOM);
-        const struct tide_source source = tide_storage_source(tier);
+        struct tide_storage *storage = storage_new(ROOM);
+        const struct tide_source source = tide_storage_source(storage);
         struct tide_series_set *set = NULL;
         struct tide_diag diag = {""};
         enum tide_err err;
@@ -1084,7 +1086,7 @@ static void test_storage__survives_each_failed_allocation(void **state)
         } else {
             assert_int_equal(err, TIDE_ERR_NO_MEMORY);
         }
-        tide_storage_free(tier);
+        tide_storage_free(storage);
         assert_int_equal(live, 0);
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(tide_test_mem_live(), before);
@@ -1126,7 +1128,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_storage__reads_head_and_blocks_as_one),
-        cmocka_unit_test(test_storage__long_rows_of_blocks_are_joined),
+        cmocka_unit_test(test_storage__many_consecutive_blocks_are_joined),
         cmocka_unit_test(test_storage__labels_are_those_of_blocks_too),
         cmocka_unit_test(test_storage__a_block_that_is_gone_is_named),
         cmocka_unit_test(test_storage__samples_that_cannot_be_read_are_named),

@@ -116,17 +116,17 @@ static struct tide_block *block_of(int64_t from_ms, int64_t to_ms, bool thirds,
 
     for (size_t s = 0; s < SERIES; s++) {
         const struct model *m = &models[s];
-        struct model part = {.has_starts = m->has_starts};
-        struct tide_series_samples samples = {.times_ms = part.times_ms, .values = part.values};
+        struct model input = {.has_starts = m->has_starts};
+        struct tide_series_samples samples = {.times_ms = input.times_ms, .values = input.values};
 
         if (m->has_starts)
-            samples.starts_ms = part.starts_ms;
+            samples.starts_ms = input.starts_ms;
         for (size_t i = 0; i < SAMPLES; i++) {
             if (m->times_ms[i] < from_ms || m->times_ms[i] >= to_ms || (thirds && i % 3 != 0))
                 continue;
-            part.times_ms[samples.count] = m->times_ms[i];
-            part.starts_ms[samples.count] = m->starts_ms[i];
-            part.values[samples.count++] = m->values[i];
+            input.times_ms[samples.count] = m->times_ms[i];
+            input.starts_ms[samples.count] = m->starts_ms[i];
+            input.values[samples.count++] = m->values[i];
         }
         builder_series(builder, s);
         assert_int_equal(tide_block_builder_add(builder, &samples, &diag), TIDE_OK);
@@ -206,35 +206,35 @@ static size_t samples_until(const struct tide_series_samples *samples, int64_t a
     return i == samples->count ? samples->all_count : samples->places[i];
 }
 
-/* Checks samples of which only timestamps were left out. */
+/* Checks samples of which only timestamps were omitted. */
 static void expect_same_values(const struct tide_series_samples *needed,
                                const struct tide_series_samples *all,
-                               const struct tide_window_edges *ends)
+                               const struct tide_window_edges *edges)
 {
     assert_int_equal(tide_samples_values(needed), all->count);
     assert_memory_equal(needed->values, all->values, all->count * sizeof(*all->values));
-    for (size_t i = 0; i < ends->count; i++) {
-        assert_int_equal(samples_until(needed, ends->start_ms[i]),
-                         samples_until(all, ends->start_ms[i]));
-        assert_int_equal(samples_until(needed, ends->end_ms[i]),
-                         samples_until(all, ends->end_ms[i]));
+    for (size_t i = 0; i < edges->count; i++) {
+        assert_int_equal(samples_until(needed, edges->start_ms[i]),
+                         samples_until(all, edges->start_ms[i]));
+        assert_int_equal(samples_until(needed, edges->end_ms[i]),
+                         samples_until(all, edges->end_ms[i]));
     }
 }
 
 static void expect_same(const struct tide_series_samples *needed,
-                        const struct tide_series_samples *all, const struct tide_window_edges *ends,
-                        int64_t range_ms)
+                        const struct tide_series_samples *all,
+                        const struct tide_window_edges *edges, int64_t range_ms)
 {
     assert_int_equal(tide_samples_all(needed), all->count);
-    if (ends->all_values) {
-        expect_same_values(needed, all, ends);
+    if (edges->all_values) {
+        expect_same_values(needed, all, edges);
         return;
     }
     for (size_t i = 0; needed->no_nan && i < needed->count; i++)
         assert_true(!isnan(needed->values[i]));
-    for (size_t i = 0; i < ends->count; i++) {
-        const bool is_counter = ends->start_ms != NULL;
-        const int64_t end_ms = ends->end_ms[i], start_ms = end_ms - range_ms;
+    for (size_t i = 0; i < edges->count; i++) {
+        const bool is_counter = edges->start_ms != NULL;
+        const int64_t end_ms = edges->end_ms[i], start_ms = end_ms - range_ms;
         const struct seen want = look(all, start_ms, end_ms, is_counter),
                           got = look(needed, start_ms, end_ms, is_counter);
 
@@ -262,21 +262,21 @@ static struct tide_series_set *merge(const struct blocks *b, struct tide_query_l
         .tenant = TENANT, .tombstones = tombstones, .tombstone_count = count, .limits = limits};
     const struct tide_select select = {
         .tenant = TENANT, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    struct tide_merge_input parts[BLOCKS_MAX];
+    struct tide_merge_input inputs[BLOCKS_MAX];
     struct tide_series_set *set;
 
     for (size_t i = 0; i < b->count; i++) {
-        parts[i] = (struct tide_merge_input){.index = i + 1};
-        assert_int_equal(tide_block_select(b->of[i], &select, limits, &parts[i].set), TIDE_OK);
+        inputs[i] = (struct tide_merge_input){.index = i + 1};
+        assert_int_equal(tide_block_select(b->of[i], &select, limits, &inputs[i].set), TIDE_OK);
     }
-    assert_int_equal(tide_merge_sets(&options, parts, b->count, &set), TIDE_OK);
+    assert_int_equal(tide_merge_sets(&options, inputs, b->count, &set), TIDE_OK);
     assert_int_equal(set->count, SERIES);
     return set;
 }
 
 /* Reads all series, some at a time, with all samples and with the needed ones. Returns how many
- * samples were left out. */
-static size_t read_both(const struct blocks *b, const struct tide_window_edges *ends,
+ * samples were omitted. */
+static size_t read_both(const struct blocks *b, const struct tide_window_edges *edges,
                         int64_t range_ms, const struct tide_tombstone *tombstones,
                         size_t tombstone_count)
 {
@@ -286,19 +286,20 @@ static size_t read_both(const struct blocks *b, const struct tide_window_edges *
     struct tide_batch all = {.arena = tide_arena_new(0), .keeps = true},
                       needed = {.arena = tide_arena_new(0), .keeps = true};
     const size_t step = 1 + draw(SERIES);
-    const int64_t mint_ms = ends->end_ms[0] - range_ms + 1, maxt_ms = ends->end_ms[ends->count - 1];
+    const int64_t mint_ms = edges->end_ms[0] - range_ms + 1,
+                  maxt_ms = edges->end_ms[edges->count - 1];
     size_t left_out = 0;
 
     for (size_t first = 0, count; first < SERIES; first += count) {
         count = SERIES - first < step ? SERIES - first : step;
         all.ahead = needed.ahead = SERIES - first - count;
-        needed.ends = ends;
+        needed.edges = edges;
         assert_int_equal(all_set->ops->read(all_set, first, count, mint_ms, maxt_ms, &all),
                          TIDE_OK);
         assert_int_equal(needed_set->ops->read(needed_set, first, count, mint_ms, maxt_ms, &needed),
                          TIDE_OK);
         for (size_t i = 0; i < count; i++) {
-            expect_same(&needed.series[i], &all.series[i], ends, range_ms);
+            expect_same(&needed.series[i], &all.series[i], edges, range_ms);
             left_out += all.series[i].count - needed.series[i].count;
         }
     }
@@ -332,7 +333,7 @@ static void test_window_edges__windows_look_as_with_all_samples(void **state)
         int64_t end_ms[WINDOWS_MAX], start_ms[WINDOWS_MAX], begin_ms = 0;
         const int64_t step_ms = 1 + (int64_t)draw(200000), from_ms = (int64_t)draw(1000000),
                       range_ms = draw(3) == 0 ? step_ms : 1 + (int64_t)draw(400000);
-        struct tide_window_edges ends = {.end_ms = end_ms, .count = 1 + draw(WINDOWS_MAX)};
+        struct tide_window_edges edges = {.end_ms = end_ms, .count = 1 + draw(WINDOWS_MAX)};
         struct blocks b = {.count = 0};
 
         seed = round + 1;
@@ -346,15 +347,15 @@ static void test_window_edges__windows_look_as_with_all_samples(void **state)
         }
         if (round % 5 == 4)
             b.of[b.count++] = block_of(800000, 1000000, true, b.cache);
-        for (size_t i = 0; i < ends.count; i++) {
+        for (size_t i = 0; i < edges.count; i++) {
             end_ms[i] = from_ms + (int64_t)i * step_ms;
             start_ms[i] = end_ms[i] - range_ms;
         }
-        ends.start_ms = round % 2 == 0 ? start_ms : NULL;
-        ends.all_values = round % 4 == 0;
+        edges.start_ms = round % 2 == 0 ? start_ms : NULL;
+        edges.all_values = round % 4 == 0;
         /* The second time, the blocks have changed their pages, which are read often. */
         for (int time = 0; time < 2; time++)
-            left_out += read_both(&b, &ends, range_ms, &tombstone, round % 7 == 6);
+            left_out += read_both(&b, &edges, range_ms, &tombstone, round % 7 == 6);
         blocks_end(&b);
     }
     assert_true(left_out > 60 * SERIES * SAMPLES / 4);
@@ -366,7 +367,7 @@ static void test_window_edges__a_marker_alone_in_its_chunk_is_noticed(void **sta
 {
     const int64_t start_ms[] = {0, 200000, 400000, 600000},
                   end_ms[] = {400000, 600000, 800000, 1000000};
-    const struct tide_window_edges ends = {.end_ms = end_ms, .start_ms = start_ms, .count = 4};
+    const struct tide_window_edges edges = {.end_ms = end_ms, .start_ms = start_ms, .count = 4};
     struct blocks b = {.count = 1};
 
     (void)state;
@@ -378,7 +379,7 @@ static void test_window_edges__a_marker_alone_in_its_chunk_is_noticed(void **sta
     models[4].values[799] = tide_value(TIDE_STALE_BITS);
     assert_int_equal(tide_block_cache_new(1 << 24, &b.cache), TIDE_OK);
     b.of[0] = block_of(0, 800001, false, b.cache);
-    assert_true(read_both(&b, &ends, 400000, NULL, 0) > 0);
+    assert_true(read_both(&b, &edges, 400000, NULL, 0) > 0);
     blocks_end(&b);
 }
 
@@ -388,7 +389,7 @@ static void test_window_edges__samples_that_are_read_again_count_once(void **sta
 {
     const int64_t late_ms = 4000000;
     int64_t end_ms[20];
-    const struct tide_window_edges ends = {.end_ms = end_ms, .count = 20};
+    const struct tide_window_edges edges = {.end_ms = end_ms, .count = 20};
     size_t left_out = 0;
 
     (void)state;
@@ -405,7 +406,7 @@ static void test_window_edges__samples_that_are_read_again_count_once(void **sta
         assert_int_equal(tide_block_cache_new(1 << 24, &b.cache), TIDE_OK);
         b.of[0] = block_of(0, INT64_MAX, false, b.cache);
         b.of[1] = block_of(late_ms, INT64_MAX, true, b.cache);
-        left_out += read_both(&b, &ends, 300000, NULL, 0);
+        left_out += read_both(&b, &edges, 300000, NULL, 0);
         blocks_end(&b);
         seed = before;
     }

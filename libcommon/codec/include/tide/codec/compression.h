@@ -14,14 +14,14 @@ enum tide_write_encoding {
 
 /* Decompresses a body and appends the result to out. Never takes more memory than bytes_max: a size
  * in the body's header is checked first (Snappy, zstd), and the output is checked while it grows
- * (gzip, zstd). Errors: TIDE_ERR_INVALID, with the fault in diag; TIDE_ERR_TOO_LARGE;
+ * (gzip, zstd). Errors: TIDE_ERR_INVALID, with the reason in diag; TIDE_ERR_TOO_LARGE;
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_write_decompress(enum tide_write_encoding encoding,
                                                       struct tide_slice body, size_t bytes_max,
                                                       struct tide_buf *out, struct tide_diag *diag);
 
 /* Checks the size that a zstd body claims, and the first decompressed byte of a gzip or zstd body,
- * so that many MiB of garbage in a few KiB are refused without unpacking them. Errors:
+ * so that many MiB of garbage in a few KiB are rejected without unpacking them. Errors:
  * TIDE_ERR_TOO_LARGE; TIDE_ERR_INVALID, no protobuf message begins like this. */
 TIDE_CHECK_RESULT enum tide_err tide_write_check_start(enum tide_write_encoding encoding,
                                                        struct tide_slice body, size_t bytes_max,

@@ -1,6 +1,6 @@
 /* Reads the protobuf wire format in place. Source: protobuf.dev, "Encoding".
  * `at` never passes `end`: every length is compared with the remaining bytes before it is used. A
- * failed read returns false, sets `why` and leaves `at` at the fault. */
+ * failed read returns false, sets `why` and leaves `at` at the error. */
 #ifndef TIDE_CODEC_PROTOBUF_H
 #define TIDE_CODEC_PROTOBUF_H
 

@@ -1,5 +1,5 @@
-/* Many label sets as bytes. Each name and value is written once and then has a number; a label set
- * is a list of pairs of numbers. docs/format/read-rpc.md describes the bytes. */
+/* Dictionary encoding of many label sets. Each name and value is written once and gets a number; a
+ * label set is a list of pairs of numbers. Layout: docs/format/read-rpc.md. */
 #ifndef TIDE_LABELS_LABEL_TABLE_H
 #define TIDE_LABELS_LABEL_TABLE_H
 
@@ -24,7 +24,7 @@ TIDE_CHECK_RESULT enum tide_err tide_labels_encoder_take(struct tide_labels_enco
 struct tide_label_pair {
     uint32_t name, value;
 };
-/* The decoded label sets. All zeros is an empty table. */
+/* The decoded label sets. A zeroed table is empty. */
 struct tide_label_table {
     struct tide_slice *names, *values; /* By number. */
     size_t name_count, name_capacity;
@@ -33,11 +33,11 @@ struct tide_label_table {
     size_t pair_count, pair_capacity;
     size_t *ends; /* Where the pairs of each label set end. */
     size_t series_count, series_capacity;
-    bool borrows; /* Set by the caller: texts stay in the messages, which outlive the table. */
+    bool borrows; /* Set by the caller: strings point into the messages, which outlive the table. */
     struct tide_arena *texts; /* NULL, or holds the texts. */
 };
 void tide_label_table_deinit(struct tide_label_table *table);
-/* Returns the memory of the table. */
+/* Returns the memory that the table uses, in bytes. */
 size_t tide_label_table_bytes(const struct tide_label_table *table);
 /* Adds the label sets of one message. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_label_table_add(struct tide_label_table *table,

@@ -22,8 +22,8 @@ struct tide_labels {
  * sets are short. */
 struct tide_slice tide_labels_get(struct tide_labels labels, struct tide_slice name);
 bool tide_labels_eq(struct tide_labels a, struct tide_labels b);
-/* Compares like Prometheus' labels.Compare(): pair by pair, name before value. If one set is the
- * beginning of the other, the shorter one comes first. */
+/* Compares like Prometheus' labels.Compare(): pair by pair, name before value. If one set is a
+ * prefix of the other, the shorter one comes first. */
 int tide_labels_cmp(struct tide_labels a, struct tide_labels b);
 /* Compares two series in the order in which blocks store them: by metric name, job and instance,
  * and then like tide_labels_cmp(). The series of a metric are then neighbours, and among them those

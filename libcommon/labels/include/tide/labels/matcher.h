@@ -10,8 +10,9 @@ enum tide_match_op { TIDE_MATCH_EQ, TIDE_MATCH_NE, TIDE_MATCH_RE, TIDE_MATCH_NRE
 
 /* How a pattern is matched, cheapest first. */
 enum tide_match_kind {
-    TIDE_MATCH_LITERALS, /* = and !=, and patterns that are alternatives of literals, sorted.
-                            Products such as `(a|b)(c|d)` count up to 256 strings. */
+    /* = and !=, and patterns that are alternations of literals, sorted. Products such as
+     * `(a|b)(c|d)` count up to 256 strings. */
+    TIDE_MATCH_LITERALS,
     TIDE_MATCH_ALL,      /* `.*`: any value, also the empty one. */
     TIDE_MATCH_NONEMPTY, /* `.+`. */
     TIDE_MATCH_PREFIX,   /* `literal.*`, or `literal.+` with needs_more. */

@@ -1,4 +1,4 @@
-/* A table that numbers texts from 0 in the order in which they are added. */
+/* A symbol table: assigns numbers from 0 to strings, in the order in which they are added. */
 #ifndef TIDE_LABELS_SYMBOLS_H
 #define TIDE_LABELS_SYMBOLS_H
 

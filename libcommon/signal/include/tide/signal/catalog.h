@@ -1,6 +1,6 @@
-/* The catalog of a shard: its blocks and tombstones. Each shard keeps it in its log together with
- * its heads. At any index of the log, a sample is either in a head or in a block, never in both and
- * never missing. */
+/* The catalog of a shard: its blocks and tombstones. Each shard keeps it in its Raft log together
+ * with its heads. At any index of the log, a sample is either in a head or in a block, never in
+ * both and never missing. */
 #ifndef TIDE_SIGNAL_CATALOG_H
 #define TIDE_SIGNAL_CATALOG_H
 
@@ -12,18 +12,18 @@
 /* Longest name of an object in bytes. */
 #define TIDE_BLOCK_NAME_BYTES_MAX 400u
 
-/* A block of one tenant in one shard. Blocks may overlap in time. If late samples were sent twice,
- * two blocks may have the same one, and it counts once. If they have different values for one
- * timestamp, tide_sample_wins() decides, regardless of the order in which they are read. */
+/* A block of one tenant in one shard. Blocks may overlap in time. If out-of-order samples were sent
+ * twice, two blocks may have the same one, and it counts once. If they have different values for
+ * one timestamp, tide_sample_wins() picks one, regardless of the order in which they are read. */
 struct tide_block_entry {
     uint32_t shard;
     /* 0 for a block made from a head, otherwise one more than the highest level it was merged from.
-     * From 2^16 on, the block is downsampled; see rows.h. A downsampled block has the index, tenant
-     * and times of the block it was made from. It is removed when that block is replaced, but not
-     * when that block exceeds the retention. */
+     * From 2^16 on, the block is downsampled; see tide/model/downsample.h. A downsampled block has
+     * the index, tenant and times of the block it was made from. It is removed when that block is
+     * replaced, but not when that block exceeds the retention. */
     uint32_t level;
-    /* Determines the order of blocks and tombstones. The block of a merge has the index at which
-     * the merge read the list, so that later deletions apply to it. */
+    /* Determines the order of blocks and tombstones. A compacted block has the index at which the
+     * compactor listed its sources, so that later deletions apply to it. */
     uint64_t index;
     struct tide_slice tenant; /* Borrowed, like `name`. */
     struct tide_slice name;   /* Name of its object. */
@@ -34,9 +34,9 @@ struct tide_block_entry {
     uint64_t tail_hash; /* See struct tide_block_info. 0: not known. */
 };
 
-/* From this index on, a tombstone is no deletion but a retention: its series are kept for a shorter
- * time than others. It applies to all blocks, also to later ones, and its max_ms advances with the
- * time. The index differs between settings, and stays the same as long as a setting does. */
+/* From this index on, a tombstone implements retention by selector: its series expire earlier than
+ * others. It applies to all blocks, also to later ones, and its max_ms advances with the time. The
+ * index differs between settings, and stays the same as long as a setting does. */
 #define TIDE_TOMBSTONE_RETENTION (UINT64_C(1) << 63)
 
 /* Deleted samples: those from min_ms to max_ms, both inclusive, in the series that satisfy all
@@ -133,7 +133,7 @@ struct tide_catalog {
      * been made. */
     enum tide_err (*replace)(void *context, uint32_t shard, const Store__Replace *change,
                              struct tide_diag *diag);
-    /* Returns whether the blocks of a shard, or who serves it, may have changed since the last call
+    /* Returns whether the blocks of a shard, or its compactor, may have changed since the last call
      * with the same *seen, which begins as 0. Takes no lock. NULL: this is not known. */
     bool (*changed)(void *context, uint32_t shard, uint32_t *seen);
 };

@@ -1,6 +1,7 @@
-/* Documents: small pieces of state that services keep in the replicated logs of the shards, such as
- * which alerts of a group of rules are firing. The key selects the shard; if it has a part in
- * braces, this part alone does so, and documents with the same one are in one shard. */
+/* A key-value store for small state of services, such as the firing alerts of a rule group. It is
+ * replicated by the Raft logs of the shards, and the key determines the shard. If the key has a
+ * hash tag (a part in braces, as in Redis Cluster), only the tag counts, so keys with the same tag
+ * are in the same shard. */
 #ifndef TIDE_SIGNAL_KV_H
 #define TIDE_SIGNAL_KV_H
 
@@ -12,41 +13,40 @@
 struct tide_kv_entry {
     struct tide_slice key;
     struct tide_slice value;
-    uint64_t version; /* Grows with each change of the document. Never 0. */
+    uint64_t version; /* Increases with each change of the entry. Never 0. */
 };
 
-/* Receives a document, which is borrowed during the call. */
-typedef void (*tide_kv_sink)(void *context, const struct tide_kv_entry *document);
+/* Receives an entry, which is borrowed during the call. */
+typedef void (*tide_kv_sink)(void *context, const struct tide_kv_entry *entry);
 
 struct tide_kv {
     void *context;
-    /* Writes a document, which is on the disks of most replicas then.
-     *
-     * seen     The version that is replaced; 0: there must be none with this key.
-     * version  Set to the new version. After an error of other kinds than below it is unknown
-     *          whether the document was written.
-     * Errors:  TIDE_ERR_BUSY, the version is another one; TIDE_ERR_TOO_LARGE, TIDE_ERR_LIMIT;
-     *          TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT. Blocks. */
+    /* Writes an entry by compare-and-swap, and blocks until a quorum has stored it.
+     * seen     The expected version; 0: the key must not exist.
+     * version  Set to the new version.
+     * Errors: TIDE_ERR_BUSY, the version differs; TIDE_ERR_TOO_LARGE; TIDE_ERR_LIMIT. After
+     * TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT or any other error, the entry may or may not have been
+     * written. */
     enum tide_err (*put)(void *context, struct tide_slice key, struct tide_slice value,
                          uint64_t seen, uint64_t *version, struct tide_diag *diag);
-    /* Removes a document in the same way. */
+    /* Removes an entry by compare-and-swap, like put(). */
     enum tide_err (*remove)(void *context, struct tide_slice key, uint64_t seen,
                             struct tide_diag *diag);
-    /* Gives the document with this key to the sink, if there is one. The same holds as for list().
-     */
+    /* Calls sink with the entry of this key, if it exists. Consistency and errors are those of
+     * list(). */
     enum tide_err (*get)(void *context, struct tide_slice key, tide_kv_sink sink,
                          void *sink_context, struct tide_diag *diag);
-    /* Gives all documents whose key begins with `prefix` to the sink, in no particular order. Only
-     * one shard is asked if the prefix has a part in braces. It may miss changes of the last
-     * moment, which put() and remove() would notice. Errors: TIDE_ERR_UNAVAILABLE,
-     * TIDE_ERR_TIMEOUT: some are missing. Blocks. */
+    /* Calls sink with all entries whose key begins with `prefix`, in no particular order. Reads
+     * only one shard if the prefix has a hash tag. May miss the latest changes; put() and remove()
+     * would detect them. Blocks. Errors: TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT: the list is
+     * incomplete. */
     enum tide_err (*list)(void *context, struct tide_slice prefix, tide_kv_sink sink,
                           void *sink_context, struct tide_diag *diag);
 };
 
-/* Returns the shard that keeps the document with this key. */
+/* Returns the shard that stores this key. */
 uint32_t tide_kv_shard(struct tide_slice key, uint32_t shard_count);
-/* Returns the part of a key in braces, without them; empty if there is none. */
+/* Returns the hash tag of a key, without the braces; empty if there is none. */
 struct tide_slice tide_kv_hash_tag(struct tide_slice key);
 
 #endif

@@ -11,10 +11,10 @@
 /* The memory that several queries may use together, such as all queries of a process. Threads: any.
  */
 struct tide_query_budget {
-    _Atomic uint64_t
-        memory_bytes_max; /* 0: no limit. It may change; memory in use stays charged. */
+    /* 0: no limit. It may change; memory in use stays charged. */
+    _Atomic uint64_t memory_bytes_max;
     _Atomic uint64_t memory_bytes;
-    /* The next larger budget, which is charged as well. May be NULL. */
+    /* The parent budget, which is charged as well. May be NULL. */
     struct tide_query_budget *above;
 };
 
@@ -23,8 +23,7 @@ struct tide_query_budget {
 struct tide_query_limits {
     int64_t deadline_mono_ms; /* A time of tide_clock_mono_ms(). 0 means no deadline. */
     _Atomic bool canceled;    /* Set to end the query. */
-    /* The limits of the query that this one is a part of, or NULL. If that is canceled, this one
-     * ends as well. */
+    /* The limits of the parent query, or NULL. Canceling the parent cancels this query as well. */
     const struct tide_query_limits *whole;
     uint64_t memory_bytes_max;     /* 0: none. */
     _Atomic uint64_t memory_bytes; /* Charged now. */
@@ -43,23 +42,24 @@ struct tide_query_limits {
      * TIDE_ERR_UNAVAILABLE or TIDE_ERR_NOT_LEADER, and diag names the shard. */
     void (*missing)(void *context, uint32_t shard, enum tide_err why, const char *detail);
     void *missing_context;
-    /* Called while the query waits for a store of blocks that has stalled: repeatedly, and from any
-     * of its threads. Returns whether the query goes on waiting; if not, reading the block fails
-     * with TIDE_ERR_UNAVAILABLE. NULL: `whole` decides, or else it waits until its deadline. */
+    /* Called while the query waits for an object store that has stalled: repeatedly, and from any
+     * of its threads. Returns whether the query keeps waiting; if not, reading the block fails with
+     * TIDE_ERR_UNAVAILABLE. NULL: `whole` decides, or else it waits until its deadline. */
     bool (*stalled)(void *context);
     void *stalled_context;
     /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
     const struct tide_read_consistency *read_consistency;
-    /* Set if the caller proves by votes that the shards are led here (tide/raft/read_vote.h).
-     * Sources then read them without a proof of their own. */
+    /* Set if the caller confirms the leadership of the shards by read votes
+     * (tide/raft/read_vote.h). Sources then skip their own leadership check. */
     bool proven;
-    /* Any replica may answer, after it has proven that it has all acknowledged samples. */
+    /* Any replica may serve the read, after it has confirmed that it has all acknowledged
+     * writes. */
     bool anywhere;
     /* Set if the query fails because a shard will not be available soon. The query is then not
-     * evaluated again. */
+     * retried. */
     _Atomic bool shard_lost;
     /* When a block was first missing, as a time of tide_clock_mono_ms(), or 0. It is kept when the
-     * query is evaluated again. If blocks stay missing, the query fails with TIDE_ERR_IO. */
+     * query is retried. If blocks stay missing, the query fails with TIDE_ERR_IO. */
     _Atomic int64_t block_missed_ms;
     struct tide_trace_context trace; /* The span of the query. */
 };

@@ -1,6 +1,6 @@
-/* The limits of each tenant. A process has one table of them, which follows its configuration, or
- * the settings of its cluster. Who needs a limit asks the table again for each request, so a change
- * needs no other step. */
+/* Per-tenant limits. A process has one table of them, built from its configuration or from the
+ * cluster settings. Users look up a limit for each request, so a change takes effect without
+ * further steps. */
 #ifndef TIDE_TENANT_LIMITS_H
 #define TIDE_TENANT_LIMITS_H
 
@@ -12,21 +12,21 @@ struct tide_tenant_limits {
     uint32_t series_max;            /* All series of the tenant. */
     uint32_t series_per_metric_max; /* The series of each metric. */
     uint32_t samples_per_s_max;     /* Over all distributors. 0: no limit. */
-    uint32_t samples_burst_max;     /* So many at once. 0: those of ten seconds. */
+    uint32_t samples_burst_max;     /* Burst size. 0: ten seconds at the rate limit. */
     /* 0: the limit of the process (tide_write_limits). */
     uint32_t labels_per_series_max, label_name_bytes_max, label_value_bytes_max;
     /* Limits on queries. 0: the limit of the process applies; the highest value of the type: there
      * is no limit. */
     uint32_t query_concurrent_max, query_threads;
     uint64_t query_memory_bytes_max, query_samples_max, query_series_max;
-    int64_t query_range_max_ms; /* Longest time whose samples a query reads. 0: no limit. */
+    int64_t query_range_max_ms; /* Longest time range that a query may read. 0: no limit. */
 };
 
-/* Queries that are refused. */
+/* Blocked queries. */
 struct tide_blocked_query {
     struct tide_slice pattern; /* The whole query, or a regular expression that is found in it. */
     bool is_regex;
-    struct tide_regex *regex; /* In the table in force. Callers leave it NULL. */
+    struct tide_regex *regex; /* Set in the active table. Callers leave it NULL. */
 };
 struct tide_blocked_queries {
     const struct tide_blocked_query *list;
@@ -40,27 +40,27 @@ struct tide_limits_override {
 struct tide_limits_table {
     struct tide_tenant_limits others;           /* For tenants that are not in the list. */
     struct tide_blocked_queries blocked;        /* The same. */
-    const struct tide_limits_override *tenants; /* By rising name, each once. */
+    const struct tide_limits_override *tenants; /* Sorted by name, without duplicates. */
     size_t count;
 };
 /* Returns the limits of tenant, which live as long as the table. */
 const struct tide_tenant_limits *tide_limits_find(const struct tide_limits_table *table,
                                                   struct tide_slice tenant);
 
-/* The table in force. Threads: any. */
+/* The active table. Threads: any. */
 struct tide_limits;
 /* Makes a table without any limits. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_limits_new(struct tide_limits **out);
 void tide_limits_free(struct tide_limits *limits); /* NULL is allowed. */
 /* Replaces the table by a copy of this one. Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_INVALID, a pattern
- * is no regular expression. In both cases nothing changes. */
+ * is not a valid regular expression. In both cases nothing changes. */
 TIDE_CHECK_RESULT enum tide_err tide_limits_set(struct tide_limits *limits,
                                                 const struct tide_limits_table *table);
 /* Returns the limits of tenant. limits may be NULL: there are none. */
 struct tide_tenant_limits tide_limits_get(struct tide_limits *limits, struct tide_slice tenant);
-/* Returns whether any queries of the tenant are refused. limits may be NULL. */
+/* Returns whether any queries of the tenant are blocked. limits may be NULL. */
 bool tide_limits_has_blocked_queries(struct tide_limits *limits, struct tide_slice tenant);
-/* Returns whether this query of the tenant is refused, and writes the pattern to diag. */
+/* Returns whether this query of the tenant is blocked, and writes the pattern to diag. */
 bool tide_limits_is_query_blocked(struct tide_limits *limits, struct tide_slice tenant,
                                   struct tide_slice query, struct tide_diag *diag);
 

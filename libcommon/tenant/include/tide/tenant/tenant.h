@@ -4,12 +4,12 @@
 
 #include "tide/base/slice.h"
 
-/* Longest name in bytes. The same as in Mimir, so that its tenants can move here. */
+/* Longest name in bytes. The same as in Mimir, so that its tenants can be migrated. */
 #define TIDE_TENANT_BYTES_MAX 150
 
 /* The tenant that has the metrics of Tidemark's own processes. */
 #define TIDE_TENANT_INTERNAL "_tidemark"
-/* Refuses that tenant, whose samples only Tidemark itself writes and deletes. Errors:
+/* Rejects the internal tenant, whose samples only Tidemark itself writes and deletes. Errors:
  * TIDE_ERR_FORBIDDEN, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide_tenant_writable(struct tide_slice name,
                                                      struct tide_diag *diag);
@@ -20,10 +20,10 @@ TIDE_CHECK_RESULT enum tide_err tide_tenant_writable(struct tide_slice name,
 TIDE_CHECK_RESULT enum tide_err tide_tenant_check(const char *what, struct tide_slice name,
                                                   struct tide_diag *diag);
 
-/* Most tenants that a query may read together. */
+/* Maximum number of tenants that a query may read together. */
 #define TIDE_TENANTS_MAX 64
-/* Takes the next tenant from names such as "a|b", of which *rest is what is left. Returns false at
- * the end. */
+/* Splits the next tenant off a list such as "a|b"; *rest is the remainder. Returns false at the
+ * end. */
 bool tide_tenant_next(struct tide_slice *rest, struct tide_slice *tenant);
 /* Checks one or several names like tide_tenant_check(). */
 TIDE_CHECK_RESULT enum tide_err tide_tenants_check(const char *what, struct tide_slice names,

@@ -104,7 +104,7 @@ static uint64_t closest(const int64_t *sorted, size_t count, size_t left_out, si
     return best;
 }
 
-/* Returns how many values must be left out so that the others need fewer than `width` bits. The
+/* Returns how many values must be omitted so that the others need fewer than `width` bits. The
  * result is above left_out and at most half of all; 0 if that is not possible. */
 static size_t leave_out(const int64_t *sorted, size_t count, size_t left_out, unsigned width)
 {
@@ -123,9 +123,8 @@ static size_t leave_out(const int64_t *sorted, size_t count, size_t left_out, un
     return low;
 }
 
-/* Tries to leave out more and more values as patches. This can save space whenever the remaining
- * ones need fewer bits. Continues for a few plans that do not save anything, since the next one
- * may. */
+/* Tries to omit more and more values as patches. This can save space whenever the remaining ones
+ * need fewer bits. Continues for a few plans that do not save anything, since the next one may. */
 static void plan_patched(const int64_t *sorted, size_t count, unsigned layer,
                          struct tide__mini *plan)
 {

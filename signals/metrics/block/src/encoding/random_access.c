@@ -23,7 +23,7 @@ struct line {
     uint32_t width; /* 0 to 56. */
     uint32_t at;    /* Offset of its integers from the beginning of the chunk. */
 };
-struct direct {
+struct random_access {
     double divisor;
     struct line lines[LINES_MAX]; /* Chunks with fewer values have fewer. */
 };
@@ -35,7 +35,7 @@ static size_t line_count(size_t count)
 
 static size_t head_bytes(size_t count)
 {
-    return offsetof(struct direct, lines) + line_count(count) * sizeof(struct line);
+    return offsetof(struct random_access, lines) + line_count(count) * sizeof(struct line);
 }
 
 static uint64_t rise(uint64_t slope, size_t i)
@@ -117,7 +117,7 @@ static bool integers_rise(const uint64_t *x, size_t count)
 static void plain_convert(struct tide__chunk *chunk, struct tide_buf *out)
 {
     uint64_t bits[TIDE_VALUES_MAX];
-    double values[TIDE__DIRECT_PLAIN_MAX];
+    double values[TIDE__RANDOM_ACCESS_PLAIN_MAX];
     size_t used;
 
     if (tide_values_decode(chunk->bytes, chunk->count, bits, &used) != TIDE_OK ||
@@ -126,20 +126,20 @@ static void plain_convert(struct tide__chunk *chunk, struct tide_buf *out)
     chunk->bytes.len = chunk->count * sizeof(*values);
     memcpy(values, bits, chunk->bytes.len);
     tide_buf_add(out, values, chunk->bytes.len);
-    chunk->is_direct = true;
+    chunk->is_random_access = true;
     chunk->rises = true;
     for (size_t i = 1; i < chunk->count; i++)
         chunk->rises = chunk->rises && values[i] >= values[i - 1];
 }
 
-/* Appends a chunk in this form, and changes the description accordingly. Leaves out and chunk alone
- * if that is not possible or takes too much memory. */
+/* Appends a chunk in this form, and changes the description accordingly. Omits and chunk alone if
+ * that is not possible or takes too much memory. */
 static void lines_convert(struct tide__chunk *chunk, struct tide_buf *out)
 {
     uint64_t x[TIDE__VALUES_ROOM];
     const size_t count = chunk->count;
     size_t bytes = head_bytes(count);
-    struct direct head = {.divisor = 1};
+    struct random_access head = {.divisor = 1};
     unsigned exponent;
     bool rises;
 
@@ -161,7 +161,7 @@ static void lines_convert(struct tide__chunk *chunk, struct tide_buf *out)
     for (size_t at = 0, i = 0; at < count; at += LINE, i++)
         pack(x + at, count - at < LINE ? count - at : LINE, head.lines[i].width, out);
     chunk->bytes.len = bytes;
-    chunk->is_direct = true;
+    chunk->is_random_access = true;
     chunk->rises = rises;
 }
 
@@ -185,8 +185,9 @@ static void chunk_convert(struct tide__chunk *chunk, struct tide_buf *content)
 {
     const size_t before = content->len;
 
-    if (chunk->kind == TIDE__CHUNK_FLOATS && !chunk->is_direct)
-        (chunk->count <= TIDE__DIRECT_PLAIN_MAX ? plain_convert : lines_convert)(chunk, content);
+    if (chunk->kind == TIDE__CHUNK_FLOATS && !chunk->is_random_access)
+        (chunk->count <= TIDE__RANDOM_ACCESS_PLAIN_MAX ? plain_convert : lines_convert)(chunk,
+                                                                                        content);
     if (content->len == before)
         bytes_add(content, chunk->bytes);
 }
@@ -223,7 +224,7 @@ enum tide_err tide__page_convert(const struct tide__page *page, struct tide__pag
 
 /* ---- Decoding ---- */
 
-static const struct direct *direct_of(const struct tide__chunk *chunk)
+static const struct random_access *random_access_of(const struct tide__chunk *chunk)
 {
     return (const void *)chunk->bytes.ptr; /* It is aligned. */
 }
@@ -231,11 +232,11 @@ static const struct direct *direct_of(const struct tide__chunk *chunk)
 static void lines_decode(const struct tide__chunk *chunk, uint64_t *bits)
 {
     const struct tide__kernels *kernels = tide__kernels();
-    const struct direct *direct = direct_of(chunk);
+    const struct random_access *random_access = random_access_of(chunk);
     uint64_t x[TIDE__VALUES_ROOM];
 
     for (size_t at = 0; at < chunk->count; at += LINE) {
-        const struct line *line = &direct->lines[at / LINE];
+        const struct line *line = &random_access->lines[at / LINE];
         const size_t count = chunk->count - at < LINE ? chunk->count - at : LINE;
         uint64_t rise_now = 0;
 
@@ -244,23 +245,23 @@ static void lines_decode(const struct tide__chunk *chunk, uint64_t *bits)
             for (size_t i = 0; i < count; i++, rise_now += line->slope)
                 x[at + i] += rise_now >> SLOPE_BITS; /* Like rise(), without multiplications. */
     }
-    kernels->decimals(x, chunk->count, direct->divisor, bits);
+    kernels->decimals(x, chunk->count, random_access->divisor, bits);
 }
 
-void tide__direct_decode(const struct tide__chunk *chunk, uint64_t *bits)
+void tide__random_access_decode(const struct tide__chunk *chunk, uint64_t *bits)
 {
-    if (chunk->count <= TIDE__DIRECT_PLAIN_MAX)
+    if (chunk->count <= TIDE__RANDOM_ACCESS_PLAIN_MAX)
         memcpy(bits, chunk->bytes.ptr, chunk->bytes.len);
     else
         lines_decode(chunk, bits);
 }
 
-void tide__direct_pick(const struct tide__chunk *chunk, const struct tide_value_picks *picks,
-                       double *picked)
+void tide__random_access_pick(const struct tide__chunk *chunk, const struct tide_value_picks *picks,
+                              double *picked)
 {
-    const struct direct *direct = direct_of(chunk);
+    const struct random_access *random_access = random_access_of(chunk);
 
-    if (chunk->count <= TIDE__DIRECT_PLAIN_MAX) {
+    if (chunk->count <= TIDE__RANDOM_ACCESS_PLAIN_MAX) {
         for (size_t i = 0; i < picks->count; i++)
             memcpy(&picked[i],
                    chunk->bytes.ptr + (picks->places[i] - picks->first) * sizeof(double),
@@ -269,12 +270,12 @@ void tide__direct_pick(const struct tide__chunk *chunk, const struct tide_value_
     }
     for (size_t i = 0; i < picks->count; i++) {
         const uint32_t place = picks->places[i] - picks->first, k = place % LINE;
-        const struct line *line = &direct->lines[place / LINE];
+        const struct line *line = &random_access->lines[place / LINE];
         const size_t bit = (size_t)k * line->width;
         const uint64_t distance = tide__load(chunk->bytes.ptr + line->at + bit / 8) >> bit % 8 &
                                   ((UINT64_C(1) << line->width) - 1);
 
-        picked[i] =
-            (double)(int64_t)(line->base + rise(line->slope, k) + distance) / direct->divisor;
+        picked[i] = (double)(int64_t)(line->base + rise(line->slope, k) + distance) /
+                    random_access->divisor;
     }
 }

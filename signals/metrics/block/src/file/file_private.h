@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 
 /* The most bytes of a page before compression. */
-#define TIDE__PIECE_RAW_MAX ((size_t)4 << 20)
+#define TIDE__PAGE_FRAME_RAW_MAX ((size_t)4 << 20)
 
 /* The place of a page in the file, including its checksum. */
 struct tide__extent {
@@ -42,7 +42,7 @@ struct tide__cached {
     /* The other fields belong to the cache. */
     const struct tide__page_type *type;
     atomic_uint refs;
-    atomic_uchar uses; /* How often it was asked for, up to 255. */
+    atomic_uchar uses; /* How often it was requested, up to 255. */
     bool used_again, is_protected;
     uint64_t offset;
     struct tide__cache_owner *owner;
@@ -61,7 +61,7 @@ struct tide__page_type {
     void (*free)(struct tide__cached *page);
 };
 
-/* Gets a page from the cache, or reads, checks and parses it; a damaged page is read again from
+/* Gets a page from the cache, or reads, checks and parses it; a corrupt page is read again from
  * other copies. The extent may come from the file unchecked. *out holds a reference, and stays
  * valid if the cache evicts the page. Reads obey the thread's waiter (tide/base/waiter.h), which
  * the caller sets. Errors: TIDE_ERR_CORRUPT, with the type and offset in diag; TIDE_ERR_NO_MEMORY;
@@ -84,8 +84,8 @@ void tide__page_replace(struct tide_block *block, struct tide__cached *page,
 
 /* Brings pages into the cache, and returns when they are there. Neighbours are read with one
  * request, and requests to a remote store run in parallel. Reorders extents, which may have
- * duplicates. Ask for at most about tide__prefetch_bytes() at once. Damaged pages are left out, so
- * that tide__page_load() deals with them. Errors: TIDE_ERR_NO_MEMORY, those of the file and of the
+ * duplicates. Pass at most about tide__prefetch_bytes() at once. Corrupt pages are omitted, so that
+ * tide__page_load() deals with them. Errors: TIDE_ERR_NO_MEMORY, those of the file and of the
  * waiter. */
 TIDE_CHECK_RESULT enum tide_err tide__pages_prefetch(struct tide_block *block,
                                                      const struct tide__page_type *type,

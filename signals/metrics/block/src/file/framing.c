@@ -1,4 +1,4 @@
-/* Encodes and decodes pieces, the header and the footer. */
+/* Encodes and decodes frames, the header and the footer. */
 #include "block_private.h"
 
 #include "tide/base/hash.h"
@@ -15,7 +15,7 @@ enum codec { RAW = 0, LZ4 = 1 };
 
 /* Compression must save 5 % to be worth the time for decompression, or 2 % in blocks that are kept
  * for years. */
-static bool pays(size_t raw, size_t compressed, bool high_compression)
+static bool saves_enough(size_t raw, size_t compressed, bool high_compression)
 {
     return compressed < raw - raw / (high_compression ? 50 : 20);
 }
@@ -38,14 +38,14 @@ static int compress_high(void *state, struct tide_slice raw, uint8_t *out, int r
     return LZ4_compress_HC_continue(state, (const char *)raw.ptr, (char *)out, (int)raw.len, room);
 }
 
-enum tide_err tide__piece_write(struct tide_slice raw, void **high_state, struct tide_buf *out)
+enum tide_err tide__page_frame_write(struct tide_slice raw, void **high_state, struct tide_buf *out)
 {
     const size_t start = out->len;
     int bound, stored = 0;
     uint8_t *room;
     enum codec codec = LZ4;
 
-    if (raw.len > TIDE__PIECE_RAW_MAX)
+    if (raw.len > TIDE__PAGE_FRAME_RAW_MAX)
         return TIDE_ERR_TOO_LARGE;
     if (high_state != NULL && *high_state == NULL) {
         *high_state = tide_mem_alloc(sizeof(LZ4_streamHC_t));
@@ -54,15 +54,15 @@ enum tide_err tide__piece_write(struct tide_slice raw, void **high_state, struct
         (void)LZ4_initStreamHC(*high_state, sizeof(LZ4_streamHC_t));
     }
     bound = LZ4_compressBound((int)raw.len);
-    room = tide_buf_reserve(out, TIDE__PIECE_HEAD_BYTES + (size_t)bound);
+    room = tide_buf_reserve(out, TIDE__PAGE_FRAME_HEAD_BYTES + (size_t)bound);
     if (room == NULL)
         return TIDE_ERR_NO_MEMORY;
-    room += TIDE__PIECE_HEAD_BYTES;
+    room += TIDE__PAGE_FRAME_HEAD_BYTES;
     if (raw.len > 0)
         stored = high_state != NULL ? compress_high(*high_state, raw, room, bound)
                                     : LZ4_compress_default((const char *)raw.ptr, (char *)room,
                                                            (int)raw.len, bound);
-    if (stored <= 0 || !pays(raw.len, (size_t)stored, high_state != NULL)) {
+    if (stored <= 0 || !saves_enough(raw.len, (size_t)stored, high_state != NULL)) {
         codec = RAW;
         stored = (int)raw.len;
         if (raw.len > 0)
@@ -72,40 +72,40 @@ enum tide_err tide__piece_write(struct tide_slice raw, void **high_state, struct
     store32(room + 4, (uint32_t)stored);
     store32(room + 8, (uint32_t)raw.len);
     store32(room + 12, codec);
-    out->len += TIDE__PIECE_HEAD_BYTES + (size_t)stored;
+    out->len += TIDE__PAGE_FRAME_HEAD_BYTES + (size_t)stored;
     store32(room, tide_crc32c(0, (struct tide_slice){room + 4, out->len - start - 4}));
     return TIDE_OK;
 }
 
-uint64_t tide__piece_bytes(const uint8_t *head)
+uint64_t tide__page_frame_bytes(const uint8_t *head)
 {
-    return (uint64_t)TIDE__PIECE_HEAD_BYTES + load32(head + 4);
+    return (uint64_t)TIDE__PAGE_FRAME_HEAD_BYTES + load32(head + 4);
 }
 
-bool tide__piece_is_intact(struct tide_slice in)
+bool tide__page_frame_is_intact(struct tide_slice in)
 {
-    return in.len >= TIDE__PIECE_HEAD_BYTES && in.len <= TIDE__PIECE_BYTES_MAX &&
-           tide__piece_bytes(in.ptr) == in.len &&
+    return in.len >= TIDE__PAGE_FRAME_HEAD_BYTES && in.len <= TIDE__PAGE_FRAME_BYTES_MAX &&
+           tide__page_frame_bytes(in.ptr) == in.len &&
            load32(in.ptr) == tide_crc32c(0, (struct tide_slice){in.ptr + 4, in.len - 4});
 }
 
-enum tide_err tide__piece_read(struct tide_slice in, struct tide_buf *out)
+enum tide_err tide__page_frame_read(struct tide_slice in, struct tide_buf *out)
 {
     uint32_t stored, raw, codec;
     uint8_t *room;
 
-    if (!tide__piece_is_intact(in))
+    if (!tide__page_frame_is_intact(in))
         return TIDE_ERR_CORRUPT;
     stored = load32(in.ptr + 4);
     raw = load32(in.ptr + 8);
     codec = load32(in.ptr + 12);
-    if (raw > TIDE__PIECE_RAW_MAX)
+    if (raw > TIDE__PAGE_FRAME_RAW_MAX)
         return TIDE_ERR_CORRUPT;
     tide_buf_reset(out);
     room = tide_buf_reserve(out, (size_t)raw + TIDE_VALUES_PAD);
     if (room == NULL)
         return TIDE_ERR_NO_MEMORY;
-    in.ptr += TIDE__PIECE_HEAD_BYTES;
+    in.ptr += TIDE__PAGE_FRAME_HEAD_BYTES;
     if (codec == RAW) {
         if (stored != raw)
             return TIDE_ERR_CORRUPT;
@@ -160,7 +160,7 @@ enum tide_err tide__footer_read(struct tide_slice in, uint64_t size, struct tide
                              "block: version %u is not supported, only %u", version,
                              TIDE__BLOCK_VERSION);
     if (out->header.offset < TIDE__BLOCK_MAGIC_BYTES || out->header.offset > size ||
-        out->header.bytes > TIDE__PIECE_BYTES_MAX ||
+        out->header.bytes > TIDE__PAGE_FRAME_BYTES_MAX ||
         size - out->header.offset != (uint64_t)out->header.bytes + TIDE__FOOTER_BYTES)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
                              "block: the file has another length than its footer says");

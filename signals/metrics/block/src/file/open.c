@@ -37,7 +37,7 @@ static enum tide_err tail_read(struct tide_block *block, struct tide_buf *tail,
     }
     if (err != TIDE_OK)
         return err;
-    err = tide__piece_read(
+    err = tide__page_frame_read(
         (struct tide_slice){tail->ptr + (header->offset - offset), header->bytes}, raw);
     if (err == TIDE_ERR_CORRUPT)
         tide_diag_set(diag, "block: the header at offset %llu is corrupt",

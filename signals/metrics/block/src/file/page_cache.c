@@ -16,7 +16,8 @@ TIDE_GAUGE(cache_bytes, "tide_block_cache_bytes", "", "Memory held by pages of b
 
 /* Smaller shards could not hold the largest pages. */
 #define SHARD_BYTES_MIN ((uint64_t)8 << 20)
-/* The probationary queue may keep this part of a shard. Prefetched pages wait there. */
+/* The probationary queue may keep the size of a shard divided by this. Prefetched pages wait
+ * there. */
 #define PROBATION_PART 2u
 #define BUCKETS_MIN 16u
 
@@ -115,7 +116,7 @@ static struct bucket *bucket_of(const struct shard *shard, uint64_t hash)
     return &shard->buckets[hash & (shard->bucket_count - 1)];
 }
 
-/* The type is part of the key, because a damaged file may give an offset two meanings. */
+/* The type is part of the key, because a corrupt file may give an offset two meanings. */
 static struct tide__cached *lookup(const struct shard *shard, uint64_t hash,
                                    const struct tide__cache_owner *owner,
                                    const struct tide__page_type *type, uint64_t offset)

@@ -22,8 +22,8 @@ TIDE_COUNTER(read_bytes, "tide_block_read_bytes_total", "", "Bytes read from blo
 #define REMOTE_GAP_BYTES_MAX ((uint64_t)16 << 10)
 #define LOCAL_PREFETCH_BYTES_MAX ((uint64_t)256 << 10)
 #define REMOTE_PREFETCH_BYTES_MAX ((uint64_t)4 << 20)
-/* A set prefetches this part of its share of the cache. Parsed pages are larger than stored ones,
- * and several threads may read a set. */
+/* A set prefetches its share of the cache divided by this. Parsed pages are larger than stored
+ * ones, and several threads may read a set. */
 #define PREFETCH_PART 16u
 
 enum tide_err tide__file_read(const struct tide_blob *file, uint64_t offset, size_t len,
@@ -58,8 +58,9 @@ static bool extent_is_valid(const struct tide_block *block, struct tide__extent 
 {
     const uint64_t end = block->footer.header.offset;
 
-    return extent.bytes >= TIDE__PIECE_HEAD_BYTES && extent.bytes <= TIDE__PIECE_BYTES_MAX &&
-           extent.offset <= end && extent.bytes <= end - extent.offset;
+    return extent.bytes >= TIDE__PAGE_FRAME_HEAD_BYTES &&
+           extent.bytes <= TIDE__PAGE_FRAME_BYTES_MAX && extent.offset <= end &&
+           extent.bytes <= end - extent.offset;
 }
 
 /* raw is scratch space. */
@@ -67,7 +68,7 @@ static enum tide_err page_parse(const struct tide_block *block, const struct tid
                                 struct tide_slice stored, struct tide_buf *raw,
                                 struct tide__cached **out)
 {
-    const enum tide_err err = tide__piece_read(stored, raw);
+    const enum tide_err err = tide__page_frame_read(stored, raw);
 
     return err == TIDE_OK ? type->parse(block, tide_buf_view(raw), out) : err;
 }

@@ -139,7 +139,7 @@ enum tide_err tide__table_parse(struct tide_slice raw, struct tide__table_node *
             e.count = keys;
         }
         e.extent.offset += e.extent.bytes + tide_get_uvarint(&r);
-        e.extent.bytes = (uint32_t)tide_get_uvarint_max(&r, TIDE__PIECE_BYTES_MAX);
+        e.extent.bytes = (uint32_t)tide_get_uvarint_max(&r, TIDE__PAGE_FRAME_BYTES_MAX);
         e.min_ms = (int64_t)((uint64_t)e.min_ms + (uint64_t)tide_get_varint(&r));
         e.max_ms = (int64_t)((uint64_t)e.min_ms + tide_get_uvarint(&r));
         if (e.max_ms < e.min_ms || (keys == 0 && (i == 0 || level > 0)))

@@ -55,7 +55,8 @@ static enum tide_err page_write(struct tide__writer *writer, struct tide_slice r
     enum tide_err err;
 
     tide_buf_reset(&writer->stored);
-    err = tide__piece_write(raw, high_compression ? &writer->high_state : NULL, &writer->stored);
+    err =
+        tide__page_frame_write(raw, high_compression ? &writer->high_state : NULL, &writer->stored);
     if (err != TIDE_OK)
         return err;
     *out = (struct tide__extent){tide__writer_bytes(writer), (uint32_t)writer->stored.len};

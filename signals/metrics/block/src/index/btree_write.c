@@ -170,7 +170,7 @@ static bool is_full(const struct tide__btree_writer *w, uint32_t level)
 }
 
 /* Returns the text under which a node is entered into its parent. For a leaf, that is as much of
- * its first text as tells it from the last one of the leaf before. */
+ * its first text as distinguishes it from the last one of the leaf before. */
 static struct tide_slice separator_of(const struct tide__btree_writer *w, uint32_t level)
 {
     const struct tide__btree_level *node = &w->levels[level];

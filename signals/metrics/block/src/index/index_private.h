@@ -12,7 +12,12 @@
 #define TIDE__INDEX_NONE 0xffffffffu
 
 /* The columns of leaves. All but those of postings begin with the time range. */
-enum { TIDE__TIMES_MIN = TIDE__COLUMNS_COMMON, TIDE__TIMES_SPAN, TIDE__TIMES_GAP, TIDE__TIMES_END };
+enum {
+    TIDE__TIMES_MIN = TIDE__COLUMNS_COMMON,
+    TIDE__TIMES_LENGTH,
+    TIDE__TIMES_GAP,
+    TIDE__TIMES_END
+};
 enum { TIDE__SERIES_HASH = TIDE__TIMES_END, TIDE__SERIES_FINGERPRINT, TIDE__SERIES_LABELS };
 enum {
     TIDE__SYMBOL_SERIES = TIDE__TIMES_END,
@@ -44,8 +49,8 @@ TIDE_CHECK_RESULT enum tide_err tide__index_verify(struct tide_block *block,
 
 /* ---- Time ranges ---- */
 
-/* When a series, or all series with a label, have samples. In a downsampled block, the times are
- * those within the lanes. */
+/* When a series, or all series with a label, have samples. In a downsampled block, the times do not
+ * include the offsets of the aggregates. */
 struct tide__time_range {
     int64_t min_ms, max_ms;
     uint32_t gap_bits; /* Neighbouring samples are less than 2^gap_bits ms apart. */
@@ -53,16 +58,17 @@ struct tide__time_range {
 /* Extends a range by the samples of another one. */
 void tide__time_range_join(struct tide__time_range *range, const struct tide__time_range *other);
 struct tide__time_range tide__time_range_read(const struct tide__btree_node *leaf, uint32_t row);
-/* Returns the time that a stored timestamp of a downsampled block has within its lane. */
-int64_t tide__time_in_lane(int64_t ts_ms);
+/* Removes the offset of its aggregate from a stored timestamp of a downsampled block. */
+int64_t tide__time_unshifted(int64_t ts_ms);
 
 /* The time range of a selection, for one block. */
 struct tide__time_filter {
     int64_t mint_ms, maxt_ms;
     bool takes_none, takes_all;
     bool present;
-    bool has_lanes;     /* The block is downsampled, */
-    bool in_first_lane; /* and the selection asks for the lane in which all series have samples. */
+    bool is_downsampled; /* The block is downsampled, */
+    /* and the selection reads the aggregate in which all series have samples. */
+    bool in_first_aggregate;
 };
 struct tide__time_filter tide__time_filter_of(const struct tide_block_info *info,
                                               const struct tide_select *select);
@@ -77,16 +83,16 @@ enum tide__presence tide__time_filter_test(const struct tide__time_filter *filte
 /* A label name or a label pair. */
 struct tide__symbol {
     uint32_t id;
-    struct tide_slice text;  /* The name or the value. Valid while the cursor stays on its leaf. */
-    uint32_t series;         /* How many have it, */
-    struct tide__range span; /* from the first to the last of them. */
+    struct tide_slice text; /* The name or the value. Valid while the cursor stays on its leaf. */
+    uint32_t series;        /* How many have it, */
+    struct tide__range extent; /* from the first to the last of them. */
     struct tide__time_range times;
     struct tide__range pairs; /* Names only. */
 };
-/* Returns whether `series` and `span` do not tell which series have a pair. */
+/* Returns whether `series` and `extent` do not determine which series have a pair. */
 static inline bool tide__symbol_has_postings(const struct tide__symbol *pair)
 {
-    return pair->series > 2 && pair->series < pair->span.end - pair->span.first;
+    return pair->series > 2 && pair->series < pair->extent.end - pair->extent.first;
 }
 /* Returns whether the series of a pair also have its value in their own rows. Otherwise, reading
  * the labels of all series would need a page for each one if a label is unique and its values do
@@ -156,7 +162,7 @@ TIDE_CHECK_RESULT enum tide_err tide__series_symbols(const struct tide__index_re
 /* Finds the candidates that have certain pairs. */
 struct tide__postings_reader {
     struct tide__btree_cursor cursor;
-    const struct tide__ranges *pairs; /* Those that will be asked for, in rising order. */
+    const struct tide__ranges *pairs; /* Those that will be requested, in increasing order. */
     const struct tide__ranges *candidates;
 };
 /* Borrows its arguments, and *postings must not move. Release postings->cursor afterwards. */
@@ -203,8 +209,8 @@ TIDE_CHECK_RESULT enum tide_err tide__index_candidates(const struct tide__index_
 TIDE_CHECK_RESULT enum tide_err tide__index_filter(const struct tide__index_reader *reader,
                                                    const struct tide_select *select,
                                                    uint64_t enough, struct tide__ranges *series);
-/* Returns the error that a caller of the library gets for err, and logs it if the block is at
- * fault. */
+/* Returns the error that a caller of the library gets for err, and logs it if the block caused
+ * it. */
 enum tide_err tide__index_result(const struct tide__index_reader *reader, enum tide_err err);
 
 #endif

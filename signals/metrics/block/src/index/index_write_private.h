@@ -23,7 +23,7 @@ void tide__index_writer_seed(struct tide__index_writer *writer, uint64_t seed);
 TIDE_CHECK_RESULT enum tide_err tide__index_writer_series(struct tide__index_writer *writer,
                                                           uint32_t key, struct tide_labels labels,
                                                           struct tide_diag *diag);
-/* Notes further timestamps of that series. Each series must get some. */
+/* Adds further timestamps of that series. Each series must get some. */
 void tide__index_writer_times(struct tide__index_writer *writer, const int64_t *times_ms,
                               size_t count);
 /* Writes the pages of the index and its header, and sets *bytes to their size. Errors: those above,

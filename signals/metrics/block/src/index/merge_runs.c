@@ -118,7 +118,7 @@ static uint32_t heap_pop(struct merge *m)
 static void times_set(const struct tide__time_range *times, uint64_t *values)
 {
     values[TIDE__TIMES_MIN] = (uint64_t)times->min_ms;
-    values[TIDE__TIMES_SPAN] = (uint64_t)times->max_ms - (uint64_t)times->min_ms;
+    values[TIDE__TIMES_LENGTH] = (uint64_t)times->max_ms - (uint64_t)times->min_ms;
     values[TIDE__TIMES_GAP] = times->gap_bits;
 }
 
@@ -199,8 +199,8 @@ static enum tide_err pair_merge(struct merge *m)
         err = tide_buf_ok(&m->name);
     if (err == TIDE_OK)
         err = symbol_write(m, &m->pairs, m->pair_count, &summary, pair.value);
-    symbol =
-        (struct tide__symbol){.series = summary.series, .span = {summary.first, summary.last + 1}};
+    symbol = (struct tide__symbol){.series = summary.series,
+                                   .extent = {summary.first, summary.last + 1}};
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         struct input *in = &m->inputs[m->equal[i]];
 
@@ -258,10 +258,10 @@ static void leaf_end(struct merge *m)
 static bool is_short_lived(const struct tide__time_range *series,
                            const struct tide__time_range *all)
 {
-    const uint64_t span_ms = (uint64_t)series->max_ms - (uint64_t)series->min_ms;
-    const uint64_t absent_ms = (uint64_t)all->max_ms - (uint64_t)all->min_ms - span_ms;
+    const uint64_t length_ms = (uint64_t)series->max_ms - (uint64_t)series->min_ms;
+    const uint64_t absent_ms = (uint64_t)all->max_ms - (uint64_t)all->min_ms - length_ms;
 
-    return absent_ms > span_ms && absent_ms >= SHORT_LIVED_MS;
+    return absent_ms > length_ms && absent_ms >= SHORT_LIVED_MS;
 }
 
 static enum tide_err series_write(struct merge *m, uint32_t number, const struct resolved *by_id)

@@ -1,4 +1,4 @@
-/* The postings of all pairs are one rising sequence of positions: pair * series of the block +
+/* The postings of all pairs are one increasing sequence of positions: pair * series of the block +
  * series. A row of their tree has one position as its key, and the distances to the following ones
  * as its text. Equal distances are run-length encoded, because series with the same label are often
  * neighbours or at a constant stride. */
@@ -178,13 +178,13 @@ enum tide_err tide__postings_intersect(struct tide__postings_reader *p,
 {
     struct tide__btree_cursor *cursor = &p->cursor;
     const uint64_t base = (uint64_t)pair->id * cursor->reader->block->index.series_count;
-    const uint64_t first = base + pair->span.first, last = base + pair->span.end - 1;
+    const uint64_t first = base + pair->extent.first, last = base + pair->extent.end - 1;
     struct intersection x = {.candidates = p->candidates,
                              .base = base,
                              .end = last + 1,
                              .out = out,
                              .ranges_max = ranges_max};
-    enum tide_err err = skip_to(&x, from > pair->span.first ? base + from : first);
+    enum tide_err err = skip_to(&x, from > pair->extent.first ? base + from : first);
 
     if (err == TIDE_OK && !tide__symbol_has_postings(pair)) {
         err = progression_take(&x, first, pair->series == 2 ? last - first : 1, last);

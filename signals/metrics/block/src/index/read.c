@@ -111,11 +111,11 @@ struct tide__time_range tide__time_range_read(const struct tide__btree_node *lea
     const uint64_t min_ms = tide__btree_get(leaf, TIDE__TIMES_MIN, row);
 
     return (struct tide__time_range){
-        (int64_t)min_ms, (int64_t)(min_ms + tide__btree_get(leaf, TIDE__TIMES_SPAN, row)),
+        (int64_t)min_ms, (int64_t)(min_ms + tide__btree_get(leaf, TIDE__TIMES_LENGTH, row)),
         (uint32_t)tide__btree_get(leaf, TIDE__TIMES_GAP, row)};
 }
 
-int64_t tide__time_in_lane(int64_t ts_ms)
+int64_t tide__time_unshifted(int64_t ts_ms)
 {
     const int64_t rest_ms = ts_ms % TIDE_DOWNSAMPLE_SHIFT_MS;
 
@@ -134,16 +134,16 @@ struct tide__time_filter tide__time_filter_of(const struct tide_block_info *info
         .takes_none = mint_ms > maxt_ms || mint_ms > info->max_ms || maxt_ms < info->min_ms,
         .takes_all = mint_ms <= info->min_ms && maxt_ms >= info->max_ms,
         .present = select->present,
-        .has_lanes = tide_level_resolution_ms(info->level) > 0};
+        .is_downsampled = tide_level_resolution_ms(info->level) > 0};
 
-    if (!filter.has_lanes)
+    if (!filter.is_downsampled)
         return filter;
-    filter.mint_ms = tide__time_in_lane(mint_ms);
-    filter.maxt_ms = tide__time_in_lane(maxt_ms);
+    filter.mint_ms = tide__time_unshifted(mint_ms);
+    filter.maxt_ms = tide__time_unshifted(maxt_ms);
     if ((uint64_t)mint_ms - (uint64_t)filter.mint_ms ==
         (uint64_t)maxt_ms - (uint64_t)filter.maxt_ms) {
-        filter.in_first_lane = filter.mint_ms == mint_ms;
-    } else { /* Several lanes. */
+        filter.in_first_aggregate = filter.mint_ms == mint_ms;
+    } else { /* Several aggregates. */
         filter.mint_ms = INT64_MIN;
         filter.maxt_ms = INT64_MAX;
     }
@@ -155,7 +155,7 @@ enum tide__presence tide__time_filter_test(const struct tide__time_filter *filte
 {
     const bool has_first = range->min_ms >= filter->mint_ms,
                has_last = range->max_ms <= filter->maxt_ms;
-    const uint64_t span_ms = (uint64_t)filter->maxt_ms - (uint64_t)filter->mint_ms;
+    const uint64_t length_ms = (uint64_t)filter->maxt_ms - (uint64_t)filter->mint_ms;
 
     if (filter->takes_all)
         return TIDE__PRESENT;
@@ -163,9 +163,10 @@ enum tide__presence tide__time_filter_test(const struct tide__time_filter *filte
         return TIDE__ABSENT;
     if (!filter->present)
         return TIDE__PRESENT;
-    if (filter->has_lanes)
-        return filter->in_first_lane && has_first && has_last ? TIDE__PRESENT : TIDE__UNCERTAIN;
-    return has_first || has_last || (range->gap_bits < 64 && span_ms >> range->gap_bits != 0)
+    if (filter->is_downsampled)
+        return filter->in_first_aggregate && has_first && has_last ? TIDE__PRESENT
+                                                                   : TIDE__UNCERTAIN;
+    return has_first || has_last || (range->gap_bits < 64 && length_ms >> range->gap_bits != 0)
                ? TIDE__PRESENT
                : TIDE__UNCERTAIN;
 }
@@ -199,7 +200,7 @@ enum tide_err tide__symbol_read(struct tide__btree_cursor *cursor, uint32_t id,
     out->times = tide__time_range_read(leaf, row);
     if (out->text.len == 0 || series == 0 || series > spanned || (series == 1 && spanned > 1) ||
         !range_make(tide__btree_get(leaf, TIDE__SYMBOL_FIRST, row), spanned, index->series_count,
-                    &out->span) ||
+                    &out->extent) ||
         (cursor->tree == &index->names &&
          !range_make(tide__btree_get(leaf, TIDE__NAME_FIRST_PAIR, row),
                      tide__btree_get(leaf, TIDE__NAME_PAIRS, row), index->pair_count, &out->pairs)))

@@ -21,7 +21,7 @@ struct tide__spill {
 struct tide__spill_frame {
     uint64_t offset;
     size_t bytes;
-    uint8_t *memory; /* NULL if the frame is in the file, where it is a piece. */
+    uint8_t *memory; /* NULL if the frame is in the file, where it is a frame. */
 };
 
 enum tide_err tide__spill_new(const char *path, size_t memory_bytes_max, struct tide__spill **out)
@@ -92,7 +92,7 @@ static enum tide_err frame_write(struct tide__spill *spill, struct tide_slice ra
             return tide_file_failure(diag, "create", path, errno);
     }
     tide_buf_reset(&spill->stored);
-    err = tide__piece_write(raw, NULL, &spill->stored);
+    err = tide__page_frame_write(raw, NULL, &spill->stored);
     if (err != TIDE_OK)
         return err;
     *out = (struct tide__spill_frame){.offset = spill->file_bytes, .bytes = spill->stored.len};
@@ -148,7 +148,7 @@ static enum tide_err frame_read(struct tide__spill *spill, const struct tide__sp
     spill->stored.len = frame->bytes;
     err = transfer(spill, false, frame->offset, diag);
     if (err == TIDE_OK)
-        err = tide__piece_read(tide_buf_view(&spill->stored), out);
+        err = tide__page_frame_read(tide_buf_view(&spill->stored), out);
     /* Not TIDE_ERR_CORRUPT, which callers would blame on the blocks that they read. */
     return err == TIDE_ERR_CORRUPT
                ? tide_diag_err(diag, TIDE_ERR_IO, "the temporary file %s is damaged",

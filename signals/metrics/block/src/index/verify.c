@@ -68,7 +68,7 @@ static enum tide_err postings_verify(struct check *c, const struct tide__symbol 
 {
     uint64_t series = 0;
 
-    for (uint32_t from = 0; from < pair->span.end;) {
+    for (uint32_t from = 0; from < pair->extent.end;) {
         enum tide_err err;
 
         tide__ranges_clear(&c->hits);
@@ -104,7 +104,7 @@ static enum tide_err pairs_verify(struct check *c, struct tide__btree_cursor *cu
         if (err == TIDE_OK)
             err = postings_verify(c, &pair, label);
         if (err == TIDE_OK &&
-            (pair.span.first < name->span.first || pair.span.end > name->span.end ||
+            (pair.extent.first < name->extent.first || pair.extent.end > name->extent.end ||
              pair.times.min_ms < name->times.min_ms || pair.times.max_ms > name->times.max_ms))
             err = tide__index_corrupt(&c->reader, "a pair does not fit its name");
         series += pair.series;

@@ -14,7 +14,7 @@
 struct tide__index_writer {
     struct tide__index_runs runs;
     size_t run_bytes_max;
-    bool has_lanes;
+    bool is_downsampled;
 
     /* The current run. */
     struct tide__dictionary dictionary;
@@ -45,7 +45,7 @@ enum tide_err tide__index_writer_new(const struct tide_block_builder_options *op
         return TIDE_ERR_NO_MEMORY;
     }
     w->run_bytes_max = bytes / 2; /* The last quarter is for the buffers of the merge. */
-    w->has_lanes = tide_level_resolution_ms(options->level) > 0;
+    w->is_downsampled = tide_level_resolution_ms(options->level) > 0;
     tide__index_writer_seed(w, options->identity_seed);
     *out = w;
     return TIDE_OK;
@@ -106,9 +106,9 @@ void tide__time_range_put(const struct tide__time_range *times, struct tide_buf 
 
 struct tide__time_range tide__time_range_get(struct tide_reader *r)
 {
-    const uint64_t min_ms = tide_get_u64(r), span_ms = tide_get_uvarint(r);
+    const uint64_t min_ms = tide_get_u64(r), length_ms = tide_get_uvarint(r);
 
-    return (struct tide__time_range){(int64_t)min_ms, (int64_t)(min_ms + span_ms),
+    return (struct tide__time_range){(int64_t)min_ms, (int64_t)(min_ms + length_ms),
                                      tide_get_byte(r)};
 }
 
@@ -288,10 +288,10 @@ void tide__index_writer_times(struct tide__index_writer *w, const int64_t *times
     struct tide__time_range times = {times_ms[0], times_ms[count - 1], 0};
     uint64_t gaps = 0;
 
-    if (w->has_lanes) {
+    if (w->is_downsampled) {
         times = (struct tide__time_range){INT64_MAX, INT64_MIN, 64};
         for (size_t i = 0; i < count; i++) {
-            const int64_t ts_ms = tide__time_in_lane(times_ms[i]);
+            const int64_t ts_ms = tide__time_unshifted(times_ms[i]);
 
             times.min_ms = ts_ms < times.min_ms ? ts_ms : times.min_ms;
             times.max_ms = ts_ms > times.max_ms ? ts_ms : times.max_ms;

@@ -9,7 +9,7 @@
 #define SOURCES_MAX 64u
 
 struct tide_block_cursor {
-    struct tide__block_set *set; /* Also has the series that times and hashes leave out. */
+    struct tide__block_set *set; /* Also has the series that times and hashes omit. */
     const struct tide_hash_range *hashes;
     struct tide__time_filter times;
     size_t next; /* Position in the set. */

@@ -12,7 +12,7 @@ struct listing {
     const struct tide_select *select;
     struct tide__time_filter times;
     struct tide__ranges candidates;
-    bool has_all;             /* Only the time range leaves out series. */
+    bool has_all;             /* Only the time range omits series. */
     struct tide__ranges ids;  /* The symbols to visit. */
     struct tide__ranges some; /* The pairs of the name that is probed. */
     struct tide__ranges hits;
@@ -48,14 +48,14 @@ static enum tide_err symbols_each(const struct tide__index_reader *reader,
     return err;
 }
 
-static enum tide_err symbol_give(void *context, const struct tide__symbol *symbol)
+static enum tide_err symbol_emit(void *context, const struct tide__symbol *symbol)
 {
     const struct listing *l = context;
 
     return l->sink(l->context, symbol->text) ? TIDE_OK : TIDE_END;
 }
 
-/* Returns whether a selected series has a symbol, as far as its own row tells. */
+/* Returns whether a selected series has a symbol, as far as its own row shows. */
 static enum tide__presence symbol_test(const struct listing *l, const struct tide__symbol *symbol)
 {
     const enum tide__presence presence = tide__time_filter_test(&l->times, &symbol->times);
@@ -90,7 +90,7 @@ static enum tide_err value_try(void *context, const struct tide__symbol *pair)
 {
     const enum tide_err err = pair_probe(context, pair);
 
-    return err == TIDE_END ? symbol_give(context, pair) : err;
+    return err == TIDE_END ? symbol_emit(context, pair) : err;
 }
 
 static enum tide_err name_try(void *context, const struct tide__symbol *name)
@@ -100,12 +100,12 @@ static enum tide_err name_try(void *context, const struct tide__symbol *name)
     enum tide_err err;
 
     if (presence != TIDE__UNCERTAIN)
-        return presence == TIDE__PRESENT ? symbol_give(l, name) : TIDE_OK;
+        return presence == TIDE__PRESENT ? symbol_emit(l, name) : TIDE_OK;
     tide__ranges_clear(&l->some);
     err = tide__ranges_add(&l->some, name->pairs.first, name->pairs.end);
     if (err == TIDE_OK)
         err = symbols_each(&l->reader, &l->reader.block->index.pairs, &l->some, pair_probe, l);
-    return err == TIDE_END ? symbol_give(l, name) : err;
+    return err == TIDE_END ? symbol_emit(l, name) : err;
 }
 
 /* Lists the values of a name, or the names if it is NULL: either those that the selected series
@@ -122,7 +122,7 @@ static enum tide_err symbols_list(struct listing *l, const struct tide__symbol *
         err = tide__index_filter(&l->reader, l->select, UINT64_MAX, &l->candidates);
         if (err == TIDE_OK)
             err = tide__series_symbols(&l->reader, &l->candidates, name, &l->ids);
-        return err == TIDE_OK ? symbols_each(&l->reader, tree, &l->ids, symbol_give, l) : err;
+        return err == TIDE_OK ? symbols_each(&l->reader, tree, &l->ids, symbol_emit, l) : err;
     }
     tide__postings_begin(&l->postings, &l->reader, name == NULL ? &l->some : &l->ids,
                          &l->candidates);

@@ -17,14 +17,14 @@ TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
 #define PREFETCH_ITEMS 6
 /* The limits of the query are checked after about this many chunks. */
 #define CHECK_CHUNKS 512u
-/* Most bytes of timestamps kept between reads, and most as a fraction of the query's memory
+/* Maximum bytes of timestamps kept between reads, and most as a fraction of the query's memory
  * limit. */
 #define KEPT_TIMES_BYTES (32u << 20)
 #define KEPT_TIMES_PART 16
 /* If hardly any series share timestamps, only this much is kept, so that the memory stays in the
  * processor's cache. */
 #define LONE_TIMES_BYTES (128u << 10)
-/* Pages stay pinned between reads while a query uses less than this part of its memory. */
+/* Pages stay pinned between reads while a query uses less than its memory limit divided by this. */
 #define KEPT_PAGES_PART 4
 /* Smaller amounts are not charged, because the arena has that much room anyway. */
 #define CHARGE_BYTES_MIN (32u << 10)
@@ -60,13 +60,13 @@ struct reader {
     uint64_t uncharged, charged; /* Bytes of columns not charged yet, and charged. */
     uint64_t chunk_bytes;
     bool gave_own_times; /* Some series have timestamps that are freed after this read. */
-    const struct tide_window_edges *window_ends; /* Says which samples are needed. NULL: all. */
+    const struct tide_window_edges *window_edges; /* Says which samples are needed. NULL: all. */
     struct tide__decoded *decoded;
     int64_t *times_room; /* The caller's room for the next series. */
     size_t room_count;
 
-    struct tide__spans spans; /* The samples to read of the current series, */
-    unsigned kinds;           /* and the kinds of their chunks, combined. */
+    struct tide__chunk_ranges ranges; /* The samples to read of the current series, */
+    unsigned kinds;                   /* and the kinds of their chunks, combined. */
 };
 
 static void uncharge(struct tide_query_limits *limits, uint64_t bytes)
@@ -125,7 +125,7 @@ enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first, si
     return err;
 }
 
-/* Implements tide__pins.missed. A page that is missing although it was prefetched is damaged or has
+/* Implements tide__pins.missed. A page that is missing although it was prefetched is corrupt or has
  * been evicted, and another try would not help. */
 static enum tide_err read_ahead(void *context, struct tide_diag *diag)
 {
@@ -159,71 +159,71 @@ static uint16_t regular_until(const struct tide__column *column, int64_t at_ms)
     return (uint16_t)(((uint64_t)at_ms - (uint64_t)column->min_ms) / column->step_ms + 1);
 }
 
-/* Limits a span to the samples within the time range. */
+/* Limits a chunk range to the samples within the time range. */
 static void column_cut(struct reader *rd, const struct tide__column *column,
-                       struct tide__span *span)
+                       struct tide__chunk_range *range)
 {
     const int64_t mint_ms = rd->pins.mint_ms, maxt_ms = rd->pins.maxt_ms;
     struct bounds *known =
-        &rd->bounds[span->ref * UINT32_C(0x9e3779b1) / (UINT32_MAX / BOUNDS + 1)];
+        &rd->bounds[range->ref * UINT32_C(0x9e3779b1) / (UINT32_MAX / BOUNDS + 1)];
     int64_t times_ms[TIDE_VALUES_MAX];
 
     if (column->min_ms >= mint_ms && column->max_ms <= maxt_ms)
         return;
     if (column->min_ms > maxt_ms || column->max_ms < mint_ms) {
-        span->high = 0;
-    } else if (span->ref == 0) {
-        span->low = column->min_ms >= mint_ms ? 0 : regular_until(column, mint_ms - 1);
-        span->high = regular_until(column, maxt_ms);
-    } else if (known->ref == span->ref) {
-        span->low = known->low;
-        span->high = known->high;
+        range->high = 0;
+    } else if (range->ref == 0) {
+        range->low = column->min_ms >= mint_ms ? 0 : regular_until(column, mint_ms - 1);
+        range->high = regular_until(column, maxt_ms);
+    } else if (known->ref == range->ref) {
+        range->low = known->low;
+        range->high = known->high;
     } else {
         tide__column_decode(column, times_ms);
-        span->low = (uint16_t)time_find(times_ms, column->count, mint_ms);
+        range->low = (uint16_t)time_find(times_ms, column->count, mint_ms);
         if (column->max_ms > maxt_ms)
-            span->high = (uint16_t)time_find(times_ms, column->count, maxt_ms + 1);
-        *known = (struct bounds){span->ref, span->low, span->high};
+            range->high = (uint16_t)time_find(times_ms, column->count, maxt_ms + 1);
+        *known = (struct bounds){range->ref, range->low, range->high};
     }
 }
 
-static enum tide_err spans_grow(struct tide__spans *spans)
+static enum tide_err ranges_grow(struct tide__chunk_ranges *ranges)
 {
-    const enum tide_err err = tide_mem_grow((void **)&spans->taken, &spans->taken_capacity,
-                                            spans->count + 1, sizeof(*spans->taken));
+    const enum tide_err err = tide_mem_grow((void **)&ranges->taken, &ranges->taken_capacity,
+                                            ranges->count + 1, sizeof(*ranges->taken));
 
     return err != TIDE_OK ? err
-                          : tide_mem_grow((void **)&spans->of, &spans->capacity, spans->count + 1,
-                                          sizeof(*spans->of));
+                          : tide_mem_grow((void **)&ranges->of, &ranges->capacity,
+                                          ranges->count + 1, sizeof(*ranges->of));
 }
 
-static enum tide_err span_add(struct reader *rd, const struct tide__pinned *pinned,
-                              const struct tide__chunk *chunk, size_t *samples)
+static enum tide_err range_add(struct reader *rd, const struct tide__pinned *pinned,
+                               const struct tide__chunk *chunk, size_t *samples)
 {
-    struct tide__spans *spans = &rd->spans;
+    struct tide__chunk_ranges *ranges = &rd->ranges;
     const struct tide__column *column = NULL;
-    struct tide__span *span;
+    struct tide__chunk_range *range;
 
-    if ((spans->count == spans->capacity || spans->count == spans->taken_capacity) &&
-        spans_grow(spans) != TIDE_OK)
+    if ((ranges->count == ranges->capacity || ranges->count == ranges->taken_capacity) &&
+        ranges_grow(ranges) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-    span = &spans->of[spans->count];
-    *span = (struct tide__span){.high = chunk->count};
+    range = &ranges->of[ranges->count];
+    *range = (struct tide__chunk_range){.high = chunk->count};
     /* The timestamps of histograms are known only after decoding. */
     if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) == 0) {
         column = &pinned->page->columns[chunk->column];
-        span->ref = column->ref;
-        if (span->ref != 0) {
+        range->ref = column->ref;
+        if (range->ref != 0) {
             const enum tide_err err = tide__pins_column(&rd->pins, column, &column, rd->diag);
 
             if (err != TIDE_OK)
                 return err;
         }
-        span->min_ms = column->min_ms;
-        span->step_ms = column->step_ms;
+        range->min_ms = column->min_ms;
+        range->step_ms = column->step_ms;
         if (!pinned->whole)
-            column_cut(rd, column, span);
-        if (span->low >= span->high)
+            column_cut(rd, column, range);
+        if (range->low >= range->high)
             return TIDE_OK;
     }
     __builtin_prefetch(chunk->bytes.ptr);
@@ -233,24 +233,24 @@ static enum tide_err span_add(struct reader *rd, const struct tide__pinned *pinn
         __builtin_prefetch(chunk + PREFETCH_ITEMS);
     if (pinned->page->column_count - chunk->column > PREFETCH_ITEMS)
         __builtin_prefetch(&pinned->page->columns[chunk->column + PREFETCH_ITEMS]);
-    spans->taken[spans->count++] = (struct tide__taken){column, chunk};
+    ranges->taken[ranges->count++] = (struct tide__taken){column, chunk};
     rd->kinds |= chunk->kind;
     rd->chunk_bytes += chunk->bytes.len;
-    *samples += tide__span_samples(span);
+    *samples += tide__chunk_range_samples(range);
     return TIDE_OK;
 }
 
-/* Collects the spans of a series. *samples is the most samples that they may have. */
-static enum tide_err spans_of(struct reader *rd, uint32_t series, size_t *samples)
+/* Collects the chunk ranges of a series. *samples is the most samples that they may have. */
+static enum tide_err ranges_of(struct reader *rd, uint32_t series, size_t *samples)
 {
     enum tide_err err = TIDE_OK;
 
-    rd->unchecked += rd->spans.count + 1;
+    rd->unchecked += rd->ranges.count + 1;
     if (rd->unchecked >= CHECK_CHUNKS) {
         err = tide_query_check(rd->limits);
         rd->unchecked = 0;
     }
-    rd->spans.count = 0;
+    rd->ranges.count = 0;
     rd->kinds = 0;
     *samples = 0;
     if (err == TIDE_OK && !tide__pins_are_at(&rd->pins, series))
@@ -260,19 +260,19 @@ static enum tide_err spans_of(struct reader *rd, uint32_t series, size_t *sample
         const uint32_t *first = &pinned->page->first_chunks[series - rd->pins.first_series];
 
         for (uint32_t k = first[0]; err == TIDE_OK && k < first[1]; k++)
-            err = span_add(rd, pinned, &pinned->page->chunks[k], samples);
+            err = range_add(rd, pinned, &pinned->page->chunks[k], samples);
     }
     return err;
 }
 
-/* Returns the most memory that the samples of the collected spans need. Each count of a histogram
+/* Returns the most memory that the samples of the collected ranges need. Each count of a histogram
  * has at least one byte in its chunk, and 8 in memory. */
 static uint64_t bytes_of(const struct reader *rd, size_t samples)
 {
     uint64_t bytes = samples * 2 * sizeof(double);
 
-    for (size_t i = 0; i < rd->spans.count; i++) {
-        const struct tide__chunk *chunk = rd->spans.taken[i].chunk;
+    for (size_t i = 0; i < rd->ranges.count; i++) {
+        const struct tide__chunk *chunk = rd->ranges.taken[i].chunk;
 
         if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0)
             bytes += chunk->count * sizeof(struct tide_histogram) + chunk->bytes.len * 8;
@@ -289,29 +289,29 @@ static enum tide_err times_share(struct reader *rd, size_t samples, const int64_
     struct tide__shared_times *shared;
     int64_t *times_ms = rd->times_room;
     bool lone;
-    enum tide_err err = tide__times_find(&rd->times, &rd->spans, true, &shared);
+    enum tide_err err = tide__times_find(&rd->times, &rd->ranges, true, &shared);
 
-    if (err != TIDE_OK || shared->span_count > 0) {
+    if (err != TIDE_OK || shared->range_count > 0) {
         if (err == TIDE_OK)
             *out = shared->times_ms;
         return err;
     }
-    lone = times_ms != NULL && samples <= rd->room_count && tide__times_are_lone(&rd->times);
+    lone = times_ms != NULL && samples <= rd->room_count && tide__times_are_unshared(&rd->times);
     if (!lone)
         times_ms = tide_arena_alloc(rd->times.arena, samples * sizeof(*times_ms));
     if (times_ms == NULL)
         return TIDE_ERR_NO_MEMORY;
     *out = times_ms;
-    for (size_t i = 0; i < rd->spans.count; i++) {
-        tide__span_times(&rd->spans, i, times_ms);
-        times_ms += tide__span_samples(&rd->spans.of[i]);
+    for (size_t i = 0; i < rd->ranges.count; i++) {
+        tide__chunk_range_times(&rd->ranges, i, times_ms);
+        times_ms += tide__chunk_range_samples(&rd->ranges.of[i]);
     }
     if (lone) {
         rd->gave_own_times = true;
         return TIDE_OK;
     }
     shared->times_ms = *out;
-    return tide__times_keep(&rd->times, &rd->spans, shared);
+    return tide__times_keep(&rd->times, &rd->ranges, shared);
 }
 
 /* ---- Samples ---- */
@@ -380,15 +380,15 @@ static size_t histograms_add(struct reader *rd, struct columns *c, size_t *count
     return low;
 }
 
-static enum tide_err span_decode(struct reader *rd, size_t i, struct columns *c)
+static enum tide_err range_decode(struct reader *rd, size_t i, struct columns *c)
 {
-    const struct tide__span *span = &rd->spans.of[i];
-    const struct tide__taken *taken = &rd->spans.taken[i];
+    const struct tide__chunk_range *range = &rd->ranges.of[i];
+    const struct tide__taken *taken = &rd->ranges.taken[i];
     struct tide__decoded *d = rd->decoded;
-    const bool whole = span->low == 0 && span->high == taken->chunk->count;
+    const bool whole = range->low == 0 && range->high == taken->chunk->count;
     uint64_t *to = (uint64_t *)(void *)(c->values + c->count); /* Values are copied as bits. */
     uint64_t bits[TIDE_VALUES_MAX];
-    size_t low = span->low, count = tide__span_samples(span);
+    size_t low = range->low, count = tide__chunk_range_samples(range);
     enum tide_err err = tide__chunk_decode(taken->chunk, rd->arena, whole ? to : bits, d);
 
     if (err == TIDE_OK && (d->histograms != NULL || d->has_starts))
@@ -402,7 +402,7 @@ static enum tide_err span_decode(struct reader *rd, size_t i, struct columns *c)
         if (!whole)
             memcpy(to, bits + low, count * sizeof(*to));
         if (c->times_ms != NULL)
-            tide__span_times(&rd->spans, i, c->times_ms + c->count);
+            tide__chunk_range_times(&rd->ranges, i, c->times_ms + c->count);
     }
     if (d->has_starts)
         memcpy(c->starts_ms + c->count, d->starts_ms + low, count * sizeof(*c->starts_ms));
@@ -410,11 +410,12 @@ static enum tide_err span_decode(struct reader *rd, size_t i, struct columns *c)
     return TIDE_OK;
 }
 
-/* Returns whether samples of the series may be left out. */
-static bool may_leave_out(const struct reader *rd, size_t samples)
+/* Returns whether samples of the series may be omitted. */
+static bool may_skip_samples(const struct reader *rd, size_t samples)
 {
-    return rd->window_ends != NULL && rd->kinds == TIDE__CHUNK_FLOATS &&
-           samples > 2 * rd->spans.count && tide__ends_pay(rd->window_ends, &rd->spans, samples);
+    return rd->window_edges != NULL && rd->kinds == TIDE__CHUNK_FLOATS &&
+           samples > 2 * rd->ranges.count &&
+           tide__edges_are_cheaper(rd->window_edges, &rd->ranges, samples);
 }
 
 /* Decodes the samples of one series. If room is not NULL, values are written there. If `needed` is
@@ -439,9 +440,9 @@ static enum tide_err series_decode(struct reader *rd, size_t samples, double *ro
         times_ms = c.times_ms = tide_arena_alloc(rd->arena, samples * sizeof(*c.times_ms));
     if (c.values == NULL || times_ms == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; err == TIDE_OK && i < rd->spans.count; i++) {
-        tide__span_fetch(&rd->spans, i + 1);
-        err = span_decode(rd, i, &c);
+    for (size_t i = 0; err == TIDE_OK && i < rd->ranges.count; i++) {
+        tide__chunk_range_fetch(&rd->ranges, i + 1);
+        err = range_decode(rd, i, &c);
     }
     if (err != TIDE_OK || c.count == 0)
         return err;
@@ -460,18 +461,18 @@ static enum tide_err series_decode(struct reader *rd, size_t samples, double *ro
     return TIDE_OK;
 }
 
-/* Like series_decode(), but may leave out samples. */
+/* Like series_decode(), but may omit samples. */
 static enum tide_err needed_decode(struct reader *rd, size_t samples, double *room,
                                    struct tide_series_samples *out)
 {
     struct tide__shared_times *needed;
     enum tide_err err;
 
-    if (rd->window_ends->all_values) {
-        err = tide__ends_times(rd->window_ends, &rd->spans, &rd->times, &needed);
+    if (rd->window_edges->all_values) {
+        err = tide__edges_times(rd->window_edges, &rd->ranges, &rd->times, &needed);
         return err == TIDE_OK ? series_decode(rd, samples, room, needed, out) : err;
     }
-    err = tide__ends_read(rd->window_ends, &rd->spans, samples, &rd->times, rd->arena, out);
+    err = tide__edges_read(rd->window_edges, &rd->ranges, samples, &rd->times, rd->arena, out);
     if (err == TIDE_OK && out->count == 0)
         return series_decode(rd, samples, room, NULL, out);
     return err == TIDE_OK ? charge(rd, out->count * 2 * sizeof(double)) : err;
@@ -481,16 +482,16 @@ static enum tide_err needed_decode(struct reader *rd, size_t samples, double *ro
  * long intervals or much churn. */
 static bool is_short(const struct reader *rd, size_t samples)
 {
-    return samples <= TIDE__SHORT_SAMPLES_MAX && rd->spans.count == 1 &&
-           rd->kinds == TIDE__CHUNK_FLOATS && rd->spans.of[0].ref == 0 &&
-           samples == rd->spans.taken[0].chunk->count;
+    return samples <= TIDE__SHORT_SAMPLES_MAX && rd->ranges.count == 1 &&
+           rd->kinds == TIDE__CHUNK_FLOATS && rd->ranges.of[0].ref == 0 &&
+           samples == rd->ranges.taken[0].chunk->count;
 }
 
 /* Like series_decode(), whose preparations would take longer than decoding a short series. */
 static enum tide_err short_decode(struct reader *rd, double *room, struct tide_series_samples *out)
 {
-    const struct tide__chunk *chunk = rd->spans.taken[0].chunk;
-    const int64_t *times_ms = tide__short_times(&rd->times, rd->spans.taken[0].column);
+    const struct tide__chunk *chunk = rd->ranges.taken[0].chunk;
+    const int64_t *times_ms = tide__short_times(&rd->times, rd->ranges.taken[0].column);
     double *values =
         room != NULL ? room : tide_arena_alloc(rd->arena, chunk->count * sizeof(*values));
     size_t used;
@@ -503,7 +504,7 @@ static enum tide_err short_decode(struct reader *rd, double *room, struct tide_s
     out->times_ms = times_ms;
     out->values = values;
     out->count = chunk->count;
-    out->no_nan = chunk->is_direct || tide_values_have_no_nan(chunk->bytes);
+    out->no_nan = chunk->is_random_access || tide_values_have_no_nan(chunk->bytes);
     return charge(rd, out->count * 2 * sizeof(double));
 }
 
@@ -524,8 +525,8 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
         if (i % NUMBERS == 0)
             tide__set_numbers(rd->set, first + i, count - i < NUMBERS ? count - i : NUMBERS,
                               numbers);
-        err = spans_of(rd, numbers[i % NUMBERS], &samples);
-        if (err == TIDE_OK && rd->set->series_bytes_max > 0 && rd->spans.count > FEW_CHUNKS &&
+        err = ranges_of(rd, numbers[i % NUMBERS], &samples);
+        if (err == TIDE_OK && rd->set->series_bytes_max > 0 && rd->ranges.count > FEW_CHUNKS &&
             bytes_of(rd, samples) > rd->set->series_bytes_max)
             err = TIDE_ERR_TOO_LARGE;
         if (err != TIDE_OK || samples == 0)
@@ -535,7 +536,7 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
         room = samples <= rd->room_count ? batch->room : NULL;
         if (is_short(rd, samples))
             err = short_decode(rd, room, out);
-        else if (may_leave_out(rd, samples))
+        else if (may_skip_samples(rd, samples))
             err = needed_decode(rd, samples, room, out);
         else
             err = series_decode(rd, samples, room, NULL, out);
@@ -555,8 +556,8 @@ static void reader_free(void *kept)
         tide_arena_free(rd->times.arena);
     tide__pins_deinit(&rd->pins);
     tide_mem_free(rd->times.slots);
-    tide_mem_free(rd->spans.of);
-    tide_mem_free(rd->spans.taken);
+    tide_mem_free(rd->ranges.of);
+    tide_mem_free(rd->ranges.taken);
     tide_mem_free(rd);
 }
 
@@ -591,7 +592,7 @@ static uint64_t kept_times_max(const struct reader *rd)
 {
     const uint64_t part = rd->limits == NULL ? 0 : rd->limits->memory_bytes_max / KEPT_TIMES_PART;
 
-    if (tide__times_are_lone(&rd->times) || rd->times.made == 0) /* Or all were short. */
+    if (tide__times_are_unshared(&rd->times) || rd->times.made == 0) /* Or all were short. */
         return LONE_TIMES_BYTES;
     return part > 0 && part < KEPT_TIMES_BYTES ? part : KEPT_TIMES_BYTES;
 }
@@ -655,7 +656,7 @@ static void pins_keep(struct reader *rd)
         return;
     }
     tide__pins_release(&rd->pins);
-    rd->spans.count = 0;
+    rd->ranges.count = 0;
     uncharge(limits, rd->pins_charged);
     rd->pins_charged = 0;
 }
@@ -690,7 +691,7 @@ enum tide_err tide__block_read(struct tide__block_set *set, size_t first, size_t
     rd->arena = batch->arena;
     rd->decoded = &decoded;
     rd->gave_own_times = false;
-    rd->window_ends = batch->ends;
+    rd->window_edges = batch->edges;
     before = tide_waiter_set(tide_query_waiter(set->limits));
     err = read_all(rd, first, count, batch);
     tide_waiter_set(before);
@@ -717,7 +718,7 @@ struct tide__source_chunks tide__block_last_chunks(const struct tide_batch *batc
     if (rd == NULL || batch->series == NULL || batch->series[0].count == 0 ||
         rd->kinds != TIDE__CHUNK_FLOATS)
         return (struct tide__source_chunks){.count = 0};
-    return (struct tide__source_chunks){rd->spans.of, rd->spans.taken, rd->spans.count,
+    return (struct tide__source_chunks){rd->ranges.of, rd->ranges.taken, rd->ranges.count,
                                         batch->series[0].values};
 }
 
@@ -741,7 +742,7 @@ enum tide_err tide__block_count(struct tide__block_set *set, size_t first, size_
         rd->position = first + i;
         if (i % NUMBERS == 0)
             tide__set_numbers(set, first + i, count - i < NUMBERS ? count - i : NUMBERS, numbers);
-        err = spans_of(rd, numbers[i % NUMBERS], &samples);
+        err = ranges_of(rd, numbers[i % NUMBERS], &samples);
         size->readers = 1;
         size->samples += samples;
         size->bytes += bytes_of(rd, samples);

@@ -74,8 +74,9 @@ static enum tide_err samples_prefetch(struct ahead *a, const uint32_t *series, s
                                 a->diag);
 }
 
-/* Notes the pages of columns that a series needs for a page of samples. */
-static enum tide_err columns_note(struct ahead *a, const struct tide__page *page, uint32_t series)
+/* Collects the pages of columns that a series needs for a page of samples. */
+static enum tide_err columns_collect(struct ahead *a, const struct tide__page *page,
+                                     uint32_t series)
 {
     const uint32_t index = series - page->first_series;
 
@@ -117,7 +118,7 @@ static enum tide_err columns_find(struct ahead *a, const uint32_t *series, size_
                     : NULL;
 
             for (size_t k = 0; err == TIDE_OK && page != NULL && k < taken; k++)
-                err = columns_note(a, (const struct tide__page *)page, series[done + k]);
+                err = columns_collect(a, (const struct tide__page *)page, series[done + k]);
             tide__page_unref(page);
         }
     }

@@ -37,8 +37,8 @@ void tide__set_numbers(const struct tide__block_set *set, size_t first, size_t c
 /* ---- The samples of one series ---- */
 
 /* The samples low … high-1 of a column. The other fields identify the column in its block, and stay
- * valid when memory is freed. There is no padding, so that spans can be compared as bytes. */
-struct tide__span {
+ * valid when memory is freed. There is no padding, so that ranges can be compared as bytes. */
+struct tide__chunk_range {
     int64_t min_ms;
     uint64_t step_ms;
     uint32_t ref;
@@ -48,39 +48,39 @@ struct tide__taken {
     const struct tide__column *column; /* NULL for histograms. */
     const struct tide__chunk *chunk;
 };
-struct tide__spans {
-    struct tide__span *of;     /* In the order of their times. */
-    struct tide__taken *taken; /* The chunk of each span. */
+struct tide__chunk_ranges {
+    struct tide__chunk_range *of; /* In the order of their times. */
+    struct tide__taken *taken;    /* The chunk of each range. */
     size_t count, capacity, taken_capacity;
 };
-static inline uint32_t tide__span_samples(const struct tide__span *span)
+static inline uint32_t tide__chunk_range_samples(const struct tide__chunk_range *range)
 {
-    return (uint32_t)(span->high - span->low);
+    return (uint32_t)(range->high - range->low);
 }
 
-/* Prefetches the chunk of span i, which is decoded next. Planning prefetched only its beginning.
+/* Prefetches the chunk of range i, which is decoded next. Planning prefetched only its beginning.
  * Always inlined, because GCC removes calls of functions that do nothing but prefetch. */
-static inline __attribute__((always_inline)) void tide__span_fetch(const struct tide__spans *spans,
-                                                                   size_t i)
+static inline __attribute__((always_inline)) void
+tide__chunk_range_fetch(const struct tide__chunk_ranges *ranges, size_t i)
 {
     const struct tide_slice bytes =
-        i < spans->count ? spans->taken[i].chunk->bytes : (struct tide_slice){NULL, 0};
+        i < ranges->count ? ranges->taken[i].chunk->bytes : (struct tide_slice){NULL, 0};
     const size_t end = bytes.len < TIDE__FETCH_BYTES_MAX ? bytes.len : TIDE__FETCH_BYTES_MAX;
 
     for (size_t at = 128; at < end; at += 64)
         __builtin_prefetch(bytes.ptr + at);
 }
 
-/* Decodes the timestamps of span i. */
-void tide__span_times(const struct tide__spans *spans, size_t i, int64_t *out);
+/* Decodes the timestamps of range i. */
+void tide__chunk_range_times(const struct tide__chunk_ranges *ranges, size_t i, int64_t *out);
 
 /* ---- Timestamps that several series share (shared_timestamps.c) ---- */
 
-/* An array that was built, and the spans it was built from. */
+/* An array that was built, and the ranges it was built from. */
 struct tide__shared_times {
     uint64_t hash;
-    const struct tide__span *spans;
-    size_t span_count; /* 0 if the entry is free. */
+    const struct tide__chunk_range *ranges;
+    size_t range_count; /* 0 if the entry is free. */
     const int64_t *times_ms;
     const uint32_t *places; /* NULL: the array has the times of all samples. */
     size_t count;
@@ -105,39 +105,39 @@ struct tide__times_memo {
 };
 /* Returns the timestamps of a short series, or NULL if there is no memory. */
 const int64_t *tide__short_times(struct tide__times_memo *memo, const struct tide__column *column);
-/* Finds the array of the spans, either that of all samples or that of the needed ones. If there is
- * none, *out is a free entry, whose hash is set, and span_count is 0. Errors: TIDE_ERR_NO_MEMORY.
- */
+/* Finds the array of the ranges, either that of all samples or that of the needed ones. If there is
+ * none, *out is a free entry, whose hash is set, and range_count is 0. Errors:
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__times_find(struct tide__times_memo *memo,
-                                                 const struct tide__spans *spans, bool all,
+                                                 const struct tide__chunk_ranges *ranges, bool all,
                                                  struct tide__shared_times **out);
 /* Remembers the array that the caller has put into a free entry. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__times_keep(struct tide__times_memo *memo,
-                                                 const struct tide__spans *spans,
+                                                 const struct tide__chunk_ranges *ranges,
                                                  struct tide__shared_times *entry);
 /* Returns whether hardly any series share timestamps. */
-bool tide__times_are_lone(const struct tide__times_memo *memo);
+bool tide__times_are_unshared(const struct tide__times_memo *memo);
 void tide__times_forget(struct tide__times_memo *memo);
 
 /* ---- Reading only what is needed (read_window_edges.c) ---- */
 
-/* Returns whether so many samples are left out that this is faster than reading all. */
-bool tide__ends_pay(const struct tide_window_edges *ends, const struct tide__spans *spans,
-                    size_t samples);
+/* Returns whether so many samples are omitted that this is faster than reading all. */
+bool tide__edges_are_cheaper(const struct tide_window_edges *edges,
+                             const struct tide__chunk_ranges *ranges, size_t samples);
 /* Finds the samples that are needed. */
-TIDE_CHECK_RESULT enum tide_err tide__ends_times(const struct tide_window_edges *ends,
-                                                 const struct tide__spans *spans,
-                                                 struct tide__times_memo *memo,
-                                                 struct tide__shared_times **out);
+TIDE_CHECK_RESULT enum tide_err tide__edges_times(const struct tide_window_edges *edges,
+                                                  const struct tide__chunk_ranges *ranges,
+                                                  struct tide__times_memo *memo,
+                                                  struct tide__shared_times **out);
 /* Decodes the samples of a series that are needed. All its chunks have floats without start
  * timestamps. The values are allocated in `arena`, the timestamps with the memo. If it turns out
  * that most samples are needed, out->count is 0, and the caller should read all. Errors:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__ends_read(const struct tide_window_edges *ends,
-                                                const struct tide__spans *spans, size_t samples,
-                                                struct tide__times_memo *memo,
-                                                struct tide_arena *arena,
-                                                struct tide_series_samples *out);
+TIDE_CHECK_RESULT enum tide_err tide__edges_read(const struct tide_window_edges *edges,
+                                                 const struct tide__chunk_ranges *ranges,
+                                                 size_t samples, struct tide__times_memo *memo,
+                                                 struct tide_arena *arena,
+                                                 struct tide_series_samples *out);
 
 /* ---- Reading ---- */
 
@@ -152,17 +152,17 @@ TIDE_CHECK_RESULT enum tide_err tide__block_count(struct tide__block_set *set, s
                                                   size_t count, int64_t mint_ms, int64_t maxt_ms,
                                                   struct tide_read_size *size,
                                                   struct tide_diag *diag);
-/* Chunks of floats without start timestamps, and the values of their spans, one after the other. */
+/* Chunks of floats without start timestamps, and the values of their ranges, one after the
+ * other. */
 struct tide__source_chunks {
-    const struct tide__span *spans;
+    const struct tide__chunk_range *ranges;
     const struct tide__taken *taken;
     size_t count;
     const double *values;
 };
-/* Returns the chunks of the series that the last read with a batch got, which must have asked for
- * all samples of one series. They are valid until the next read. count is 0 if they are not at
- * hand.
- */
+/* Returns the chunks of the series that the last read with a batch got, which must have requested
+ * all samples of one series. They are valid until the next read. count is 0 if they are not
+ * available. */
 struct tide__source_chunks tide__block_last_chunks(const struct tide_batch *batch);
 /* Brings the first pages that tide__block_read() would need into the cache. */
 TIDE_CHECK_RESULT enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first,

@@ -1,7 +1,6 @@
-/* Reads only the samples of a series that are next to the ends of windows (struct
- * tide_window_edges). Which these are depends on timestamps, so it is found once for all series
- * that share them. Where the values of a counter fall or are NaN, all samples of the chunk are
- * kept. */
+/* Reads only the samples of a series that are at the edges of windows (struct tide_window_edges).
+ * Which these are depends on timestamps, so it is found once for all series that share them. Where
+ * the values of a counter fall or are NaN, all samples of the chunk are kept. */
 #include "read_private.h"
 
 #include "tide/base/mem.h"
@@ -18,26 +17,27 @@ static size_t first_from(const int64_t *times_ms, size_t count, int64_t at_ms)
     return low;
 }
 
-/* Returns an upper bound for the number of needed samples: for each time within the spans the one
- * before it, and for counters the one after it, and one or both ends of each span. */
-static size_t samples_max(const struct tide_window_edges *ends, const struct tide__spans *spans)
+/* Returns an upper bound for the number of needed samples: for each time within the chunk ranges
+ * the one before it, and for counters the one after it, and one or both ends of each range. */
+static size_t samples_max(const struct tide_window_edges *edges,
+                          const struct tide__chunk_ranges *ranges)
 {
-    const int64_t min_ms = spans->taken[0].column->min_ms,
-                  max_ms = spans->taken[spans->count - 1].column->max_ms;
-    size_t count = tide_search_steps(ends->end_ms, ends->count, max_ms) -
-                   tide_search_steps(ends->end_ms, ends->count, min_ms) + spans->count;
+    const int64_t min_ms = ranges->taken[0].column->min_ms,
+                  max_ms = ranges->taken[ranges->count - 1].column->max_ms;
+    size_t count = tide_search_steps(edges->end_ms, edges->count, max_ms) -
+                   tide_search_steps(edges->end_ms, edges->count, min_ms) + ranges->count;
 
-    if (ends->start_ms == NULL)
+    if (edges->start_ms == NULL)
         return count;
-    count += tide_search_steps(ends->start_ms, ends->count, max_ms) -
-             tide_search_steps(ends->start_ms, ends->count, min_ms);
+    count += tide_search_steps(edges->start_ms, edges->count, max_ms) -
+             tide_search_steps(edges->start_ms, edges->count, min_ms);
     return 2 * count;
 }
 
-bool tide__ends_pay(const struct tide_window_edges *ends, const struct tide__spans *spans,
-                    size_t samples)
+bool tide__edges_are_cheaper(const struct tide_window_edges *edges,
+                             const struct tide__chunk_ranges *ranges, size_t samples)
 {
-    return samples_max(ends, spans) < samples / 2;
+    return samples_max(edges, ranges) < samples / 2;
 }
 
 /* ---- Timestamps ---- */
@@ -73,7 +73,7 @@ static uint32_t samples_until(const struct column *c, int64_t at_ms)
 }
 
 /* Chooses the sample before each time, and the one after it if `after` is set. *next is the first
- * time that may lie in the column. Times i > 0 that equal known_ms[i - 1] are left out. */
+ * time that may lie in the column. Times i > 0 that equal known_ms[i - 1] are omitted. */
 static void choose_near(struct column *c, const int64_t *times_ms, size_t count, bool after,
                         const int64_t *known_ms, size_t *next)
 {
@@ -113,12 +113,12 @@ static void add_chosen(const struct column *c, uint32_t place, int64_t *times_ms
     *count = n;
 }
 
-/* Finds the needed samples of all spans. */
-static enum tide_err times_choose(const struct tide_window_edges *ends,
-                                  const struct tide__spans *spans, struct tide_arena *arena,
+/* Finds the needed samples of all ranges. */
+static enum tide_err times_choose(const struct tide_window_edges *edges,
+                                  const struct tide__chunk_ranges *ranges, struct tide_arena *arena,
                                   struct tide__shared_times *out)
 {
-    const size_t most = samples_max(ends, spans);
+    const size_t most = samples_max(edges, ranges);
     int64_t *times_ms = tide_arena_alloc(arena, most * sizeof(*times_ms));
     uint32_t *places = tide_arena_alloc(arena, most * sizeof(*places));
     int64_t column_ms[TIDE_VALUES_MAX];
@@ -128,24 +128,24 @@ static enum tide_err times_choose(const struct tide_window_edges *ends,
     if (times_ms == NULL || places == NULL)
         return TIDE_ERR_NO_MEMORY;
     out->count = 0;
-    for (size_t i = 0; i < spans->count; i++) {
-        const struct tide__span *span = &spans->of[i];
-        struct column c = {.of = spans->taken[i].column, .low = span->low, .high = span->high};
+    for (size_t i = 0; i < ranges->count; i++) {
+        const struct tide__chunk_range *range = &ranges->of[i];
+        struct column c = {.of = ranges->taken[i].column, .low = range->low, .high = range->high};
 
         if (c.of->step_ms == 0) {
             tide__column_decode(c.of, column_ms);
             c.times_ms = column_ms;
         }
-        /* Nothing is known about the samples around the span. */
-        choose(&c, span->high - 1u);
-        if (ends->start_ms != NULL) {
-            choose(&c, span->low);
+        /* Nothing is known about the samples around the range. */
+        choose(&c, range->high - 1u);
+        if (edges->start_ms != NULL) {
+            choose(&c, range->low);
             /* Windows often begin where the one before ends. */
-            choose_near(&c, ends->start_ms, ends->count, true, ends->end_ms, &next_start);
+            choose_near(&c, edges->start_ms, edges->count, true, edges->end_ms, &next_start);
         }
-        choose_near(&c, ends->end_ms, ends->count, ends->start_ms != NULL, NULL, &next_end);
+        choose_near(&c, edges->end_ms, edges->count, edges->start_ms != NULL, NULL, &next_end);
         add_chosen(&c, place, times_ms, places, &out->count);
-        place += tide__span_samples(span);
+        place += tide__chunk_range_samples(range);
     }
     out->times_ms = times_ms;
     out->places = places;
@@ -162,28 +162,28 @@ static size_t chosen_until(const struct tide__shared_times *times, size_t from, 
     return from;
 }
 
-/* Decodes the chosen values. Sets falls[i] if span i needs all its samples, and *more to the number
- * of samples that are then added. */
+/* Decodes the chosen values. Sets falls[i] if range i needs all its samples, and *more to the
+ * number of samples that are then added. */
 static enum tide_err values_choose(const struct tide__shared_times *times, bool is_counter,
-                                   const struct tide__spans *spans, double *values, bool *falls,
-                                   size_t *more)
+                                   const struct tide__chunk_ranges *ranges, double *values,
+                                   bool *falls, size_t *more)
 {
     uint32_t place = 0;
     size_t at = 0;
     enum tide_err err = TIDE_OK;
 
     *more = 0;
-    for (size_t i = 0; err == TIDE_OK && i < spans->count; i++) {
-        const struct tide__chunk *chunk = spans->taken[i].chunk;
-        const uint32_t samples = tide__span_samples(&spans->of[i]);
+    for (size_t i = 0; err == TIDE_OK && i < ranges->count; i++) {
+        const struct tide__chunk *chunk = ranges->taken[i].chunk;
+        const uint32_t samples = tide__chunk_range_samples(&ranges->of[i]);
         const size_t end = chosen_until(times, at, place + samples);
         const struct tide_value_picks picks = {times->places + at, end - at,
-                                               place - spans->of[i].low};
+                                               place - ranges->of[i].low};
         bool rises = true;
 
-        tide__span_fetch(spans, i + 1);
-        if (chunk->is_direct) {
-            tide__direct_pick(chunk, &picks, values + at);
+        tide__chunk_range_fetch(ranges, i + 1);
+        if (chunk->is_random_access) {
+            tide__random_access_pick(chunk, &picks, values + at);
             rises = chunk->rises;
         } else {
             err = tide_values_pick(chunk->bytes, chunk->count, &picks,
@@ -198,9 +198,9 @@ static enum tide_err values_choose(const struct tide__shared_times *times, bool 
     return err;
 }
 
-/* Makes the columns of a series in which some spans need all their samples. */
+/* Makes the columns of a series in which some ranges need all their samples. */
 static enum tide_err samples_add(const struct tide__shared_times *times,
-                                 const struct tide__spans *spans, const double *values,
+                                 const struct tide__chunk_ranges *ranges, const double *values,
                                  const bool *falls, size_t count, struct tide_arena *times_arena,
                                  struct tide_arena *arena, struct tide_series_samples *out)
 {
@@ -212,10 +212,10 @@ static enum tide_err samples_add(const struct tide__shared_times *times,
 
     if (times_ms == NULL || places == NULL || all == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < spans->count; i++) {
-        const struct tide__span *span = &spans->of[i];
-        const struct tide__chunk *chunk = spans->taken[i].chunk;
-        const uint32_t samples = tide__span_samples(span);
+    for (size_t i = 0; i < ranges->count; i++) {
+        const struct tide__chunk_range *range = &ranges->of[i];
+        const struct tide__chunk *chunk = ranges->taken[i].chunk;
+        const uint32_t samples = tide__chunk_range_samples(range);
         const size_t end = chosen_until(times, at, place + samples);
 
         if (falls[i]) {
@@ -225,8 +225,8 @@ static enum tide_err samples_add(const struct tide__shared_times *times,
 
             if (err != TIDE_OK)
                 return err;
-            memcpy(all + to, bits + span->low, samples * sizeof(*all));
-            tide__span_times(spans, i, times_ms + to);
+            memcpy(all + to, bits + range->low, samples * sizeof(*all));
+            tide__chunk_range_times(ranges, i, times_ms + to);
             for (uint32_t k = 0; k < samples; k++)
                 places[to + k] = place + k;
             to += samples;
@@ -246,39 +246,40 @@ static enum tide_err samples_add(const struct tide__shared_times *times,
     return TIDE_OK;
 }
 
-enum tide_err tide__ends_times(const struct tide_window_edges *ends,
-                               const struct tide__spans *spans, struct tide__times_memo *memo,
-                               struct tide__shared_times **out)
+enum tide_err tide__edges_times(const struct tide_window_edges *edges,
+                                const struct tide__chunk_ranges *ranges,
+                                struct tide__times_memo *memo, struct tide__shared_times **out)
 {
-    enum tide_err err = tide__times_find(memo, spans, false, out);
+    enum tide_err err = tide__times_find(memo, ranges, false, out);
 
-    if (err != TIDE_OK || (*out)->span_count > 0)
+    if (err != TIDE_OK || (*out)->range_count > 0)
         return err;
-    err = times_choose(ends, spans, memo->arena, *out);
-    return err == TIDE_OK ? tide__times_keep(memo, spans, *out) : err;
+    err = times_choose(edges, ranges, memo->arena, *out);
+    return err == TIDE_OK ? tide__times_keep(memo, ranges, *out) : err;
 }
 
-enum tide_err tide__ends_read(const struct tide_window_edges *ends, const struct tide__spans *spans,
-                              size_t samples, struct tide__times_memo *memo,
-                              struct tide_arena *arena, struct tide_series_samples *out)
+enum tide_err tide__edges_read(const struct tide_window_edges *edges,
+                               const struct tide__chunk_ranges *ranges, size_t samples,
+                               struct tide__times_memo *memo, struct tide_arena *arena,
+                               struct tide_series_samples *out)
 {
-    const bool is_counter = ends->start_ms != NULL;
+    const bool is_counter = edges->start_ms != NULL;
     struct tide__shared_times *times;
     size_t more = 0;
     double *values;
     bool *falls, rises = is_counter;
-    enum tide_err err = tide__ends_times(ends, spans, memo, &times);
+    enum tide_err err = tide__edges_times(edges, ranges, memo, &times);
 
     if (err != TIDE_OK)
         return err;
     values = tide_arena_alloc(arena, times->count * sizeof(*values));
-    falls = tide_arena_alloc(arena, spans->count * sizeof(*falls));
+    falls = tide_arena_alloc(arena, ranges->count * sizeof(*falls));
     if (values == NULL || falls == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = values_choose(times, is_counter, spans, values, falls, &more);
+    err = values_choose(times, is_counter, ranges, values, falls, &more);
     if (err != TIDE_OK)
         return err;
-    for (size_t i = 0; i < spans->count; i++) /* Also if nothing has to be added for it. */
+    for (size_t i = 0; i < ranges->count; i++) /* Also if nothing has to be added for it. */
         rises = rises && !falls[i];
     *out = (struct tide_series_samples){.times_ms = times->times_ms,
                                         .values = values,
@@ -292,5 +293,5 @@ enum tide_err tide__ends_read(const struct tide_window_edges *ends, const struct
         *out = (struct tide_series_samples){.count = 0};
         return TIDE_OK;
     }
-    return samples_add(times, spans, values, falls, times->count + more, memo->arena, arena, out);
+    return samples_add(times, ranges, values, falls, times->count + more, memo->arena, arena, out);
 }

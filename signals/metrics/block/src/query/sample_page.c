@@ -244,9 +244,9 @@ static enum tide_err starts_read(struct tide_reader *r, struct tide__decoded *ou
 
 enum tide_err tide__floats_decode(const struct tide__chunk *chunk, uint64_t *bits, size_t *used)
 {
-    if (!chunk->is_direct)
+    if (!chunk->is_random_access)
         return tide_values_decode(chunk->bytes, chunk->count, bits, used);
-    tide__direct_decode(chunk, bits);
+    tide__random_access_decode(chunk, bits);
     *used = chunk->bytes.len;
     return TIDE_OK;
 }
@@ -257,7 +257,8 @@ static enum tide_err floats_decode(const struct tide__chunk *chunk, struct tide_
     size_t used = 0;
     enum tide_err err = tide__floats_decode(chunk, bits, &used);
 
-    out->no_nan = err == TIDE_OK && (chunk->is_direct || tide_values_have_no_nan(chunk->bytes));
+    out->no_nan =
+        err == TIDE_OK && (chunk->is_random_access || tide_values_have_no_nan(chunk->bytes));
     out->histograms = NULL;
     (void)tide_get_slice(r, used);
     return err;

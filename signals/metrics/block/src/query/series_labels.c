@@ -285,7 +285,7 @@ enum tide_err tide__set_labels(struct tide_series_set *base, size_t i, struct ti
 
 /* ---- One label of many series ---- */
 
-/* A slot of the hash table of values that were asked for. */
+/* A slot of the hash table of values that were requested. */
 struct tide__kept_value {
     uint8_t *text; /* NULL if the slot is free. */
     uint32_t len;

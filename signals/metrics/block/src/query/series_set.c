@@ -80,7 +80,7 @@ static enum tide_err set_read(struct tide_series_set *set, size_t first, size_t 
     batch->count = count;
     if (batch->series == NULL)
         return TIDE_ERR_NO_MEMORY;
-    /* Already reported as missing, so do not ask the store again. */
+    /* Already reported as missing, so do not read from the object store again. */
     if (atomic_load_explicit(&s->failed, memory_order_relaxed) && s->limits != NULL &&
         s->limits->missing != NULL)
         return tide_query_check(s->limits);

@@ -4,8 +4,8 @@
 
 #include "read_private.h"
 
-/* Creates a set of series in the order of the block. Takes over the content of `series`, also on
- * failure. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
+/* Creates a set of series in the order of the block. Takes ownership of the content of `series`,
+ * also on failure. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__set_new(struct tide_block *block, struct tide__ranges *series,
                                               struct tide__block_set **out);
 

@@ -31,9 +31,9 @@ static enum tide_err slots_grow(struct tide__times_memo *memo)
         const struct tide__shared_times *slot = &memo->slots[i];
         size_t k = 0;
 
-        if (slot->span_count == 0)
+        if (slot->range_count == 0)
             continue;
-        while (k < PROBES - 1 && slot_at(slots, count, slot->hash, k)->span_count > 0)
+        while (k < PROBES - 1 && slot_at(slots, count, slot->hash, k)->range_count > 0)
             k++;
         *slot_at(slots, count, slot->hash, k) = *slot;
     }
@@ -68,22 +68,23 @@ const int64_t *tide__short_times(struct tide__times_memo *memo, const struct tid
     return times_ms;
 }
 
-bool tide__times_are_lone(const struct tide__times_memo *memo)
+bool tide__times_are_unshared(const struct tide__times_memo *memo)
 {
     return memo->made >= LONE_MIN && memo->found < memo->made / 16;
 }
 
-enum tide_err tide__times_find(struct tide__times_memo *memo, const struct tide__spans *spans,
-                               bool all, struct tide__shared_times **out)
+enum tide_err tide__times_find(struct tide__times_memo *memo,
+                               const struct tide__chunk_ranges *ranges, bool all,
+                               struct tide__shared_times **out)
 {
-    uint64_t hash = all ? spans->count : ~spans->count;
+    uint64_t hash = all ? ranges->count : ~ranges->count;
     struct tide__shared_times *slot = NULL;
     enum tide_err err = slots_grow(memo);
 
     if (err != TIDE_OK)
         return err;
-    for (size_t i = 0; i < spans->count; i++) {
-        const struct tide__span *s = &spans->of[i];
+    for (size_t i = 0; i < ranges->count; i++) {
+        const struct tide__chunk_range *s = &ranges->of[i];
 
         hash = (hash ^ (uint64_t)s->min_ms ^ (s->step_ms + s->ref) << 24 ^ (uint64_t)s->low << 44 ^
                 (uint64_t)s->high << 54) *
@@ -92,50 +93,51 @@ enum tide_err tide__times_find(struct tide__times_memo *memo, const struct tide_
     }
     for (size_t i = 0; i < PROBES; i++) {
         slot = slot_at(memo->slots, memo->slot_count, hash, i);
-        if (slot->span_count == 0)
+        if (slot->range_count == 0)
             break;
-        if (slot->hash == hash && slot->span_count == spans->count &&
+        if (slot->hash == hash && slot->range_count == ranges->count &&
             (slot->places == NULL) == all &&
-            memcmp(slot->spans, spans->of, spans->count * sizeof(*spans->of)) == 0) {
+            memcmp(slot->ranges, ranges->of, ranges->count * sizeof(*ranges->of)) == 0) {
             *out = slot;
             memo->found++;
             return TIDE_OK;
         }
     }
     memo->made++;
-    for (size_t i = 0; i < spans->count; i++)
-        memo->column_bytes += spans->taken[i].column->len;
-    memo->used -= slot->span_count > 0; /* The last one that was tried is replaced. */
+    for (size_t i = 0; i < ranges->count; i++)
+        memo->column_bytes += ranges->taken[i].column->len;
+    memo->used -= slot->range_count > 0; /* The last one that was tried is replaced. */
     *slot = (struct tide__shared_times){.hash = hash};
     *out = slot;
     return TIDE_OK;
 }
 
-enum tide_err tide__times_keep(struct tide__times_memo *memo, const struct tide__spans *spans,
+enum tide_err tide__times_keep(struct tide__times_memo *memo,
+                               const struct tide__chunk_ranges *ranges,
                                struct tide__shared_times *entry)
 {
-    const size_t bytes = spans->count * sizeof(*spans->of);
-    struct tide__span *copy = tide_arena_alloc(memo->arena, bytes);
+    const size_t bytes = ranges->count * sizeof(*ranges->of);
+    struct tide__chunk_range *copy = tide_arena_alloc(memo->arena, bytes);
 
     if (copy == NULL)
         return TIDE_ERR_NO_MEMORY;
-    memcpy(copy, spans->of, bytes);
-    entry->spans = copy;
-    entry->span_count = spans->count;
+    memcpy(copy, ranges->of, bytes);
+    entry->ranges = copy;
+    entry->range_count = ranges->count;
     memo->used++;
     return TIDE_OK;
 }
 
-void tide__span_times(const struct tide__spans *spans, size_t i, int64_t *out)
+void tide__chunk_range_times(const struct tide__chunk_ranges *ranges, size_t i, int64_t *out)
 {
-    const struct tide__column *column = spans->taken[i].column;
-    const struct tide__span *span = &spans->of[i];
+    const struct tide__column *column = ranges->taken[i].column;
+    const struct tide__chunk_range *range = &ranges->of[i];
     int64_t times_ms[TIDE_VALUES_MAX];
 
-    if (span->low == 0 && span->high == column->count) {
+    if (range->low == 0 && range->high == column->count) {
         tide__column_decode(column, out);
         return;
     }
     tide__column_decode(column, times_ms);
-    memcpy(out, times_ms + span->low, tide__span_samples(span) * sizeof(*out));
+    memcpy(out, times_ms + range->low, tide__chunk_range_samples(range) * sizeof(*out));
 }

@@ -115,8 +115,8 @@ enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tid
     return TIDE_OK;
 }
 
-/* Tells the writer of samples if the current series begins another metric. */
-static enum tide_err metric_note(struct tide_block_builder *b, struct tide_diag *diag)
+/* Notifies the writer of samples if the current series begins another metric. */
+static enum tide_err metric_track(struct tide_block_builder *b, struct tide_diag *diag)
 {
     const struct tide_slice name = tide_labels_get(b->labels, TIDE_SLICE("__name__"));
 
@@ -140,7 +140,7 @@ enum tide_err tide__builder_add(struct tide_block_builder *b, const struct tide_
     if (!b->is_indexed) {
         err = tide__index_writer_series(b->index, b->key, b->labels, diag);
         if (err == TIDE_OK)
-            err = metric_note(b, diag);
+            err = metric_track(b, diag);
         if (err != TIDE_OK)
             return err;
         b->is_indexed = true;

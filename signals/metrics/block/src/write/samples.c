@@ -19,7 +19,7 @@
 /* A group ends with the series that reaches one of these limits. */
 #define GROUP_BYTES_MAX ((size_t)2 << 20)
 #define GROUP_CHUNKS_MAX 32768u
-/* After so many pages of a group, more than there were fortnights since 1970, a page may have
+/* After so many pages of a group, more than there were block ranges since 1970, a page may have
  * slices that are far apart. The entries of a group must fit into one node of the page table. */
 #define GROUP_PAGES_APART_MAX 2048u
 
@@ -198,8 +198,8 @@ static bool is_histogram(const struct tide_series_samples *s, size_t i)
     return s->histograms != NULL && s->histograms[i] != NULL;
 }
 
-/* Describes the chunk that begins with a sample: one time slice, one kind, rising timestamps, at
- * most TIDE_VALUES_MAX. */
+/* Describes the chunk that begins with a sample: one time slice, one kind, increasing timestamps,
+ * at most TIDE_VALUES_MAX. */
 static void chunk_cut(const struct tide_series_samples *s, size_t first, int64_t slice_ms,
                       struct tide__new_chunk *chunk)
 {
@@ -250,13 +250,13 @@ static struct tide_slice encoding_find(struct tide__source_chunks *sources, size
     for (struct tide__source_chunks *s = sources; count > 0; s++, count--) {
         const struct tide__chunk *found;
 
-        for (; s->count > 0 && s->spans->min_ms < chunk->min_ms; s->count--, s->taken++)
-            s->values += tide__span_samples(s->spans++);
-        if (s->count == 0 || s->spans->min_ms != chunk->min_ms)
+        for (; s->count > 0 && s->ranges->min_ms < chunk->min_ms; s->count--, s->taken++)
+            s->values += tide__chunk_range_samples(s->ranges++);
+        if (s->count == 0 || s->ranges->min_ms != chunk->min_ms)
             continue;
         found = s->taken->chunk;
-        if (!found->is_direct && found->count == chunk->count &&
-            tide__span_samples(s->spans) == chunk->count &&
+        if (!found->is_random_access && found->count == chunk->count &&
+            tide__chunk_range_samples(s->ranges) == chunk->count &&
             memcmp((const void *)s->values, (const void *)values, chunk->count * sizeof(*values)) ==
                 0)
             return found->bytes;

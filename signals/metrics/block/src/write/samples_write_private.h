@@ -17,7 +17,7 @@ TIDE_CHECK_RESULT enum tide_err tide__samples_writer_new(struct tide__writer *wr
 void tide__samples_writer_free(struct tide__samples_writer *w); /* NULL is allowed. */
 /* Appends at least one sample to the series of the last call, or to the next one. The first is 0.
  * Values that equal a whole chunk of a source are copied in its encoding. The sources are used up.
- * Errors: TIDE_ERR_INVALID, timestamps do not rise; those of tide__writer_page(). */
+ * Errors: TIDE_ERR_INVALID, timestamps do not increase; those of tide__writer_page(). */
 TIDE_CHECK_RESULT enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
                                                   const struct tide_series_samples *samples,
                                                   struct tide__source_chunks *sources,

@@ -9,8 +9,8 @@
 /* Pages are written when they have this size on average, or one has PAGE_BYTES_MAX. */
 #define PAGE_BYTES ((size_t)4 << 10)
 #define PAGE_BYTES_MAX ((size_t)16 << 10)
-/* Slices share a page if they are a multiple of this apart. It is a prime, so that the lanes of
- * rows do not. */
+/* Slices share a page if they are a multiple of this apart. It is a prime, so that the aggregates
+ * of a downsampled block do not. */
 #define OPEN_MAX 509u
 /* The table of known columns grows to 32 MiB: 10,000 targets with 168 slices each. Beyond that,
  * columns are forgotten at random, and stored again if they come back. */

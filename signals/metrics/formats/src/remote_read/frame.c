@@ -1,5 +1,5 @@
-/* Frames of a streamed remote read answer: a length, a checksum, and a ChunkedReadResponse. Source:
- * Prometheus' storage/remote/chunked.go. */
+/* Frames of a streamed remote read response: a length, a checksum, and a ChunkedReadResponse.
+ * Source: Prometheus' storage/remote/chunked.go. */
 #include "tide/formats/remote_read.h"
 
 #include "tide/codec/protobuf.h"
@@ -47,7 +47,7 @@ size_t tide_read_frame(struct tide_labels labels, const struct tide_series_sampl
 
     TIDE_ASSERT(first < samples->count);
     chunks->len = 0;
-    /* Parts of a series that stand one after the other are one series. */
+    /* Concatenated messages of a series are one series. */
     tide_write_encode_labels(chunks, labels);
     while (i < samples->count && (i == first || chunks->len < FRAME_BYTES))
         i += put_chunk(chunks, samples, i);

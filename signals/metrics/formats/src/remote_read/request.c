@@ -101,7 +101,7 @@ void tide_read_request_encode(const struct tide_read_request *request, struct ti
     Prometheus__ReadRequest message;
 
     out->failed = out->failed || arena == NULL;
-    /* Requests that stand one after the other are one request. */
+    /* Concatenated requests are one request. */
     for (size_t i = 0; !out->failed && i < request->query_count; i++) {
         const struct tide_read_query *q = &request->queries[i];
 

@@ -122,8 +122,8 @@ static void put_buckets(struct tide_buf *out, uint32_t delta_field, uint32_t cou
     tide_buf_deinit(&packed);
 }
 
-/* Appends the fields of a Histogram record. A count of 0 is not omitted, because the field tells
- * integers from floats. */
+/* Appends the fields of a Histogram record. A count of 0 is not omitted, because the field
+ * distinguishes integers from floats. */
 static void put_histogram(struct tide_buf *out, int64_t ts_ms, const struct tide_histogram *h,
                           bool integers)
 {

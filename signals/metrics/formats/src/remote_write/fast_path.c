@@ -48,7 +48,7 @@ static size_t read_last_sample(struct tide_slice message, struct tide_sample *ou
 }
 
 /* Reads the head of a series whose length takes one or two bytes, as nearly all do. Returns false
- * if something else stands there. */
+ * if something else is there. */
 static bool read_head(const struct tide_wire *w, struct tide_slice *message)
 {
     const uint8_t *at = w->at;

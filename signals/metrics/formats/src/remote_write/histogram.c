@@ -7,7 +7,7 @@
 #include <math.h>
 
 enum field {
-    /* Either COUNT_INT or COUNT_FLOAT is present, and tells the type of the buckets. */
+    /* Either COUNT_INT or COUNT_FLOAT is present, and gives the type of the buckets. */
     COUNT_INT = 1,
     COUNT_FLOAT = 2,
     SUM = 3,
@@ -71,7 +71,7 @@ void tide__write_histogram_free(struct write_histogram *room)
 /* The fields of a record, except the arrays. */
 struct record {
     struct tide_wire w;
-    enum tide_err err; /* A failure that is not the record's fault. */
+    enum tide_err err; /* An error that the record did not cause. */
     uint64_t count_int;
     uint64_t zero_count_int;
     uint64_t count_bits;
@@ -267,7 +267,7 @@ static void side_reset(struct side *side)
     side->has_deltas = side->has_counts = false;
 }
 
-/* Checks that all counts have the same type and that integers add up. Returns the fault, or
+/* Checks that all counts have the same type and that integers add up. Returns an error message, or
  * NULL. */
 static const char *check_kinds(const struct record *r, const struct write_histogram *room)
 {
@@ -296,7 +296,7 @@ static const char *check_kinds(const struct record *r, const struct write_histog
 /* The finest schema of the specification. */
 #define SCHEMA_FINEST 52
 
-/* Receives buckets in rising order of index, and merges those with the same index. */
+/* Receives buckets in increasing order of index, and merges those with the same index. */
 struct merge {
     struct side *side;
     size_t spans;
@@ -326,8 +326,8 @@ static void merge_bucket(struct merge *m, int64_t index, double count)
     m->last = index;
 }
 
-/* Merges groups of 2^shift buckets of one sign. Returns the fault, or NULL. Bucket i goes to i /
- * 2^shift, rounded up, which keeps the upper bound of every 2^shift-th bucket. */
+/* Merges groups of 2^shift buckets of one sign. Returns an error message, or NULL. Bucket i goes to
+ * i / 2^shift, rounded up, which keeps the upper bound of every 2^shift-th bucket. */
 static const char *reduce_side(struct side *side, unsigned shift)
 {
     struct merge m = {.side = side};
@@ -357,7 +357,7 @@ static const char *reduce_side(struct side *side, unsigned shift)
     return NULL;
 }
 
-/* Reduces the schema if it is too fine, as Prometheus does on receipt. Returns the fault, or
+/* Reduces the schema if it is too fine, as Prometheus does on receipt. Returns an error message, or
  * NULL. */
 static const char *reduce(struct record *r, struct write_histogram *room)
 {

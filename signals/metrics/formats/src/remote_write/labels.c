@@ -4,7 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-/* Most bytes of a label set and of one name, and most labels, that a message quotes. */
+/* Maximum bytes of a label set and of one name, and most labels, that a message quotes. */
 #define QUOTE_LABELS_BYTES_MAX 200
 #define QUOTE_NAME_BYTES_MAX 64
 #define QUOTE_LABELS_MAX 16
@@ -243,7 +243,7 @@ enum tide_err tide__bad_label(const struct label_subject *subject, struct tide_d
 
 /* Sorts the labels and drops those with an empty value. Returns a name that occurs twice, or
  * NULL. */
-static const struct tide_slice *tidy(struct tide_label *pairs, size_t *count)
+static const struct tide_slice *normalize(struct tide_label *pairs, size_t *count)
 {
     size_t kept = 0;
 
@@ -261,7 +261,7 @@ static const struct tide_slice *tidy(struct tide_label *pairs, size_t *count)
 static enum tide_err too_long_together(struct tide_diag *diag)
 {
     if (diag != NULL)
-        diag->text[0] = '\0'; /* A bad series is not why the body is refused. */
+        diag->text[0] = '\0'; /* A bad series is not why the body is rejected. */
     return tide_diag_err(
         diag, TIDE_ERR_TOO_LARGE,
         "the labels of this request are too long together: send fewer in one request");
@@ -306,7 +306,7 @@ static enum tide_err read_labels(struct tide_write_scanner *scanner,
                 return err;
         }
         if (count > 0 && tide_slice_cmp(scanner->pairs[count - 1].name, label.name) >= 0)
-            scanner->repairs |= TIDE_WRITE_LABELS_SORTED;
+            scanner->corrections |= TIDE_WRITE_LABELS_SORTED;
         scanner->pairs[count++] = label;
         named = named ||
                 (label.value.len > 0 && tide_slice_eq(label.name, TIDE_SLICE(TIDE_LABEL_METRIC)));
@@ -314,7 +314,7 @@ static enum tide_err read_labels(struct tide_write_scanner *scanner,
     if (!named)
         return tide__bad_label(subject, diag, NULL, "has no metric name (label __name__)");
     if (empty > 0)
-        scanner->repairs |= TIDE_WRITE_EMPTY_DROPPED;
+        scanner->corrections |= TIDE_WRITE_EMPTY_DROPPED;
     *out = count;
     return TIDE_OK;
 }
@@ -327,12 +327,12 @@ enum tide_err tide_write_labels(struct tide_write_scanner *scanner,
     size_t count = 0;
     enum tide_err err;
 
-    scanner->repairs = 0;
+    scanner->corrections = 0;
     err = read_labels(scanner, &subject, &count, diag);
     if (err != TIDE_OK)
         return err;
-    if (scanner->repairs != 0) {
-        const struct tide_slice *twice = tidy(scanner->pairs, &count);
+    if (scanner->corrections != 0) {
+        const struct tide_slice *twice = normalize(scanner->pairs, &count);
 
         if (twice != NULL)
             return tide__bad_label(&subject, diag, twice, "is repeated");
@@ -357,5 +357,5 @@ struct tide_slice tide_write_label(const struct tide_write_scanner *scanner,
 
 unsigned tide_write_corrections(const struct tide_write_scanner *scanner)
 {
-    return scanner->repairs;
+    return scanner->corrections;
 }

@@ -46,8 +46,8 @@ bool tide__write_metadata_v1(const struct tide_write_limits *limits, struct tide
     return true;
 }
 
-/* Returns a symbol as metadata text, cut to the limit. If the reference is invalid, notes that in
- * the item and returns an empty text. */
+/* Returns a symbol as metadata text, cut to the limit. If the reference is invalid, sets the error
+ * in the item and returns an empty text. */
 static struct tide_slice metadata_symbol(const struct tide_write_scanner *scanner, uint64_t ref,
                                          struct tide_write_item *item)
 {

@@ -79,7 +79,7 @@ static enum tide_err add_symbol(struct tide_write_scanner *scanner, struct tide_
     return TIDE_OK;
 }
 
-/* Reads all symbols. They may stand anywhere among the series, so this walks over all record
+/* Reads all symbols. They may appear anywhere among the series, so this walks over all record
  * headers. */
 static enum tide_err read_symbols(struct tide_write_scanner *scanner, struct tide_diag *diag)
 {
@@ -219,7 +219,7 @@ static bool skip_label_run(struct tide_wire *m)
 }
 
 /* Scans one TimeSeries of version 1.0. On failure returns false, with the reason in m->why, or in
- * *err if the body is not at fault. */
+ * *err if the body did not cause it. */
 static bool scan_series_v1(struct tide_write_scanner *scanner, struct tide_wire *m,
                            struct tide_write_item *out, enum tide_err *err, struct tide_diag *diag)
 {
@@ -283,8 +283,8 @@ static bool scan_series_v1(struct tide_write_scanner *scanner, struct tide_wire 
 
 /* Sets the start timestamp of sample number `at`. Creates the array, with 0 for the samples before,
  * when the first sample has one. */
-static enum tide_err note_start(struct tide_write_scanner *scanner, size_t at, int64_t start_ms,
-                                struct tide_write_item *out)
+static enum tide_err store_start(struct tide_write_scanner *scanner, size_t at, int64_t start_ms,
+                                 struct tide_write_item *out)
 {
     enum tide_err err;
 
@@ -309,7 +309,7 @@ static enum tide_err fill_starts(struct tide_write_scanner *scanner, struct tide
 
     for (size_t i = 0; i < out->sample_count && err == TIDE_OK; i++)
         if (none || out->starts_ms[i] == 0)
-            err = note_start(scanner, i, out->created_ms, out);
+            err = store_start(scanner, i, out->created_ms, out);
     return err;
 }
 
@@ -343,7 +343,7 @@ static bool scan_series_v2(struct tide_write_scanner *scanner, struct tide_wire 
             if (*err != TIDE_OK ||
                 !read_sample(m, TIDE_WRITE_V2, &scanner->samples[out->sample_count], &start))
                 return false;
-            *err = note_start(scanner, out->sample_count, (int64_t)start, out);
+            *err = store_start(scanner, out->sample_count, (int64_t)start, out);
             if (*err != TIDE_OK)
                 return false;
             out->sample_count++;

@@ -77,7 +77,7 @@ struct tide_write_scanner {
     size_t symbol_count;
     struct write_refs refs; /* Label references of the current item. */
     struct write_refs exemplar_refs;
-    unsigned repairs; /* Returned by tide_write_corrections(). */
+    unsigned corrections; /* Returned by tide_write_corrections(). */
 
     struct write_cursor exemplar_cursor;
     struct write_cursor histogram_cursor;
@@ -143,7 +143,7 @@ bool tide__write_refs_add(struct tide_wire *w, uint32_t tag, struct write_refs *
  * stored, sets *why. */
 bool tide__write_metadata_v1(const struct tide_write_limits *limits, struct tide_wire *w,
                              struct tide_metadata *out, const char **why);
-/* Reads the metadata of a 2.0 series into the item, with its fault if it has one. Returns like
+/* Reads the metadata of a 2.0 series into the item, with its error if it has one. Returns like
  * tide__write_metadata_v1(). */
 bool tide__write_metadata_v2(const struct tide_write_scanner *scanner, struct tide_wire *w,
                              struct tide_write_item *item);

@@ -128,7 +128,7 @@ static bool read_time(struct tide_influx *in, struct tide_slice text)
 }
 
 /* Reads one point. A text in quotation marks may contain line ends, so *text begins with the line
- * and goes on after it; it is advanced past what was read. Returns what is wrong, or NULL. */
+ * and continues after it; it is advanced past what was read. Returns what is wrong, or NULL. */
 static const char *read_point(struct tide_influx *in, struct tide_slice *text, enum tide_err *err)
 {
     struct tide_slice line = *text, time;

@@ -1,6 +1,6 @@
 #include "tide/formats/text_labels.h"
 
-static const char *fault_of(struct tide_label label, const struct tide_write_limits *limits)
+static const char *error_of(struct tide_label label, const struct tide_write_limits *limits)
 {
     if (label.name.len == 0)
         return "a label has an empty name";
@@ -24,7 +24,7 @@ const char *tide_text_labels_validate(struct tide_label *pairs, size_t *count,
         if (i > 0 && tide_slice_eq(pairs[i - 1].name, pairs[i].name))
             return "a label is repeated";
         if (fault == NULL)
-            fault = fault_of(pairs[i], limits);
+            fault = error_of(pairs[i], limits);
     }
     if (fault != NULL)
         return fault;

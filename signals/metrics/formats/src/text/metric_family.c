@@ -19,7 +19,7 @@ struct field {
 #define DOUBLE(field) TIDE_WIRE_TAG(field, TIDE_WIRE_64)
 #define BYTES(field) TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES)
 
-/* Reads the next field. Returns false at the end, and after a fault, which sets w->why. */
+/* Reads the next field. Returns false at the end, and after an error, which sets w->why. */
 static bool next_field(struct tide_wire *w, struct field *out)
 {
     if (w->at == w->end || !tide_wire_tag(w, &out->tag))
@@ -38,7 +38,7 @@ static bool next_field(struct tide_wire *w, struct field *out)
 
 /* ---- Text ---- */
 
-/* The state of a conversion. The first fault ends it. */
+/* The state of a conversion. The first error ends it. */
 struct printer {
     struct tide_buf *out;
     size_t end; /* The text must not go past it. */
@@ -67,7 +67,7 @@ static void put_number(struct tide_buf *out, double value)
     tide_buf_add(out, text, tide_number_format_g(value, text));
 }
 
-/* Notes whether the text is too long. */
+/* Checks whether the text is too long. */
 static bool is_too_large(struct printer *p)
 {
     p->too_large = p->out->len > p->end;
@@ -114,7 +114,7 @@ static bool put_value(struct printer *p, struct tide_slice message)
     return w.why == NULL && put_sample(p, "", NULL, 0, value);
 }
 
-/* Writes a quantile of a summary, or a bucket of a histogram. Returns false after a fault. */
+/* Writes a quantile of a summary, or a bucket of a histogram. Returns false after an error. */
 static bool put_part(struct printer *p, struct tide_slice message, bool is_bucket, double *bound)
 {
     struct tide_wire w = tide_wire_of(message);
@@ -135,7 +135,7 @@ static bool put_part(struct printer *p, struct tide_slice message, bool is_bucke
                                        : put_sample(p, "", "quantile", first, second));
 }
 
-/* Writes a summary or a histogram. Clients leave out the last bucket of a histogram. */
+/* Writes a summary or a histogram. Clients omit the last bucket of a histogram. */
 static bool put_distribution(struct printer *p, struct tide_slice message, bool is_histogram)
 {
     struct tide_wire w = tide_wire_of(message);

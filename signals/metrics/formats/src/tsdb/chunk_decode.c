@@ -351,7 +351,7 @@ stale:
 }
 
 /* Returns the reset hint of a histogram. A stored hint is kept only if comparing the counts would
- * give a different answer. */
+ * give a different result. */
 static enum tide_counter_reset hint(uint64_t told, const struct tide_histogram *before,
                                     const struct tide_histogram *h)
 {

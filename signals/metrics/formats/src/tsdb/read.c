@@ -200,7 +200,7 @@ static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_dia
     return TIDE_OK;
 }
 
-/* Returns whether a sample is deleted. It is called in rising time, so tombstones that have ended
+/* Returns whether a sample is deleted. It is called in time order, so tombstones that have ended
  * can be skipped. */
 static bool is_deleted(struct tide_tsdb_reader *reader, int64_t time_ms)
 {

@@ -11,7 +11,7 @@ enum tide__section {
     TIDE__SECTION_META = 1,
     TIDE__SECTION_COLUMNS = 2,
     TIDE__SECTION_SERIES = 3,
-    TIDE__SECTION_LATE = 4,
+    TIDE__SECTION_OOO = 4,
     TIDE__SECTION_END = 5,
     TIDE__SECTION_HISTOGRAMS = 6, /* Precedes END. */
     TIDE__SECTION_STARTS = 7,     /* Follows HISTOGRAMS. */

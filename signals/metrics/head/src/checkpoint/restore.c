@@ -15,7 +15,7 @@ struct input {
     size_t column_capacity;
     uint32_t next_ref; /* The reference after the one read last. */
     uint32_t series_count;
-    uint32_t next_late;
+    uint32_t next_ooo;
     uint32_t next_histograms;
     uint32_t next_starts;
     struct tide_arena *arena; /* Scratch memory for one chunk of histograms. */
@@ -166,12 +166,12 @@ static enum tide_err read_sealed(struct input *in, struct tide_reader *r,
     if (r->failed || c.first_ms <= *last_ms ||
         stream.len > TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX))
         return TIDE_ERR_CORRUPT;
-    err =
-        tide__store_add(&in->head->store, c.start_ms, stream.len + (c.timed ? sizeof(uint32_t) : 0),
-                        c.count, record->sealed, &id);
+    err = tide__slab_pool_add(&in->head->slab_pool, c.start_ms,
+                              stream.len + (c.timed ? sizeof(uint32_t) : 0), c.count,
+                              record->sealed, &id);
     if (err != TIDE_OK)
         return err;
-    chunk = tide__store_at(&in->head->store, id);
+    chunk = tide__slab_pool_at(&in->head->slab_pool, id);
     if (c.timed) {
         chunk->timed = 1;
         chunk->first = c.first;
@@ -184,7 +184,7 @@ static enum tide_err read_sealed(struct input *in, struct tide_reader *r,
     if (stream.len > 0)
         memcpy(tide__sealed_data(chunk) + (c.timed ? sizeof(uint32_t) : 0), stream.ptr, stream.len);
     record->sealed = id;
-    tide__map_slab_later(in->head, &in->head->store, &in->head->mapping.queue);
+    tide__map_slab_later(in->head, &in->head->slab_pool, &in->head->mapping.queue);
     *last_ms = c.last_ms;
     return TIDE_OK;
 }
@@ -268,10 +268,10 @@ static enum tide_err read_series(struct input *in, struct tide_reader *r)
     return open == 1 ? read_open(in, r, record, last_ms) : TIDE_OK;
 }
 
-/* ---- Late samples ---- */
+/* ---- Out-of-order samples ---- */
 
-static enum tide_err read_late_samples(struct input *in, struct tide_reader *r,
-                                       struct tide__late *late, int64_t newest_ms)
+static enum tide_err read_ooo_samples(struct input *in, struct tide_reader *r,
+                                      struct tide__ooo *ooo, int64_t newest_ms)
 {
     const size_t count = tide_get_count(r, 9);
     int64_t ts_ms = 0;
@@ -288,18 +288,18 @@ static enum tide_err read_late_samples(struct input *in, struct tide_reader *r,
                    : delta <= 0 || (uint64_t)delta >= (uint64_t)newest_ms - (uint64_t)ts_ms)
             return TIDE_ERR_CORRUPT;
         ts_ms += delta;
-        err = tide__late_insert(&in->head->late, late,
-                                (struct tide_sample){.ts_ms = ts_ms, .bits = bits});
+        err = tide__ooo_insert(&in->head->ooo, ooo,
+                               (struct tide_sample){.ts_ms = ts_ms, .bits = bits});
         if (err != TIDE_OK)
             return err;
     }
     return TIDE_OK;
 }
 
-static enum tide_err read_late_chunk(struct input *in, struct tide_reader *r,
-                                     struct tide__late *late, int64_t newest_ms)
+static enum tide_err read_ooo_chunk(struct input *in, struct tide_reader *r, struct tide__ooo *ooo,
+                                    int64_t newest_ms)
 {
-    struct tide__late_chunk *chunk, *before;
+    struct tide__ooo_chunk *chunk, *before;
     const int64_t start_ms = get_start(in, r);
     const uint32_t first = get_offset(in, r), last = get_offset(in, r);
     const uint32_t count = get_u32(r, TIDE_CHUNK_SAMPLES_MAX);
@@ -308,7 +308,7 @@ static enum tide_err read_late_chunk(struct input *in, struct tide_reader *r,
 
     if (r->failed)
         return TIDE_ERR_CORRUPT;
-    before = late->chunk_count == 0 ? NULL : late->chunks[late->chunk_count - 1];
+    before = ooo->chunk_count == 0 ? NULL : ooo->chunks[ooo->chunk_count - 1];
     if (count == 0 || last < first || start_ms + last >= newest_ms ||
         stream.len > TIDE_CHUNK_BYTES_MAX(TIDE_CHUNK_SAMPLES_MAX) ||
         (before != NULL &&
@@ -324,45 +324,45 @@ static enum tide_err read_late_chunk(struct input *in, struct tide_reader *r,
     chunk->bytes = (uint32_t)stream.len;
     if (stream.len > 0)
         memcpy(chunk->data, stream.ptr, stream.len);
-    err = tide__late_add_chunk(&in->head->late, late, chunk);
+    err = tide__ooo_add_chunk(&in->head->ooo, ooo, chunk);
     if (err == TIDE_OK)
-        tide__map_later(in->head, TIDE__KIND_LATE, late->ref, chunk, tide__late_chunk_bytes(chunk));
+        tide__map_later(in->head, TIDE__KIND_OOO, ooo->ref, chunk, tide__ooo_chunk_bytes(chunk));
     else
         tide_mem_free(chunk);
     return err;
 }
 
-static enum tide_err read_late(struct input *in, struct tide_reader *r)
+static enum tide_err read_ooo(struct input *in, struct tide_reader *r)
 {
     struct tide_head *head = in->head;
     struct tide__record *record;
-    struct tide__late *late;
+    struct tide__ooo *ooo;
     const uint32_t gap = get_u32(r, UINT32_MAX);
     uint32_t ref;
     size_t chunks;
     int64_t newest_ms;
     enum tide_err err;
 
-    if (r->failed || gap >= head->records.count - in->next_late)
+    if (r->failed || gap >= head->records.count - in->next_ooo)
         return TIDE_ERR_CORRUPT;
-    ref = in->next_late + gap;
-    in->next_late = ref + 1;
+    ref = in->next_ooo + gap;
+    in->next_ooo = ref + 1;
     record = tide__record(&head->records, ref);
     if (record == NULL || record->count == 0)
         return TIDE_ERR_CORRUPT;
     newest_ms = tide__open_last_ms(head, record);
-    err = tide__late_get(&head->late, ref, &late);
+    err = tide__ooo_get(&head->ooo, ref, &ooo);
     if (err != TIDE_OK)
         return err;
-    record->open.owner |= TIDE__LATE;
-    err = read_late_samples(in, r, late, newest_ms);
+    record->open.owner |= TIDE__OOO;
+    err = read_ooo_samples(in, r, ooo, newest_ms);
     if (err != TIDE_OK)
         return err;
     chunks = tide_get_count(r, 5);
     err = tide_get_ok(r);
     for (size_t i = 0; i < chunks && err == TIDE_OK; i++)
-        err = read_late_chunk(in, r, late, newest_ms);
-    if (err == TIDE_OK && late->count == 0 && late->chunk_count == 0)
+        err = read_ooo_chunk(in, r, ooo, newest_ms);
+    if (err == TIDE_OK && ooo->count == 0 && ooo->chunk_count == 0)
         return TIDE_ERR_CORRUPT;
     return err;
 }
@@ -541,7 +541,7 @@ static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_rea
     } readers[] = {
         [TIDE__SECTION_COLUMNS] = {read_column, "a timestamp column is malformed"},
         [TIDE__SECTION_SERIES] = {read_series, "a series is malformed"},
-        [TIDE__SECTION_LATE] = {read_late, "late samples are malformed"},
+        [TIDE__SECTION_OOO] = {read_ooo, "late samples are malformed"},
         [TIDE__SECTION_HISTOGRAMS] = {read_histograms, "histograms are malformed"},
         [TIDE__SECTION_STARTS] = {read_starts, "start timestamps are malformed"},
     };
@@ -552,7 +552,7 @@ static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_rea
         TIDE_ASSERT(readers[kind].read != NULL);
         err = readers[kind].read(in, payload);
         if (err == TIDE_OK)
-            tide__map_ahead(in->head, &in->head->store, &in->head->mapping.queue);
+            tide__map_ahead(in->head, &in->head->slab_pool, &in->head->mapping.queue);
     }
     return err == TIDE_ERR_CORRUPT ? corrupt(in, readers[kind].fault) : err;
 }
@@ -579,7 +579,7 @@ static enum tide_err read_all(struct input *in, struct tide_reader *r)
         if (err != TIDE_OK)
             break;
         if (kind < TIDE__SECTION_COLUMNS || kind > TIDE__SECTION_STARTS ||
-            (before >= TIDE__SECTION_LATE && kind < before && kind != TIDE__SECTION_END))
+            (before >= TIDE__SECTION_OOO && kind < before && kind != TIDE__SECTION_END))
             return corrupt(in, "a section is unknown or out of order");
         if (kind == TIDE__SECTION_END && payload.rest.len > 0)
             return corrupt(in, "the last section is not empty");

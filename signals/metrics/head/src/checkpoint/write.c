@@ -1,7 +1,7 @@
 /* Freezes the head and writes the frozen view as a checkpoint. Records, open chunks, clocks and the
- * tables of slabs, columns and late samples are copied. Sealed chunks, late chunks and rows of
- * columns are read in place: while the view exists, the writer only adds to them, and memory that
- * it drops goes to the graveyard instead of being freed. */
+ * tables of slabs, columns and out-of-order samples are copied. Sealed chunks, out-of-order chunks
+ * and rows of columns are read in place: while the view exists, the writer only adds to them, and
+ * memory that it drops is freed only with the view. */
 #include "checkpoint_private.h"
 #include "head_private.h"
 
@@ -24,8 +24,9 @@ struct frozen_column {
     uint32_t number; /* Number in the file plus 1, or 0 if it has not been written yet. */
 };
 
-/* Late samples of one series: the next items of frozen->late_samples and frozen->late_chunks. */
-struct frozen_late {
+/* Out-of-order samples of one series: the next items of frozen->ooo_samples and
+ * frozen->ooo_chunks. */
+struct frozen_ooo {
     uint32_t ref;
     uint32_t count;
     uint32_t chunk_count;
@@ -57,11 +58,11 @@ struct tide_head_frozen {
     struct tide_pages clocks;
     struct frozen_slab *slabs;
     struct frozen_column *columns;
-    struct frozen_late *late; /* Sorted by reference. */
-    size_t late_count;
-    struct tide_sample *late_samples;      /* Copies of the samples that are not in chunks. */
-    struct tide__late_chunk **late_chunks; /* The chunks are read in place. */
-    struct frozen_histograms *histograms;  /* Sorted by reference. */
+    struct frozen_ooo *ooo; /* Sorted by reference. */
+    size_t ooo_count;
+    struct tide_sample *ooo_samples;      /* Copies of the samples that are not in chunks. */
+    struct tide__ooo_chunk **ooo_chunks;  /* The chunks are read in place. */
+    struct frozen_histograms *histograms; /* Sorted by reference. */
     size_t histogram_count;
     struct frozen_starts *starts; /* Sorted by reference. */
     size_t start_count;
@@ -86,12 +87,12 @@ static enum tide_err copy_index(const struct tide_head *head, struct tide_head_f
 
 static enum tide_err copy_tables(const struct tide_head *head, struct tide_head_frozen *frozen)
 {
-    frozen->slabs = tide_mem_array(head->store.slab_count, sizeof(*frozen->slabs));
+    frozen->slabs = tide_mem_array(head->slab_pool.slab_count, sizeof(*frozen->slabs));
     frozen->columns = tide_mem_array(head->columns.count, sizeof(*frozen->columns));
     if (frozen->slabs == NULL || frozen->columns == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < head->store.slab_count; i++) {
-        const struct tide__slab *slab = &head->store.slabs[i];
+    for (size_t i = 0; i < head->slab_pool.slab_count; i++) {
+        const struct tide__slab *slab = &head->slab_pool.slabs[i];
 
         if (slab->memory != NULL)
             frozen->slabs[i] = (struct frozen_slab){slab->memory, slab->partition->start_ms};
@@ -111,32 +112,29 @@ static enum tide_err copy_tables(const struct tide_head *head, struct tide_head_
     return TIDE_OK;
 }
 
-static enum tide_err copy_late(const struct tide__late_table *table,
-                               struct tide_head_frozen *frozen)
+static enum tide_err copy_ooo(const struct tide__ooo_table *table, struct tide_head_frozen *frozen)
 {
-    const struct tide__late *late;
+    const struct tide__ooo *ooo;
     size_t samples = 0, chunks = 0;
 
-    for (late = tide__late_from(table, 0); late != NULL;
-         late = tide__late_from(table, late->ref + 1))
-        samples += late->count;
-    frozen->late = tide_mem_array(table->count, sizeof(*frozen->late));
-    frozen->late_samples = tide_mem_array(samples, sizeof(*frozen->late_samples));
-    frozen->late_chunks = tide_mem_array(table->chunks, sizeof(struct tide__late_chunk *));
-    if (frozen->late == NULL || frozen->late_samples == NULL || frozen->late_chunks == NULL)
+    for (ooo = tide__ooo_from(table, 0); ooo != NULL; ooo = tide__ooo_from(table, ooo->ref + 1))
+        samples += ooo->count;
+    frozen->ooo = tide_mem_array(table->count, sizeof(*frozen->ooo));
+    frozen->ooo_samples = tide_mem_array(samples, sizeof(*frozen->ooo_samples));
+    frozen->ooo_chunks = tide_mem_array(table->chunks, sizeof(struct tide__ooo_chunk *));
+    if (frozen->ooo == NULL || frozen->ooo_samples == NULL || frozen->ooo_chunks == NULL)
         return TIDE_ERR_NO_MEMORY;
     samples = 0;
-    for (late = tide__late_from(table, 0); late != NULL;
-         late = tide__late_from(table, late->ref + 1)) {
-        struct tide__late_place place = {0, 0};
+    for (ooo = tide__ooo_from(table, 0); ooo != NULL; ooo = tide__ooo_from(table, ooo->ref + 1)) {
+        struct tide__ooo_place place = {0, 0};
         const struct tide_sample *sample;
 
-        frozen->late[frozen->late_count++] =
-            (struct frozen_late){late->ref, late->count, late->chunk_count};
-        while ((sample = tide__late_next(late, &place)) != NULL)
-            frozen->late_samples[samples++] = *sample;
-        for (uint32_t k = 0; k < late->chunk_count; k++)
-            frozen->late_chunks[chunks++] = late->chunks[k];
+        frozen->ooo[frozen->ooo_count++] =
+            (struct frozen_ooo){ooo->ref, ooo->count, ooo->chunk_count};
+        while ((sample = tide__ooo_next(ooo, &place)) != NULL)
+            frozen->ooo_samples[samples++] = *sample;
+        for (uint32_t k = 0; k < ooo->chunk_count; k++)
+            frozen->ooo_chunks[chunks++] = ooo->chunks[k];
     }
     return TIDE_OK;
 }
@@ -198,9 +196,9 @@ static void frozen_destroy(struct tide_head_frozen *frozen)
     tide_pages_deinit(&frozen->records);
     tide_segments_deinit(&frozen->segments);
     tide_pages_deinit(&frozen->clocks);
-    tide_mem_free(frozen->late_samples);
-    tide_mem_free(frozen->late_chunks);
-    tide_mem_free(frozen->late);
+    tide_mem_free(frozen->ooo_samples);
+    tide_mem_free(frozen->ooo_chunks);
+    tide_mem_free(frozen->ooo);
     for (size_t i = 0; i < frozen->histogram_count; i++) {
         tide_mem_free(frozen->histograms[i].chunks);
         tide_buf_deinit(&frozen->histograms[i].open);
@@ -240,7 +238,7 @@ enum tide_err tide_head_freeze(struct tide_head *head, struct tide_head_frozen *
     if (err == TIDE_OK)
         err = copy_tables(head, frozen);
     if (err == TIDE_OK)
-        err = copy_late(&head->late, frozen);
+        err = copy_ooo(&head->ooo, frozen);
     if (err == TIDE_OK)
         err = copy_histograms(&head->histograms, frozen);
     if (err == TIDE_OK)
@@ -265,10 +263,10 @@ void tide_head_frozen_free(struct tide_head_frozen *frozen)
     head = frozen->head;
     frozen_destroy(frozen);
     tide__head_lock_write(head);
-    graves = head->graveyard;
-    count = head->grave_count;
-    head->graveyard = NULL;
-    head->grave_count = head->grave_capacity = 0;
+    graves = head->deferred;
+    count = head->deferred_count;
+    head->deferred = NULL;
+    head->deferred_count = head->deferred_capacity = 0;
     head->frozen = NULL;
     for (size_t i = 0; i < count; i++)
         if (tide__mapping_release(head, graves[i]))
@@ -459,29 +457,29 @@ static enum tide_err write_records(struct output *out)
     return flush(out);
 }
 
-static enum tide_err write_late(struct output *out)
+static enum tide_err write_ooo(struct output *out)
 {
     const struct tide_head_frozen *frozen = out->frozen;
-    const struct tide_sample *sample = frozen->late_samples;
-    struct tide__late_chunk *const *chunks = frozen->late_chunks;
+    const struct tide_sample *sample = frozen->ooo_samples;
+    struct tide__ooo_chunk *const *chunks = frozen->ooo_chunks;
     struct tide_buf *buf = &out->series; /* Free for reuse by now. */
     uint32_t next = 0;
 
-    for (size_t i = 0; i < frozen->late_count; i++) {
-        const struct frozen_late *late = &frozen->late[i];
+    for (size_t i = 0; i < frozen->ooo_count; i++) {
+        const struct frozen_ooo *ooo = &frozen->ooo[i];
         int64_t last_ms = 0;
 
-        tide_buf_uvarint(buf, late->ref - next);
-        next = late->ref + 1;
-        tide_buf_uvarint(buf, late->count);
-        for (uint32_t k = 0; k < late->count; k++, sample++) {
+        tide_buf_uvarint(buf, ooo->ref - next);
+        next = ooo->ref + 1;
+        tide_buf_uvarint(buf, ooo->count);
+        for (uint32_t k = 0; k < ooo->count; k++, sample++) {
             tide_buf_varint(buf, sample->ts_ms - last_ms);
             tide_buf_u64(buf, sample->bits);
             last_ms = sample->ts_ms;
         }
-        tide_buf_uvarint(buf, late->chunk_count);
-        for (size_t k = 0; k < late->chunk_count; k++) {
-            const struct tide__late_chunk *chunk = *chunks++;
+        tide_buf_uvarint(buf, ooo->chunk_count);
+        for (size_t k = 0; k < ooo->chunk_count; k++) {
+            const struct tide__ooo_chunk *chunk = *chunks++;
 
             tide_buf_varint(buf, partition_number(out, chunk->start_ms));
             tide_buf_uvarint(buf, chunk->first);
@@ -490,13 +488,13 @@ static enum tide_err write_late(struct output *out)
             tide_buf_bytes(buf, (struct tide_slice){chunk->data, chunk->bytes});
         }
         if (buf->len >= TIDE__SECTION_BYTES) {
-            enum tide_err err = write_section(out, TIDE__SECTION_LATE, buf);
+            enum tide_err err = write_section(out, TIDE__SECTION_OOO, buf);
 
             if (err != TIDE_OK)
                 return err;
         }
     }
-    return buf->len > 0 ? write_section(out, TIDE__SECTION_LATE, buf) : TIDE_OK;
+    return buf->len > 0 ? write_section(out, TIDE__SECTION_OOO, buf) : TIDE_OK;
 }
 
 static enum tide_err write_histograms(struct output *out)
@@ -617,14 +615,14 @@ enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
     if (err == TIDE_OK)
         err = write_records(out);
     if (err == TIDE_OK)
-        err = write_late(out);
+        err = write_ooo(out);
     if (err == TIDE_OK)
         err = write_histograms(out);
     if (err == TIDE_OK)
         err = write_starts(out);
     if (err == TIDE_OK)
         err = write_section(out, TIDE__SECTION_END, &out->series);
-    /* Afterwards, because a page that is damaged on the disk may be read again at any time. */
+    /* Afterwards, because a page that is corrupt on the disk may be read again at any time. */
     if (err == TIDE_OK)
         tide_head_verify(frozen->head);
     tide_buf_deinit(&out->columns);

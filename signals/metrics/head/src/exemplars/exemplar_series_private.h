@@ -18,8 +18,8 @@ struct tide__text {
 struct tide__exemplar_series {
     struct tide__link link;
     uint32_t refs; /* One reference for the table, and one for each reader of the labels. */
-    uint32_t exemplar_count; /* This field and the next two belong to the caller; they are 0 in a
-                                new series. */
+    /* This field and the next two belong to the caller; they are 0 in a new series. */
+    uint32_t exemplar_count;
     uint32_t newest;
     uint32_t number;
     uint32_t label_count;
@@ -28,8 +28,9 @@ struct tide__exemplar_series {
 
 struct tide__exemplar_table {
     struct tide__links series, texts;
-    uint64_t seed; /* Seed of the hashes. Senders must not know it, or they could choose labels that
-                      all have the same hash. */
+    /* Seed of the hashes. Clients must not know it, or they could choose labels that all have the
+     * same hash. */
+    uint64_t seed;
     uint64_t bytes; /* Memory of the series and texts. */
 };
 

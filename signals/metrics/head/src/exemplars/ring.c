@@ -140,10 +140,10 @@ static enum tide_err add_locked(struct tide_exemplars *store, struct tide_labels
     if (last != NULL && ts_ms < last->ts_ms)
         return TIDE_ERR_TOO_OLD;
     if (last != NULL && ts_ms == last->ts_ms) {
-        const struct tide_slice there = {last->labels, last->labels_bytes};
+        const struct tide_slice exists = {last->labels, last->labels_bytes};
 
-        return bits == last->bits && tide_slice_eq(there, packed) ? TIDE_OK
-                                                                  : TIDE_ERR_DUPLICATE_TIMESTAMP;
+        return bits == last->bits && tide_slice_eq(exists, packed) ? TIDE_OK
+                                                                   : TIDE_ERR_DUPLICATE_TIMESTAMP;
     }
     return insert(store, series, labels, ts_ms, bits, packed);
 }
@@ -172,7 +172,7 @@ enum tide_err tide_exemplars_add(struct tide_exemplars *store, struct tide_label
 
 /* ---- Selecting ---- */
 
-/* The series of the store, each with a reference, so that matchers can be applied without the
+/* The series of the ring, each with a reference, so that matchers can be applied without the
  * lock. */
 struct found {
     struct tide__exemplar_series **series;

@@ -97,8 +97,8 @@ static bool has_room(const struct tide_head *head, const struct tide__histograms
            tide__partition_start(head, first_ms(series, k)) == tide__partition_start(head, ts_ms);
 }
 
-enum tide_err tide__histogram_there(struct tide_head *head, uint32_t ref, int64_t ts_ms,
-                                    bool *there)
+enum tide_err tide__histogram_exists(struct tide_head *head, uint32_t ref, int64_t ts_ms,
+                                     bool *exists)
 {
     const struct tide__histograms *series = tide__histograms_find(&head->histograms, ref);
     struct tide_arena *arena;
@@ -109,7 +109,7 @@ enum tide_err tide__histogram_there(struct tide_head *head, uint32_t ref, int64_
     enum tide_err err;
 
     TIDE_ASSERT(series != NULL);
-    *there = false;
+    *exists = false;
     if (ts_ms > series->open.last_ms)
         return TIDE_OK;
     k = chunk_at(series, ts_ms);
@@ -121,7 +121,7 @@ enum tide_err tide__histogram_there(struct tide_head *head, uint32_t ref, int64_
     stream = stream_of(series, k, &count);
     err = decode_run(stream, count, arena, &run);
     if (err == TIDE_OK)
-        *there = run.times_ms[position(&run, ts_ms)] == ts_ms;
+        *exists = run.times_ms[position(&run, ts_ms)] == ts_ms;
     return err;
 }
 
@@ -147,10 +147,10 @@ static void map_later(struct tide_head *head, uint32_t ref, struct tide__histogr
     tide__map_later(head, TIDE__KIND_HISTOGRAMS, ref, chunk, tide__histogram_chunk_bytes(chunk));
 }
 
-static void bury(struct tide_head *head, struct tide__histogram_chunk *chunk)
+static void defer_free(struct tide_head *head, struct tide__histogram_chunk *chunk)
 {
-    tide__head_bury_chunk(head, chunk, tide__histogram_chunk_bytes(chunk),
-                          &head->histograms.mapped);
+    tide__head_defer_free_chunk(head, chunk, tide__histogram_chunk_bytes(chunk),
+                                &head->histograms.mapped);
 }
 
 enum tide_err tide__head_seal_histograms(struct tide_head *head, uint32_t ref,
@@ -200,12 +200,12 @@ static enum tide_err replace(struct tide_head *head, struct tide__histograms *se
             tide__histograms_set_open(&head->histograms, series, &open);
         return err;
     }
-    err = tide__head_dig(head, 1);
+    err = tide__head_reserve_deferred(head, 1);
     if (err != TIDE_OK)
         return err;
     old = series->chunks[k];
     tide__histograms_take(&head->histograms, series, k, 1);
-    bury(head, old);
+    defer_free(head, old);
     err = insert_sealed(head, series, k, run, half, run->count);
     if (err == TIDE_OK && half > 0)
         err = insert_sealed(head, series, k, run, 0, half);
@@ -237,7 +237,7 @@ static enum tide_err insert(struct tide_head *head, uint32_t ref, struct tide__h
         return err;
     at = position(&run, ts_ms);
     if (at < count && run.times_ms[at] == ts_ms) {
-        *outcome = tide_histogram_eq(&run.histograms[at], h) ? TIDE__THERE : TIDE__CONFLICT;
+        *outcome = tide_histogram_eq(&run.histograms[at], h) ? TIDE__DUPLICATE : TIDE__CONFLICT;
         return TIDE_OK;
     }
     memmove(&run.times_ms[at + 1], &run.times_ms[at], (count - at) * sizeof(*run.times_ms));
@@ -266,11 +266,11 @@ static enum tide_err append_one(struct tide_head *head, uint32_t ref, struct tid
 {
     struct tide__histogram_table *table = &head->histograms;
     struct tide__histograms *series;
-    bool there;
-    enum tide_err err = tide__sample_there(head, ref, r, ts_ms, &there);
+    bool exists;
+    enum tide_err err = tide__sample_exists(head, ref, r, ts_ms, &exists);
 
-    *outcome = there ? TIDE__CONFLICT : TIDE__STORED;
-    if (err != TIDE_OK || there)
+    *outcome = exists ? TIDE__CONFLICT : TIDE__STORED;
+    if (err != TIDE_OK || exists)
         return err;
     err = tide__histograms_get(table, ref, &series);
     if (err != TIDE_OK)
@@ -298,7 +298,7 @@ enum tide_err tide__histogram_append(struct tide_head *head, uint32_t ref, struc
 /* Decodes and appends one histogram. If it is rejected, *why is the reason. */
 static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
                           struct tide_slice bytes, int64_t start_ms,
-                          const struct tide_head_time_range *span, enum tide_err *why)
+                          const struct tide_head_time_range *time_range, enum tide_err *why)
 {
     struct tide__record *r = tide__record(&head->records, ref);
     struct tide_arena *arena;
@@ -309,7 +309,7 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
 
     *why = TIDE_ERR_NOT_FOUND;
     if (r != NULL && (r->open.owner & TIDE__LIVE) != 0)
-        *why = tide_head_time_range_check(span, ts_ms);
+        *why = tide_head_time_range_check(time_range, ts_ms);
     if (*why != TIDE_OK)
         return TIDE_OK;
     arena = tide__histogram_arena(&head->histograms);
@@ -325,10 +325,10 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
     if (outcome == TIDE__CONFLICT)
         *why = TIDE_ERR_DUPLICATE_TIMESTAMP;
     if (outcome == TIDE__STORED) {
-        tide__head_note(head, ts_ms);
+        tide__head_track_sample(head, ts_ms);
         if (ts_ms <= tide__late_until(head))
-            tide__late_note(head, ref, ts_ms);
-        return tide__start_keep(head, ref, r, ts_ms, start_ms);
+            tide__late_arrival(head, ref, ts_ms);
+        return tide__start_store(head, ref, r, ts_ms, start_ms);
     }
     return TIDE_OK;
 }
@@ -336,9 +336,9 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
 enum tide_err tide_head_append_histograms(
     struct tide_head *head, const uint32_t *refs, const int64_t *times_ms,
     const struct tide_slice *histograms, const int64_t *starts_ms, size_t count, size_t first_index,
-    const struct tide_head_time_range *span, struct tide_head_rejects *rejects)
+    const struct tide_head_time_range *time_range, struct tide_head_rejects *rejects)
 {
-    const struct tide_head_time_range accepted = tide__head_span(span);
+    const struct tide_head_time_range accepted = tide__head_time_range(time_range);
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < count && err == TIDE_OK;) {
@@ -369,7 +369,7 @@ static enum tide_err truncate_one(struct tide_head *head, uint32_t ref,
 
     while (gone < series->count && series->chunks[gone]->first_ms < cut_ms)
         gone++;
-    err = tide__head_dig(head, gone);
+    err = tide__head_reserve_deferred(head, gone);
     if (err != TIDE_OK)
         return err;
     /* One by one, because tide__histograms_take() reads the chunk. */
@@ -377,7 +377,7 @@ static enum tide_err truncate_one(struct tide_head *head, uint32_t ref,
         struct tide__histogram_chunk *chunk = series->chunks[gone - 1 - i];
 
         tide__histograms_take(&head->histograms, series, gone - 1 - i, 1);
-        bury(head, chunk);
+        defer_free(head, chunk);
     }
     if (series->count == 0 && series->open.first_ms < cut_ms) {
         struct tide__record *r = tide__record(&head->records, ref);

@@ -88,7 +88,7 @@ TIDE_CHECK_RESULT enum tide_err tide__histograms_insert(struct tide__histogram_t
  * them. */
 void tide__histograms_take(struct tide__histogram_table *table, struct tide__histograms *series,
                            size_t at, size_t count);
-/* Replaces the open chunk. Takes over the content of *open and empties it. */
+/* Replaces the open chunk. Takes ownership of the content of *open and empties it. */
 void tide__histograms_set_open(struct tide__histogram_table *table, struct tide__histograms *series,
                                struct tide_histogram_chunk *open);
 /* Seals the open chunk. Errors: TIDE_ERR_NO_MEMORY. */

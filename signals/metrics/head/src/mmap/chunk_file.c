@@ -238,8 +238,8 @@ static enum tide_err write_at(const struct tide_chunk_file *file, struct tide_sl
 }
 
 /* Counts failures, and logs when they begin and end. */
-static void note_result(struct tide_chunk_file *file, enum tide_err err,
-                        const struct tide_diag *diag)
+static void log_write_result(struct tide_chunk_file *file, enum tide_err err,
+                             const struct tide_diag *diag)
 {
     bool was_failing;
 
@@ -275,7 +275,7 @@ enum tide_err tide__chunk_file_write(struct tide_chunk_file *file, struct tide_s
         if (err != TIDE_OK)
             tide__chunk_file_release(file, out);
     }
-    note_result(file, err, &diag);
+    log_write_result(file, err, &diag);
     return err;
 }
 
@@ -308,7 +308,7 @@ void tide__chunk_file_cancel(struct tide_chunk_file *file, struct tide__chunk_ta
     pthread_mutex_unlock(&file->lock);
 }
 
-static int64_t turn(void *context)
+static int64_t run_next_task(void *context)
 {
     struct tide_chunk_file *file = context;
     struct tide__chunk_task *task;
@@ -358,7 +358,7 @@ enum tide_err tide_chunk_file_open(const char *dir, uint64_t free_bytes_min,
     TAILQ_INIT(&file->tasks);
     pthread_mutex_init(&file->lock, NULL);
     pthread_cond_init(&file->has_run, NULL);
-    err = tide_worker_new(turn, file, 1, &file->worker);
+    err = tide_worker_new(run_next_task, file, 1, &file->worker);
     if (err != TIDE_OK) {
         tide_chunk_file_close(file);
         return err;

@@ -95,22 +95,22 @@ void tide_head_verify(struct tide_head *head)
 /* These return where the head points to a chunk, or NULL if the chunk was freed. If another one has
  * its address and size now, they find that one, which can be mapped just as well. */
 
-static void *slab_pointer(const struct tide__store *store, const struct tide__pending *p)
+static void *slab_pointer(const struct tide__slab_pool *slab_pool, const struct tide__pending *p)
 {
-    struct tide__slab *slab = p->id < store->slab_count ? &store->slabs[p->id] : NULL;
+    struct tide__slab *slab = p->id < slab_pool->slab_count ? &slab_pool->slabs[p->id] : NULL;
 
     if (slab == NULL || slab->memory != p->memory || slab->bytes != p->bytes)
         return NULL;
     return slab->partition->slab == p->id ? NULL : &slab->memory; /* The newest still grows. */
 }
 
-static void *late_pointer(const struct tide_head *head, const struct tide__pending *p)
+static void *ooo_pointer(const struct tide_head *head, const struct tide__pending *p)
 {
-    const struct tide__late *late = tide__late_at(&head->late, p->id);
+    const struct tide__ooo *ooo = tide__ooo_at(&head->ooo, p->id);
 
-    for (size_t i = late == NULL ? 0 : late->chunk_count; i-- > 0;)
-        if (late->chunks[i] == p->memory)
-            return tide__late_chunk_bytes(late->chunks[i]) == p->bytes ? &late->chunks[i] : NULL;
+    for (size_t i = ooo == NULL ? 0 : ooo->chunk_count; i-- > 0;)
+        if (ooo->chunks[i] == p->memory)
+            return tide__ooo_chunk_bytes(ooo->chunks[i]) == p->bytes ? &ooo->chunks[i] : NULL;
     return NULL;
 }
 
@@ -125,12 +125,12 @@ static void *histogram_pointer(const struct tide_head *head, const struct tide__
     return NULL;
 }
 
-static void *pointer_to(const struct tide_head *head, const struct tide__store *store,
+static void *pointer_to(const struct tide_head *head, const struct tide__slab_pool *slab_pool,
                         const struct tide__pending *p)
 {
     if (p->kind == TIDE__KIND_SLAB)
-        return slab_pointer(store, p);
-    return p->kind == TIDE__KIND_LATE ? late_pointer(head, p) : histogram_pointer(head, p);
+        return slab_pointer(slab_pool, p);
+    return p->kind == TIDE__KIND_OOO ? ooo_pointer(head, p) : histogram_pointer(head, p);
 }
 
 /* ---- The queue ---- */
@@ -166,29 +166,29 @@ void tide__map_later(struct tide_head *head, enum tide__kind kind, uint32_t id, 
     enqueue(head, &head->mapping.queue, kind, id, memory, bytes);
 }
 
-void tide__map_slab_later(struct tide_head *head, const struct tide__store *store,
+void tide__map_slab_later(struct tide_head *head, const struct tide__slab_pool *slab_pool,
                           struct tide__map_queue *queue)
 {
-    const uint32_t number = store->filled;
+    const uint32_t number = slab_pool->filled;
 
     if (number != 0)
-        enqueue(head, queue, TIDE__KIND_SLAB, number, store->slabs[number].memory,
-                store->slabs[number].bytes);
+        enqueue(head, queue, TIDE__KIND_SLAB, number, slab_pool->slabs[number].memory,
+                slab_pool->slabs[number].bytes);
 }
 
 enum tide_err tide__unmap_slab(struct tide_head *head, uint32_t number)
 {
-    struct tide__slab *slab = &head->store.slabs[number];
+    struct tide__slab *slab = &head->slab_pool.slabs[number];
     uint8_t *copy;
 
     if (!tide__is_mapped(&head->mapping, slab->memory))
         return TIDE_OK;
-    copy = tide__head_dig(head, 1) == TIDE_OK ? tide_mem_alloc(slab->bytes) : NULL;
+    copy = tide__head_reserve_deferred(head, 1) == TIDE_OK ? tide_mem_alloc(slab->bytes) : NULL;
     if (copy == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide__extent_verify(extent_of(&head->mapping, slab->memory));
     memcpy(copy, slab->memory, slab->bytes);
-    tide__head_bury_chunk(head, slab->memory, slab->bytes, &head->store.mapped);
+    tide__head_defer_free_chunk(head, slab->memory, slab->bytes, &head->slab_pool.mapped);
     slab->memory = copy;
     tide__map_later(head, TIDE__KIND_SLAB, number, copy, slab->bytes);
     return TIDE_OK;
@@ -214,7 +214,7 @@ void tide__map_queue_prune(struct tide_head *head)
     size_t kept = 0;
 
     for (size_t i = 0; i < queue->count; i++) {
-        if (pointer_to(head, &head->store, &queue->items[i]) != NULL)
+        if (pointer_to(head, &head->slab_pool, &queue->items[i]) != NULL)
             queue->items[kept++] = queue->items[i];
         else
             queue->bytes -= queue->items[i].bytes;
@@ -240,7 +240,7 @@ static size_t aligned(size_t bytes)
 }
 
 /* Takes chunks from the end of the queue, so that no others have to move. */
-static void take_locked(const struct tide_head *head, const struct tide__store *store,
+static void take_locked(const struct tide_head *head, const struct tide__slab_pool *slab_pool,
                         struct tide__map_queue *queue, struct batch *batch)
 {
     static const uint8_t padding[ALIGNMENT] = {0};
@@ -252,7 +252,7 @@ static void take_locked(const struct tide_head *head, const struct tide__store *
     for (size_t i = first; i < queue->count; i++) {
         const struct tide__pending *p = &queue->items[i];
 
-        if (pointer_to(head, store, p) == NULL)
+        if (pointer_to(head, slab_pool, p) == NULL)
             continue;
         batch->chunks[batch->count++] = *p;
         tide_buf_add(&batch->bytes, p->memory, p->bytes);
@@ -266,27 +266,27 @@ static void take_locked(const struct tide_head *head, const struct tide__store *
 
 /* Replaces the chunks of a batch that still exist by their copies in the extent, which belongs to
  * the head then. Errors: TIDE_ERR_NO_MEMORY, and the extent is released. */
-static enum tide_err replace_locked(struct tide_head *head, struct tide__store *store,
+static enum tide_err replace_locked(struct tide_head *head, struct tide__slab_pool *slab_pool,
                                     const struct batch *batch, struct tide__extent extent)
 {
     struct tide__mapping *mapping = &head->mapping;
-    uint64_t *const mapped_bytes[] = {[TIDE__KIND_SLAB] = &store->mapped,
-                                      [TIDE__KIND_LATE] = &head->late.mapped,
+    uint64_t *const mapped_bytes[] = {[TIDE__KIND_SLAB] = &slab_pool->mapped,
+                                      [TIDE__KIND_OOO] = &head->ooo.mapped,
                                       [TIDE__KIND_HISTOGRAMS] = &head->histograms.mapped};
     size_t offset = 0;
     enum tide_err err = tide_mem_grow((void **)&mapping->extents, &mapping->extent_capacity,
                                       mapping->extent_count + 1, sizeof(extent));
 
     if (err == TIDE_OK)
-        err = tide__head_dig(head, batch->count);
+        err = tide__head_reserve_deferred(head, batch->count);
     for (size_t i = 0; err == TIDE_OK && i < batch->count; i++) {
         const struct tide__pending *p = &batch->chunks[i];
-        void *pointer = pointer_to(head, store, p), *mapped = extent.memory + offset;
+        void *pointer = pointer_to(head, slab_pool, p), *mapped = extent.memory + offset;
 
         /* The chunk may have changed, or its address been used again, meanwhile. */
         if (pointer != NULL && memcmp(p->memory, batch->bytes.ptr + offset, p->bytes) == 0) {
             memcpy(pointer, &mapped, sizeof(mapped));
-            tide__head_bury(head, p->memory);
+            tide__head_defer_free(head, p->memory);
             *mapped_bytes[p->kind] += p->bytes;
             extent.chunks++;
         }
@@ -299,7 +299,7 @@ static enum tide_err replace_locked(struct tide_head *head, struct tide__store *
     return err;
 }
 
-enum tide_err tide__map_batch(struct tide_head *head, struct tide__store *store,
+enum tide_err tide__map_batch(struct tide_head *head, struct tide__slab_pool *slab_pool,
                               struct tide__map_queue *queue, bool waits)
 {
     struct batch batch;
@@ -309,7 +309,7 @@ enum tide_err tide__map_batch(struct tide_head *head, struct tide__store *store,
     batch.count = 0;
     batch.bytes = (struct tide_buf){0};
     tide__head_lock_write(head);
-    take_locked(head, store, queue, &batch);
+    take_locked(head, slab_pool, queue, &batch);
     tide__head_unlock(head);
     err = tide_buf_ok(&batch.bytes);
     if (err == TIDE_OK && batch.count > 0)
@@ -317,7 +317,7 @@ enum tide_err tide__map_batch(struct tide_head *head, struct tide__store *store,
                                      &extent);
     tide__head_lock_write(head);
     if (err == TIDE_OK && batch.count > 0)
-        err = replace_locked(head, store, &batch, extent);
+        err = replace_locked(head, slab_pool, &batch, extent);
     for (size_t i = 0; err != TIDE_OK && i < batch.count; i++)
         push(queue, batch.chunks[i]);
     schedule_if_due(head);
@@ -326,11 +326,11 @@ enum tide_err tide__map_batch(struct tide_head *head, struct tide__store *store,
     return err;
 }
 
-void tide__map_ahead(struct tide_head *head, struct tide__store *store,
+void tide__map_ahead(struct tide_head *head, struct tide__slab_pool *slab_pool,
                      struct tide__map_queue *queue)
 {
     while (queue->bytes >= BATCH_BYTES && !queue->has_failed)
-        queue->has_failed = tide__map_batch(head, store, queue, false) != TIDE_OK;
+        queue->has_failed = tide__map_batch(head, slab_pool, queue, false) != TIDE_OK;
 }
 
 /* ---- Starting and stopping ---- */
@@ -339,7 +339,7 @@ static bool run(struct tide__chunk_task *task)
 {
     struct tide_head *head = (void *)((char *)task - offsetof(struct tide_head, mapping.task));
 
-    return tide__map_batch(head, &head->store, &head->mapping.queue, true) == TIDE_OK;
+    return tide__map_batch(head, &head->slab_pool, &head->mapping.queue, true) == TIDE_OK;
 }
 
 void tide__mapping_start(struct tide_head *head)

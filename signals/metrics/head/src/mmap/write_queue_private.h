@@ -1,16 +1,16 @@
-/* Moves what no longer changes from the heap into the chunk file: full slabs, late chunks and
- * sealed histogram chunks, all called chunks here. The writer queues them. The thread of the file
- * writes them in batches, and then replaces their pointers by pointers into the mapping. So readers
- * need not know where a chunk is, but may use its pointer only while they hold the lock. */
+/* Moves what no longer changes from the heap into the chunk file: full slabs, out-of-order chunks
+ * and sealed histogram chunks, all called chunks here. The writer queues them. The thread of the
+ * file writes them in batches, and then replaces their pointers by pointers into the mapping. So
+ * readers need not know where a chunk is, but may use its pointer only while they hold the lock. */
 #ifndef TIDE_HEAD_MMAP_WRITE_QUEUE_PRIVATE_H
 #define TIDE_HEAD_MMAP_WRITE_QUEUE_PRIVATE_H
 
 #include "chunk_file_private.h"
 
 struct tide_head;
-struct tide__store;
+struct tide__slab_pool;
 
-enum tide__kind { TIDE__KIND_SLAB, TIDE__KIND_LATE, TIDE__KIND_HISTOGRAMS };
+enum tide__kind { TIDE__KIND_SLAB, TIDE__KIND_OOO, TIDE__KIND_HISTOGRAMS };
 
 /* A chunk that waits to be mapped. It may have been freed since. */
 struct tide__pending {
@@ -42,9 +42,9 @@ struct tide__mapping {
 /* Queues a chunk of the head. Without a chunk file, or without memory, it stays on the heap. */
 void tide__map_later(struct tide_head *head, enum tide__kind kind, uint32_t id, void *memory,
                      size_t bytes);
-/* Queues the slab that the last tide__store_add() found full, if there is one. A store and a queue
- * that are not those of the head need no lock. */
-void tide__map_slab_later(struct tide_head *head, const struct tide__store *store,
+/* Queues the slab that the last tide__slab_pool_add() found full, if there is one. A slab pool and
+ * a queue that are not those of the head need no lock. */
+void tide__map_slab_later(struct tide_head *head, const struct tide__slab_pool *slab_pool,
                           struct tide__map_queue *queue);
 /* Copies a slab back to the heap if it is mapped, so that it can be changed, and queues it again.
  * Errors: TIDE_ERR_NO_MEMORY. */
@@ -60,15 +60,16 @@ bool tide__mapping_release(struct tide_head *head, const void *memory);
 /* ---- Without the lock ---- */
 
 /* Maps one batch of a queue.
- * store  The one with the slabs of the queue.
- * waits  As for tide__chunk_file_write().
+ * slab_pool  The one with the slabs of the queue.
+ * waits      As for tide__chunk_file_write().
  * Errors: also as there. The chunks are in the queue again then. */
-TIDE_CHECK_RESULT enum tide_err tide__map_batch(struct tide_head *head, struct tide__store *store,
+TIDE_CHECK_RESULT enum tide_err tide__map_batch(struct tide_head *head,
+                                                struct tide__slab_pool *slab_pool,
                                                 struct tide__map_queue *queue, bool waits);
 /* Maps the full batches of a queue that no other thread sees, without waiting for the disk. This is
  * for code that makes many chunks at once. After a failure it leaves them to the thread of the
  * file. */
-void tide__map_ahead(struct tide_head *head, struct tide__store *store,
+void tide__map_ahead(struct tide_head *head, struct tide__slab_pool *slab_pool,
                      struct tide__map_queue *queue);
 
 /* Lets the thread of the file work on a head that is complete, and that nobody else uses yet. */

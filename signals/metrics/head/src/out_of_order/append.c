@@ -1,5 +1,5 @@
-/* Appends late samples: checks whether the timestamp exists, finds the place for the sample, and
- * decides when samples are compressed. */
+/* Appends out-of-order samples: checks whether the timestamp exists, finds the place for the
+ * sample, and decides when samples are compressed. */
 #include "head_private.h"
 
 #include "tide/base/assert.h"
@@ -25,7 +25,7 @@ static uint64_t bits_at(const double *values, size_t i)
 
 /* Looks up ts_ms in a chunk that follows a column. Values are decoded only if the timestamp
  * exists. */
-static enum tide_err look_in_rows(struct tide__scratch *scratch, const struct tide__column *column,
+static enum tide_err find_in_rows(struct tide__scratch *scratch, const struct tide__column *column,
                                   uint32_t first, uint32_t count, struct tide_slice stream,
                                   bool packed, int64_t ts_ms, struct lookup *out)
 {
@@ -46,7 +46,7 @@ static enum tide_err look_in_rows(struct tide__scratch *scratch, const struct ti
     return err;
 }
 
-static enum tide_err look_in_timed(struct tide__scratch *scratch, int64_t start_ms, size_t count,
+static enum tide_err find_in_timed(struct tide__scratch *scratch, int64_t start_ms, size_t count,
                                    struct tide_slice stream, int64_t ts_ms, struct lookup *out)
 {
     size_t i = 0;
@@ -60,7 +60,7 @@ static enum tide_err look_in_timed(struct tide__scratch *scratch, int64_t start_
     out->found = i < count && scratch->times[i] == ts_ms;
     if (out->found)
         out->bits = bits_at(scratch->values, i);
-    else if (i == 0 || i == count) /* The checkpoint was damaged. */
+    else if (i == 0 || i == count) /* The checkpoint was corrupt. */
         return TIDE_ERR_CORRUPT;
     if (!out->found) {
         out->gap_low_ms = scratch->times[i - 1];
@@ -69,7 +69,7 @@ static enum tide_err look_in_timed(struct tide__scratch *scratch, int64_t start_
     return TIDE_OK;
 }
 
-/* Looks up ts_ms, which is before the newest sample, in the chunks that are not late. */
+/* Looks up ts_ms, which is before the newest sample, in the chunks that are not out of order. */
 static enum tide_err look_up(struct tide_head *head, const struct tide__record *r, int64_t ts_ms,
                              struct lookup *out)
 {
@@ -83,13 +83,13 @@ static enum tide_err look_up(struct tide_head *head, const struct tide__record *
                                                     sizeof(scratch.bytes) - TIDE_CHUNK_PAD)};
 
         if (r->open.owner & TIDE__TIMED)
-            return look_in_timed(&scratch, tide__clock(&head->clocks, r->column)->start_ms,
+            return find_in_timed(&scratch, tide__clock(&head->clocks, r->column)->start_ms,
                                  r->count, stream, ts_ms, out);
-        return look_in_rows(&scratch, head->columns.items[r->column], r->row, r->count, stream,
+        return find_in_rows(&scratch, head->columns.items[r->column], r->row, r->count, stream,
                             false, ts_ms, out);
     }
     out->gap_high_ms = first_ms;
-    for (uint32_t id = r->sealed; (chunk = tide__store_at(&head->store, id)) != NULL;
+    for (uint32_t id = r->sealed; (chunk = tide__slab_pool_at(&head->slab_pool, id)) != NULL;
          id = chunk->older) {
         tide__sealed_range(head, id, chunk, &first_ms, &last_ms);
         if (ts_ms > last_ms) {
@@ -98,9 +98,9 @@ static enum tide_err look_up(struct tide_head *head, const struct tide__record *
         }
         if (ts_ms >= first_ms) {
             if (chunk->timed)
-                return look_in_timed(&scratch, tide__store_start(&head->store, id), chunk->count,
-                                     tide__sealed_stream(chunk), ts_ms, out);
-            return look_in_rows(&scratch, head->columns.items[chunk->first], chunk->row,
+                return find_in_timed(&scratch, tide__slab_pool_start(&head->slab_pool, id),
+                                     chunk->count, tide__sealed_stream(chunk), ts_ms, out);
+            return find_in_rows(&scratch, head->columns.items[chunk->first], chunk->row,
                                 chunk->count, tide__sealed_stream(chunk), chunk->packed, ts_ms,
                                 out);
         }
@@ -110,14 +110,14 @@ static enum tide_err look_up(struct tide_head *head, const struct tide__record *
     return TIDE_OK;
 }
 
-/* Looks up ts_ms among the late samples of the series. */
-static enum tide_err look_up_late(struct tide_head *head, const struct tide__late *late,
-                                  int64_t ts_ms, struct lookup *out)
+/* Looks up ts_ms among the out-of-order samples of the series. */
+static enum tide_err look_up_ooo(struct tide_head *head, const struct tide__ooo *ooo, int64_t ts_ms,
+                                 struct lookup *out)
 {
     int64_t start_ms = tide__partition_start(head, ts_ms);
     uint32_t offset = (uint32_t)(ts_ms - start_ms);
-    struct tide__late_place place = tide__late_seek(late, ts_ms);
-    const struct tide_sample *sample = tide__late_next(late, &place);
+    struct tide__ooo_place place = tide__ooo_seek(ooo, ts_ms);
+    const struct tide_sample *sample = tide__ooo_next(ooo, &place);
     struct tide__scratch scratch;
     enum tide_err err;
 
@@ -125,14 +125,14 @@ static enum tide_err look_up_late(struct tide_head *head, const struct tide__lat
         *out = (struct lookup){.found = true, .bits = sample->bits};
         return TIDE_OK;
     }
-    for (size_t i = tide__late_chunk_at(late, start_ms); i < late->chunk_count; i++) {
-        const struct tide__late_chunk *chunk = late->chunks[i];
+    for (size_t i = tide__ooo_chunk_at(ooo, start_ms); i < ooo->chunk_count; i++) {
+        const struct tide__ooo_chunk *chunk = ooo->chunks[i];
 
         if (chunk->start_ms != start_ms || chunk->first > offset)
             break;
         if (chunk->last < offset)
             continue;
-        err = look_in_timed(&scratch, start_ms, chunk->count,
+        err = find_in_timed(&scratch, start_ms, chunk->count,
                             (struct tide_slice){chunk->data, chunk->bytes}, ts_ms, out);
         if (err != TIDE_OK || out->found)
             return err;
@@ -140,8 +140,8 @@ static enum tide_err look_up_late(struct tide_head *head, const struct tide__lat
     return TIDE_OK;
 }
 
-static enum tide_err decode_late(struct tide__scratch *scratch,
-                                 const struct tide__late_chunk *chunk, struct tide_sample *out)
+static enum tide_err decode_ooo(struct tide__scratch *scratch, const struct tide__ooo_chunk *chunk,
+                                struct tide_sample *out)
 {
     enum tide_err err =
         tide_chunk_decode_timed((struct tide_slice){chunk->data, chunk->bytes}, chunk->count,
@@ -153,39 +153,39 @@ static enum tide_err decode_late(struct tide__scratch *scratch,
     return err;
 }
 
-/* Removes the late chunks low … high-1. */
-static enum tide_err remove_chunks(struct tide_head *head, struct tide__late *late, size_t low,
+/* Removes the out-of-order chunks low … high-1. */
+static enum tide_err remove_chunks(struct tide_head *head, struct tide__ooo *ooo, size_t low,
                                    size_t high)
 {
-    enum tide_err err = tide__head_dig(head, high - low);
+    enum tide_err err = tide__head_reserve_deferred(head, high - low);
 
     if (err != TIDE_OK || high == low)
         return err;
     for (size_t i = low; i < high; i++) {
-        struct tide__late_chunk *chunk = late->chunks[i];
+        struct tide__ooo_chunk *chunk = ooo->chunks[i];
 
-        head->late.chunks--;
-        head->late.samples -= chunk->count;
-        head->late.bytes -= tide__late_chunk_bytes(chunk);
-        tide__head_bury_chunk(head, chunk, tide__late_chunk_bytes(chunk), &head->late.mapped);
+        head->ooo.chunks--;
+        head->ooo.samples -= chunk->count;
+        head->ooo.bytes -= tide__ooo_chunk_bytes(chunk);
+        tide__head_defer_free_chunk(head, chunk, tide__ooo_chunk_bytes(chunk), &head->ooo.mapped);
     }
-    memmove(&late->chunks[low], &late->chunks[high],
-            (late->chunk_count - high) * sizeof(struct tide__late_chunk *));
-    late->chunk_count -= (uint32_t)(high - low);
+    memmove(&ooo->chunks[low], &ooo->chunks[high],
+            (ooo->chunk_count - high) * sizeof(struct tide__ooo_chunk *));
+    ooo->chunk_count -= (uint32_t)(high - low);
     return TIDE_OK;
 }
 
 /* Moves the chunks from index `added` on, which were appended, to their places in the sorted
  * array. */
-static void sort_in(struct tide__late *late, size_t added)
+static void sort_in(struct tide__ooo *ooo, size_t added)
 {
-    for (size_t i = added; i < late->chunk_count; i++) {
-        struct tide__late_chunk *chunk = late->chunks[i];
+    for (size_t i = added; i < ooo->chunk_count; i++) {
+        struct tide__ooo_chunk *chunk = ooo->chunks[i];
         size_t low = 0, high = i;
 
         while (low < high) {
             const size_t mid = low + (high - low) / 2;
-            const struct tide__late_chunk *other = late->chunks[mid];
+            const struct tide__ooo_chunk *other = ooo->chunks[mid];
 
             if (other->start_ms < chunk->start_ms ||
                 (other->start_ms == chunk->start_ms && other->first <= chunk->first))
@@ -193,17 +193,16 @@ static void sort_in(struct tide__late *late, size_t added)
             else
                 high = mid;
         }
-        memmove(&late->chunks[low + 1], &late->chunks[low],
-                (i - low) * sizeof(struct tide__late_chunk *));
-        late->chunks[low] = chunk;
+        memmove(&ooo->chunks[low + 1], &ooo->chunks[low],
+                (i - low) * sizeof(struct tide__ooo_chunk *));
+        ooo->chunks[low] = chunk;
     }
 }
 
-/* Replaces the late chunks low … high-1 of one partition by chunks with their samples and those of
- * the run. */
-static enum tide_err rewrite(struct tide_head *head, struct tide__late *late, size_t low,
-                             size_t high, int64_t start_ms, const struct tide_sample *run,
-                             size_t run_count)
+/* Replaces the out-of-order chunks low … high-1 of one partition by chunks with their samples and
+ * those of the run. */
+static enum tide_err rewrite(struct tide_head *head, struct tide__ooo *ooo, size_t low, size_t high,
+                             int64_t start_ms, const struct tide_sample *run, size_t run_count)
 {
     size_t total = run_count, n = 0, added;
     struct tide_sample *all;
@@ -211,256 +210,255 @@ static enum tide_err rewrite(struct tide_head *head, struct tide__late *late, si
     enum tide_err err = TIDE_OK;
 
     for (size_t i = low; i < high; i++)
-        total += late->chunks[i]->count;
+        total += ooo->chunks[i]->count;
     all = tide_mem_array(total, sizeof(*all));
     if (all == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = low; i < high && err == TIDE_OK; i++) {
-        err = decode_late(&scratch, late->chunks[i], all + n);
-        n += late->chunks[i]->count;
+        err = decode_ooo(&scratch, ooo->chunks[i], all + n);
+        n += ooo->chunks[i]->count;
     }
     if (run_count > 0)
         memcpy(all + n, run, run_count * sizeof(*run));
     if (err == TIDE_OK) {
-        tide__late_sort(all, total);
+        tide__ooo_sort(all, total);
         for (size_t i = 1; i < total && err == TIDE_OK; i++)
             if (all[i - 1].ts_ms == all[i].ts_ms)
                 err = TIDE_ERR_CORRUPT; /* An intact head never has a sample twice. */
     }
     if (err == TIDE_OK)
-        err = remove_chunks(head, late, low, high);
-    added = late->chunk_count;
+        err = remove_chunks(head, ooo, low, high);
+    added = ooo->chunk_count;
     for (size_t i = 0; i < total && err == TIDE_OK; i += head->options.chunk_samples) {
         size_t part =
             total - i < head->options.chunk_samples ? total - i : head->options.chunk_samples;
-        struct tide__late_chunk *chunk;
+        struct tide__ooo_chunk *chunk;
 
-        err = tide__late_encode(&head->segments, start_ms, all + i, part, &chunk);
+        err = tide__ooo_encode(&head->segments, start_ms, all + i, part, &chunk);
         if (err != TIDE_OK)
             break;
-        err = tide__late_add_chunk(&head->late, late, chunk);
+        err = tide__ooo_add_chunk(&head->ooo, ooo, chunk);
         if (err != TIDE_OK)
             tide_mem_free(chunk);
         else if (run_count > 0) /* Chunks that overlapped will probably be merged again soon. */
-            tide__map_later(head, TIDE__KIND_LATE, late->ref, chunk, tide__late_chunk_bytes(chunk));
+            tide__map_later(head, TIDE__KIND_OOO, ooo->ref, chunk, tide__ooo_chunk_bytes(chunk));
     }
-    sort_in(late, added);
+    sort_in(ooo, added);
     tide_mem_free(all);
     return err;
 }
 
 /* Compresses a run of samples of one partition. Adds them to an existing chunk that has room, to
  * avoid many small chunks, or else creates a new one. */
-static enum tide_err compress_run(struct tide_head *head, struct tide__late *late, int64_t start_ms,
+static enum tide_err compress_run(struct tide_head *head, struct tide__ooo *ooo, int64_t start_ms,
                                   const struct tide_sample *run, size_t run_count)
 {
-    size_t low = tide__late_chunk_at(late, start_ms), high = low, into, overlaps = 0;
+    size_t low = tide__ooo_chunk_at(ooo, start_ms), high = low, into, overlaps = 0;
     uint32_t last = 0;
     enum tide_err err;
 
-    while (high < late->chunk_count && late->chunks[high]->start_ms == start_ms)
+    while (high < ooo->chunk_count && ooo->chunks[high]->start_ms == start_ms)
         high++;
     into = high;
-    while (into > low && late->chunks[into - 1]->count + run_count > head->options.chunk_samples)
+    while (into > low && ooo->chunks[into - 1]->count + run_count > head->options.chunk_samples)
         into--;
     if (into > low)
-        err = rewrite(head, late, into - 1, into, start_ms, run, run_count);
+        err = rewrite(head, ooo, into - 1, into, start_ms, run, run_count);
     else
-        err = rewrite(head, late, low, low, start_ms, run, run_count);
+        err = rewrite(head, ooo, low, low, start_ms, run, run_count);
     if (err != TIDE_OK)
         return err;
-    for (high = low; high < late->chunk_count && late->chunks[high]->start_ms == start_ms; high++) {
-        if (high > low && late->chunks[high]->first <= last)
+    for (high = low; high < ooo->chunk_count && ooo->chunks[high]->start_ms == start_ms; high++) {
+        if (high > low && ooo->chunks[high]->first <= last)
             overlaps++;
-        if (late->chunks[high]->last > last)
-            last = late->chunks[high]->last;
+        if (ooo->chunks[high]->last > last)
+            last = ooo->chunks[high]->last;
     }
-    if (overlaps <= TIDE__LATE_OVERLAPS_MAX)
+    if (overlaps <= TIDE__OOO_OVERLAPS_MAX)
         return TIDE_OK;
-    return rewrite(head, late, low, high, start_ms, NULL, 0);
+    return rewrite(head, ooo, low, high, start_ms, NULL, 0);
 }
 
-/* Copies the uncompressed late samples of a partition to run, at most TIDE__LATE_RUN_MAX. Returns
- * how many. */
-static size_t run_of(const struct tide_head *head, const struct tide__late *late, int64_t start_ms,
+/* Copies the uncompressed out-of-order samples of a partition to run, at most TIDE__OOO_RUN_MAX.
+ * Returns how many. */
+static size_t run_of(const struct tide_head *head, const struct tide__ooo *ooo, int64_t start_ms,
                      struct tide_sample *run)
 {
-    struct tide__late_place place = tide__late_seek(late, start_ms);
+    struct tide__ooo_place place = tide__ooo_seek(ooo, start_ms);
     const struct tide_sample *sample;
     size_t count = 0;
 
-    while (count < TIDE__LATE_RUN_MAX && (sample = tide__late_next(late, &place)) != NULL &&
+    while (count < TIDE__OOO_RUN_MAX && (sample = tide__ooo_next(ooo, &place)) != NULL &&
            sample->ts_ms - start_ms < head->options.partition_ms)
         run[count++] = *sample;
     return count;
 }
 
-/* Compresses the late samples of a partition if there are at least count_min. */
-static enum tide_err compress(struct tide_head *head, struct tide__late *late, int64_t start_ms,
+/* Compresses the out-of-order samples of a partition if there are at least count_min. */
+static enum tide_err compress(struct tide_head *head, struct tide__ooo *ooo, int64_t start_ms,
                               size_t count_min, size_t *count)
 {
-    struct tide_sample run[TIDE__LATE_RUN_MAX];
+    struct tide_sample run[TIDE__OOO_RUN_MAX];
     enum tide_err err;
 
-    *count = tide__late_count_between(late, start_ms, start_ms + head->options.partition_ms - 1);
+    *count = tide__ooo_count_between(ooo, start_ms, start_ms + head->options.partition_ms - 1);
     if (*count < count_min)
         return TIDE_OK;
-    *count = run_of(head, late, start_ms, run);
-    err = compress_run(head, late, start_ms, run, *count);
+    *count = run_of(head, ooo, start_ms, run);
+    err = compress_run(head, ooo, start_ms, run, *count);
     if (err == TIDE_OK)
-        tide__late_take(&head->late, late, start_ms, *count);
+        tide__ooo_take(&head->ooo, ooo, start_ms, *count);
     return err;
 }
 
-/* Inserts a late sample. When samples are compressed depends only on those present, so that all
- * replicas that apply the same log do the same, also after restoring a checkpoint. */
-static enum tide_err insert(struct tide_head *head, struct tide__late *late, int64_t ts_ms,
+/* Inserts an out-of-order sample. When samples are compressed depends only on those present, so
+ * that all replicas that apply the same log do the same, also after restoring a checkpoint. */
+static enum tide_err insert(struct tide_head *head, struct tide__ooo *ooo, int64_t ts_ms,
                             uint64_t bits)
 {
     const int64_t start_ms = tide__partition_start(head, ts_ms);
-    struct tide__late_place place;
+    struct tide__ooo_place place;
     const struct tide_sample *beside;
     size_t count;
     enum tide_err err =
-        tide__late_insert(&head->late, late, (struct tide_sample){.ts_ms = ts_ms, .bits = bits});
+        tide__ooo_insert(&head->ooo, ooo, (struct tide_sample){.ts_ms = ts_ms, .bits = bits});
 
-    if (err != TIDE_OK || late->count < TIDE__LATE_RUN_MIN)
+    if (err != TIDE_OK || ooo->count < TIDE__OOO_RUN_MIN)
         return err;
-    err = compress(head, late, start_ms, TIDE__LATE_RUN_MAX, &count);
+    err = compress(head, ooo, start_ms, TIDE__OOO_RUN_MAX, &count);
     if (err != TIDE_OK || count > 1)
         return err;
     /* This is the first sample of its partition, so a backfill has probably finished the partition
      * before or after it. */
-    beside = tide__late_before(late, start_ms);
+    beside = tide__ooo_before(ooo, start_ms);
     if (beside != NULL)
-        err = compress(head, late, tide__partition_start(head, beside->ts_ms), TIDE__LATE_RUN_MIN,
+        err = compress(head, ooo, tide__partition_start(head, beside->ts_ms), TIDE__OOO_RUN_MIN,
                        &count);
-    place = tide__late_seek(late, start_ms + head->options.partition_ms);
-    beside = tide__late_next(late, &place);
+    place = tide__ooo_seek(ooo, start_ms + head->options.partition_ms);
+    beside = tide__ooo_next(ooo, &place);
     if (err == TIDE_OK && beside != NULL)
-        err = compress(head, late, tide__partition_start(head, beside->ts_ms), TIDE__LATE_RUN_MIN,
+        err = compress(head, ooo, tide__partition_start(head, beside->ts_ms), TIDE__OOO_RUN_MIN,
                        &count);
     return err;
 }
 
-enum tide_err tide__late_put(struct tide_head *head, uint32_t ref, struct tide__record *r,
-                             int64_t ts_ms, uint64_t bits)
+enum tide_err tide__ooo_put(struct tide_head *head, uint32_t ref, struct tide__record *r,
+                            int64_t ts_ms, uint64_t bits)
 {
-    struct tide__late *late;
-    enum tide_err err = tide__late_get(&head->late, ref, &late);
+    struct tide__ooo *ooo;
+    enum tide_err err = tide__ooo_get(&head->ooo, ref, &ooo);
 
     if (err != TIDE_OK)
         return err;
-    r->open.owner |= TIDE__LATE;
-    return insert(head, late, ts_ms, bits);
+    r->open.owner |= TIDE__OOO;
+    return insert(head, ooo, ts_ms, bits);
 }
 
-enum tide_err tide__late_append(struct tide_head *head, uint32_t ref, struct tide__record *r,
-                                int64_t ts_ms, uint64_t bits, enum tide__outcome *outcome)
+enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref, struct tide__record *r,
+                               int64_t ts_ms, uint64_t bits, enum tide__outcome *outcome)
 {
-    struct tide__late *late = NULL;
+    struct tide__ooo *ooo = NULL;
     struct lookup lookup = {0};
     enum tide_err err = TIDE_OK;
 
-    if (r->open.owner & TIDE__LATE) {
-        late = tide__late_at(&head->late, ref);
-        TIDE_ASSERT(late != NULL);
-        err = look_up_late(head, late, ts_ms, &lookup);
+    if (r->open.owner & TIDE__OOO) {
+        ooo = tide__ooo_at(&head->ooo, ref);
+        TIDE_ASSERT(ooo != NULL);
+        err = look_up_ooo(head, ooo, ts_ms, &lookup);
     }
     if (err == TIDE_OK && !lookup.found &&
-        (late == NULL || ts_ms <= late->gap_low_ms || ts_ms >= late->gap_high_ms)) {
+        (ooo == NULL || ts_ms <= ooo->gap_low_ms || ts_ms >= ooo->gap_high_ms)) {
         err = look_up(head, r, ts_ms, &lookup);
         if (err == TIDE_OK && !lookup.found) {
-            err = tide__late_get(&head->late, ref, &late);
+            err = tide__ooo_get(&head->ooo, ref, &ooo);
             if (err == TIDE_OK) {
-                r->open.owner |= TIDE__LATE;
-                late->gap_low_ms = lookup.gap_low_ms;
-                late->gap_high_ms = lookup.gap_high_ms;
+                r->open.owner |= TIDE__OOO;
+                ooo->gap_low_ms = lookup.gap_low_ms;
+                ooo->gap_high_ms = lookup.gap_high_ms;
             }
         }
     }
     if (err != TIDE_OK)
         return err;
     if (lookup.found) {
-        *outcome = lookup.bits == bits ? TIDE__THERE : TIDE__CONFLICT;
+        *outcome = lookup.bits == bits ? TIDE__DUPLICATE : TIDE__CONFLICT;
         return TIDE_OK;
     }
     *outcome = TIDE__STORED;
-    return insert(head, late, ts_ms, bits);
+    return insert(head, ooo, ts_ms, bits);
 }
 
-/* Drops the late samples of one series before cut_ms. */
-static enum tide_err truncate_one(struct tide_head *head, struct tide__late *late, int64_t cut_ms)
+/* Drops the out-of-order samples of one series before cut_ms. */
+static enum tide_err truncate_one(struct tide_head *head, struct tide__ooo *ooo, int64_t cut_ms)
 {
     size_t chunks = 0;
 
-    while (chunks < late->chunk_count && late->chunks[chunks]->start_ms < cut_ms)
+    while (chunks < ooo->chunk_count && ooo->chunks[chunks]->start_ms < cut_ms)
         chunks++;
-    tide__late_take(&head->late, late, INT64_MIN,
-                    tide__late_count_between(late, INT64_MIN, cut_ms - 1));
-    return remove_chunks(head, late, 0, chunks);
+    tide__ooo_take(&head->ooo, ooo, INT64_MIN, tide__ooo_count_between(ooo, INT64_MIN, cut_ms - 1));
+    return remove_chunks(head, ooo, 0, chunks);
 }
 
 /* Removes an entry that has no samples left. */
-static void remove_entry(struct tide_head *head, struct tide__late *late)
+static void remove_entry(struct tide_head *head, struct tide__ooo *ooo)
 {
-    tide__record(&head->records, late->ref)->open.owner &= (uint8_t)~TIDE__LATE;
-    tide__late_remove(&head->late, late);
+    tide__record(&head->records, ooo->ref)->open.owner &= (uint8_t)~TIDE__OOO;
+    tide__ooo_remove(&head->ooo, ooo);
 }
 
-enum tide_err tide__late_clear(struct tide_head *head, uint32_t ref)
+enum tide_err tide__ooo_clear(struct tide_head *head, uint32_t ref)
 {
-    struct tide__late *late = tide__late_at(&head->late, ref);
-    enum tide_err err = truncate_one(head, late, INT64_MAX);
+    struct tide__ooo *ooo = tide__ooo_at(&head->ooo, ref);
+    enum tide_err err = truncate_one(head, ooo, INT64_MAX);
 
     if (err != TIDE_OK)
         return err;
-    remove_entry(head, late);
+    remove_entry(head, ooo);
     return TIDE_OK;
 }
 
-enum tide_err tide__late_truncate(struct tide_head *head, int64_t cut_ms)
+enum tide_err tide__ooo_truncate(struct tide_head *head, int64_t cut_ms)
 {
-    struct tide__late_table *table = &head->late;
-    struct tide__late *late;
+    struct tide__ooo_table *table = &head->ooo;
+    struct tide__ooo *ooo;
 
-    for (uint32_t ref = 0; (late = tide__late_from(table, ref)) != NULL; ref++) {
-        const struct tide__late *later = tide__late_at(table, late->ref + PREFETCH_AHEAD);
+    for (uint32_t ref = 0; (ooo = tide__ooo_from(table, ref)) != NULL; ref++) {
+        const struct tide__ooo *later = tide__ooo_at(table, ooo->ref + PREFETCH_AHEAD);
         enum tide_err err;
 
         /* Readers wait meanwhile, and most of that time would pass in cache misses. */
-        __builtin_prefetch(tide__late_at(table, late->ref + 2 * PREFETCH_AHEAD));
+        __builtin_prefetch(tide__ooo_at(table, ooo->ref + 2 * PREFETCH_AHEAD));
         if (later != NULL)
-            tide__late_prefetch(later);
-        ref = late->ref;
-        err = truncate_one(head, late, cut_ms);
+            tide__ooo_prefetch(later);
+        ref = ooo->ref;
+        err = truncate_one(head, ooo, cut_ms);
         if (err != TIDE_OK)
             return err;
-        if (late->chunk_count == 0 && late->count == 0)
-            remove_entry(head, late);
+        if (ooo->chunk_count == 0 && ooo->count == 0)
+            remove_entry(head, ooo);
     }
     return TIDE_OK;
 }
 
-enum tide_err tide__sample_there(struct tide_head *head, uint32_t ref, const struct tide__record *r,
-                                 int64_t ts_ms, bool *there)
+enum tide_err tide__sample_exists(struct tide_head *head, uint32_t ref,
+                                  const struct tide__record *r, int64_t ts_ms, bool *exists)
 {
     struct lookup lookup = {0};
     int64_t last_ms;
     enum tide_err err = TIDE_OK;
 
-    *there = false;
+    *exists = false;
     if (r->count == 0)
         return TIDE_OK;
     last_ms = tide__open_last_ms(head, r);
     if (ts_ms >= last_ms) {
-        *there = ts_ms == last_ms;
+        *exists = ts_ms == last_ms;
         return TIDE_OK;
     }
-    if (r->open.owner & TIDE__LATE)
-        err = look_up_late(head, tide__late_at(&head->late, ref), ts_ms, &lookup);
+    if (r->open.owner & TIDE__OOO)
+        err = look_up_ooo(head, tide__ooo_at(&head->ooo, ref), ts_ms, &lookup);
     if (err == TIDE_OK && !lookup.found)
         err = look_up(head, r, ts_ms, &lookup);
-    *there = lookup.found;
+    *exists = lookup.found;
     return err;
 }

@@ -9,36 +9,36 @@
 #include <stdlib.h>
 
 #define PAGE_GROUPS_MIN 3u
-#define PAGE_GROUPS_MAX (TIDE__LATE_PAGE / TIDE__LATE_GROUP)
-#define GROUP_BYTES (TIDE__LATE_GROUP * sizeof(struct tide__late))
+#define PAGE_GROUPS_MAX (TIDE__OOO_PAGE / TIDE__OOO_GROUP)
+#define GROUP_BYTES (TIDE__OOO_GROUP * sizeof(struct tide__ooo))
 
 static size_t page_bytes(uint32_t capacity)
 {
-    return sizeof(struct tide__late_page) + capacity * sizeof(struct tide__late *);
+    return sizeof(struct tide__ooo_page) + capacity * sizeof(struct tide__ooo *);
 }
 
-struct tide__late *tide__late_from(const struct tide__late_table *table, uint32_t ref)
+struct tide__ooo *tide__ooo_from(const struct tide__ooo_table *table, uint32_t ref)
 {
-    uint32_t i = ref % TIDE__LATE_PAGE;
+    uint32_t i = ref % TIDE__OOO_PAGE;
 
-    for (size_t number = ref / TIDE__LATE_PAGE; number < table->page_count; number++, i = 0) {
-        const struct tide__late_page *page = table->pages[number];
+    for (size_t number = ref / TIDE__OOO_PAGE; number < table->page_count; number++, i = 0) {
+        const struct tide__ooo_page *page = table->pages[number];
 
-        for (; page != NULL && i / TIDE__LATE_GROUP < page->capacity; i++) {
-            struct tide__late *group = page->groups[i / TIDE__LATE_GROUP];
+        for (; page != NULL && i / TIDE__OOO_GROUP < page->capacity; i++) {
+            struct tide__ooo *group = page->groups[i / TIDE__OOO_GROUP];
 
-            if (group != NULL && group[i % TIDE__LATE_GROUP].leaves != NULL)
-                return &group[i % TIDE__LATE_GROUP];
+            if (group != NULL && group[i % TIDE__OOO_GROUP].leaves != NULL)
+                return &group[i % TIDE__OOO_GROUP];
         }
     }
     return NULL;
 }
 
 /* Gives the table a slot for this reference. */
-static enum tide_err add_slot(struct tide__late_table *table, uint32_t ref)
+static enum tide_err add_slot(struct tide__ooo_table *table, uint32_t ref)
 {
-    const size_t number = ref / TIDE__LATE_PAGE;
-    struct tide__late_page *page;
+    const size_t number = ref / TIDE__OOO_PAGE;
+    struct tide__ooo_page *page;
     uint32_t had, capacity = PAGE_GROUPS_MIN;
 
     if (number >= table->page_count) {
@@ -49,7 +49,7 @@ static enum tide_err add_slot(struct tide__late_table *table, uint32_t ref)
             return err;
     }
     had = table->pages[number] == NULL ? 0 : table->pages[number]->capacity;
-    while (capacity <= ref % TIDE__LATE_PAGE / TIDE__LATE_GROUP)
+    while (capacity <= ref % TIDE__OOO_PAGE / TIDE__OOO_GROUP)
         capacity = capacity * 2 + 1; /* With the header, the size is a power of two. */
     capacity = capacity < PAGE_GROUPS_MAX ? capacity : PAGE_GROUPS_MAX;
     page = tide_mem_realloc(table->pages[number], page_bytes(capacity));
@@ -58,59 +58,59 @@ static enum tide_err add_slot(struct tide__late_table *table, uint32_t ref)
     if (had == 0)
         page->used = 0;
     page->capacity = capacity;
-    memset(&page->groups[had], 0, (capacity - had) * sizeof(struct tide__late *));
+    memset(&page->groups[had], 0, (capacity - had) * sizeof(struct tide__ooo *));
     table->bytes += page_bytes(capacity) - (had == 0 ? 0 : page_bytes(had));
     table->pages[number] = page;
     return TIDE_OK;
 }
 
-enum tide_err tide__late_get(struct tide__late_table *table, uint32_t ref, struct tide__late **out)
+enum tide_err tide__ooo_get(struct tide__ooo_table *table, uint32_t ref, struct tide__ooo **out)
 {
-    struct tide__late *late = tide__late_at(table, ref);
+    struct tide__ooo *ooo = tide__ooo_at(table, ref);
 
-    if (late == NULL) {
-        struct tide__late *group = tide_mem_new(GROUP_BYTES);
-        struct tide__late_page *page;
+    if (ooo == NULL) {
+        struct tide__ooo *group = tide_mem_new(GROUP_BYTES);
+        struct tide__ooo_page *page;
 
         if (group == NULL ||
-            (tide__late_slot(table, ref) == NULL && add_slot(table, ref) != TIDE_OK)) {
+            (tide__ooo_slot(table, ref) == NULL && add_slot(table, ref) != TIDE_OK)) {
             tide_mem_free(group);
             return TIDE_ERR_NO_MEMORY;
         }
-        page = table->pages[ref / TIDE__LATE_PAGE];
-        page->groups[ref % TIDE__LATE_PAGE / TIDE__LATE_GROUP] = group;
+        page = table->pages[ref / TIDE__OOO_PAGE];
+        page->groups[ref % TIDE__OOO_PAGE / TIDE__OOO_GROUP] = group;
         page->used++;
         table->bytes += GROUP_BYTES;
-        late = &group[ref % TIDE__LATE_GROUP];
+        ooo = &group[ref % TIDE__OOO_GROUP];
     }
-    if (late->leaves == NULL) {
-        *late = (struct tide__late){.leaves = &late->only_leaf, .leaf_capacity = 1, .ref = ref};
+    if (ooo->leaves == NULL) {
+        *ooo = (struct tide__ooo){.leaves = &ooo->only_leaf, .leaf_capacity = 1, .ref = ref};
         table->count++;
     }
-    *out = late;
+    *out = ooo;
     return TIDE_OK;
 }
 
 /* Frees what an entry points to, which leaves it unused. */
-static void entry_deinit(struct tide__late *late)
+static void entry_deinit(struct tide__ooo *ooo)
 {
-    for (size_t k = 0; k < late->leaf_count; k++)
-        tide_mem_free(late->leaves[k]);
-    if (late->leaves != &late->only_leaf)
-        tide_mem_free(late->leaves);
-    tide_mem_free(late->chunks);
-    *late = (struct tide__late){0};
+    for (size_t k = 0; k < ooo->leaf_count; k++)
+        tide_mem_free(ooo->leaves[k]);
+    if (ooo->leaves != &ooo->only_leaf)
+        tide_mem_free(ooo->leaves);
+    tide_mem_free(ooo->chunks);
+    *ooo = (struct tide__ooo){0};
 }
 
-void tide__late_remove(struct tide__late_table *table, struct tide__late *late)
+void tide__ooo_remove(struct tide__ooo_table *table, struct tide__ooo *ooo)
 {
-    struct tide__late_page **page = &table->pages[late->ref / TIDE__LATE_PAGE];
-    struct tide__late **group = &(*page)->groups[late->ref % TIDE__LATE_PAGE / TIDE__LATE_GROUP];
+    struct tide__ooo_page **page = &table->pages[ooo->ref / TIDE__OOO_PAGE];
+    struct tide__ooo **group = &(*page)->groups[ooo->ref % TIDE__OOO_PAGE / TIDE__OOO_GROUP];
 
-    TIDE_ASSERT(late->chunk_count == 0 && late->leaf_count == 0);
-    entry_deinit(late);
+    TIDE_ASSERT(ooo->chunk_count == 0 && ooo->leaf_count == 0);
+    entry_deinit(ooo);
     table->count--;
-    for (size_t i = 0; i < TIDE__LATE_GROUP; i++)
+    for (size_t i = 0; i < TIDE__OOO_GROUP; i++)
         if ((*group)[i].leaves != NULL)
             return;
     tide_mem_free(*group);
@@ -122,29 +122,29 @@ void tide__late_remove(struct tide__late_table *table, struct tide__late *late)
         *page = NULL;
     }
     if (table->count == 0)
-        tide__late_deinit(table, NULL);
+        tide__ooo_deinit(table, NULL);
 }
 
-size_t tide__late_chunk_at(const struct tide__late *late, int64_t start_ms)
+size_t tide__ooo_chunk_at(const struct tide__ooo *ooo, int64_t start_ms)
 {
-    size_t low = 0, high = late->chunk_count;
+    size_t low = 0, high = ooo->chunk_count;
 
-    TIDE_SEARCH(low, high, mid, late->chunks[mid]->start_ms < start_ms);
+    TIDE_SEARCH(low, high, mid, ooo->chunks[mid]->start_ms < start_ms);
     return low;
 }
 
-size_t tide__late_chunk_bytes(const struct tide__late_chunk *chunk)
+size_t tide__ooo_chunk_bytes(const struct tide__ooo_chunk *chunk)
 {
     return sizeof(*chunk) + chunk->bytes + TIDE_CHUNK_PAD;
 }
 
-enum tide_err tide__late_encode(struct tide_segments *segments, int64_t start_ms,
-                                const struct tide_sample *samples, size_t count,
-                                struct tide__late_chunk **out)
+enum tide_err tide__ooo_encode(struct tide_segments *segments, int64_t start_ms,
+                               const struct tide_sample *samples, size_t count,
+                               struct tide__ooo_chunk **out)
 {
     struct tide_chunk_open open = {0};
     struct tide_chunk_clock clock = {0};
-    struct tide__late_chunk *chunk;
+    struct tide__ooo_chunk *chunk;
     size_t bytes;
 
     TIDE_ASSERT(count > 0);
@@ -174,27 +174,27 @@ enum tide_err tide__late_encode(struct tide_segments *segments, int64_t start_ms
     return TIDE_OK;
 }
 
-void tide__late_reach(struct tide__late_table *table, int64_t ts_ms)
+void tide__ooo_reach(struct tide__ooo_table *table, int64_t ts_ms)
 {
     if (ts_ms > table->last_ms)
         table->last_ms = ts_ms;
 }
 
-enum tide_err tide__late_add_chunk(struct tide__late_table *table, struct tide__late *late,
-                                   struct tide__late_chunk *chunk)
+enum tide_err tide__ooo_add_chunk(struct tide__ooo_table *table, struct tide__ooo *ooo,
+                                  struct tide__ooo_chunk *chunk)
 {
-    size_t capacity = late->chunk_capacity;
-    enum tide_err err = tide_mem_grow((void **)&late->chunks, &capacity, late->chunk_count + 1,
-                                      sizeof(struct tide__late_chunk *));
+    size_t capacity = ooo->chunk_capacity;
+    enum tide_err err = tide_mem_grow((void **)&ooo->chunks, &capacity, ooo->chunk_count + 1,
+                                      sizeof(struct tide__ooo_chunk *));
 
     if (err != TIDE_OK)
         return err;
-    late->chunk_capacity = (uint32_t)capacity;
-    late->chunks[late->chunk_count++] = chunk;
-    tide__late_reach(table, chunk->start_ms + chunk->last);
+    ooo->chunk_capacity = (uint32_t)capacity;
+    ooo->chunks[ooo->chunk_count++] = chunk;
+    tide__ooo_reach(table, chunk->start_ms + chunk->last);
     table->chunks++;
     table->samples += chunk->count;
-    table->bytes += tide__late_chunk_bytes(chunk);
+    table->bytes += tide__ooo_chunk_bytes(chunk);
     return TIDE_OK;
 }
 
@@ -205,7 +205,7 @@ static int compare_samples(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-void tide__late_sort(struct tide_sample *samples, size_t count)
+void tide__ooo_sort(struct tide_sample *samples, size_t count)
 {
     for (size_t i = 1; i < count; i++)
         if (samples[i - 1].ts_ms > samples[i].ts_ms) {
@@ -214,23 +214,23 @@ void tide__late_sort(struct tide_sample *samples, size_t count)
         }
 }
 
-void tide__late_deinit(struct tide__late_table *table, const struct tide__mapping *mapping)
+void tide__ooo_deinit(struct tide__ooo_table *table, const struct tide__mapping *mapping)
 {
-    for (const struct tide__late *late = tide__late_from(table, 0); late != NULL;
-         late = tide__late_from(table, late->ref + 1))
-        for (size_t k = 0; k < late->chunk_count; k++)
-            if (!tide__is_mapped(mapping, late->chunks[k]))
-                tide_mem_free(late->chunks[k]);
+    for (const struct tide__ooo *ooo = tide__ooo_from(table, 0); ooo != NULL;
+         ooo = tide__ooo_from(table, ooo->ref + 1))
+        for (size_t k = 0; k < ooo->chunk_count; k++)
+            if (!tide__is_mapped(mapping, ooo->chunks[k]))
+                tide_mem_free(ooo->chunks[k]);
     for (size_t number = 0; number < table->page_count; number++) {
-        struct tide__late_page *page = table->pages[number];
+        struct tide__ooo_page *page = table->pages[number];
 
         for (uint32_t i = 0; page != NULL && i < page->capacity; i++) {
-            for (size_t k = 0; page->groups[i] != NULL && k < TIDE__LATE_GROUP; k++)
+            for (size_t k = 0; page->groups[i] != NULL && k < TIDE__OOO_GROUP; k++)
                 entry_deinit(&page->groups[i][k]);
             tide_mem_free(page->groups[i]);
         }
         tide_mem_free(page);
     }
     tide_mem_free(table->pages);
-    *table = (struct tide__late_table){0};
+    *table = (struct tide__ooo_table){0};
 }

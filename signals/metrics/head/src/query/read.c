@@ -27,7 +27,7 @@
 /* ---- Decode ---- */
 
 static struct tide_slice stream_of(struct tide__reader *rd, const struct tide__read_plan *plan,
-                                   const struct tide__read_piece *piece)
+                                   const struct tide__chunk_slice *piece)
 {
     if (piece->stream != NULL)
         return (struct tide_slice){piece->stream, piece->bytes};
@@ -37,7 +37,7 @@ static struct tide_slice stream_of(struct tide__reader *rd, const struct tide__r
 }
 
 static enum tide_err decode_rows(struct tide__reader *rd, const struct tide__read_plan *plan,
-                                 const struct tide__read_piece *piece, double *values)
+                                 const struct tide__chunk_slice *piece, double *values)
 {
     return tide__decode_values(stream_of(rd, plan, piece), piece->packed, piece->skip, piece->count,
                                rd->scratch.values, values);
@@ -98,40 +98,40 @@ static void prefetch_rows(const struct tide__reader *rd, const struct tide__read
     }
 }
 
-/* Merges late samples into the n samples read so far. The arrays have room for them. */
-static enum tide_err merge_late(struct tide__reader *rd, const struct tide__read_plan *plan,
-                                int64_t *times, double *values, size_t *n)
+/* Merges out-of-order samples into the n samples read so far. The arrays have room for them. */
+static enum tide_err merge_ooo(struct tide__reader *rd, const struct tide__read_plan *plan,
+                               int64_t *times, double *values, size_t *n)
 {
-    const struct tide__late *late = plan->late;
-    struct tide__late_place place = tide__late_seek(late, rd->mint_ms);
+    const struct tide__ooo *ooo = plan->ooo;
+    struct tide__ooo_place place = tide__ooo_seek(ooo, rd->mint_ms);
     const struct tide_sample *sample;
     size_t capacity = plan->samples, count = 0, at, low, high;
     struct tide_sample *samples = tide_arena_alloc(rd->arena, capacity * sizeof(*samples));
-    int64_t *late_times = tide_arena_alloc(rd->arena, capacity * sizeof(*late_times));
-    double *late_values = tide_arena_alloc(rd->arena, capacity * sizeof(*late_values));
+    int64_t *ooo_times = tide_arena_alloc(rd->arena, capacity * sizeof(*ooo_times));
+    double *ooo_values = tide_arena_alloc(rd->arena, capacity * sizeof(*ooo_values));
     enum tide_err err = TIDE_OK;
 
-    if (samples == NULL || late_times == NULL || late_values == NULL)
+    if (samples == NULL || ooo_times == NULL || ooo_values == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide__late_range(rd, late, &low, &high);
+    tide__ooo_range(rd, ooo, &low, &high);
     for (size_t i = low; i < high && err == TIDE_OK; i++) {
-        const struct tide__late_chunk *chunk = late->chunks[i];
+        const struct tide__ooo_chunk *chunk = ooo->chunks[i];
         size_t got = 0;
 
-        if (!tide__late_overlaps(rd, chunk))
+        if (!tide__ooo_overlaps(rd, chunk))
             continue;
         err = decode_timed(rd, (struct tide_slice){chunk->data, chunk->bytes}, chunk->count,
-                           chunk->start_ms, late_times, late_values, &got);
+                           chunk->start_ms, ooo_times, ooo_values, &got);
         for (size_t k = 0; k < got; k++) {
-            samples[count].ts_ms = late_times[k];
-            memcpy(&samples[count++].bits, &late_values[k], sizeof(uint64_t));
+            samples[count].ts_ms = ooo_times[k];
+            memcpy(&samples[count++].bits, &ooo_values[k], sizeof(uint64_t));
         }
     }
     if (err != TIDE_OK)
         return err;
-    while ((sample = tide__late_next(late, &place)) != NULL && sample->ts_ms <= rd->maxt_ms)
+    while ((sample = tide__ooo_next(ooo, &place)) != NULL && sample->ts_ms <= rd->maxt_ms)
         samples[count++] = *sample;
-    tide__late_sort(samples, count);
+    tide__ooo_sort(samples, count);
     at = *n + count;
     TIDE_ASSERT(at <= capacity);
     for (size_t i = *n, k = count; k > 0;) { /* Merges in place, beginning at the end. */
@@ -226,7 +226,7 @@ static enum tide_err decode_own(struct tide__reader *rd, const struct tide__read
     enum tide_err err = TIDE_OK;
 
     for (uint32_t i = plan->piece_count; i-- > 0 && err == TIDE_OK;) {
-        const struct tide__read_piece *piece = &rd->pieces[plan->piece + i];
+        const struct tide__chunk_slice *piece = &rd->pieces[plan->piece + i];
 
         if (piece->column == TIDE__COLUMN_NONE) {
             err = decode_timed(rd, stream_of(rd, plan, piece), piece->count, piece->start_ms,
@@ -238,7 +238,7 @@ static enum tide_err decode_own(struct tide__reader *rd, const struct tide__read
             *n += piece->count;
         }
     }
-    return err == TIDE_OK && plan->late != NULL ? merge_late(rd, plan, times, values, n) : err;
+    return err == TIDE_OK && plan->ooo != NULL ? merge_ooo(rd, plan, times, values, n) : err;
 }
 
 /* Gets the timestamps of a series whose samples all follow columns. Series with the same rows get
@@ -261,7 +261,7 @@ static enum tide_err share_times(struct tide__reader *rd, const struct tide__rea
             return err;
     }
     for (uint32_t i = plan->piece_count; i-- > 0;) {
-        const struct tide__read_piece *piece = &rd->pieces[plan->piece + i];
+        const struct tide__chunk_slice *piece = &rd->pieces[plan->piece + i];
         struct tide__read_range *before = count > 0 ? &rd->ranges[count - 1] : NULL;
         uint16_t high = (uint16_t)(piece->row + piece->count);
 
@@ -311,7 +311,7 @@ static enum tide_err share_times(struct tide__reader *rd, const struct tide__rea
 static bool has_same_rows(const struct tide__reader *rd, const struct tide__read_plan *a,
                           const struct tide__read_plan *b)
 {
-    const struct tide__read_piece *x = &rd->pieces[a->piece], *y = &rd->pieces[b->piece];
+    const struct tide__chunk_slice *x = &rd->pieces[a->piece], *y = &rd->pieces[b->piece];
 
     if (a->piece_count != b->piece_count)
         return false;
@@ -350,7 +350,7 @@ static void prepare(struct tide__reader *rd, const uint32_t *refs, size_t count)
             __builtin_prefetch(tide_segment_at(&head->segments, r->open.newest));
         if (r->sealed == 0 || tide__open_first_ms(head, r) <= rd->mint_ms)
             continue;
-        slab = tide__store_slab(&head->store, r->sealed);
+        slab = tide__slab_pool_slab(&head->slab_pool, r->sealed);
         if (slab->memory != NULL)
             __builtin_prefetch(tide__slab_chunk(slab->memory, r->sealed));
     }
@@ -473,7 +473,7 @@ static enum tide_err plan_slice(struct tide__reader *rd, const uint32_t *refs, s
     *done = 0;
     if (count > TIDE__READ_SLICE_SERIES)
         count = TIDE__READ_SLICE_SERIES;
-    if (tide__head_moved(rd->head, rd->moves, rd->wanted_mint_ms))
+    if (tide__head_has_flushed(rd->head, rd->flushes, rd->wanted_mint_ms))
         return TIDE_ERR_UNAVAILABLE;
     if (rd->epoch != rd->head->epoch)
         begin_epoch(rd);
@@ -658,7 +658,7 @@ static enum tide_err charge_times(struct tide__reader *rd)
 }
 
 enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size_t count,
-                              int64_t mint_ms, int64_t maxt_ms, uint64_t moves,
+                              int64_t mint_ms, int64_t maxt_ms, uint64_t flushes,
                               struct tide_query_limits *limits, struct tide_batch *batch)
 {
     const int64_t long_ms = head->options.partition_ms / WALK_PART;
@@ -676,7 +676,7 @@ enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size
     err = reader_of(head, mint_ms, maxt_ms, limits, batch, &rd);
     if (err != TIDE_OK)
         return err;
-    rd->moves = moves;
+    rd->flushes = flushes;
     /* Walk the chains at the first of several reads, when it is known which series follow. */
     walks = (batch->ahead > 0 || rd->walk_at >= rd->walk_count) &&
             count + batch->ahead >= WALK_SERIES_MIN && maxt_ms > INT64_MIN + long_ms &&
@@ -692,7 +692,7 @@ enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size
                              batch->series + done, &n, &charged);
         done += n;
     }
-    /* From now on, whoever owns the arena accounts for it. */
+    /* From now on, the owner of the arena accounts for it. */
     if (charged > 0) {
         enum tide_err freed = tide_query_charge(limits, -charged);
 
@@ -708,7 +708,7 @@ enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size
 }
 
 enum tide_err tide__head_count(struct tide_head *head, const uint32_t *refs, size_t count,
-                               int64_t mint_ms, int64_t maxt_ms, uint64_t moves,
+                               int64_t mint_ms, int64_t maxt_ms, uint64_t flushes,
                                struct tide_query_limits *limits, struct tide_read_size *size)
 {
     struct tide_batch batch = {.arena = tide_arena_new(0)};
@@ -720,7 +720,7 @@ enum tide_err tide__head_count(struct tide_head *head, const uint32_t *refs, siz
     for (size_t done = 0, n = 0; err == TIDE_OK && done < count && mint_ms <= maxt_ms; done += n) {
         struct room room;
 
-        rd->moves = moves;
+        rd->flushes = flushes;
         if (limits != NULL)
             err = tide_query_check(limits);
         if (err != TIDE_OK)

@@ -46,14 +46,14 @@ enum tide_err tide__read_walk(struct tide__reader *rd, const uint32_t *refs, siz
         }
         for (size_t k = 0; k < n; k++) {
             struct tide__read_walk *w = &rd->walks[at[k]];
-            const struct tide__sealed *chunk = tide__store_at(&head->store, w->next);
+            const struct tide__sealed *chunk = tide__slab_pool_at(&head->slab_pool, w->next);
             int64_t start_ms;
 
             if (chunk == NULL)
                 continue;
             rd->links[links * count + at[k]] = w->next;
             w->count++;
-            start_ms = tide__store_start(&head->store, w->next);
+            start_ms = tide__slab_pool_start(&head->slab_pool, w->next);
             if (start_ms < rd->mint_ms &&
                 (uint64_t)rd->mint_ms - (uint64_t)start_ms >= (uint64_t)head->options.partition_ms)
                 continue; /* The whole partition is before the time range. */
@@ -108,8 +108,8 @@ static const struct tide__read_window *window_of(struct tide__reader *rd,
     return w;
 }
 
-static enum tide_err add_piece(struct tide__reader *rd, struct tide__read_plan *plan,
-                               const struct tide__read_piece *piece)
+static enum tide_err add_chunk_slice(struct tide__reader *rd, struct tide__read_plan *plan,
+                                     const struct tide__chunk_slice *piece)
 {
     enum tide_err err = TIDE_OK;
 
@@ -127,7 +127,7 @@ static enum tide_err add_piece(struct tide__reader *rd, struct tide__read_plan *
 /* Plans the rows of a chunk that are in the time range. */
 static enum tide_err plan_rows(struct tide__reader *rd, struct tide__read_plan *plan,
                                const struct tide__column *column, uint32_t row, uint32_t count,
-                               struct tide__read_piece *piece)
+                               struct tide__chunk_slice *piece)
 {
     const struct tide__read_window *w = window_of(rd, column);
     uint32_t low = row > w->low ? row : w->low;
@@ -139,19 +139,19 @@ static enum tide_err plan_rows(struct tide__reader *rd, struct tide__read_plan *
     piece->row = (uint16_t)low;
     piece->skip = (uint16_t)(low - row);
     piece->count = (uint16_t)(high - low);
-    return add_piece(rd, plan, piece);
+    return add_chunk_slice(rd, plan, piece);
 }
 
 static enum tide_err plan_timed(struct tide__reader *rd, struct tide__read_plan *plan,
                                 int64_t first_ms, int64_t last_ms, uint32_t count,
-                                struct tide__read_piece *piece)
+                                struct tide__chunk_slice *piece)
 {
     if (first_ms > rd->maxt_ms || last_ms < rd->mint_ms)
         return TIDE_OK;
     piece->column = TIDE__COLUMN_NONE;
     piece->count = (uint16_t)count;
     plan->has_own_times = true;
-    return add_piece(rd, plan, piece);
+    return add_chunk_slice(rd, plan, piece);
 }
 
 /* Plans a sealed chunk. Sets *done if the chunk begins before the time range. */
@@ -160,9 +160,9 @@ static enum tide_err plan_chunk(struct tide__reader *rd, struct tide__read_plan 
 {
     const struct tide_head *head = rd->head;
     struct tide_slice stream = tide__sealed_stream(chunk);
-    struct tide__read_piece piece = {
+    struct tide__chunk_slice piece = {
         .stream = stream.ptr, .bytes = (uint32_t)stream.len, .packed = chunk->packed};
-    int64_t start_ms = tide__store_start(&head->store, id), first_ms, last_ms;
+    int64_t start_ms = tide__slab_pool_start(&head->slab_pool, id), first_ms, last_ms;
     enum tide_err err;
 
     for (size_t at = 0; at < stream.len && at < 256; at += 64)
@@ -173,7 +173,7 @@ static enum tide_err plan_chunk(struct tide__reader *rd, struct tide__read_plan 
         piece.column = chunk->first;
         piece.row = chunk->row;
         piece.count = chunk->count;
-        return add_piece(rd, plan, &piece);
+        return add_chunk_slice(rd, plan, &piece);
     }
     tide__sealed_range(head, id, chunk, &first_ms, &last_ms);
     *done = first_ms <= rd->mint_ms;
@@ -191,7 +191,7 @@ static enum tide_err plan_chunk(struct tide__reader *rd, struct tide__read_plan 
 static enum tide_err plan_sealed(struct tide__reader *rd, uint32_t ref,
                                  struct tide__read_plan *plan)
 {
-    const struct tide__store *store = &rd->head->store;
+    const struct tide__slab_pool *slab_pool = &rd->head->slab_pool;
     const struct tide__read_walk *w =
         rd->walk_at < rd->walk_count ? walk_of(rd, ref, plan->r->sealed) : NULL;
     struct tide__sealed *chunk;
@@ -205,14 +205,14 @@ static enum tide_err plan_sealed(struct tide__reader *rd, uint32_t ref,
         rd->walk_at = (size_t)(w - rd->walks) + 1;
         for (uint32_t k = 0; k < w->count && !done && err == TIDE_OK; k++) {
             id = link[k * rd->walk_count];
-            chunk = tide__store_at(store, id);
+            chunk = tide__slab_pool_at(slab_pool, id);
             if (chunk == NULL) /* A truncation is in progress, and has dropped this chunk. */
                 break;
             err = plan_chunk(rd, plan, id, chunk, &done);
         }
         return err;
     }
-    for (; !done && err == TIDE_OK && (chunk = tide__store_at(store, id)) != NULL;
+    for (; !done && err == TIDE_OK && (chunk = tide__slab_pool_at(slab_pool, id)) != NULL;
          id = chunk->older)
         err = plan_chunk(rd, plan, id, chunk, &done);
     return err;
@@ -246,21 +246,22 @@ static void plan_histograms(struct tide__reader *rd, uint32_t ref, struct tide__
     plan->has_own_times = true;
 }
 
-/* Plans the late samples of a series. If there are none in the time range, the series still shares
- * its timestamps with others, which makes queries several times faster while old samples arrive. */
-static void plan_late(const struct tide__reader *rd, uint32_t ref, struct tide__read_plan *plan)
+/* Plans the out-of-order samples of a series. If there are none in the time range, the series still
+ * shares its timestamps with others, which makes queries several times faster while old samples
+ * arrive. */
+static void plan_ooo(const struct tide__reader *rd, uint32_t ref, struct tide__read_plan *plan)
 {
-    struct tide__late *late = tide__late_at(&rd->head->late, ref);
-    uint32_t samples = tide__late_count_between(late, rd->mint_ms, rd->maxt_ms);
+    struct tide__ooo *ooo = tide__ooo_at(&rd->head->ooo, ref);
+    uint32_t samples = tide__ooo_count_between(ooo, rd->mint_ms, rd->maxt_ms);
     size_t low, high;
 
-    tide__late_range(rd, late, &low, &high);
+    tide__ooo_range(rd, ooo, &low, &high);
     for (size_t i = low; i < high; i++)
-        if (tide__late_overlaps(rd, late->chunks[i]))
-            samples += late->chunks[i]->count;
+        if (tide__ooo_overlaps(rd, ooo->chunks[i]))
+            samples += ooo->chunks[i]->count;
     if (samples == 0)
         return;
-    plan->late = late;
+    plan->ooo = ooo;
     plan->has_own_times = true;
     plan->samples += samples;
 }
@@ -269,7 +270,7 @@ enum tide_err tide__read_plan(struct tide__reader *rd, uint32_t ref, struct tide
 {
     const struct tide_head *head = rd->head;
     const struct tide__record *r = plan->r;
-    struct tide__read_piece piece = {0};
+    struct tide__chunk_slice piece = {0};
     int64_t first_ms;
     enum tide_err err;
 
@@ -290,7 +291,7 @@ enum tide_err tide__read_plan(struct tide__reader *rd, uint32_t ref, struct tide
     }
     if (err == TIDE_OK && first_ms > rd->mint_ms)
         err = plan_sealed(rd, ref, plan);
-    if (err == TIDE_OK && r->open.owner & TIDE__LATE && rd->mint_ms <= head->late.last_ms)
-        plan_late(rd, ref, plan);
+    if (err == TIDE_OK && r->open.owner & TIDE__OOO && rd->mint_ms <= head->ooo.last_ms)
+        plan_ooo(rd, ref, plan);
     return err;
 }

@@ -33,21 +33,22 @@ struct tide__read_shared {
 };
 
 /* The part of one chunk that is read. */
-struct tide__read_piece {
+struct tide__chunk_slice {
     const uint8_t *stream; /* NULL for the open chunk. */
     int64_t start_ms;      /* Timed chunks: start of the partition. */
     uint32_t bytes;
     uint32_t column; /* TIDE__COLUMN_NONE for timed chunks. */
     uint16_t row;
-    uint16_t skip;  /* Number of samples before the first one to read. */
-    uint16_t count; /* Number of samples to read. In timed chunks all of them, because their times
-                       are not known yet. */
+    uint16_t skip; /* Number of samples before the first one to read. */
+    /* Number of samples to read. In timed chunks all of them, because their times are not known
+     * yet. */
+    uint16_t count;
     bool packed;
 };
 
 struct tide__read_plan {
     const struct tide__record *r; /* NULL if there is nothing to read. */
-    struct tide__late *late;      /* NULL if there are none. */
+    struct tide__ooo *ooo;        /* NULL if there are none. */
     /* The chunks histogram_low … histogram_high-1 are in the time range. The open chunk has index
      * histograms->count. */
     const struct tide__histograms *histograms; /* NULL if there are none in the range. */
@@ -87,8 +88,8 @@ struct tide__reader {
     int64_t whole_max_ms; /* Partitions that start after this may extend beyond maxt_ms. */
     struct tide_arena *arena;
     uint32_t epoch; /* Value of head->epoch to which mint_ms, windows and shared apply. */
-    uint64_t moves;
-    struct tide__read_piece *pieces;
+    uint64_t flushes;
+    struct tide__chunk_slice *pieces;
     size_t piece_count;
     size_t piece_capacity;
     struct tide__read_range *ranges;
@@ -106,22 +107,21 @@ struct tide__reader {
     uint32_t shared_slots; /* Number of shared slots in use. */
     struct tide__scratch scratch;
 };
-static inline bool tide__late_overlaps(const struct tide__reader *rd,
-                                       const struct tide__late_chunk *chunk)
+static inline bool tide__ooo_overlaps(const struct tide__reader *rd,
+                                      const struct tide__ooo_chunk *chunk)
 {
     return chunk->start_ms + chunk->first <= rd->maxt_ms &&
            chunk->start_ms + chunk->last >= rd->mint_ms;
 }
 
-/* Gets the late chunks low … high-1 whose partitions overlap the time range. */
-static inline void tide__late_range(const struct tide__reader *rd, const struct tide__late *late,
-                                    size_t *low, size_t *high)
+/* Gets the out-of-order chunks low … high-1 whose partitions overlap the time range. */
+static inline void tide__ooo_range(const struct tide__reader *rd, const struct tide__ooo *ooo,
+                                   size_t *low, size_t *high)
 {
     *low = rd->mint_ms < -TIDE_HEAD_TIME_MS_MAX
                ? 0
-               : tide__late_chunk_at(late, tide__partition_start(rd->head, rd->mint_ms));
-    *high =
-        rd->maxt_ms == INT64_MAX ? late->chunk_count : tide__late_chunk_at(late, rd->maxt_ms + 1);
+               : tide__ooo_chunk_at(ooo, tide__partition_start(rd->head, rd->mint_ms));
+    *high = rd->maxt_ms == INT64_MAX ? ooo->chunk_count : tide__ooo_chunk_at(ooo, rd->maxt_ms + 1);
 }
 
 /* Walks along the chunks of the first count series and remembers them. The series must be read in

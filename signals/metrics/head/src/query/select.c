@@ -14,8 +14,8 @@ struct set {
     struct tide_index *index; /* Keeps the index alive, because the head may replace it. */
     struct tide_query_limits *limits;
     struct tide_index_refs refs;
-    uint64_t moves; /* Value of head->moves at the time of the selection. */
-    bool any_order; /* The series are not sorted by identity. */
+    uint64_t flushes; /* Value of head->moves at the time of the selection. */
+    bool any_order;   /* The series are not sorted by identity. */
 };
 
 static struct set *set_of(struct tide_series_set *set)
@@ -57,7 +57,7 @@ static enum tide_err set_read(struct tide_series_set *set, size_t first, size_t 
 
     if (batch->ahead > s->refs.count - first - count)
         batch->ahead = s->refs.count - first - count;
-    return tide__head_read(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, s->moves,
+    return tide__head_read(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, s->flushes,
                            s->limits, batch);
 }
 
@@ -68,7 +68,7 @@ static enum tide_err set_count(struct tide_series_set *set, size_t first, size_t
     const struct set *s = set_of(set);
 
     (void)diag;
-    return tide__head_count(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, s->moves,
+    return tide__head_count(s->head, s->refs.refs + first, count, mint_ms, maxt_ms, s->flushes,
                             s->limits, size);
 }
 
@@ -144,7 +144,7 @@ static const struct tide_series_set_ops set_ops = {
 
 enum tide_err tide_head_read(struct tide_head *head, uint32_t ref, struct tide_batch *batch)
 {
-    return tide__head_read(head, &ref, 1, INT64_MIN, INT64_MAX, head->moves, NULL, batch);
+    return tide__head_read(head, &ref, 1, INT64_MIN, INT64_MAX, head->flushes, NULL, batch);
 }
 
 uint32_t tide_head_set_ref(const struct tide_series_set *set, size_t i)
@@ -168,8 +168,8 @@ struct tide_index_lock tide__head_index_lock(struct tide_head *head)
 }
 
 /* Drops series whose newest sample is before mint_ms, and those without samples unless with_empty
- * is set. Errors: TIDE_ERR_UNAVAILABLE, samples have moved into blocks since the selection. */
-static enum tide_err keep_living(struct tide_head *head, uint64_t moves,
+ * is set. Errors: TIDE_ERR_UNAVAILABLE, samples have been flushed since the selection. */
+static enum tide_err keep_living(struct tide_head *head, uint64_t flushes,
                                  struct tide_index_refs *refs, int64_t mint_ms, bool with_empty)
 {
     size_t kept = 0;
@@ -195,7 +195,7 @@ static enum tide_err keep_living(struct tide_head *head, uint64_t moves,
                                                                      : with_empty))
                 refs->refs[kept++] = refs->refs[i];
         }
-        moved = tide__head_moved(head, moves, mint_ms);
+        moved = tide__head_has_flushed(head, flushes, mint_ms);
         tide__head_unlock(head);
     }
     refs->count = kept;
@@ -261,18 +261,18 @@ static enum tide_err select_series(struct tide_head *head, const struct tide_sel
         return TIDE_ERR_NO_MEMORY;
     *set = (struct set){.base.ops = &set_ops, .head = head, .limits = limits, .any_order = true};
     tide__head_lock_read(head);
-    set->moves = head->moves;
+    set->flushes = head->flushes;
     set->index = tide__index_hold(head);
-    err = tide__head_moved(head, set->moves, select->mint_ms)
+    err = tide__head_has_flushed(head, set->flushes, select->mint_ms)
               ? TIDE_ERR_UNAVAILABLE
               : tide_index_select(set->index, select->matchers, select->matcher_count, limits,
                                   &lock, &set->refs);
     /* The index releases the lock at times, so samples may have moved meanwhile. */
-    if (err == TIDE_OK && tide__head_moved(head, set->moves, select->mint_ms))
+    if (err == TIDE_OK && tide__head_has_flushed(head, set->flushes, select->mint_ms))
         err = TIDE_ERR_UNAVAILABLE;
     tide__head_unlock(head);
     if (err == TIDE_OK)
-        err = keep_living(head, set->moves, &set->refs, select->mint_ms, with_empty);
+        err = keep_living(head, set->flushes, &set->refs, select->mint_ms, with_empty);
     if (err == TIDE_OK && (!select->any_order || select->limit > 0))
         err = set_sort(&set->base);
     if (err == TIDE_OK && select->present)

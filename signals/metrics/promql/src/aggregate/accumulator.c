@@ -6,32 +6,35 @@
 /* From so many present steps of a word on, it is quicker to add all steps at once. */
 #define MANY_STEPS 12
 
-bool tide__cell_new(enum tide_aggregate op, size_t step_count, struct tide_arena *arena,
-                    struct tide__cell *cell)
+bool tide__accumulator_new(enum tide_aggregate op, size_t step_count, struct tide_arena *arena,
+                           struct tide__accumulator *accumulator)
 {
     const size_t words = tide__word_count(step_count);
     const bool is_extreme = op == TIDE_AGG_MIN || op == TIDE_AGG_MAX;
-    const bool has_values = tide__cell_has_count(op) || is_extreme;
+    const bool has_values = tide__accumulator_has_count(op) || is_extreme;
     double *values = tide_arena_new_array(arena, words + (has_values ? step_count : 0), 8);
 
-    *cell = (struct tide__cell){0};
+    *accumulator = (struct tide__accumulator){0};
     if (values == NULL)
         return false;
     _Static_assert(sizeof(double) == 8 && sizeof(uint64_t) == 8, "one block holds both");
-    cell->present = (uint64_t *)(void *)values;
-    if (tide__cell_has_count(op))
-        cell->n = values + words;
+    accumulator->present = (uint64_t *)(void *)values;
+    if (tide__accumulator_has_count(op))
+        accumulator->n = values + words;
     if (is_extreme)
-        cell->extreme = values + words;
+        accumulator->extreme = values + words;
     for (size_t s = 0; is_extreme && s < step_count; s++)
-        cell->extreme[s] = NAN;
+        accumulator->extreme[s] = NAN;
     if (op == TIDE_AGG_QUANTILE) {
-        cell->ranked = tide_arena_new_array(arena, step_count, sizeof(struct tide__ranked *));
-        cell->arena = arena;
-        return cell->ranked != NULL;
+        accumulator->ranked =
+            tide_arena_new_array(arena, step_count, sizeof(struct tide__rank_set *));
+        accumulator->arena = arena;
+        return accumulator->ranked != NULL;
     }
-    return (!tide__cell_has_sum(op) || tide__exact_init(&cell->sum, arena, step_count)) &&
-           (!tide__cell_has_squares(op) || tide__exact_init(&cell->squares, arena, step_count));
+    return (!tide__accumulator_has_sum(op) ||
+            tide__exact_init(&accumulator->sum, arena, step_count)) &&
+           (!tide__accumulator_has_squares(op) ||
+            tide__exact_init(&accumulator->squares, arena, step_count));
 }
 
 /* ---- Minimum and maximum ---- */
@@ -71,7 +74,7 @@ static void extremes_add(enum tide_aggregate op, double *restrict extreme,
         take_extremes(op == TIDE_AGG_MAX, extreme, values, count);
 }
 
-void tide__cell_extreme(enum tide_aggregate op, double *extreme, double v)
+void tide__accumulator_extreme(enum tide_aggregate op, double *extreme, double v)
 {
     extremes_add(op, extreme, &v, 1);
 }
@@ -79,27 +82,29 @@ void tide__cell_extreme(enum tide_aggregate op, double *extreme, double v)
 /* ---- Additions ---- */
 
 /* Adds one value to each step in [at, at + count). */
-static bool add_each(enum tide_aggregate op, struct tide__cell *cell, size_t at,
+static bool add_each(enum tide_aggregate op, struct tide__accumulator *accumulator, size_t at,
                      const double *values, size_t count)
 {
-    for (size_t i = 0; cell->n != NULL && i < count; i++)
-        cell->n[at + i]++;
-    if (cell->extreme != NULL)
-        extremes_add(op, cell->extreme + at, values, count);
-    if (tide__cell_has_squares(op) && !tide__exact_add_squares(&cell->squares, at, values, count))
+    for (size_t i = 0; accumulator->n != NULL && i < count; i++)
+        accumulator->n[at + i]++;
+    if (accumulator->extreme != NULL)
+        extremes_add(op, accumulator->extreme + at, values, count);
+    if (tide__accumulator_has_squares(op) &&
+        !tide__exact_add_squares(&accumulator->squares, at, values, count))
         return false;
-    return !tide__cell_has_sum(op) || tide__exact_add_each(&cell->sum, at, values, count);
+    return !tide__accumulator_has_sum(op) ||
+           tide__exact_add_each(&accumulator->sum, at, values, count);
 }
 
 /* Adds the values at the steps that are present, one by one. */
-static bool add_some(enum tide_aggregate op, struct tide__cell *cell, size_t at,
+static bool add_some(enum tide_aggregate op, struct tide__accumulator *accumulator, size_t at,
                      const double *values, uint64_t present)
 {
     for (; present != 0; present &= present - 1) {
         const size_t i = (size_t)__builtin_ctzll(present);
 
-        if (op == TIDE_AGG_SUM ? !tide__exact_add(&cell->sum, at + i, values[i])
-                               : !add_each(op, cell, at + i, values + i, 1))
+        if (op == TIDE_AGG_SUM ? !tide__exact_add(&accumulator->sum, at + i, values[i])
+                               : !add_each(op, accumulator, at + i, values + i, 1))
             return false;
     }
     return true;
@@ -107,10 +112,10 @@ static bool add_some(enum tide_aggregate op, struct tide__cell *cell, size_t at,
 
 /* Adds the values at the steps that are present, all at once. At the other steps it adds values
  * that change nothing. */
-static bool add_many(enum tide_aggregate op, struct tide__cell *cell, size_t at,
+static bool add_many(enum tide_aggregate op, struct tide__accumulator *accumulator, size_t at,
                      const double *values, size_t count, uint64_t present)
 {
-    const double neutral = cell->extreme != NULL ? NAN : 0;
+    const double neutral = accumulator->extreme != NULL ? NAN : 0;
     double all[TIDE__WORD_STEPS];
 
     memcpy(all, values, count * sizeof(*all));
@@ -119,16 +124,16 @@ static bool add_many(enum tide_aggregate op, struct tide__cell *cell, size_t at,
         const size_t i = (size_t)__builtin_ctzll(absent);
 
         all[i] = neutral;
-        if (cell->n != NULL)
-            cell->n[at + i]--; /* add_each() adds 1. */
+        if (accumulator->n != NULL)
+            accumulator->n[at + i]--; /* add_each() adds 1. */
     }
-    return add_each(op, cell, at, all, count);
+    return add_each(op, accumulator, at, all, count);
 }
 
-bool tide__cell_add(enum tide_aggregate op, struct tide__cell *cell,
-                    const struct tide__segment *row)
+bool tide__accumulator_add(enum tide_aggregate op, struct tide__accumulator *accumulator,
+                           const struct tide__segment *row)
 {
-    tide__bits_add(cell->present, row->first, row->present, row->count);
+    tide__bits_add(accumulator->present, row->first, row->present, row->count);
     for (size_t s = 0; s < row->count; s += TIDE__WORD_STEPS) {
         const size_t count = row->count - s < TIDE__WORD_STEPS ? row->count - s : TIDE__WORD_STEPS;
         const size_t at = row->first + s;
@@ -137,11 +142,11 @@ bool tide__cell_add(enum tide_aggregate op, struct tide__cell *cell,
         bool ok;
 
         if (count < MANY_STEPS || (!all && __builtin_popcountll(bits) < MANY_STEPS))
-            ok = add_some(op, cell, at, row->values + s, bits);
+            ok = add_some(op, accumulator, at, row->values + s, bits);
         else if (all)
-            ok = add_each(op, cell, at, row->values + s, count);
+            ok = add_each(op, accumulator, at, row->values + s, count);
         else
-            ok = add_many(op, cell, at, row->values + s, count, bits);
+            ok = add_many(op, accumulator, at, row->values + s, count, bits);
         if (!ok)
             return false;
     }
@@ -161,54 +166,58 @@ static void present_merge(uint64_t *to, size_t at, const uint64_t *from, size_t 
             tide__bit_set(to, at + s);
 }
 
-bool tide__cell_merge(enum tide_aggregate op, struct tide__cell *cell, size_t at,
-                      const struct tide__cell *other, size_t from, size_t count)
+bool tide__accumulator_merge(enum tide_aggregate op, struct tide__accumulator *accumulator,
+                             size_t at, const struct tide__accumulator *other, size_t from,
+                             size_t count)
 {
-    present_merge(cell->present, at, other->present, from, count);
-    for (size_t s = 0; cell->n != NULL && s < count; s++)
-        cell->n[at + s] += other->n[from + s];
-    if (cell->extreme != NULL)
-        extremes_add(op, cell->extreme + at, other->extreme + from, count);
+    present_merge(accumulator->present, at, other->present, from, count);
+    for (size_t s = 0; accumulator->n != NULL && s < count; s++)
+        accumulator->n[at + s] += other->n[from + s];
+    if (accumulator->extreme != NULL)
+        extremes_add(op, accumulator->extreme + at, other->extreme + from, count);
     for (size_t s = 0; other->native != NULL && s < count; s++)
         if (other->native[from + s] != NULL &&
-            !tide__native_merge(cell, at + s, other->native[from + s]))
+            !tide__native_merge(accumulator, at + s, other->native[from + s]))
             return false;
-    return (!tide__cell_has_sum(op) ||
-            tide__exact_merge(&cell->sum, at, &other->sum, from, count)) &&
-           (!tide__cell_has_squares(op) ||
-            tide__exact_merge(&cell->squares, at, &other->squares, from, count));
+    return (!tide__accumulator_has_sum(op) ||
+            tide__exact_merge(&accumulator->sum, at, &other->sum, from, count)) &&
+           (!tide__accumulator_has_squares(op) ||
+            tide__exact_merge(&accumulator->squares, at, &other->squares, from, count));
 }
 
 /* ---- Results ---- */
 
-static double step_finish(enum tide_aggregate op, const struct tide__cell *cell, size_t s)
+static double step_finish(enum tide_aggregate op, const struct tide__accumulator *accumulator,
+                          size_t s)
 {
     switch (op) {
     case TIDE_AGG_SUM:
-        return tide__exact_mean(&cell->sum, s, 1);
+        return tide__exact_mean(&accumulator->sum, s, 1);
     case TIDE_AGG_AVG:
-        return tide__exact_mean(&cell->sum, s, cell->n[s]);
+        return tide__exact_mean(&accumulator->sum, s, accumulator->n[s]);
     case TIDE_AGG_COUNT:
-        return cell->n[s];
+        return accumulator->n[s];
     case TIDE_AGG_MIN:
     case TIDE_AGG_MAX:
-        return isnan(cell->extreme[s]) ? NAN : cell->extreme[s]; /* Always the same NaN. */
+        return isnan(accumulator->extreme[s]) ? NAN
+                                              : accumulator->extreme[s]; /* Always the same NaN. */
     case TIDE_AGG_GROUP:
         return 1;
     case TIDE_AGG_STDVAR:
-        return tide__exact_variance(&cell->sum, &cell->squares, s, cell->n[s]);
+        return tide__exact_variance(&accumulator->sum, &accumulator->squares, s, accumulator->n[s]);
     case TIDE_AGG_STDDEV:
-        return sqrt(tide__exact_variance(&cell->sum, &cell->squares, s, cell->n[s]));
+        return sqrt(
+            tide__exact_variance(&accumulator->sum, &accumulator->squares, s, accumulator->n[s]));
     default:
-        TIDE_ASSERT(false); /* Other operators do not use cells. */
+        TIDE_ASSERT(false); /* Other operators do not use accumulators. */
     }
     return 0;
 }
 
-void tide__cell_finish(enum tide_aggregate op, const struct tide__cell *cell, size_t step_count,
-                       double *out)
+void tide__accumulator_finish(enum tide_aggregate op, const struct tide__accumulator *accumulator,
+                              size_t step_count, double *out)
 {
     for (size_t s = 0; s < step_count; s++)
-        if (tide__bit(cell->present, s))
-            out[s] = step_finish(op, cell, s);
+        if (tide__bit(accumulator->present, s))
+            out[s] = step_finish(op, accumulator, s);
 }

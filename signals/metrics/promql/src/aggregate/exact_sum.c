@@ -125,7 +125,7 @@ static bool add_from(struct tide__exact *sums, size_t level, size_t at, double *
     return true;
 }
 
-/* Adds values to the first two levels and writes what these cannot hold to `rest`. Leaves out large
+/* Adds values to the first two levels and writes what these cannot hold to `rest`. Omits large
  * values. Returns 0 if there is neither. */
 TIDE__TWICE uint64_t add_piece(double *restrict high, double *restrict low,
                                const double *restrict values, double *restrict rest, size_t count)
@@ -426,7 +426,7 @@ static bool quick_mean(const struct tide__exact *sums, size_t at, double n, doub
     return *out == mean + (rest - error) / n;
 }
 
-/* Converts a number of values. Only damaged states from other processes have too many. */
+/* Converts a number of values. Only corrupt states from other processes have too many. */
 static uint32_t whole_count(double n)
 {
     return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;

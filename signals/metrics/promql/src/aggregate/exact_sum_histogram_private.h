@@ -48,7 +48,7 @@ const struct tide_histogram *tide__exact_hist_finish(const struct tide__exact_hi
                                                      bool is_mean, struct tide_arena *arena);
 
 void tide__exact_hist_write(const struct tide__exact_hist *sum, struct tide_buf *out);
-/* Reads a sum to *out, with memory from `arena`. Makes `in` fail if the bytes are damaged. */
+/* Reads a sum to *out, with memory from `arena`. Makes `in` fail if the bytes are corrupt. */
 bool tide__exact_hist_read(struct tide__exact_hist *out, struct tide_arena *arena,
                            struct tide_reader *in);
 

@@ -38,12 +38,12 @@ bool tide__exact_merge(struct tide__exact *sums, size_t at, const struct tide__e
 
 /* Appends one sum to `out`. */
 void tide__exact_write(const struct tide__exact *sums, size_t at, struct tide_buf *out);
-/* Reads a sum and adds it. If `sums` is NULL, only reads it. Damaged bytes make `in` fail or change
+/* Reads a sum and adds it. If `sums` is NULL, only reads it. Corrupt bytes make `in` fail or change
  * the value. */
 bool tide__exact_read(struct tide__exact *sums, size_t at, struct tide_reader *in);
 
 /* Which steps of a column are used, and where to: step `first` of its `count` steps is added to
- * step `at` of a cell, and so on until `end` - 1. */
+ * step `at` of an accumulator, and so on until `end` - 1. */
 struct tide__column {
     size_t count;
     size_t first, end;
@@ -57,8 +57,8 @@ static inline bool tide__exact_has_columns(const struct tide__exact *sums)
 /* Appends the sums [at, at + count) as columns: one for each level that is not 0 everywhere. */
 void tide__exact_write_columns(const struct tide__exact *sums, size_t at, size_t count,
                                struct tide_buf *out);
-/* Reads columns and adds the steps that are used. Damaged bytes make `in` fail or change the value.
- */
+/* Reads columns and adds the steps that are used. Corrupt bytes make `in` fail or change the
+ * value. */
 bool tide__exact_read_columns(struct tide__exact *sums, const struct tide__column *column,
                               struct tide_reader *in);
 

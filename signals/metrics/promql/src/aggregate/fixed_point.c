@@ -13,7 +13,7 @@
 
 /* ---- Additions ---- */
 
-/* Adds v, which is below 2^34, to digit i. What lies above the highest digit is lost; only damaged
+/* Adds v, which is below 2^34, to digit i. What lies above the highest digit is lost; only corrupt
  * numbers from other processes have that much. */
 static void digit_add(struct tide__wide *w, size_t i, int64_t v)
 {

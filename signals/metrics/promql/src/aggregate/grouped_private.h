@@ -5,7 +5,7 @@
 #include "eval_private.h"
 
 /* The rows of an aggregation, and their groups. */
-struct tide__whole {
+struct tide__grouped {
     struct tide__eval *eval;
     const struct tide_expr *expr;
     const struct tide_aggregation *agg;
@@ -21,17 +21,17 @@ struct tide__whole {
     bool is_sorted;    /* The rows are sorted by labels. */
 };
 
-/* Finds the groups of m, and takes ownership of it. Call tide__whole_close() in any case. */
-TIDE_CHECK_RESULT enum tide_err tide__whole_open(struct tide__eval *eval,
-                                                 const struct tide_expr *expr,
-                                                 struct tide__matrix *m, struct tide__whole *w);
-void tide__whole_close(struct tide__whole *w);
+/* Finds the groups of m, and takes ownership of it. Call tide__grouped_close() in any case. */
+TIDE_CHECK_RESULT enum tide_err tide__grouped_open(struct tide__eval *eval,
+                                                   const struct tide_expr *expr,
+                                                   struct tide__matrix *m, struct tide__grouped *w);
+void tide__grouped_close(struct tide__grouped *w);
 /* Removes all histograms, because topk, bottomk and quantile use only floats. */
-void tide__whole_ignore_histograms(struct tide__whole *w);
+void tide__grouped_ignore_histograms(struct tide__grouped *w);
 
 /* ---- quantile.c ---- */
 
-TIDE_CHECK_RESULT enum tide_err tide__whole_quantile(struct tide__whole *w,
-                                                     struct tide__matrix **out);
+TIDE_CHECK_RESULT enum tide_err tide__grouped_quantile(struct tide__grouped *w,
+                                                       struct tide__matrix **out);
 
 #endif

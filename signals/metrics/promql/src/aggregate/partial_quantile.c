@@ -14,10 +14,10 @@
 
 /* ---- One set ---- */
 
-struct tide__ranked *tide__ranked_new(double q, double *values, size_t count,
-                                      struct tide_arena *arena)
+struct tide__rank_set *tide__rank_set_new(double q, double *values, size_t count,
+                                          struct tide_arena *arena)
 {
-    struct tide__ranked *set;
+    struct tide__rank_set *set;
     size_t first = 0, end = 0;
 
     TIDE_ASSERT(count > 0 && count <= UINT32_MAX);
@@ -32,16 +32,16 @@ struct tide__ranked *tide__ranked_new(double q, double *values, size_t count,
     set = tide_arena_alloc(arena, sizeof(*set) + (end - first) * sizeof(double));
     if (set == NULL)
         return NULL;
-    *set = (struct tide__ranked){.below = (uint32_t)first,
-                                 .above = (uint32_t)(count - end),
-                                 .count = (uint32_t)(end - first)};
+    *set = (struct tide__rank_set){.below = (uint32_t)first,
+                                   .above = (uint32_t)(count - end),
+                                   .count = (uint32_t)(end - first)};
     memcpy(set->values, values + first, set->count * sizeof(double));
     return set;
 }
 
 /* ---- All sets ---- */
 
-size_t tide__ranked_count(const struct tide__ranked *sets)
+size_t tide__rank_set_count(const struct tide__rank_set *sets)
 {
     size_t count = 0;
 
@@ -52,7 +52,7 @@ size_t tide__ranked_count(const struct tide__ranked *sets)
 
 /* Returns whether v lies between values that the set has kept. Then its numbers of values below and
  * above these also hold for v. */
-static bool is_between(const struct tide__ranked *set, double v)
+static bool is_between(const struct tide__rank_set *set, double v)
 {
     bool above_any = set->below == 0, below_any = set->above == 0;
 
@@ -63,7 +63,7 @@ static bool is_between(const struct tide__ranked *set, double v)
     return above_any && below_any;
 }
 
-bool tide__ranked_quantile(double q, const struct tide__ranked *sets, double *room, double *out)
+bool tide__rank_set_quantile(double q, const struct tide__rank_set *sets, double *room, double *out)
 {
     size_t below = 0, kept = 0, all = 0;
     struct tide__rank rank;
@@ -73,7 +73,7 @@ bool tide__ranked_quantile(double q, const struct tide__ranked *sets, double *ro
         *out = tide__quantile(q, &(double){0}, 1);
         return true;
     }
-    for (const struct tide__ranked *set = sets; set != NULL; set = set->next) {
+    for (const struct tide__rank_set *set = sets; set != NULL; set = set->next) {
         memcpy(room + kept, set->values, set->count * sizeof(double));
         kept += set->count;
         below += set->below;
@@ -84,7 +84,7 @@ bool tide__ranked_quantile(double q, const struct tide__ranked *sets, double *ro
         (rank.low + 1 < all && rank.low + 1 - below >= kept))
         return false;
     tide__rank_pair(room, kept, rank.low - below, pair);
-    for (const struct tide__ranked *set = sets; set != NULL; set = set->next)
+    for (const struct tide__rank_set *set = sets; set != NULL; set = set->next)
         if (!is_between(set, pair[0]) || !is_between(set, pair[1]))
             return false;
     *out = tide__rank_value(rank, pair);
@@ -93,14 +93,14 @@ bool tide__ranked_quantile(double q, const struct tide__ranked *sets, double *ro
 
 /* ---- Bytes ---- */
 
-void tide__ranked_write(const struct tide__ranked *sets, struct tide_buf *out)
+void tide__rank_set_write(const struct tide__rank_set *sets, struct tide_buf *out)
 {
     size_t count = 0;
 
-    for (const struct tide__ranked *set = sets; set != NULL; set = set->next)
+    for (const struct tide__rank_set *set = sets; set != NULL; set = set->next)
         count++;
     tide_buf_uvarint(out, count);
-    for (const struct tide__ranked *set = sets; set != NULL; set = set->next) {
+    for (const struct tide__rank_set *set = sets; set != NULL; set = set->next) {
         tide_buf_uvarint(out, set->below);
         tide_buf_uvarint(out, set->above);
         tide_buf_uvarint(out, set->count);
@@ -108,7 +108,8 @@ void tide__ranked_write(const struct tide__ranked *sets, struct tide_buf *out)
     }
 }
 
-bool tide__ranked_read(struct tide__ranked **sets, struct tide_arena *arena, struct tide_reader *in)
+bool tide__rank_set_read(struct tide__rank_set **sets, struct tide_arena *arena,
+                         struct tide_reader *in)
 {
     const size_t count = tide_get_count(in, 3);
 
@@ -119,7 +120,7 @@ bool tide__ranked_read(struct tide__ranked **sets, struct tide_arena *arena, str
         const uint32_t above = (uint32_t)tide_get_uvarint_max(in, UINT32_MAX);
         const size_t kept = tide_get_count(in, sizeof(double));
         const struct tide_slice values = tide_get_slice(in, kept * sizeof(double));
-        struct tide__ranked *set;
+        struct tide__rank_set *set;
 
         if (kept > UINT32_MAX || (kept == 0 && below == 0 && above == 0))
             tide_get_fail(in);
@@ -128,7 +129,7 @@ bool tide__ranked_read(struct tide__ranked **sets, struct tide_arena *arena, str
         set = tide_arena_alloc(arena, sizeof(*set) + values.len);
         if (set == NULL)
             return false;
-        *set = (struct tide__ranked){
+        *set = (struct tide__rank_set){
             .next = *sets, .below = below, .above = above, .count = (uint32_t)kept};
         if (kept > 0)
             memcpy(set->values, values.ptr, values.len);

@@ -11,13 +11,13 @@
  * line. */
 #define QUANTILE_STEPS ((size_t)8)
 
-static void quantile_warn(const struct tide__whole *w, double q)
+static void quantile_warn(const struct tide__grouped *w, double q)
 {
     char text[TIDE_NUMBER_TEXT_MAX];
     size_t len = tide_number_format_g(q, text);
 
-    tide__note_at(w->eval, false, tide_expr_unparen(w->agg->param)->pos,
-                  "quantile value should be between 0 and 1, got %.*s", (int)len, text);
+    tide__annotate(w->eval, false, tide_expr_unparen(w->agg->param)->pos,
+                   "quantile value should be between 0 and 1, got %.*s", (int)len, text);
 }
 
 /* Receives the values of a group at a step, at least one, and may change their order. Returns false
@@ -29,7 +29,7 @@ struct value_sink {
 
 /* Passes the values of a group at the steps from `first` to end - 1, at most QUANTILE_STEPS.
  * values  Scratch memory, for all rows at each of them. */
-static bool group_values(const struct tide__whole *w, size_t g, size_t first, size_t end,
+static bool group_values(const struct tide__grouped *w, size_t g, size_t first, size_t end,
                          double *values, struct value_sink sink)
 {
     const size_t room = w->in->row_count;
@@ -50,7 +50,7 @@ static bool group_values(const struct tide__whole *w, size_t g, size_t first, si
 }
 
 /* Passes the values of all groups, without histograms. */
-static enum tide_err all_values(struct tide__whole *w, struct value_sink sink)
+static enum tide_err all_values(struct tide__grouped *w, struct value_sink sink)
 {
     const size_t step_count = w->in->step_count;
     const uint64_t bytes = (w->in->row_count + 1) * QUANTILE_STEPS * sizeof(double);
@@ -62,7 +62,7 @@ static enum tide_err all_values(struct tide__whole *w, struct value_sink sink)
     values = tide_mem_alloc(bytes);
     if (values == NULL)
         err = TIDE_ERR_NO_MEMORY;
-    tide__whole_ignore_histograms(w);
+    tide__grouped_ignore_histograms(w);
     for (size_t s = 0; err == TIDE_OK && s < step_count; s++)
         if (!tide__quantile_is_valid(w->param[s]))
             quantile_warn(w, w->param[s]);
@@ -80,7 +80,7 @@ static enum tide_err all_values(struct tide__whole *w, struct value_sink sink)
 }
 
 /* Returns whether the metric name of a group's rows is to be removed. */
-static bool drops_name(const struct tide__whole *w, size_t g)
+static bool drops_name(const struct tide__grouped *w, size_t g)
 {
     bool drops = false;
 
@@ -92,7 +92,7 @@ static bool drops_name(const struct tide__whole *w, size_t g)
 /* ---- One process ---- */
 
 struct results {
-    const struct tide__whole *w;
+    const struct tide__grouped *w;
     struct tide__matrix *m;
 };
 
@@ -106,7 +106,7 @@ static bool take_result(void *context, size_t group, size_t step, double *values
     return true;
 }
 
-enum tide_err tide__whole_quantile(struct tide__whole *w, struct tide__matrix **out)
+enum tide_err tide__grouped_quantile(struct tide__grouped *w, struct tide__matrix **out)
 {
     struct results results = {.w = w};
     enum tide_err err = tide__matrix_new(w->eval, w->map.count, &results.m);
@@ -129,7 +129,7 @@ enum tide_err tide__whole_quantile(struct tide__whole *w, struct tide__matrix **
 /* ---- Several processes ---- */
 
 struct states {
-    const struct tide__whole *w;
+    const struct tide__grouped *w;
     struct tide_arena *arena;
     uint64_t charged;
     struct tide__group *groups;
@@ -138,15 +138,16 @@ struct states {
 static bool take_state(void *context, size_t group, size_t step, double *values, size_t count)
 {
     const struct states *states = context;
-    struct tide__cell *cell = &states->groups[group].cell;
+    struct tide__accumulator *accumulator = &states->groups[group].accumulator;
 
-    cell->ranked[step] = tide__ranked_new(states->w->param[step], values, count, cell->arena);
-    tide__bit_set(cell->present, step);
-    return cell->ranked[step] != NULL;
+    accumulator->ranked[step] =
+        tide__rank_set_new(states->w->param[step], values, count, accumulator->arena);
+    tide__bit_set(accumulator->present, step);
+    return accumulator->ranked[step] != NULL;
 }
 
 /* Makes the states of all groups and calls take() with them. */
-static enum tide_err take_groups(struct tide__whole *w, struct states *states,
+static enum tide_err take_groups(struct tide__grouped *w, struct states *states,
                                  enum tide_err (*take)(void *context, struct tide__group **groups,
                                                        size_t count),
                                  void *context)
@@ -163,7 +164,8 @@ static enum tide_err take_groups(struct tide__whole *w, struct states *states,
         groups[g] = &states->groups[g];
         groups[g]->labels = w->map.labels[g];
         groups[g]->drop_name = drops_name(w, g);
-        if (!tide__cell_new(TIDE_AGG_QUANTILE, w->in->step_count, states->arena, &groups[g]->cell))
+        if (!tide__accumulator_new(TIDE_AGG_QUANTILE, w->in->step_count, states->arena,
+                                   &groups[g]->accumulator))
             return tide__arena_no_memory(w->eval, states->arena);
     }
     err = all_values(w, (struct value_sink){states, take_state});
@@ -179,20 +181,20 @@ enum tide_err tide__quantile_groups(
     enum tide_err (*take)(void *context, struct tide__group **groups, size_t count), void *context)
 {
     struct tide__matrix *m;
-    struct tide__whole w;
+    struct tide__grouped w;
     struct states states = {.w = &w};
     enum tide_err err = tide__eval_vector(eval, expr->u.aggregation.expr, &m);
 
     if (err != TIDE_OK)
         return err;
-    err = tide__whole_open(eval, expr, m, &w);
+    err = tide__grouped_open(eval, expr, m, &w);
     if (err == TIDE_OK) {
         states.arena = tide__arena_new(eval);
         err = states.arena == NULL ? TIDE_ERR_NO_MEMORY : take_groups(&w, &states, take, context);
     }
     tide__release(eval, states.charged);
     tide_arena_free(states.arena);
-    tide__whole_close(&w);
+    tide__grouped_close(&w);
     return err;
 }
 
@@ -207,7 +209,7 @@ enum tide_err tide__quantile_finish(struct tide__eval *eval, const struct tide_e
 
     for (size_t i = 0; i < m->row_count; i++)
         for (size_t s = 0; s < m->step_count; s++) {
-            const size_t count = tide__ranked_count(groups[i]->cell.ranked[s]);
+            const size_t count = tide__rank_set_count(groups[i]->accumulator.ranked[s]);
 
             most = count > most ? count : most;
         }
@@ -219,8 +221,8 @@ enum tide_err tide__quantile_finish(struct tide__eval *eval, const struct tide_e
     for (size_t i = 0; room != NULL && ok && i < m->row_count; i++)
         for (size_t s = 0; ok && s < m->step_count; s++)
             if (tide__bit(m->rows[i].present, s))
-                ok = tide__ranked_quantile(param[s], groups[i]->cell.ranked[s], room,
-                                           &m->rows[i].values[s]);
+                ok = tide__rank_set_quantile(param[s], groups[i]->accumulator.ranked[s], room,
+                                             &m->rows[i].values[s]);
     if (room == NULL)
         err = TIDE_ERR_NO_MEMORY;
     tide_mem_free(room);

@@ -48,7 +48,7 @@ struct group_finder {
  * partial state, which would cost all steps. */
 #define SHORT_ROW_PART 4
 
-/* Most groups that are counted to explain a query. */
+/* Maximum number of groups that are counted to explain a query. */
 #define COUNTED_GROUPS_MAX 65536u
 
 /* A short row that waits for the end of its batch, so that the lock is taken once. */
@@ -60,13 +60,13 @@ struct short_row {
 
 /* The states of the groups that one thread has met since the last merge. */
 struct partial {
-    struct tide_arena *arena; /* Memory of the cells. */
+    struct tide_arena *arena; /* Memory of the accumulators. */
     uint64_t charged;
     size_t count;
     size_t room;
     uint32_t *groups; /* Group numbers. */
     bool *drop_name;
-    struct tide__cell *cells;
+    struct tide__accumulator *accumulators;
     uint32_t *slots; /* Hash table from a group to its index + 1. */
     size_t slot_count;
     struct short_row *short_rows; /* Room for a batch. */
@@ -86,17 +86,18 @@ struct aggregation {
     struct group_finder *finders[TIDE__SLOTS_MAX];
     struct partial *partials[TIDE__SLOTS_MAX];
 
-    pthread_mutex_t lock; /* Protects the members from here to table_size. No other lock is taken
-                             while it is held. */
+    /* Protects the members from here to table_size. No other lock is taken while it is held. */
+    pthread_mutex_t lock;
     struct tide__group **groups;
     size_t group_count;
     size_t group_capacity;
     uint32_t *table; /* Hash table from labels to the group number + 1. */
     size_t table_size;
 
-    pthread_mutex_t merging; /* Protects the cells of all groups and the members below. `lock` may
-                                be taken while it is held. */
-    struct tide_arena *cells;
+    /* Protects the accumulators of all groups and the members below. `lock` may be taken while it
+     * is held. */
+    pthread_mutex_t merging;
+    struct tide_arena *accumulators;
     uint64_t cells_charged;
     uint64_t checked_bytes; /* Their memory at the last check_size_locked(). */
 };
@@ -146,13 +147,13 @@ static enum tide_err group_add_locked(struct aggregation *agg, struct tide_label
     /* Copy the texts, because the slices may live in the finder's arena. */
     text = (uint8_t *)(pairs + key.count);
     for (size_t i = 0; i < key.count; i++) {
-        struct tide_slice *parts[2] = {&pairs[i].name, &pairs[i].value};
+        struct tide_slice *pushdowns[2] = {&pairs[i].name, &pairs[i].value};
 
         pairs[i] = key.pairs[i];
         for (size_t p = 0; p < 2; p++) {
-            memcpy(text, parts[p]->ptr, parts[p]->len);
-            parts[p]->ptr = text;
-            text += parts[p]->len;
+            memcpy(text, pushdowns[p]->ptr, pushdowns[p]->len);
+            pushdowns[p]->ptr = text;
+            text += pushdowns[p]->len;
         }
     }
     *group = (struct tide__group){.labels = {pairs, key.count}, .hash = hash};
@@ -365,7 +366,7 @@ static void partial_free(struct partial *partial)
     tide_arena_free(partial->arena);
     tide_mem_free(partial->groups);
     tide_mem_free(partial->drop_name);
-    tide_mem_free(partial->cells);
+    tide_mem_free(partial->accumulators);
     tide_mem_free(partial->slots);
     tide_mem_free(partial->short_rows);
     tide_arena_free(partial->short_arena);
@@ -386,12 +387,12 @@ static struct partial *partial_new(const struct aggregation *agg)
     partial->arena = tide__arena_new(agg->eval);
     partial->groups = tide_mem_array(partial->room, sizeof(*partial->groups));
     partial->drop_name = tide_mem_array(partial->room, sizeof(*partial->drop_name));
-    partial->cells = tide_mem_array(partial->room, sizeof(*partial->cells));
+    partial->accumulators = tide_mem_array(partial->room, sizeof(*partial->accumulators));
     partial->slots = tide_mem_array(partial->slot_count, sizeof(*partial->slots));
     partial->short_rows = tide_mem_alloc(agg->stream->batch_series * sizeof(*partial->short_rows));
     partial->short_arena = tide__arena_new(agg->eval);
     if (partial->short_rows == NULL || partial->short_arena == NULL || partial->arena == NULL ||
-        partial->groups == NULL || partial->drop_name == NULL || partial->cells == NULL ||
+        partial->groups == NULL || partial->drop_name == NULL || partial->accumulators == NULL ||
         partial->slots == NULL) {
         partial_free(partial);
         return NULL;
@@ -399,25 +400,27 @@ static struct partial *partial_new(const struct aggregation *agg)
     return partial;
 }
 
-/* Gets the cell of a group for something that is added to it. Returns NULL if there is no memory.
- */
-static struct tide__cell *cell_of_locked(struct aggregation *agg, struct tide__group *group,
-                                         bool drop_name)
+/* Gets the accumulator of a group for something that is added to it. Returns NULL if there is no
+ * memory. */
+static struct tide__accumulator *accumulator_of_locked(struct aggregation *agg,
+                                                       struct tide__group *group, bool drop_name)
 {
-    if (!group->has_cell && !tide__cell_new(agg->op, agg->step_count, agg->cells, &group->cell))
+    if (!group->has_accumulator &&
+        !tide__accumulator_new(agg->op, agg->step_count, agg->accumulators, &group->accumulator))
         return NULL;
-    group->has_cell = true;
+    group->has_accumulator = true;
     group->drop_name = group->drop_name || drop_name;
-    return &group->cell;
+    return &group->accumulator;
 }
 
-/* Charges the cells, and asks for fewer steps if they are too large. `series` have been read. */
+/* Charges the accumulators, and requests a shorter interval if they are too large. `series` have
+ * been read. */
 static enum tide_err check_size_locked(struct aggregation *agg, size_t series)
 {
     struct tide__size size = {.step_count = agg->step_count,
-                              .step_bytes = tide_arena_bytes(agg->cells),
+                              .step_bytes = tide_arena_bytes(agg->accumulators),
                               .done = (double)series / (double)agg->stream->series_count};
-    const enum tide_err err = tide__charge_arena(agg->eval, agg->cells, &agg->cells_charged);
+    const enum tide_err err = tide__charge_arena(agg->eval, agg->accumulators, &agg->cells_charged);
 
     /* Counting the points takes a pass over all groups. */
     if (err != TIDE_OK || size.step_bytes <= agg->checked_bytes + agg->checked_bytes / 8)
@@ -425,11 +428,11 @@ static enum tide_err check_size_locked(struct aggregation *agg, size_t series)
     agg->checked_bytes = size.step_bytes;
     (void)pthread_mutex_lock(&agg->lock);
     for (size_t i = 0; i < agg->group_count; i++) {
-        if (!agg->groups[i]->has_cell)
+        if (!agg->groups[i]->has_accumulator)
             continue;
         size.rows++;
-        size.points +=
-            tide__bits_count(agg->groups[i]->cell.present, tide__word_count(agg->step_count));
+        size.points += tide__bits_count(agg->groups[i]->accumulator.present,
+                                        tide__word_count(agg->step_count));
     }
     (void)pthread_mutex_unlock(&agg->lock);
     return tide__interval_check(agg->eval, &size);
@@ -440,15 +443,16 @@ static enum tide_err partial_merge_locked(struct aggregation *agg, struct partia
 {
     for (size_t i = 0; i < partial->count; i++) {
         struct tide__group *group;
-        struct tide__cell *cell;
+        struct tide__accumulator *accumulator;
 
         (void)pthread_mutex_lock(&agg->lock); /* Another thread may be growing the array. */
         group = agg->groups[partial->groups[i]];
         (void)pthread_mutex_unlock(&agg->lock);
-        cell = cell_of_locked(agg, group, partial->drop_name[i]);
-        if (cell == NULL ||
-            !tide__cell_merge(agg->op, cell, 0, &partial->cells[i], 0, agg->step_count))
-            return tide__arena_no_memory(agg->eval, agg->cells);
+        accumulator = accumulator_of_locked(agg, group, partial->drop_name[i]);
+        if (accumulator == NULL ||
+            !tide__accumulator_merge(agg->op, accumulator, 0, &partial->accumulators[i], 0,
+                                     agg->step_count))
+            return tide__arena_no_memory(agg->eval, agg->accumulators);
     }
     partial->count = 0;
     memset(partial->slots, 0, partial->slot_count * sizeof(*partial->slots));
@@ -497,10 +501,11 @@ static enum tide_err short_rows_add(struct aggregation *agg, struct partial *par
     (void)pthread_mutex_lock(&agg->merging);
     for (size_t i = 0; err == TIDE_OK && i < partial->short_count; i++) {
         const struct short_row *row = &partial->short_rows[i];
-        struct tide__cell *cell = cell_of_locked(agg, groups[i], row->drop_name);
+        struct tide__accumulator *accumulator =
+            accumulator_of_locked(agg, groups[i], row->drop_name);
 
-        if (cell == NULL || !tide__cell_add(agg->op, cell, &row->segment))
-            err = tide__arena_no_memory(agg->eval, agg->cells);
+        if (accumulator == NULL || !tide__accumulator_add(agg->op, accumulator, &row->segment))
+            err = tide__arena_no_memory(agg->eval, agg->accumulators);
     }
     if (err == TIDE_OK)
         err = check_size_locked(agg, series);
@@ -527,9 +532,10 @@ static enum tide_err partial_for(struct aggregation *agg, const struct tide__bat
     return partial_merge(agg, partial, run->first + run->count);
 }
 
-/* Gets the index of a group in the partial states. Adds an empty cell if it is not there yet. */
-static enum tide_err partial_cell(struct aggregation *agg, struct partial *partial, uint32_t group,
-                                  size_t *out)
+/* Gets the index of a group in the partial states. Adds an empty accumulator if it is not there
+ * yet. */
+static enum tide_err partial_accumulator(struct aggregation *agg, struct partial *partial,
+                                         uint32_t group, size_t *out)
 {
     size_t at = ((size_t)group * 0x9e3779b1U) & (partial->slot_count - 1);
 
@@ -539,7 +545,8 @@ static enum tide_err partial_cell(struct aggregation *agg, struct partial *parti
             return TIDE_OK;
         }
     }
-    if (!tide__cell_new(agg->op, agg->step_count, partial->arena, &partial->cells[partial->count]))
+    if (!tide__accumulator_new(agg->op, agg->step_count, partial->arena,
+                               &partial->accumulators[partial->count]))
         return TIDE_ERR_NO_MEMORY;
     partial->groups[partial->count] = group;
     partial->drop_name[partial->count] = false;
@@ -551,7 +558,7 @@ static enum tide_err partial_cell(struct aggregation *agg, struct partial *parti
 static enum tide_err add_floats(const struct aggregation *agg, struct partial *partial, size_t at,
                                 const struct tide__segment *row)
 {
-    if (!tide__cell_add(agg->op, &partial->cells[at], row))
+    if (!tide__accumulator_add(agg->op, &partial->accumulators[at], row))
         return tide__arena_no_memory(agg->eval, partial->arena);
     return TIDE_OK;
 }
@@ -582,14 +589,14 @@ static enum tide_err add_mixed(const struct aggregation *agg, const struct group
         return err;
     if (agg->op != TIDE_AGG_SUM && agg->op != TIDE_AGG_AVG) {
         if (any)
-            tide__note_at(agg->eval, true, agg->expr->expr->pos,
-                          "ignored histogram in %s aggregation", tide_aggregate_text(agg->op));
+            tide__annotate(agg->eval, true, agg->expr->expr->pos,
+                           "ignored histogram in %s aggregation", tide_aggregate_text(agg->op));
         return TIDE_OK;
     }
     err = tide__stream_metric(agg->stream, i, &metric);
     if (err != TIDE_OK)
         return err;
-    if (!tide__native_add(&partial->cells[at], row, metric, finder->labels))
+    if (!tide__native_add(&partial->accumulators[at], row, metric, finder->labels))
         return tide__arena_no_memory(agg->eval, partial->arena);
     return tide__charge_arena(agg->eval, partial->arena, &partial->charged);
 }
@@ -606,7 +613,7 @@ static enum tide_err add_row(struct aggregation *agg, struct group_finder *finde
     if (err == TIDE_OK && row->histograms == NULL && row->count <= agg->step_count / SHORT_ROW_PART)
         return short_row_keep(agg, partial, (struct short_row){*row, group, drop_name});
     if (err == TIDE_OK)
-        err = partial_cell(agg, partial, group, &at);
+        err = partial_accumulator(agg, partial, group, &at);
     if (err != TIDE_OK)
         return err;
     partial->drop_name[at] = partial->drop_name[at] || drop_name;
@@ -661,16 +668,16 @@ enum tide_err tide__groups_finish(struct tide__eval *eval, const struct tide_exp
     if (count > 1)
         qsort(groups, count, sizeof(struct tide__group *), compare_groups);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        const struct tide__cell *cell = &groups[i]->cell;
+        const struct tide__accumulator *accumulator = &groups[i]->accumulator;
         struct tide__row *row = &(*out)->rows[i];
 
         row->labels = groups[i]->labels;
         row->drop_name = groups[i]->drop_name;
-        memcpy(row->present, cell->present, (*out)->word_count * sizeof(*row->present));
+        memcpy(row->present, accumulator->present, (*out)->word_count * sizeof(*row->present));
         if (agg->op == TIDE_AGG_QUANTILE)
             continue;
-        tide__cell_finish(agg->op, cell, (*out)->step_count, row->values);
-        err = tide__native_finish(eval, agg->expr->pos, agg->op, cell, row);
+        tide__accumulator_finish(agg->op, accumulator, (*out)->step_count, row->values);
+        err = tide__native_finish(eval, agg->expr->pos, agg->op, accumulator, row);
     }
     if (err == TIDE_OK && agg->op == TIDE_AGG_QUANTILE)
         err = tide__quantile_finish(eval, expr, groups, *out);
@@ -697,7 +704,7 @@ static void aggregation_deinit(struct aggregation *agg)
         tide_mem_free(agg->finders[slot]);
     }
     tide__release(agg->eval, agg->cells_charged);
-    tide_arena_free(agg->cells);
+    tide_arena_free(agg->accumulators);
     tide_mem_free(agg->groups);
     tide_mem_free(agg->table);
     tide__stream_close(agg->stream);
@@ -712,7 +719,7 @@ static enum tide_err count_groups(struct aggregation *agg, const struct tide_exp
     struct tide__eval *eval = agg->eval;
     const struct tide_series_set *set = agg->stream->set;
     struct group_finder *finder;
-    struct tide__usage *usage;
+    struct tide__sample_stats *counts;
     size_t i = 0;
     enum tide_err err = finder_of(agg, 0, &finder);
 
@@ -728,10 +735,10 @@ static enum tide_err count_groups(struct aggregation *agg, const struct tide_exp
             err = tide__eval_check(eval);
     }
     if (err == TIDE_OK)
-        err = tide__usage_get(eval, eval->hashes[expr->id], 1, &usage);
+        err = tide__sample_stats_get(eval, eval->hashes[expr->id], 1, &counts);
     if (err != TIDE_OK)
         return err;
-    usage->points[0] = i < set->count ? set->count : agg->group_count;
+    counts->points[0] = i < set->count ? set->count : agg->group_count;
     agg->group_count = 0; /* The groups were only counted, and have no values. */
     return TIDE_OK;
 }
@@ -753,10 +760,11 @@ aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct t
 
     (void)pthread_mutex_init(&agg.lock, NULL);
     (void)pthread_mutex_init(&agg.merging, NULL);
-    agg.cells = tide__arena_new(eval);
-    err = agg.cells == NULL ? TIDE_ERR_NO_MEMORY
-                            : tide__names_sorted(eval, agg.expr->labels, agg.expr->label_count,
-                                                 &agg.names, &agg.name_count);
+    agg.accumulators = tide__arena_new(eval);
+    err = agg.accumulators == NULL
+              ? TIDE_ERR_NO_MEMORY
+              : tide__names_sorted(eval, agg.expr->labels, agg.expr->label_count, &agg.names,
+                                   &agg.name_count);
     if (err == TIDE_OK && eval->explains && stream->set != NULL)
         err = count_groups(&agg, expr);
     if (err == TIDE_OK)
@@ -813,5 +821,5 @@ enum tide_err tide__aggregate(struct tide__eval *eval, const struct tide_expr *e
     if (expr->u.aggregation.op < TIDE_AGG_TOPK)
         return tide__aggregate_groups(eval, expr, finish, &finishing);
     err = tide__eval_vector(eval, expr->u.aggregation.expr, &m);
-    return err != TIDE_OK ? err : tide__aggregate_whole(eval, expr, m, out);
+    return err != TIDE_OK ? err : tide__aggregate_grouped(eval, expr, m, out);
 }

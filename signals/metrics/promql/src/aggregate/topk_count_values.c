@@ -13,7 +13,7 @@
 
 /* ---- Groups ---- */
 
-static enum tide_err find_groups(struct tide__whole *w)
+static enum tide_err find_groups(struct tide__grouped *w)
 {
     struct tide_matching matching = {
         .on = !w->agg->without, .labels = w->names, .label_count = w->name_count};
@@ -40,15 +40,15 @@ static enum tide_err find_groups(struct tide__whole *w)
     return TIDE_OK;
 }
 
-void tide__whole_ignore_histograms(struct tide__whole *w)
+void tide__grouped_ignore_histograms(struct tide__grouped *w)
 {
     bool any = false;
 
     for (size_t i = 0; i < w->in->row_count; i++)
         any = tide__row_drop_histograms(&w->in->rows[i], w->in->step_count) || any;
     if (any)
-        tide__note_at(w->eval, true, w->agg->expr->pos, "ignored histogram in %s aggregation",
-                      tide_aggregate_text(w->agg->op));
+        tide__annotate(w->eval, true, w->agg->expr->pos, "ignored histogram in %s aggregation",
+                       tide_aggregate_text(w->agg->op));
 }
 
 /* ---- topk, bottomk, limitk ---- */
@@ -58,14 +58,14 @@ struct pick {
     uint32_t row;
 };
 
-static bool row_precedes(const struct tide__whole *w, uint32_t a, uint32_t b)
+static bool row_precedes(const struct tide__grouped *w, uint32_t a, uint32_t b)
 {
     return w->is_sorted ? a < b : tide__rows_compare(&w->in->rows[a], &w->in->rows[b]) < 0;
 }
 
 /* Returns true if `a` ranks before `b`. NaN ranks last. Equal values rank in the order of their
  * labels. limitk() uses only that order. */
-static bool better(const struct tide__whole *w, struct pick a, struct pick b)
+static bool better(const struct tide__grouped *w, struct pick a, struct pick b)
 {
     if (a.v == b.v || (isnan(a.v) && isnan(b.v)) || w->agg->op == TIDE_AGG_LIMITK)
         return row_precedes(w, a.row, b.row);
@@ -75,7 +75,7 @@ static bool better(const struct tide__whole *w, struct pick a, struct pick b)
 }
 
 /* Restores the order of a heap whose root is the worst pick. */
-static void sift_down(const struct tide__whole *w, struct pick *heap, size_t count, size_t at)
+static void sift_down(const struct tide__grouped *w, struct pick *heap, size_t count, size_t at)
 {
     for (;;) {
         size_t worst = at;
@@ -95,7 +95,7 @@ static void sift_down(const struct tide__whole *w, struct pick *heap, size_t cou
 
 /* Moves the k best picks to the front and returns their number. If `sorted`, the best one comes
  * first. */
-static size_t select_best(const struct tide__whole *w, struct pick *picks, size_t count, size_t k,
+static size_t select_best(const struct tide__grouped *w, struct pick *picks, size_t count, size_t k,
                           bool sorted)
 {
     if (k > count)
@@ -120,7 +120,7 @@ static size_t select_best(const struct tide__whole *w, struct pick *picks, size_
     return k;
 }
 
-static enum tide_err refuse_count(struct tide__whole *w, double k, const char *how)
+static enum tide_err refuse_count(struct tide__grouped *w, double k, const char *how)
 {
     char text[TIDE_NUMBER_TEXT_MAX];
     size_t len = tide_number_format_g(k, text);
@@ -130,7 +130,7 @@ static enum tide_err refuse_count(struct tide__whole *w, double k, const char *h
 }
 
 /* Converts the parameter of topk, bottomk or limitk at one step to a count, as Go converts it. */
-static enum tide_err count_param(struct tide__whole *w, size_t s, size_t *out)
+static enum tide_err count_param(struct tide__grouped *w, size_t s, size_t *out)
 {
     double k = w->param[s];
 
@@ -146,7 +146,7 @@ static enum tide_err count_param(struct tide__whole *w, size_t s, size_t *out)
 
 /* Returns true if the parameter selects no series at any step. Prometheus then ignores everything
  * else, errors included. */
-static bool picks_none(const struct tide__whole *w)
+static bool picks_none(const struct tide__grouped *w)
 {
     for (size_t s = 0; s < w->in->step_count; s++)
         if (!(w->param[s] < 1))
@@ -154,7 +154,7 @@ static bool picks_none(const struct tide__whole *w)
     return true;
 }
 
-static size_t group_picks(const struct tide__whole *w, size_t group, size_t s, struct pick *picks)
+static size_t group_picks(const struct tide__grouped *w, size_t group, size_t s, struct pick *picks)
 {
     size_t count = 0;
 
@@ -181,7 +181,7 @@ static int compare_places(const void *a, const void *b)
 }
 
 /* Lists the groups by their labels. */
-static struct group_place *sorted_groups(const struct tide__whole *w)
+static struct group_place *sorted_groups(const struct tide__grouped *w)
 {
     struct group_place *places = tide_mem_array(w->map.count + 1, sizeof(*places));
 
@@ -195,7 +195,7 @@ static struct group_place *sorted_groups(const struct tide__whole *w)
 
 /* Sets a bit in `chosen` (word_count words for each row) for each step at which a row is selected.
  * For a single step, also writes the selected rows to `ordered`: group by group, the best first. */
-static enum tide_err pick_rows(struct tide__whole *w, const struct group_place *groups,
+static enum tide_err pick_rows(struct tide__grouped *w, const struct group_place *groups,
                                uint64_t *chosen, struct pick *picks, struct tide__row *ordered,
                                size_t *ordered_count)
 {
@@ -221,7 +221,7 @@ static enum tide_err pick_rows(struct tide__whole *w, const struct group_place *
     return TIDE_OK;
 }
 
-static enum tide_err whole_pick(struct tide__whole *w)
+static enum tide_err grouped_pick(struct tide__grouped *w)
 {
     struct tide__matrix *m = w->in;
     uint64_t *chosen = tide_mem_array(m->row_count * m->word_count + 1, sizeof(*chosen));
@@ -275,7 +275,7 @@ static double ratio_place(struct tide_labels labels, struct tide_buf *bytes)
     return (double)tide_hash_xxh64(tide_buf_view(bytes)) / 18446744073709551615.0;
 }
 
-static enum tide_err ratio_param(struct tide__whole *w, size_t s, double *out)
+static enum tide_err ratio_param(struct tide__grouped *w, size_t s, double *out)
 {
     double ratio = w->param[s];
 
@@ -285,16 +285,16 @@ static enum tide_err ratio_param(struct tide__whole *w, size_t s, double *out)
         char text[TIDE_NUMBER_TEXT_MAX];
         size_t len = tide_number_format_g(ratio, text);
 
-        tide__note_at(w->eval, false, tide_expr_unparen(w->agg->param)->pos,
-                      "ratio value should be between -1 and 1, got %.*s, capping to %d", (int)len,
-                      text, ratio < 0 ? -1 : 1);
+        tide__annotate(w->eval, false, tide_expr_unparen(w->agg->param)->pos,
+                       "ratio value should be between -1 and 1, got %.*s, capping to %d", (int)len,
+                       text, ratio < 0 ? -1 : 1);
         ratio = ratio < 0 ? -1 : 1;
     }
     *out = ratio;
     return TIDE_OK;
 }
 
-static enum tide_err whole_ratio(struct tide__whole *w)
+static enum tide_err grouped_ratio(struct tide__grouped *w)
 {
     struct tide__matrix *m = w->in;
     struct tide_buf bytes = {0};
@@ -332,7 +332,7 @@ struct value_slot {
 };
 
 struct value_counts {
-    struct tide__whole *w;
+    struct tide__grouped *w;
     struct tide_slice label;
     bool label_dropped; /* `without` removes the label again. */
     struct value_slot *slots;
@@ -479,7 +479,7 @@ static enum tide_err count_all(struct value_counts *c)
     return err;
 }
 
-static enum tide_err whole_count_values(struct tide__whole *w, struct tide__matrix **out)
+static enum tide_err grouped_count_values(struct tide__grouped *w, struct tide__matrix **out)
 {
     struct value_counts c = {.w = w, .label = tide_expr_unparen(w->agg->param)->u.string};
     struct tide__matrix *m = NULL;
@@ -507,7 +507,7 @@ static enum tide_err whole_count_values(struct tide__whole *w, struct tide__matr
 
 /* Computes the label names to group by. The new label replaces an old one of the same name, so the
  * old value must not affect the grouping. */
-static enum tide_err value_names(struct tide__whole *w)
+static enum tide_err value_names(struct tide__grouped *w)
 {
     struct tide_slice label = tide_expr_unparen(w->agg->param)->u.string;
     size_t count = w->agg->label_count;
@@ -526,18 +526,18 @@ static enum tide_err value_names(struct tide__whole *w)
 
 /* ---- The whole ---- */
 
-static enum tide_err whole_run(struct tide__whole *w, struct tide__matrix **out)
+static enum tide_err grouped_run(struct tide__grouped *w, struct tide__matrix **out)
 {
     enum tide_err err = TIDE_OK;
 
     switch (w->agg->op) {
     case TIDE_AGG_QUANTILE:
-        tide__whole_ignore_histograms(w);
-        return tide__whole_quantile(w, out);
+        tide__grouped_ignore_histograms(w);
+        return tide__grouped_quantile(w, out);
     case TIDE_AGG_COUNT_VALUES:
-        return whole_count_values(w, out);
+        return grouped_count_values(w, out);
     case TIDE_AGG_LIMIT_RATIO:
-        err = whole_ratio(w);
+        err = grouped_ratio(w);
         break;
     default:
         if (picks_none(w)) {
@@ -545,8 +545,8 @@ static enum tide_err whole_run(struct tide__whole *w, struct tide__matrix **out)
             break;
         }
         if (w->agg->op != TIDE_AGG_LIMITK)
-            tide__whole_ignore_histograms(w);
-        err = whole_pick(w);
+            tide__grouped_ignore_histograms(w);
+        err = grouped_pick(w);
         break;
     }
     if (err != TIDE_OK)
@@ -556,12 +556,12 @@ static enum tide_err whole_run(struct tide__whole *w, struct tide__matrix **out)
     return TIDE_OK;
 }
 
-enum tide_err tide__whole_open(struct tide__eval *eval, const struct tide_expr *expr,
-                               struct tide__matrix *m, struct tide__whole *w)
+enum tide_err tide__grouped_open(struct tide__eval *eval, const struct tide_expr *expr,
+                                 struct tide__matrix *m, struct tide__grouped *w)
 {
     enum tide_err err = TIDE_OK;
 
-    *w = (struct tide__whole){.eval = eval, .expr = expr, .agg = &expr->u.aggregation, .in = m};
+    *w = (struct tide__grouped){.eval = eval, .expr = expr, .agg = &expr->u.aggregation, .in = m};
     if (w->agg->op != TIDE_AGG_COUNT_VALUES) /* The others change it. */
         err = tide__matrix_own(m, &w->in);
     /* At many steps, or for limitk, sorting once takes less time than comparing equal values. */
@@ -584,7 +584,7 @@ enum tide_err tide__whole_open(struct tide__eval *eval, const struct tide_expr *
     return err == TIDE_OK ? find_groups(w) : err;
 }
 
-void tide__whole_close(struct tide__whole *w)
+void tide__grouped_close(struct tide__grouped *w)
 {
     if (w->map.eval != NULL)
         tide__label_map_deinit(&w->map);
@@ -594,14 +594,14 @@ void tide__whole_close(struct tide__whole *w)
     tide__matrix_free(w->in);
 }
 
-enum tide_err tide__aggregate_whole(struct tide__eval *eval, const struct tide_expr *expr,
-                                    struct tide__matrix *m, struct tide__matrix **out)
+enum tide_err tide__aggregate_grouped(struct tide__eval *eval, const struct tide_expr *expr,
+                                      struct tide__matrix *m, struct tide__matrix **out)
 {
-    struct tide__whole w;
-    enum tide_err err = tide__whole_open(eval, expr, m, &w);
+    struct tide__grouped w;
+    enum tide_err err = tide__grouped_open(eval, expr, m, &w);
 
     if (err == TIDE_OK)
-        err = whole_run(&w, out);
-    tide__whole_close(&w);
+        err = grouped_run(&w, out);
+    tide__grouped_close(&w);
     return err;
 }

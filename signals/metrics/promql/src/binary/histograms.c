@@ -14,10 +14,10 @@ static enum tide__mixed_result incompatible(struct tide__eval *eval, struct tide
                                             enum tide_binary_op op, struct tide__operand lhs,
                                             struct tide__operand rhs)
 {
-    tide__note_at(eval, true, pos,
-                  "incompatible sample types encountered for binary operator \"%s\": %s %s %s",
-                  tide_binary_op_text(op), lhs.h == NULL ? "float" : "histogram",
-                  tide_binary_op_text(op), rhs.h == NULL ? "float" : "histogram");
+    tide__annotate(eval, true, pos,
+                   "incompatible sample types encountered for binary operator \"%s\": %s %s %s",
+                   tide_binary_op_text(op), lhs.h == NULL ? "float" : "histogram",
+                   tide_binary_op_text(op), rhs.h == NULL ? "float" : "histogram");
     return TIDE__MIXED_NOTHING;
 }
 
@@ -33,15 +33,16 @@ static enum tide__mixed_result add(struct tide__eval *eval, struct tide_promql_r
     if (!tide__hist_add(lhs.h, rhs.h, op == TIDE_OP_ADD ? 1 : -1, arena, &outcome, &h))
         return TIDE__MIXED_NO_MEMORY;
     if (outcome.incompatible) {
-        tide__note_at(eval, false, pos,
-                      "incompatible bucket layout encountered for binary operator %s",
-                      tide_binary_op_text(op));
+        tide__annotate(eval, false, pos,
+                       "incompatible bucket layout encountered for binary operator %s",
+                       tide_binary_op_text(op));
         return TIDE__MIXED_NOTHING;
     }
     if (outcome.collision)
-        tide__note_at(eval, false, pos, "conflicting counter resets during histogram %s", what);
+        tide__annotate(eval, false, pos, "conflicting counter resets during histogram %s", what);
     if (outcome.reconciled)
-        tide__note_at(eval, true, pos, "mismatched custom buckets were reconciled during %s", what);
+        tide__annotate(eval, true, pos, "mismatched custom buckets were reconciled during %s",
+                       what);
     return made(h, out);
 }
 

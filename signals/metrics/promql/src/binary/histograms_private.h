@@ -11,15 +11,16 @@ struct tide__operand {
 };
 
 enum tide__mixed_result {
-    TIDE__MIXED_VALUE, /* There is a result. For a comparison that is true, it is the left operand.
-                        */
+    /* There is a result. For a comparison that is true, it is the left operand. */
+    TIDE__MIXED_VALUE,
     TIDE__MIXED_FALSE, /* The comparison is false. */
-    TIDE__MIXED_NOTHING, /* The operator is not defined for these operands. A note was added. */
+    /* The operator is not defined for these operands. An annotation was added. */
+    TIDE__MIXED_NOTHING,
     TIDE__MIXED_NO_MEMORY,
 };
 
 /* Computes any operator except the set operators. Two floats are allowed only for the trim
- * operators. Notes refer to `pos`, the position of the operation. The result's histogram is
+ * operators. Annotations refer to `pos`, the position of the operation. The result's histogram is
  * allocated in `arena`. Threads: safe to call from several threads. */
 enum tide__mixed_result tide__binary_mixed(struct tide__eval *eval, struct tide_promql_range pos,
                                            enum tide_binary_op op, struct tide_arena *arena,

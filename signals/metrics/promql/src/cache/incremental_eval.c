@@ -1,15 +1,15 @@
-/* Evaluates a node only at those steps whose samples have changed since an earlier query.
+/* Evaluates a node only at those steps whose samples have changed since its result was cached.
  *
- * 1. A moment ends (tide/signal/changes.h). Whatever the evaluation does not see belongs to a later
- *    moment, so the result will be valid for this one.
- * 2. The source tells which times have changed since the moment of the earlier result, and
- *    tide_promql_sample_range() which steps depend on them.
- * 3. These steps and new ones are evaluated, and joined with the states of all others.
+ * 1. The current epoch ends (tide/signal/changes.h). Changes that the evaluation does not see
+ *    belong to a later epoch, so the result will be valid for this one.
+ * 2. The source reports which time ranges have changed since the epoch of the cached result, and
+ *    tide_promql_sample_range() gives the steps that depend on them.
+ * 3. These steps and new ones are evaluated, and merged with the cached states of all others.
  * 4. The states of all steps replace those in the cache.
  *
- * The notes of a query do not say at which steps they arose. So they are kept together with one
- * step that has all of them on its own. If that step is still valid, a later query has these notes.
- * If it is not, or if other notes arise, everything is evaluated anew. */
+ * Annotations do not say at which steps they arose. So they are cached together with one step that
+ * produces all of them on its own. If that step is still valid, a later query has these
+ * annotations. If it is not, or if other annotations arise, all steps are evaluated. */
 #include "incremental_eval_private.h"
 
 #include "matrix_sparse_private.h"
@@ -28,19 +28,21 @@ TIDE_COUNTER(steps_reused, "tide_promql_cache_hit_steps_total", "",
 /* Typical size of a row's labels. */
 #define LABELS_BYTES 64
 /* Subqueries deeper than this within others do without earlier results. Each level evaluates a step
- * more for its notes, and with it all levels below, so the work would double with each level. */
+ * more for its annotations, and with it all levels below, so the work would double with each
+ * level. */
 #define DEPTH_MAX 3
-/* Times beyond these are not worth a result that is kept. */
+/* Results for times beyond these are not cached. */
 #define TIME_MS_MAX ((int64_t)1 << 60)
 
-struct reuse {
+struct incremental {
     struct tide__eval *eval;
     const struct tide_expr *expr;
     const struct tide__grid *grid;
     struct tide_promql_sample_range needs;
-    struct tide__notes notes; /* Notes of other nodes. eval->notes has those of this one. */
-    struct tide__cached *old; /* NULL: every step is evaluated. */
-    struct tide__cached *made;
+    /* Annotations of other nodes. eval->annotations has those of this one. */
+    struct tide__annotations annotations;
+    struct tide__cached_result *old; /* NULL: every step is evaluated. */
+    struct tide__cached_result *made;
     uint64_t *valid;                    /* The steps whose states are taken from `old`. */
     uint64_t series_read, samples_read; /* By the query before this node. */
     int64_t old_at;    /* The index of the first step of `old` in the grid. It may be negative. */
@@ -50,9 +52,9 @@ struct reuse {
 /* ---- What is valid ---- */
 
 /* Returns a hash of everything that the value of a step depends on, except the step and the
- * samples. The positions in the text are a part of the notes. Queries of different length do not
- * share results, since a short one would replace the result of a long one. */
-static enum tide_err key_of(const struct reuse *r, struct tide_hash128 *out)
+ * samples. The positions in the text are a part of the annotations. Queries of different length do
+ * not share results, since a short one would replace the result of a long one. */
+static enum tide_err key_of(const struct incremental *r, struct tide_hash128 *out)
 {
     const struct tide__eval *eval = r->eval;
     const struct tide__grid *grid = r->grid;
@@ -95,7 +97,7 @@ static size_t step_from(const struct tide__grid *grid, int64_t time_ms)
 /* Implements tide_changes_sink.take. */
 static void take_change(void *context, int64_t min_ms, int64_t max_ms)
 {
-    struct reuse *r = context;
+    struct incremental *r = context;
     const struct tide__grid *grid = r->grid;
     const int64_t last_ms = grid->times_ms[grid->step_count - 1];
     size_t from = 0, end = grid->step_count;
@@ -109,7 +111,7 @@ static void take_change(void *context, int64_t min_ms, int64_t max_ms)
 }
 
 /* Marks the steps that `old` has and whose samples have not changed. */
-static enum tide_err find_valid(struct reuse *r)
+static enum tide_err find_valid(struct incremental *r)
 {
     struct tide__eval *eval = r->eval;
     const struct tide__grid *grid = r->grid;
@@ -123,8 +125,8 @@ static enum tide_err find_valid(struct reuse *r)
     for (size_t s = 0; s < grid->step_count; s++)
         if ((int64_t)s >= r->old_at && (int64_t)s < r->old_at + (int64_t)r->old->step_count)
             tide__bit_set(r->valid, s);
-    return eval->source->changes(eval->source->context, &select, r->old->moment, eval->limits,
-                                 &sink, &eval->diag);
+    return eval->source->changes(eval->source->context, &select, r->old->epoch, eval->limits, &sink,
+                                 &eval->diag);
 }
 
 /* ---- Evaluation ---- */
@@ -133,7 +135,7 @@ static enum tide_err find_valid(struct reuse *r)
  * evaluated as well, so that there are at most eight runs. A run has two steps or more, so that the
  * evaluator sees the distance of the steps. No two runs share a step, and a valid step follows
  * each. Returns false if there are none. */
-static bool next_run(const struct reuse *r, size_t from, size_t *first, size_t *end)
+static bool next_run(const struct incremental *r, size_t from, size_t *first, size_t *end)
 {
     const size_t count = r->grid->step_count, gap_max = count / 8;
 
@@ -153,9 +155,9 @@ static bool next_run(const struct reuse *r, size_t from, size_t *first, size_t *
     return true;
 }
 
-/* A place for the states of some steps. */
+/* A destination for the states of some steps. */
 struct place {
-    struct tide__part *part;
+    struct tide__partial *partial;
     size_t at;
 };
 
@@ -163,30 +165,30 @@ static enum tide_err take_states(void *context, struct tide_slice piece)
 {
     const struct place *place = context;
 
-    return tide__part_add(place->part, (int64_t)place->at, piece);
+    return tide__partial_add(place->partial, (int64_t)place->at, piece);
 }
 
-static enum tide_err leave_out(void *context, struct tide_slice piece)
+static enum tide_err exclude_steps(void *context, struct tide_slice piece)
 {
     (void)context;
     (void)piece;
     return TIDE_OK;
 }
 
-static enum tide_err eval_steps(struct reuse *r, size_t first, size_t end,
-                                struct tide__part_sink sink)
+static enum tide_err eval_steps(struct incremental *r, size_t first, size_t end,
+                                struct tide__partial_sink sink)
 {
     enum tide_err err = tide__grid_new(r->eval, r->grid->times_ms[first], r->grid->step_ms,
                                        end - first, &r->eval->grid);
 
     if (err == TIDE_OK)
-        err = tide__part_eval(r->eval, r->expr, sink);
+        err = tide__partial_eval(r->eval, r->expr, sink);
     r->eval->grid = r->grid;
     return err;
 }
 
 /* Adds the valid steps of the earlier result. */
-static enum tide_err add_old(struct reuse *r, struct tide__part *part)
+static enum tide_err add_cached(struct incremental *r, struct tide__partial *partial)
 {
     enum tide_err err = TIDE_OK;
 
@@ -200,57 +202,57 @@ static enum tide_err add_old(struct reuse *r, struct tide__part *part)
             end++;
         tide_metric_add(&steps_reused, (int64_t)(end - s));
         while (err == TIDE_OK && pieces.rest.len > 0)
-            err = tide__part_add_steps(part, r->old_at, s, end, tide_get_bytes(&pieces));
+            err = tide__partial_add_steps(partial, r->old_at, s, end, tide_get_bytes(&pieces));
     }
     return err;
 }
 
 /* Evaluates the steps that are not valid, and adds the others. */
-static enum tide_err join(struct reuse *r, struct tide__part *part)
+static enum tide_err join(struct incremental *r, struct tide__partial *partial)
 {
     enum tide_err err = TIDE_OK;
 
     for (size_t first, end = 0; err == TIDE_OK && next_run(r, end, &first, &end);) {
-        struct place place = {part, first};
+        struct place place = {partial, first};
 
         for (size_t s = first; s < end; s++)
             tide__bit_clear(r->valid, s);
         tide_metric_add(&steps_computed, (int64_t)(end - first));
-        err = eval_steps(r, first, end, (struct tide__part_sink){&place, take_states});
+        err = eval_steps(r, first, end, (struct tide__partial_sink){&place, take_states});
     }
-    return err == TIDE_OK ? add_old(r, part) : err;
+    return err == TIDE_OK ? add_cached(r, partial) : err;
 }
 
 /* Makes everything be evaluated. What was read until now does not count towards the limits. */
-static void forget_old(struct reuse *r)
+static void drop_cached(struct incremental *r)
 {
     struct tide__eval *eval = r->eval;
 
-    tide__cached_unref(r->old);
+    tide__cached_result_unref(r->old);
     r->old = NULL;
-    tide__notes_clear(&eval->notes);
+    tide__annotations_clear(&eval->annotations);
     eval->diag.text[0] = '\0';
     atomic_store(&eval->limits->series, r->series_read);
     atomic_store(&eval->limits->samples, r->samples_read);
 }
 
-/* Returns whether the notes of the earlier result are certainly those of its valid steps. */
-static bool has_same_notes(const struct reuse *r)
+/* Returns whether the annotations of the earlier result are certainly those of its valid steps. */
+static bool has_same_annotations(const struct incremental *r)
 {
     const struct tide__grid *grid = r->grid;
-    const int64_t step = (r->old->notes_ms - grid->start_ms) / grid->step_ms;
+    const int64_t step = (r->old->annotations_ms - grid->start_ms) / grid->step_ms;
 
-    return r->old->notes.count == 0 ||
+    return r->old->annotations.count == 0 ||
            (step >= 0 && step < (int64_t)grid->step_count && tide__bit(r->valid, (size_t)step));
 }
 
-/* Makes the states of all steps from the earlier result and an evaluation of the others. *out is
+/* Makes the states of all steps from the cached result and an evaluation of the others. *out is
  * NULL if everything must be evaluated. */
-static enum tide_err reuse_old(struct reuse *r, struct tide__part **out)
+static enum tide_err use_cached(struct incremental *r, struct tide__partial **out)
 {
     struct tide__eval *eval = r->eval;
-    struct tide__part *part = NULL;
-    size_t note_count;
+    struct tide__partial *partial = NULL;
+    size_t annotation_count;
     enum tide_err err;
 
     *out = NULL;
@@ -259,44 +261,44 @@ static enum tide_err reuse_old(struct reuse *r, struct tide__part **out)
     err = find_valid(r);
     if (err != TIDE_OK)
         return err;
-    if (!tide__any_present(r->valid, r->grid->word_count) || !has_same_notes(r)) {
-        forget_old(r);
+    if (!tide__any_present(r->valid, r->grid->word_count) || !has_same_annotations(r)) {
+        drop_cached(r);
         return TIDE_OK;
     }
-    tide__notes_join(&eval->notes, &r->old->notes);
-    note_count = eval->notes.count;
-    err = tide__part_new(eval, r->expr, &part);
+    tide__annotations_join(&eval->annotations, &r->old->annotations);
+    annotation_count = eval->annotations.count;
+    err = tide__partial_new(eval, r->expr, &partial);
     if (err == TIDE_OK)
-        err = join(r, part);
+        err = join(r, partial);
     /* If the query fails, the message must be that of a whole evaluation, which may need less
      * memory. */
     if (err == TIDE_ERR_EXECUTION || err == TIDE_ERR_LIMIT ||
-        (err == TIDE_OK && eval->notes.count != note_count)) {
-        forget_old(r);
+        (err == TIDE_OK && eval->annotations.count != annotation_count)) {
+        drop_cached(r);
         err = TIDE_OK;
     }
     if (err == TIDE_OK && r->old != NULL)
-        *out = part;
+        *out = partial;
     else
-        tide__part_free(part);
+        tide__partial_free(partial);
     return err;
 }
 
 /* ---- The new result ---- */
 
 /* Returns whether states of this size have room in the cache and are worth it. A single step is
- * rarely asked for again, so it is only kept if it is smaller than the samples behind it. */
-static bool is_worth_it(const struct reuse *r, uint64_t bytes)
+ * rarely requested again, so it is only cached if it is smaller than the samples behind it. */
+static bool is_worth_it(const struct incremental *r, uint64_t bytes)
 {
     const uint64_t samples = atomic_load(&r->eval->limits->samples) - r->samples_read;
 
-    return bytes <= tide__results_item_bytes_max(r->eval->results) &&
+    return bytes <= tide__results_cache_item_bytes_max(r->eval->results) &&
            (r->grid->step_count > 1 || bytes <= samples * sizeof(double));
 }
 
 static enum tide_err keep_states(void *context, struct tide_slice piece)
 {
-    struct reuse *r = context;
+    struct incremental *r = context;
 
     r->is_too_large = r->is_too_large || !is_worth_it(r, r->made->pieces.len + piece.len);
     if (r->is_too_large)
@@ -306,34 +308,35 @@ static enum tide_err keep_states(void *context, struct tide_slice piece)
     return TIDE_OK;
 }
 
-/* Finds a step that has all notes on its own: that of the earlier result, or one in the last
+/* Finds a step that has all annotations on its own: that of the earlier result, or one in the last
  * eighth, whose samples will hardly change. Returns false if there is none. What is read for it
  * does not count towards the limits. */
-static bool find_notes_step(struct reuse *r)
+static bool find_annotations_step(struct incremental *r)
 {
     struct tide__eval *eval = r->eval;
     const uint64_t series = atomic_load(&eval->limits->series);
     const uint64_t samples = atomic_load(&eval->limits->samples);
     const size_t count = r->grid->step_count, step = count - 1 - count / 8;
-    struct tide__notes all;
+    struct tide__annotations all;
     bool found = r->old != NULL;
 
     if (count == 1) {
-        r->made->notes_ms = r->grid->start_ms;
+        r->made->annotations_ms = r->grid->start_ms;
         return true;
     }
-    r->made->notes_ms = r->old == NULL ? 0 : r->old->notes_ms;
-    if (found && r->made->notes_ms > r->grid->times_ms[count / 2])
+    r->made->annotations_ms = r->old == NULL ? 0 : r->old->annotations_ms;
+    if (found && r->made->annotations_ms > r->grid->times_ms[count / 2])
         return true;
-    tide__notes_init(&all);
-    tide__notes_swap(&eval->notes, &all);
-    if (eval_steps(r, step, step + 1, (struct tide__part_sink){NULL, leave_out}) == TIDE_OK &&
-        tide__notes_equal(&eval->notes, &all)) {
-        r->made->notes_ms = r->grid->times_ms[step];
+    tide__annotations_init(&all);
+    tide__annotations_swap(&eval->annotations, &all);
+    if (eval_steps(r, step, step + 1, (struct tide__partial_sink){NULL, exclude_steps}) ==
+            TIDE_OK &&
+        tide__annotations_equal(&eval->annotations, &all)) {
+        r->made->annotations_ms = r->grid->times_ms[step];
         found = true;
     }
-    tide__notes_swap(&eval->notes, &all);
-    tide__notes_deinit(&all);
+    tide__annotations_swap(&eval->annotations, &all);
+    tide__annotations_deinit(&all);
     eval->diag.text[0] = '\0'; /* The query itself has not failed. */
     atomic_store(&eval->limits->series, series);
     atomic_store(&eval->limits->samples, samples);
@@ -341,48 +344,49 @@ static bool find_notes_step(struct reuse *r)
 }
 
 /* Puts the states of all steps into the cache, if that is possible. */
-static void keep(struct reuse *r)
+static void keep(struct incremental *r)
 {
-    struct tide__notes *notes = &r->eval->notes;
-    bool may_keep = !r->is_too_large && !r->eval->reads_rows && notes->count < TIDE__NOTES_MAX &&
-                    !atomic_load_explicit(&r->eval->lacks_samples, memory_order_relaxed) &&
+    struct tide__annotations *annotations = &r->eval->annotations;
+    bool may_keep = !r->is_too_large && !r->eval->reads_downsampled &&
+                    annotations->count < TIDE__ANNOTATIONS_MAX &&
+                    !atomic_load_explicit(&r->eval->is_incomplete, memory_order_relaxed) &&
                     tide_buf_ok(&r->made->pieces) == TIDE_OK;
 
-    if (may_keep && notes->count > 0) {
-        tide__notes_join(&r->made->notes, notes);
-        may_keep = r->made->notes.count == notes->count && find_notes_step(r);
+    if (may_keep && annotations->count > 0) {
+        tide__annotations_join(&r->made->annotations, annotations);
+        may_keep = r->made->annotations.count == annotations->count && find_annotations_step(r);
     }
     if (!may_keep)
         return;
-    tide__results_put(r->eval->results, r->made);
+    tide__results_cache_put(r->eval->results, r->made);
     r->made = NULL;
 }
 
 /* ---- Both ---- */
 
-static void reuse_end(struct reuse *r)
+static void incremental_end(struct incremental *r)
 {
-    struct tide__notes *notes = &r->eval->notes;
+    struct tide__annotations *annotations = &r->eval->annotations;
 
-    r->eval->reuse_depth--;
-    tide__notes_swap(notes, &r->notes);
-    tide__notes_join(notes, &r->notes);
-    tide__notes_deinit(&r->notes);
-    tide__cached_unref(r->old);
-    tide__cached_unref(r->made);
+    r->eval->incremental_depth--;
+    tide__annotations_swap(annotations, &r->annotations);
+    tide__annotations_join(annotations, &r->annotations);
+    tide__annotations_deinit(&r->annotations);
+    tide__cached_result_unref(r->old);
+    tide__cached_result_unref(r->made);
 }
 
-static enum tide_err reuse_begin(struct reuse *r)
+static enum tide_err incremental_begin(struct incremental *r)
 {
     struct tide__eval *eval = r->eval;
     enum tide_err err = TIDE_OK;
 
-    eval->reuse_depth++;
-    tide__notes_init(&r->notes);
-    tide__notes_swap(&eval->notes, &r->notes);
+    eval->incremental_depth++;
+    tide__annotations_init(&r->annotations);
+    tide__annotations_swap(&eval->annotations, &r->annotations);
     r->series_read = atomic_load(&eval->limits->series);
     r->samples_read = atomic_load(&eval->limits->samples);
-    r->made = tide__cached_new();
+    r->made = tide__cached_result_new();
     r->valid = tide__eval_alloc(eval, r->grid->word_count * sizeof(*r->valid));
     if (r->valid == NULL)
         err = tide__eval_no_memory(eval);
@@ -391,7 +395,7 @@ static enum tide_err reuse_begin(struct reuse *r)
     if (err == TIDE_OK)
         err = key_of(r, &r->made->key);
     if (err != TIDE_OK) {
-        reuse_end(r);
+        incremental_end(r);
         return err;
     }
     TIDE_ASSERT(r->valid != NULL);
@@ -399,8 +403,8 @@ static enum tide_err reuse_begin(struct reuse *r)
     r->made->tenant = tide_hash64(eval->tenant, 0);
     r->made->start_ms = r->grid->start_ms;
     r->made->step_count = r->grid->step_count;
-    r->made->moment = eval->moment; /* Not a later one: the query may have kept values since. */
-    r->old = tide__results_get(eval->results, r->made->key);
+    r->made->epoch = eval->epoch; /* Not a later one: the query may have kept values since. */
+    r->old = tide__results_cache_get(eval->results, r->made->key);
     return TIDE_OK;
 }
 
@@ -408,13 +412,13 @@ static bool has_results(const struct tide__eval *eval)
 {
     const struct tide__grid *grid = eval->grid;
 
-    return eval->results != NULL && eval->reuse_depth < DEPTH_MAX &&
+    return eval->results != NULL && eval->incremental_depth < DEPTH_MAX &&
            eval->source->changes != NULL && grid->start_ms > -TIME_MS_MAX &&
            grid->times_ms[grid->step_count - 1] < TIME_MS_MAX;
 }
 
-static bool may_reuse(const struct tide__eval *eval, const struct tide_expr *expr,
-                      struct tide_promql_sample_range *needs)
+static bool may_use_cache(const struct tide__eval *eval, const struct tide_expr *expr,
+                          struct tide_promql_sample_range *needs)
 {
     return has_results(eval) && tide_promql_sample_range(expr, eval->lookback_ms, needs);
 }
@@ -425,50 +429,51 @@ static uint64_t bytes_of(const struct tide__matrix *m)
 }
 
 /* Puts the value of a node into the cache. */
-static enum tide_err keep_rows(struct reuse *r, const struct tide__matrix *m)
+static enum tide_err keep_rows(struct incremental *r, const struct tide__matrix *m)
 {
     const enum tide_err err =
-        tide__part_of_rows(r->expr, m, (struct tide__part_sink){r, keep_states});
+        tide__partial_of_rows(r->expr, m, (struct tide__partial_sink){r, keep_states});
 
     if (err == TIDE_OK)
         keep(r);
     return err;
 }
 
-static enum tide_err reuse_node(struct tide__eval *eval, const struct tide_expr *expr,
-                                struct tide__matrix **out)
+static enum tide_err eval_node_cached(struct tide__eval *eval, const struct tide_expr *expr,
+                                      struct tide__matrix **out)
 {
     const struct tide_expr rows = tide__rows_of(expr);
-    struct reuse r = {.eval = eval, .expr = &rows, .grid = eval->grid};
-    struct tide__part *part;
+    struct incremental r = {.eval = eval, .expr = &rows, .grid = eval->grid};
+    struct tide__partial *partial;
     enum tide_err err;
 
     /* States have no order, but the result of an instant query may have one. */
-    if ((eval->grid->step_count == 1 && tide__is_ordered(expr)) || !may_reuse(eval, expr, &r.needs))
+    if ((eval->grid->step_count == 1 && tide__is_ordered(expr)) ||
+        !may_use_cache(eval, expr, &r.needs))
         return tide__eval_vector(eval, expr, out);
-    err = reuse_begin(&r);
+    err = incremental_begin(&r);
     if (err != TIDE_OK)
         return err;
-    err = reuse_old(&r, &part);
-    if (err == TIDE_OK && part != NULL) {
-        err = tide__part_finish(part, out);
+    err = use_cached(&r, &partial);
+    if (err == TIDE_OK && partial != NULL) {
+        err = tide__partial_finish(partial, out);
     } else if (err == TIDE_OK) {
         tide_metric_add(&steps_computed, (int64_t)r.grid->step_count);
         err = tide__eval_vector(eval, expr, out);
     }
-    tide__part_free(part);
+    tide__partial_free(partial);
     if (err == TIDE_OK && is_worth_it(&r, bytes_of(*out))) {
         err = keep_rows(&r, *out);
         if (err != TIDE_OK)
             tide__matrix_free(*out);
     }
-    reuse_end(&r);
+    incremental_end(&r);
     return err;
 }
 
-/* Returns whether an expression may have notes that tell of several steps together, with their
- * times. Then no step of it can be taken from an earlier result. */
-static bool joins_notes(const struct tide_expr *expr)
+/* Returns whether an expression may have annotations that summarize several steps, with their
+ * times. Then none of its steps can be taken from the cache. */
+static bool joins_annotations(const struct tide_expr *expr)
 {
     const struct tide_expr *child;
 
@@ -477,13 +482,13 @@ static bool joins_notes(const struct tide_expr *expr)
                                          expr->u.call.fn == TIDE_FN_HISTOGRAM_FRACTION))
         return true;
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        if (joins_notes(child))
+        if (joins_annotations(child))
             return true;
     return false;
 }
 
-/* Keeps the values of the largest subexpressions that can be used again until the query ends. */
-static enum tide_err reuse_below(struct tide__eval *eval, const struct tide_expr *expr)
+/* Evaluates the largest cacheable subexpressions, and keeps their values until the query ends. */
+static enum tide_err eval_children_cached(struct tide__eval *eval, const struct tide_expr *expr)
 {
     const struct tide_expr *child;
     enum tide_err err = TIDE_OK;
@@ -494,19 +499,19 @@ static enum tide_err reuse_below(struct tide__eval *eval, const struct tide_expr
         child = tide_expr_unparen(child);
         if (child->type != TIDE_PROMQL_VECTOR)
             continue;
-        if (joins_notes(child)) {
-            err = reuse_below(eval, child);
+        if (joins_annotations(child)) {
+            err = eval_children_cached(eval, child);
             continue;
         }
-        err = reuse_node(eval, child, &m);
+        err = eval_node_cached(eval, child, &m);
         if (err == TIDE_OK && !m->cached)
             err = tide__eval_keep(eval, child, m);
     }
     return err;
 }
 
-enum tide_err tide__reuse_vector(struct tide__eval *eval, const struct tide_expr *expr,
-                                 struct tide__matrix **out)
+enum tide_err tide__incremental_vector(struct tide__eval *eval, const struct tide_expr *expr,
+                                       struct tide__matrix **out)
 {
     enum tide_err err = TIDE_OK;
 
@@ -517,31 +522,33 @@ enum tide_err tide__reuse_vector(struct tide__eval *eval, const struct tide_expr
     *out = tide__eval_kept(eval, expr);
     if (*out != NULL)
         return TIDE_OK;
-    if (joins_notes(expr)) {
-        err = reuse_below(eval, expr);
+    if (joins_annotations(expr)) {
+        err = eval_children_cached(eval, expr);
         return err == TIDE_OK ? tide__eval_vector(eval, expr, out) : err;
     }
-    err = reuse_node(eval, expr, out);
+    err = eval_node_cached(eval, expr, out);
     return err == TIDE_OK && eval->is_shared[expr->id] && !(*out)->cached
                ? tide__eval_keep(eval, expr, *out)
                : err;
 }
 
-enum tide_err tide__reuse_keep(struct tide__eval *eval, const struct tide_expr *expr,
-                               enum tide_err (*make)(void *context, struct tide__matrix **out),
-                               void *context, struct tide__matrix **out)
+enum tide_err tide__incremental_keep(struct tide__eval *eval, const struct tide_expr *expr,
+                                     enum tide_err (*make)(void *context,
+                                                           struct tide__matrix **out),
+                                     void *context, struct tide__matrix **out)
 {
     const struct tide_expr rows = tide__rows_of(expr);
-    struct reuse r = {.eval = eval, .expr = &rows, .grid = eval->grid};
+    struct incremental r = {.eval = eval, .expr = &rows, .grid = eval->grid};
     struct tide__matrix *dense = NULL;
     enum tide_err err;
 
-    if (expr->type != TIDE_PROMQL_VECTOR || joins_notes(expr) || !may_reuse(eval, expr, &r.needs))
+    if (expr->type != TIDE_PROMQL_VECTOR || joins_annotations(expr) ||
+        !may_use_cache(eval, expr, &r.needs))
         return make(context, out);
-    err = reuse_begin(&r);
+    err = incremental_begin(&r);
     if (err != TIDE_OK)
         return err;
-    tide__cached_unref(r.old);
+    tide__cached_result_unref(r.old);
     r.old = NULL;
     err = make(context, out);
     /* A larger result would be split again as it is read from the cache. */
@@ -554,13 +561,13 @@ enum tide_err tide__reuse_keep(struct tide__eval *eval, const struct tide_expr *
         if (err != TIDE_OK)
             tide__matrix_free(*out);
     }
-    reuse_end(&r);
+    incremental_end(&r);
     return err;
 }
 
 struct passing {
-    struct reuse *r;
-    struct tide__part_sink sink;
+    struct incremental *r;
+    struct tide__partial_sink sink;
 };
 
 /* Keeps a piece, and passes it on. */
@@ -572,30 +579,30 @@ static enum tide_err pass_states(void *context, struct tide_slice piece)
     return err == TIDE_OK ? passing->sink.take(passing->sink.context, piece) : err;
 }
 
-enum tide_err tide__reuse_part(struct tide__eval *eval, const struct tide_expr *expr,
-                               struct tide__part_sink sink)
+enum tide_err tide__incremental_partial(struct tide__eval *eval, const struct tide_expr *expr,
+                                        struct tide__partial_sink sink)
 {
-    struct reuse r = {.eval = eval, .expr = expr, .grid = eval->grid};
+    struct incremental r = {.eval = eval, .expr = expr, .grid = eval->grid};
     struct passing passing = {&r, sink};
-    struct tide__part *part;
+    struct tide__partial *partial;
     enum tide_err err;
 
-    if (!may_reuse(eval, expr, &r.needs))
-        return tide__part_eval(eval, expr, sink);
-    err = reuse_begin(&r);
+    if (!may_use_cache(eval, expr, &r.needs))
+        return tide__partial_eval(eval, expr, sink);
+    err = incremental_begin(&r);
     if (err != TIDE_OK)
         return err;
-    err = reuse_old(&r, &part);
-    sink = (struct tide__part_sink){&passing, pass_states};
-    if (err == TIDE_OK && part != NULL) {
-        err = tide__part_write(part, sink);
+    err = use_cached(&r, &partial);
+    sink = (struct tide__partial_sink){&passing, pass_states};
+    if (err == TIDE_OK && partial != NULL) {
+        err = tide__partial_write(partial, sink);
     } else if (err == TIDE_OK) {
         tide_metric_add(&steps_computed, (int64_t)r.grid->step_count);
-        err = tide__part_eval(eval, expr, sink);
+        err = tide__partial_eval(eval, expr, sink);
     }
-    tide__part_free(part);
+    tide__partial_free(partial);
     if (err == TIDE_OK)
         keep(&r);
-    reuse_end(&r);
+    incremental_end(&r);
     return err;
 }

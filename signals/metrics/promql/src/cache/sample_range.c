@@ -1,6 +1,6 @@
 #include "tide/promql/sample_range.h"
 
-/* Longer ranges and offsets are not worth a result that is kept: about 140 years. */
+/* Results with longer ranges and offsets (about 140 years) are not cached. */
 #define NEEDS_MS_MAX ((int64_t)1 << 42)
 
 static int64_t larger(int64_t a, int64_t b)

@@ -26,7 +26,7 @@ static enum tide_err absent_batch(void *context, struct tide__batch_run *run)
 }
 
 /* Gets the labels of the result: those that the selector compares for equality. As in Prometheus, a
- * label with a second matcher is left out, even if both matchers are equal. */
+ * label with a second matcher is omitted, even if both matchers are equal. */
 static enum tide_err absent_labels(struct tide__eval *eval, const struct tide_expr *arg,
                                    struct tide_labels *out)
 {

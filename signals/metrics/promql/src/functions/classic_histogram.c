@@ -10,7 +10,7 @@
 /* Relative differences below this are rounding errors. */
 #define SMALL_DIFFERENCE 1e-12
 
-/* ---- One histogram at one moment ---- */
+/* ---- One histogram at one step ---- */
 
 /* Merges buckets with equal bounds. The buckets must be sorted by bound. Returns their new
  * number. */

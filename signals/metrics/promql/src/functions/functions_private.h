@@ -59,7 +59,7 @@ struct tide__windows {
     /* Strictly increasing. Staleness markers are removed. May be NULL for functions with
      * TIDE__FN_VALUES. */
     const int64_t *times_ms;
-    /* NULL, or samples within the windows are left out, and these are their indexes among all. Only
+    /* NULL, or samples within the windows are omitted, and these are their indexes among all. Only
      * `rate` and `increase` get this, for floats without start timestamps. */
     const uint32_t *places;
     size_t count;

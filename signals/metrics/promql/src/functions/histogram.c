@@ -140,7 +140,7 @@ void tide__forced_infos_report(struct tide__eval *eval)
     }
 }
 
-/* ---- Rows of the answer ---- */
+/* ---- Rows of the result ---- */
 
 static struct tide__row *add_row(struct tide__matrix *out, struct tide_labels labels)
 {

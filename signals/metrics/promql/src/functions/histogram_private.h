@@ -11,7 +11,7 @@
 /* The label that holds a bucket's upper bound. */
 #define LE "le"
 
-/* ---- One histogram at one moment ---- */
+/* ---- One histogram at one step ---- */
 
 struct tide__bucket {
     double bound; /* Upper bound, inclusive. */

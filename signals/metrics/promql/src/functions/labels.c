@@ -4,7 +4,7 @@
 
 #include "tide/base/regex.h"
 
-/* Most bytes of a label's name that a message quotes. */
+/* Maximum bytes of a label's name that a message quotes. */
 #define NAME_QUOTE_BYTES_MAX 64
 
 /* ---- Label sets ---- */

@@ -19,7 +19,7 @@ struct tide__kinds tide__window_kinds(const struct tide__range_args *args, size_
     return kinds;
 }
 
-/* Returns the index of the range vector among the arguments. Notes refer to its position. */
+/* Returns the index of the range vector among the arguments. Annotations refer to its position. */
 static size_t range_arg(const struct tide__call *call)
 {
     size_t i = 0;
@@ -136,7 +136,7 @@ bool tide__range_floats(const struct tide__function *function, const struct tide
                         "ignored histograms in a range containing both floats and histograms for "
                         "metric name \"%.*s\"",
                         TIDE_SLICE_ARGS(args->name));
-        break; /* One note is enough. */
+        break; /* One annotation is enough. */
     }
     return true;
 }
@@ -296,7 +296,7 @@ static void meet(struct met *met, const struct tide_histogram *h)
     met->no_reset = met->no_reset || h->reset == TIDE_RESET_NO;
 }
 
-static void tell(const struct tide__range_args *args, const struct met *met)
+static void annotate(const struct tide__range_args *args, const struct met *met)
 {
     size_t arg = range_arg(args->call);
 
@@ -338,7 +338,7 @@ static bool reduce_window(const struct tide__range_args *args, size_t s, bool is
         }
         met.reconciled = met.reconciled || outcome.reconciled;
     }
-    tell(args, &met);
+    annotate(args, &met);
     if (divide_by_all)
         tide__hist_sum_divide(&average.sum, tide__summed_count(args, s));
     else if (is_avg && !average.is_mean)

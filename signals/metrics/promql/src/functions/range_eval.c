@@ -2,8 +2,8 @@
 
 #include "tide/base/assert.h"
 
-/* Most samples that a function processes between two checks of the deadline. This takes a few
- * milliseconds, or more for quantiles and histograms. */
+/* Maximum number of samples that a function processes between two checks of the deadline. This
+ * takes a few milliseconds, or more for quantiles and histograms. */
 #define PART_SAMPLES (UINT64_C(1) << 20)
 
 const struct tide__call *tide__call_narrow(const struct tide__call *call, size_t first,

@@ -33,7 +33,7 @@ bool tide__mixed_between(const struct tide__range_args *args, uint32_t i, int64_
 struct tide__kinds tide__window_kinds(const struct tide__range_args *args, size_t s);
 void tide__warn_mixed(const struct tide__range_args *args);
 void tide__warn_schemas(const struct tide__range_args *args);
-/* Runs the float function on the windows without histograms. Adds no note about the other
+/* Runs the float function on the windows without histograms. Adds no annotation about the other
  * windows. */
 bool tide__pure_floats(const struct tide__function *function, const struct tide__range_args *args);
 

@@ -69,8 +69,8 @@ static bool difference_add(struct difference *d, const struct tide_histogram *h,
 
 /* ---- Extrapolated ---- */
 
-/* Adds notes about the samples of a window. Returns false if their buckets are incompatible. The
- * first sample does not matter if the counter was reset after it (skip_first). */
+/* Adds annotations about the samples of a window. Returns false if their buckets are incompatible.
+ * The first sample does not matter if the counter was reset after it (skip_first). */
 static bool check_window(const struct tide__range_args *args, uint32_t first, uint32_t last,
                          bool is_counter, bool skip_first)
 {
@@ -209,7 +209,7 @@ bool tide__mixed_between(const struct tide__range_args *args, uint32_t i, int64_
     return true;
 }
 
-/* Does the same for a border of the window, and adds the notes. */
+/* Does the same for a border of the window, and adds the annotations. */
 static bool interpolate(const struct tide__range_args *args, uint32_t i, int64_t at_ms,
                         bool is_counter, const struct tide_histogram **out)
 {

@@ -103,11 +103,11 @@ struct tide__hist_sum {
 
 /* Additional results of an addition. */
 struct tide__hist_outcome {
-    bool incompatible; /* One histogram has exponential and one custom buckets. The sum was not
-                          changed. */
-    bool collision;    /* One has the hint of a counter reset and the other the hint that there was
-                          none. */
-    bool reconciled;   /* The custom bounds differed. Only the common ones were kept. */
+    /* One histogram has exponential and one custom buckets. The sum was not changed. */
+    bool incompatible;
+    /* One has the hint of a counter reset and the other the hint that there was none. */
+    bool collision;
+    bool reconciled; /* The custom bounds differed. Only the common ones were kept. */
 };
 
 /* The functions below return false if there is no memory. They allocate arrays in `arena`. */
@@ -120,8 +120,8 @@ bool tide__hist_sum_add(struct tide__hist_sum *sum, const struct tide_histogram 
 void tide__hist_sum_multiply(struct tide__hist_sum *sum, double factor);
 /* Division by zero removes all buckets. */
 void tide__hist_sum_divide(struct tide__hist_sum *sum, double divisor);
-/* Makes a histogram from a sum: adds the rounding errors and leaves out empty buckets. The result
- * is allocated in `arena` and shares nothing with the sum. Returns NULL if there is no memory. */
+/* Makes a histogram from a sum: adds the rounding errors and omits empty buckets. The result is
+ * allocated in `arena` and shares nothing with the sum. Returns NULL if there is no memory. */
 const struct tide_histogram *tide__hist_sum_finish(const struct tide__hist_sum *sum,
                                                    struct tide_arena *arena);
 /* Returns true if a count or the sum of observations is infinite. */

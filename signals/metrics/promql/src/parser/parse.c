@@ -792,7 +792,7 @@ static struct tide_expr *parse_binary(struct tide__parser *p, enum precedence le
 
 /* Writes the message with its line and column. Both start at 1; columns are counted in bytes, as in
  * Prometheus. */
-static void tell(const struct tide__parser *p, struct tide_diag *diag)
+static void report_error(const struct tide__parser *p, struct tide_diag *diag)
 {
     struct tide_slice text = p->lexer.text;
     uint32_t at = p->out->error.start;
@@ -864,7 +864,7 @@ static enum tide_err parse(struct tide_slice text, const struct tide_query_limit
         out->root = root;
         return TIDE_OK;
     }
-    tell(&p, diag);
+    report_error(&p, diag);
     tide_promql_release(out);
     return p.err;
 }

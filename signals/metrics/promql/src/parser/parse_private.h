@@ -87,8 +87,8 @@ struct tide__lexer {
     uint32_t paren_depth;
     bool in_braces;
     bool in_brackets;
-    bool before_number; /* True within brackets until the first number after the bracket or the
-                           colon. */
+    /* True within brackets until the first number after the bracket or the colon. */
+    bool before_number;
     bool got_colon;
     bool got_duration;
     char message[256]; /* Set with TOKEN_ERROR. NUL-terminated. */
@@ -100,12 +100,12 @@ void tide__lex_next(struct tide__lexer *lexer, struct tide__token *out);
 
 /* ---- Parser ---- */
 
-/* Most regular expressions that one query may compile. Each takes kilobytes. Repeated expressions
- * are compiled once. */
+/* Maximum number of regular expressions that one query may compile. Each takes kilobytes. Repeated
+ * expressions are compiled once. */
 #define TIDE__REGEXES_MAX 1000
-/* Most instructions in all regular expressions of a query. This limits the compile time, which is
- * 0.3 microseconds for each instruction, or ten times as much in the worst case. A list of 20,000
- * host names has up to 800,000 instructions. */
+/* Maximum number of instructions in all regular expressions of a query. This limits the compile
+ * time, which is 0.3 microseconds for each instruction, or ten times as much in the worst case. A
+ * list of 20,000 host names has up to 800,000 instructions. */
 #define TIDE__REGEX_INSTRUCTIONS_MAX 2000000
 
 /* A growing array in the parser's arena. */

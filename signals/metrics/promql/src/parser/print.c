@@ -313,7 +313,7 @@ static void print_left(const struct tide_binary *binary, bool wanted, struct tid
         print_child(lhs, wanted, out);
 }
 
-/* Prints a node. If `children` is false, leaves out the text of its children. */
+/* Prints a node. If `children` is false, omits the text of its children. */
 static void print_expr(const struct tide_expr *expr, bool children, struct tide_buf *out)
 {
     const struct tide_aggregation *aggregation = &expr->u.aggregation;
@@ -383,7 +383,7 @@ void tide_promql_print(const struct tide_expr *expr, struct tide_buf *out)
 struct formatter {
     struct tide_buf *out;
     size_t *lengths;  /* By node id: the length of the node's text on one line. */
-    bool skip_indent; /* Leaves out the next indentation, because the text follows a sign. */
+    bool skip_indent; /* Omits the next indentation, because the text follows a sign. */
 };
 
 static void indent(struct formatter *f, int level)

@@ -1,6 +1,6 @@
-/* Has the parts of a query evaluated where the samples are, all of them with one question, before
- * the rest of the tree is evaluated with their values. If the steps are split, there is a question
- * for each interval. */
+/* The querier's side of pushdown. Sends all pushed-down subexpressions ("targets") to the ingesters
+ * in one request, before the rest of the tree is evaluated with their values. If the steps are
+ * split, each interval has its own request. */
 #include "partial_private.h"
 #include "planner_private.h"
 #include "split_by_interval_private.h"
@@ -13,11 +13,11 @@
 
 /* Assumed scrape interval. */
 #define SCRAPE_MS 15000
-/* Rows are asked for if they have at most this many steps for each sample that they replace. Their
- * answer comes after one message, that of a selection after two. */
+/* A subexpression that returns rows is pushed down if it has at most this many steps for each
+ * sample that it replaces. Its response takes one round trip, and a selection takes two. */
 #define STEPS_PER_SAMPLE 2
 
-TIDE_COUNTER(parts_total, "tide_promql_pushdowns_total", "",
+TIDE_COUNTER(pushdowns_total, "tide_promql_pushdowns_total", "",
              "Parts of queries that were evaluated where the samples are.");
 TIDE_COUNTER(bytes_total, "tide_promql_pushdown_received_bytes_total", "",
              "Bytes of the states of these parts, as they came.");
@@ -25,23 +25,23 @@ TIDE_COUNTER(bytes_total, "tide_promql_pushdown_received_bytes_total", "",
 struct wanted {
     const struct tide_expr *expr;
     const struct tide__grid *grid;
-    struct tide__part *part;
+    struct tide__partial *partial;
     struct tide__matrix *value;
     struct tide_pushdown_stats stats;
 };
 
-struct asking {
+struct exchange {
     struct tide__eval *eval;
     struct tide__plan_node *plan;
     struct wanted *wanted;
-    struct tide__part_place *places; /* One for each of `wanted`. */
+    struct tide__pushdown_target *targets; /* One for each of `wanted`. */
     size_t count;
     size_t wanted_capacity;
     size_t place_capacity;
     bool has_quantiles;
     unsigned depth;      /* The subqueries around the node that is being visited. */
-    bool has_subqueries; /* A place is in a subquery. */
-    enum tide_err err;   /* The first failure to read an answer. */
+    bool has_subqueries; /* A target is in a subquery. */
+    enum tide_err err;   /* The first failure to read a response. */
 };
 
 /* ---- Which nodes ---- */
@@ -64,8 +64,8 @@ static uint64_t count_samples(const struct tide__eval *eval, const struct tide_e
     return samples;
 }
 
-/* Returns whether a part sends less than the samples that it replaces. */
-static bool is_worth_it(const struct asking *a, const struct tide_expr *expr)
+/* Returns whether the partial result of a node is smaller than the samples that it replaces. */
+static bool is_worth_it(const struct exchange *a, const struct tide_expr *expr)
 {
     const struct tide__grid *grid = a->eval->grid;
     const uint64_t span_ms = (uint64_t)(grid->step_count - 1) * (uint64_t)grid->step_ms;
@@ -74,56 +74,56 @@ static bool is_worth_it(const struct asking *a, const struct tide_expr *expr)
            grid->step_count <= STEPS_PER_SAMPLE * count_samples(a->eval, expr, span_ms);
 }
 
-/* Adds a part at the current steps. Equal nodes share it. */
-static enum tide_err add_place(struct asking *a, const struct tide_expr *expr)
+/* Adds a target at the current steps. Equal nodes share it. */
+static enum tide_err add_target(struct exchange *a, const struct tide_expr *expr)
 {
     const struct tide__grid *grid = a->eval->grid;
-    const struct tide__part_place place = {
+    const struct tide__pushdown_target target = {
         .node = a->eval->hashes[expr->id],
         .start_ms = grid->start_ms,
         .step_ms = grid->step_ms,
         .step_count = grid->step_count,
     };
-    struct tide__part *part;
+    struct tide__partial *partial;
     enum tide_err err;
 
     if (tide__eval_kept(a->eval, expr) != NULL)
         return TIDE_OK;
-    if (a->count == TIDE__PARTS_MAX || !is_worth_it(a, expr)) {
-        a->plan[expr->id].is_part = false;
-        a->plan[expr->id].reason = a->count == TIDE__PARTS_MAX
+    if (a->count == TIDE__PUSHDOWN_MAX || !is_worth_it(a, expr)) {
+        a->plan[expr->id].is_pushed_down = false;
+        a->plan[expr->id].reason = a->count == TIDE__PUSHDOWN_MAX
                                        ? "the query has too many parts"
                                        : "its values at all steps are more than its samples";
         return TIDE_OK;
     }
     for (size_t i = 0; i < a->count; i++) {
-        const struct tide__part_place *other = &a->places[i];
+        const struct tide__pushdown_target *other = &a->targets[i];
 
-        if (tide_hash128_eq(other->node, place.node) && other->start_ms == place.start_ms &&
-            other->step_ms == place.step_ms && other->step_count == place.step_count) {
+        if (tide_hash128_eq(other->node, target.node) && other->start_ms == target.start_ms &&
+            other->step_ms == target.step_ms && other->step_count == target.step_count) {
             a->eval->is_shared[expr->id] = true;
             return TIDE_OK;
         }
     }
     err = tide_mem_grow((void **)&a->wanted, &a->wanted_capacity, a->count + 1, sizeof(*a->wanted));
     if (err == TIDE_OK)
-        err = tide_mem_grow((void **)&a->places, &a->place_capacity, a->count + 1,
-                            sizeof(*a->places));
+        err = tide_mem_grow((void **)&a->targets, &a->place_capacity, a->count + 1,
+                            sizeof(*a->targets));
     if (err == TIDE_OK)
-        err = tide__part_new(a->eval, expr, &part);
+        err = tide__partial_new(a->eval, expr, &partial);
     if (err != TIDE_OK)
         return err;
     a->has_quantiles = a->has_quantiles || (expr->kind == TIDE_EXPR_AGGREGATE &&
                                             expr->u.aggregation.op == TIDE_AGG_QUANTILE);
     a->has_subqueries = a->has_subqueries || (a->depth > 0 && grid->step_count > 1);
-    a->places[a->count] = place;
-    a->wanted[a->count++] = (struct wanted){.expr = expr, .grid = grid, .part = part};
+    a->targets[a->count] = target;
+    a->wanted[a->count++] = (struct wanted){.expr = expr, .grid = grid, .partial = partial};
     return TIDE_OK;
 }
 
-/* Finds the parts in an expression that is evaluated on the current grid, and the steps at which
+/* Finds the targets in an expression that is evaluated on the current grid, and the steps at which
  * each is needed, as the evaluator will need them. */
-static enum tide_err find_places(struct asking *a, const struct tide_expr *expr)
+static enum tide_err find_targets(struct exchange *a, const struct tide_expr *expr)
 {
     struct tide__eval *eval = a->eval;
     const struct tide__grid *outer = eval->grid;
@@ -132,7 +132,7 @@ static enum tide_err find_places(struct asking *a, const struct tide_expr *expr)
     const struct tide_expr *child;
     enum tide_err err = TIDE_OK;
 
-    if (is_subquery && eval->parts_use.defers_subqueries)
+    if (is_subquery && eval->pushdown_state.defers_subqueries)
         return TIDE_OK;
     if (is_subquery)
         err = tide__subquery_grid(eval, expr, &inner);
@@ -141,61 +141,61 @@ static enum tide_err find_places(struct asking *a, const struct tide_expr *expr)
     if (err != TIDE_OK || inner == NULL)
         return err;
     if (is_subquery && inner->step_count > TIDE__INTERVAL_STEPS_MAX && !eval->explains) {
-        eval->parts_use.lacks_subqueries = true;
+        eval->pushdown_state.must_defer_subqueries = true;
         return TIDE_OK;
     }
     eval->grid = inner;
     a->depth += is_subquery;
-    if (a->plan[expr->id].is_part)
-        err = add_place(a, expr);
+    if (a->plan[expr->id].is_pushed_down)
+        err = add_target(a, expr);
     else
         for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
-            err = find_places(a, child);
+            err = find_targets(a, child);
     a->depth -= is_subquery;
     eval->grid = outer;
     return err;
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
-/* Returns whether fewer steps will be tried if the parts need too much memory. */
-static bool may_split(const struct asking *a)
+/* Returns whether fewer steps will be tried if the targets need too much memory. */
+static bool may_split(const struct exchange *a)
 {
     return a->eval->interval != NULL && (a->eval->interval->may_retry || a->has_subqueries);
 }
 
-static enum tide_err take_piece(struct asking *a, struct tide_reader *r)
+static enum tide_err take_piece(struct exchange *a, struct tide_reader *r)
 {
-    const uint64_t place = tide_get_uvarint(r);
+    const uint64_t target = tide_get_uvarint(r);
     struct tide_node_stats *before;
     enum tide_err err;
 
-    if (r->failed || place >= a->count)
+    if (r->failed || target >= a->count)
         return TIDE_ERR_CORRUPT;
-    a->wanted[place].stats.bytes += r->rest.len;
-    before = tide__node_enter(a->eval, a->wanted[place].expr);
-    err = tide__part_add(a->wanted[place].part, 0, r->rest);
+    a->wanted[target].stats.bytes += r->rest.len;
+    before = tide__node_enter(a->eval, a->wanted[target].expr);
+    err = tide__partial_add(a->wanted[target].partial, 0, r->rest);
     tide__node_leave(a->eval, before);
     return err;
 }
 
-static enum tide_err take_cost(struct asking *a, struct tide_reader *r)
+static enum tide_err take_cost(struct exchange *a, struct tide_reader *r)
 {
-    const uint64_t place = tide_get_uvarint(r);
+    const uint64_t target = tide_get_uvarint(r);
     const uint64_t samples = tide_get_uvarint_max(r, (uint64_t)1 << 48);
     const int64_t eval_ns = (int64_t)tide_get_uvarint_max(r, INT64_MAX);
     struct tide_pushdown_stats *stats;
 
-    if (r->failed || place >= a->count)
+    if (r->failed || target >= a->count)
         return TIDE_ERR_CORRUPT;
-    stats = &a->wanted[place].stats;
+    stats = &a->wanted[target].stats;
     stats->samples += samples;
     if (eval_ns > stats->eval_ns)
         stats->eval_ns = eval_ns;
     return tide_get_end(r);
 }
 
-static enum tide_err take_too_long(struct asking *a, struct tide_reader *r)
+static enum tide_err take_too_long(struct exchange *a, struct tide_reader *r)
 {
     const uint32_t load = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
 
@@ -204,36 +204,36 @@ static enum tide_err take_too_long(struct asking *a, struct tide_reader *r)
     return tide__interval_too_long(a->eval, load);
 }
 
-static bool take_answer(void *context, const union tide_source_response *answer)
+static bool take_response(void *context, const union tide_source_response *response)
 {
-    struct asking *a = context;
-    struct tide_reader r = tide_reader(answer->text);
-    const uint8_t kind = tide_get_kind(&r, TIDE__PARTS_ANSWERS - 1);
+    struct exchange *a = context;
+    struct tide_reader r = tide_reader(response->text);
+    const uint8_t kind = tide_get_kind(&r, TIDE__PUSHDOWN_RESPONSES - 1);
 
     if (a->err != TIDE_OK)
         return false;
-    tide_metric_add(&bytes_total, (int64_t)answer->text.len);
+    tide_metric_add(&bytes_total, (int64_t)response->text.len);
     if (r.failed)
         a->err = TIDE_ERR_CORRUPT;
-    else if (kind == TIDE__PARTS_SUMMARY)
-        a->err = tide__parts_summary_take(a->eval, &r);
-    else if (kind == TIDE__PARTS_USAGE)
-        a->err = tide__usage_take(a->eval, &r);
-    else if (kind == TIDE__PARTS_COST)
+    else if (kind == TIDE__PUSHDOWN_SUMMARY)
+        a->err = tide__pushdown_summary_take(a->eval, &r);
+    else if (kind == TIDE__PUSHDOWN_USAGE)
+        a->err = tide__sample_stats_take(a->eval, &r);
+    else if (kind == TIDE__PUSHDOWN_COST)
         a->err = take_cost(a, &r);
-    else if (kind == TIDE__PARTS_NODES)
+    else if (kind == TIDE__PUSHDOWN_NODES)
         a->err = tide__node_stats_take(a->eval, &r);
-    else if (kind == TIDE__PARTS_TOO_LONG)
+    else if (kind == TIDE__PUSHDOWN_TOO_LONG)
         a->err = take_too_long(a, &r);
     else
         a->err = take_piece(a, &r);
     return a->err == TIDE_OK;
 }
 
-static enum tide_err ask(struct asking *a)
+static enum tide_err send_request(struct exchange *a)
 {
     struct tide__eval *eval = a->eval;
-    const struct tide__parts_question question = {
+    const struct tide__pushdown_request request = {
         .params = {.expr = eval->query.text,
                    .tenant = eval->tenant,
                    .instant = eval->instant,
@@ -249,7 +249,7 @@ static enum tide_err ask(struct asking *a)
         .subquery_step_ms = eval->subquery_step_ms,
         .use_start_timestamps = eval->use_start_timestamps,
         .matrix_bytes_max = may_split(a) ? eval->matrix_bytes_max : 0,
-        .places = a->places,
+        .targets = a->targets,
         .count = eval->explains ? 0 : a->count, /* The whole query is explained. */
         .has_quantiles = a->has_quantiles && !eval->explains,
     };
@@ -258,17 +258,17 @@ static enum tide_err ask(struct asking *a)
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    eval->parts_use.requests++;
-    tide__parts_question_write(&question, &text);
+    eval->pushdown_state.requests++;
+    tide__pushdown_request_write(&request, &text);
     err = tide_buf_ok(&text);
     if (err == TIDE_OK)
-        err =
-            eval->source->request(eval->source->context,
-                                  &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
-                                                                .select = {.tenant = eval->tenant},
-                                                                .name = tide_buf_view(&text),
-                                                                .columns = true},
-                                  eval->limits, (struct tide_response_sink){a, take_answer}, &diag);
+        err = eval->source->request(
+            eval->source->context,
+            &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
+                                          .select = {.tenant = eval->tenant},
+                                          .name = tide_buf_view(&text),
+                                          .columns = true},
+            eval->limits, (struct tide_response_sink){a, take_response}, &diag);
     tide_buf_deinit(&text);
     tide__node_leave(eval, before);
     if (a->err == TIDE_ERR_CORRUPT)
@@ -280,8 +280,8 @@ static enum tide_err ask(struct asking *a)
     return tide__eval_fail(eval, err, "%s", diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
-/* Computes the values of all parts. */
-static enum tide_err finish_values(struct asking *a)
+/* Computes the values of all targets. */
+static enum tide_err finish_values(struct exchange *a)
 {
     const struct tide__grid *outer = a->eval->grid;
     enum tide_err err = TIDE_OK;
@@ -292,7 +292,7 @@ static enum tide_err finish_values(struct asking *a)
         struct tide__matrix *m;
 
         a->eval->grid = wanted->grid;
-        err = tide__part_finish(wanted->part, &m);
+        err = tide__partial_finish(wanted->partial, &m);
         tide__node_leave(a->eval, before);
         if (err != TIDE_OK)
             continue;
@@ -303,7 +303,7 @@ static enum tide_err finish_values(struct asking *a)
     return err;
 }
 
-/* Keeps the value of a part for the evaluation of the tree. */
+/* Keeps the value of a target for the evaluation of the tree. */
 static enum tide_err keep_value(struct tide__eval *eval, struct wanted *wanted)
 {
     const struct tide__grid *outer = eval->grid;
@@ -311,7 +311,7 @@ static enum tide_err keep_value(struct tide__eval *eval, struct wanted *wanted)
     enum tide_err err;
 
     eval->grid = wanted->grid;
-    err = tide__usage_of_part(eval, wanted->expr, m);
+    err = tide__sample_stats_of_partial(eval, wanted->expr, m);
     if (err == TIDE_OK) {
         wanted->value = NULL;
         err = tide__eval_keep(eval, wanted->expr, m);
@@ -320,7 +320,7 @@ static enum tide_err keep_value(struct tide__eval *eval, struct wanted *wanted)
     return err;
 }
 
-/* Adds a part to the statistics of the query. */
+/* Adds a target to the statistics of the query. */
 static enum tide_err stats_new(struct tide__eval *eval, const struct tide_expr *expr)
 {
     struct tide_buf text = {0};
@@ -331,27 +331,28 @@ static enum tide_err stats_new(struct tide__eval *eval, const struct tide_expr *
         copy = tide__eval_alloc_lasting(eval, text.len);
     if (copy != NULL) {
         memcpy(copy, text.ptr, text.len);
-        eval->parts[eval->part_count++] = (struct tide_pushdown_stats){.expr = {copy, text.len}};
-        eval->part_numbers[expr->id] = (uint32_t)eval->part_count;
+        eval->pushdowns[eval->pushdown_count++] =
+            (struct tide_pushdown_stats){.expr = {copy, text.len}};
+        eval->pushdown_numbers[expr->id] = (uint32_t)eval->pushdown_count;
     }
     tide_buf_deinit(&text);
     return copy == NULL ? tide__eval_no_memory(eval) : TIDE_OK;
 }
 
-/* Adds what each part took to the statistics of the query. */
-static enum tide_err keep_stats(const struct asking *a)
+/* Adds the cost of each target to the statistics of the query. */
+static enum tide_err keep_stats(const struct exchange *a)
 {
     struct tide__eval *eval = a->eval;
 
     for (size_t i = 0; i < a->count; i++) {
         const struct wanted *wanted = &a->wanted[i];
         const enum tide_err err =
-            eval->part_numbers[wanted->expr->id] == 0 ? stats_new(eval, wanted->expr) : TIDE_OK;
+            eval->pushdown_numbers[wanted->expr->id] == 0 ? stats_new(eval, wanted->expr) : TIDE_OK;
         struct tide_pushdown_stats *stats;
 
         if (err != TIDE_OK)
             return err;
-        stats = &eval->parts[eval->part_numbers[wanted->expr->id] - 1];
+        stats = &eval->pushdowns[eval->pushdown_numbers[wanted->expr->id] - 1];
         stats->samples += wanted->stats.samples;
         stats->bytes += wanted->stats.bytes;
         /* Unsigned, because another process may send anything. */
@@ -360,7 +361,7 @@ static enum tide_err keep_stats(const struct asking *a)
     return TIDE_OK;
 }
 
-enum tide_err tide__parts_plan(struct tide__eval *eval)
+enum tide_err tide__pushdown_plan(struct tide__eval *eval)
 {
     const size_t count = eval->query.node_count;
 
@@ -370,38 +371,38 @@ enum tide_err tide__parts_plan(struct tide__eval *eval)
     tide__plan_query(&eval->query, eval->plan);
     if (!eval->wants_sample_stats)
         return TIDE_OK;
-    eval->parts = tide__eval_alloc(eval, count * sizeof(*eval->parts));
-    eval->part_numbers = tide__eval_alloc(eval, count * sizeof(*eval->part_numbers));
-    if (eval->parts == NULL || eval->part_numbers == NULL)
+    eval->pushdowns = tide__eval_alloc(eval, count * sizeof(*eval->pushdowns));
+    eval->pushdown_numbers = tide__eval_alloc(eval, count * sizeof(*eval->pushdown_numbers));
+    if (eval->pushdowns == NULL || eval->pushdown_numbers == NULL)
         return tide__eval_no_memory(eval);
-    memset(eval->part_numbers, 0, count * sizeof(*eval->part_numbers));
+    memset(eval->pushdown_numbers, 0, count * sizeof(*eval->pushdown_numbers));
     return TIDE_OK;
 }
 
-/* Finds another way to get the parts after a failure, if there is one. */
-static void change_use(const struct asking *a, enum tide_err err)
+/* Chooses another way to evaluate the targets after a failure, if there is one. */
+static void change_state(const struct exchange *a, enum tide_err err)
 {
     struct tide__eval *eval = a->eval;
-    struct tide__parts_use *use = &eval->parts_use;
+    struct tide__pushdown_state *use = &eval->pushdown_state;
 
     if (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE) {
         eval->plan = NULL; /* This process reads the series itself. */
         use->is_unsupported = err == TIDE_ERR_UNSUPPORTED;
         use->has_changed = true;
-    } else if (a->has_subqueries && tide__lacks_memory(eval, err)) {
-        use->defers_subqueries = use->lacks_subqueries = use->has_changed = true;
+    } else if (a->has_subqueries && tide__is_memory_limit(eval, err)) {
+        use->defers_subqueries = use->must_defer_subqueries = use->has_changed = true;
     }
 }
 
-enum tide_err tide__parts_ask(struct tide__eval *eval, const struct tide_expr *expr)
+enum tide_err tide__pushdown_eval(struct tide__eval *eval, const struct tide_expr *expr)
 {
-    struct asking a = {.eval = eval, .plan = eval->plan};
+    struct exchange a = {.eval = eval, .plan = eval->plan};
     enum tide_err err = tide__interval_check_steps(eval);
 
     if (err == TIDE_OK)
-        err = find_places(&a, expr);
+        err = find_targets(&a, expr);
     if (err == TIDE_OK && (a.count > 0 || eval->explains))
-        err = ask(&a);
+        err = send_request(&a);
     if (err == TIDE_OK && !eval->explains)
         err = finish_values(&a);
     for (size_t i = 0; err == TIDE_OK && !eval->explains && i < a.count; i++)
@@ -409,14 +410,14 @@ enum tide_err tide__parts_ask(struct tide__eval *eval, const struct tide_expr *e
     if (err == TIDE_OK && eval->wants_sample_stats && a.count > 0)
         err = keep_stats(&a);
     if (err == TIDE_OK && !eval->explains)
-        tide_metric_add(&parts_total, (int64_t)a.count);
+        tide_metric_add(&pushdowns_total, (int64_t)a.count);
     for (size_t i = 0; i < a.count; i++) {
-        tide__part_free(a.wanted[i].part);
+        tide__partial_free(a.wanted[i].partial);
         tide__matrix_free(a.wanted[i].value);
     }
     tide_mem_free(a.wanted);
-    tide_mem_free(a.places);
+    tide_mem_free(a.targets);
     if (err != TIDE_OK && !eval->explains)
-        change_use(&a, err);
+        change_state(&a, err);
     return err;
 }

@@ -1,4 +1,4 @@
-/* Writes the states of parts, in pieces. */
+/* Encodes partial results, in pieces. */
 #include "partial_format_private.h"
 
 #include "tide/base/assert.h"
@@ -12,7 +12,7 @@
 struct writer {
     struct tide__eval *eval;
     const struct tide_expr *expr;
-    struct tide__part_sink sink;
+    struct tide__partial_sink sink;
     struct tide_buf piece; /* HEAD_BYTES_MAX bytes, then the items. */
     size_t count;
     /* The labels of the items. NULL: none yet, or an older querier gets them with each item. */
@@ -32,7 +32,7 @@ static void writer_reset(struct writer *w)
 }
 
 static struct writer writer_begin(struct tide__eval *eval, const struct tide_expr *expr,
-                                  struct tide__part_sink sink)
+                                  struct tide__partial_sink sink)
 {
     struct writer w = {.eval = eval, .expr = expr, .sink = sink};
 
@@ -92,14 +92,14 @@ static void write_group(struct writer *w, const struct tide__group *group)
 {
     const enum tide_aggregate op = w->expr->u.aggregation.op;
     const size_t step_count = w->eval->grid->step_count;
-    const bool by_step = w->eval->columns && !tide__cell_has_columns(&group->cell);
+    const bool by_step = w->eval->columns && !tide__accumulator_has_columns(&group->accumulator);
 
     tide_buf_byte(&w->piece, (uint8_t)((group->drop_name ? TIDE__GROUP_DROPS_NAME : 0u) |
                                        (by_step ? TIDE__GROUP_BY_STEP : 0u)));
     if (w->eval->columns && !by_step)
-        tide__cell_write_columns(&group->cell, step_count, &w->piece);
+        tide__accumulator_write_columns(&group->accumulator, step_count, &w->piece);
     else
-        tide__cell_write(op, &group->cell, 0, step_count, &w->piece);
+        tide__accumulator_write(op, &group->accumulator, 0, step_count, &w->piece);
 }
 
 static enum tide_err write_groups(void *context, struct tide__group **groups, size_t count)
@@ -108,8 +108,8 @@ static enum tide_err write_groups(void *context, struct tide__group **groups, si
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        if (groups[i]->cell.native == NULL &&
-            !tide__any_present(groups[i]->cell.present, w->eval->grid->word_count))
+        if (groups[i]->accumulator.native == NULL &&
+            !tide__any_present(groups[i]->accumulator.present, w->eval->grid->word_count))
             continue;
         err = item_begin(w, groups[i]->labels);
         if (err != TIDE_OK)
@@ -176,8 +176,8 @@ static enum tide_err writer_end(struct writer *w, enum tide_err err)
     return err;
 }
 
-enum tide_err tide__part_eval(struct tide__eval *eval, const struct tide_expr *expr,
-                              struct tide__part_sink sink)
+enum tide_err tide__partial_eval(struct tide__eval *eval, const struct tide_expr *expr,
+                                 struct tide__partial_sink sink)
 {
     struct writer w = writer_begin(eval, expr, sink);
     struct tide__matrix *m = NULL;
@@ -194,8 +194,8 @@ enum tide_err tide__part_eval(struct tide__eval *eval, const struct tide_expr *e
     return writer_end(&w, err);
 }
 
-enum tide_err tide__part_of_rows(const struct tide_expr *expr, const struct tide__matrix *m,
-                                 struct tide__part_sink sink)
+enum tide_err tide__partial_of_rows(const struct tide_expr *expr, const struct tide__matrix *m,
+                                    struct tide__partial_sink sink)
 {
     struct writer w = writer_begin(m->eval, expr, sink);
 
@@ -205,7 +205,7 @@ enum tide_err tide__part_of_rows(const struct tide_expr *expr, const struct tide
 
 enum tide_err tide__groups_write(struct tide__eval *eval, const struct tide_expr *expr,
                                  struct tide__group **groups, size_t count,
-                                 struct tide__part_sink sink)
+                                 struct tide__partial_sink sink)
 {
     struct writer w = writer_begin(eval, expr, sink);
 

@@ -1,4 +1,4 @@
-/* The states of parts as bytes: docs/format/pushdown.md. partial_encode.c writes and
+/* The encoding of partial results: docs/format/pushdown.md. partial_encode.c writes and
  * partial_merge.c reads them. */
 #ifndef TIDE_PROMQL_PUSHDOWN_PARTIAL_FORMAT_PRIVATE_H
 #define TIDE_PROMQL_PUSHDOWN_PARTIAL_FORMAT_PRIVATE_H
@@ -28,10 +28,10 @@ static inline bool tide__has_group_states(const struct tide_expr *expr)
     return expr->kind == TIDE_EXPR_AGGREGATE && tide__has_groups(expr->u.aggregation.op);
 }
 
-/* Gives the states of groups to sink, as tide__part_eval() does. */
+/* Passes the states of groups to sink, as tide__partial_eval() does. */
 TIDE_CHECK_RESULT enum tide_err tide__groups_write(struct tide__eval *eval,
                                                    const struct tide_expr *expr,
                                                    struct tide__group **groups, size_t count,
-                                                   struct tide__part_sink sink);
+                                                   struct tide__partial_sink sink);
 
 #endif

@@ -1,4 +1,4 @@
-/* Collects the states of a part, and computes its value from them. */
+/* Merges partial results, and computes the value of their node. */
 #include "partial_format_private.h"
 #include "split_by_interval_private.h"
 
@@ -6,7 +6,7 @@
 #include "tide/base/mem.h"
 #include "tide/labels/label_table.h"
 
-struct tide__part {
+struct tide__partial {
     struct tide__eval *eval;
     const struct tide_expr *expr;
     size_t step_count;
@@ -22,7 +22,7 @@ struct tide__part {
     struct tide__row *rows;
     size_t row_capacity;
 
-    struct tide_arena *arena; /* Cells, and the values of rows. */
+    struct tide_arena *arena; /* Accumulators, and the values of rows. */
     uint64_t charged;
     uint64_t checked_bytes;     /* Their memory at the last check_size(). */
     struct tide_arena *scratch; /* The group or row that is being read. */
@@ -30,47 +30,47 @@ struct tide__part {
 
 /* ---- Reading ---- */
 
-enum tide_err tide__part_new(struct tide__eval *eval, const struct tide_expr *expr,
-                             struct tide__part **out)
+enum tide_err tide__partial_new(struct tide__eval *eval, const struct tide_expr *expr,
+                                struct tide__partial **out)
 {
-    struct tide__part *part = tide_mem_new(sizeof(*part));
+    struct tide__partial *partial = tide_mem_new(sizeof(*partial));
     enum tide_err err;
 
-    if (part == NULL)
+    if (partial == NULL)
         return TIDE_ERR_NO_MEMORY;
-    part->eval = eval;
-    part->expr = expr;
-    part->step_count = eval->grid->step_count;
-    part->word_count = eval->grid->word_count;
-    part->end = part->step_count;
-    part->has_groups = tide__has_group_states(expr);
-    part->op = expr->kind == TIDE_EXPR_AGGREGATE ? expr->u.aggregation.op : TIDE_AGG_OPERATORS;
-    part->room = 16;
-    part->arena = tide__arena_new(eval);
-    part->scratch = tide__arena_new(eval);
-    err = tide__label_map_init(&part->map, eval, part->room);
-    if (err == TIDE_OK && (part->arena == NULL || part->scratch == NULL))
+    partial->eval = eval;
+    partial->expr = expr;
+    partial->step_count = eval->grid->step_count;
+    partial->word_count = eval->grid->word_count;
+    partial->end = partial->step_count;
+    partial->has_groups = tide__has_group_states(expr);
+    partial->op = expr->kind == TIDE_EXPR_AGGREGATE ? expr->u.aggregation.op : TIDE_AGG_OPERATORS;
+    partial->room = 16;
+    partial->arena = tide__arena_new(eval);
+    partial->scratch = tide__arena_new(eval);
+    err = tide__label_map_init(&partial->map, eval, partial->room);
+    if (err == TIDE_OK && (partial->arena == NULL || partial->scratch == NULL))
         err = TIDE_ERR_NO_MEMORY;
     if (err != TIDE_OK) {
-        tide__part_free(part);
+        tide__partial_free(partial);
         return err;
     }
-    *out = part;
+    *out = partial;
     return TIDE_OK;
 }
 
-void tide__part_free(struct tide__part *part)
+void tide__partial_free(struct tide__partial *partial)
 {
-    if (part == NULL)
+    if (partial == NULL)
         return;
-    if (part->map.eval != NULL)
-        tide__label_map_deinit(&part->map);
-    tide__release(part->eval, part->charged);
-    tide_mem_free(part->groups);
-    tide_mem_free(part->rows);
-    tide_arena_free(part->arena);
-    tide_arena_free(part->scratch);
-    tide_mem_free(part);
+    if (partial->map.eval != NULL)
+        tide__label_map_deinit(&partial->map);
+    tide__release(partial->eval, partial->charged);
+    tide_mem_free(partial->groups);
+    tide_mem_free(partial->rows);
+    tide_arena_free(partial->arena);
+    tide_arena_free(partial->scratch);
+    tide_mem_free(partial);
 }
 
 /* The label sets of a piece with columns. */
@@ -89,15 +89,16 @@ struct item {
     const struct tide_label_pair *numbers;
 };
 
-static void sets_deinit(struct tide__part *part, struct sets *sets)
+static void sets_deinit(struct tide__partial *partial, struct sets *sets)
 {
-    tide__release(part->eval, sets->charged);
+    tide__release(partial->eval, sets->charged);
     tide_label_table_deinit(&sets->table);
     tide_mem_free(sets->name_hashes);
     tide_mem_free(sets->names_last);
 }
 
-static enum tide_err sets_read(struct tide__part *part, struct tide_slice bytes, struct sets *out)
+static enum tide_err sets_read(struct tide__partial *partial, struct tide_slice bytes,
+                               struct sets *out)
 {
     struct tide_label_table *table = &out->table;
     enum tide_err err;
@@ -118,21 +119,21 @@ static enum tide_err sets_read(struct tide__part *part, struct tide_slice bytes,
         out->name_hashes[i] = tide_hash64(table->names[i], 0);
     for (size_t i = 0; i < table->value_count; i++)
         out->value_hashes[i] = tide_hash64(table->values[i], 0);
-    err = tide__charge(part->eval, tide_label_table_bytes(table));
+    err = tide__charge(partial->eval, tide_label_table_bytes(table));
     if (err == TIDE_OK)
         out->charged = tide_label_table_bytes(table);
     return err;
 }
 
-static enum tide_err sets_get(struct tide__part *part, struct sets *sets, size_t i,
+static enum tide_err sets_get(struct tide__partial *partial, struct sets *sets, size_t i,
                               struct item *out)
 {
     const struct tide_label_pair *numbers = NULL;
     const struct tide_label *pairs;
-    enum tide_err err = tide_label_table_get(&sets->table, i, part->scratch, &out->labels);
+    enum tide_err err = tide_label_table_get(&sets->table, i, partial->scratch, &out->labels);
 
     if (err != TIDE_OK)
-        return tide__arena_no_memory(part->eval, part->scratch);
+        return tide__arena_no_memory(partial->eval, partial->scratch);
     if (out->labels.count > 0) /* Otherwise there may be no pairs at all. */
         numbers = sets->table.pairs + (i == 0 ? 0 : sets->table.ends[i - 1]);
     pairs = out->labels.pairs;
@@ -189,45 +190,46 @@ static enum tide_err keep_labels(struct tide__eval *eval, const struct item *ite
     return TIDE_OK;
 }
 
-/* Finds the entry of a label set. *is_new tells whether it was added; its labels are then kept with
- * the query. */
-static enum tide_err find_entry(struct tide__part *part, const struct item *item, bool tag,
+/* Finds the entry of a label set. *is_new is set if it was added; its labels are then kept with the
+ * query. */
+static enum tide_err find_entry(struct tide__partial *partial, const struct item *item, bool tag,
                                 uint32_t *out, bool *is_new)
 {
-    const size_t before = part->map.count;
+    const size_t before = partial->map.count;
 
-    if (before == part->room) {
-        enum tide_err err = tide__label_map_grow(&part->map, 2 * part->room);
+    if (before == partial->room) {
+        enum tide_err err = tide__label_map_grow(&partial->map, 2 * partial->room);
 
         if (err != TIDE_OK)
             return err;
-        part->room *= 2;
+        partial->room *= 2;
     }
-    *out = tide__label_map_put_hashed(&part->map, item->labels, item->hash, tag);
-    *is_new = part->map.count > before;
+    *out = tide__label_map_put_hashed(&partial->map, item->labels, item->hash, tag);
+    *is_new = partial->map.count > before;
     if (!*is_new)
         return TIDE_OK;
-    if (keep_labels(part->eval, item, &part->map.labels[*out]) != TIDE_OK)
+    if (keep_labels(partial->eval, item, &partial->map.labels[*out]) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-    return tide__charge_arena(part->eval, part->eval->arena, &part->eval->arena_charged);
+    return tide__charge_arena(partial->eval, partial->eval->arena, &partial->eval->arena_charged);
 }
 
-static enum tide_err new_group(struct tide__part *part, uint32_t i)
+static enum tide_err new_group(struct tide__partial *partial, uint32_t i)
 {
-    struct tide__group *group = tide_arena_new_array(part->arena, 1, sizeof(*group));
-    enum tide_err err = tide_mem_grow((void **)&part->groups, &part->group_capacity, i + 1,
+    struct tide__group *group = tide_arena_new_array(partial->arena, 1, sizeof(*group));
+    enum tide_err err = tide_mem_grow((void **)&partial->groups, &partial->group_capacity, i + 1,
                                       sizeof(struct tide__group *));
 
     if (err != TIDE_OK)
         return err;
-    if (group == NULL || !tide__cell_new(part->op, part->step_count, part->arena, &group->cell))
-        return tide__arena_no_memory(part->eval, part->arena);
-    group->labels = part->map.labels[i];
-    part->groups[i] = group;
+    if (group == NULL || !tide__accumulator_new(partial->op, partial->step_count, partial->arena,
+                                                &group->accumulator))
+        return tide__arena_no_memory(partial->eval, partial->arena);
+    group->labels = partial->map.labels[i];
+    partial->groups[i] = group;
     return TIDE_OK;
 }
 
-static enum tide_err add_group(struct tide__part *part, const struct item *item,
+static enum tide_err add_group(struct tide__partial *partial, const struct item *item,
                                struct tide_reader *r, uint8_t form, int64_t at, size_t step_count)
 {
     const bool columns = (form & TIDE__FORM_COLUMNS) != 0;
@@ -235,25 +237,26 @@ static enum tide_err add_group(struct tide__part *part, const struct item *item,
     bool is_new = false;
     uint8_t flags;
     uint32_t i;
-    enum tide_err err = find_entry(part, item, false, &i, &is_new);
+    enum tide_err err = find_entry(partial, item, false, &i, &is_new);
 
     if (err == TIDE_OK && is_new)
-        err = new_group(part, i);
+        err = new_group(partial, i);
     if (err != TIDE_OK)
         return err;
-    group = part->groups[i];
+    group = partial->groups[i];
     flags = tide_get_kind(r, TIDE__GROUP_DROPS_NAME | (columns ? TIDE__GROUP_BY_STEP : 0));
     group->drop_name = (flags & TIDE__GROUP_DROPS_NAME) != 0 || group->drop_name;
     if (columns && (flags & TIDE__GROUP_BY_STEP) == 0)
-        err = tide__cell_read_columns(part->op, &group->cell, part->first, part->end, at,
-                                      step_count, part->scratch, r);
+        err = tide__accumulator_read_columns(partial->op, &group->accumulator, partial->first,
+                                             partial->end, at, step_count, partial->scratch, r);
     else
-        err = tide__cell_read(part->op, &group->cell, part->first, part->end, at, step_count, r);
-    return err == TIDE_ERR_NO_MEMORY ? tide__arena_no_memory(part->eval, part->arena) : err;
+        err = tide__accumulator_read(partial->op, &group->accumulator, partial->first, partial->end,
+                                     at, step_count, r);
+    return err == TIDE_ERR_NO_MEMORY ? tide__arena_no_memory(partial->eval, partial->arena) : err;
 }
 
 /* Reads the histograms of a row. Those that are used live as long as the query. */
-static enum tide_err read_histograms(struct tide__part *part, struct tide_reader *r,
+static enum tide_err read_histograms(struct tide__partial *partial, struct tide_reader *r,
                                      const uint64_t *present, size_t step_count,
                                      const struct tide_histogram **out)
 {
@@ -269,21 +272,21 @@ static enum tide_err read_histograms(struct tide__part *part, struct tide_reader
         if (kind == TIDE__POINT_AS_BEFORE && before == NULL)
             tide_get_fail(r);
         if (kind == TIDE__POINT_HISTOGRAM) {
-            before = tide_arena_new_array(part->eval->arena, 1, sizeof(*before));
+            before = tide_arena_new_array(partial->eval->arena, 1, sizeof(*before));
             if (before == NULL)
                 return TIDE_ERR_NO_MEMORY;
-            err = tide_histogram_decode(r, part->eval->arena, before);
+            err = tide_histogram_decode(r, partial->eval->arena, before);
             if (err != TIDE_OK)
                 return err;
         }
         out[s] = kind == TIDE__POINT_FLOAT ? NULL : before;
     }
-    return tide__charge_arena(part->eval, part->eval->arena, &part->eval->arena_charged);
+    return tide__charge_arena(partial->eval, partial->eval->arena, &partial->eval->arena_charged);
 }
 
 /* Reads the points of a row into `scratch`. */
-static enum tide_err read_row(struct tide__part *part, struct tide_reader *r, size_t step_count,
-                              struct tide__row *out)
+static enum tide_err read_row(struct tide__partial *partial, struct tide_reader *r,
+                              size_t step_count, struct tide__row *out)
 {
     const size_t words = tide__word_count(step_count);
     const struct tide_histogram **histograms = NULL;
@@ -292,82 +295,82 @@ static enum tide_err read_row(struct tide__part *part, struct tide_reader *r, si
     enum tide_err err = TIDE_OK;
 
     out->drop_name = (flags & TIDE__ROW_DROPS_NAME) != 0;
-    out->present = tide_arena_new_array(part->scratch, words, sizeof(uint64_t));
-    out->values = tide_arena_alloc(part->scratch, step_count * sizeof(double));
+    out->present = tide_arena_new_array(partial->scratch, words, sizeof(uint64_t));
+    out->values = tide_arena_alloc(partial->scratch, step_count * sizeof(double));
     if ((flags & TIDE__ROW_HAS_HISTOGRAMS) != 0)
         histograms =
-            tide_arena_new_array(part->scratch, step_count, sizeof(struct tide_histogram *));
+            tide_arena_new_array(partial->scratch, step_count, sizeof(struct tide_histogram *));
     if (out->present == NULL || out->values == NULL ||
         ((flags & TIDE__ROW_HAS_HISTOGRAMS) != 0 && histograms == NULL))
-        return tide__arena_no_memory(part->eval, part->scratch);
+        return tide__arena_no_memory(partial->eval, partial->scratch);
     tide_get_copy(r, out->present, words * sizeof(uint64_t));
     if ((out->present[words - 1] & ~tide__last_word_mask(step_count)) != 0)
         return TIDE_ERR_CORRUPT;
     while (tide__next_run(out->present, step_count, &run))
         tide_get_copy(r, &out->values[run.first], (run.end - run.first) * sizeof(double));
     if (histograms != NULL)
-        err = read_histograms(part, r, out->present, step_count, histograms);
+        err = read_histograms(partial, r, out->present, step_count, histograms);
     out->histograms = histograms;
     return err == TIDE_OK ? tide_get_ok(r) : err;
 }
 
 /* Creates an empty row. */
-static enum tide_err new_row(struct tide__part *part, uint32_t i, bool drop_name)
+static enum tide_err new_row(struct tide__partial *partial, uint32_t i, bool drop_name)
 {
-    enum tide_err err =
-        tide_mem_grow((void **)&part->rows, &part->row_capacity, i + 1, sizeof(*part->rows));
+    enum tide_err err = tide_mem_grow((void **)&partial->rows, &partial->row_capacity, i + 1,
+                                      sizeof(*partial->rows));
 
     if (err != TIDE_OK)
         return err;
-    part->rows[i] = (struct tide__row){
-        .labels = part->map.labels[i],
+    partial->rows[i] = (struct tide__row){
+        .labels = partial->map.labels[i],
         .drop_name = drop_name,
-        .values = tide_arena_alloc(part->arena, part->step_count * sizeof(double)),
-        .present = tide_arena_new_array(part->arena, part->word_count, sizeof(uint64_t)),
+        .values = tide_arena_alloc(partial->arena, partial->step_count * sizeof(double)),
+        .present = tide_arena_new_array(partial->arena, partial->word_count, sizeof(uint64_t)),
     };
-    return part->rows[i].values == NULL || part->rows[i].present == NULL
-               ? tide__arena_no_memory(part->eval, part->arena)
+    return partial->rows[i].values == NULL || partial->rows[i].present == NULL
+               ? tide__arena_no_memory(partial->eval, partial->arena)
                : TIDE_OK;
 }
 
 /* Sets the histogram of a point. */
-static enum tide_err set_histogram(struct tide__part *part, struct tide__row *row, size_t step,
-                                   const struct tide_histogram *h)
+static enum tide_err set_histogram(struct tide__partial *partial, struct tide__row *row,
+                                   size_t step, const struct tide_histogram *h)
 {
     if (row->histograms == NULL && h == NULL)
         return TIDE_OK;
     if (row->histograms == NULL) {
         row->histograms =
-            tide__eval_alloc(part->eval, part->step_count * sizeof(struct tide_histogram *));
+            tide__eval_alloc(partial->eval, partial->step_count * sizeof(struct tide_histogram *));
         if (row->histograms == NULL)
-            return tide__eval_no_memory(part->eval);
+            return tide__eval_no_memory(partial->eval);
         memset((void *)(uintptr_t)row->histograms, 0,
-               part->step_count * sizeof(struct tide_histogram *));
+               partial->step_count * sizeof(struct tide_histogram *));
     }
     ((const struct tide_histogram **)(uintptr_t)row->histograms)[step] = h;
     return TIDE_OK;
 }
 
 /* Adds a point to a row. */
-static enum tide_err add_point(struct tide__part *part, struct tide__row *row, size_t step,
+static enum tide_err add_point(struct tide__partial *partial, struct tide__row *row, size_t step,
                                double v, const struct tide_histogram *h)
 {
     if (!tide__bit(row->present, step))
         row->values[step] = v;
-    else if (part->op == TIDE_AGG_COUNT_VALUES)
+    else if (partial->op == TIDE_AGG_COUNT_VALUES)
         row->values[step] += v;
     else
-        return tide__eval_fail(part->eval, TIDE_ERR_EXECUTION, TIDE__SAME_LABELS);
+        return tide__eval_fail(partial->eval, TIDE_ERR_EXECUTION, TIDE__SAME_LABELS);
     tide__bit_set(row->present, step);
-    return set_histogram(part, row, step, h);
+    return set_histogram(partial, row, step, h);
 }
 
 /* Adds the points of a run whose step i becomes step `at + i` of the row. */
-static enum tide_err add_run(struct tide__part *part, struct tide__row *row,
+static enum tide_err add_run(struct tide__partial *partial, struct tide__row *row,
                              const struct tide__row *from, struct tide__run run, int64_t at)
 {
     const int64_t first = at + (int64_t)run.first, end = at + (int64_t)run.end;
-    const int64_t from_min = (int64_t)part->first, end_max = (int64_t)part->end;
+    const int64_t from_min = (int64_t)partial->first, end_max = (int64_t)partial->end;
     const struct tide__run to = {(size_t)(first > from_min ? first : from_min),
                                  (size_t)(end < end_max ? end : end_max)};
     enum tide_err err = TIDE_OK;
@@ -382,71 +385,72 @@ static enum tide_err add_run(struct tide__part *part, struct tide__row *row,
     for (size_t step = to.first; err == TIDE_OK && step < to.end; step++) {
         const size_t s = (size_t)((int64_t)step - at);
 
-        err = add_point(part, row, step, from->values[s], tide__row_histogram(from, s));
+        err = add_point(partial, row, step, from->values[s], tide__row_histogram(from, s));
     }
     return err;
 }
 
-static enum tide_err add_row(struct tide__part *part, const struct item *item,
+static enum tide_err add_row(struct tide__partial *partial, const struct item *item,
                              struct tide_reader *r, int64_t at, size_t step_count)
 {
     struct tide__row from = {0};
     struct tide__run run = {0, 0};
     bool is_new = false;
     uint32_t i = 0;
-    enum tide_err err = read_row(part, r, step_count, &from);
+    enum tide_err err = read_row(partial, r, step_count, &from);
 
     if (err == TIDE_OK)
-        err = find_entry(part, item, from.drop_name, &i, &is_new);
+        err = find_entry(partial, item, from.drop_name, &i, &is_new);
     if (err == TIDE_OK && is_new)
-        err = new_row(part, i, from.drop_name);
+        err = new_row(partial, i, from.drop_name);
     while (err == TIDE_OK && tide__next_run(from.present, step_count, &run))
-        err = add_run(part, &part->rows[i], &from, run, at);
+        err = add_run(partial, &partial->rows[i], &from, run, at);
     return err;
 }
 
 /* Adds the next group or row. `sets` has its labels if the form has columns. */
-static enum tide_err add_item(struct tide__part *part, struct sets *sets, size_t i,
+static enum tide_err add_item(struct tide__partial *partial, struct sets *sets, size_t i,
                               struct tide_reader *r, uint8_t form, int64_t at, size_t step_count)
 {
     struct item item = {.hash = 0};
     enum tide_err err;
 
-    tide_arena_reset(part->scratch);
+    tide_arena_reset(partial->scratch);
     if ((form & TIDE__FORM_COLUMNS) != 0) {
-        err = sets_get(part, sets, i, &item);
+        err = sets_get(partial, sets, i, &item);
     } else {
-        err = tide_labels_unpack(r, part->scratch, &item.labels);
+        err = tide_labels_unpack(r, partial->scratch, &item.labels);
         if (err == TIDE_OK)
             item.hash = tide__labels_hash(item.labels);
     }
     if (err != TIDE_OK)
         return err;
-    return part->has_groups ? add_group(part, &item, r, form, at, step_count)
-                            : add_row(part, &item, r, at, step_count);
+    return partial->has_groups ? add_group(partial, &item, r, form, at, step_count)
+                               : add_row(partial, &item, r, at, step_count);
 }
 
-/* Charges the states, and asks for fewer steps if they are too large. */
-static enum tide_err check_size(struct tide__part *part)
+/* Charges the states, and requests a shorter interval if they are too large. */
+static enum tide_err check_size(struct tide__partial *partial)
 {
-    struct tide__size size = {.step_count = part->step_count,
-                              .rows = part->map.count,
-                              .step_bytes = tide_arena_bytes(part->arena),
+    struct tide__size size = {.step_count = partial->step_count,
+                              .rows = partial->map.count,
+                              .step_bytes = tide_arena_bytes(partial->arena),
                               .done = 1};
-    const enum tide_err err = tide__charge_arena(part->eval, part->arena, &part->charged);
+    const enum tide_err err = tide__charge_arena(partial->eval, partial->arena, &partial->charged);
 
     /* Counting the points takes a pass over all states. */
-    if (err != TIDE_OK || size.step_bytes <= part->checked_bytes + part->checked_bytes / 8)
+    if (err != TIDE_OK || size.step_bytes <= partial->checked_bytes + partial->checked_bytes / 8)
         return err;
-    part->checked_bytes = size.step_bytes;
+    partial->checked_bytes = size.step_bytes;
     for (size_t i = 0; i < size.rows; i++)
-        size.points += tide__bits_count(part->has_groups ? part->groups[i]->cell.present
-                                                         : part->rows[i].present,
-                                        part->word_count);
-    return tide__interval_check(part->eval, &size);
+        size.points +=
+            tide__bits_count(partial->has_groups ? partial->groups[i]->accumulator.present
+                                                 : partial->rows[i].present,
+                             partial->word_count);
+    return tide__interval_check(partial->eval, &size);
 }
 
-enum tide_err tide__part_add(struct tide__part *part, int64_t at, struct tide_slice piece)
+enum tide_err tide__partial_add(struct tide__partial *partial, int64_t at, struct tide_slice piece)
 {
     struct tide_reader r = tide_reader(piece);
     const uint8_t form = tide_get_kind(&r, TIDE__FORM_ROWS | TIDE__FORM_COLUMNS);
@@ -461,7 +465,7 @@ enum tide_err tide__part_add(struct tide__part *part, int64_t at, struct tide_sl
     if (columns) {
         const struct tide_slice items = tide_get_bytes(&r);
 
-        err = sets_read(part, r.rest, &sets);
+        err = sets_read(partial, r.rest, &sets);
         count = sets.table.series_count;
         r.rest = items;
     } else {
@@ -469,82 +473,84 @@ enum tide_err tide__part_add(struct tide__part *part, int64_t at, struct tide_sl
     }
     if (err == TIDE_OK)
         err = tide_get_ok(&r);
-    if (err == TIDE_OK && (steps == 0 || ((form & TIDE__FORM_ROWS) == 0) != part->has_groups))
+    if (err == TIDE_OK && (steps == 0 || ((form & TIDE__FORM_ROWS) == 0) != partial->has_groups))
         err = TIDE_ERR_CORRUPT;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         if (r.rest.len < item_bytes) {
             err = TIDE_ERR_CORRUPT;
             break;
         }
-        err = add_item(part, &sets, i, &r, form, at, steps);
+        err = add_item(partial, &sets, i, &r, form, at, steps);
         if (err == TIDE_OK && i % 64 == 0)
-            err = tide__eval_check(part->eval);
+            err = tide__eval_check(partial->eval);
         if (err == TIDE_OK)
-            err = check_size(part);
+            err = check_size(partial);
     }
-    sets_deinit(part, &sets);
+    sets_deinit(partial, &sets);
     return err == TIDE_OK ? tide_get_end(&r) : err;
 }
 
-enum tide_err tide__part_add_steps(struct tide__part *part, int64_t at, size_t first, size_t end,
-                                   struct tide_slice piece)
+enum tide_err tide__partial_add_steps(struct tide__partial *partial, int64_t at, size_t first,
+                                      size_t end, struct tide_slice piece)
 {
     enum tide_err err;
 
-    part->first = first;
-    part->end = end;
-    err = tide__part_add(part, at, piece);
-    part->first = 0;
-    part->end = part->step_count;
+    partial->first = first;
+    partial->end = end;
+    err = tide__partial_add(partial, at, piece);
+    partial->first = 0;
+    partial->end = partial->step_count;
     return err;
 }
 
 /* ---- The value ---- */
 
-/* Makes a matrix of the rows, which takes over their memory. */
-static enum tide_err finish_rows(struct tide__part *part, struct tide__matrix **out)
+/* Makes a matrix of the rows, which takes ownership of their memory. */
+static enum tide_err finish_rows(struct tide__partial *partial, struct tide__matrix **out)
 {
     enum tide_err err;
 
-    if (part->map.count == 0)
-        return tide__matrix_new(part->eval, 0, out);
-    err = tide__matrix_of_rows(part->eval, part->rows, part->map.count, part->arena, part->charged,
-                               out);
+    if (partial->map.count == 0)
+        return tide__matrix_new(partial->eval, 0, out);
+    err = tide__matrix_of_rows(partial->eval, partial->rows, partial->map.count, partial->arena,
+                               partial->charged, out);
     if (err != TIDE_OK)
         return err;
-    part->rows = NULL;
-    part->arena = NULL;
-    part->charged = 0;
+    partial->rows = NULL;
+    partial->arena = NULL;
+    partial->charged = 0;
     return TIDE_OK;
 }
 
-enum tide_err tide__part_write(struct tide__part *part, struct tide__part_sink sink)
+enum tide_err tide__partial_write(struct tide__partial *partial, struct tide__partial_sink sink)
 {
-    const struct tide__matrix m = {.eval = part->eval,
-                                   .step_count = part->step_count,
-                                   .word_count = part->word_count,
-                                   .row_count = part->map.count,
-                                   .rows = part->rows};
+    const struct tide__matrix m = {.eval = partial->eval,
+                                   .step_count = partial->step_count,
+                                   .word_count = partial->word_count,
+                                   .row_count = partial->map.count,
+                                   .rows = partial->rows};
 
-    return part->has_groups
-               ? tide__groups_write(part->eval, part->expr, part->groups, part->map.count, sink)
-               : tide__part_of_rows(part->expr, &m, sink);
+    return partial->has_groups ? tide__groups_write(partial->eval, partial->expr, partial->groups,
+                                                    partial->map.count, sink)
+                               : tide__partial_of_rows(partial->expr, &m, sink);
 }
 
-enum tide_err tide__part_finish(struct tide__part *part, struct tide__matrix **out)
+enum tide_err tide__partial_finish(struct tide__partial *partial, struct tide__matrix **out)
 {
     struct tide__matrix *m;
     enum tide_err err;
 
-    TIDE_ASSERT(part->step_count == part->eval->grid->step_count);
-    if (part->has_groups)
-        return tide__groups_finish(part->eval, part->expr, part->groups, part->map.count, out);
-    err = finish_rows(part, &m);
+    TIDE_ASSERT(partial->step_count == partial->eval->grid->step_count);
+    if (partial->has_groups)
+        return tide__groups_finish(partial->eval, partial->expr, partial->groups,
+                                   partial->map.count, out);
+    err = finish_rows(partial, &m);
     if (err != TIDE_OK)
         return err;
     /* The best rows of each set of series have the best rows of all. */
-    if (part->op == TIDE_AGG_TOPK || part->op == TIDE_AGG_BOTTOMK || part->op == TIDE_AGG_LIMITK)
-        return tide__aggregate_whole(part->eval, part->expr, m, out);
+    if (partial->op == TIDE_AGG_TOPK || partial->op == TIDE_AGG_BOTTOMK ||
+        partial->op == TIDE_AGG_LIMITK)
+        return tide__aggregate_grouped(partial->eval, partial->expr, m, out);
     *out = m;
     return TIDE_OK;
 }

@@ -1,5 +1,5 @@
-/* Finds the parts of a query from the bottom up: first how the value of each node is made of
- * series, then the highest nodes that need only some of the series at a time. */
+/* Finds the subexpressions to push down, from the bottom up: first how the value of each node
+ * depends on series, then the highest nodes that need only some of the series at a time. */
 #include "planner_private.h"
 
 #include "functions/functions_private.h"
@@ -23,9 +23,9 @@ static bool is_by_row(enum tide_fn fn)
     return fn != TIDE_FN_ABSENT_OVER_TIME && function != NULL && function->matrix == NULL;
 }
 
-static void needs_whole(struct tide__plan_node *node, const char *reason)
+static void needs_all_series(struct tide__plan_node *node, const char *reason)
 {
-    node->reach = TIDE__REACH_WHOLE;
+    node->reach = TIDE__REACH_ALL_SERIES;
     node->reason = reason;
 }
 
@@ -42,7 +42,7 @@ static void join_children(const struct tide_expr *expr, struct tide__plan_node *
         if (!has_value(below))
             continue;
         if (has_value(node) || below->reach != TIDE__REACH_ROWS) {
-            needs_whole(node, NULL);
+            needs_all_series(node, NULL);
             return;
         }
         node->reach = TIDE__REACH_ROWS;
@@ -56,7 +56,7 @@ static void plan_call(const struct tide_expr *expr, struct tide__plan_node *node
 
     join_children(expr, nodes);
     if (node->reach == TIDE__REACH_ROWS && !is_by_row(expr->u.call.fn))
-        needs_whole(node, "the function compares or joins series");
+        needs_all_series(node, "the function compares or joins series");
 }
 
 static void plan_aggregation(const struct tide_expr *expr, struct tide__plan_node *nodes)
@@ -103,12 +103,12 @@ static void plan_operator(const struct tide_expr *expr, struct tide__plan_node *
     if (!has_value(lhs) && !has_value(rhs))
         return;
     if (lhs->reach != TIDE__REACH_ROWS || rhs->reach != TIDE__REACH_ROWS)
-        needs_whole(node, NULL);
+        needs_all_series(node, NULL);
     else if (!is_same_metric(lhs->selector, rhs->selector))
-        needs_whole(node, "the series of both sides may be in different shards");
+        needs_all_series(node, "the series of both sides may be in different shards");
     else if (binary->op == TIDE_OP_OR || matching->on || matching->label_count > 0 ||
              matching->include_count > 0 || matching->has_fill_left || matching->has_fill_right)
-        needs_whole(node, "the operator may match different series");
+        needs_all_series(node, "the operator may match different series");
     else
         *node = (struct tide__plan_node){.reach = TIDE__REACH_ROWS, .selector = lhs->selector};
 }
@@ -141,11 +141,11 @@ static void plan_node(const struct tide_expr *expr, struct tide__plan_node *node
     }
 }
 
-/* ---- Parts ---- */
+/* ---- Marking ---- */
 
-/* Marks the highest nodes that can be parts. Samples themselves are no part: `x[5m]` is read as a
- * whole if it is not the argument of a function that is part of one. */
-static void mark_parts(const struct tide_expr *expr, struct tide__plan_node *nodes)
+/* Marks the highest nodes that can be pushed down. Raw samples are not: `x[5m]` is read as series
+ * unless it is the argument of a function that is pushed down. */
+static void mark_pushdowns(const struct tide_expr *expr, struct tide__plan_node *nodes)
 {
     struct tide__plan_node *node = &nodes[expr->id];
     const struct tide_expr *child;
@@ -157,15 +157,15 @@ static void mark_parts(const struct tide_expr *expr, struct tide__plan_node *nod
         return;
     }
     if (expr->kind != TIDE_EXPR_PAREN && expr->type == TIDE_PROMQL_VECTOR &&
-        node->reach != TIDE__REACH_WHOLE) {
-        node->is_part = true;
+        node->reach != TIDE__REACH_ALL_SERIES) {
+        node->is_pushed_down = true;
         return;
     }
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
         /* The second argument of info() only names series; the function selects them itself. */
         if (expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == TIDE_FN_INFO && i > 0)
             break;
-        mark_parts(child, nodes);
+        mark_pushdowns(child, nodes);
     }
 }
 
@@ -173,5 +173,5 @@ void tide__plan_query(const struct tide_promql *query, struct tide__plan_node *n
 {
     memset(nodes, 0, query->node_count * sizeof(*nodes));
     plan_node(query->root, nodes);
-    mark_parts(query->root, nodes);
+    mark_pushdowns(query->root, nodes);
 }

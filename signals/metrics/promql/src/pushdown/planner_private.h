@@ -11,17 +11,17 @@ enum tide__reach {
     TIDE__REACH_NONE, /* It reads no series. */
     TIDE__REACH_ROWS, /* Each row comes from one series. */
     TIDE__REACH_STATES /* Series are combined, and their order and division do not matter. */,
-    TIDE__REACH_WHOLE /* It needs all series at one place. */
+    TIDE__REACH_ALL_SERIES /* It needs all series in one process. */
 };
 
 /* One entry for each node of a query. */
 struct tide__plan_node {
     enum tide__reach reach;
-    /* Whether the node is a part: a node that is evaluated for some of the series at a time, while
-     * the node above it needs all of them (partial_private.h). */
-    bool is_part;
-    /* Why a node that is neither a part nor within one is evaluated over all series at one place. A
-     * static text, or NULL if a node below is the reason. */
+    /* Whether the node is the root of a pushed-down subexpression: it can be evaluated for some of
+     * the series at a time, while its parent needs all of them (partial_private.h). */
+    bool is_pushed_down;
+    /* Why a node outside of all pushed-down subexpressions must be evaluated in one process. A
+     * static text, or NULL if a child node is the reason. */
     const char *reason;
     /* ROWS: the selector that all rows come from. */
     const struct tide_selector *selector;

@@ -1,4 +1,4 @@
-/* Evaluates the parts of queries for other processes. */
+/* The ingester's side of pushdown: evaluates subexpressions for queriers. */
 #include "tide/promql/pushdown.h"
 
 #include "cache/incremental_eval_private.h"
@@ -17,9 +17,9 @@ struct tide_pushdown {
     struct tide_source source;
 };
 
-/* An answer that waits until all parts are evaluated. */
-struct answer {
-    struct answer *next;
+/* A response that is buffered until all targets are evaluated. */
+struct response {
+    struct response *next;
     struct tide_buf text;
 };
 
@@ -30,17 +30,17 @@ struct lost {
     struct tide_diag detail;
 };
 
-struct answering {
-    const struct tide_pushdown *parts;
-    struct tide__parts_question parts_question;
+struct serving {
+    const struct tide_pushdown *pushdown;
+    struct tide__pushdown_request pushdown_request;
     bool columns; /* The querier reads states in columns. */
     struct tide_query_limits *limits;
     struct tide_source source; /* Selects from `shards` only. */
     uint32_t *shards;
     size_t shard_count;
-    size_t place; /* The number of the part that is being evaluated. */
-    struct answer *first;
-    struct answer **end;
+    size_t target; /* The number of the target that is being evaluated. */
+    struct response *first;
+    struct response **end;
     uint64_t charged;
     struct tide__eval *eval;
 
@@ -55,7 +55,7 @@ struct answering {
 /* Returns the error of an evaluation for the querier. If the limits here or a block are the cause,
  * it is TIDE_ERR_TOO_LARGE: the querier then reads the series itself, by its own limits, and knows
  * what to do if a block is missing. */
-static enum tide_err error_for_querier(const struct answering *a, enum tide_err err)
+static enum tide_err error_for_querier(const struct serving *a, enum tide_err err)
 {
     switch (err) {
     case TIDE_OK:
@@ -75,7 +75,7 @@ static enum tide_err error_for_querier(const struct answering *a, enum tide_err 
 }
 
 /* Returns why the last selection does not have all shards, or TIDE_OK if it has them. */
-static enum tide_err find_missing(struct answering *a)
+static enum tide_err find_missing(struct serving *a)
 {
     enum tide_err err;
 
@@ -89,10 +89,10 @@ static enum tide_err find_missing(struct answering *a)
 
 static void on_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
 {
-    struct answering *a = context;
+    struct serving *a = context;
     size_t i = 0;
 
-    atomic_store_explicit(&a->eval->lacks_samples, true, memory_order_relaxed);
+    atomic_store_explicit(&a->eval->is_incomplete, true, memory_order_relaxed);
     (void)pthread_mutex_lock(&a->lock);
     while (i < a->lost_count && a->lost[i].shard != shard)
         i++;
@@ -106,11 +106,11 @@ static void on_missing(void *context, uint32_t shard, enum tide_err why, const c
     (void)pthread_mutex_unlock(&a->lock);
 }
 
-/* Implements tide_query_limits.stalled. The part is declined, so that it holds no thread that all
- * queries need: the querier waits for the store itself. */
+/* Implements tide_query_limits.stalled. The request is declined, so that it holds no thread that
+ * all queries need: the querier waits for the object store itself. */
 static bool on_stalled(void *context)
 {
-    struct answering *a = context;
+    struct serving *a = context;
 
     (void)pthread_mutex_lock(&a->lock);
     a->unreadable = TIDE_ERR_TOO_LARGE;
@@ -124,8 +124,8 @@ static enum tide_err select_shards(void *context, const struct tide_select *sele
                                    struct tide_query_limits *limits, struct tide_series_set **out,
                                    struct tide_diag *diag)
 {
-    struct answering *a = context;
-    const struct tide_source *samples = a->parts->options.samples;
+    struct serving *a = context;
+    const struct tide_source *samples = a->pushdown->options.samples;
     struct tide_select own = *select;
     enum tide_err err;
 
@@ -143,8 +143,8 @@ static enum tide_err changes_of_shards(void *context, const struct tide_select *
                                        uint64_t since, const struct tide_query_limits *limits,
                                        const struct tide_changes_sink *sink, struct tide_diag *diag)
 {
-    struct answering *a = context;
-    const struct tide_source *samples = a->parts->options.samples;
+    struct serving *a = context;
+    const struct tide_source *samples = a->pushdown->options.samples;
     struct tide_select own = *select;
     enum tide_err err;
 
@@ -154,8 +154,8 @@ static enum tide_err changes_of_shards(void *context, const struct tide_select *
     return err == TIDE_OK ? find_missing(a) : err;
 }
 
-/* Reports the missing shards to the caller, and goes on without them. */
-static void leave_lost(struct answering *a)
+/* Reports the missing shards to the caller, and continues without them. */
+static void drop_lost_shards(struct serving *a)
 {
     size_t kept = 0;
 
@@ -174,16 +174,16 @@ static void leave_lost(struct answering *a)
     a->lost_count = 0;
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
-static void answers_free(struct answering *a)
+static void responses_free(struct serving *a)
 {
     enum tide_err err = tide_query_charge(a->limits, -(int64_t)a->charged);
 
     TIDE_ASSERT(err == TIDE_OK);
     a->charged = 0;
     while (a->first != NULL) {
-        struct answer *next = a->first->next;
+        struct response *next = a->first->next;
 
         tide_buf_deinit(&a->first->text);
         tide_mem_free(a->first);
@@ -192,35 +192,35 @@ static void answers_free(struct answering *a)
     a->end = &a->first;
 }
 
-/* Keeps an answer. Takes over its text. */
-static enum tide_err answer_add(struct answering *a, struct tide_buf *text)
+/* Buffers a response. Takes ownership of its text. */
+static enum tide_err response_add(struct serving *a, struct tide_buf *text)
 {
-    struct answer *answer = tide_mem_new(sizeof(*answer));
-    enum tide_err err = answer == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(text);
+    struct response *response = tide_mem_new(sizeof(*response));
+    enum tide_err err = response == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(text);
 
     if (err == TIDE_OK)
         err = tide_query_charge(a->limits, (int64_t)text->len);
     if (err != TIDE_OK) {
         tide_buf_deinit(text);
-        tide_mem_free(answer);
+        tide_mem_free(response);
         return err;
     }
     a->charged += text->len;
-    answer->text = *text;
-    *a->end = answer;
-    a->end = &answer->next;
+    response->text = *text;
+    *a->end = response;
+    a->end = &response->next;
     return TIDE_OK;
 }
 
 static enum tide_err take_piece(void *context, struct tide_slice piece)
 {
-    struct answering *a = context;
+    struct serving *a = context;
     struct tide_buf text = {0};
 
-    tide_buf_byte(&text, TIDE__PARTS_PIECE);
-    tide_buf_uvarint(&text, a->place);
+    tide_buf_byte(&text, TIDE__PUSHDOWN_PIECE);
+    tide_buf_uvarint(&text, a->target);
     tide_buf_slice(&text, piece);
-    return answer_add(a, &text);
+    return response_add(a, &text);
 }
 
 /* ---- Evaluation ---- */
@@ -239,10 +239,10 @@ static const struct tide_expr *find_node(const struct tide__eval *eval,
     return found;
 }
 
-static enum tide_err evaluate_place(struct answering *a, struct tide__eval *eval)
+static enum tide_err evaluate_target(struct serving *a, struct tide__eval *eval)
 {
-    const struct tide__part_place *place = &a->parts_question.places[a->place];
-    const struct tide_expr *node = find_node(eval, eval->query.root, place->node);
+    const struct tide__pushdown_target *target = &a->pushdown_request.targets[a->target];
+    const struct tide_expr *node = find_node(eval, eval->query.root, target->node);
     const uint64_t samples = atomic_load(&a->limits->samples);
     const int64_t start_ns = tide_clock_mono_ns();
     struct tide_node_stats *before;
@@ -251,74 +251,74 @@ static enum tide_err evaluate_place(struct answering *a, struct tide__eval *eval
 
     if (node == NULL) /* The querier is of another version. */
         return TIDE_ERR_NEWER;
-    err = tide__grid_new(eval, place->start_ms, place->step_ms, (size_t)place->step_count,
+    err = tide__grid_new(eval, target->start_ms, target->step_ms, (size_t)target->step_count,
                          &eval->grid);
     before = tide__node_enter(eval, node);
     if (err == TIDE_OK)
-        err = tide__reuse_part(eval, node, (struct tide__part_sink){a, take_piece});
+        err = tide__incremental_partial(eval, node, (struct tide__partial_sink){a, take_piece});
     tide__node_leave(eval, before);
     if (err != TIDE_OK || !eval->wants_sample_stats)
         return err;
-    tide_buf_byte(&cost, TIDE__PARTS_COST);
-    tide_buf_uvarint(&cost, a->place);
+    tide_buf_byte(&cost, TIDE__PUSHDOWN_COST);
+    tide_buf_uvarint(&cost, a->target);
     tide_buf_uvarint(&cost, atomic_load(&a->limits->samples) - samples);
     tide_buf_uvarint(&cost, (uint64_t)(tide_clock_mono_ns() - start_ns));
-    return answer_add(a, &cost);
+    return response_add(a, &cost);
 }
 
-/* Adds the summary of an evaluation, which comes after all its parts. */
-static enum tide_err summarize(struct answering *a, struct tide__eval *eval, uint64_t series,
+/* Adds the summary of an evaluation, which comes after all its targets. */
+static enum tide_err summarize(struct serving *a, struct tide__eval *eval, uint64_t series,
                                uint64_t samples)
 {
     struct tide_buf summary = {0};
     enum tide_err err;
 
-    tide__parts_summary_write(&eval->notes, series, samples, &summary);
-    err = answer_add(a, &summary);
-    for (const struct tide__usage *usage = eval->usages; err == TIDE_OK && usage != NULL;
-         usage = usage->next) {
+    tide__pushdown_summary_write(&eval->annotations, series, samples, &summary);
+    err = response_add(a, &summary);
+    for (const struct tide__sample_stats *counts = eval->sample_stats;
+         err == TIDE_OK && counts != NULL; counts = counts->next) {
         struct tide_buf text = {0};
 
-        tide_buf_byte(&text, TIDE__PARTS_USAGE);
-        tide__usage_write(usage, &text);
-        err = answer_add(a, &text);
+        tide_buf_byte(&text, TIDE__PUSHDOWN_USAGE);
+        tide__sample_stats_write(counts, &text);
+        err = response_add(a, &text);
     }
     if (err == TIDE_OK && eval->nodes != NULL && !eval->explains) {
         struct tide_buf text = {0};
 
-        tide_buf_byte(&text, TIDE__PARTS_NODES);
+        tide_buf_byte(&text, TIDE__PUSHDOWN_NODES);
         tide__node_stats_write(eval, &text);
-        err = answer_add(a, &text);
+        err = response_add(a, &text);
     }
     return err;
 }
 
-/* Replaces all answers with the request to split the steps. */
-static enum tide_err ask_to_split(struct answering *a, const struct tide__interval *interval)
+/* Replaces all responses with the instruction to split the steps. */
+static enum tide_err request_split(struct serving *a, const struct tide__interval *interval)
 {
     struct tide_buf text = {0};
 
-    answers_free(a);
-    tide_buf_byte(&text, TIDE__PARTS_TOO_LONG);
+    responses_free(a);
+    tide_buf_byte(&text, TIDE__PUSHDOWN_TOO_LONG);
     tide_buf_uvarint(&text, atomic_load(&interval->is_too_long) ? atomic_load(&interval->load) : 0);
-    return answer_add(a, &text);
+    return response_add(a, &text);
 }
 
-static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
+static enum tide_err evaluate(struct serving *a, struct tide_diag *diag)
 {
     const uint64_t series = atomic_load(&a->limits->series);
     const uint64_t samples = atomic_load(&a->limits->samples);
-    const uint64_t matrix_bytes_max = a->parts_question.matrix_bytes_max;
+    const uint64_t matrix_bytes_max = a->pushdown_request.matrix_bytes_max;
     struct tide__interval interval = {.steps_max = SIZE_MAX}; /* The querier limits the steps. */
     struct tide__eval *eval;
-    enum tide_err err = tide__engine_begin(a->parts->options.engine, &a->parts_question.params,
+    enum tide_err err = tide__engine_begin(a->pushdown->options.engine, &a->pushdown_request.params,
                                            &a->source, a->limits, &eval, diag);
 
     if (err != TIDE_OK)
         return err;
     a->eval = eval;
-    eval->subquery_step_ms = a->parts_question.subquery_step_ms;
-    eval->use_start_timestamps = a->parts_question.use_start_timestamps;
+    eval->subquery_step_ms = a->pushdown_request.subquery_step_ms;
+    eval->use_start_timestamps = a->pushdown_request.use_start_timestamps;
     eval->columns = a->columns;
     if (matrix_bytes_max > 0) {
         eval->interval = &interval;
@@ -328,17 +328,17 @@ static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
     eval->scope = tide_hash64(
         (struct tide_slice){(const uint8_t *)a->shards, a->shard_count * sizeof(*a->shards)}, 0);
     /* No result is kept that lacks samples: see on_missing(). */
-    tide__engine_reuse(a->parts->options.engine, eval);
+    tide__engine_use_cache(a->pushdown->options.engine, eval);
     if (eval->explains)
         err = tide__engine_run(eval);
-    for (a->place = 0; err == TIDE_OK && a->place < a->parts_question.count; a->place++)
-        err = evaluate_place(a, eval);
+    for (a->target = 0; err == TIDE_OK && a->target < a->pushdown_request.count; a->target++)
+        err = evaluate_target(a, eval);
     if (err == TIDE_OK)
         err = summarize(a, eval, atomic_load(&a->limits->series) - series,
                         atomic_load(&a->limits->samples) - samples);
-    else if (matrix_bytes_max > 0 && tide__lacks_memory(eval, err))
-        err = ask_to_split(a, &interval);
-    if (err == TIDE_OK) /* Blocks that cannot be read are left out, without an error. */
+    else if (matrix_bytes_max > 0 && tide__is_memory_limit(eval, err))
+        err = request_split(a, &interval);
+    if (err == TIDE_OK) /* Blocks that cannot be read are omitted, without an error. */
         err = find_missing(a);
     /* If a shard was lost, the evaluation is repeated, and nothing of this one counts. */
     if (find_missing(a) == TIDE_ERR_NOT_LEADER) {
@@ -350,8 +350,8 @@ static enum tide_err evaluate(struct answering *a, struct tide_diag *diag)
     return err;
 }
 
-static enum tide_err answer_all(struct answering *a, struct tide_response_sink sink,
-                                struct tide_diag *diag)
+static enum tide_err serve_all(struct serving *a, struct tide_response_sink sink,
+                               struct tide_diag *diag)
 {
     void (*const missing)(void *, uint32_t, enum tide_err, const char *) = a->limits->missing;
     void *const missing_context = a->limits->missing_context;
@@ -375,33 +375,34 @@ static enum tide_err answer_all(struct answering *a, struct tide_response_sink s
             err = TIDE_ERR_TOO_LARGE;
         if (find_missing(a) != TIDE_ERR_NOT_LEADER)
             break;
-        answers_free(a);
-        leave_lost(a);
+        responses_free(a);
+        drop_lost_shards(a);
         err = TIDE_OK;
     }
-    for (struct answer *answer = a->first; err == TIDE_OK && answer != NULL; answer = answer->next)
+    for (struct response *response = a->first; err == TIDE_OK && response != NULL;
+         response = response->next)
         if (!sink.take(sink.context,
-                       &(union tide_source_response){.text = tide_buf_view(&answer->text)}))
+                       &(union tide_source_response){.text = tide_buf_view(&response->text)}))
             break;
     return err;
 }
 
-static enum tide_err answer_question(const struct tide_pushdown *parts,
-                                     const struct tide_source_request *question,
-                                     struct tide_query_limits *limits,
-                                     struct tide_response_sink sink, struct tide_diag *diag)
+static enum tide_err serve_request(const struct tide_pushdown *pushdown,
+                                   const struct tide_source_request *request,
+                                   struct tide_query_limits *limits, struct tide_response_sink sink,
+                                   struct tide_diag *diag)
 {
-    const size_t count = question->select.shard_count;
-    struct answering a = {.parts = parts, .limits = limits, .columns = question->columns};
+    const size_t count = request->select.shard_count;
+    struct serving a = {.pushdown = pushdown, .limits = limits, .columns = request->columns};
     struct tide_arena *arena;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    if (question->select.shards == NULL || limits == NULL)
+    if (request->select.shards == NULL || limits == NULL)
         return TIDE_ERR_UNSUPPORTED;
     arena = tide_arena_new(0);
     a.end = &a.first;
     a.source = (struct tide_source){.context = &a, .select = select_shards};
-    if (parts->options.samples->changes != NULL)
+    if (pushdown->options.samples->changes != NULL)
         a.source.changes = changes_of_shards;
     (void)pthread_mutex_init(&a.lock, NULL);
     if (arena != NULL) {
@@ -409,16 +410,16 @@ static enum tide_err answer_question(const struct tide_pushdown *parts,
         a.lost = tide_arena_new_array(arena, count, sizeof(*a.lost));
     }
     if (a.shards != NULL && a.lost != NULL)
-        err = tide__parts_question_read(question->name, arena, &a.parts_question);
+        err = tide__pushdown_request_read(request->name, arena, &a.pushdown_request);
     if (err == TIDE_OK) {
-        a.parts_question.params.tenant = question->select.tenant;
+        a.pushdown_request.params.tenant = request->select.tenant;
         if (count > 0)
-            memcpy(a.shards, question->select.shards, count * sizeof(*a.shards));
+            memcpy(a.shards, request->select.shards, count * sizeof(*a.shards));
         a.shard_count = count;
-        err = answer_all(&a, sink, diag);
+        err = serve_all(&a, sink, diag);
     }
     err = error_for_querier(&a, err);
-    answers_free(&a);
+    responses_free(&a);
     (void)pthread_mutex_destroy(&a.lock);
     tide_arena_free(arena);
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", tide_err_text(err));
@@ -435,38 +436,38 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
     return others->select(others->context, select, limits, out, diag);
 }
 
-static enum tide_err source_ask(void *context, const struct tide_source_request *question,
-                                struct tide_query_limits *limits, struct tide_response_sink sink,
-                                struct tide_diag *diag)
+static enum tide_err source_request(void *context, const struct tide_source_request *request,
+                                    struct tide_query_limits *limits,
+                                    struct tide_response_sink sink, struct tide_diag *diag)
 {
-    const struct tide_pushdown *parts = context;
-    const struct tide_source *others = parts->options.others;
+    const struct tide_pushdown *pushdown = context;
+    const struct tide_source *others = pushdown->options.others;
 
-    return question->kind == TIDE_REQUEST_PUSHDOWN
-               ? answer_question(parts, question, limits, sink, diag)
-               : others->request(others->context, question, limits, sink, diag);
+    return request->kind == TIDE_REQUEST_PUSHDOWN
+               ? serve_request(pushdown, request, limits, sink, diag)
+               : others->request(others->context, request, limits, sink, diag);
 }
 
 enum tide_err tide_pushdown_new(const struct tide_pushdown_options *options,
                                 struct tide_pushdown **out)
 {
-    struct tide_pushdown *parts = tide_mem_new(sizeof(*parts));
+    struct tide_pushdown *pushdown = tide_mem_new(sizeof(*pushdown));
 
-    if (parts == NULL)
+    if (pushdown == NULL)
         return TIDE_ERR_NO_MEMORY;
-    parts->options = *options;
-    parts->source =
-        (struct tide_source){.context = parts, .select = source_select, .request = source_ask};
-    *out = parts;
+    pushdown->options = *options;
+    pushdown->source = (struct tide_source){
+        .context = pushdown, .select = source_select, .request = source_request};
+    *out = pushdown;
     return TIDE_OK;
 }
 
-void tide_pushdown_free(struct tide_pushdown *parts)
+void tide_pushdown_free(struct tide_pushdown *pushdown)
 {
-    tide_mem_free(parts);
+    tide_mem_free(pushdown);
 }
 
-const struct tide_source *tide_pushdown_source(const struct tide_pushdown *parts)
+const struct tide_source *tide_pushdown_source(const struct tide_pushdown *pushdown)
 {
-    return &parts->source;
+    return &pushdown->source;
 }

@@ -4,61 +4,62 @@
 
 /* A new layout or a changed meaning of states gets a new version. */
 #define VERSION 1u
-/* A question for several tenants. Older ingesters would find no series. */
+/* A request for several tenants. Older ingesters would find no series. */
 #define VERSION_TENANTS 2u
-/* A question for quantiles. Older ingesters would answer with the quantile of their own series. */
+/* A request for quantiles. Older ingesters would return the quantile of their own series. */
 #define VERSION_QUANTILES 3u
-/* Flags of a question. */
+/* Flags of a request. */
 #define INSTANT 1u
 #define NO_CACHE 2u
 #define COUNTS_USAGE 4u
 #define EXPLAINS 8u
-#define COUNTS_NODES 16u /* An older ingester refuses it, and its series are read instead. */
-#define USE_START_TIMESTAMPS 32u /* An older ingester refuses it, too. */
+#define COUNTS_NODES 16u /* An older ingester rejects it, and its series are read instead. */
+#define USE_START_TIMESTAMPS 32u /* An older ingester rejects it, too. */
 #define MAY_SPLIT 64u            /* And this. */
 /* More than any evaluation has. It keeps times from overflowing. */
 #define STEPS_MAX (UINT64_C(1) << 32)
 
-/* ---- Questions ---- */
+/* ---- Requests ---- */
 
-static uint8_t version_of(const struct tide__parts_question *question)
+static uint8_t version_of(const struct tide__pushdown_request *request)
 {
-    const struct tide_slice tenant = question->params.tenant;
+    const struct tide_slice tenant = request->params.tenant;
 
-    if (question->has_quantiles)
+    if (request->has_quantiles)
         return VERSION_QUANTILES;
     return tenant.len > 0 && memchr(tenant.ptr, '|', tenant.len) != NULL ? VERSION_TENANTS
                                                                          : VERSION;
 }
 
-void tide__parts_question_write(const struct tide__parts_question *question, struct tide_buf *out)
+void tide__pushdown_request_write(const struct tide__pushdown_request *request,
+                                  struct tide_buf *out)
 {
-    const struct tide_engine_params *params = &question->params;
+    const struct tide_engine_params *params = &request->params;
 
-    tide_buf_byte(out, version_of(question));
+    tide_buf_byte(out, version_of(request));
     tide_buf_bytes(out, params->expr);
     tide_buf_byte(out,
                   (uint8_t)((params->instant ? INSTANT : 0u) | (params->no_cache ? NO_CACHE : 0u) |
                             (params->wants_sample_stats ? COUNTS_USAGE : 0u) |
                             (params->explains ? EXPLAINS : 0u) |
                             (params->wants_node_stats ? COUNTS_NODES : 0u) |
-                            (question->use_start_timestamps ? USE_START_TIMESTAMPS : 0u) |
-                            (question->matrix_bytes_max > 0 ? MAY_SPLIT : 0u)));
+                            (request->use_start_timestamps ? USE_START_TIMESTAMPS : 0u) |
+                            (request->matrix_bytes_max > 0 ? MAY_SPLIT : 0u)));
     tide_buf_varint(out, params->start_ms);
     tide_buf_varint(out, params->end_ms);
     tide_buf_varint(out, params->step_ms);
     tide_buf_varint(out, params->lookback_ms);
     tide_buf_varint(out, params->resolution_max_ms);
-    tide_buf_varint(out, question->subquery_step_ms);
-    if (question->matrix_bytes_max > 0)
-        tide_buf_uvarint(out, question->matrix_bytes_max);
-    tide_buf_uvarint(out, question->count);
-    for (size_t i = 0; i < question->count; i++) {
-        tide_buf_u64(out, question->places[i].node.hi);
-        tide_buf_u64(out, question->places[i].node.lo);
-        tide_buf_varint(out, question->places[i].start_ms);
-        tide_buf_varint(out, question->places[i].step_ms);
-        tide_buf_uvarint(out, question->places[i].step_count);
+    tide_buf_varint(out, request->subquery_step_ms);
+    if (request->matrix_bytes_max > 0)
+        tide_buf_uvarint(out, request->matrix_bytes_max);
+    tide_buf_uvarint(out, request->count);
+    for (size_t i = 0; i < request->count; i++) {
+        tide_buf_u64(out, request->targets[i].node.hi);
+        tide_buf_u64(out, request->targets[i].node.lo);
+        tide_buf_varint(out, request->targets[i].start_ms);
+        tide_buf_varint(out, request->targets[i].step_ms);
+        tide_buf_uvarint(out, request->targets[i].step_count);
     }
 }
 
@@ -73,7 +74,7 @@ static int64_t get_ms(struct tide_reader *r, int64_t min_ms)
     return min_ms;
 }
 
-static void get_place(struct tide_reader *r, struct tide__part_place *out)
+static void get_target(struct tide_reader *r, struct tide__pushdown_target *out)
 {
     out->node.hi = tide_get_u64(r);
     out->node.lo = tide_get_u64(r);
@@ -87,15 +88,15 @@ static void get_place(struct tide_reader *r, struct tide__part_place *out)
         tide_get_fail(r);
 }
 
-enum tide_err tide__parts_question_read(struct tide_slice bytes, struct tide_arena *arena,
-                                        struct tide__parts_question *out)
+enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_arena *arena,
+                                          struct tide__pushdown_request *out)
 {
     struct tide_reader r = tide_reader(bytes);
     struct tide_engine_params *params = &out->params;
     const uint8_t version = tide_get_byte(&r);
     uint8_t flags;
 
-    *out = (struct tide__parts_question){0};
+    *out = (struct tide__pushdown_request){0};
     if (version < VERSION || version > VERSION_QUANTILES)
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
     params->expr = tide_get_bytes(&r);
@@ -116,48 +117,48 @@ enum tide_err tide__parts_question_read(struct tide_slice bytes, struct tide_are
     if ((flags & MAY_SPLIT) != 0)
         out->matrix_bytes_max = tide_get_uvarint(&r);
     out->count = tide_get_count(&r, 19);
-    if (out->count > TIDE__PARTS_MAX)
+    if (out->count > TIDE__PUSHDOWN_MAX)
         return TIDE_ERR_CORRUPT;
-    out->places = tide_arena_new_array(arena, out->count, sizeof(*out->places));
-    if (out->places == NULL)
+    out->targets = tide_arena_new_array(arena, out->count, sizeof(*out->targets));
+    if (out->targets == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < out->count; i++)
-        get_place(&r, &out->places[i]);
+        get_target(&r, &out->targets[i]);
     return tide_get_end(&r);
 }
 
 /* ---- Summaries ---- */
 
-void tide__parts_summary_write(struct tide__notes *notes, uint64_t series, uint64_t samples,
-                               struct tide_buf *out)
+void tide__pushdown_summary_write(struct tide__annotations *annotations, uint64_t series,
+                                  uint64_t samples, struct tide_buf *out)
 {
-    tide_buf_byte(out, TIDE__PARTS_SUMMARY);
+    tide_buf_byte(out, TIDE__PUSHDOWN_SUMMARY);
     tide_buf_uvarint(out, series);
     tide_buf_uvarint(out, samples);
-    tide_buf_uvarint(out, notes->count);
-    for (size_t i = 0; i < notes->count; i++) {
-        tide_buf_byte(out, notes->list[i]->info);
-        tide_buf_bytes(out, tide__note_text(notes->list[i]));
+    tide_buf_uvarint(out, annotations->count);
+    for (size_t i = 0; i < annotations->count; i++) {
+        tide_buf_byte(out, annotations->list[i]->info);
+        tide_buf_bytes(out, tide__annotation_text(annotations->list[i]));
     }
 }
 
-enum tide_err tide__parts_summary_take(struct tide__eval *eval, struct tide_reader *r)
+enum tide_err tide__pushdown_summary_take(struct tide__eval *eval, struct tide_reader *r)
 {
     const uint64_t series = tide_get_uvarint_max(r, INT64_MAX);
     const uint64_t samples = tide_get_uvarint_max(r, INT64_MAX);
-    const size_t notes = tide_get_count(r, 2);
+    const size_t annotations = tide_get_count(r, 2);
     enum tide_err err;
 
-    if (notes > TIDE__NOTES_MAX)
+    if (annotations > TIDE__ANNOTATIONS_MAX)
         return TIDE_ERR_CORRUPT;
-    for (size_t i = 0; i < notes; i++) {
+    for (size_t i = 0; i < annotations; i++) {
         const bool info = tide_get_kind(r, 1) == 1;
         const struct tide_slice text = tide_get_bytes(r);
 
-        if (text.len > TIDE__NOTE_BYTES_MAX)
+        if (text.len > TIDE__ANNOTATION_BYTES_MAX)
             tide_get_fail(r);
         if (!r->failed)
-            tide__note_keep(eval, info, text);
+            tide__annotation_keep(eval, info, text);
     }
     err = tide_get_end(r);
     if (err != TIDE_OK)

@@ -38,9 +38,9 @@ enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_e
                                     size_t batch_series, int64_t mint_ms, int64_t maxt_ms)
 {
     struct tide_diag diag = {""};
-    struct tide__usage *usage;
+    struct tide__sample_stats *counts;
     struct tide_read_size all = {0};
-    enum tide_err err = tide__usage_get(eval, eval->hashes[expr->id], 1, &usage);
+    enum tide_err err = tide__sample_stats_get(eval, eval->hashes[expr->id], 1, &counts);
 
     for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
         struct tide_read_size size = {0};
@@ -53,53 +53,53 @@ enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_e
                       : set->ops->count(set, first, count, mint_ms, maxt_ms, &size, &diag);
         all.samples += size.samples;
         all.bytes += size.bytes;
-        if (size.bytes > usage->batch_bytes)
-            usage->batch_bytes = size.bytes;
-        if (size.readers > usage->readers)
-            usage->readers = size.readers;
+        if (size.bytes > counts->batch_bytes)
+            counts->batch_bytes = size.bytes;
+        if (size.readers > counts->readers)
+            counts->readers = size.readers;
     }
     if (err == TIDE_OK && tide_query_count_samples(eval->limits, all.samples) != TIDE_OK)
         return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query reads more samples than it may");
     if (err == TIDE_OK)
-        err = measure_labels(eval, set, &usage->window);
+        err = measure_labels(eval, set, &counts->window);
     if (err != TIDE_OK)
         return diag.text[0] == '\0' ? err : tide__eval_fail(eval, err, "%s", diag.text);
-    usage->points[0] += set->count;
-    usage->loaded[0] += all.samples;
-    usage->sizes[0] += all.bytes;
-    usage->threads = set->count <= batch_series_min ? 1 : eval->slot_count;
+    counts->points[0] += set->count;
+    counts->loaded[0] += all.samples;
+    counts->sizes[0] += all.bytes;
+    counts->threads = set->count <= batch_series_min ? 1 : eval->slot_count;
     return TIDE_OK;
 }
 
-/* Describes a node and those below it. `elsewhere` tells whether the node above is evaluated by
- * other processes. */
-static void describe(const struct tide__eval *eval, const struct tide_expr *expr, bool elsewhere,
-                     struct tide_node_plan *nodes, struct tide_engine_plan *plan)
+/* Describes a node and those below it. `is_pushed_down` is set if its parent is pushed down. */
+static void describe(const struct tide__eval *eval, const struct tide_expr *expr,
+                     bool is_pushed_down, struct tide_node_plan *nodes,
+                     struct tide_engine_plan *plan)
 {
     const struct tide__plan_node *planned = eval->plan == NULL ? NULL : &eval->plan[expr->id];
-    struct tide__usage *usage = tide__usage_find_key(eval, eval->hashes[expr->id]);
+    struct tide__sample_stats *counts = tide__sample_stats_find_key(eval, eval->hashes[expr->id]);
     struct tide_node_plan *node = &nodes[expr->id];
     const struct tide_expr *child;
 
-    elsewhere = elsewhere || (planned != NULL && planned->is_part);
-    *node = (struct tide_node_plan){.elsewhere = elsewhere};
-    if (planned != NULL && !elsewhere)
+    is_pushed_down = is_pushed_down || (planned != NULL && planned->is_pushed_down);
+    *node = (struct tide_node_plan){.is_pushed_down = is_pushed_down};
+    if (planned != NULL && !is_pushed_down)
         node->reason = planned->reason;
     /* The counts of an aggregation are its groups. */
-    if (usage != NULL && expr->kind != TIDE_EXPR_AGGREGATE && expr->kind != TIDE_EXPR_PAREN) {
+    if (counts != NULL && expr->kind != TIDE_EXPR_AGGREGATE && expr->kind != TIDE_EXPR_PAREN) {
         node->reads = true;
-        node->series = usage->points[0];
-        node->samples = usage->loaded[0];
-        node->bytes = usage->sizes[0];
-        if (!usage->is_summed[elsewhere]) { /* Each process reads equal nodes once. */
-            usage->is_summed[elsewhere] = true;
+        node->series = counts->points[0];
+        node->samples = counts->loaded[0];
+        node->bytes = counts->sizes[0];
+        if (!counts->is_summed[is_pushed_down]) { /* Each process reads equal nodes once. */
+            counts->is_summed[is_pushed_down] = true;
             plan->series += node->series;
             plan->samples += node->samples;
             plan->bytes += node->bytes;
         }
     }
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        describe(eval, child, elsewhere, nodes, plan);
+        describe(eval, child, is_pushed_down, nodes, plan);
 }
 
 enum tide_err tide__explain(struct tide__eval *eval, bool uses_pushdown,
@@ -112,9 +112,9 @@ enum tide_err tide__explain(struct tide__eval *eval, bool uses_pushdown,
 
     if (plan == NULL || nodes == NULL)
         return tide__eval_no_memory(eval);
-    err = uses_pushdown ? tide__parts_plan(eval) : tide__engine_run(eval);
+    err = uses_pushdown ? tide__pushdown_plan(eval) : tide__engine_run(eval);
     if (uses_pushdown && err == TIDE_OK)
-        err = tide__parts_ask(eval, eval->query.root);
+        err = tide__pushdown_eval(eval, eval->query.root);
     if (uses_pushdown && (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE))
         return tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED,
                                "an ingester cannot tell what the query reads: it has an older "

@@ -1,5 +1,5 @@
 /* Finds out what a query reads without reading it. The evaluator selects series as always, but then
- * goes on as if there were none. So the answer cannot differ from what the evaluator does. */
+ * continues as if there were none. So the plan cannot differ from what the evaluator does. */
 #ifndef TIDE_PROMQL_STATS_EXPLAIN_PRIVATE_H
 #define TIDE_PROMQL_STATS_EXPLAIN_PRIVATE_H
 
@@ -7,7 +7,7 @@
 
 /* Counts the samples that `expr` would read from a selection, in batches of batch_series_min to
  * batch_series series.
- * Errors: those of the source; TIDE_ERR_UNSUPPORTED if the selection cannot tell. */
+ * Errors: those of the source; TIDE_ERR_UNSUPPORTED if the selection cannot count. */
 TIDE_CHECK_RESULT enum tide_err tide__explain_reading(struct tide__eval *eval,
                                                       const struct tide_expr *expr,
                                                       struct tide_series_set *set,

@@ -18,7 +18,7 @@
  * prepare. */
 #define WINDOW_STEP 9.0
 #define PREPARED_STEP 48.0
-/* Most memory of these windows (batches.c). */
+/* Maximum memory of these windows (batches.c). */
 #define WINDOWS_MAX (48.0 * 1024 * 1024)
 /* The counts of a node, if there are statistics, and its counts of each step. */
 #define COUNTS 192.0
@@ -35,7 +35,7 @@ struct need {
     double kept;       /* Small pieces that live as long as the query, such as labels. */
     double working;    /* Threads that compute rows, for the node that needs the most. */
     double labels;     /* The longest label set. */
-    bool is_elsewhere; /* Other processes evaluate these nodes. */
+    bool is_remote;    /* Other processes evaluate these nodes. */
     bool is_unlimited; /* The memory of a node cannot be bounded in advance. */
 };
 
@@ -78,7 +78,7 @@ static double arena(double bytes)
 /* Adds the threads that compute the rows of a node.
  * read  What the node reads; NULL if it uses the value of a subquery. */
 static void compute(struct need *need, const struct tide_expr *expr, double rows,
-                    const struct tide__usage *read)
+                    const struct tide__sample_stats *read)
 {
     const struct tide__function *function =
         expr->kind == TIDE_EXPR_CALL ? tide__function(expr->u.call.fn) : NULL;
@@ -93,7 +93,7 @@ static void compute(struct need *need, const struct tide_expr *expr, double rows
     if (rows == 0)
         return;
     if (read != NULL)
-        /* Parts of a merged source have arenas of their own. */
+        /* Inputs of a merged source have arenas of their own. */
         bytes += (double)(read->readers - 1) * 4 * ARENA + arena((double)read->batch_bytes) +
                  2 * (double)read->batch_bytes;
     need->working = larger(need->working, threads * bytes);
@@ -102,13 +102,14 @@ static void compute(struct need *need, const struct tide_expr *expr, double rows
 /* Adds a node that reads samples, and returns the number of its rows. */
 static double read_rows(struct need *need, const struct tide_expr *expr, size_t above)
 {
-    const struct tide__usage *read = tide__usage_find_key(need->eval, need->eval->hashes[expr->id]);
+    const struct tide__sample_stats *read =
+        tide__sample_stats_find_key(need->eval, need->eval->hashes[expr->id]);
     double rows;
 
     if (read == NULL) /* The node is evaluated at no step. */
         return 0;
     rows = (double)read->points[0];
-    if (need->eval->plan != NULL && !need->is_elsewhere)
+    if (need->eval->plan != NULL && !need->is_remote)
         need->is_unlimited = true; /* The samples of other processes wait in buffers. */
     need->labels = larger(need->labels, (double)read->window);
     /* The size of results with native histograms depends on their buckets. */
@@ -139,7 +140,8 @@ static double subquery_rows(struct need *need, const struct tide_expr *expr,
 /* Adds a range selector that is the whole query, whose samples are the result. */
 static double samples_rows(struct need *need, const struct tide_expr *expr)
 {
-    const struct tide__usage *read = tide__usage_find_key(need->eval, need->eval->hashes[expr->id]);
+    const struct tide__sample_stats *read =
+        tide__sample_stats_find_key(need->eval, need->eval->hashes[expr->id]);
 
     if (read == NULL)
         return 0;
@@ -155,12 +157,14 @@ static double samples_rows(struct need *need, const struct tide_expr *expr)
 /* Adds groups of so many series, and returns their number. */
 static double hold_groups(struct need *need, enum tide_aggregate op, double groups, double series)
 {
-    const double sums = !tide__cell_has_sum(op) ? 0 : tide__cell_has_squares(op) ? 2 : 1;
+    const double sums = !tide__accumulator_has_sum(op)      ? 0
+                        : tide__accumulator_has_squares(op) ? 2
+                                                            : 1;
 
     need->held += groups > 0 ? ARENA : 0;
-    /* If other processes evaluate parts, explaining the query evaluates nothing here. So the peak
-     * that is added in the end lacks these arenas. */
-    need->held += need->eval->plan != NULL && !need->is_elsewhere ? 2 * ARENA : 0;
+    /* With pushdown, explaining the query evaluates nothing here. So the peak that is added in the
+     * end lacks these arenas. */
+    need->held += need->eval->plan != NULL && !need->is_remote ? 2 * ARENA : 0;
     /* Each thread has groups of its own, too. */
     need->held +=
         2 * sums * smaller(groups, series / TIDE__EXACT_LEVELS) * REST_STEP * steps_of(need);
@@ -170,8 +174,8 @@ static double hold_groups(struct need *need, enum tide_aggregate op, double grou
 static double aggregation_rows(struct need *need, const struct tide_expr *expr)
 {
     const struct tide_aggregation *agg = &expr->u.aggregation;
-    const struct tide__usage *groups =
-        tide__usage_find_key(need->eval, need->eval->hashes[expr->id]);
+    const struct tide__sample_stats *groups =
+        tide__sample_stats_find_key(need->eval, need->eval->hashes[expr->id]);
     const bool by_row = agg->op < TIDE_AGG_TOPK;
     const double series = rows_of(need, agg->expr, by_row ? 0 : ALL_ROWS);
     double rows = groups != NULL ? (double)groups->points[0] : series;
@@ -237,9 +241,9 @@ static double call_rows(struct need *need, const struct tide_expr *expr, size_t 
 static double node_rows(struct need *need, const struct tide_expr *expr, size_t above);
 
 /* Adds a node that other processes evaluate: its states, as they arrive and as they are kept. */
-static double part_rows(struct need *need, const struct tide_expr *expr)
+static double pushdown_rows(struct need *need, const struct tide_expr *expr)
 {
-    struct need theirs = {.eval = need->eval, .is_elsewhere = true};
+    struct need theirs = {.eval = need->eval, .is_remote = true};
     const double rows = node_rows(&theirs, expr, 0);
 
     need->is_unlimited = need->is_unlimited || theirs.is_unlimited;
@@ -252,8 +256,8 @@ static double node_rows(struct need *need, const struct tide_expr *expr, size_t 
 {
     const struct tide__plan_node *plan = need->eval->plan;
 
-    if (plan != NULL && plan[expr->id].is_part && !need->is_elsewhere)
-        return part_rows(need, expr);
+    if (plan != NULL && plan[expr->id].is_pushed_down && !need->is_remote)
+        return pushdown_rows(need, expr);
     switch (expr->kind) {
     case TIDE_EXPR_SELECTOR:
         return read_rows(need, expr, above);

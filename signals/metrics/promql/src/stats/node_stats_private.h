@@ -1,5 +1,5 @@
 /* Measures what each node of a query takes: the series of its value, the samples that it reads, and
- * the time of all threads that work on it. Does nothing unless the query asks for it. */
+ * the time of all threads that work on it. Does nothing unless the query requests it. */
 #ifndef TIDE_PROMQL_STATS_NODE_STATS_PRIVATE_H
 #define TIDE_PROMQL_STATS_NODE_STATS_PRIVATE_H
 

@@ -18,103 +18,106 @@ static uint64_t size_of(const struct tide_histogram *h)
 /* ---- The counts of a query ---- */
 
 /* There are as many buckets as the query has nodes. */
-static struct tide__usage **bucket_of(const struct tide__eval *eval, struct tide_hash128 key)
+static struct tide__sample_stats **bucket_of(const struct tide__eval *eval, struct tide_hash128 key)
 {
-    return &eval->usage_buckets[key.lo % eval->query.node_count];
+    return &eval->sample_stats_buckets[key.lo % eval->query.node_count];
 }
 
-struct tide__usage *tide__usage_find_key(const struct tide__eval *eval, struct tide_hash128 key)
+struct tide__sample_stats *tide__sample_stats_find_key(const struct tide__eval *eval,
+                                                       struct tide_hash128 key)
 {
-    struct tide__usage *usage = eval->usage_buckets == NULL ? NULL : *bucket_of(eval, key);
+    struct tide__sample_stats *counts =
+        eval->sample_stats_buckets == NULL ? NULL : *bucket_of(eval, key);
 
-    while (usage != NULL && !tide_hash128_eq(usage->key, key))
-        usage = usage->next_in_bucket;
-    return usage;
+    while (counts != NULL && !tide_hash128_eq(counts->key, key))
+        counts = counts->next_in_bucket;
+    return counts;
 }
 
-const struct tide__usage *tide__usage_find(const struct tide__eval *eval,
-                                           const struct tide_expr *expr,
-                                           const struct tide__grid *grid)
+const struct tide__sample_stats *tide__sample_stats_find(const struct tide__eval *eval,
+                                                         const struct tide_expr *expr,
+                                                         const struct tide__grid *grid)
 {
-    const struct tide__usage *usage = tide__usage_find_key(eval, tide__node_key(eval, expr, grid));
+    const struct tide__sample_stats *counts =
+        tide__sample_stats_find_key(eval, tide__node_key(eval, expr, grid));
 
     /* An ingester may have sent counts of fewer steps. */
-    return usage == NULL || usage->step_count < grid->step_count ? NULL : usage;
+    return counts == NULL || counts->step_count < grid->step_count ? NULL : counts;
 }
 
 static enum tide_err make_buckets(struct tide__eval *eval)
 {
-    const size_t bytes = eval->query.node_count * sizeof(struct tide__usage *);
+    const size_t bytes = eval->query.node_count * sizeof(struct tide__sample_stats *);
 
-    if (eval->usage_buckets != NULL)
+    if (eval->sample_stats_buckets != NULL)
         return TIDE_OK;
-    eval->usage_buckets = tide__eval_alloc_lasting(eval, bytes);
-    if (eval->usage_buckets == NULL)
+    eval->sample_stats_buckets = tide__eval_alloc_lasting(eval, bytes);
+    if (eval->sample_stats_buckets == NULL)
         return tide__eval_no_memory(eval);
-    memset(eval->usage_buckets, 0, bytes);
+    memset(eval->sample_stats_buckets, 0, bytes);
     return TIDE_OK;
 }
 
 /* Lets the three arrays of a usage share `block`. */
-static void arrays_set(struct tide__usage *usage, uint64_t *block, size_t step_count)
+static void arrays_set(struct tide__sample_stats *counts, uint64_t *block, size_t step_count)
 {
-    usage->step_count = step_count;
-    usage->loaded = block;
-    usage->points = block + step_count;
-    usage->sizes = block + 2 * step_count;
+    counts->step_count = step_count;
+    counts->loaded = block;
+    counts->points = block + step_count;
+    counts->sizes = block + 2 * step_count;
 }
 
-enum tide_err tide__usage_get(struct tide__eval *eval, struct tide_hash128 key, size_t step_count,
-                              struct tide__usage **out)
+enum tide_err tide__sample_stats_get(struct tide__eval *eval, struct tide_hash128 key,
+                                     size_t step_count, struct tide__sample_stats **out)
 {
-    struct tide__usage *usage = tide__usage_find_key(eval, key);
+    struct tide__sample_stats *counts = tide__sample_stats_find_key(eval, key);
     uint64_t *block;
     enum tide_err err;
 
-    *out = usage;
-    if (usage != NULL && usage->step_count != step_count)
+    *out = counts;
+    if (counts != NULL && counts->step_count != step_count)
         return tide__eval_fail(eval, TIDE_ERR_CORRUPT,
                                "an ingester sent statistics of %zu steps instead of %zu",
-                               usage->step_count, step_count);
-    if (usage != NULL)
+                               counts->step_count, step_count);
+    if (counts != NULL)
         return TIDE_OK;
     err = make_buckets(eval);
     if (err != TIDE_OK)
         return err;
-    usage = tide__eval_alloc_lasting(eval, sizeof(*usage));
+    counts = tide__eval_alloc_lasting(eval, sizeof(*counts));
     block = tide__eval_alloc_lasting(eval, 3 * step_count * sizeof(*block));
-    if (usage == NULL || block == NULL)
+    if (counts == NULL || block == NULL)
         return tide__eval_no_memory(eval);
     memset(block, 0, 3 * step_count * sizeof(*block));
-    *usage = (struct tide__usage){.key = key,
-                                  .next = eval->usages,
-                                  .next_in_bucket = *bucket_of(eval, key),
-                                  .request = eval->parts_use.requests};
-    arrays_set(usage, block, step_count);
-    eval->usages = *bucket_of(eval, key) = usage;
-    *out = usage;
+    *counts = (struct tide__sample_stats){.key = key,
+                                          .next = eval->sample_stats,
+                                          .next_in_bucket = *bucket_of(eval, key),
+                                          .request = eval->pushdown_state.requests};
+    arrays_set(counts, block, step_count);
+    eval->sample_stats = *bucket_of(eval, key) = counts;
+    *out = counts;
     return TIDE_OK;
 }
 
 /* ---- Rows of a stream ---- */
 
-enum tide_err tide__usage_begin(struct tide__stream *stream)
+enum tide_err tide__sample_stats_begin(struct tide__stream *stream)
 {
     struct tide__eval *eval = stream->eval;
 
     for (size_t i = 0; eval->wants_sample_stats && i <= stream->op_count; i++) {
         const struct tide_expr *expr = i == 0 ? stream->expr : stream->ops[i - 1].expr;
-        struct tide__usage *usage;
+        struct tide__sample_stats *counts;
         enum tide_err err;
 
         if (expr == NULL) /* The rows of a matrix were counted before. */
             continue;
-        err = tide__usage_get(eval, tide__node_key(eval, expr, stream->grid),
-                              stream->grid->step_count, &usage);
+        err = tide__sample_stats_get(eval, tide__node_key(eval, expr, stream->grid),
+                                     stream->grid->step_count, &counts);
         if (err != TIDE_OK)
             return err;
-        stream->usages[i] = usage->is_counted ? NULL : usage;
-        usage->is_counted = true;
+        stream->sample_stats[i] = counts->is_counted ? NULL : counts;
+        counts->is_counted = true;
     }
     return TIDE_OK;
 }
@@ -122,10 +125,10 @@ enum tide_err tide__usage_begin(struct tide__stream *stream)
 static size_t tally_bytes(const struct tide__stream *stream)
 {
     return (stream->op_count + 1) *
-           (sizeof(struct tide__usage) + 3 * stream->grid->step_count * sizeof(uint64_t));
+           (sizeof(struct tide__sample_stats) + 3 * stream->grid->step_count * sizeof(uint64_t));
 }
 
-enum tide_err tide__tally_new(const struct tide__stream *stream, struct tide__usage **out)
+enum tide_err tide__tally_new(const struct tide__stream *stream, struct tide__sample_stats **out)
 {
     const size_t count = stream->op_count + 1, steps = stream->grid->step_count;
     enum tide_err err = tide__charge(stream->eval, tally_bytes(stream));
@@ -144,14 +147,14 @@ enum tide_err tide__tally_new(const struct tide__stream *stream, struct tide__us
     return TIDE_OK;
 }
 
-void tide__tally_free(const struct tide__stream *stream, struct tide__usage *tally)
+void tide__tally_free(const struct tide__stream *stream, struct tide__sample_stats *tally)
 {
     if (tally != NULL)
         tide__release(stream->eval, tally_bytes(stream));
     tide_mem_free(tally);
 }
 
-void tide__tally_windows(struct tide__usage *tally, const struct tide__windows *windows,
+void tide__tally_windows(struct tide__sample_stats *tally, const struct tide__windows *windows,
                          const struct tide_histogram *const *histograms)
 {
     uint64_t size = 0, largest = 0;
@@ -173,7 +176,7 @@ void tide__tally_windows(struct tide__usage *tally, const struct tide__windows *
     tally->row_largest = largest;
 }
 
-void tide__tally_points(struct tide__usage *tally, const struct tide__segment *segment)
+void tide__tally_points(struct tide__sample_stats *tally, const struct tide__segment *segment)
 {
     const struct tide_histogram *const *histograms = segment->histograms;
     uint64_t row = 0;
@@ -194,76 +197,79 @@ void tide__tally_points(struct tide__usage *tally, const struct tide__segment *s
     tally->row_window = tally->row_largest = 0;
 }
 
-void tide__tally_merge(const struct tide__stream *stream, const struct tide__usage *tally)
+void tide__tally_merge(const struct tide__stream *stream, const struct tide__sample_stats *tally)
 {
     const bool has_windows = stream->kind == TIDE__STREAM_RANGE;
 
     for (size_t i = 0; i <= stream->op_count; i++) {
-        struct tide__usage *usage = stream->usages[i];
+        struct tide__sample_stats *counts = stream->sample_stats[i];
 
-        if (usage == NULL)
+        if (counts == NULL)
             continue;
-        for (size_t s = 0; s < usage->step_count; s++) {
-            usage->loaded[s] += i > 0 ? 0 : has_windows ? tally[i].loaded[s] : tally[i].sizes[s];
-            usage->points[s] += tally[i].points[s];
-            usage->sizes[s] += tally[i].sizes[s];
+        for (size_t s = 0; s < counts->step_count; s++) {
+            counts->loaded[s] += i > 0 ? 0 : has_windows ? tally[i].loaded[s] : tally[i].sizes[s];
+            counts->points[s] += tally[i].points[s];
+            counts->sizes[s] += tally[i].sizes[s];
         }
-        if (tally[i].window > usage->window)
-            usage->window = tally[i].window;
+        if (tally[i].window > counts->window)
+            counts->window = tally[i].window;
     }
 }
 
 /* ---- Values ---- */
 
-enum tide_err tide__usage_of_value(struct tide__eval *eval, const struct tide_expr *expr,
-                                   const struct tide__matrix *m)
+enum tide_err tide__sample_stats_of_value(struct tide__eval *eval, const struct tide_expr *expr,
+                                          const struct tide__matrix *m)
 {
-    struct tide__usage *usage;
+    struct tide__sample_stats *counts;
     enum tide_err err;
 
     if (!eval->wants_sample_stats)
         return TIDE_OK;
-    err = tide__usage_get(eval, tide__node_key(eval, expr, eval->grid), m->step_count, &usage);
-    if (err != TIDE_OK || usage->is_counted)
+    err = tide__sample_stats_get(eval, tide__node_key(eval, expr, eval->grid), m->step_count,
+                                 &counts);
+    if (err != TIDE_OK || counts->is_counted)
         return err;
     for (size_t i = 0; i < m->row_count; i++) {
         const struct tide__segment segment = tide__row_segment(&m->rows[i], m->step_count);
 
-        tide__tally_points(usage, &segment);
+        tide__tally_points(counts, &segment);
     }
-    usage->is_counted = true;
+    counts->is_counted = true;
     return TIDE_OK;
 }
 
-enum tide_err tide__usage_of_part(struct tide__eval *eval, const struct tide_expr *expr,
-                                  const struct tide__matrix *m)
+enum tide_err tide__sample_stats_of_partial(struct tide__eval *eval, const struct tide_expr *expr,
+                                            const struct tide__matrix *m)
 {
-    struct tide__usage *usage = tide__usage_find_key(eval, tide__node_key(eval, expr, eval->grid));
+    struct tide__sample_stats *counts =
+        tide__sample_stats_find_key(eval, tide__node_key(eval, expr, eval->grid));
 
-    if (usage != NULL) {
-        memset(usage->points, 0, 2 * usage->step_count * sizeof(*usage->points)); /* And sizes. */
-        usage->is_counted = false;
+    if (counts != NULL) {
+        memset(counts->points, 0,
+               2 * counts->step_count * sizeof(*counts->points)); /* And sizes. */
+        counts->is_counted = false;
     }
-    return tide__usage_of_value(eval, expr, m);
+    return tide__sample_stats_of_value(eval, expr, m);
 }
 
-enum tide_err tide__usage_of_samples(struct tide__eval *eval, const struct tide_expr *expr,
-                                     const struct tide_result_series *series, size_t count)
+enum tide_err tide__sample_stats_of_samples(struct tide__eval *eval, const struct tide_expr *expr,
+                                            const struct tide_result_series *series, size_t count)
 {
-    struct tide__usage *usage;
+    struct tide__sample_stats *counts;
     enum tide_err err;
 
     if (!eval->wants_sample_stats)
         return TIDE_OK;
-    err = tide__usage_get(eval, tide__node_key(eval, expr, eval->grid), 1, &usage);
+    err = tide__sample_stats_get(eval, tide__node_key(eval, expr, eval->grid), 1, &counts);
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < count; i++)
         for (size_t k = 0; k < series[i].count; k++)
             if (tide_result_has(&series[i], k))
-                usage->loaded[0] +=
+                counts->loaded[0] +=
                     size_of(series[i].histograms == NULL ? NULL : series[i].histograms[k]);
-    usage->sizes[0] = usage->loaded[0];
+    counts->sizes[0] = counts->loaded[0];
     return TIDE_OK;
 }
 
@@ -274,17 +280,17 @@ enum tide_err tide__usage_of_samples(struct tide__eval *eval, const struct tide_
 static enum tide_err copy_counts(struct tide__eval *eval, const struct tide_expr *expr,
                                  const struct tide__grid *some, const struct tide__grid *all)
 {
-    const struct tide__usage *from = tide__usage_find(eval, expr, some);
+    const struct tide__sample_stats *from = tide__sample_stats_find(eval, expr, some);
     const size_t bytes = some->step_count * sizeof(uint64_t);
     const size_t at =
         all->step_count == 1 ? 0 : (size_t)((some->start_ms - all->start_ms) / all->step_ms);
-    struct tide__usage *to;
+    struct tide__sample_stats *to;
     enum tide_err err;
 
     if (from == NULL)
         return TIDE_OK;
     TIDE_ASSERT(at + some->step_count <= all->step_count);
-    err = tide__usage_get(eval, tide__node_key(eval, expr, all), all->step_count, &to);
+    err = tide__sample_stats_get(eval, tide__node_key(eval, expr, all), all->step_count, &to);
     if (err != TIDE_OK || to == from)
         return err;
     memcpy(to->loaded + at, from->loaded, bytes);
@@ -321,34 +327,35 @@ static enum tide_err join_node(struct tide__eval *eval, const struct tide_expr *
     return err;
 }
 
-enum tide_err tide__usage_join(struct tide__eval *eval, const struct tide_expr *expr,
-                               const struct tide__grid *all)
+enum tide_err tide__sample_stats_join(struct tide__eval *eval, const struct tide_expr *expr,
+                                      const struct tide__grid *all)
 {
     return eval->wants_sample_stats ? join_node(eval, expr, *eval->grid, *all) : TIDE_OK;
 }
 
-void tide__usage_forget(struct tide__eval *eval, const struct tide__usage *usages)
+void tide__sample_stats_forget(struct tide__eval *eval,
+                               const struct tide__sample_stats *sample_stats)
 {
-    for (; eval->usages != usages; eval->usages = eval->usages->next)
-        *bucket_of(eval, eval->usages->key) = eval->usages->next_in_bucket;
+    for (; eval->sample_stats != sample_stats; eval->sample_stats = eval->sample_stats->next)
+        *bucket_of(eval, eval->sample_stats->key) = eval->sample_stats->next_in_bucket;
 }
 
 /* ---- Between processes ---- */
 
-void tide__usage_write(const struct tide__usage *usage, struct tide_buf *out)
+void tide__sample_stats_write(const struct tide__sample_stats *counts, struct tide_buf *out)
 {
-    tide_buf_u64(out, usage->key.hi);
-    tide_buf_u64(out, usage->key.lo);
-    tide_buf_uvarint(out, usage->window);
-    tide_buf_uvarint(out, usage->step_count);
-    for (size_t i = 0; i < 3 * usage->step_count; i++)
-        tide_buf_uvarint(out, usage->loaded[i]);
+    tide_buf_u64(out, counts->key.hi);
+    tide_buf_u64(out, counts->key.lo);
+    tide_buf_uvarint(out, counts->window);
+    tide_buf_uvarint(out, counts->step_count);
+    for (size_t i = 0; i < 3 * counts->step_count; i++)
+        tide_buf_uvarint(out, counts->loaded[i]);
 }
 
-enum tide_err tide__usage_take(struct tide__eval *eval, struct tide_reader *r)
+enum tide_err tide__sample_stats_take(struct tide__eval *eval, struct tide_reader *r)
 {
     struct tide_hash128 key;
-    struct tide__usage *usage;
+    struct tide__sample_stats *counts;
     uint64_t window;
     size_t steps;
     enum tide_err err;
@@ -359,17 +366,17 @@ enum tide_err tide__usage_take(struct tide__eval *eval, struct tide_reader *r)
     steps = tide_get_count(r, 3);
     if (r->failed || steps == 0)
         return TIDE_ERR_CORRUPT;
-    err = tide__usage_get(eval, key, steps, &usage);
+    err = tide__sample_stats_get(eval, key, steps, &counts);
     if (err != TIDE_OK)
         return err;
-    if (usage->step_count != steps)
+    if (counts->step_count != steps)
         return TIDE_ERR_CORRUPT;
-    if (usage->request != eval->parts_use.requests) /* An equal node has been counted. */
+    if (counts->request != eval->pushdown_state.requests) /* An equal node has been counted. */
         return TIDE_OK;
     for (size_t i = 0; i < 3 * steps; i++)
-        usage->loaded[i] += tide_get_uvarint_max(r, (uint64_t)1 << 48);
-    if (window > usage->window)
-        usage->window = window;
-    usage->is_counted = true;
+        counts->loaded[i] += tide_get_uvarint_max(r, (uint64_t)1 << 48);
+    if (window > counts->window)
+        counts->window = window;
+    counts->is_counted = true;
     return tide_get_end(r);
 }

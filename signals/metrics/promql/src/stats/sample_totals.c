@@ -33,22 +33,22 @@ static void hold(struct sum *sum, uint64_t size)
         sum->peak = size;
 }
 
-static void load(struct sum *sum, const struct tide__usage *usage)
+static void load(struct sum *sum, const struct tide__sample_stats *counts)
 {
-    if (usage == NULL)
+    if (counts == NULL)
         return;
     switch (sum->counting) {
     case COUNT_EACH:
-        for (size_t s = 0; s < sum->step_count && s < usage->step_count; s++)
-            sum->loaded[s] += usage->loaded[s];
+        for (size_t s = 0; s < sum->step_count && s < counts->step_count; s++)
+            sum->loaded[s] += counts->loaded[s];
         break;
     case COUNT_ALL:
         for (size_t s = 0; s < sum->step_count; s++)
-            sum->loaded[s] += usage->loaded[0];
+            sum->loaded[s] += counts->loaded[0];
         break;
     case COUNT_AT_END:
-        for (size_t s = 0; s < usage->step_count; s++)
-            sum->loaded[0] += usage->loaded[s];
+        for (size_t s = 0; s < counts->step_count; s++)
+            sum->loaded[0] += counts->loaded[s];
         break;
     case COUNT_NONE:
         break;
@@ -58,7 +58,8 @@ static void load(struct sum *sum, const struct tide__usage *usage)
 /* ---- The value of a node on the current grid ---- */
 
 struct value {
-    const struct tide__usage *usage; /* NULL: the node is a scalar, or it was not evaluated. */
+    /* NULL: the node is a scalar, or it was not evaluated. */
+    const struct tide__sample_stats *counts;
     bool is_scalar;
     bool is_fixed; /* All steps have the counts of the first. */
 };
@@ -83,22 +84,22 @@ static struct value value_of(const struct tide__eval *eval, const struct tide_ex
     if (value.is_fixed)
         grid = first_step(eval->grid);
     if (!value.is_scalar)
-        value.usage = tide__usage_find(eval, expr, &grid);
+        value.counts = tide__sample_stats_find(eval, expr, &grid);
     return value;
 }
 
 static uint64_t points_at(const struct value *value, size_t s)
 {
-    if (value->usage == NULL)
+    if (value->counts == NULL)
         return value->is_scalar;
-    return value->usage->points[value->is_fixed ? 0 : s];
+    return value->counts->points[value->is_fixed ? 0 : s];
 }
 
 static uint64_t size_at(const struct value *value, size_t s)
 {
-    if (value->usage == NULL)
+    if (value->counts == NULL)
         return value->is_scalar;
-    return value->usage->sizes[value->is_fixed ? 0 : s];
+    return value->counts->sizes[value->is_fixed ? 0 : s];
 }
 
 static uint64_t size_of(const struct tide__eval *eval, const struct tide_expr *expr)
@@ -190,7 +191,8 @@ static enum tide_err add_range_function(struct sum *sum, const struct tide_expr 
                                         uint64_t *held)
 {
     const struct tide_call *call = &expr->u.call;
-    const struct tide__usage *usage = tide__usage_find(sum->eval, expr, sum->eval->grid);
+    const struct tide__sample_stats *counts =
+        tide__sample_stats_find(sum->eval, expr, sum->eval->grid);
     uint64_t subquery = 0, results = 0;
     enum tide_err err = TIDE_OK;
 
@@ -202,13 +204,13 @@ static enum tide_err add_range_function(struct sum *sum, const struct tide_expr 
         else if (arg->type == TIDE_PROMQL_SCALAR)
             err = add_node(sum, arg, held);
     }
-    if (err != TIDE_OK || usage == NULL)
+    if (err != TIDE_OK || counts == NULL)
         return err;
-    load(sum, usage);
-    for (size_t s = 0; s < usage->step_count; s++)
-        results += usage->sizes[s];
+    load(sum, counts);
+    for (size_t s = 0; s < counts->step_count; s++)
+        results += counts->sizes[s];
     *held += results;
-    hold(sum, *held + usage->window);
+    hold(sum, *held + counts->window);
     *held -= subquery;
     return TIDE_OK;
 }
@@ -217,9 +219,10 @@ static enum tide_err add_range_function(struct sum *sum, const struct tide_expr 
 static void add_timestamp(struct sum *sum, const struct tide_expr *selector, uint64_t *held)
 {
     /* The selector is evaluated at all steps, even if it has an `@`. */
-    const struct value value = {.usage = tide__usage_find(sum->eval, selector, sum->eval->grid)};
+    const struct value value = {.counts =
+                                    tide__sample_stats_find(sum->eval, selector, sum->eval->grid)};
 
-    load(sum, value.usage);
+    load(sum, value.counts);
     for (size_t s = 0; s < sum->eval->grid->step_count; s++) {
         *held += points_at(&value, s);
         hold(sum, *held + points_at(&value, s));
@@ -249,7 +252,7 @@ static enum tide_err add_call(struct sum *sum, const struct tide_expr *expr, uin
         return add_node(sum, first, held);
     case TIDE_FN_INFO: /* The counts of the call are those of the info series. */
         err = add_node(sum, first, held);
-        load(sum, tide__usage_find(sum->eval, expr, sum->eval->grid));
+        load(sum, tide__sample_stats_find(sum->eval, expr, sum->eval->grid));
         *held += size_of(sum->eval, expr);
         hold(sum, *held + size_of(sum->eval, first));
         return err;
@@ -290,7 +293,7 @@ static enum tide_err add_node(struct sum *sum, const struct tide_expr *expr, uin
     switch (expr->kind) {
     case TIDE_EXPR_SELECTOR:
     case TIDE_EXPR_MATRIX:
-        load(sum, tide__usage_find(sum->eval, expr, sum->eval->grid));
+        load(sum, tide__sample_stats_find(sum->eval, expr, sum->eval->grid));
         *held += size_of(sum->eval, expr);
         hold(sum, *held);
         return TIDE_OK;
@@ -309,7 +312,7 @@ static enum tide_err add_node(struct sum *sum, const struct tide_expr *expr, uin
     }
 }
 
-enum tide_err tide__usage_sum(struct tide__eval *eval, struct tide_engine_stats *out)
+enum tide_err tide__sample_stats_sum(struct tide__eval *eval, struct tide_engine_stats *out)
 {
     const size_t steps = eval->grid->step_count;
     struct sum sum = {.eval = eval,

@@ -13,11 +13,11 @@
 #define WINDOW_CACHE_SLOTS_MAX 2048u
 /* Number of slots that are tried for one array. */
 #define WINDOW_CACHE_PROBES 8u
-/* The cache is cleared if it exceeds this size, or this part of the query's memory limit. */
+/* The cache is cleared if it exceeds this size, or the query's memory limit divided by this. */
 #define WINDOW_CACHE_BYTES (48u << 20)
 #define WINDOW_CACHE_PART 16
-/* Most samples in one read. The samples and their times then stay in the L2 cache until they are
- * used. */
+/* Maximum number of samples in one read. The samples and their times then stay in the L2 cache
+ * until they are used. */
 #define READ_SAMPLES 65536u
 /* Batches grow if they would have at most this many samples even with series that span the whole
  * range. A short series may be followed by long ones. */
@@ -52,7 +52,7 @@ struct tide__stream_worker {
     const struct window_slot *recent; /* The entry that was used last, or NULL. */
     double *values;                   /* The values of one row. */
     uint64_t *present;
-    struct tide__usage *tally; /* NULL: the query does not count. */
+    struct tide__sample_stats *tally; /* NULL: the query does not count. */
     struct tide__row_stats stats;
     /* Scratch memory for functions. */
     void *scratch;
@@ -168,8 +168,8 @@ static enum tide_err row_samples(const struct tide__stream *stream,
     return TIDE_OK;
 }
 
-/* Does the same as without_stale() for samples of which only timestamps are left out. The
- * timestamps of markers stay, with the place of the next value. */
+/* Does the same as without_stale() for samples of which only timestamps are omitted. The timestamps
+ * of markers stay, with the place of the next value. */
 static enum tide_err values_without_stale(struct tide__stream_worker *worker,
                                           struct stream_samples *out)
 {
@@ -207,7 +207,7 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
         return TIDE_OK;
     if (out->samples.all_values)
         return values_without_stale(worker, out);
-    /* A series that has ended has one marker, at its end. It goes on sharing its timestamps. */
+    /* A series that has ended has one marker, at its end. It continues sharing its timestamps. */
     if (out->samples.places == NULL && !tide__have_stale(out->samples.values, count - 1)) {
         out->samples.count--;
         return TIDE_OK;
@@ -226,7 +226,7 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
             continue;
         if (starts != NULL)
             starts[kept] = out->samples.starts_ms[i];
-        if (places != NULL) /* No markers are left out, so i - kept of them came before. */
+        if (places != NULL) /* No markers are omitted, so i - kept of them came before. */
             places[kept] = out->samples.places[i] - (uint32_t)(i - kept);
         times[kept] = out->samples.times_ms[i];
         values[kept++] = out->samples.values[i];
@@ -321,10 +321,10 @@ static enum tide_err check_counter(struct tide__stream *stream, size_t i)
     if (stream->counter_one_name)
         atomic_store_explicit(&stream->counter_check, false, memory_order_relaxed);
     if (err == TIDE_OK && !is_counter_name(name))
-        tide__note_at(stream->eval, true, stream->counter_pos,
-                      "metric might not be a counter, name does not end in "
-                      "_total/_sum/_count/_bucket: \"%.*s\"",
-                      TIDE_SLICE_ARGS(name));
+        tide__annotate(stream->eval, true, stream->counter_pos,
+                       "metric might not be a counter, name does not end in "
+                       "_total/_sum/_count/_bucket: \"%.*s\"",
+                       TIDE_SLICE_ARGS(name));
     return err;
 }
 
@@ -471,8 +471,8 @@ static void forget_windows(struct tide__stream_worker *worker)
     worker->cached = worker->hits = 0;
 }
 
-static void note_scrape_interval(struct tide__stream_worker *worker,
-                                 const struct tide_series_samples *samples)
+static void track_scrape_interval(struct tide__stream_worker *worker,
+                                  const struct tide_series_samples *samples)
 {
     uint64_t distance_ms;
 
@@ -504,7 +504,7 @@ static enum tide_err read_more(struct tide__batch_run *run)
     TIDE_ASSERT(count > 0);
     batch->ahead = worker->read_end == 0 ? left - count : 0;
     batch->times_kept = false;
-    batch->ends = stream->ends.count > 0 ? &stream->ends : NULL;
+    batch->edges = stream->edges.count > 0 ? &stream->edges : NULL;
     err = tide__read(stream->eval, stream->set, run->first + worker->read_end, count,
                      stream->mint_ms, stream->maxt_ms, batch);
     if (err != TIDE_OK)
@@ -522,7 +522,7 @@ static enum tide_err read_more(struct tide__batch_run *run)
         samples += tide_samples_all(&batch->series[i]); /* The next series may need all. */
     tide__row_stats_read(&worker->stats, batch);
     worker->row_samples = samples / count + 1;
-    note_scrape_interval(worker, &batch->series[count - 1]);
+    track_scrape_interval(worker, &batch->series[count - 1]);
     worker->read_from = worker->read_end;
     worker->read_end += count;
     return tide__charge_arena(stream->eval, batch->arena, &worker->batch_charged);
@@ -859,7 +859,7 @@ enum tide_err tide__stream_run(struct tide__stream *stream, void *context,
         .threads =
             batches < stream->eval->slot_count ? (unsigned)batches : stream->eval->slot_count,
     };
-    enum tide_err err = tide__usage_begin(stream);
+    enum tide_err err = tide__sample_stats_begin(stream);
 
     tide__row_stats_mark(stream);
     if (err != TIDE_OK || batches == 0)

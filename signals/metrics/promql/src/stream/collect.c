@@ -100,7 +100,8 @@ static enum tide_err row_alloc(struct collector *c, const struct tide__batch_run
     return TIDE_OK;
 }
 
-/* Appends the rows of a batch, and asks for fewer steps if the matrix has become too large. */
+/* Appends the rows of a batch, and requests a shorter interval if the matrix has become too
+ * large. */
 static enum tide_err append_locked(struct collector *c, const struct tide__batch_run *run,
                                    const struct tide__row *rows, size_t count, uint64_t points)
 {

@@ -126,17 +126,17 @@ static bool smooth_histogram(struct tide__eval *eval, struct tide_promql_range p
 
     *out = NULL;
     if (tide__hist_is_custom(h[0]) != tide__hist_is_custom(h[1])) {
-        tide__note_at(eval, false, pos,
-                      "vector contains a mix of histograms with exponential and custom buckets "
-                      "schemas for metric name \"%.*s\"",
-                      TIDE_SLICE_ARGS(args->name));
+        tide__annotate(eval, false, pos,
+                       "vector contains a mix of histograms with exponential and custom buckets "
+                       "schemas for metric name \"%.*s\"",
+                       TIDE_SLICE_ARGS(args->name));
         return true;
     }
     if (!tide__mixed_between(args, before, args->windows->end_ms[s], is_counter, &reconciled, out))
         return false;
     if (reconciled)
-        tide__note_at(eval, true, pos,
-                      "mismatched custom buckets were reconciled during subtraction");
+        tide__annotate(eval, true, pos,
+                       "mismatched custom buckets were reconciled during subtraction");
     return true;
 }
 
@@ -151,9 +151,9 @@ bool tide__pick_smoothed_mixed(struct tide__eval *eval, struct tide_promql_range
         int64_t t = w->end_ms[s];
 
         if (is_mix(args, s)) {
-            tide__note_at(eval, false, pos,
-                          "encountered a mix of histograms and floats for metric name \"%.*s\"",
-                          TIDE_SLICE_ARGS(args->name));
+            tide__annotate(eval, false, pos,
+                           "encountered a mix of histograms and floats for metric name \"%.*s\"",
+                           TIDE_SLICE_ARGS(args->name));
             continue;
         }
         if (!tide__bit(w->present1, s))

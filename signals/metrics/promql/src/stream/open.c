@@ -15,7 +15,7 @@
 /* Assumed scrape interval, to estimate the number of samples in a series. */
 #define SCRAPE_MS 15000
 
-/* Most steps of one subquery. Its value needs at least 8 bytes for each point. */
+/* Maximum number of steps of one subquery. Its value needs at least 8 bytes for each point. */
 #define SUBQUERY_STEPS_MAX (16u << 20)
 
 static int64_t add_sat(int64_t a, int64_t b)
@@ -49,22 +49,23 @@ int64_t tide__shifted(const struct tide_shift *shift, int64_t time_ms)
 
 static bool is_same_use(struct tide_downsample_hints a, struct tide_downsample_hints b)
 {
-    return a.lanes == b.lanes && a.resolution_max_ms == b.resolution_max_ms &&
+    return a.aggregates == b.aggregates && a.resolution_max_ms == b.resolution_max_ms &&
            a.aligned_ms == b.aligned_ms && a.window_ms == b.window_ms;
 }
 
 /* Warns if some series have only rows that are longer than the window. */
-static void note_resolution(struct tide__eval *eval, const struct tide_expr *selector,
+static void warn_resolution(struct tide__eval *eval, const struct tide_expr *selector,
                             const struct tide__set_entry *entry)
 {
     char window[65], row[65];
 
     if (entry->too_coarse_ms == 0)
         return;
-    window[tide_duration_format(entry->rows.window_ms, window)] = '\0';
+    window[tide_duration_format(entry->downsample.window_ms, window)] = '\0';
     row[tide_duration_format(entry->too_coarse_ms, row)] = '\0';
-    eval->reads_rows = true; /* The warning belongs to no single step, so the result is not kept. */
-    tide__note_at(
+    eval->reads_downsampled =
+        true; /* The warning belongs to no single step, so the result is not kept. */
+    tide__annotate(
         eval, false, selector->pos,
         "only downsampled data with a resolution of %s is left for some of this time: the "
         "window of %s is shorter, so the result has gaps",
@@ -72,7 +73,7 @@ static void note_resolution(struct tide__eval *eval, const struct tide_expr *sel
 }
 
 enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr, int64_t mint_ms,
-                           int64_t maxt_ms, struct tide_downsample_hints rows,
+                           int64_t maxt_ms, struct tide_downsample_hints downsample,
                            struct tide_series_set **out)
 {
     const struct tide_selector *selector = &expr->u.selector;
@@ -85,18 +86,18 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
         .mint_ms = mint_ms,
         .maxt_ms = maxt_ms,
         .any_order = true, /* No operator depends on it. */
-        .rows = rows,
+        .downsample = downsample,
     };
     enum tide_err err = tide__selector_hash(selector, &key);
 
     if (err != TIDE_OK)
         return err;
-    eval->reads_rows = eval->reads_rows || rows.resolution_max_ms > 0;
+    eval->reads_downsampled = eval->reads_downsampled || downsample.resolution_max_ms > 0;
     /* Equal selectors share one selection. */
     for (entry = eval->sets; entry != NULL; entry = entry->next) {
         if (tide_hash128_eq(entry->key, key) && entry->mint_ms == mint_ms &&
-            entry->maxt_ms == maxt_ms && is_same_use(entry->rows, rows)) {
-            note_resolution(eval, expr, entry);
+            entry->maxt_ms == maxt_ms && is_same_use(entry->downsample, downsample)) {
+            warn_resolution(eval, expr, entry);
             *out = entry->set;
             return TIDE_OK;
         }
@@ -105,7 +106,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     if (entry == NULL)
         return tide__eval_no_memory(eval);
     entry->too_coarse_ms = 0;
-    select.rows.too_coarse_ms = &entry->too_coarse_ms;
+    select.downsample.too_coarse_ms = &entry->too_coarse_ms;
     err = eval->source->select(eval->source->context, &select, eval->limits, &entry->set,
                                &eval->diag);
     if (err == TIDE_ERR_LIMIT)
@@ -115,10 +116,10 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     entry->key = key;
     entry->mint_ms = mint_ms;
     entry->maxt_ms = maxt_ms;
-    entry->rows = rows;
+    entry->downsample = downsample;
     entry->next = eval->sets;
     eval->sets = entry;
-    note_resolution(eval, expr, entry);
+    warn_resolution(eval, expr, entry);
     *out = entry->set;
     return TIDE_OK;
 }
@@ -291,17 +292,17 @@ static enum tide_err set_windows(struct tide__stream *stream, const struct tide_
     return TIDE_OK;
 }
 
-/* Selects the series of a stream. If the query is only explained, it goes on as if there were none.
- */
+/* Selects the series of a stream. If the query is only explained, it continues as if there were
+ * none. */
 static enum tide_err select_series(struct tide__stream *stream, const struct tide_expr *selector)
 {
     struct tide__eval *eval = stream->eval;
     enum tide_err err;
 
     choose_batch(stream);
-    tide__ends_set(stream);
-    err = tide__select(eval, selector, stream->mint_ms, stream->maxt_ms, tide__rows_use(stream),
-                       &stream->set);
+    tide__edges_set(stream);
+    err = tide__select(eval, selector, stream->mint_ms, stream->maxt_ms,
+                       tide__downsample_hints(stream), &stream->set);
 
     if (err == TIDE_OK && eval->explains)
         return tide__explain_reading(eval, stream->expr, stream->set, stream->batch_series_min,
@@ -389,7 +390,7 @@ static enum tide_err check_extended(struct tide__eval *eval, const struct tide_s
 
 /* Returns true for functions that warn about a mix of reset hints in a window. They need the sample
  * before the window to get the hint of the first histogram. */
-static bool tells_of_resets(enum tide_fn fn)
+static bool reports_resets(enum tide_fn fn)
 {
     return fn == TIDE_FN_SUM_OVER_TIME || fn == TIDE_FN_AVG_OVER_TIME;
 }
@@ -427,7 +428,7 @@ static enum tide_err open_range_samples(struct tide__stream *stream, const struc
     if (selector->u.selector.smoothed)
         stream->maxt_ms = add_sat(stream->maxt_ms, eval->lookback_ms);
     stream->finds_resets = eval->finds_resets[selector->id];
-    if (stream->finds_resets && !stream->extended && tells_of_resets(stream->call.expr->u.call.fn))
+    if (stream->finds_resets && !stream->extended && reports_resets(stream->call.expr->u.call.fn))
         stream->mint_ms = sub_sat(stream->mint_ms, eval->lookback_ms);
     stream->counter_one_name = selector->u.selector.name.len > 0;
     return select_series(stream, selector);

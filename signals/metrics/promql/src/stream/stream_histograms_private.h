@@ -11,11 +11,11 @@ struct tide__mixed_options {
     /* The samples come from a subquery. Some samples between them are missing, so their reset hints
      * are invalid. */
     bool of_subquery;
-    bool finds_resets; /* Detect resets that the sender did not report. */
+    bool finds_resets; /* Detect resets that the client did not report. */
 };
 
-/* Prepares the samples of a series. *dropped tells whether staleness markers were removed. If a
- * histogram has no reset hint from the sender, its counts are compared with those of the sample
+/* Prepares the samples of a series. *dropped is set if staleness markers were removed. If a
+ * histogram has no reset hint from the client, its counts are compared with those of the sample
  * before. The hint is set if there was no reset. If there was one, the hint is set only with
  * finds_resets; otherwise it stays unknown, as in Prometheus. Returns false if there is no
  * memory. */

@@ -7,9 +7,9 @@
 
 #include "eval_private.h"
 
-/* Most series in a batch. */
+/* Maximum number of series in a batch. */
 #define TIDE__BATCH_SERIES_MAX 256
-/* Most operations that a stream can apply to its rows. */
+/* Maximum number of operations that a stream can apply to its rows. */
 #define TIDE__STREAM_OPS_MAX 8
 
 /* An operation on single elements: a function's `map`, a binary operator with a scalar, or the
@@ -39,7 +39,7 @@ struct tide__stream {
     const struct tide__grid *grid;
     enum tide__stream_kind kind;
     size_t series_count;
-    size_t batch_series;     /* Most series in a batch. */
+    size_t batch_series;     /* Maximum number of series in a batch. */
     size_t batch_series_min; /* Those in a batch until it is known that series have few samples. */
     bool drop_name;
 
@@ -56,11 +56,11 @@ struct tide__stream {
     int64_t range_ms;
     const int64_t *start_ms; /* For each step: the window (start, end]. */
     const int64_t *end_ms;
-    struct tide_window_edges ends; /* The samples that are needed. If count is 0, all are. */
-    bool smoothed;                 /* INSTANT: interpolate between samples. */
-    bool extended;                 /* The selector is `anchored` or `smoothed`. */
-    bool finds_resets;             /* See finds_resets in struct tide__eval. */
-    bool floats_only;              /* Used for info series: a histogram is an error. */
+    struct tide_window_edges edges; /* The samples that are needed. If count is 0, all are. */
+    bool smoothed;                  /* INSTANT: interpolate between samples. */
+    bool extended;                  /* The selector is `anchored` or `smoothed`. */
+    bool finds_resets;              /* See finds_resets in struct tide__eval. */
+    bool floats_only;               /* Used for info series: a histogram is an error. */
     const struct tide__function *function;
     struct tide__call call;
 
@@ -68,7 +68,8 @@ struct tide__stream {
      * enough, because a duplicate info is dropped. */
     _Atomic bool counter_check;
     bool counter_one_name; /* All series have the same name, so one check is enough. */
-    struct tide_promql_range counter_pos; /* Position of the selector, for notes about samples. */
+    /* Position of the selector, for annotations about samples. */
+    struct tide_promql_range counter_pos;
 
     struct tide__row_op ops[TIDE__STREAM_OPS_MAX];
     size_t op_count;
@@ -77,7 +78,7 @@ struct tide__stream {
      * TIDE__STREAM_ROWS. */
     const struct tide_expr *expr;
     /* The counts of this node and of the operations; NULL for those that are not counted. */
-    struct tide__usage *usages[TIDE__STREAM_OPS_MAX + 1];
+    struct tide__sample_stats *sample_stats[TIDE__STREAM_OPS_MAX + 1];
 };
 
 /* The memory that one thread needs to compute rows. */
@@ -109,10 +110,10 @@ TIDE_CHECK_RESULT enum tide_err tide__stream_range(struct tide__eval *eval,
  * them. */
 TIDE_CHECK_RESULT enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr,
                                              int64_t mint_ms, int64_t maxt_ms,
-                                             struct tide_downsample_hints rows,
+                                             struct tide_downsample_hints downsample,
                                              struct tide_series_set **out);
-/* downsample_hints.c. Returns how a stream can use downsampled rows. Its windows must be set. */
-struct tide_downsample_hints tide__rows_use(const struct tide__stream *stream);
+/* downsample_hints.c. Returns how a stream can use downsampled data. Its windows must be set. */
+struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *stream);
 /* Reads consecutive series. Adds a message if a limit is exceeded. */
 TIDE_CHECK_RESULT enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set,
                                            size_t first, size_t count, int64_t mint_ms,

@@ -35,8 +35,8 @@ static uint32_t search_after(const int64_t *times_ms, size_t count, uint32_t fro
     return (uint32_t)at;
 }
 
-/* Sets out[s] to the first index whose time is after bounds_ms[s], for rising bounds. With regular
- * scrapes, the index grows by the same stride at each step, so that is tried first. */
+/* Sets out[s] to the first index whose time is after bounds_ms[s], for increasing bounds. With
+ * regular scrapes, the index grows by the same stride at each step, so that is tried first. */
 static void all_after(const int64_t *times_ms, size_t count, const int64_t *bounds_ms, size_t steps,
                       uint32_t *out)
 {
@@ -56,22 +56,22 @@ static void all_after(const int64_t *times_ms, size_t count, const int64_t *boun
     }
 }
 
-void tide__ends_set(struct tide__stream *stream)
+void tide__edges_set(struct tide__stream *stream)
 {
     const bool is_range = stream->kind == TIDE__STREAM_RANGE;
     const enum tide_fn fn = is_range ? stream->call.expr->u.call.fn : TIDE_FN_COUNT;
     const bool values = is_range && (stream->function->flags & TIDE__FN_VALUES) != 0;
 
-    stream->ends = (struct tide_window_edges){.count = 0};
+    stream->edges = (struct tide_window_edges){.count = 0};
     /* Statistics count the samples of each window, and these modifiers look beyond it. */
     if (stream->eval->wants_sample_stats || stream->extended ||
         stream->kind == TIDE__STREAM_START ||
         (is_range && !values && fn != TIDE_FN_RATE && fn != TIDE_FN_INCREASE))
         return;
-    stream->ends = (struct tide_window_edges){.end_ms = stream->end_ms,
-                                              .start_ms = is_range ? stream->start_ms : NULL,
-                                              .count = stream->grid->step_count,
-                                              .all_values = values};
+    stream->edges = (struct tide_window_edges){.end_ms = stream->end_ms,
+                                               .start_ms = is_range ? stream->start_ms : NULL,
+                                               .count = stream->grid->step_count,
+                                               .all_values = values};
 }
 
 /* Replaces indexes of timestamps with those of the values. The timestamps next to all ends of

@@ -11,7 +11,7 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
                                          const struct tide_series_samples *samples,
                                          struct tide_arena *arena);
 /* Finds out which samples of its series the stream needs. Its windows must be set. */
-void tide__ends_set(struct tide__stream *stream);
+void tide__edges_set(struct tide__stream *stream);
 
 /* ---- Instant selectors. They compute `out` and `present` of one series. ---- */
 

@@ -1,14 +1,14 @@
-/* Chooses which blocks to read. A block of samples and the rows that were made of it have the same
- * series, so only one of them is read. All other blocks are read side by side: which of them counts
- * is decided for each series and row, when they are merged (tide_merge_input.precedence). */
+/* Chooses which blocks to read. A raw block and its downsampled blocks have the same series, so
+ * only one of them is read. All other blocks are read side by side: the merge decides for each
+ * series and interval which of them counts (tide_merge_input.precedence). */
 #include "storage_private.h"
 
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
 
-/* Sorts blocks by shard, time and index. A block of rows has those of the samples it was made of,
- * so it follows their block; short rows come before long ones. */
+/* Sorts blocks by shard, time and index. A downsampled block has those of its raw block, so it
+ * follows that block; finer resolutions come first. */
 static int by_origin(const void *a, const void *b)
 {
     const struct tide_block_entry *x = a, *y = b;
@@ -24,14 +24,14 @@ static int by_origin(const void *a, const void *b)
     return x->level < y->level ? -1 : x->level > y->level;
 }
 
-uint32_t tide__rows_precedence(const struct tide_downsample_hints *use, int64_t resolution_ms)
+uint32_t tide__resolution_precedence(const struct tide_downsample_hints *use, int64_t resolution_ms)
 {
     const uint32_t minutes = (uint32_t)(resolution_ms / 60000), middle = UINT32_MAX / 2;
 
     return resolution_ms <= use->resolution_max_ms ? middle + minutes : middle - minutes;
 }
 
-static bool has_rows(const struct tide_block_entry *entry)
+static bool has_downsampled(const struct tide_block_entry *entry)
 {
     return tide_level_resolution_ms(entry->level) > 0;
 }
@@ -47,20 +47,20 @@ static void leave_out(struct tide_block_entry *entry)
     entry->name.len = 0;
 }
 
-/* Returns whether rows stand for all samples that the shard has of their time. They do not know of
- * late samples and deletions until these are merged into the block that the rows were made of. A
- * standing tombstone is no obstacle: it would stay one for ever, and hide_rows() hides all rows up
- * to its end, so that at most the last of them is missing. */
+/* Returns whether a downsampled block covers all samples that the shard has in its time range. It
+ * lacks out-of-order samples and deletions until these are compacted into its raw block. A
+ * retention tombstone is no obstacle: it never goes away, and delete_downsampled() deletes all
+ * intervals up to its end, so that at most the last of them is missing. */
 static bool is_complete(const struct tide__block_list *list, size_t first, size_t end,
-                        size_t samples, const struct tide_block_entry *rows)
+                        size_t samples, const struct tide_block_entry *downsampled)
 {
     const struct tide_block_entry *origin = &list->blocks[samples];
-    const int64_t resolution_ms = tide_level_resolution_ms(rows->level);
+    const int64_t resolution_ms = tide_level_resolution_ms(downsampled->level);
     const int64_t min_ms = tide_downsample_interval_start(origin->min_ms, resolution_ms),
                   max_ms = tide_downsample_interval_end(origin->max_ms, resolution_ms);
 
     for (size_t i = first; i < end; i++)
-        if (i != samples && !has_rows(&list->blocks[i]) &&
+        if (i != samples && !has_downsampled(&list->blocks[i]) &&
             overlap(min_ms, max_ms, &list->blocks[i]))
             return false;
     for (size_t i = 0; i < list->tombstone_count; i++) {
@@ -73,8 +73,8 @@ static bool is_complete(const struct tide__block_list *list, size_t first, size_
     return true;
 }
 
-/* Chooses one of blocks[from … to-1]: samples, if they still exist, and the rows that were made of
- * them. Marks the others as not read. */
+/* Chooses one of blocks[from … to-1]: a raw block, if it still exists, and its downsampled blocks.
+ * Marks the others as not read. */
 static void choose_one(struct tide__block_list *list, size_t first, size_t end, size_t from,
                        size_t to)
 {
@@ -82,12 +82,14 @@ static void choose_one(struct tide__block_list *list, size_t first, size_t end, 
     size_t best = to - 1;
 
     for (size_t i = from; i < to; i++)
-        if (has_rows(&blocks[i]) &&
-            tide__rows_precedence(&list->rows, tide_level_resolution_ms(blocks[i].level)) >
-                tide__rows_precedence(&list->rows, tide_level_resolution_ms(blocks[best].level)))
+        if (has_downsampled(&blocks[i]) &&
+            tide__resolution_precedence(&list->downsample,
+                                        tide_level_resolution_ms(blocks[i].level)) >
+                tide__resolution_precedence(&list->downsample,
+                                            tide_level_resolution_ms(blocks[best].level)))
             best = i;
-    if (!has_rows(&blocks[from]) &&
-        (tide_level_resolution_ms(blocks[best].level) > list->rows.resolution_max_ms ||
+    if (!has_downsampled(&blocks[from]) &&
+        (tide_level_resolution_ms(blocks[best].level) > list->downsample.resolution_max_ms ||
          !is_complete(list, first, end, from, &blocks[best])))
         best = from;
     for (size_t i = from; i < to; i++)
@@ -100,16 +102,17 @@ static void choose_of_shard(struct tide__block_list *list, size_t first, size_t 
     for (size_t from = first, to; from < end; from = to) {
         const struct tide_block_entry *entry = &list->blocks[from];
 
-        for (to = from + 1;
-             to < end && has_rows(&list->blocks[to]) && list->blocks[to].index == entry->index &&
-             list->blocks[to].min_ms == entry->min_ms && list->blocks[to].max_ms == entry->max_ms;)
+        for (to = from + 1; to < end && has_downsampled(&list->blocks[to]) &&
+                            list->blocks[to].index == entry->index &&
+                            list->blocks[to].min_ms == entry->min_ms &&
+                            list->blocks[to].max_ms == entry->max_ms;)
             to++;
         if (to > from + 1)
             choose_one(list, first, end, from, to);
     }
 }
 
-/* ---- Tombstones of rows ---- */
+/* ---- Tombstones of downsampled blocks ---- */
 
 static enum tide_err tombstone_add(struct tide__block_list *list, const struct tide_tombstone *t)
 {
@@ -122,23 +125,24 @@ static enum tide_err tombstone_add(struct tide__block_list *list, const struct t
     return err;
 }
 
-/* Widens deletions to whole rows, since no sample can be taken out of a maximum. Tombstones of
- * replaced results (step_ms above 0) hide no rows. */
-static enum tide_err hide_rows(struct tide__block_list *list, size_t tombstone_count)
+/* Widens deletions to whole intervals, since no sample can be taken out of a maximum. Tombstones of
+ * replaced results (step_ms above 0) do not apply to downsampled data. */
+static enum tide_err delete_downsampled(struct tide__block_list *list, size_t tombstone_count)
 {
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < list->block_count; i++) {
-        const struct tide_block_entry *rows = &list->blocks[i];
+        const struct tide_block_entry *downsampled = &list->blocks[i];
 
-        for (size_t k = 0; err == TIDE_OK && has_rows(rows) && k < tombstone_count; k++) {
+        for (size_t k = 0; err == TIDE_OK && has_downsampled(downsampled) && k < tombstone_count;
+             k++) {
             struct tide_tombstone t = list->tombstones[k];
 
-            if (t.shard != rows->shard || t.index <= rows->index || t.step_ms != 0 ||
-                !overlap(t.min_ms, t.max_ms, rows))
+            if (t.shard != downsampled->shard || t.index <= downsampled->index || t.step_ms != 0 ||
+                !overlap(t.min_ms, t.max_ms, downsampled))
                 continue;
-            tide_downsampled_widen_tombstone(rows, &t);
-            t.shard = tide__part_shard(rows);
+            tide_downsampled_widen_tombstone(downsampled, &t);
+            t.shard = tide__input_shard(downsampled);
             err = tombstone_add(list, &t);
         }
     }
@@ -176,15 +180,15 @@ static void choose(struct tide__block_list *list)
 enum tide_err tide__block_list_finish(struct tide__block_list *list)
 {
     const size_t tombstone_count = list->tombstone_count;
-    bool rows = false;
+    bool downsampled = false;
     enum tide_err err = list->err;
 
     if (err != TIDE_OK || list->block_count == 0)
         return err;
-    for (size_t i = 0; i < list->block_count && !rows; i++)
-        rows = has_rows(&list->blocks[i]);
-    if (rows)
+    for (size_t i = 0; i < list->block_count && !downsampled; i++)
+        downsampled = has_downsampled(&list->blocks[i]);
+    if (downsampled)
         choose(list);
     qsort(list->blocks, list->block_count, sizeof(*list->blocks), by_time);
-    return rows ? hide_rows(list, tombstone_count) : TIDE_OK;
+    return downsampled ? delete_downsampled(list, tombstone_count) : TIDE_OK;
 }

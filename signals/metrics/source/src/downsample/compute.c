@@ -1,4 +1,5 @@
-/* Makes the rows of one series, lane after lane, each in one pass over the samples. */
+/* Downsamples one series: computes one aggregate after the other, each in one pass over the
+ * samples. */
 #include "downsample_private.h"
 
 #include "tide/base/assert.h"
@@ -10,7 +11,7 @@
 
 struct maker {
     const struct tide_series_samples *in;
-    int64_t lane_ms; /* The lane's times are shifted by it. */
+    int64_t aggregate_ms; /* The aggregate's times are shifted by it. */
     int64_t *times_ms;
     double *values;
     const struct tide_histogram **histograms; /* NULL: there are none. */
@@ -43,7 +44,7 @@ static void put(struct maker *m, int64_t ts_ms, double value, const struct tide_
                 int64_t start_ms)
 {
     TIDE_ASSERT(m->count < m->capacity);
-    m->times_ms[m->count] = ts_ms + m->lane_ms;
+    m->times_ms[m->count] = ts_ms + m->aggregate_ms;
     m->values[m->count] = value;
     if (m->histograms != NULL)
         m->histograms[m->count] = h;
@@ -70,7 +71,7 @@ static size_t last_live(const struct maker *m, size_t first, size_t end)
     return end == first ? NONE : end - 1;
 }
 
-/* ---- Lanes. Each function puts the row of samples first … end-1 ---- */
+/* ---- Aggregates. Each function appends its value for the samples first … end-1 ---- */
 
 static void put_last(struct maker *m, size_t first, size_t end, int64_t row_time_ms)
 {
@@ -112,8 +113,8 @@ static bool is_start_reset(const struct maker *m, size_t before, size_t i)
                              m->in->times_ms[i]);
 }
 
-/* Returns whether a row has a reset that only start timestamps show. live is its first sample that
- * is no stale marker. */
+/* Returns whether an interval has a reset that only start timestamps show. live is its first sample
+ * that is not a stale marker. */
 static bool has_start_only_reset(const struct maker *m, size_t live, size_t end)
 {
     if (m->in->starts_ms == NULL)
@@ -125,10 +126,10 @@ static bool has_start_only_reset(const struct maker *m, size_t live, size_t end)
 }
 
 /* The growth of a counter is the sum of its values before each reset, among others. For floats this
- * sum is one sample right after the first of the row; the next sample is less, or a zero follows.
- * So a gauge, which falls all the time, has one more sample a row, not all of them. For histograms
- * the samples on both sides of a reset stay. So they do if the sum depends on start timestamps,
- * because each query decides whether it uses them. */
+ * sum is one sample right after the first of the interval; the next sample is less, or a zero
+ * follows. So a gauge, which falls all the time, has one more sample per interval, not all of them.
+ * For histograms the samples on both sides of a reset stay. So they do if the sum depends on start
+ * timestamps, because each query decides whether it uses them. */
 static void put_resets(struct maker *m, size_t first, size_t end, int64_t row_time_ms)
 {
     const size_t live = next_live(m, first, end), put_before = m->count;
@@ -147,7 +148,7 @@ static void put_resets(struct maker *m, size_t first, size_t end, int64_t row_ti
                 lost += m->in->values[before];
             } else {
                 if (m->count == put_before ||
-                    m->times_ms[m->count - 1] != m->in->times_ms[before] + m->lane_ms)
+                    m->times_ms[m->count - 1] != m->in->times_ms[before] + m->aggregate_ms)
                     put_sample(m, before);
                 put_sample(m, i);
             }
@@ -188,8 +189,8 @@ static void put_max(struct maker *m, size_t first, size_t end, int64_t row_time_
     put_extreme(m, first, end, row_time_ms, 1);
 }
 
-/* Puts the sum of the row's histograms. Histograms that cannot be added stay single; none of them
- * is later than ts_ms, since floats may follow. */
+/* Puts the sum of the interval's histograms. Histograms that cannot be added stay single; none of
+ * them is later than ts_ms, since floats may follow. */
 static void put_histogram_sum(struct maker *m, size_t first, size_t end, int64_t ts_ms)
 {
     const struct tide_histogram *sum;
@@ -223,7 +224,7 @@ static void put_histogram_sum(struct maker *m, size_t first, size_t end, int64_t
     }
 }
 
-/* Puts the sum of the row, with a correction for rounding (Neumaier, 1974). */
+/* Puts the sum of the interval, with a correction for rounding (Neumaier, 1974). */
 static void put_sum(struct maker *m, size_t first, size_t end, int64_t row_time_ms)
 {
     double sum = 0, lost = 0;
@@ -245,16 +246,16 @@ static void put_sum(struct maker *m, size_t first, size_t end, int64_t row_time_
             TIDE_DOWNSAMPLE_COUNT_BASE + count);
 }
 
-static void (*const put_lane[TIDE_DOWNSAMPLE_AGGREGATES])(struct maker *m, size_t first, size_t end,
-                                                          int64_t row_time_ms) = {
+static void (*const put_aggregate[TIDE_DOWNSAMPLE_AGGREGATES])(struct maker *m, size_t first,
+                                                               size_t end, int64_t row_time_ms) = {
     [TIDE_DOWNSAMPLE_LAST] = put_last,     [TIDE_DOWNSAMPLE_FIRST] = put_first,
     [TIDE_DOWNSAMPLE_RESETS] = put_resets, [TIDE_DOWNSAMPLE_MIN] = put_min,
     [TIDE_DOWNSAMPLE_MAX] = put_max,       [TIDE_DOWNSAMPLE_SUM] = put_sum,
 };
 
-/* ---- All lanes ---- */
+/* ---- All aggregates ---- */
 
-static size_t row_end(const struct tide_series_samples *in, size_t first, int64_t row_time_ms)
+static size_t interval_end(const struct tide_series_samples *in, size_t first, int64_t row_time_ms)
 {
     size_t end = first + 1;
 
@@ -263,23 +264,24 @@ static size_t row_end(const struct tide_series_samples *in, size_t first, int64_
     return end;
 }
 
-enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t resolution_ms,
-                              unsigned lanes, struct tide_arena *arena,
-                              struct tide_series_samples *out)
+enum tide_err tide__downsample(const struct tide_series_samples *samples, int64_t resolution_ms,
+                               unsigned aggregates, struct tide_arena *arena,
+                               struct tide_series_samples *out)
 {
     struct maker m = {.in = samples, .arena = arena};
-    size_t rows = 0;
+    size_t intervals = 0;
 
     if (samples->count == 0) {
         *out = (struct tide_series_samples){.count = 0};
         return TIDE_OK;
     }
-    for (size_t i = 0; i < samples->count; rows++)
-        i = row_end(samples, i, tide_downsample_interval_end(samples->times_ms[i], resolution_ms));
-    /* A row has up to two samples in the lanes of last values, resets and sums, and one in each
-     * other lane. Histograms may add both sides of each reset, and those that cannot be added;
-     * start timestamps may add the former. */
-    m.capacity = rows * (TIDE_DOWNSAMPLE_AGGREGATES + 3);
+    for (size_t i = 0; i < samples->count; intervals++)
+        i = interval_end(samples, i,
+                         tide_downsample_interval_end(samples->times_ms[i], resolution_ms));
+    /* An interval has up to two samples in the aggregates of last values, resets and sums, and one
+     * in each other aggregate. Histograms may add both sides of each reset, and those that cannot
+     * be added; start timestamps may add the former. */
+    m.capacity = intervals * (TIDE_DOWNSAMPLE_AGGREGATES + 3);
     if (samples->histograms != NULL)
         m.capacity += 2 * samples->count;
     else if (samples->starts_ms != NULL)
@@ -297,16 +299,16 @@ enum tide_err tide__rows_make(const struct tide_series_samples *samples, int64_t
         if (m.scratch == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    for (unsigned lane = 0; lane < TIDE_DOWNSAMPLE_AGGREGATES; lane++) {
-        if ((lanes & TIDE_DOWNSAMPLE_BIT(lane)) == 0)
+    for (unsigned aggregate = 0; aggregate < TIDE_DOWNSAMPLE_AGGREGATES; aggregate++) {
+        if ((aggregates & TIDE_DOWNSAMPLE_BIT(aggregate)) == 0)
             continue;
-        m.lane_ms = lane * TIDE_DOWNSAMPLE_SHIFT_MS;
+        m.aggregate_ms = aggregate * TIDE_DOWNSAMPLE_SHIFT_MS;
         for (size_t first = 0, end; first < samples->count; first = end) {
             const int64_t row_time_ms =
                 tide_downsample_interval_end(samples->times_ms[first], resolution_ms);
 
-            end = row_end(samples, first, row_time_ms);
-            put_lane[lane](&m, first, end, row_time_ms);
+            end = interval_end(samples, first, row_time_ms);
+            put_aggregate[aggregate](&m, first, end, row_time_ms);
         }
     }
     tide_arena_free(m.scratch);

@@ -8,7 +8,7 @@
 
 /* The limits are checked after this many series. */
 #define CHECK_SERIES 1024u
-/* A series is not read in shorter parts, because a chunk is always decoded as a whole. */
+/* A series is not read in shorter batches, because a chunk is always decoded as a whole. */
 #define PART_MS_MIN 60000u
 
 struct input {
@@ -35,14 +35,16 @@ struct tide_block_merge {
     struct input *current;  /* The inputs that have the current series. */
     int64_t min_ms, max_ms; /* The times of its samples, within those of the selection. */
     bool is_read;           /* All its samples were given. */
-    /* Only for a series that is read in parts: */
-    uint64_t part_ms; /* The length to try for the next part. 0: it is not read in parts so far. */
-    int64_t from_ms;  /* Where the next part begins. */
-    unsigned lane;    /* Lanes follow each other in time, so all parts are read once for each. */
+    /* Only for a series that is read in batches: */
+    /* The length to try for the next batch. 0: it is not read in batches so far. */
+    uint64_t batch_ms;
+    int64_t from_ms; /* Where the next batch begins. */
+    /* Aggregates follow each other in time, so all batches are read once for each. */
+    unsigned aggregate;
 
     struct tide_block_cursor **read; /* Those that the last samples came from. */
     size_t read_count;
-    struct tide__pieces pieces;
+    struct tide__fragments fragments;
     struct tide__merge_memo *memo; /* NULL until a series has several pieces. */
     struct tide_arena *arena;      /* Holds the samples of the last read. */
 };
@@ -95,7 +97,7 @@ static enum tide_err advance(struct tide_block_merge *m, struct tide_diag *diag)
             continue;
         if (err != TIDE_OK)
             return err;
-        /* For rows, the cursor gives the times of the first lane. */
+        /* For a downsampled block, the cursor returns the times of the first aggregate. */
         if (tide_level_resolution_ms(tide_block_info(input->source->block)->level) > 0)
             input->series.max_ms += (TIDE_DOWNSAMPLE_AGGREGATES - 1) * TIDE_DOWNSAMPLE_SHIFT_MS;
         queue_insert(m, input, last);
@@ -117,7 +119,7 @@ static void series_begin(struct tide_block_merge *m)
     m->from_ms = m->min_ms = min_ms > select->mint_ms ? min_ms : select->mint_ms;
     m->max_ms = max_ms < select->maxt_ms ? max_ms : select->maxt_ms;
     m->is_read = m->min_ms > m->max_ms;
-    m->part_ms = m->lane = 0;
+    m->batch_ms = m->aggregate = 0;
     m->matched_count = 0;
     for (size_t i = 0; i < m->tombstone_count; i++) {
         const struct tide_tombstone *t = m->tombstones[i];
@@ -152,21 +154,21 @@ enum tide_err tide_block_merge_next(struct tide_block_merge *m, struct tide_labe
 
 /* ---- Samples ---- */
 
-static bool hides(const struct tide_tombstone *t, const struct tide_block_merge_source *source)
+static bool deletes(const struct tide_tombstone *t, const struct tide_block_merge_source *source)
 {
     return t->shard == source->shard && t->index > source->index;
 }
 
 /* Collects the pieces of the series in a time range. Errors: also TIDE_ERR_TOO_LARGE if a block has
  * more than bytes_max of them. */
-static enum tide_err pieces_read(struct tide_block_merge *m, int64_t min_ms, int64_t max_ms,
-                                 uint64_t bytes_max, struct tide_diag *diag)
+static enum tide_err fragments_read(struct tide_block_merge *m, int64_t min_ms, int64_t max_ms,
+                                    uint64_t bytes_max, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
-    m->pieces.count = m->read_count = 0;
+    m->fragments.count = m->read_count = 0;
     for (struct input *input = m->current; err == TIDE_OK && input != NULL; input = input->same) {
-        const size_t first = m->pieces.count;
+        const size_t first = m->fragments.count;
         struct tide_series_samples samples;
 
         if (input->series.min_ms > max_ms || input->series.max_ms < min_ms)
@@ -174,38 +176,40 @@ static enum tide_err pieces_read(struct tide_block_merge *m, int64_t min_ms, int
         m->read[m->read_count++] = input->cursor;
         err = tide_block_cursor_read(input->cursor, min_ms, max_ms, bytes_max, &samples, diag);
         if (err == TIDE_OK)
-            err = tide__pieces_add(&m->pieces, &samples, 0, samples.count);
+            err = tide__fragments_add(&m->fragments, &samples, 0, samples.count);
         for (size_t i = 0; err == TIDE_OK && i < m->matched_count; i++)
-            if (hides(m->tombstones[i], input->source))
-                err = tide__pieces_hide(&m->pieces, first, m->tombstones[i]);
+            if (deletes(m->tombstones[i], input->source))
+                err = tide__fragments_delete(&m->fragments, first, m->tombstones[i]);
     }
     return err;
 }
 
-static enum tide_err pieces_join(struct tide_block_merge *m, struct tide_series_samples *out)
+static enum tide_err fragments_join(struct tide_block_merge *m, struct tide_series_samples *out)
 {
     const struct tide__merge_times *times;
     struct tide__summary sum;
     enum tide_err err = TIDE_OK;
 
-    *out = m->pieces.count == 1 ? m->pieces.of[0] : (struct tide_series_samples){.count = 0};
-    if (m->pieces.count < 2)
+    *out = m->fragments.count == 1 ? m->fragments.of[0] : (struct tide_series_samples){.count = 0};
+    if (m->fragments.count < 2)
         return TIDE_OK;
     if (m->memo == NULL)
         err = tide__merge_memo_new(1, &m->memo);
     if (err != TIDE_OK)
         return err;
     tide__merge_memo_forget(m->memo); /* Cursors use the same memory for other timestamps. */
-    sum = tide__pieces_sort(&m->pieces);
-    err = tide__merge_times(m->memo, m->pieces.of, m->pieces.count, sum.overlap, &times);
-    return err == TIDE_OK ? tide__pieces_join(&m->pieces, &sum, times, NULL, m->arena, out) : err;
+    sum = tide__fragments_sort(&m->fragments);
+    err = tide__merge_times(m->memo, m->fragments.of, m->fragments.count, sum.overlap, &times);
+    return err == TIDE_OK ? tide__fragments_join(&m->fragments, &sum, times, NULL, m->arena, out)
+                          : err;
 }
 
-/* Returns the last time of a part of about part_ms. A part never ends within a row. */
-static int64_t part_end(const struct tide_block_merge *m)
+/* Returns the last time of a batch of about batch_ms. A batch never ends within a downsampling
+ * interval. */
+static int64_t batch_end(const struct tide_block_merge *m)
 {
     const int64_t slice_ms = m->options.slice_ms;
-    uint64_t length_ms = m->part_ms;
+    uint64_t length_ms = m->batch_ms;
     int64_t end_ms;
 
     if (length_ms > (uint64_t)m->max_ms - (uint64_t)m->from_ms)
@@ -220,55 +224,58 @@ static int64_t part_end(const struct tide_block_merge *m)
     return end_ms - 1;
 }
 
-/* Collects the pieces of the next part, which is as long as the memory allows. */
-static enum tide_err part_read(struct tide_block_merge *m, uint64_t bytes_max,
-                               struct tide_diag *diag)
+/* Collects the fragments of the next batch, which is as long as the memory allows. */
+static enum tide_err batch_read(struct tide_block_merge *m, uint64_t bytes_max,
+                                struct tide_diag *diag)
 {
     int64_t end_ms;
     enum tide_err err;
 
-    for (;; m->part_ms /= 2) {
-        end_ms = part_end(m);
-        err = pieces_read(m, m->from_ms, end_ms, m->part_ms <= PART_MS_MIN ? UINT64_MAX : bytes_max,
-                          diag);
-        if (err != TIDE_ERR_TOO_LARGE || m->part_ms <= PART_MS_MIN)
+    for (;; m->batch_ms /= 2) {
+        end_ms = batch_end(m);
+        err = fragments_read(m, m->from_ms, end_ms,
+                             m->batch_ms <= PART_MS_MIN ? UINT64_MAX : bytes_max, diag);
+        if (err != TIDE_ERR_TOO_LARGE || m->batch_ms <= PART_MS_MIN)
             break;
     }
     /* Later samples may be far apart. */
-    m->part_ms += m->part_ms < UINT64_MAX / 2 ? m->part_ms / 4 + 1 : 0;
+    m->batch_ms += m->batch_ms < UINT64_MAX / 2 ? m->batch_ms / 4 + 1 : 0;
     m->is_read = end_ms == m->max_ms;
     m->from_ms = m->is_read ? m->min_ms : end_ms + 1;
     return err;
 }
 
-/* Collects the pieces of the whole series, or of its next part. */
+/* Collects the fragments of the whole series, or of its next batch. */
 static enum tide_err next_read(struct tide_block_merge *m, struct tide_diag *diag)
 {
     const struct tide_select *select = &m->options.select;
     const uint64_t bytes_max =
         m->options.read_bytes_max == 0 ? UINT64_MAX : m->options.read_bytes_max / m->input_count;
 
-    if (m->part_ms == 0) {
+    if (m->batch_ms == 0) {
         /* With the same range for all series, the cursors keep their pages. */
-        const enum tide_err err = pieces_read(m, select->mint_ms, select->maxt_ms, bytes_max, diag);
+        const enum tide_err err =
+            fragments_read(m, select->mint_ms, select->maxt_ms, bytes_max, diag);
 
         m->is_read = err != TIDE_ERR_TOO_LARGE;
         if (m->is_read)
             return err;
-        m->part_ms = ((uint64_t)m->max_ms - (uint64_t)m->min_ms) / 2 + 1;
+        m->batch_ms = ((uint64_t)m->max_ms - (uint64_t)m->min_ms) / 2 + 1;
     }
-    return part_read(m, bytes_max, diag);
+    return batch_read(m, bytes_max, diag);
 }
 
-/* Replaces samples by their rows: all lanes of a whole series, or the current lane of a part. */
-static enum tide_err rows_make(struct tide_block_merge *m, struct tide_series_samples *samples)
+/* Replaces samples by their aggregates: all aggregates of a whole series, or the current aggregate
+ * of a batch. */
+static enum tide_err downsample(struct tide_block_merge *m, struct tide_series_samples *samples)
 {
-    const unsigned lanes = m->part_ms == 0 ? TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_AGGREGATES) - 1
-                                           : TIDE_DOWNSAMPLE_BIT(m->lane);
+    const unsigned aggregates = m->batch_ms == 0
+                                    ? TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_AGGREGATES) - 1
+                                    : TIDE_DOWNSAMPLE_BIT(m->aggregate);
 
-    if (m->part_ms > 0 && m->is_read)
-        m->is_read = ++m->lane == TIDE_DOWNSAMPLE_AGGREGATES;
-    return tide__rows_make(samples, m->options.resolution_ms, lanes, m->arena, samples);
+    if (m->batch_ms > 0 && m->is_read)
+        m->is_read = ++m->aggregate == TIDE_DOWNSAMPLE_AGGREGATES;
+    return tide__downsample(samples, m->options.resolution_ms, aggregates, m->arena, samples);
 }
 
 enum tide_err tide_block_merge_read(struct tide_block_merge *m, struct tide_series_samples *out,
@@ -279,11 +286,11 @@ enum tide_err tide_block_merge_read(struct tide_block_merge *m, struct tide_seri
 
         tide_arena_reuse(m->arena);
         if (err == TIDE_OK)
-            err = pieces_join(m, out);
+            err = fragments_join(m, out);
         if (err == TIDE_OK)
             tide__samples_trim(out);
         if (err == TIDE_OK && m->options.resolution_ms > 0)
-            err = rows_make(m, out);
+            err = downsample(m, out);
         if (err != TIDE_OK || out->count > 0)
             return err;
     }
@@ -309,7 +316,7 @@ void tide_block_merge_free(struct tide_block_merge *m)
     tide_mem_free(m->queue);
     tide_mem_free(m->read);
     tide_mem_free(m->tombstones);
-    tide_mem_free(m->pieces.of);
+    tide_mem_free(m->fragments.of);
     tide__merge_memo_free(m->memo);
     tide_arena_free(m->arena);
     tide_mem_free(m);
@@ -348,7 +355,7 @@ static void tombstones_choose(struct tide_block_merge *m)
         for (size_t k = 0; k < m->input_count && !applies; k++) {
             const struct tide_block_info *info = tide_block_info(m->inputs[k].source->block);
 
-            applies = hides(t, m->inputs[k].source) && t->min_ms <= info->max_ms &&
+            applies = deletes(t, m->inputs[k].source) && t->min_ms <= info->max_ms &&
                       t->max_ms >= info->min_ms;
         }
         if (applies)

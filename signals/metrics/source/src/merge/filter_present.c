@@ -1,4 +1,4 @@
-/* Leaves out the series of a merged set that have no sample in a time range. */
+/* Omits the series of a merged set that have no sample in a time range. */
 #include "merge_private.h"
 
 #include "tide/base/mem.h"
@@ -40,7 +40,7 @@ static size_t number_of(const struct listing *listing, size_t i)
     return low * 64 + (size_t)__builtin_ctzll(present);
 }
 
-/* Finds the series of one slice that are present. Those that a part with only such series has are
+/* Finds the series of one slice that are present. Those that an input with only such series has are
  * not read. */
 static enum tide_err slice_find(struct listing *listing, size_t first, size_t count)
 {
@@ -54,14 +54,14 @@ static enum tide_err slice_find(struct listing *listing, size_t first, size_t co
         uint64_t known = 0;
 
         for (size_t k = merge->starts[word]; k < merge->starts[word + 1]; k++) {
-            const struct tide__merge_part *part = &merge->parts[merge->words[k].part];
+            const struct tide__merge_input *input = &merge->inputs[merge->words[k].input];
 
-            if (part->present) {
+            if (input->present) {
                 known |= merge->words[k].has;
                 continue;
             }
-            min_ms = part->min_ms < min_ms ? part->min_ms : min_ms;
-            max_ms = part->max_ms > max_ms ? part->max_ms : max_ms;
+            min_ms = input->min_ms < min_ms ? input->min_ms : min_ms;
+            max_ms = input->max_ms > max_ms ? input->max_ms : max_ms;
         }
         for (size_t k = 0; k < 64; k++)
             present[i + k] = (known >> k & 1) != 0;

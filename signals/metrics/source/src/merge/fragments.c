@@ -4,79 +4,79 @@
 
 /* ---- Cutting and sorting ---- */
 
-/* Leaves out the samples from low to high - 1 that a tombstone hides, and keeps the rest in pieces.
- */
-static enum tide_err piece_cut(struct tide__pieces *pieces, size_t i, size_t low, size_t high,
-                               const struct tide_tombstone *tombstone)
+/* Omits the samples from low to high - 1 that a tombstone deletes, and keeps the rest in
+ * fragments. */
+static enum tide_err fragment_cut(struct tide__fragments *fragments, size_t i, size_t low,
+                                  size_t high, const struct tide_tombstone *tombstone)
 {
-    const struct tide_series_samples piece = pieces->of[i];
+    const struct tide_series_samples fragment = fragments->of[i];
     enum tide_err err = TIDE_OK;
 
-    pieces->of[i].count = low;
+    fragments->of[i].count = low;
     while (low < high && err == TIDE_OK) {
         size_t end;
 
-        while (low < high && tide_tombstone_hits(tombstone, piece.times_ms[low]))
+        while (low < high && tide_tombstone_hits(tombstone, fragment.times_ms[low]))
             low++;
-        for (end = low; end < high && !tide_tombstone_hits(tombstone, piece.times_ms[end]);)
+        for (end = low; end < high && !tide_tombstone_hits(tombstone, fragment.times_ms[end]);)
             end++;
-        err = tide__pieces_add(pieces, &piece, low, end);
+        err = tide__fragments_add(fragments, &fragment, low, end);
         low = end;
     }
-    return err == TIDE_OK ? tide__pieces_add(pieces, &piece, high, piece.count) : err;
+    return err == TIDE_OK ? tide__fragments_add(fragments, &fragment, high, fragment.count) : err;
 }
 
-void tide__pieces_drop_empty(struct tide__pieces *pieces, size_t first)
+void tide__fragments_drop_empty(struct tide__fragments *fragments, size_t first)
 {
-    for (size_t i = first; i < pieces->count;) {
-        if (pieces->of[i].count == 0)
-            pieces->of[i] = pieces->of[--pieces->count];
+    for (size_t i = first; i < fragments->count;) {
+        if (fragments->of[i].count == 0)
+            fragments->of[i] = fragments->of[--fragments->count];
         else
             i++;
     }
 }
 
-enum tide_err tide__pieces_hide(struct tide__pieces *pieces, size_t first,
-                                const struct tide_tombstone *tombstone)
+enum tide_err tide__fragments_delete(struct tide__fragments *fragments, size_t first,
+                                     const struct tide_tombstone *tombstone)
 {
-    const size_t end = pieces->count;
+    const size_t end = fragments->count;
     enum tide_err err = TIDE_OK;
 
     for (size_t i = first; err == TIDE_OK && i < end; i++) {
-        const struct tide_series_samples *piece = &pieces->of[i];
-        const size_t low = tide__time_find(piece, tombstone->min_ms);
+        const struct tide_series_samples *fragment = &fragments->of[i];
+        const size_t low = tide__time_find(fragment, tombstone->min_ms);
         const size_t high = tombstone->max_ms == INT64_MAX
-                                ? piece->count
-                                : tide__time_find(piece, tombstone->max_ms + 1);
+                                ? fragment->count
+                                : tide__time_find(fragment, tombstone->max_ms + 1);
 
         if (low < high)
-            err = piece_cut(pieces, i, low, high, tombstone);
+            err = fragment_cut(fragments, i, low, high, tombstone);
     }
-    tide__pieces_drop_empty(pieces, first);
+    tide__fragments_drop_empty(fragments, first);
     return err;
 }
 
-static struct tide__summary summary_of(const struct tide__pieces *pieces)
+static struct tide__summary summary_of(const struct tide__fragments *fragments)
 {
     struct tide__summary sum = {.no_nan = true};
     int64_t last_ms = 0;
 
-    for (size_t i = 0; i < pieces->count; i++) {
-        const struct tide_series_samples *piece = &pieces->of[i];
+    for (size_t i = 0; i < fragments->count; i++) {
+        const struct tide_series_samples *fragment = &fragments->of[i];
 
-        sum.values += tide_samples_values(piece);
-        sum.overlap |= i > 0 && last_ms >= piece->times_ms[0];
-        sum.partly |= piece->places != NULL;
-        sum.histograms |= piece->histograms != NULL;
-        sum.starts |= piece->starts_ms != NULL;
-        sum.all_values |= piece->all_values;
-        sum.no_nan &= piece->no_nan;
-        last_ms = piece->times_ms[piece->count - 1];
+        sum.values += tide_samples_values(fragment);
+        sum.overlap |= i > 0 && last_ms >= fragment->times_ms[0];
+        sum.partly |= fragment->places != NULL;
+        sum.histograms |= fragment->histograms != NULL;
+        sum.starts |= fragment->starts_ms != NULL;
+        sum.all_values |= fragment->all_values;
+        sum.no_nan &= fragment->no_nan;
+        last_ms = fragment->times_ms[fragment->count - 1];
     }
     return sum;
 }
 
-static int compare_pieces(const void *a, const void *b)
+static int compare_fragments(const void *a, const void *b)
 {
     const int64_t x = ((const struct tide_series_samples *)a)->times_ms[0],
                   y = ((const struct tide_series_samples *)b)->times_ms[0];
@@ -84,14 +84,14 @@ static int compare_pieces(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-struct tide__summary tide__pieces_sort(struct tide__pieces *pieces)
+struct tide__summary tide__fragments_sort(struct tide__fragments *fragments)
 {
-    const struct tide__summary sum = summary_of(pieces);
+    const struct tide__summary sum = summary_of(fragments);
 
     if (!sum.overlap)
         return sum;
-    qsort(pieces->of, pieces->count, sizeof(*pieces->of), compare_pieces);
-    return summary_of(pieces); /* They may follow one another now. */
+    qsort(fragments->of, fragments->count, sizeof(*fragments->of), compare_fragments);
+    return summary_of(fragments); /* They may follow one another now. */
 }
 
 /* ---- Joining ---- */
@@ -99,8 +99,8 @@ struct tide__summary tide__pieces_sort(struct tide__pieces *pieces)
 /* The columns of one series that are being filled. */
 struct columns {
     double *values;
-    const struct tide_histogram **histograms; /* NULL: no piece has any. */
-    int64_t *starts_ms;                       /* NULL: no piece has any. */
+    const struct tide_histogram **histograms; /* NULL: no fragment has any. */
+    int64_t *starts_ms;                       /* NULL: no fragment has any. */
 };
 
 static enum tide_err columns_make(double *values, struct tide_arena *arena,
@@ -122,36 +122,37 @@ static enum tide_err columns_make(double *values, struct tide_arena *arena,
                : TIDE_OK;
 }
 
-static inline void run_copy(const struct columns *out, const struct tide_series_samples *piece,
+static inline void run_copy(const struct columns *out, const struct tide_series_samples *fragment,
                             size_t from, size_t to, size_t count)
 {
-    if (out->values + to != piece->values + from)
-        tide__words_copy(out->values + to, piece->values + from, count);
-    if (piece->histograms != NULL) {
-        TIDE_ASSERT(out->histograms != NULL); /* columns_make() has looked at all pieces. */
-        memcpy(out->histograms + to, piece->histograms + from,
+    if (out->values + to != fragment->values + from)
+        tide__words_copy(out->values + to, fragment->values + from, count);
+    if (fragment->histograms != NULL) {
+        TIDE_ASSERT(out->histograms != NULL); /* columns_make() has looked at all fragments. */
+        memcpy(out->histograms + to, fragment->histograms + from,
                count * sizeof(struct tide_histogram *));
     }
-    if (piece->starts_ms != NULL) {
+    if (fragment->starts_ms != NULL) {
         TIDE_ASSERT(out->starts_ms != NULL);
-        memcpy(out->starts_ms + to, piece->starts_ms + from, count * sizeof(int64_t));
+        memcpy(out->starts_ms + to, fragment->starts_ms + from, count * sizeof(int64_t));
     }
 }
 
 /* Adds samples at timestamps that already have one: the sample that wins stays. */
-static void run_compare(const struct columns *out, const struct tide_series_samples *piece,
+static void run_compare(const struct columns *out, const struct tide_series_samples *fragment,
                         size_t from, size_t to, size_t count)
 {
     for (; count > 0; from++, to++, count--) {
         const struct tide_histogram *there = out->histograms == NULL ? NULL : out->histograms[to],
-                                    *here =
-                                        piece->histograms == NULL ? NULL : piece->histograms[from];
-        const int64_t start_ms = piece->starts_ms == NULL ? 0 : piece->starts_ms[from];
+                                    *here = fragment->histograms == NULL
+                                                ? NULL
+                                                : fragment->histograms[from];
+        const int64_t start_ms = fragment->starts_ms == NULL ? 0 : fragment->starts_ms[from];
 
-        if (tide_sample_wins(piece->values[from], here, out->values[to], there))
-            run_copy(out, piece, from, to, 1);
+        if (tide_sample_wins(fragment->values[from], here, out->values[to], there))
+            run_copy(out, fragment, from, to, 1);
         else if (out->starts_ms == NULL || start_ms <= out->starts_ms[to] ||
-                 tide_sample_wins(out->values[to], there, piece->values[from], here))
+                 tide_sample_wins(out->values[to], there, fragment->values[from], here))
             continue;
         /* Equal samples keep the latest start timestamp. */
         if (out->starts_ms != NULL)
@@ -175,9 +176,10 @@ void tide__samples_trim(struct tide_series_samples *samples)
         samples->starts_ms = NULL;
 }
 
-enum tide_err tide__pieces_join(const struct tide__pieces *pieces, const struct tide__summary *sum,
-                                const struct tide__merge_times *times, double *values,
-                                struct tide_arena *arena, struct tide_series_samples *out)
+enum tide_err tide__fragments_join(const struct tide__fragments *fragments,
+                                   const struct tide__summary *sum,
+                                   const struct tide__merge_times *times, double *values,
+                                   struct tide_arena *arena, struct tide_series_samples *out)
 {
     struct columns columns;
     size_t at = 0;
@@ -185,15 +187,15 @@ enum tide_err tide__pieces_join(const struct tide__pieces *pieces, const struct 
 
     if (err != TIDE_OK)
         return err;
-    for (size_t i = 0; times->runs == NULL && i < pieces->count; i++) {
-        run_copy(&columns, &pieces->of[i], 0, at, tide_samples_values(&pieces->of[i]));
-        at += tide_samples_values(&pieces->of[i]);
+    for (size_t i = 0; times->runs == NULL && i < fragments->count; i++) {
+        run_copy(&columns, &fragments->of[i], 0, at, tide_samples_values(&fragments->of[i]));
+        at += tide_samples_values(&fragments->of[i]);
     }
     for (size_t i = 0; times->runs != NULL && i < times->run_count; i++) {
         const struct tide__merge_run *run = &times->runs[i];
 
-        (run->again ? run_compare : run_copy)(&columns, &pieces->of[run->piece], run->from, run->to,
-                                              run->count);
+        (run->overlaps ? run_compare : run_copy)(&columns, &fragments->of[run->fragment], run->from,
+                                                 run->to, run->count);
     }
     *out = (struct tide_series_samples){.times_ms = times->times_ms,
                                         .values = columns.values,

@@ -1,10 +1,10 @@
-/* Finds which series the parts have in common, by a k-way merge. Two series with the same order key
- * and fingerprint, 96 bits together, count as one. The chance that this is wrong for any two of 10
- * million series is about 1e-15.
+/* Finds which series the inputs have in common, by a k-way merge. Two series with the same order
+ * key and fingerprint, 96 bits together, count as one. The chance that this is wrong for any two of
+ * 10 million series is about 1e-15.
  *
- * Parts whose next series is the same one advance together, and labels are only decoded to order
- * series that differ. So parts with the same series cost no more than comparing their hashes.
- * With churn most series are in one part only. If any order will do, a Bloom filter finds these,
+ * Inputs whose next series is the same one advance together, and labels are only decoded to order
+ * series that differ. So inputs with the same series cost no more than comparing their hashes.
+ * With churn most series are in one input only. If any order will do, a Bloom filter finds these,
  * and they are not compared at all. */
 #include "merge_private.h"
 
@@ -16,7 +16,7 @@
 /* Series whose hashes a cursor gets at once. */
 #define CHUNK_SERIES 256u
 #define NONE UINT32_MAX
-/* A group gets a filter when so many more of its series were in one part than in several. */
+/* A group gets a filter when so many more of its series were in one input than in several. */
 #define LONE_SERIES_MIN 16
 /* Series for each word of a filter. About 3 % of them then pass for shared although they are not.
  */
@@ -27,13 +27,13 @@ struct hashes {
     uint64_t *fingerprints;
 };
 
-/* A position in a part. */
+/* A position in an input. */
 struct cursor {
-    uint32_t part;
+    uint32_t input;
     struct tide_series_set *set;
-    size_t first;        /* The index in the part of the first series in the arrays. */
+    size_t first;        /* The index in the input of the first series in the arrays. */
     size_t at, count;    /* The next series in the arrays, and their length. */
-    struct cursor *same; /* Another cursor that stands at the same series, or NULL. */
+    struct cursor *same; /* Another cursor that is at the same series, or NULL. */
     bool decoded;        /* `labels` are those of the next series. */
     struct tide_labels labels;
     struct tide_arena *arena;
@@ -41,17 +41,17 @@ struct cursor {
     uint64_t fingerprints[CHUNK_SERIES];
 };
 
-/* The part that is not sorted by labels. It is joined to the others with a hash table. */
+/* The input that is not sorted by labels. It is joined to the others with a hash table. */
 struct probe {
-    uint32_t part; /* NONE: there is no such part. */
+    uint32_t input; /* NONE: there is no such input. */
     size_t count;
     struct hashes hashes; /* Sorted by key. */
     uint32_t *slots;      /* The index of a series plus 1, or 0. Linear probing. */
     unsigned slot_bits;
-    bool *taken;     /* The series has a place in the merged set. */
+    bool *taken;     /* The series has a position in the merged set. */
     uint32_t *order; /* The series that have one. */
     size_t order_count;
-    size_t next; /* All series before this one have a place. */
+    size_t next; /* All series before this one have a position. */
 };
 
 /* A word of two blocked Bloom filters of fingerprints. */
@@ -60,7 +60,7 @@ struct filter_word {
     uint64_t shared; /* Of those that had been seen before. */
 };
 
-/* What is known of a part while the table is written. */
+/* What is known of an input while the table is written. */
 struct progress {
     uint64_t has;    /* Its series in the current word. */
     uint32_t before; /* Its series in earlier words. */
@@ -80,13 +80,13 @@ struct match {
     size_t queue_count;
     bool may_filter;
     /* For the current group: */
-    int64_t lone_lead;          /* Series in one part, minus those in several. */
+    int64_t lone_lead;          /* Series in one input, minus those in several. */
     struct filter_word *filter; /* NULL until lone_lead is large enough. */
     size_t filter_words;
 
     size_t series; /* Of the merged set, so far. */
     struct progress *progress;
-    uint32_t *touched; /* The parts with a series in the current word. */
+    uint32_t *touched; /* The inputs with a series in the current word. */
     size_t touched_count;
 };
 
@@ -162,8 +162,8 @@ static enum tide_err word_finish(struct match *m)
         struct progress *progress = &m->progress[m->touched[i]];
 
         merge->words[at++] = (struct tide__merge_word){
-            .has = progress->has, .part = m->touched[i], .before = progress->before};
-        merge->parts[m->touched[i]].end_row = word + 1;
+            .has = progress->has, .input = m->touched[i], .before = progress->before};
+        merge->inputs[m->touched[i]].end_row = word + 1;
         progress->before += (uint32_t)__builtin_popcountll(progress->has);
         progress->has = 0;
     }
@@ -172,12 +172,13 @@ static enum tide_err word_finish(struct match *m)
     return TIDE_OK;
 }
 
-/* Notes that a part has the next `count` merged series but `skip`, all in the current word. */
-static inline void word_mark(struct match *m, uint32_t part, size_t skip, size_t count)
+/* Marks that an input has the next `count` merged series but `skip`, all in the current word. */
+static inline void word_mark(struct match *m, uint32_t input, size_t skip, size_t count)
 {
-    if (m->progress[part].has == 0)
-        m->touched[m->touched_count++] = part;
-    m->progress[part].has |= tide__merge_bits(m->series % 64 + skip, m->series % 64 + skip + count);
+    if (m->progress[input].has == 0)
+        m->touched[m->touched_count++] = input;
+    m->progress[input].has |=
+        tide__merge_bits(m->series % 64 + skip, m->series % 64 + skip + count);
 }
 
 /* Counts series that were marked. */
@@ -192,7 +193,7 @@ static size_t word_room(const struct match *m, size_t wanted)
     return wanted < 64 - m->series % 64 ? wanted : 64 - m->series % 64;
 }
 
-/* ---- The part in another order ---- */
+/* ---- The input in another order ---- */
 
 static size_t slot_of(const struct probe *probe, uint64_t fingerprint)
 {
@@ -207,7 +208,7 @@ static size_t slot_after(const struct probe *probe, size_t slot)
 static enum tide_err probe_begin(struct match *m)
 {
     struct probe *probe = &m->probe;
-    struct tide_series_set *set = m->merge->parts[probe->part].set;
+    struct tide_series_set *set = m->merge->inputs[probe->input].set;
     enum tide_err err = set->ops->sort == NULL ? TIDE_OK : set->ops->sort(set);
 
     probe->count = set->count;
@@ -236,7 +237,7 @@ static void probe_take(struct match *m, uint32_t i, size_t skip)
 {
     m->probe.taken[i] = true;
     m->probe.order[m->probe.order_count++] = i;
-    word_mark(m, m->probe.part, skip, 1);
+    word_mark(m, m->probe.input, skip, 1);
 }
 
 /* Looks up the next series of a cursor, which become the next merged series. */
@@ -260,7 +261,7 @@ static void probe_match(struct match *m, const struct cursor *c, size_t from, si
     }
 }
 
-/* Adds the series with keys below end_key that no other part has. */
+/* Adds the series with keys below end_key that no other input has. */
 static enum tide_err probe_flush(struct match *m, uint64_t end_key)
 {
     struct probe *probe = &m->probe;
@@ -302,7 +303,7 @@ static enum tide_err cursor_verify(struct match *m, const struct cursor *c, uint
     return err;
 }
 
-/* Gets the hashes of the next series. count is 0 at the end of the part. */
+/* Gets the hashes of the next series. count is 0 at the end of the input. */
 static enum tide_err cursor_fill(struct match *m, struct cursor *c)
 {
     const uint32_t last_key = c->count == 0 ? 0 : c->keys[c->count - 1];
@@ -360,7 +361,7 @@ static enum tide_err cursors_emit(struct match *m, const struct cursor *list, si
     for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         here = word_room(m, count - done);
         for (const struct cursor *c = list; c != NULL; c = c->same)
-            word_mark(m, c->part, 0, here);
+            word_mark(m, c->input, 0, here);
         if (m->probe.count > 0)
             probe_match(m, list, list->at + done, here);
         err = series_add(m, here);
@@ -368,7 +369,7 @@ static enum tide_err cursors_emit(struct match *m, const struct cursor *list, si
     return err;
 }
 
-/* ---- Series that only one part has ---- */
+/* ---- Series that only one input has ---- */
 
 /* Returns the word of a fingerprint, and sets *bits to its bits there. */
 static inline struct filter_word *filter_word(const struct match *m, uint64_t fingerprint,
@@ -401,7 +402,7 @@ static enum tide_err filter_add(struct match *m, struct tide_series_set *set)
     return err;
 }
 
-/* Makes the filter of a group, whose parts are those of the first `count` cursors. */
+/* Makes the filter of a group, whose inputs are those of the first `count` cursors. */
 static enum tide_err filter_make(struct match *m, size_t count)
 {
     size_t series = 0;
@@ -426,8 +427,8 @@ static void filter_free(struct match *m)
     m->filter = NULL;
 }
 
-/* Adds the next series of a cursor, up to one that another part may have. */
-static enum tide_err lone_emit(struct match *m, struct cursor *c)
+/* Adds the next series of a cursor, up to one that another input may have. */
+static enum tide_err unique_emit(struct match *m, struct cursor *c)
 {
     enum tide_err err = TIDE_OK;
 
@@ -452,14 +453,14 @@ static enum tide_err lone_emit(struct match *m, struct cursor *c)
 
 /* ---- The k-way merge ---- */
 
-/* Puts a list of cursors that stand at one series into the queue. */
+/* Puts a list of cursors that are at one series into the queue. */
 static enum tide_err queue_insert(struct match *m, struct cursor *first, struct cursor *last)
 {
     size_t low = 0, high = m->queue_count;
     enum tide_err err = TIDE_OK;
 
     last->same = NULL;
-    /* Where parts have many series in common, the series is often the least one. */
+    /* Where inputs have many series in common, the series is often the least one. */
     for (size_t i = high - 1; low < high; i = low + (high - low) / 2) {
         struct cursor *other = m->queue[i];
         const int order = cursor_cmp(m, first, other, &err);
@@ -493,7 +494,7 @@ static enum tide_err cursors_advance(struct match *m, struct cursor *list, size_
         if (c->at == c->count)
             err = cursor_fill(m, c);
         if (err == TIDE_OK && m->filter != NULL)
-            err = lone_emit(m, c);
+            err = unique_emit(m, c);
         if (err != TIDE_OK || c->count == 0)
             continue;
         if (first != NULL && is_same(first, c)) {
@@ -526,7 +527,8 @@ static size_t common_length(const struct cursor *list)
     return length;
 }
 
-/* Adds the least series. If all parts have it, adds the next ones that they have in common, too. */
+/* Adds the least series. If all inputs have it, adds the next ones that they have in common,
+ * too. */
 static enum tide_err step(struct match *m)
 {
     struct cursor *least = m->queue[--m->queue_count];
@@ -537,45 +539,46 @@ static enum tide_err step(struct match *m)
     return err == TIDE_OK ? cursors_advance(m, least, count) : err;
 }
 
-/* ---- Groups of parts whose keys overlap ---- */
+/* ---- Groups of inputs whose keys overlap ---- */
 
-/* A part's least key in the upper half, and its number in the lower one. */
-typedef uint64_t keyed_part;
+/* An input's least key in the upper half, and its number in the lower one. */
+typedef uint64_t keyed_input;
 
 static int compare_keyed(const void *a, const void *b)
 {
-    const keyed_part x = *(const keyed_part *)a, y = *(const keyed_part *)b;
+    const keyed_input x = *(const keyed_input *)a, y = *(const keyed_input *)b;
 
     return (x > y) - (x < y);
 }
 
-/* Returns the end of the group that begins with parts[first]. */
-static size_t group_end(const struct match *m, const keyed_part *parts, size_t first, size_t count)
+/* Returns the end of the group that begins with inputs[first]. */
+static size_t group_end(const struct match *m, const keyed_input *inputs, size_t first,
+                        size_t count)
 {
     uint32_t max_key = 0;
     size_t end = first;
 
-    for (; end < count && (end == first || parts[end] >> 32 <= max_key); end++) {
-        const uint32_t key = m->merge->parts[(uint32_t)parts[end]].max_key;
+    for (; end < count && (end == first || inputs[end] >> 32 <= max_key); end++) {
+        const uint32_t key = m->merge->inputs[(uint32_t)inputs[end]].max_key;
 
         max_key = key > max_key ? key : max_key;
     }
     return end;
 }
 
-static enum tide_err group_merge(struct match *m, keyed_part *parts, size_t count)
+static enum tide_err group_merge(struct match *m, keyed_input *inputs, size_t count)
 {
-    enum tide_err err = probe_flush(m, parts[0] >> 32);
+    enum tide_err err = probe_flush(m, inputs[0] >> 32);
 
-    /* Parts that are neighbours in time have most in common. */
+    /* Inputs that are neighbours in time have most in common. */
     for (size_t i = 0; i < count; i++)
-        parts[i] = (uint32_t)parts[i];
-    qsort(parts, count, sizeof(*parts), compare_keyed);
+        inputs[i] = (uint32_t)inputs[i];
+    qsort(inputs, count, sizeof(*inputs), compare_keyed);
     for (size_t i = 0; i < count; i++) {
         struct cursor *c = &m->cursors[i];
 
-        c->part = (uint32_t)parts[i];
-        c->set = m->merge->parts[c->part].set;
+        c->input = (uint32_t)inputs[i];
+        c->set = m->merge->inputs[c->input].set;
         c->first = c->at = c->count = 0;
         c->same = i + 1 < count ? c + 1 : NULL;
     }
@@ -597,26 +600,26 @@ static enum tide_err groups_merge(struct match *m, bool one_group)
     const struct tide__merge *merge = m->merge;
     size_t count = 0, largest = 0;
     enum tide_err err = TIDE_OK;
-    keyed_part *parts = array_new(m, merge->part_count, sizeof(*parts), &err);
+    keyed_input *inputs = array_new(m, merge->input_count, sizeof(*inputs), &err);
 
     if (err != TIDE_OK)
         return err;
-    for (uint32_t i = 0; i < merge->part_count; i++)
-        if (i != m->probe.part)
-            parts[count++] = (uint64_t)(one_group ? 0 : merge->parts[i].min_key) << 32 | i;
-    qsort(parts, count, sizeof(*parts), compare_keyed);
+    for (uint32_t i = 0; i < merge->input_count; i++)
+        if (i != m->probe.input)
+            inputs[count++] = (uint64_t)(one_group ? 0 : merge->inputs[i].min_key) << 32 | i;
+    qsort(inputs, count, sizeof(*inputs), compare_keyed);
     for (size_t first = 0, end; first < count; first = end) {
-        end = group_end(m, parts, first, count);
+        end = group_end(m, inputs, first, count);
         largest = end - first > largest ? end - first : largest;
     }
     m->cursors = array_new(m, largest, sizeof(*m->cursors), &err);
     m->cursor_count = err == TIDE_OK ? largest : 0;
     m->queue = array_new(m, largest, sizeof(struct cursor *), &err);
     for (size_t first = 0, end; err == TIDE_OK && first < count; first = end) {
-        end = group_end(m, parts, first, count);
-        err = group_merge(m, parts + first, end - first);
+        end = group_end(m, inputs, first, count);
+        err = group_merge(m, inputs + first, end - first);
     }
-    tide_mem_free(parts);
+    tide_mem_free(inputs);
     return err == TIDE_OK ? probe_flush(m, UINT64_MAX) : err;
 }
 
@@ -639,10 +642,10 @@ static void match_deinit(struct match *m)
     (void)!tide_query_charge(m->merge->limits, -(int64_t)m->charged);
 }
 
-/* Adds all series of the only part, in whatever order it has. */
-static enum tide_err part_copy(struct match *m)
+/* Adds all series of the only input, in whatever order it has. */
+static enum tide_err input_copy(struct match *m)
 {
-    const size_t count = m->merge->parts[0].set->count;
+    const size_t count = m->merge->inputs[0].set->count;
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK && m->series < count) {
@@ -661,20 +664,20 @@ static enum tide_err match_run(struct tide__merge *merge, enum tide_merge_order 
                       .by_labels = order != TIDE_MERGE_BY_IDENTITY,
                       .may_filter = order == TIDE_MERGE_ANY_ORDER,
                       .scratch = tide_arena_new(0),
-                      .probe.part = probe};
+                      .probe.input = probe};
     enum tide_err err = m.scratch == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    m.progress = array_new(&m, merge->part_count, sizeof(*m.progress), &err);
-    m.touched = array_new(&m, merge->part_count, sizeof(*m.touched), &err);
+    m.progress = array_new(&m, merge->input_count, sizeof(*m.progress), &err);
+    m.touched = array_new(&m, merge->input_count, sizeof(*m.touched), &err);
     if (err == TIDE_OK && probe != NONE)
         err = probe_begin(&m);
     if (err == TIDE_OK)
-        err = merge->part_count == 1 ? part_copy(&m)
-                                     : groups_merge(&m, order == TIDE_MERGE_BY_LABELS);
+        err = merge->input_count == 1 ? input_copy(&m)
+                                      : groups_merge(&m, order == TIDE_MERGE_BY_LABELS);
     if (err == TIDE_OK && m.series % 64 != 0)
         err = word_finish(&m);
     if (err == TIDE_OK && probe != NONE)
-        err = merge->parts[probe].set->ops->reorder(merge->parts[probe].set, m.probe.order);
+        err = merge->inputs[probe].set->ops->reorder(merge->inputs[probe].set, m.probe.order);
     merge->base.count = err == TIDE_OK ? m.series : 0;
     merge->order = order;
     match_deinit(&m);
@@ -685,10 +688,10 @@ static enum tide_err match_by_identity(struct tide__merge *merge)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < merge->part_count; i++) {
-        struct tide_series_set *set = merge->parts[i].set;
+    for (size_t i = 0; err == TIDE_OK && i < merge->input_count; i++) {
+        struct tide_series_set *set = merge->inputs[i].set;
 
-        merge->parts[i].by_labels = false;
+        merge->inputs[i].by_labels = false;
         if (set->ops->sort != NULL)
             err = set->ops->sort(set);
     }
@@ -702,17 +705,17 @@ enum tide_err tide__merge_match(struct tide__merge *merge, enum tide_merge_order
 
     if (order == TIDE_MERGE_BY_IDENTITY)
         return match_by_identity(merge);
-    for (uint32_t i = 0; i < merge->part_count; i++) {
-        if (!merge->parts[i].by_labels) {
+    for (uint32_t i = 0; i < merge->input_count; i++) {
+        if (!merge->inputs[i].by_labels) {
             other = i;
             others++;
         }
     }
     if (order == TIDE_MERGE_BY_LABELS && others > 0)
         return TIDE_ERR_INVALID;
-    if (others == 0 || merge->part_count == 1)
+    if (others == 0 || merge->input_count == 1)
         return match_run(merge, order, NONE);
-    if (others == 1 && merge->parts[other].set->ops->reorder != NULL) {
+    if (others == 1 && merge->inputs[other].set->ops->reorder != NULL) {
         const enum tide_err err = match_run(merge, order, other);
 
         if (err != TIDE_ERR_UNSUPPORTED)

@@ -7,28 +7,28 @@
 #include "tide/source/merge.h"
 
 /* One of the sets that were merged. Its series have the same order in the merged set, so a run of
- * merged series is a run of the part, too. */
-struct tide__merge_part {
+ * merged series is a run of the input, too. */
+struct tide__merge_input {
     struct tide_series_set *set;
     uint64_t index;
     uint32_t shard;
     bool by_labels, present; /* See tide_merge_input. */
-    bool overrides;          /* Its rows may take the place of what another part has. */
-    bool overridden;         /* The rows of another part may take the place of what it has. */
+    bool overrides;          /* Its downsampled data may override the samples of another input. */
+    bool overridden;         /* The downsampled data of another input may override its samples. */
     uint32_t precedence;
     size_t prefetch_series;
     size_t end_row; /* From this row of the table on, it has no series. */
     uint32_t min_key, max_key;
     int64_t min_ms, max_ms, resolution_ms, samples_max_ms;
-    uint32_t *tombstones; /* The numbers of those that may hide some of its samples. */
+    uint32_t *tombstones; /* The numbers of those that may delete some of its samples. */
     size_t tombstone_count;
 };
 
-/* Says which of 64 consecutive merged series, a row of the table, one part has. */
+/* Says which of 64 consecutive merged series, a row of the table, one input has. */
 struct tide__merge_word {
     uint64_t has; /* Bit i % 64 stands for series i. Never 0. */
-    uint32_t part;
-    uint32_t before; /* How many series the part has in earlier rows. */
+    uint32_t input;
+    uint32_t before; /* How many series the input has in earlier rows. */
 };
 
 struct tide__merge {
@@ -39,15 +39,15 @@ struct tide__merge {
     enum tide_merge_order order;
     struct tide_query_limits *limits;
     uint64_t charged;
-    struct tide__merge_part *parts;
-    size_t part_count;
-    atomic_bool prefetched; /* A reader has prefetched the first series of all parts. */
-    /* The table: a bit matrix of series and parts, in compressed sparse rows. Row r has the words
-     * from starts[r] to starts[r + 1] - 1, sorted by part. */
+    struct tide__merge_input *inputs;
+    size_t input_count;
+    atomic_bool prefetched; /* A reader has prefetched the first series of all inputs. */
+    /* The table: a bit matrix of series and inputs, in compressed sparse rows. Row r has the words
+     * from starts[r] to starts[r + 1] - 1, sorted by input. */
     size_t *starts;
     struct tide__merge_word *words;
     size_t start_capacity, word_capacity;
-    struct tide_tombstone *tombstones; /* Only tombstones that may hide samples. */
+    struct tide_tombstone *tombstones; /* Only tombstones that may delete samples. */
     size_t tombstone_count;
     struct tide_arena *arena; /* Holds the tombstones. */
     uint8_t tenant_bytes[];
@@ -76,7 +76,7 @@ static inline bool tide__merge_has(const struct tide__merge_word *word, size_t i
     return (word->has >> i % 64 & 1) != 0;
 }
 
-/* Returns how many series the part has before a bit of the word, which is 64 at most. */
+/* Returns how many series the input has before a bit of the word, which is 64 at most. */
 static inline size_t tide__merge_rank(const struct tide__merge_word *word, size_t bit)
 {
     return word->before +
@@ -92,28 +92,28 @@ TIDE_CHECK_RESULT enum tide_err tide__merge_table_grow(struct tide__merge *merge
  * tide_merge_sets(). */
 TIDE_CHECK_RESULT enum tide_err tide__merge_match(struct tide__merge *merge,
                                                   enum tide_merge_order order);
-/* Makes a set of those series that have a sample in the range. Takes over merge, also when it
- * fails. */
+/* Makes a set of those series that have a sample in the range. Takes ownership of merge, also when
+ * it fails. */
 TIDE_CHECK_RESULT enum tide_err tide__merge_present(struct tide__merge *merge, int64_t mint_ms,
                                                     int64_t maxt_ms, struct tide_series_set **out);
 
-/* The series that the parts have of a run of merged series. */
+/* The series that the inputs have of a run of merged series. */
 struct tide__merge_ranges {
     struct tide__merge_range {
         uint32_t first, count;
-    } * of;          /* One for each part. */
-    uint32_t *parts; /* The parts whose count is not 0. */
+    } * of;           /* One for each input. */
+    uint32_t *inputs; /* The inputs whose count is not 0. */
     size_t count;
 };
 /* Call deinit also after a failure. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__merge_ranges_init(struct tide__merge_ranges *ranges,
                                                         const struct tide__merge *merge);
 void tide__merge_ranges_deinit(struct tide__merge_ranges *ranges);
-/* Finds the ranges of a run. Takes no time for parts that have none of its series. */
+/* Finds the ranges of a run. Takes no time for inputs that have none of its series. */
 void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tide__merge *merge,
                              size_t first, size_t count);
-/* Prefetches for all remote parts of a run at once, from its first series on. The first call for a
- * set does that for the other parts, too. */
+/* Prefetches for all remote inputs of a run at once, from its first series on. The first call for a
+ * set does that for the other inputs, too. */
 void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
                           int64_t mint_ms, int64_t maxt_ms);
 

@@ -1,6 +1,6 @@
-/* Reads a merged set. First each part that has some of the wanted series reads them; then the
- * samples of each series are put together. Samples that only one part has are handed on as they
- * are. */
+/* Reads a merged set. First each input that has some of the wanted series reads them; then the
+ * samples of each series are put together. Samples that only one input has are passed through as
+ * they are. */
 #include "merge_private.h"
 
 #include "tide/base/assert.h"
@@ -9,34 +9,34 @@
 
 #include <stdlib.h>
 
-/* Bytes of merged timestamps that are kept from read to read; at most this part of the memory that
- * the query may use. */
+/* Bytes of merged timestamps that are kept from read to read; at most the query's memory limit
+ * divided by this. */
 #define KEPT_TIMES_BYTES (32u << 20)
-#define KEPT_TIMES_PART 16
+#define KEPT_TIMES_INPUT 16
 
-/* A part is released after this many reads that did not need it. */
+/* An input is released after this many reads that did not need it. */
 #define IDLE_READS_MAX 64u
 
-/* Several series are read ahead when each part has few samples of a series: at most this many
+/* Several series are read ahead when each input has few samples of a series: at most this many
  * samples together, so that they stay in the processor's cache. */
 #define AHEAD_SAMPLES ((size_t)512 << 10)
 #define AHEAD_PART_SAMPLES 1024u
 
-/* A part is told of at most so many merged series that will be read next. */
+/* The read-ahead hint for an input covers at most this many merged series. */
 #define ANNOUNCED_SERIES_MAX 1024u
 
-/* The state of a part for one thread that reads. */
-struct part_read {
-    struct tide_batch batch; /* It has no arena while the part is not read. */
-    uint64_t run;            /* The last run that the part was read for. */
+/* The state of an input for one thread that reads. */
+struct input_read {
+    struct tide_batch batch; /* It has no arena while the input is not read. */
+    uint64_t run;            /* The last run that the input was read for. */
     bool times_kept;         /* batch.times_kept of the last read. */
     size_t next;             /* The next series of the batch to take. */
 };
 
-/* The pieces that one part has of the series that is being gathered. */
+/* The fragments that one input has of the series that is being gathered. */
 struct share {
-    const struct tide__merge_part *part;
-    size_t piece_first, piece_end;
+    const struct tide__merge_input *input;
+    size_t fragment_first, fragment_end;
 };
 
 /* The state that is kept with a caller's batch between reads. */
@@ -45,39 +45,40 @@ struct reader {
     uint64_t merge_id;
     struct tide_query_limits *limits;
     uint64_t charged;
-    struct part_read *parts;
-    size_t part_count;
+    struct input_read *inputs;
+    size_t input_count;
     uint64_t run; /* Counts the runs that were read. */
-    /* What the parts have of the current run, and of the series that the caller will read next. */
+    /* What the inputs have of the current run, and of the series that the caller will read next. */
     struct tide__merge_ranges ranges, announced;
-    uint32_t *open; /* The parts whose batches have an arena. */
+    uint32_t *open; /* The inputs whose batches have an arena. */
     size_t open_count;
-    struct share *shares; /* Only of parts that override or are overridden. */
+    struct share *shares; /* Only of inputs that override or are overridden. */
     size_t share_count;
     size_t read_first;        /* The first series of the run. */
     size_t next, read_end;    /* Series that were read and not handed out yet, */
     int64_t mint_ms, maxt_ms; /* and the range that was read. */
     size_t announced_end;     /* The caller said that it will read up to here. */
     size_t row_samples;       /* Mean samples of a series; 0: not known yet. */
-    /* Room in the caller's arena for a series that is read alone. Parts put its values there side
+    /* Room in the caller's arena for a series that is read alone. Inputs put its values there side
      * by side if they can, and timestamps that they do not keep. */
     double *room;
     int64_t *times_room;
     size_t room_count, room_used;
-    uint64_t parts_bytes; /* Memory of the parts' batches. */
+    uint64_t inputs_bytes; /* Memory of the inputs' batches. */
     struct tide__merge_memo *memo;
-    struct tide__pieces pieces;           /* The samples of one series, by part. */
-    const struct tide_window_edges *ends; /* See tide_batch. */
-    /* Some series cannot be put together from the needed samples alone, so from now on the parts
-     * give all samples. The run is read again. */
-    bool reads_all, again;
-    struct tide_diag *diag;   /* For errors of this read. */
-    struct tide_buf replaced; /* For each sample of a piece, whether a row takes its place. */
-    uint8_t *matched;         /* For each tombstone, whether its matchers accept the series. */
+    struct tide__fragments fragments;      /* The samples of one series, by input. */
+    const struct tide_window_edges *edges; /* See tide_batch. */
+    /* Some series cannot be put together from the needed samples alone, so from now on the inputs
+     * return all samples. The run is read again. */
+    bool reads_all, overlaps;
+    struct tide_diag *diag; /* For errors of this read. */
+    /* For each sample of a fragment, whether downsampled data overrides it. */
+    struct tide_buf replaced;
+    uint8_t *matched; /* For each tombstone, whether its matchers accept the series. */
 };
 enum { NOT_ASKED, MATCHES, OTHER };
 
-/* ---- Pieces ---- */
+/* ---- Fragments ---- */
 
 /* Finds out whether the matchers of a tombstone accept the series, unless that is known. */
 static enum tide_err match_find(struct reader *rd, size_t series, size_t tombstone)
@@ -98,131 +99,136 @@ static enum tide_err match_find(struct reader *rd, size_t series, size_t tombsto
     return err;
 }
 
-/* Removes the samples that tombstones hide from the pieces from first on, which are of one part. */
-static enum tide_err pieces_hide(struct reader *rd, const struct tide__merge_part *part,
-                                 size_t series, size_t first)
+/* Removes the samples that tombstones delete from the fragments from first on, which are of one
+ * input. */
+static enum tide_err fragments_delete(struct reader *rd, const struct tide__merge_input *input,
+                                      size_t series, size_t first)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t k = 0; err == TIDE_OK && k < part->tombstone_count; k++) {
-        const size_t t = part->tombstones[k];
+    for (size_t k = 0; err == TIDE_OK && k < input->tombstone_count; k++) {
+        const size_t t = input->tombstones[k];
         const struct tide_tombstone *tombstone = &rd->merge->tombstones[t];
         bool overlaps = false;
 
-        for (size_t i = first; i < rd->pieces.count && !overlaps; i++)
-            overlaps = rd->pieces.of[i].times_ms[0] <= tombstone->max_ms &&
-                       rd->pieces.of[i].times_ms[rd->pieces.of[i].count - 1] >= tombstone->min_ms;
+        for (size_t i = first; i < rd->fragments.count && !overlaps; i++)
+            overlaps =
+                rd->fragments.of[i].times_ms[0] <= tombstone->max_ms &&
+                rd->fragments.of[i].times_ms[rd->fragments.of[i].count - 1] >= tombstone->min_ms;
         if (overlaps)
             err = match_find(rd, series, t);
         if (overlaps && rd->matched[t] == MATCHES)
-            err = tide__pieces_hide(&rd->pieces, first, tombstone);
+            err = tide__fragments_delete(&rd->fragments, first, tombstone);
     }
     return err;
 }
 
-/* ---- Rows in place of samples ---- */
+/* ---- Downsampled data that overrides samples ---- */
 
-/* Marks the samples of a piece that are in the same row as a sample of `rows`. */
-static void mark_replaced(const struct tide_series_samples *piece,
-                          const struct tide__merge_part *part,
-                          const struct tide_series_samples *rows, const struct tide__merge_part *by,
-                          uint8_t *marks)
+/* Marks the samples of a fragment that are in the same interval as a sample of `downsampled`. */
+static void mark_replaced(const struct tide_series_samples *fragment,
+                          const struct tide__merge_input *input,
+                          const struct tide_series_samples *downsampled,
+                          const struct tide__merge_input *by, uint8_t *marks)
 {
     const int64_t resolution_ms =
-        part->resolution_ms > by->resolution_ms ? part->resolution_ms : by->resolution_ms;
-    /* Other samples may share the first or the last row, but they are not in it. */
-    const int64_t min_ms = part->resolution_ms > 0 ? INT64_MIN : by->min_ms,
-                  max_ms = part->resolution_ms > 0 ? INT64_MAX : by->samples_max_ms;
-    size_t at =
-        tide__time_find(piece, tide_downsample_interval_start(rows->times_ms[0], resolution_ms));
+        input->resolution_ms > by->resolution_ms ? input->resolution_ms : by->resolution_ms;
+    /* Other samples may share the first or the last interval, but they are not in it. */
+    const int64_t min_ms = input->resolution_ms > 0 ? INT64_MIN : by->min_ms,
+                  max_ms = input->resolution_ms > 0 ? INT64_MAX : by->samples_max_ms;
+    size_t at = tide__time_find(
+        fragment, tide_downsample_interval_start(downsampled->times_ms[0], resolution_ms));
 
-    for (size_t i = 0; i < rows->count && at < piece->count; i++) {
-        const int64_t begin_ms = tide_downsample_interval_start(rows->times_ms[i], resolution_ms),
-                      end_ms = tide_downsample_interval_end(rows->times_ms[i], resolution_ms);
+    for (size_t i = 0; i < downsampled->count && at < fragment->count; i++) {
+        const int64_t begin_ms =
+                          tide_downsample_interval_start(downsampled->times_ms[i], resolution_ms),
+                      end_ms =
+                          tide_downsample_interval_end(downsampled->times_ms[i], resolution_ms);
 
-        for (; at < piece->count && piece->times_ms[at] <= end_ms; at++)
-            marks[at] |= piece->times_ms[at] >= begin_ms && piece->times_ms[at] >= min_ms &&
-                         piece->times_ms[at] <= max_ms;
+        for (; at < fragment->count && fragment->times_ms[at] <= end_ms; at++)
+            marks[at] |= fragment->times_ms[at] >= begin_ms && fragment->times_ms[at] >= min_ms &&
+                         fragment->times_ms[at] <= max_ms;
     }
 }
 
-/* Gets which samples of a piece the rows of other parts replace. *marks is NULL if no rows are
- * near. */
-static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_part *part,
-                                   const struct tide_series_samples *piece, uint8_t **marks)
+/* Gets which samples of a fragment the downsampled data of other inputs overrides. *marks is NULL
+ * if there is none nearby. */
+static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_input *input,
+                                   const struct tide_series_samples *fragment, uint8_t **marks)
 {
-    const int64_t min_ms = tide__time_moved(piece->times_ms[0], -TIDE_MERGE_RESOLUTION_MS_MAX),
-                  max_ms = tide__time_moved(piece->times_ms[piece->count - 1],
+    const int64_t min_ms = tide__time_moved(fragment->times_ms[0], -TIDE_MERGE_RESOLUTION_MS_MAX),
+                  max_ms = tide__time_moved(fragment->times_ms[fragment->count - 1],
                                             TIDE_MERGE_RESOLUTION_MS_MAX);
 
     *marks = NULL;
-    for (size_t i = 0; part->overridden && i < rd->share_count; i++) {
+    for (size_t i = 0; input->overridden && i < rd->share_count; i++) {
         const struct share *share = &rd->shares[i];
-        const struct tide__merge_part *by = share->part;
+        const struct tide__merge_input *by = share->input;
 
-        if (by->precedence <= part->precedence || by->min_ms > max_ms || by->max_ms < min_ms)
+        if (by->precedence <= input->precedence || by->min_ms > max_ms || by->max_ms < min_ms)
             continue;
-        for (size_t k = share->piece_first; k < share->piece_end; k++) {
+        for (size_t k = share->fragment_first; k < share->fragment_end; k++) {
             if (*marks == NULL) {
-                *marks = tide_buf_reserve(&rd->replaced, piece->count);
+                *marks = tide_buf_reserve(&rd->replaced, fragment->count);
                 if (*marks == NULL)
                     return TIDE_ERR_NO_MEMORY;
-                memset(*marks, 0, piece->count);
+                memset(*marks, 0, fragment->count);
             }
-            mark_replaced(piece, part, &rd->pieces.of[k], by, *marks);
+            mark_replaced(fragment, input, &rd->fragments.of[k], by, *marks);
         }
     }
     return TIDE_OK;
 }
 
-/* Adds what is left of a piece as new pieces: the samples in the range that was asked for, unless
- * rows replace them. */
-static enum tide_err piece_keep(struct reader *rd, const struct tide__merge_part *part, size_t i)
+/* Adds what is left of a fragment as new fragments: the samples in the requested range, unless
+ * downsampled data overrides them. */
+static enum tide_err fragment_keep(struct reader *rd, const struct tide__merge_input *input,
+                                   size_t i)
 {
-    const struct tide_series_samples piece = rd->pieces.of[i];
+    const struct tide_series_samples fragment = rd->fragments.of[i];
     const size_t high =
-        rd->maxt_ms == INT64_MAX ? piece.count : tide__time_find(&piece, rd->maxt_ms + 1);
-    size_t low = tide__time_find(&piece, rd->mint_ms);
+        rd->maxt_ms == INT64_MAX ? fragment.count : tide__time_find(&fragment, rd->maxt_ms + 1);
+    size_t low = tide__time_find(&fragment, rd->mint_ms);
     uint8_t *marks;
-    enum tide_err err = replaced_find(rd, part, &piece, &marks);
+    enum tide_err err = replaced_find(rd, input, &fragment, &marks);
 
     while (err == TIDE_OK && low < high) {
         size_t end = marks == NULL ? high : low;
 
         while (end < high && !marks[end])
             end++;
-        err = tide__pieces_add(&rd->pieces, &piece, low, end);
+        err = tide__fragments_add(&rd->fragments, &fragment, low, end);
         low = end + 1;
     }
     return err;
 }
 
-/* Leaves out what rows replace, and the rows that were only read to find that out. */
-static enum tide_err pieces_override(struct reader *rd)
+/* Omits overridden samples, and the downsampled data that was only read to find them. */
+static enum tide_err fragments_override(struct reader *rd)
 {
     enum tide_err err = TIDE_OK;
 
-    /* The old pieces stay as they are until all new ones are made. */
+    /* The old fragments stay as they are until all new ones are made. */
     for (int drops = 0; drops < 2; drops++) {
         for (size_t i = 0; i < rd->share_count; i++) {
             const struct share *share = &rd->shares[i];
 
-            for (size_t k = share->piece_first; err == TIDE_OK && k < share->piece_end; k++) {
+            for (size_t k = share->fragment_first; err == TIDE_OK && k < share->fragment_end; k++) {
                 if (drops)
-                    rd->pieces.of[k].count = 0;
+                    rd->fragments.of[k].count = 0;
                 else
-                    err = piece_keep(rd, share->part, k);
+                    err = fragment_keep(rd, share->input, k);
             }
         }
     }
-    tide__pieces_drop_empty(&rd->pieces, 0);
+    tide__fragments_drop_empty(&rd->fragments, 0);
     return err;
 }
 
-/* ---- All pieces of a series ---- */
+/* ---- All fragments of a series ---- */
 
-/* Gathers the pieces of a series, part by part. */
-static enum tide_err pieces_gather(struct reader *rd, size_t series)
+/* Gathers the fragments of a series, input by input. */
+static enum tide_err fragments_gather(struct reader *rd, size_t series)
 {
     const struct tide__merge *merge = rd->merge;
     const struct tide__merge_word *word = merge->words + merge->starts[series / 64],
@@ -230,36 +236,36 @@ static enum tide_err pieces_gather(struct reader *rd, size_t series)
     bool overrides = false;
     enum tide_err err = TIDE_OK;
 
-    rd->pieces.count = rd->share_count = 0;
+    rd->fragments.count = rd->share_count = 0;
     memset(rd->matched, NOT_ASKED, merge->tombstone_count);
     for (; err == TIDE_OK && word < end; word++) {
-        const struct tide__merge_part *part = &merge->parts[word->part];
-        struct part_read *read = &rd->parts[word->part];
+        const struct tide__merge_input *input = &merge->inputs[word->input];
+        struct input_read *read = &rd->inputs[word->input];
         const struct tide_series_samples *samples;
-        const size_t first = rd->pieces.count;
+        const size_t first = rd->fragments.count;
 
         if (!tide__merge_has(word, series) || read->run != rd->run)
             continue;
         samples = &read->batch.series[read->next++];
         if (samples->count == 0)
             continue;
-        err = tide__pieces_add(&rd->pieces, samples, 0, samples->count);
-        if (err == TIDE_OK && part->tombstone_count > 0)
-            err = pieces_hide(rd, part, series, first);
-        if ((part->overrides || part->overridden) && rd->pieces.count > first) {
-            rd->shares[rd->share_count++] = (struct share){part, first, rd->pieces.count};
-            overrides = overrides || part->overrides;
+        err = tide__fragments_add(&rd->fragments, samples, 0, samples->count);
+        if (err == TIDE_OK && input->tombstone_count > 0)
+            err = fragments_delete(rd, input, series, first);
+        if ((input->overrides || input->overridden) && rd->fragments.count > first) {
+            rd->shares[rd->share_count++] = (struct share){input, first, rd->fragments.count};
+            overrides = overrides || input->overrides;
         }
     }
     if (err == TIDE_OK && overrides)
-        err = pieces_override(rd);
+        err = fragments_override(rd);
     return err;
 }
 
 /* ---- Samples ---- */
 
-/* Returns whether the values that parts have put into the room are in their final place, with space
- * for all others. */
+/* Returns whether the values that inputs have put into the room are in their final place, with
+ * space for all others. */
 static bool is_room_in_order(const struct reader *rd, const struct tide__merge_times *times,
                              size_t count)
 {
@@ -270,29 +276,29 @@ static bool is_room_in_order(const struct reader *rd, const struct tide__merge_t
         return false;
     low = (uintptr_t)rd->room;
     high = (uintptr_t)(rd->room + rd->room_count);
-    for (size_t i = 0; i < rd->pieces.count; i++) {
-        const uintptr_t values = (uintptr_t)rd->pieces.of[i].values;
+    for (size_t i = 0; i < rd->fragments.count; i++) {
+        const uintptr_t values = (uintptr_t)rd->fragments.of[i].values;
 
-        if (values >= low && values < high && rd->pieces.of[i].values != rd->room + at)
+        if (values >= low && values < high && rd->fragments.of[i].values != rd->room + at)
             return false;
-        at += tide_samples_values(&rd->pieces.of[i]);
+        at += tide_samples_values(&rd->fragments.of[i]);
     }
     return true;
 }
 
-/* Returns whether the timestamps of all pieces but the last stand side by side in the room, and
- * those of the last fit behind them. Then no other series shares them, and no merging is needed. */
+/* Returns whether the timestamps of all fragments but the last are adjacent in the room, and those
+ * of the last fit behind them. Then no other series shares them, and no merging is needed. */
 static bool are_times_in_room(const struct reader *rd, size_t *count)
 {
     size_t at = 0;
 
-    for (size_t i = 0; rd->room != NULL && i < rd->pieces.count; i++) {
-        const struct tide_series_samples *piece = &rd->pieces.of[i];
+    for (size_t i = 0; rd->room != NULL && i < rd->fragments.count; i++) {
+        const struct tide_series_samples *fragment = &rd->fragments.of[i];
 
-        if (piece->places != NULL ||
-            (i + 1 < rd->pieces.count && piece->times_ms != rd->times_room + at))
+        if (fragment->places != NULL ||
+            (i + 1 < rd->fragments.count && fragment->times_ms != rd->times_room + at))
             return false;
-        at += piece->count;
+        at += fragment->count;
     }
     *count = at;
     return rd->room != NULL && at <= rd->room_count;
@@ -301,11 +307,11 @@ static bool are_times_in_room(const struct reader *rd, size_t *count)
 static enum tide_err times_make(struct reader *rd, bool overlap, struct tide__merge_times *own,
                                 const struct tide__merge_times **out)
 {
-    const struct tide_series_samples *last = &rd->pieces.of[rd->pieces.count - 1];
+    const struct tide_series_samples *last = &rd->fragments.of[rd->fragments.count - 1];
     size_t count = 0;
 
     if (overlap || !are_times_in_room(rd, &count))
-        return tide__merge_times(rd->memo, rd->pieces.of, rd->pieces.count, overlap, out);
+        return tide__merge_times(rd->memo, rd->fragments.of, rd->fragments.count, overlap, out);
     if (last->times_ms != rd->times_room + (count - last->count))
         memmove(rd->times_room + (count - last->count), last->times_ms,
                 last->count * sizeof(*rd->times_room));
@@ -314,8 +320,8 @@ static enum tide_err times_make(struct reader *rd, bool overlap, struct tide__me
     return TIDE_OK;
 }
 
-static enum tide_err pieces_join(struct reader *rd, const struct tide__summary *sum,
-                                 struct tide_arena *arena, struct tide_series_samples *out)
+static enum tide_err fragments_join(struct reader *rd, const struct tide__summary *sum,
+                                    struct tide_arena *arena, struct tide_series_samples *out)
 {
     const struct tide__merge_times *times;
     struct tide__merge_times own_times;
@@ -323,14 +329,14 @@ static enum tide_err pieces_join(struct reader *rd, const struct tide__summary *
 
     if (err != TIDE_OK)
         return err;
-    return tide__pieces_join(&rd->pieces, sum, times,
-                             is_room_in_order(rd, times, sum->values) ? rd->room : NULL, arena,
-                             out);
+    return tide__fragments_join(&rd->fragments, sum, times,
+                                is_room_in_order(rd, times, sum->values) ? rd->room : NULL, arena,
+                                out);
 }
 
-/* Returns whether the pieces lack samples that the series needs. The needed samples of two pieces
- * are those of the series only if one follows the other, and the reader expects all samples if
- * there are histograms or start timestamps. */
+/* Returns whether the fragments lack samples that the series needs. The needed samples of two
+ * fragments are those of the series only if one follows the other, and the reader expects all
+ * samples if there are histograms or start timestamps. */
 static bool lacks_samples(const struct tide__summary *sum)
 {
     return sum->partly && (sum->overlap || sum->histograms || sum->starts);
@@ -339,33 +345,33 @@ static bool lacks_samples(const struct tide__summary *sum)
 static enum tide_err series_read(struct reader *rd, size_t series, struct tide_arena *arena,
                                  struct tide_series_samples *out)
 {
-    enum tide_err err = pieces_gather(rd, series);
+    enum tide_err err = fragments_gather(rd, series);
 
     *out = (struct tide_series_samples){.count = 0};
-    if (err != TIDE_OK || rd->pieces.count == 0)
+    if (err != TIDE_OK || rd->fragments.count == 0)
         return err;
-    if (rd->pieces.count == 1) {
-        *out = rd->pieces.of[0];
+    if (rd->fragments.count == 1) {
+        *out = rd->fragments.of[0];
     } else {
-        const struct tide__summary sum = tide__pieces_sort(&rd->pieces);
+        const struct tide__summary sum = tide__fragments_sort(&rd->fragments);
 
         if (lacks_samples(&sum))
-            rd->again = true;
+            rd->overlaps = true;
         else
-            err = pieces_join(rd, &sum, arena, out);
+            err = fragments_join(rd, &sum, arena, out);
     }
     if (err == TIDE_OK)
         tide__samples_trim(out);
     return err;
 }
 
-/* ---- Parts ---- */
+/* ---- Inputs ---- */
 
-static void part_end(struct part_read *read)
+static void input_end(struct input_read *read)
 {
     tide_batch_end(&read->batch);
     tide_arena_free(read->batch.arena);
-    *read = (struct part_read){.next = 0};
+    *read = (struct input_read){.next = 0};
 }
 
 /* Reserves room for samples that were read, also when they are not in the room: they may be copied
@@ -379,14 +385,14 @@ static void room_pass(struct reader *rd, const struct tide_series_samples *sampl
     rd->room_used += tide_samples_values(samples);
 }
 
-/* Reads the series that the part has of the run. Clears *kept if timestamps of earlier reads are
+/* Reads the series that the input has of the run. Clears *kept if timestamps of earlier reads are
  * gone, or those of this read will go. */
-static enum tide_err part_read(struct reader *rd, uint32_t number, int64_t mint_ms, int64_t maxt_ms,
-                               bool *kept)
+static enum tide_err input_read(struct reader *rd, uint32_t number, int64_t mint_ms,
+                                int64_t maxt_ms, bool *kept)
 {
-    const struct tide__merge_part *part = &rd->merge->parts[number];
+    const struct tide__merge_input *input = &rd->merge->inputs[number];
     const struct tide__merge_range range = rd->ranges.of[number];
-    struct part_read *read = &rd->parts[number];
+    struct input_read *read = &rd->inputs[number];
     struct tide_batch *batch = &read->batch;
     enum tide_err err;
 
@@ -400,15 +406,16 @@ static enum tide_err part_read(struct reader *rd, uint32_t number, int64_t mint_
     batch->ahead = rd->announced.of[number].count;
     batch->times_kept = false;
     batch->diag = rd->diag;
-    /* If the last sample of a window is hidden, the one before it is needed. */
-    batch->ends = rd->reads_all || part->tombstone_count > 0 || part->overridden ? NULL : rd->ends;
+    /* If the last sample of a window is deleted, the one before it is needed. */
+    batch->edges =
+        rd->reads_all || input->tombstone_count > 0 || input->overridden ? NULL : rd->edges;
     batch->room = NULL;
     if (rd->room != NULL && rd->room_used < rd->room_count) {
         batch->room = rd->room + rd->room_used;
         batch->times_room = rd->times_room + rd->room_used;
         batch->room_count = rd->room_count - rd->room_used;
     }
-    err = part->set->ops->read(part->set, range.first, range.count, mint_ms, maxt_ms, batch);
+    err = input->set->ops->read(input->set, range.first, range.count, mint_ms, maxt_ms, batch);
     if (err != TIDE_OK) {
         read->times_kept = false;
         return err;
@@ -422,62 +429,63 @@ static enum tide_err part_read(struct reader *rd, uint32_t number, int64_t mint_
     return TIDE_OK;
 }
 
-/* Releases the parts that have no series from `first` on, and those that were not needed for long.
- */
-static void parts_trim(struct reader *rd, size_t first, bool *kept)
+/* Releases the inputs that have no series from `first` on, and those that were not needed for
+ * long. */
+static void inputs_trim(struct reader *rd, size_t first, bool *kept)
 {
     for (size_t i = 0; i < rd->open_count;) {
-        struct part_read *read = &rd->parts[rd->open[i]];
+        struct input_read *read = &rd->inputs[rd->open[i]];
 
-        if (rd->merge->parts[rd->open[i]].end_row > first / 64 &&
+        if (rd->merge->inputs[rd->open[i]].end_row > first / 64 &&
             rd->run - read->run <= IDLE_READS_MAX) {
             i++;
             continue;
         }
-        part_end(read);
+        input_end(read);
         rd->open[i] = rd->open[--rd->open_count];
         *kept = false; /* Timestamps that were handed out are freed, too. */
     }
 }
 
-static void parts_end(struct reader *rd)
+static void inputs_end(struct reader *rd)
 {
     while (rd->open_count > 0)
-        part_end(&rd->parts[rd->open[--rd->open_count]]);
+        input_end(&rd->inputs[rd->open[--rd->open_count]]);
 }
 
-/* Reads the series from the parts that have them. */
-static enum tide_err parts_read(struct reader *rd, size_t first, size_t count, size_t ahead,
-                                int64_t mint_ms, int64_t maxt_ms, bool *kept)
+/* Reads the series from the inputs that have them. */
+static enum tide_err inputs_read(struct reader *rd, size_t first, size_t count, size_t ahead,
+                                 int64_t mint_ms, int64_t maxt_ms, bool *kept)
 {
     const uint64_t waits = tide_waiter_waits();
     bool prefetched = false;
     enum tide_err err = TIDE_OK;
 
     rd->run++;
-    parts_trim(rd, first, kept);
+    inputs_trim(rd, first, kept);
     tide__merge_ranges_find(&rd->ranges, rd->merge, first, count);
     tide__merge_ranges_find(&rd->announced, rd->merge, first + count,
                             ahead < ANNOUNCED_SERIES_MAX ? ahead : ANNOUNCED_SERIES_MAX);
     for (size_t i = 0; err == TIDE_OK && i < rd->ranges.count; i++) {
-        const struct tide__merge_part *part = &rd->merge->parts[rd->ranges.parts[i]];
-        /* A row replaces samples also if the range has only a part of its time. */
-        const int64_t more_ms = part->overrides ? TIDE_MERGE_RESOLUTION_MS_MAX : 0;
+        const struct tide__merge_input *input = &rd->merge->inputs[rd->ranges.inputs[i]];
+        /* An interval overrides samples even if the time range covers only a part of it. */
+        const int64_t more_ms = input->overrides ? TIDE_MERGE_RESOLUTION_MS_MAX : 0;
         const int64_t from_ms = tide__time_moved(mint_ms, -more_ms),
                       to_ms = tide__time_moved(maxt_ms, more_ms);
 
-        if (part->min_ms <= to_ms && part->max_ms >= from_ms)
-            err = part_read(rd, rd->ranges.parts[i], from_ms, to_ms, kept);
-        /* If the pages of one part were not cached, those of the others probably are not either. */
-        if (err == TIDE_OK && !prefetched && part->prefetch_series > 0 &&
+        if (input->min_ms <= to_ms && input->max_ms >= from_ms)
+            err = input_read(rd, rd->ranges.inputs[i], from_ms, to_ms, kept);
+        /* If the pages of one input were not cached, those of the others probably are not
+         * either. */
+        if (err == TIDE_OK && !prefetched && input->prefetch_series > 0 &&
             tide_waiter_waits() != waits) {
             tide__merge_prefetch(rd->merge, &rd->ranges, mint_ms, maxt_ms);
             prefetched = true;
         }
     }
-    rd->parts_bytes = 0;
+    rd->inputs_bytes = 0;
     for (size_t i = 0; i < rd->open_count; i++)
-        rd->parts_bytes += tide_arena_bytes(rd->parts[rd->open[i]].batch.arena);
+        rd->inputs_bytes += tide_arena_bytes(rd->inputs[rd->open[i]].batch.arena);
     return err;
 }
 
@@ -492,14 +500,14 @@ static void reader_free(void *kept)
 
         TIDE_ASSERT(freed == TIDE_OK);
     }
-    parts_end(rd);
+    inputs_end(rd);
     tide__merge_ranges_deinit(&rd->ranges);
     tide__merge_ranges_deinit(&rd->announced);
     tide__merge_memo_free(rd->memo);
-    tide_mem_free(rd->parts);
+    tide_mem_free(rd->inputs);
     tide_mem_free(rd->open);
     tide_mem_free(rd->shares);
-    tide_mem_free(rd->pieces.of);
+    tide_mem_free(rd->fragments.of);
     tide_mem_free(rd->matched);
     tide_buf_deinit(&rd->replaced);
     tide_mem_free(rd);
@@ -514,12 +522,12 @@ static enum tide_err reader_new(struct tide__merge *merge, struct reader **out)
     *rd = (struct reader){.merge = merge,
                           .merge_id = merge->id,
                           .limits = merge->limits,
-                          .part_count = merge->part_count,
-                          .parts = tide_mem_array(merge->part_count, sizeof(*rd->parts)),
-                          .open = tide_mem_array(merge->part_count, sizeof(*rd->open)),
-                          .shares = tide_mem_array(merge->part_count, sizeof(*rd->shares)),
+                          .input_count = merge->input_count,
+                          .inputs = tide_mem_array(merge->input_count, sizeof(*rd->inputs)),
+                          .open = tide_mem_array(merge->input_count, sizeof(*rd->open)),
+                          .shares = tide_mem_array(merge->input_count, sizeof(*rd->shares)),
                           .matched = tide_mem_array(merge->tombstone_count, 1)};
-    if (rd->parts == NULL || rd->open == NULL || rd->shares == NULL || rd->matched == NULL ||
+    if (rd->inputs == NULL || rd->open == NULL || rd->shares == NULL || rd->matched == NULL ||
         tide__merge_ranges_init(&rd->ranges, merge) != TIDE_OK ||
         tide__merge_ranges_init(&rd->announced, merge) != TIDE_OK ||
         tide__merge_memo_new(merge->base.count, &rd->memo) != TIDE_OK) {
@@ -551,17 +559,17 @@ static enum tide_err reader_of(struct tide__merge *merge, struct tide_batch *bat
 
 static uint64_t kept_bytes_max(const struct tide_query_limits *limits)
 {
-    const uint64_t part = limits == NULL ? 0 : limits->memory_bytes_max / KEPT_TIMES_PART;
+    const uint64_t input = limits == NULL ? 0 : limits->memory_bytes_max / KEPT_TIMES_INPUT;
 
-    return part > 0 && part < KEPT_TIMES_BYTES ? part : KEPT_TIMES_BYTES;
+    return input > 0 && input < KEPT_TIMES_BYTES ? input : KEPT_TIMES_BYTES;
 }
 
 /* Charges the query for the memory that the reader holds. */
 static enum tide_err charge_held(struct reader *rd)
 {
-    const uint64_t bytes = rd->parts_bytes + tide__merge_memo_bytes(rd->memo) +
-                           rd->pieces.capacity * sizeof(*rd->pieces.of) + rd->replaced.capacity +
-                           rd->part_count * sizeof(*rd->parts);
+    const uint64_t bytes = rd->inputs_bytes + tide__merge_memo_bytes(rd->memo) +
+                           rd->fragments.capacity * sizeof(*rd->fragments.of) +
+                           rd->replaced.capacity + rd->input_count * sizeof(*rd->inputs);
     enum tide_err err = TIDE_OK;
 
     if (bytes != rd->charged)
@@ -598,13 +606,13 @@ static enum tide_err room_make(struct reader *rd, struct tide_arena *arena)
 }
 
 /* Returns how many samples the series of the run have that were not taken yet, with those that were
- * left out. */
+ * omitted. */
 static uint64_t run_samples(const struct reader *rd)
 {
     uint64_t samples = 0;
 
     for (size_t i = 0; i < rd->ranges.count; i++) {
-        const struct part_read *read = &rd->parts[rd->ranges.parts[i]];
+        const struct input_read *read = &rd->inputs[rd->ranges.inputs[i]];
 
         for (size_t k = read->next; read->run == rd->run && k < read->batch.count; k++)
             samples += tide_samples_all(&read->batch.series[k]);
@@ -619,7 +627,7 @@ static void run_seek(struct reader *rd, size_t series)
 
     tide__merge_ranges_find(&rd->announced, rd->merge, first, series - first);
     for (size_t i = 0; i < rd->ranges.count; i++)
-        rd->parts[rd->ranges.parts[i]].next = rd->announced.of[rd->ranges.parts[i]].count;
+        rd->inputs[rd->ranges.inputs[i]].next = rd->announced.of[rd->ranges.inputs[i]].count;
     rd->next = series;
 }
 
@@ -638,9 +646,9 @@ static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int
         err = room_make(rd, arena);
     if (err != TIDE_OK)
         return err;
-    err = parts_read(rd, first, run,
-                     rd->announced_end > first + run ? rd->announced_end - first - run : 0, mint_ms,
-                     maxt_ms, kept);
+    err = inputs_read(rd, first, run,
+                      rd->announced_end > first + run ? rd->announced_end - first - run : 0,
+                      mint_ms, maxt_ms, kept);
     if (err != TIDE_OK)
         return err;
     rd->next = rd->read_first = first;
@@ -652,7 +660,7 @@ static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int
     return charge_held(rd);
 }
 
-/* Makes the series first … first+count-1 the next ones to hand out. Clears *kept like part_read().
+/* Makes the series first … first+count-1 the next ones to hand out. Clears *kept like input_read().
  * A series that was read ahead is handed out once: if it is read again, its samples count again. */
 static enum tide_err run_of(struct reader *rd, size_t first, size_t count, int64_t mint_ms,
                             int64_t maxt_ms, struct tide_arena *arena, bool *kept)
@@ -672,15 +680,15 @@ static enum tide_err run_forget(struct reader *rd, size_t first)
 
     run_seek(rd, first);
     counted = run_samples(rd);
-    rd->again = false;
+    rd->overlaps = false;
     rd->reads_all = true;
     rd->read_end = 0;
     rd->row_samples = 0; /* Series have far more samples now. */
-    parts_end(rd);
+    inputs_end(rd);
     return tide_query_count_samples(rd->limits, 0 - counted);
 }
 
-/* Puts the next series together. Clears *kept like part_read(). */
+/* Puts the next series together. Clears *kept like input_read(). */
 static enum tide_err run_take(struct reader *rd, size_t first, struct tide_batch *batch, bool *kept)
 {
     enum tide_err err = TIDE_OK;
@@ -689,7 +697,7 @@ static enum tide_err run_take(struct reader *rd, size_t first, struct tide_batch
         tide__merge_memo_forget(rd->memo);
         *kept = false;
     }
-    for (size_t i = 0; err == TIDE_OK && !rd->again && i < batch->count; i++)
+    for (size_t i = 0; err == TIDE_OK && !rd->overlaps && i < batch->count; i++)
         err = series_read(rd, first + i, batch->arena, &batch->series[i]);
     return err;
 }
@@ -712,15 +720,15 @@ static enum tide_err read_keeping(struct tide__merge *merge, size_t first, size_
     if (batch->series == NULL)
         return TIDE_ERR_NO_MEMORY;
     rd->diag = batch->diag;
-    /* The caller says how far it will read with the first read of a row. The row ends when it reads
-     * another series than the next one. */
+    /* The caller declares how far it will read with the first of consecutive reads. The sequence
+     * ends when it reads another series than the next one. */
     if (ahead > 0 || first >= rd->announced_end || first != rd->next)
         rd->announced_end = first + count + ahead;
-    rd->ends = batch->ends;
+    rd->edges = batch->edges;
     err = run_of(rd, first, count, mint_ms, maxt_ms, batch->arena, &kept);
     if (err == TIDE_OK)
         err = run_take(rd, first, batch, &kept);
-    if (err == TIDE_OK && rd->again) {
+    if (err == TIDE_OK && rd->overlaps) {
         err = run_forget(rd, first);
         if (err == TIDE_OK)
             err = run_of(rd, first, count, mint_ms, maxt_ms, batch->arena, &kept);

@@ -1,4 +1,4 @@
-/* The merged set: its parts, their tombstones, and the labels of its series. */
+/* The merged set: its inputs, their tombstones, and the labels of its series. */
 #include "merge_private.h"
 
 #include "tide/base/assert.h"
@@ -44,9 +44,9 @@ enum tide_err tide__merge_table_grow(struct tide__merge *merge, size_t rows, siz
 
 /* ---- The set ---- */
 
-/* Returns the word of the part that the labels of series i are taken from. That is the last part
+/* Returns the word of the input that the labels of series i are taken from. That is the last input
  * that has the series, because heads and recent blocks are most likely in memory. */
-static const struct tide__merge_word *home_of(const struct tide__merge *merge, size_t i)
+static const struct tide__merge_word *first_input_of(const struct tide__merge *merge, size_t i)
 {
     const struct tide__merge_word *word = &merge->words[merge->starts[i / 64 + 1] - 1];
 
@@ -58,13 +58,13 @@ static const struct tide__merge_word *home_of(const struct tide__merge *merge, s
 static enum tide_err merge_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
                                   struct tide_labels *out)
 {
-    const struct tide__merge_word *home = home_of(merge_of(set), i);
-    struct tide_series_set *part = merge_of(set)->parts[home->part].set;
+    const struct tide__merge_word *home = first_input_of(merge_of(set), i);
+    struct tide_series_set *input = merge_of(set)->inputs[home->input].set;
 
-    return part->ops->labels(part, tide__merge_rank(home, i % 64), arena, out);
+    return input->ops->labels(input, tide__merge_rank(home, i % 64), arena, out);
 }
 
-/* Gets the values for the series of one row whose bits are set, with one call for each part. */
+/* Gets the values for the series of one row whose bits are set, with one call for each input. */
 static enum tide_err row_label_values(const struct tide__merge *merge, size_t row, uint64_t wanted,
                                       struct tide_slice name, struct tide_slice *out)
 {
@@ -83,7 +83,7 @@ static enum tide_err row_label_values(const struct tide__merge *merge, size_t ro
         low = (unsigned)__builtin_ctzll(mine);
         high = 64 - (unsigned)__builtin_clzll(mine);
         from = tide__merge_rank(word, low);
-        err = tide_series_label_values(merge->parts[word->part].set, from,
+        err = tide_series_label_values(merge->inputs[word->input].set, from,
                                        tide__merge_rank(word, high) - from, name, values);
         for (uint64_t has = word->has & tide__merge_bits(low, high); err == TIDE_OK && has != 0;
              has &= has - 1, n++)
@@ -117,13 +117,13 @@ static enum tide_err merge_count(struct tide_series_set *set, size_t first, size
     if (err == TIDE_OK)
         tide__merge_ranges_find(&ranges, merge, first, count);
     for (size_t i = 0; err == TIDE_OK && i < ranges.count; i++) {
-        const struct tide__merge_range *range = &ranges.of[ranges.parts[i]];
-        struct tide_series_set *part = merge->parts[ranges.parts[i]].set;
+        const struct tide__merge_range *range = &ranges.of[ranges.inputs[i]];
+        struct tide_series_set *input = merge->inputs[ranges.inputs[i]].set;
         struct tide_read_size more = {0};
 
-        err = part->ops->count == NULL ? TIDE_ERR_UNSUPPORTED
-                                       : part->ops->count(part, range->first, range->count, mint_ms,
-                                                          maxt_ms, &more, diag);
+        err = input->ops->count == NULL ? TIDE_ERR_UNSUPPORTED
+                                        : input->ops->count(input, range->first, range->count,
+                                                            mint_ms, maxt_ms, &more, diag);
         size->samples += more.samples;
         size->bytes += more.bytes;
         readers += more.readers;
@@ -141,15 +141,15 @@ static enum tide_err merge_sort(struct tide_series_set *set)
                : tide__merge_match(merge_of(set), TIDE_MERGE_BY_IDENTITY);
 }
 
-/* A set of one part has the same numbers as that part, whatever their order. */
+/* A set of one input has the same numbers as that input, whatever their order. */
 static enum tide_err merge_reorder(struct tide_series_set *set, const uint32_t *order)
 {
     struct tide__merge *merge = merge_of(set);
 
-    if (merge->part_count != 1 || merge->parts[0].set->ops->reorder == NULL)
+    if (merge->input_count != 1 || merge->inputs[0].set->ops->reorder == NULL)
         return TIDE_ERR_UNSUPPORTED;
     merge->order = TIDE_MERGE_ANY_ORDER;
-    return merge->parts[0].set->ops->reorder(merge->parts[0].set, order);
+    return merge->inputs[0].set->ops->reorder(merge->inputs[0].set, order);
 }
 
 static void merge_free(struct tide_series_set *set)
@@ -159,13 +159,13 @@ static void merge_free(struct tide_series_set *set)
 
     if (merge == NULL)
         return;
-    for (size_t i = 0; i < merge->part_count; i++)
-        merge->parts[i].set->ops->free(merge->parts[i].set);
+    for (size_t i = 0; i < merge->input_count; i++)
+        merge->inputs[i].set->ops->free(merge->inputs[i].set);
     for (size_t i = 0; i < merge->tombstone_count; i++)
         tide_tombstone_release(&merge->tombstones[i]);
     err = tide_query_charge(merge->limits, -(int64_t)merge->charged);
     TIDE_ASSERT(err == TIDE_OK); /* Giving back cannot fail. */
-    tide_mem_free(merge->parts);
+    tide_mem_free(merge->inputs);
     tide_mem_free(merge->starts);
     tide_mem_free(merge->words);
     tide_arena_free(merge->arena);
@@ -182,40 +182,40 @@ static const struct tide_series_set_ops merge_ops = {
     .count = merge_count,
 };
 
-/* ---- The parts of a run ---- */
+/* ---- The inputs of a run ---- */
 
 enum tide_err tide__merge_ranges_init(struct tide__merge_ranges *ranges,
                                       const struct tide__merge *merge)
 {
     *ranges = (struct tide__merge_ranges){
-        .of = tide_mem_array(merge->part_count, sizeof(*ranges->of)),
-        .parts = tide_mem_array(merge->part_count, sizeof(*ranges->parts))};
-    return ranges->of == NULL || ranges->parts == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+        .of = tide_mem_array(merge->input_count, sizeof(*ranges->of)),
+        .inputs = tide_mem_array(merge->input_count, sizeof(*ranges->inputs))};
+    return ranges->of == NULL || ranges->inputs == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 void tide__merge_ranges_deinit(struct tide__merge_ranges *ranges)
 {
     tide_mem_free(ranges->of);
-    tide_mem_free(ranges->parts);
+    tide_mem_free(ranges->inputs);
 }
 
 void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tide__merge *merge,
                              size_t first, size_t count)
 {
     while (ranges->count > 0)
-        ranges->of[ranges->parts[--ranges->count]].count = 0;
+        ranges->of[ranges->inputs[--ranges->count]].count = 0;
     for (size_t i = first; i < first + count; i = tide__merge_next_row(i)) {
         const uint64_t wanted = tide__merge_row_bits(i, first + count);
 
         for (size_t k = merge->starts[i / 64]; k < merge->starts[i / 64 + 1]; k++) {
             const struct tide__merge_word *word = &merge->words[k];
-            struct tide__merge_range *range = &ranges->of[word->part];
+            struct tide__merge_range *range = &ranges->of[word->input];
 
             if ((word->has & wanted) == 0)
                 continue;
             if (range->count == 0) {
                 range->first = (uint32_t)tide__merge_rank(word, i % 64);
-                ranges->parts[ranges->count++] = word->part;
+                ranges->inputs[ranges->count++] = word->input;
             }
             range->count += (uint32_t)__builtin_popcountll(word->has & wanted);
         }
@@ -229,17 +229,17 @@ struct prefetch {
     int64_t mint_ms, maxt_ms;
 };
 
-static void part_prefetch(void *context, size_t i)
+static void input_prefetch(void *context, size_t i)
 {
     const struct prefetch *p = context;
-    const size_t number = p->all ? i : p->run->parts[i];
-    const struct tide__merge_part *part = &p->merge->parts[number];
-    const size_t first = p->run->of[number].first, left = part->set->count - first;
+    const size_t number = p->all ? i : p->run->inputs[i];
+    const struct tide__merge_input *input = &p->merge->inputs[number];
+    const size_t first = p->run->of[number].first, left = input->set->count - first;
 
-    if (part->prefetch_series > 0 && part->min_ms <= p->maxt_ms && part->max_ms >= p->mint_ms)
-        part->set->ops->prefetch(part->set, first,
-                                 left < part->prefetch_series ? left : part->prefetch_series,
-                                 p->mint_ms, p->maxt_ms);
+    if (input->prefetch_series > 0 && input->min_ms <= p->maxt_ms && input->max_ms >= p->mint_ms)
+        input->set->ops->prefetch(input->set, first,
+                                  left < input->prefetch_series ? left : input->prefetch_series,
+                                  p->mint_ms, p->maxt_ms);
 }
 
 void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
@@ -249,35 +249,35 @@ void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ra
                          !atomic_exchange_explicit(&merge->prefetched, true, memory_order_relaxed),
                          mint_ms, maxt_ms};
 
-    tide_thread_parallel_for_io(p.all ? merge->part_count : run->count, part_prefetch, &p);
+    tide_thread_parallel_for_io(p.all ? merge->input_count : run->count, input_prefetch, &p);
 }
 
 /* ---- Tombstones ---- */
 
-static bool may_hide(const struct tide_tombstone *t, const struct tide__merge_part *part)
+static bool may_delete(const struct tide_tombstone *t, const struct tide__merge_input *input)
 {
-    return t->shard == part->shard && t->index > part->index && t->min_ms <= part->max_ms &&
-           t->max_ms >= part->min_ms;
+    return t->shard == input->shard && t->index > input->index && t->min_ms <= input->max_ms &&
+           t->max_ms >= input->min_ms;
 }
 
-/* Lists the tombstones of a part, and copies those that no other part needed. copies has the number
- * of each tombstone's copy plus 1, or 0. */
-static enum tide_err part_tombstones(struct tide__merge *merge, struct tide__merge_part *part,
-                                     const struct tide_merge_options *options, uint32_t *copies)
+/* Lists the tombstones of an input, and copies those that no other input needed. copies has the
+ * number of each tombstone's copy plus 1, or 0. */
+static enum tide_err input_tombstones(struct tide__merge *merge, struct tide__merge_input *input,
+                                      const struct tide_merge_options *options, uint32_t *copies)
 {
     size_t count = 0;
 
     for (size_t i = 0; i < options->tombstone_count; i++)
-        count += may_hide(&options->tombstones[i], part);
+        count += may_delete(&options->tombstones[i], input);
     if (count == 0)
         return TIDE_OK;
-    part->tombstones = tide_arena_new_array(merge->arena, count, sizeof(*part->tombstones));
-    if (part->tombstones == NULL)
+    input->tombstones = tide_arena_new_array(merge->arena, count, sizeof(*input->tombstones));
+    if (input->tombstones == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < options->tombstone_count; i++) {
         const struct tide_tombstone *t = &options->tombstones[i];
 
-        if (!may_hide(t, part) || !tide_slice_eq(t->tenant, options->tenant))
+        if (!may_delete(t, input) || !tide_slice_eq(t->tenant, options->tenant))
             continue;
         if (copies[i] == 0) {
             const enum tide_err err =
@@ -287,7 +287,7 @@ static enum tide_err part_tombstones(struct tide__merge *merge, struct tide__mer
                 return err;
             copies[i] = (uint32_t)++merge->tombstone_count;
         }
-        part->tombstones[part->tombstone_count++] = copies[i] - 1;
+        input->tombstones[input->tombstone_count++] = copies[i] - 1;
     }
     return TIDE_OK;
 }
@@ -308,40 +308,41 @@ static enum tide_err tombstones_copy(struct tide__merge *merge,
     copies = tide_arena_new_array(merge->arena, options->tombstone_count, sizeof(*copies));
     if (merge->tombstones == NULL || copies == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; err == TIDE_OK && i < merge->part_count; i++)
-        err = part_tombstones(merge, &merge->parts[i], options, copies);
+    for (size_t i = 0; err == TIDE_OK && i < merge->input_count; i++)
+        err = input_tombstones(merge, &merge->inputs[i], options, copies);
     return err == TIDE_OK ? tide__merge_charge(merge, tide_arena_bytes(merge->arena)) : err;
 }
 
-/* ---- Rows ---- */
+/* ---- Downsampled inputs ---- */
 
 static int compare_starts(const void *a, const void *b)
 {
-    const int64_t x = (*(struct tide__merge_part *const *)a)->min_ms,
-                  y = (*(struct tide__merge_part *const *)b)->min_ms;
+    const int64_t x = (*(struct tide__merge_input *const *)a)->min_ms,
+                  y = (*(struct tide__merge_input *const *)b)->min_ms;
 
     return (x > y) - (x < y);
 }
 
-/* Finds the parts whose rows may take the place of what other parts have. */
+/* Finds the inputs whose downsampled data may override other inputs. */
 static enum tide_err overrides_find(struct tide__merge *merge)
 {
-    struct tide__merge_part **parts;
-    bool rows = false;
+    struct tide__merge_input **inputs;
+    bool downsampled = false;
 
-    for (size_t i = 0; i < merge->part_count; i++)
-        rows = rows || merge->parts[i].precedence > 0;
-    if (!rows)
+    for (size_t i = 0; i < merge->input_count; i++)
+        downsampled = downsampled || merge->inputs[i].precedence > 0;
+    if (!downsampled)
         return TIDE_OK;
-    parts = tide_mem_array(merge->part_count, sizeof(struct tide__merge_part *));
-    if (parts == NULL)
+    inputs = tide_mem_array(merge->input_count, sizeof(struct tide__merge_input *));
+    if (inputs == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < merge->part_count; i++)
-        parts[i] = &merge->parts[i];
-    qsort(parts, merge->part_count, sizeof(struct tide__merge_part *), compare_starts);
-    for (size_t i = 0; i < merge->part_count; i++) {
-        for (size_t k = i + 1; k < merge->part_count && parts[k]->min_ms <= parts[i]->max_ms; k++) {
-            struct tide__merge_part *a = parts[i], *b = parts[k];
+    for (size_t i = 0; i < merge->input_count; i++)
+        inputs[i] = &merge->inputs[i];
+    qsort(inputs, merge->input_count, sizeof(struct tide__merge_input *), compare_starts);
+    for (size_t i = 0; i < merge->input_count; i++) {
+        for (size_t k = i + 1; k < merge->input_count && inputs[k]->min_ms <= inputs[i]->max_ms;
+             k++) {
+            struct tide__merge_input *a = inputs[i], *b = inputs[k];
 
             if (a->precedence == b->precedence || a->min_key > b->max_key ||
                 a->max_key < b->min_key)
@@ -350,43 +351,43 @@ static enum tide_err overrides_find(struct tide__merge *merge)
             (a->precedence > b->precedence ? b : a)->overridden = true;
         }
     }
-    tide_mem_free(parts);
+    tide_mem_free(inputs);
     return TIDE_OK;
 }
 
 /* ---- Life ---- */
 
-/* Takes over the parts that have series, and frees the others. */
-static enum tide_err parts_take(struct tide__merge *merge, const struct tide_merge_input *parts,
-                                size_t count)
+/* Takes ownership of the inputs that have series, and frees the others. */
+static enum tide_err inputs_take(struct tide__merge *merge, const struct tide_merge_input *inputs,
+                                 size_t count)
 {
-    bool fits = count < UINT32_MAX; /* Numbers of parts, and of their series, have 32 bits. */
+    bool fits = count < UINT32_MAX; /* Numbers of inputs, and of their series, have 32 bits. */
 
-    merge->parts = tide_mem_array(count, sizeof(*merge->parts));
+    merge->inputs = tide_mem_array(count, sizeof(*merge->inputs));
     for (size_t i = 0; i < count; i++) {
-        const bool known = parts[i].min_ms != 0 || parts[i].max_ms != 0;
+        const bool known = inputs[i].min_ms != 0 || inputs[i].max_ms != 0;
 
-        if (merge->parts == NULL || parts[i].set->count == 0) {
-            parts[i].set->ops->free(parts[i].set);
+        if (merge->inputs == NULL || inputs[i].set->count == 0) {
+            inputs[i].set->ops->free(inputs[i].set);
             continue;
         }
-        merge->parts[merge->part_count++] = (struct tide__merge_part){
-            .set = parts[i].set,
-            .index = parts[i].index,
-            .shard = parts[i].shard,
-            .by_labels = parts[i].by_labels,
-            .present = parts[i].present,
-            .precedence = parts[i].precedence,
-            .prefetch_series = parts[i].prefetch_series,
-            .min_key = parts[i].min_key,
-            .max_key = parts[i].max_key == 0 ? UINT32_MAX : parts[i].max_key,
-            .resolution_ms = parts[i].resolution_ms,
-            .samples_max_ms = parts[i].samples_max_ms,
-            .min_ms = known ? parts[i].min_ms : INT64_MIN,
-            .max_ms = known ? parts[i].max_ms : INT64_MAX};
-        fits = fits && parts[i].set->count < UINT32_MAX;
+        merge->inputs[merge->input_count++] = (struct tide__merge_input){
+            .set = inputs[i].set,
+            .index = inputs[i].index,
+            .shard = inputs[i].shard,
+            .by_labels = inputs[i].by_labels,
+            .present = inputs[i].present,
+            .precedence = inputs[i].precedence,
+            .prefetch_series = inputs[i].prefetch_series,
+            .min_key = inputs[i].min_key,
+            .max_key = inputs[i].max_key == 0 ? UINT32_MAX : inputs[i].max_key,
+            .resolution_ms = inputs[i].resolution_ms,
+            .samples_max_ms = inputs[i].samples_max_ms,
+            .min_ms = known ? inputs[i].min_ms : INT64_MIN,
+            .max_ms = known ? inputs[i].max_ms : INT64_MAX};
+        fits = fits && inputs[i].set->count < UINT32_MAX;
     }
-    if (merge->parts == NULL)
+    if (merge->inputs == NULL)
         return TIDE_ERR_NO_MEMORY;
     return fits ? TIDE_OK : TIDE_ERR_LIMIT;
 }
@@ -396,12 +397,12 @@ static enum tide_err merge_build(struct tide__merge *merge, enum tide_merge_orde
     enum tide_err err = overrides_find(merge);
 
     if (err == TIDE_OK)
-        err = tide__merge_charge(merge, merge->part_count * sizeof(*merge->parts));
+        err = tide__merge_charge(merge, merge->input_count * sizeof(*merge->inputs));
     return err == TIDE_OK ? tide__merge_match(merge, order) : err;
 }
 
 enum tide_err tide_merge_sets(const struct tide_merge_options *options,
-                              const struct tide_merge_input *parts, size_t count,
+                              const struct tide_merge_input *inputs, size_t count,
                               struct tide_series_set **out)
 {
     static _Atomic uint64_t sets;
@@ -411,7 +412,7 @@ enum tide_err tide_merge_sets(const struct tide_merge_options *options,
 
     if (merge == NULL) {
         for (size_t i = 0; i < count; i++)
-            parts[i].set->ops->free(parts[i].set);
+            inputs[i].set->ops->free(inputs[i].set);
         return TIDE_ERR_NO_MEMORY;
     }
     merge->base.ops = &merge_ops;
@@ -421,14 +422,14 @@ enum tide_err tide_merge_sets(const struct tide_merge_options *options,
     merge->tenant = (struct tide_slice){merge->tenant_bytes, options->tenant.len};
     if (options->tenant.len > 0)
         memcpy(merge->tenant_bytes, options->tenant.ptr, options->tenant.len);
-    err = parts_take(merge, parts, count);
+    err = inputs_take(merge, inputs, count);
     if (err == TIDE_OK)
         err = tombstones_copy(merge, options);
-    for (size_t i = 0; options->present && i < merge->part_count; i++)
-        filters = filters || !merge->parts[i].present;
-    if (err == TIDE_OK && merge->part_count == 1 && merge->tombstone_count == 0 && !filters) {
-        *out = merge->parts[0].set;
-        merge->part_count = 0;
+    for (size_t i = 0; options->present && i < merge->input_count; i++)
+        filters = filters || !merge->inputs[i].present;
+    if (err == TIDE_OK && merge->input_count == 1 && merge->tombstone_count == 0 && !filters) {
+        *out = merge->inputs[0].set;
+        merge->input_count = 0;
         merge_free(&merge->base);
         return TIDE_OK;
     }

@@ -1,6 +1,6 @@
-/* Merges the timestamps of the pieces of a series, and says where the samples of each piece go.
- * This depends on timestamps alone, so it is done once for all series that were scraped together.
- */
+/* Merges the timestamps of the fragments of a series, and says where the samples of each fragment
+ * go. This depends on timestamps alone, so it is done once for all series that were scraped
+ * together. */
 #include "fragments_private.h"
 
 #include "tide/base/mem.h"
@@ -90,13 +90,13 @@ uint64_t tide__merge_memo_bytes(const struct tide__merge_memo *memo)
 }
 
 static bool is_slot_of(const struct slot *slot, uint64_t hash,
-                       const struct tide_series_samples *pieces, size_t count)
+                       const struct tide_series_samples *fragments, size_t count)
 {
     if (slot->hash != hash || slot->source_count != count)
         return false;
     for (size_t i = 0; i < count; i++)
-        if (slot->sources[i].times_ms != pieces[i].times_ms ||
-            slot->sources[i].count != pieces[i].count)
+        if (slot->sources[i].times_ms != fragments[i].times_ms ||
+            slot->sources[i].count != fragments[i].count)
             return false;
     return true;
 }
@@ -122,7 +122,7 @@ static size_t merge_two(const int64_t *a, size_t a_count, const int64_t *b, size
     return n + (b_count - k);
 }
 
-static enum tide_err scratch_for(struct tide__merge_memo *memo, size_t samples, size_t pieces)
+static enum tide_err scratch_for(struct tide__merge_memo *memo, size_t samples, size_t fragments)
 {
     enum tide_err err = TIDE_OK;
 
@@ -130,7 +130,7 @@ static enum tide_err scratch_for(struct tide__merge_memo *memo, size_t samples, 
         err = tide_mem_grow((void **)&memo->spare[i], &memo->spare_capacity[i], samples,
                             sizeof(int64_t));
     if (err == TIDE_OK)
-        err = tide_mem_grow((void **)&memo->ends, &memo->end_capacity, pieces, sizeof(size_t));
+        err = tide_mem_grow((void **)&memo->ends, &memo->end_capacity, fragments, sizeof(size_t));
     if (err == TIDE_OK)
         err = tide_mem_grow((void **)&memo->filled, &memo->filled_capacity, samples, 1);
     return err;
@@ -138,15 +138,15 @@ static enum tide_err scratch_for(struct tide__merge_memo *memo, size_t samples, 
 
 /* Merges neighbours until one array is left. Returns that array, which is in scratch memory. */
 static const int64_t *merge_all(struct tide__merge_memo *memo,
-                                const struct tide_series_samples *pieces, size_t count,
+                                const struct tide_series_samples *fragments, size_t count,
                                 size_t *merged_count)
 {
     int64_t *from = memo->spare[0], *to = memo->spare[1];
     size_t *ends = memo->ends, n = 0;
 
     for (size_t i = 0; i < count; i++) {
-        memcpy(from + n, pieces[i].times_ms, pieces[i].count * sizeof(*from));
-        ends[i] = n += pieces[i].count;
+        memcpy(from + n, fragments[i].times_ms, fragments[i].count * sizeof(*from));
+        ends[i] = n += fragments[i].count;
     }
     while (count > 1) {
         int64_t *swap = from;
@@ -185,26 +185,26 @@ static enum tide_err run_add(struct tide__merge_memo *memo, const struct tide__m
     return err;
 }
 
-/* Adds the runs that say where the samples of a piece go. times_ms has all its timestamps. */
+/* Adds the runs that say where the samples of a fragment go. times_ms has all its timestamps. */
 static enum tide_err runs_of(struct tide__merge_memo *memo, uint32_t number,
-                             const struct tide_series_samples *piece, const int64_t *times_ms,
+                             const struct tide_series_samples *fragment, const int64_t *times_ms,
                              size_t *hint)
 {
     size_t to = *hint;
     enum tide_err err = TIDE_OK;
 
-    while (times_ms[to] < piece->times_ms[0])
+    while (times_ms[to] < fragment->times_ms[0])
         to++;
-    *hint = to; /* The next piece does not begin earlier. */
-    for (size_t from = 0; err == TIDE_OK && from < piece->count;) {
-        struct tide__merge_run run = {.piece = number, .from = from};
+    *hint = to; /* The next fragment does not begin earlier. */
+    for (size_t from = 0; err == TIDE_OK && from < fragment->count;) {
+        struct tide__merge_run run = {.fragment = number, .from = from};
 
-        while (times_ms[to] < piece->times_ms[from])
+        while (times_ms[to] < fragment->times_ms[from])
             to++;
         run.to = to;
-        run.again = memo->filled[to] != 0;
-        while (from < piece->count && times_ms[to] == piece->times_ms[from] &&
-               (memo->filled[to] != 0) == run.again) {
+        run.overlaps = memo->filled[to] != 0;
+        while (from < fragment->count && times_ms[to] == fragment->times_ms[from] &&
+               (memo->filled[to] != 0) == run.overlaps) {
             memo->filled[to++] = 1;
             from++;
         }
@@ -215,7 +215,7 @@ static enum tide_err runs_of(struct tide__merge_memo *memo, uint32_t number,
 }
 
 static enum tide_err times_overlapping(struct tide__merge_memo *memo,
-                                       const struct tide_series_samples *pieces, size_t count,
+                                       const struct tide_series_samples *fragments, size_t count,
                                        size_t samples, struct tide__merge_times *out)
 {
     struct tide__merge_run *runs;
@@ -226,11 +226,11 @@ static enum tide_err times_overlapping(struct tide__merge_memo *memo,
 
     if (err != TIDE_OK)
         return err;
-    merged = merge_all(memo, pieces, count, &out->count);
+    merged = merge_all(memo, fragments, count, &out->count);
     memset(memo->filled, 0, out->count);
     memo->run_count = 0;
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        err = runs_of(memo, (uint32_t)i, &pieces[i], merged, &hint);
+        err = runs_of(memo, (uint32_t)i, &fragments[i], merged, &hint);
     if (err != TIDE_OK)
         return err;
     times_ms = tide_arena_alloc(memo->arena, out->count * sizeof(*times_ms));
@@ -245,10 +245,10 @@ static enum tide_err times_overlapping(struct tide__merge_memo *memo,
     return TIDE_OK;
 }
 
-/* Numbers the samples of pieces that lack some of them. */
-static enum tide_err places_in_a_row(struct tide__merge_memo *memo,
-                                     const struct tide_series_samples *pieces, size_t count,
-                                     struct tide__merge_times *out)
+/* Numbers the samples of fragments that lack some of them. */
+static enum tide_err places_concatenated(struct tide__merge_memo *memo,
+                                         const struct tide_series_samples *fragments, size_t count,
+                                         struct tide__merge_times *out)
 {
     uint32_t *places = tide_arena_alloc(memo->arena, out->count * sizeof(*places));
 
@@ -256,18 +256,19 @@ static enum tide_err places_in_a_row(struct tide__merge_memo *memo,
         return TIDE_ERR_NO_MEMORY;
     out->places = places;
     for (size_t i = 0; i < count; i++) {
-        const struct tide_series_samples *piece = &pieces[i];
+        const struct tide_series_samples *fragment = &fragments[i];
 
-        for (size_t k = 0; k < piece->count; k++)
-            *places++ = (uint32_t)(out->all_count + (piece->places == NULL ? k : piece->places[k]));
-        out->all_count += tide_samples_all(piece);
+        for (size_t k = 0; k < fragment->count; k++)
+            *places++ =
+                (uint32_t)(out->all_count + (fragment->places == NULL ? k : fragment->places[k]));
+        out->all_count += tide_samples_all(fragment);
     }
     return TIDE_OK;
 }
 
-static enum tide_err times_in_a_row(struct tide__merge_memo *memo,
-                                    const struct tide_series_samples *pieces, size_t count,
-                                    size_t samples, struct tide__merge_times *out)
+static enum tide_err times_concatenated(struct tide__merge_memo *memo,
+                                        const struct tide_series_samples *fragments, size_t count,
+                                        size_t samples, struct tide__merge_times *out)
 {
     int64_t *times_ms = tide_arena_alloc(memo->arena, samples * sizeof(*times_ms));
     bool partly = false;
@@ -276,15 +277,15 @@ static enum tide_err times_in_a_row(struct tide__merge_memo *memo,
         return TIDE_ERR_NO_MEMORY;
     *out = (struct tide__merge_times){.times_ms = times_ms, .count = samples};
     for (size_t i = 0; i < count; i++) {
-        tide__words_copy(times_ms, pieces[i].times_ms, pieces[i].count);
-        times_ms += pieces[i].count;
-        partly = partly || pieces[i].places != NULL;
+        tide__words_copy(times_ms, fragments[i].times_ms, fragments[i].count);
+        times_ms += fragments[i].count;
+        partly = partly || fragments[i].places != NULL;
     }
-    return partly ? places_in_a_row(memo, pieces, count, out) : TIDE_OK;
+    return partly ? places_concatenated(memo, fragments, count, out) : TIDE_OK;
 }
 
 enum tide_err tide__merge_times(struct tide__merge_memo *memo,
-                                const struct tide_series_samples *pieces, size_t count,
+                                const struct tide_series_samples *fragments, size_t count,
                                 bool overlap, const struct tide__merge_times **out)
 {
     struct slot *slot = NULL; /* After the loop: the slot to use for a new result. */
@@ -294,13 +295,14 @@ enum tide_err tide__merge_times(struct tide__merge_memo *memo,
     enum tide_err err;
 
     for (size_t i = 0; i < count; i++)
-        hash = (hash ^ (uint64_t)(uintptr_t)pieces[i].times_ms ^ (uint64_t)pieces[i].count << 48) *
+        hash = (hash ^ (uint64_t)(uintptr_t)fragments[i].times_ms ^
+                (uint64_t)fragments[i].count << 48) *
                UINT64_C(0x9e3779b97f4a7c15);
     for (size_t i = 0; i < PROBES; i++) {
         slot = &memo->slots[((hash >> 32) + i) & (memo->slot_count - 1)];
         if (slot->epoch != memo->epoch)
             break;
-        if (is_slot_of(slot, hash, pieces, count)) {
+        if (is_slot_of(slot, hash, fragments, count)) {
             *out = &slot->times;
             return TIDE_OK;
         }
@@ -309,14 +311,14 @@ enum tide_err tide__merge_times(struct tide__merge_memo *memo,
     if (sources == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
-        sources[i] = (struct source){pieces[i].times_ms, pieces[i].count};
-        samples += pieces[i].count;
+        sources[i] = (struct source){fragments[i].times_ms, fragments[i].count};
+        samples += fragments[i].count;
     }
     slot->epoch = memo->epoch - 1;
     slot->times = (struct tide__merge_times){.count = 0};
     memo->used = true;
-    err = !overlap ? times_in_a_row(memo, pieces, count, samples, &slot->times)
-                   : times_overlapping(memo, pieces, count, samples, &slot->times);
+    err = !overlap ? times_concatenated(memo, fragments, count, samples, &slot->times)
+                   : times_overlapping(memo, fragments, count, samples, &slot->times);
     if (err != TIDE_OK)
         return err;
     slot->hash = hash;

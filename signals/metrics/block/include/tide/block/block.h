@@ -12,8 +12,8 @@
 struct tide_block_info {
     char tenant[TIDE_BLOCK_TENANT_BYTES_MAX + 1];
     uint32_t shard;
-    uint32_t level;   /* 0 if made from a head; otherwise higher than those of the blocks it was
-                         merged from. */
+    /* 0 if made from a head; otherwise higher than those of the blocks it was merged from. */
+    uint32_t level;
     int64_t slice_ms; /* Length of a time slice. Chunks never cross a multiple of it. */
     int64_t min_ms;   /* Range of the samples' timestamps. */
     int64_t max_ms;
@@ -27,8 +27,8 @@ struct tide_block_info {
     uint64_t sample_bytes; /* and that for timestamps and values. */
     uint64_t times_bytes;  /* Size before compression: timestamps, */
     uint64_t values_bytes; /* and values. */
-    /* Hash of the footer, which has a hash of all other content. It tells blocks apart whose other
-     * properties are equal. */
+    /* Hash of the footer, which has a hash of all other content. It distinguishes blocks whose
+     * other properties are equal. */
     uint64_t tail_hash;
 };
 
@@ -40,14 +40,14 @@ struct tide_block_builder_options {
     struct tide_slice tenant;
     uint32_t shard;
     uint32_t level;
-    int64_t slice_ms;      /* 1 to 2^40. */
-    bool high_compression; /* Use LZ4HC, which gives smaller files, for blocks that will be read for
-                              years. */
+    int64_t slice_ms; /* 1 to 2^40. */
+    /* Use LZ4HC, which gives smaller files, for blocks that will be read for years. */
+    bool high_compression;
     /* The seed of the series' identities. Fingerprints with this seed are stored; those with
-     * another one have to be computed from the labels when they are asked for. */
+     * another one have to be computed from the labels when they are requested. */
     uint64_t identity_seed;
-    /* About the most memory for the index; 0 means 32 MiB. The rest goes to an unlinked temporary
-     * file beside the block. */
+    /* Approximate memory limit for the index; 0 means 32 MiB. The rest goes to an unlinked
+     * temporary file beside the block. */
     size_t memory_bytes_max;
 };
 
@@ -63,9 +63,9 @@ TIDE_CHECK_RESULT enum tide_err tide_block_builder_series(struct tide_block_buil
                                                           struct tide_hash128 identity,
                                                           struct tide_labels labels,
                                                           struct tide_diag *diag);
-/* Appends samples to the current series, later than those before. Series without samples are left
- * out. Errors: TIDE_ERR_EXISTS, the series equals the one before; TIDE_ERR_INVALID, it is out of
- * order, or timestamps do not rise; TIDE_ERR_LIMIT; TIDE_ERR_NO_MEMORY; those of files. */
+/* Appends samples to the current series, later than those before. Series without samples are
+ * omitted. Errors: TIDE_ERR_EXISTS, the series equals the one before; TIDE_ERR_INVALID, it is out
+ * of order, or timestamps do not increase; TIDE_ERR_LIMIT; TIDE_ERR_NO_MEMORY; those of files. */
 TIDE_CHECK_RESULT enum tide_err tide_block_builder_add(struct tide_block_builder *builder,
                                                        const struct tide_series_samples *samples,
                                                        struct tide_diag *diag);
@@ -109,14 +109,14 @@ void tide_block_cache_free(struct tide_block_cache *cache);
 
 struct tide_block;
 /* Opens a block: reads its header. Takes ownership of file, also on failure. cache is borrowed; if
- * it is NULL, the block has its own of 8 MiB. Errors: TIDE_ERR_CORRUPT, with the damaged part and
+ * it is NULL, the block has its own of 8 MiB. Errors: TIDE_ERR_CORRUPT, with the corrupt part and
  * its offset in diag; TIDE_ERR_UNSUPPORTED, the block was written in another version of the format;
  * TIDE_ERR_NO_MEMORY; those of file. */
 TIDE_CHECK_RESULT enum tide_err tide_block_open(const struct tide_blob *file,
                                                 struct tide_block_cache *cache,
                                                 struct tide_block **out, struct tide_diag *diag);
 /* Does the same for the block that an entry of a catalog names. A file with the content of another
- * block counts as damaged: TIDE_ERR_CORRUPT. entry may be NULL. */
+ * block counts as corrupt: TIDE_ERR_CORRUPT. entry may be NULL. */
 TIDE_CHECK_RESULT enum tide_err tide_block_open_entry(const struct tide_blob *file,
                                                       const struct tide_block_entry *entry,
                                                       struct tide_block_cache *cache,
@@ -136,7 +136,7 @@ const struct tide_block_info *tide_block_info(const struct tide_block *block);
 uint64_t tide_block_memory_bytes(const struct tide_block *block);
 
 /* Implements tide_source.select for one block, and reads only the pages of the index that it needs.
- * Series whose first and last sample show that they have none in the time range are left out, and
+ * Series whose first and last sample show that they have none in the time range are omitted, and
  * with `present` all that have none. Only samples in that range can be read. Series are not
  * counted, because other blocks may have the same ones. With any_order, series are in the order of
  * tide_series_cmp(), which is the fastest to read, and the set takes 12 bytes for each range of
@@ -150,8 +150,8 @@ TIDE_CHECK_RESULT enum tide_err tide_block_select(struct tide_block *block,
                                                   const struct tide_select *select,
                                                   struct tide_query_limits *limits,
                                                   struct tide_series_set **out);
-/* Selects like tide_block_select(), but leaves out all series that match one of the tombstones,
- * whatever their time ranges. */
+/* Selects like tide_block_select(), but omits all series that match one of the tombstones, whatever
+ * their time ranges. */
 TIDE_CHECK_RESULT enum tide_err
 tide_block_select_without(struct tide_block *block, const struct tide_select *select,
                           const struct tide_tombstone *const *tombstones, size_t tombstone_count,
@@ -167,12 +167,12 @@ tide_block_list(struct tide_block *block, const struct tide_select *select, stru
 /* ---- Checking ---- */
 
 /* Reads and decodes the whole block, checks all checksums, and compares the content with the
- * block's properties. Errors: TIDE_ERR_CORRUPT, with the fault and its position in diag; those of
+ * block's properties. Errors: TIDE_ERR_CORRUPT, with the reason and the position in diag; those of
  * reading. */
 TIDE_CHECK_RESULT enum tide_err tide_block_verify(struct tide_block *block, struct tide_diag *diag);
 
-/* Describes a page of samples. It joins time slices that are a fortnight apart only if its series
- * have samples in thousands of fortnights. */
+/* Describes a page of samples. It covers time slices in different block ranges
+ * (TIDE_BLOCK_RANGE_MS) only if its series have samples in thousands of these ranges. */
 struct tide_block_page {
     int64_t min_ms, max_ms;
     uint64_t offset;

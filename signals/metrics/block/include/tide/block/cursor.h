@@ -1,6 +1,6 @@
 /* Reads the series of a block one after the other, in the order of tide_series_cmp(), with memory
  * that does not depend on their number. Pages go through the cache that the block was opened with,
- * so give work in the background a cache of its own. One thread for each cursor. */
+ * so give background jobs their own cache. One thread for each cursor. */
 #ifndef TIDE_BLOCK_CURSOR_H
 #define TIDE_BLOCK_CURSOR_H
 
@@ -10,7 +10,8 @@ struct tide_block_cursor;
 
 struct tide_block_series {
     uint32_t key; /* The top 32 bits of its identity. */
-    /* Its first and last sample. In a downsampled block, these are times within the lanes. */
+    /* Times of its first and last sample. In a downsampled block, they do not include the offsets
+     * of the aggregates. */
     int64_t min_ms, max_ms;
 };
 

@@ -4,13 +4,13 @@
 
 #include "tide/block/block.h"
 
-/* An object is entered into its shard's log within this time after it was stored, or never. Objects
- * that are not listed are deleted when they are twice as old. */
+/* A stored object is published in its shard's Raft log within this time, or never. Unlisted objects
+ * are garbage-collected when they are twice as old. */
 #define TIDE_BLOCK_PUBLISH_MS INT64_C(1800000)
 
-/* The longest time range of a merged block: a fortnight, counted from 1970. A query over 30 days
- * opens three such blocks. Retention drops whole blocks, so samples are kept at most this much too
- * long. Longer blocks would have to be rewritten more often for deletions and late samples. */
+/* The largest block range: 14 days, aligned to the Unix epoch. A query over 30 days opens three
+ * such blocks. Retention drops whole blocks, so samples are kept at most this much too long. Longer
+ * blocks would have to be rewritten more often for deletions and out-of-order samples. */
 #define TIDE_BLOCK_RANGE_MS (INT64_C(14) * 24 * 3600 * 1000)
 
 /* NUL-terminated. */
@@ -27,7 +27,7 @@ TIDE_CHECK_RESULT enum tide_err tide_block_name_new(const struct tide_block_info
                                                     struct tide_block_name *out,
                                                     struct tide_diag *diag);
 
-/* Gets the shard from the name of a block. Returns false if the object is no block: only
+/* Gets the shard from the name of a block. Returns false if the object is not a block: only
  * TENANT/SHARD/….block is one. */
 bool tide_block_name_shard(const char *name, uint32_t *shard);
 

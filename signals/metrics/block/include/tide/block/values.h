@@ -12,7 +12,7 @@
 
 #include "tide/base/slice.h"
 
-/* Most values in a chunk: 2 h at 15 s. */
+/* Maximum number of values in a chunk: 2 h at 15 s. */
 #define TIDE_VALUES_MAX 480
 /* Number of readable bytes that must follow encoded data, because whole vectors are loaded. Their
  * content does not matter. */

@@ -10,13 +10,13 @@
 
 /* Bytes after a chunk that decoders may read. Their content does not matter. */
 #define TIDE_CHUNK_PAD 16
-/* Most samples in a chunk. */
+/* Maximum number of samples in a chunk. */
 #define TIDE_CHUNK_SAMPLES_MAX 2048u
 /* Longest encoding of n samples: 4 + 8 bytes for the first one, 36 bits of time and 77 of value for
  * each other one. */
 #define TIDE_CHUNK_BYTES_MAX(n) (16u + (n)*113u / 8u)
 
-/* The state of a chunk that is appended to. A zeroed one is empty. The end of the stream stands
+/* The state of a chunk that is appended to. A zeroed one is empty. The end of the stream is stored
  * here, so that most samples touch no other memory. What came before is in a chain of full
  * segments. */
 struct tide_chunk_open {
@@ -32,7 +32,7 @@ struct tide_chunk_open {
 _Static_assert(sizeof(struct tide_chunk_open) == 48, "it is most of the head's hot record");
 
 /* Additional state of a timed chunk. Offsets are milliseconds from a time that the owner knows, and
- * rise strictly. */
+ * increase strictly. */
 struct tide_chunk_clock {
     uint32_t last;
     uint32_t delta;
@@ -59,7 +59,7 @@ void tide_chunk_drop(struct tide_segments *pool, struct tide_chunk_open *chunk);
 size_t tide_chunk_bits(const struct tide_chunk_open *chunk);
 /* Restores an open chunk from a copied stream, so that appending can continue. The stream is the
  * first bit_count bits of bytes. The caller has set last, lead, width and owner. The stream is not
- * decoded: if it does not fit to these fields, reading it later returns TIDE_ERR_CORRUPT or wrong
+ * decoded: if it does not match these fields, reading it later returns TIDE_ERR_CORRUPT or wrong
  * values.
  * Errors: TIDE_ERR_CORRUPT, the window is invalid, or the sizes do not fit; TIDE_ERR_NO_MEMORY. The
  * chunk is empty then. */
@@ -83,7 +83,7 @@ TIDE_CHECK_RESULT enum tide_err tide_chunk_unpack(struct tide_slice bytes, size_
 TIDE_CHECK_RESULT enum tide_err tide_chunk_decode(struct tide_slice bytes, size_t n,
                                                   double *values);
 /* Decodes the first n samples of a timed chunk like tide_chunk_decode(). Timestamps are base_ms
- * plus the offsets, and rise strictly. base_ms + UINT32_MAX must not overflow. */
+ * plus the offsets, and increase strictly. base_ms + UINT32_MAX must not overflow. */
 TIDE_CHECK_RESULT enum tide_err tide_chunk_decode_timed(struct tide_slice bytes, size_t n,
                                                         int64_t base_ms, int64_t *times,
                                                         double *values);

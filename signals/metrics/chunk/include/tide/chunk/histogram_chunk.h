@@ -31,7 +31,7 @@ TIDE_CHECK_RESULT enum tide_err tide_histogram_chunk_append(struct tide_histogra
                                                             int64_t ts_ms,
                                                             const struct tide_histogram *h);
 /* Decodes a stream of exactly count histograms. times_ms and out have room for them; the arrays of
- * the histograms are in arena. Timestamps rise strictly. Safe with any content. Errors:
+ * the histograms are in arena. Timestamps increase strictly. Safe with any content. Errors:
  * TIDE_ERR_CORRUPT, also if bytes are left over; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_histogram_chunk_decode(struct tide_slice stream, size_t count,
                                                             struct tide_arena *arena,

@@ -1,5 +1,5 @@
 /* Reads the text formats in which programs expose metrics: Prometheus 0.0.4 and OpenMetrics 1.0.
- * They need not be told apart: a timestamp with a decimal point, or one that would lie in the first
+ * One parser handles both: a timestamp with a decimal point, or one that would lie in the first
  * weeks of 1970, has seconds as in OpenMetrics; others have milliseconds.
  * Source: Prometheus, "Exposition formats"; the OpenMetrics specification. */
 #ifndef TIDE_FORMATS_EXPOSITION_H
@@ -20,19 +20,19 @@ struct tide_exposition_item {
     bool is_metadata;
     struct tide_metadata metadata;
 
-    struct tide_slice series; /* Name and labels as they stand in the body, never empty. */
+    struct tide_slice series; /* Name and labels as they appear in the body, never empty. */
     uint64_t bits;
     int64_t ts_ms;
     bool has_time;
-    struct tide_slice exemplar; /* Its labels as they stand in the body. Empty: there is none. */
+    struct tide_slice exemplar; /* Its labels as they appear in the body. Empty: there is none. */
     uint64_t exemplar_bits;
     int64_t exemplar_ts_ms;
     bool exemplar_has_time;
 };
 
 /* Reads the next item. Returns TIDE_END after the last one. TIDE_ERR_INVALID means that one line is
- * malformed, as the static text *why says; the next call goes on after it. Labels are not looked
- * at. */
+ * malformed, as the static text *why says; the next call continues after it. Labels are not
+ * parsed. */
 TIDE_CHECK_RESULT enum tide_err tide_exposition_next(struct tide_exposition *in,
                                                      struct tide_exposition_item *out,
                                                      const char **why);

@@ -1,13 +1,13 @@
 /* Reads InfluxDB's line protocol, in which Telegraf and many devices write. Each numeric field of a
  * point becomes a sample of the series MEASUREMENT_FIELD{tags}, as in VictoriaMetrics; booleans are
- * 1 and 0, and texts are left out. Source: InfluxDB 1.8, "Line protocol reference". */
+ * 1 and 0, and strings are ignored. Source: InfluxDB 1.8, "Line protocol reference". */
 #ifndef TIDE_FORMATS_INFLUX_H
 #define TIDE_FORMATS_INFLUX_H
 
 #include "tide/model/sample.h"
 
 struct tide_influx_field {
-    struct tide_slice name; /* The name as the body has it. */
+    struct tide_slice name; /* The name as it appears in the body. */
     uint64_t bits;
 };
 
@@ -19,7 +19,7 @@ struct tide_influx {
     uint32_t overruns;      /* Malformed points that were read beyond their first line. */
 
     /* The point read last. Borrows from the body. */
-    struct tide_slice series;         /* Measurement and tags as they stand in the body. */
+    struct tide_slice series;         /* Measurement and tags as they appear in the body. */
     struct tide_influx_field *fields; /* Fields with a number. Freed by tide_influx_deinit(). */
     size_t field_count, field_capacity;
     size_t invalid_count; /* Further fields, whose values are malformed. */
@@ -30,10 +30,9 @@ struct tide_influx {
 
 void tide_influx_deinit(struct tide_influx *in);
 /* Reads the next point. Returns TIDE_END after the last one. TIDE_ERR_INVALID means that one line
- * is malformed, as the static text *why says; the next call goes on after it. A point that
- * has numbers beside malformed values is returned, and *why describes these values. Texts may
- * contain line ends, until 16 points with such texts were malformed. Errors:
- * TIDE_ERR_NO_MEMORY. */
+ * is malformed, as the static text *why says; the next call continues after it. A point that has
+ * numbers beside malformed values is returned, and *why describes these values. Strings may contain
+ * newlines, until 16 points with such strings were malformed. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_influx_next(struct tide_influx *in, const char **why);
 
 /* Gets the labels of a field's series, whose texts may be in arena. They are not checked: see

@@ -1,5 +1,5 @@
 /* Prometheus' remote read protocol: decodes and encodes requests and the frames of streamed
- * answers (proto/prometheus.proto). */
+ * responses (proto/prometheus.proto). */
 #ifndef TIDE_FORMATS_REMOTE_READ_H
 #define TIDE_FORMATS_REMOTE_READ_H
 
@@ -27,7 +27,7 @@ struct tide_read_request {
 
 /* Decodes an uncompressed ReadRequest into arena. After success, the caller calls
  * tide_read_request_release() before it frees the arena.
- * Errors: TIDE_ERR_INVALID, with the fault in diag: the message is malformed, exceeds a limit
+ * Errors: TIDE_ERR_INVALID, with the reason in diag: the message is malformed, exceeds a limit
  * above, or accepts no known response type; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_read_request_parse(struct tide_slice body,
                                                         struct tide_arena *arena,
@@ -38,7 +38,7 @@ void tide_read_request_release(struct tide_read_request *request); /* May be cal
  * tide_buf_ok() afterwards. */
 void tide_read_request_encode(const struct tide_read_request *request, struct tide_buf *out);
 
-/* Appends one frame of a streamed answer: its length, its checksum, and a ChunkedReadResponse for
+/* Appends one frame of a streamed response: its length, its checksum, and a ChunkedReadResponse for
  * query query_index with one series. The frame takes the samples from index first on, up to about 1
  * MiB. Returns how many it took, at least one. Check tide_buf_ok() afterwards. chunks is scratch
  * space and is emptied first. */
@@ -61,8 +61,8 @@ struct tide_read_frame_content {
     size_t query_index;
 };
 /* Decodes the frame at the beginning of bytes, and sets *taken to its length. The result is in
- * arena. Returns TIDE_END if the frame is incomplete. Errors:
- * TIDE_ERR_CORRUPT, with the fault in diag; TIDE_ERR_NO_MEMORY. */
+ * arena. Returns TIDE_END if the frame is incomplete. Errors: TIDE_ERR_CORRUPT, with the reason in
+ * diag; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_read_frame_parse(struct tide_slice bytes,
                                                       struct tide_arena *arena,
                                                       struct tide_read_frame_content *out,

@@ -23,7 +23,7 @@ struct tide_tsdb_folder {
     struct tide_tsdb_meta meta;
     /* Additional properties from Thanos, Mimir and Cortex. `labels` are those of the Prometheus
      * that made the block, and belong to each of its series; names that begin with "__" are
-     * internal and left out. resolution_ms is 0 for blocks with samples; otherwise the block is
+     * internal and omitted. resolution_ms is 0 for blocks with samples; otherwise the block is
      * downsampled to this resolution and cannot be read here. is_deleted means that the block is
      * marked for deletion. */
     struct tide_labels labels;
@@ -67,7 +67,7 @@ TIDE_CHECK_RESULT enum tide_err tide_tsdb_next_series(struct tide_tsdb_reader *r
                                                       struct tide_labels *out,
                                                       struct tide_diag *diag);
 /* Gets the next samples of the series, without deleted ones: at least one, all floats or all
- * histograms, in rising time. They are valid until the next call. Returns TIDE_END after the last
+ * histograms, in time order. They are valid until the next call. Returns TIDE_END after the last
  * samples. Reset hints of histograms are those of tide_tsdb_chunk_decode(). In blocks written by
  * Prometheus, the samples of successive calls rise as well. */
 TIDE_CHECK_RESULT enum tide_err tide_tsdb_next_samples(struct tide_tsdb_reader *reader,

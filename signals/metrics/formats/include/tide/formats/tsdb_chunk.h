@@ -12,7 +12,7 @@ enum tide_tsdb_encoding {
     TIDE_TSDB_FLOAT_HISTOGRAM = 3 /* Native histograms with float counts. */
 };
 
-/* Most samples in an encoded chunk, the same as in Prometheus. */
+/* Maximum number of samples in an encoded chunk, the same as in Prometheus. */
 #define TIDE_TSDB_CHUNK_SAMPLES_MAX 120
 
 /* Appends a chunk with samples from index first on, and returns how many it took, at least one. A
@@ -25,11 +25,11 @@ size_t tide_tsdb_chunk_encode(const struct tide_series_samples *samples, size_t 
 /* Decodes a chunk from an untrusted source.
  * encoding  The number that came with the chunk.
  * before    The last sample before the chunk, to recognise resets; NULL if there is none or it is a
- *           float. If comparing counts shows a reset, the first histogram is marked
- *           TIDE_RESET_UNKNOWN, as it was when scraped: readers find the reset themselves.
+ * float. If comparing counts shows a reset, the first histogram is marked TIDE_RESET_UNKNOWN, as it
+ * was when scraped: readers find the reset themselves.
  * out       Columns in arena. There may be no samples.
  * Errors: TIDE_ERR_UNSUPPORTED, the encoding is not one of the above; TIDE_ERR_CORRUPT, also if
- * timestamps do not rise; TIDE_ERR_NO_MEMORY. diag says what is wrong, but not where. */
+ * timestamps do not increase; TIDE_ERR_NO_MEMORY. diag says what is wrong, but not where. */
 TIDE_CHECK_RESULT enum tide_err tide_tsdb_chunk_decode(unsigned encoding, struct tide_slice data,
                                                        const struct tide_histogram *before,
                                                        struct tide_arena *arena,

@@ -4,7 +4,8 @@
 
 #include "tide/formats/write_request.h"
 
-/* Appends the label records of one series as they stand in a TimeSeries. Labels are not checked. */
+/* Appends the label records of one series as they appear in a TimeSeries. Labels are not
+ * checked. */
 void tide_write_encode_labels(struct tide_buf *out, struct tide_labels labels);
 /* Appends one TimeSeries with label records that were encoded before. */
 void tide_write_encode_run(struct tide_buf *body, struct tide_slice label_records,

@@ -18,7 +18,7 @@ struct tide_write_limits {
     uint32_t label_value_bytes_max; /* Default 4096. */
     uint32_t symbols_max;           /* Version 2.0: entries of the symbol table. */
     uint32_t samples_max;           /* Limit for one body, native histograms included. */
-    /* Texts that are truncated rather than refused, such as help, get this length. 0:
+    /* Texts that are truncated rather than rejected, such as help, get this length. 0:
      * label_value_bytes_max. */
     uint32_t truncated_bytes_max;
     /* Limit for all that tide_write_labels() reads of one body; beyond it, that fails with
@@ -39,7 +39,7 @@ enum tide_write_item_kind { TIDE_WRITE_SERIES, TIDE_WRITE_METADATA };
 struct tide_write_item {
     enum tide_write_item_kind kind;
     uint32_t index; /* Index of the series or metadata record in the body, for messages. */
-    /* Version 1.0: the label records as they stand on the wire, usable as a key for caches. Empty
+    /* Version 1.0: the label records as they appear on the wire, usable as a key for caches. Empty
      * if they are not adjacent, and in version 2.0. */
     struct tide_slice wire_labels;
     const struct tide_sample *samples;
@@ -48,9 +48,9 @@ struct tide_write_item {
      * one. */
     const int64_t *starts_ms;
     size_t exemplar_count;
-    size_t histogram_count;        /* Number of native histograms: see tide_write_histogram(). */
-    struct tide_metadata metadata; /* Set for metadata records, and for series if has_metadata is
-                                      set (version 2.0). */
+    size_t histogram_count; /* Number of native histograms: see tide_write_histogram(). */
+    /* Set for metadata records, and for series if has_metadata is set (version 2.0). */
+    struct tide_metadata metadata;
     bool has_metadata;
     /* Static text that says why the metadata cannot be stored, or NULL. */
     const char *metadata_error;
@@ -76,13 +76,13 @@ TIDE_CHECK_RESULT enum tide_err tide_write_scanner_start(struct tide_write_scann
                                                          struct tide_slice body,
                                                          struct tide_diag *diag);
 /* Reads the next item. Returns TIDE_END after the last one. TIDE_ERR_INVALID means that the body is
- * malformed, and that the whole request must be refused; diag names the byte and the series. */
+ * malformed, and that the whole request must be rejected; diag names the byte and the series. */
 TIDE_CHECK_RESULT enum tide_err tide_write_next(struct tide_write_scanner *scanner,
                                                 struct tide_write_item *out,
                                                 struct tide_diag *diag);
 /* A series of version 1.0 of which only the end has been read. */
 struct tide_write_skimmed {
-    struct tide_slice wire_labels; /* All that stands before the sample. */
+    struct tide_slice wire_labels; /* All bytes before the sample. */
     struct tide_sample sample;
     uint32_t index;            /* Index of the series in the body. */
     struct tide_slice message; /* Private to the scanner: the record of the series. */
@@ -101,7 +101,7 @@ TIDE_CHECK_RESULT enum tide_err tide_write_reread(struct tide_write_scanner *sca
 /* Gets the labels of the item just read. They are sorted and checked: unique names, valid UTF-8,
  * within the limits, with a metric name. The sender may use any order; labels with an empty value
  * are dropped, as Prometheus does. Valid until the next call. Errors: TIDE_ERR_INVALID, this series
- * must be refused, but others may be good; diag names the series and the label. */
+ * must be rejected, but others may be good; diag names the series and the label. */
 TIDE_CHECK_RESULT enum tide_err tide_write_labels(struct tide_write_scanner *scanner,
                                                   const struct tide_write_item *item,
                                                   struct tide_labels *out, struct tide_diag *diag);
@@ -109,7 +109,8 @@ TIDE_CHECK_RESULT enum tide_err tide_write_labels(struct tide_write_scanner *sca
  * the item does not have it, or if its labels are malformed. */
 struct tide_slice tide_write_label(const struct tide_write_scanner *scanner,
                                    const struct tide_write_item *item, struct tide_slice name);
-/* The corrections that the last call of tide_write_labels() has made: a sum of these. */
+/* The corrections that the last call of tide_write_labels() has made: a combination of these
+ * flags. */
 #define TIDE_WRITE_LABELS_SORTED 1u
 #define TIDE_WRITE_EMPTY_DROPPED 2u
 unsigned tide_write_corrections(const struct tide_write_scanner *scanner);
@@ -129,8 +130,8 @@ TIDE_CHECK_RESULT enum tide_err tide_write_exemplar(struct tide_write_scanner *s
  * Integer counts are converted to floats. Integer buckets must add up to the count, or to at most
  * the count if the sum is NaN. Schemas 9 to 52 are reduced to TIDE_HISTOGRAM_SCHEMA_MAX. In a stale
  * marker only the sum is set. *start_ms is the start timestamp, or 0.
- * Errors: TIDE_ERR_INVALID, this histogram must be refused, but others may be good; diag has the
- * fault. */
+ * Errors: TIDE_ERR_INVALID, this histogram must be rejected, but others may be good; diag has the
+ * reason. */
 TIDE_CHECK_RESULT enum tide_err tide_write_histogram(struct tide_write_scanner *scanner,
                                                      const struct tide_write_item *item, size_t k,
                                                      int64_t *ts_ms, int64_t *start_ms,

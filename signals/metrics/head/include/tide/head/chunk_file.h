@@ -19,7 +19,7 @@
 struct tide_chunk_file;
 
 /* Returns whether a file in dir would save memory. It does not if the file system is in memory
- * itself, or if the process has a limit of address space, which counts mappings, too. */
+ * itself, or if the process has a limit on its address space, which counts mappings, too. */
 bool tide_chunk_file_saves_memory(const char *dir);
 
 /* Starts the thread that moves chunks, and installs a handler of SIGBUS. The file is created in
@@ -33,7 +33,7 @@ void tide_chunk_file_close(struct tide_chunk_file *file);
 
 struct tide_chunk_file_stats {
     uint64_t bytes;          /* Disk space in use. */
-    uint64_t write_failures; /* Includes writes that were refused for lack of space. */
+    uint64_t write_failures; /* Includes writes that were rejected for lack of space. */
 };
 /* file may be NULL. Threads: any. */
 struct tide_chunk_file_stats tide_chunk_file_stats(struct tide_chunk_file *file);

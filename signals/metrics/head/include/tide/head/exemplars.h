@@ -36,7 +36,7 @@ TIDE_CHECK_RESULT enum tide_err tide_exemplars_delete(struct tide_exemplars *sto
                                                       size_t matcher_count, int64_t mint_ms,
                                                       int64_t maxt_ms);
 
-/* Exemplars of one series in rising time. */
+/* Exemplars of one series in time order. */
 struct tide_series_exemplars {
     struct tide_labels series;
     struct tide_exemplar *exemplars;

@@ -15,18 +15,19 @@ struct tide_chunk_file;
 struct tide_head;
 
 struct tide_head_options {
-    int64_t partition_ms;   /* Length of a time partition. Chunks never cross a multiple of it. 1 to
-                               INT32_MAX; default 2 h. */
-    uint32_t chunk_samples; /* Approximate length of a chunk; it varies by series. 2 to 1,024;
-                               default 60. */
-    uint32_t series_max;    /* Further series are refused with TIDE_ERR_LIMIT. */
+    /* Length of a time partition. Chunks never cross a multiple of it. 1 to INT32_MAX; default 2 h.
+     */
+    int64_t partition_ms;
+    /* Approximate length of a chunk; it varies by series. 2 to 1,024; default 60. */
+    uint32_t chunk_samples;
+    uint32_t series_max; /* Further series are rejected with TIDE_ERR_LIMIT. */
     /* Sealed chunks move from the heap into this file (chunk_file.h), which must outlive the head.
-     * That changes no answer and no checkpoint. Default: NULL, they stay. */
+     * That changes no query result and no checkpoint. Default: NULL, they stay. */
     struct tide_chunk_file *chunk_file;
 };
 extern const struct tide_head_options tide_head_options_default;
 
-/* Timestamps farther than this from 1970 (146 million years) are refused. */
+/* Timestamps farther than this from 1970 (146 million years) are rejected. */
 #define TIDE_HEAD_TIME_MS_MAX ((int64_t)1 << 62)
 
 /* Threads: one writer (the thread that applies the shard's log) and any number of readers. The head
@@ -66,29 +67,29 @@ struct tide_head_time_range {
 };
 
 /* Returns TIDE_OK, TIDE_ERR_TOO_OLD or TIDE_ERR_TOO_NEW. */
-static inline enum tide_err tide_head_time_range_check(const struct tide_head_time_range *span,
-                                                       int64_t ts_ms)
+static inline enum tide_err
+tide_head_time_range_check(const struct tide_head_time_range *time_range, int64_t ts_ms)
 {
-    if (ts_ms < span->oldest_ms)
+    if (ts_ms < time_range->oldest_ms)
         return TIDE_ERR_TOO_OLD;
-    return ts_ms > span->newest_ms ? TIDE_ERR_TOO_NEW : TIDE_OK;
+    return ts_ms > time_range->newest_ms ? TIDE_ERR_TOO_NEW : TIDE_OK;
 }
 
 /* Appends count samples, given as columns, in any order of time. Repeating a stored sample has no
  * effect. Samples are added to *rejects with one of these reasons: DUPLICATE_TIMESTAMP, the series
- * has another value at that time; TOO_OLD or TOO_NEW, the timestamp is outside span (NULL: no
+ * has another value at that time; TOO_OLD or TOO_NEW, the timestamp is outside time_range (NULL: no
  * limits); NOT_FOUND, the reference is unknown; LIMIT, the head has no room for more chunks (up to
  * 28 GiB).
  * starts_ms  Start timestamps, 0 for none; NULL if no sample has one. A repeated sample keeps the
- *            start timestamp it has.
+ * start timestamp it has.
  * Readers may see the first part of a call before it returns, because the lock is released between
  * slices.
- * Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_CORRUPT, only after a damaged checkpoint was restored. After
+ * Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_CORRUPT, only after a corrupt checkpoint was restored. After
  * an error the head is unusable, and the process must end. */
 TIDE_CHECK_RESULT enum tide_err tide_head_append(struct tide_head *head, const uint32_t *refs,
                                                  const int64_t *times_ms, const uint64_t *bits,
                                                  const int64_t *starts_ms, size_t count,
-                                                 const struct tide_head_time_range *span,
+                                                 const struct tide_head_time_range *time_range,
                                                  struct tide_head_rejects *rejects);
 
 /* Appends native histograms, each encoded by tide_histogram_encode(). first_index is added to the
@@ -98,7 +99,7 @@ TIDE_CHECK_RESULT enum tide_err tide_head_append(struct tide_head *head, const u
 TIDE_CHECK_RESULT enum tide_err tide_head_append_histograms(
     struct tide_head *head, const uint32_t *refs, const int64_t *times_ms,
     const struct tide_slice *histograms, const int64_t *starts_ms, size_t count, size_t first_index,
-    const struct tide_head_time_range *span, struct tide_head_rejects *rejects);
+    const struct tide_head_time_range *time_range, struct tide_head_rejects *rejects);
 
 /* Drops all partitions that end at or before before_ms, and the series that have no samples left. A
  * partition that contains before_ms stays whole. Errors: TIDE_ERR_NO_MEMORY, after which the head
@@ -134,10 +135,10 @@ TIDE_CHECK_RESULT enum tide_err tide_head_read(struct tide_head *head, uint32_t 
 struct tide_head_newest {
     bool is_there;  /* If not, the series has no samples, and nothing else is set. */
     int64_t ts_ms;  /* The time of the newest sample. */
-    bool has_value; /* It is no stale marker. */
+    bool has_value; /* It is not a stale marker. */
     uint64_t bits;
     const struct tide_histogram *histogram; /* NULL: the value is a float. */
-    int64_t start_ms;                       /* Since when it has been counted; 0: unknown. */
+    int64_t start_ms;                       /* The start timestamp; 0: unknown. */
 };
 /* Gets the newest sample of a series, in constant time. It depends on the samples alone, not on how
  * they are stored. The histogram is in arena. Only for the writer. Errors: TIDE_ERR_NO_MEMORY;
@@ -154,7 +155,7 @@ TIDE_CHECK_RESULT enum tide_err tide_head_remove(struct tide_head *head, const u
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_clear(struct tide_head *head, uint32_t ref);
 /* Replaces all samples of an existing series. Readers see either the old ones or the new ones.
- * min_ms, max_ms  Times between which they differ.
+ * min_ms and max_ms are the time range in which they differ.
  * Errors: TIDE_ERR_NO_MEMORY, after which the head is unusable. */
 TIDE_CHECK_RESULT enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
                                                   const struct tide_series_samples *with,
@@ -164,44 +165,44 @@ TIDE_CHECK_RESULT enum tide_err tide_head_replace(struct tide_head *head, uint32
  * and truncations. Errors: TIDE_ERR_NO_MEMORY, and nothing is lost. */
 TIDE_CHECK_RESULT enum tide_err tide_head_repack(struct tide_head *head);
 /* Lets the index of a small head hibernate if it is not in use: its labels and postings take a
- * sixth of the memory then. The next reader makes an index again, which takes up to 50 us. Call it
+ * sixth of the memory then. The next reader rebuilds the index, which takes up to 50 us. Call it
  * after each push. */
 void tide_head_hibernate(struct tide_head *head);
 
-/* Enclose changes that readers must see as one: samples before before_ms move into blocks, and some
- * may come back. In between, selections that reach before before_ms, and requests for labels, fail
- * with TIDE_ERR_UNAVAILABLE. So do reads before before_ms from sets that were selected earlier,
- * even after the end: they would miss the moved samples. */
+/* Enclose a flush, which readers must see as atomic: samples before before_ms move into blocks, and
+ * some may be appended again. In between, selections that start before before_ms, and requests for
+ * labels, fail with TIDE_ERR_UNAVAILABLE. So do reads before before_ms from sets that were selected
+ * earlier, even after the end: they would miss the flushed samples. */
 void tide_head_flush_begin(struct tide_head *head, int64_t before_ms);
 void tide_head_flush_end(struct tide_head *head);
-/* Notes that other samples of the tenant have changed: those in blocks. Threads: any. */
+/* Marks a time range as changed in the tenant's blocks, for tide_head_changes(). Threads: any. */
 void tide_head_mark_changed(struct tide_head *head, int64_t min_ms, int64_t max_ms);
 /* Returns whether there may be samples before before_ms, and about how many. Fast. Threads: any. */
 bool tide_head_has_before(struct tide_head *head, int64_t before_ms, uint64_t *samples);
 /* Returns the number of samples in full chunks of the partitions that start from from_ms on and
- * before before_ms, without late samples. Sets *last_ms to the start of the last such partition,
- * and leaves it as it is if there is none. Fast. Threads: any. */
+ * before before_ms, without out-of-order samples. Sets *last_ms to the start of the last such
+ * partition, and leaves it as it is if there is none. Fast. Threads: any. */
 uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t before_ms,
                               int64_t *last_ms);
 
-/* ---- How samples arrive ---- */
+/* ---- Arrival statistics ---- */
 
-/* Notes how long after their time samples arrive. For the writer. */
+/* Tracks the ingestion delay of samples. For the writer. */
 void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
                               size_t count);
-/* Notes the times of samples that a sender has sent just now, which excludes a replay of the log.
- * The next ruler that is new to this head learns how old they were, since it may have read their
- * time before a restart, or at another replica. For the writer. */
+/* Tracks the timestamps of samples that a client has just sent; not for a replay of the Raft log. A
+ * ruler that queries this head for the first time learns how old they were, since it may have
+ * evaluated their time before a restart, or on another replica. For the writer. */
 void tide_head_observe_received(struct tide_head *head, const int64_t *times_ms, size_t count);
 enum tide_head_origin {
     TIDE_HEAD_CLIENTS,
     TIDE_HEAD_RULE_RESULTS,     /* Results of rules, which never count as late. */
     TIDE_HEAD_LATE_RULE_RESULTS /* Results that other rules may have missed. */
 };
-/* Tells where the samples that follow come from. For the writer. */
+/* Sets the origin of the samples that follow. For the writer. */
 void tide_head_origin(struct tide_head *head, enum tide_head_origin origin);
-/* Answers TIDE_REQUEST_ARRIVALS. What it lists is in arena. Threads: any. Errors:
- * TIDE_ERR_NO_MEMORY, TIDE_ERR_IO. */
+/* Serves TIDE_REQUEST_ARRIVALS. The result is in arena. Threads: any. Errors: TIDE_ERR_NO_MEMORY,
+ * TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_head_arrivals(struct tide_head *head, int64_t until_ms,
                                                    struct tide_slice places,
                                                    struct tide_arena *arena,
@@ -210,9 +211,9 @@ TIDE_CHECK_RESULT enum tide_err tide_head_arrivals(struct tide_head *head, int64
 /* ---- Readers ---- */
 
 /* Selects the series that satisfy all matchers, sorted by identity, so that the order depends only
- * on the content. Series whose newest sample is before mint_ms are left out. Implements
+ * on the content. Series whose newest sample is before mint_ms are omitted. Implements
  * tide_source.select for one head, which must outlive the set. This function and the next return
- * TIDE_ERR_UNAVAILABLE while samples move: see tide_head_flush_begin(). */
+ * TIDE_ERR_UNAVAILABLE during a flush: see tide_head_flush_begin(). */
 TIDE_CHECK_RESULT enum tide_err tide_head_select(struct tide_head *head,
                                                  const struct tide_select *select,
                                                  struct tide_query_limits *limits,
@@ -222,14 +223,15 @@ TIDE_CHECK_RESULT enum tide_err tide_head_select_with_empty(struct tide_head *he
                                                             const struct tide_select *select,
                                                             struct tide_query_limits *limits,
                                                             struct tide_series_set **out);
-/* Gives the values of a label, or all label names if name is empty, of the selected series to a
- * listing. One that several heads use makes them faster: no series is searched for what the listing
- * has. No lock is held while its sink is called. */
+/* Passes the values of a label, or all label names if name is empty, of the selected series to a
+ * collector. Sharing a collector between heads is faster, because strings that it already has are
+ * not searched for. No lock is held while its sink is called. */
 TIDE_CHECK_RESULT enum tide_err
 tide_head_list(struct tide_head *head, const struct tide_select *select, struct tide_slice name,
-               struct tide_query_limits *limits, struct tide_label_collector *listing);
-/* Gives sink the times within [min_ms, max_ms] whose samples have changed after the moment `since`
- * (tide/signal/changes.h), here or in blocks. A new or restored head has changed everywhere. */
+               struct tide_query_limits *limits, struct tide_label_collector *collector);
+/* Calls sink with the time ranges within [min_ms, max_ms] whose samples have changed after the
+ * epoch `since` (tide/signal/changes.h), here or in blocks. A new or restored head reports all
+ * times as changed. */
 void tide_head_changes(struct tide_head *head, uint64_t since, int64_t min_ms, int64_t max_ms,
                        const struct tide_changes_sink *sink);
 /* Returns the reference of series i of a set from tide_head_select(). */
@@ -243,10 +245,11 @@ uint32_t tide_head_ref_count(struct tide_head *head);
 
 struct tide_head_stats {
     uint64_t series;
-    uint64_t samples;       /* Includes late samples and histograms. */
-    uint64_t chunks;        /* Sealed. */
-    int64_t min_ms, max_ms; /* INT64_MAX and INT64_MIN if empty. After tide_head_truncate(), min_ms
-                               may be as early as the start of the oldest partition left. */
+    uint64_t samples; /* Includes out-of-order samples and histograms. */
+    uint64_t chunks;  /* Sealed. */
+    /* INT64_MAX and INT64_MIN if empty. After tide_head_truncate(), min_ms may be as early as the
+     * start of the oldest partition left. */
+    int64_t min_ms, max_ms;
     /* Heap memory in bytes, by purpose. */
     uint64_t bytes_records, bytes_open, bytes_sealed, bytes_columns, bytes_out_of_order,
         bytes_histograms, bytes_labels, bytes_postings, bytes_starts;
@@ -265,7 +268,7 @@ tide_head_sample_count(struct tide_head *head); /* One number of tide_head_stats
 /* Returns how many series have this label pair. Fast. */
 uint32_t tide_head_pair_count(struct tide_head *head, struct tide_slice name,
                               struct tide_slice value);
-/* Answers TIDE_REQUEST_PAIRS for one label name, or for all if name is empty. No lock is held while
+/* Serves TIDE_REQUEST_PAIRS for one label name, or for all if name is empty. No lock is held while
  * sink is called. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_count_pairs(struct tide_head *head,
                                                       struct tide_slice name,
@@ -279,9 +282,9 @@ TIDE_CHECK_RESULT enum tide_err tide_head_count_pairs(struct tide_head *head,
 void tide_head_verify(struct tide_head *head);
 
 /* A frozen view of the head, from which a checkpoint is written while the writer continues. It
- * copies what can change (open chunks, records, late samples), and reads the rest in place (sealed
- * chunks, labels). The writer creates it between two appends, which takes milliseconds for 100,000
- * series. Only one view may exist at a time. */
+ * copies what can change (open chunks, records, out-of-order samples), and reads the rest in place
+ * (sealed chunks, labels). The writer creates it between two appends, which takes milliseconds for
+ * 100,000 series. Only one view may exist at a time. */
 struct tide_head_frozen;
 TIDE_CHECK_RESULT enum tide_err tide_head_freeze(struct tide_head *head,
                                                  struct tide_head_frozen **out);
@@ -294,7 +297,7 @@ TIDE_CHECK_RESULT enum tide_err tide_head_frozen_write(struct tide_head_frozen *
 void tide_head_frozen_free(struct tide_head_frozen *frozen);
 /* Restores a head from what tide_head_frozen_write() wrote, and moves the reader past it.
  * Partitions keep the length they had, whatever options says. Indexes are rebuilt. All content is
- * checked and copied. Errors: TIDE_ERR_CORRUPT, with the fault in diag; TIDE_ERR_NO_MEMORY. */
+ * checked and copied. Errors: TIDE_ERR_CORRUPT, with the reason in diag; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_restore(const struct tide_head_options *options,
                                                   struct tide_reader *reader,
                                                   struct tide_head **out, struct tide_diag *diag);

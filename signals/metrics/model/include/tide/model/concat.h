@@ -1,5 +1,5 @@
-/* Several series sets as one, one after the other. A caller puts a struct tide_concat at the
- * beginning of its own set, and uses the functions below in its table of operations. */
+/* Concatenates series sets. A caller embeds a struct tide_concat as the first member of its own
+ * set, and uses the functions below in its table of operations. */
 #ifndef TIDE_MODEL_CONCAT_H
 #define TIDE_MODEL_CONCAT_H
 
@@ -13,8 +13,8 @@ struct tide_concat {
     size_t part_count;
 };
 
-/* Sets all fields except set.ops. Takes over parts, which come from tide_mem; after an error they
- * are freed. Errors: TIDE_ERR_NO_MEMORY. */
+/* Sets all fields except set.ops. Takes ownership of parts, which come from tide_mem; after an
+ * error they are freed. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_concat_init(struct tide_concat *joined,
                                                  struct tide_series_set **parts, size_t part_count);
 /* Frees the parts. */

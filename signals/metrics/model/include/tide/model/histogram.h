@@ -24,8 +24,9 @@ enum tide_counter_reset {
 };
 
 struct tide_bucket_span {
-    int32_t offset; /* First span: index of its first bucket. Later spans: number of buckets skipped
-                       since the previous span. */
+    /* First span: index of its first bucket. Later spans: number of buckets skipped since the
+     * previous span. */
+    int32_t offset;
     uint32_t length;
 };
 
@@ -46,14 +47,14 @@ struct tide_histogram {
     const double *negative;
     uint32_t positive_count;
     uint32_t negative_count;
-    const double *custom_values; /* Schema CUSTOM only: rising upper bounds, without +Inf. */
+    const double *custom_values; /* Schema CUSTOM only: increasing upper bounds, without +Inf. */
     uint32_t custom_count;
 };
 
-/* Checks a histogram from a sender: the schema is known, span lengths add up to the number of
+/* Checks a histogram from a client: the schema is known, span lengths add up to the number of
  * buckets, bucket indexes are in [-2^30, 2^30], bounds rise, and counts are not negative. Whether
  * the buckets add up to count is checked only for integers, by tide_write_histogram(). Errors:
- * TIDE_ERR_INVALID, with the fault in diag. */
+ * TIDE_ERR_INVALID, with the reason in diag. */
 TIDE_CHECK_RESULT enum tide_err tide_histogram_check(const struct tide_histogram *h,
                                                      struct tide_diag *diag);
 /* Reads a histogram in the notation of Prometheus' tests, such as
@@ -65,7 +66,7 @@ const struct tide_histogram *tide_histogram_parse(struct tide_slice text, struct
 /* Returns whether all meaningful fields have the same bits. */
 bool tide_histogram_eq(const struct tide_histogram *a, const struct tide_histogram *b);
 bool tide_histogram_is_stale(const struct tide_histogram *h);
-/* Decides which of two samples of a series with the same timestamp counts; returns true if it is
+/* Decides which of two samples of a series with the same timestamp is kept; returns true if it is
  * the first. A sample is a histogram, or a float if its histogram is NULL. Swapping the arguments
  * does not change the winner: anything wins against a stale marker, histograms against floats,
  * larger values against smaller ones. Returns false if the samples are equal. */

@@ -1,5 +1,5 @@
-/* Finds the series of a set that have a sample in a range of time. Calls over series and labels
- * need it, so that their answers do not depend on where samples are kept. */
+/* Finds the series of a set that have a sample in a time range. The series and label APIs need
+ * this, so that their results do not depend on where samples are stored. */
 #ifndef TIDE_MODEL_PRESENCE_H
 #define TIDE_MODEL_PRESENCE_H
 
@@ -13,8 +13,7 @@ tide_series_find_present(struct tide_series_set *set, size_t first, size_t count
                          int64_t maxt_ms, struct tide_query_limits *limits, bool *present);
 
 /* Calls sink with the value that each series has for the label name, or with all its label names
- * when name is empty. The same text may come again. Errors: those of the set, and of
- * tide_query_check(). */
+ * when name is empty. Strings may repeat. Errors: those of the set, and of tide_query_check(). */
 TIDE_CHECK_RESULT enum tide_err tide_series_strings(struct tide_series_set *set,
                                                     struct tide_slice name,
                                                     struct tide_query_limits *limits,

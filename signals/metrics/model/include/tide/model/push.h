@@ -1,6 +1,6 @@
 /* A push: the part of a write request that belongs to one shard. Distributors send it to the shard,
- * where it becomes an item of the log. It holds columns of references, timestamps and values, and
- * the labels of only those series that have no reference yet. Layout: docs/format/push.md. */
+ * where it becomes an item of the Raft log. It holds columns of references, timestamps and values,
+ * and the labels of only those series that have no reference yet. Layout: docs/format/push.md. */
 #ifndef TIDE_MODEL_PUSH_H
 #define TIDE_MODEL_PUSH_H
 
@@ -14,33 +14,33 @@
 /* The version of the encoding. It is the first byte of a push, and under 0x80 in every version to
  * come. A later version belongs to a format level (tide/base/format.h). */
 #define TIDE_PUSH_VERSION 4
-/* The version of pushes whose samples are increments. Otherwise it is encoded in the same way. */
+/* The version of pushes whose samples are deltas. Otherwise it is encoded in the same way. */
 #define TIDE_PUSH_DELTAS 5
 /* The versions of pushes with results of rules, and of those whose samples replace earlier results
  * of the same series and time. Otherwise they are encoded in the same way. They belong to the
  * format level TIDE_FORMAT_RESULTS. */
 #define TIDE_PUSH_RULE_RESULTS 6
 #define TIDE_PUSH_REPLACES 7
-/* The version of pushes that name their senders. It belongs to the format level
+/* The version of pushes that name their HA replicas. It belongs to the format level
  * TIDE_FORMAT_SENDERS. */
 #define TIDE_PUSH_HA_REPLICAS 8
-/* The version of pushes with a span. It belongs to the format level TIDE_FORMAT_SPANS. */
+/* The version of pushes with a rule range. It belongs to the format level TIDE_FORMAT_SPANS. */
 #define TIDE_PUSH_RULE_RANGE 9
 /* The newest version. */
 #define TIDE_PUSH_VERSION_LAST TIDE_PUSH_RULE_RANGE
-/* Returns the newest version that this program reads: TIDE_PUSH_VERSION_LAST, but in tests that
- * have a later one. */
+/* Returns the newest version that this program reads: TIDE_PUSH_VERSION_LAST, except in tests that
+ * simulate a later one. */
 uint8_t tide_push_version_known(void);
 /* Longest encoded push: it must fit into one log entry and one frame. */
 #define TIDE_PUSH_BYTES_MAX (32u << 20)
-/* Most memory that decoding a push may take. Short labels and metadata take much more memory than
- * their encoded bytes. The limit is checked when a push is encoded: a shard that could not decode
- * its own log would never start again. */
+/* Maximum memory that decoding a push may take. Short labels and metadata take much more memory
+ * than their encoded bytes. The limit is checked when a push is encoded: a shard that could not
+ * decode its own log would never start again. */
 #define TIDE_PUSH_DECODED_BYTES_MAX ((size_t)128 << 20)
 
-/* Most labels of a span: no series has more. */
+/* Maximum number of labels of a rule range: no series has more. */
 #define TIDE_PUSH_RULE_LABELS_MAX 1024u
-/* All results of a rule at the moments min_ms, min_ms + step_ms and so on up to max_ms. */
+/* All results of a rule at the evaluation times min_ms, min_ms + step_ms and so on up to max_ms. */
 struct tide_push_rule_range {
     /* The labels that all series of the rule have. An empty value means that they do not have the
      * label. */
@@ -52,19 +52,19 @@ struct tide_push_rule_range {
 /* Collects the parts of a push and encodes them. A zeroed builder is empty;
  * tide_push_builder_reset() makes it reusable. One thread at a time. */
 struct tide_push_builder {
-    /* The samples and histograms are increments: the shard adds each to the newest one of its
-     * series. It leaves out those that it has added before, so that a push can be sent again, and
-     * refuses others that are not newer with TIDE_ERR_OUT_OF_ORDER. Stays set after a reset. */
+    /* The samples and histograms are deltas: the shard adds each to the newest one of its series.
+     * It skips those that it has added before, so that a push can be retried, and rejects others
+     * that are not newer with TIDE_ERR_OUT_OF_ORDER. Stays set after a reset. */
     bool deltas;
-    /* The samples are results of rules, so they tell nothing about how samples arrive. */
+    /* The samples are rule results, so they do not count in the arrival statistics. */
     bool results;
-    /* They are results, too. The samples and histograms replace those of the same time, if these
-     * are not in blocks yet. If a block may have another value, the
-     * sample is stored beside it and refused with TIDE_ERR_EXISTS. Not together with increments.
-     * Stays set after a reset. */
+    /* Rule results that replace earlier ones. The samples and histograms replace those of the same
+     * time, if these are not in blocks yet. If a block may have another value, the sample is stored
+     * beside it and rejected with TIDE_ERR_EXISTS. Not together with deltas. Stays set after a
+     * reset. */
     bool replaces;
-    /* Borrowed; NULL: none. The samples replace all results of this span, also results in blocks.
-     * If a sample is refused, the results in blocks stay. Implies `replaces`. */
+    /* Borrowed; NULL: none. The samples replace all results of this range, also results in blocks.
+     * If a sample is rejected, the results in blocks stay. Implies `replaces`. */
     const struct tide_push_rule_range *rule_range;
     /* Packed: for each new series the identity (hi, lo), then the labels. */
     struct tide_buf series;
@@ -86,12 +86,12 @@ struct tide_push_builder {
     uint32_t metadata_count;
     struct tide_buf ha_replicas; /* Packed. */
     uint32_t ha_replica_count;
-    size_t last_ha_replica; /* Where the last one begins in senders. */
+    size_t last_ha_replica; /* Where the last one begins in ha_replicas. */
     size_t decoded_bytes;   /* Memory for decoding, without the columns of samples. */
 };
 
 /* Returns whether a series may have these labels: at most 1,024, in UTF-8 with up to 65,535 bytes
- * each. No distributor can be configured to accept more, and shards refuse a push with others. */
+ * each. No distributor can be configured to accept more, and shards reject a push with others. */
 bool tide_push_labels_are_valid(struct tide_labels labels);
 /* Adds a series that has no reference yet. Returns an index; its samples use index | TIDE_PUSH_NEW
  * as reference. */
@@ -116,21 +116,21 @@ static inline void tide_push_add_sample(struct tide_push_builder *b, uint32_t re
 }
 void tide_push_add_histogram(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms,
                              const struct tide_histogram *h);
-/* Sets the start timestamp of the sample, or histogram, that was added last: the time since when it
- * has been counted. Must not be 0. */
+/* Sets the start timestamp of the sample, or histogram, that was added last: the time at which its
+ * counter started. Must not be 0. */
 void tide_push_start(struct tide_push_builder *b, int64_t start_ms);
 void tide_push_histogram_start(struct tide_push_builder *b, int64_t start_ms);
 void tide_push_add_exemplar(struct tide_push_builder *b, uint32_t ref,
                             const struct tide_exemplar *e);
 void tide_push_add_metadata(struct tide_push_builder *b, const struct tide_metadata *m);
-/* Says who sent what is added from now on: a replica of a cluster of Prometheus servers that all
- * write the same series, of which the shard takes one sample for each moment. Empty names mean
- * that nobody else writes the following series. Not for increments. */
+/* Sets the HA replica of everything that is added from now on. The replicas of a cluster are
+ * Prometheus servers that write the same series, which the shard deduplicates. Empty names mean
+ * that the following series need no deduplication. Not for deltas. */
 void tide_push_ha_replica(struct tide_push_builder *b, struct tide_slice cluster,
                           struct tide_slice replica);
 bool tide_push_builder_empty(const struct tide_push_builder *b);
 /* Returns false if the push exceeds one of the two limits above, so that tide_push_encode() would
- * refuse it. Check this after each addition when the data comes from outside: a few bytes of a
+ * reject it. Check this after each addition when the data comes from outside: a few bytes of a
  * remote_write 2.0 body can expand to many. */
 bool tide_push_builder_fits(const struct tide_push_builder *b);
 /* Empties the builder and keeps its memory. */
@@ -152,8 +152,8 @@ struct tide_push_exemplar {
     struct tide_exemplar exemplar;
 };
 
-/* A sender, and where in the push its samples, histograms and exemplars begin. They end where those
- * of the next sender begin. */
+/* An HA replica, and where in the push its samples, histograms and exemplars begin. They end where
+ * those of the next replica begin. */
 struct tide_push_ha_replica {
     struct tide_slice cluster, replica; /* Both may be empty. */
     uint32_t first_sample, first_histogram, first_exemplar;
@@ -184,8 +184,8 @@ struct tide_push {
     uint32_t exemplar_count;
     const struct tide_metadata *metadata;
     uint32_t metadata_count;
-    const struct tide_push_ha_replica
-        *ha_replicas; /* Samples before the first one have no sender. */
+    /* Samples before the first one have no replica. */
+    const struct tide_push_ha_replica *ha_replicas;
     uint32_t ha_replica_count;
 };
 
@@ -205,27 +205,30 @@ TIDE_CHECK_RESULT enum tide_err tide_push_decode(struct tide_slice bytes, struct
 
 /* ---- Where pushes go ---- */
 
-/* A refused sample. */
+/* A rejected sample. */
 struct tide_push_reject {
-    uint32_t index;    /* Index in the push. Histograms follow the samples: the first has index
-                          sample_count. */
-    enum tide_err why; /* DUPLICATE_TIMESTAMP, TOO_OLD, TOO_NEW or LIMIT. NOT_FOUND: the shard does
-                          not know the reference, so send the labels. EXISTS: see `replaces`. */
+    /* Index in the push. Histograms follow the samples: the first has index sample_count. */
+    uint32_t index;
+    /* DUPLICATE_TIMESTAMP, TOO_OLD, TOO_NEW or LIMIT. NOT_FOUND: the shard does not know the
+     * reference, so send the labels. EXISTS: see `replaces`. */
+    enum tide_err why;
 };
 
 /* The outcome of one push. Valid during the callback only. */
 struct tide_push_result {
-    enum tide_err err; /* TIDE_OK: the push is applied and durable. Otherwise it may or may not be
-                          stored, and sending all of it again is safe. */
-    const uint32_t *new_refs; /* References of the new series, series_count of them. TIDE_PUSH_NEW
-                                 marks a series that was refused (limit). */
+    /* TIDE_OK: the push is applied and durable. Otherwise it may or may not be stored, and sending
+     * all of it again is safe. */
+    enum tide_err err;
+    /* References of the new series, series_count of them. TIDE_PUSH_NEW marks a series that was
+     * rejected (limit). */
+    const uint32_t *new_refs;
     uint32_t new_ref_count;
     const struct tide_push_reject *rejects; /* Sorted by index. */
     uint32_t reject_count;
     uint32_t exemplar_reject_count;
-    uint64_t index; /* Its place in the log of the shard; 0: unknown, or it was not stored. */
-    /* NULL, or the encoded push, which was not stored: the callback may take it over to send it
-     * again. */
+    uint64_t index; /* Its index in the Raft log of the shard; 0: unknown, or it was not stored. */
+    /* NULL, or the encoded push, which was not stored: the callback may take ownership of it to
+     * retry. */
     struct tide_buf *rest;
 };
 typedef void (*tide_push_done)(void *context, const struct tide_push_result *result);

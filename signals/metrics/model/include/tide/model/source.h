@@ -11,16 +11,16 @@
 #include "tide/signal/changes.h"
 #include "tide/signal/query_limits.h"
 
-/* Says which samples a reader uses, for long ranges of which it needs only a few: those next to the
- * ends of its windows. */
+/* Describes which samples a reader uses, for long ranges of which it needs only those at the edges
+ * of its windows. */
 struct tide_window_edges {
     const int64_t *end_ms; /* The last sample up to each of these times is needed. */
     /* If not NULL: the window (start, end] belongs to a counter. The first sample of each window is
      * needed as well, and all that is necessary to find resets and staleness markers. */
     const int64_t *start_ms;
     size_t count; /* Length of both arrays. Neither of them decreases. */
-    /* All values are needed, but only the timestamps next to both ends of each window. start_ms is
-     * set, and the series need not be a counter. */
+    /* All values are needed, but only the timestamps at both edges of each window. start_ms is set,
+     * and the series need not be a counter. */
     bool all_values;
 };
 
@@ -35,17 +35,16 @@ struct tide_series_samples {
     const struct tide_histogram *const *histograms;
     size_t count;
     /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. If
-     * tide_select.rows asks for sums, some of them are numbers of samples (downsample.h). */
+     * tide_select.downsample asks for sums, some of them are numbers of samples (downsample.h). */
     const int64_t *starts_ms;
-    bool no_nan; /* If true, no value is NaN, and there are no stale markers. False has no meaning.
-                  */
-    /* NULL if these are all samples of the range. Otherwise some are left out (tide_batch.ends),
+    /* If true, no value is NaN, and there are no stale markers. False has no meaning. */
+    bool no_nan;
+    /* NULL if these are all samples of the range. Otherwise some are omitted (tide_batch.edges),
      * all are floats without start timestamps, and places has the index that each sample has among
      * all. It is shared like times_ms. */
     const uint32_t *places;
     size_t all_count; /* Number of all samples; only set with places. */
-    /* Only timestamps are left out: times_ms and places have `count` items, values has all_count.
-     */
+    /* Only timestamps are omitted: times_ms and places have `count` items, values has all_count. */
     bool all_values;
 };
 /* Returns how many samples the series has in the range that was read. */
@@ -70,10 +69,10 @@ struct tide_batch {
     /* The fields below make several consecutive reads cheaper. For a single read, leave them 0. */
     size_t ahead; /* Set by the caller: the number of following series that it will read next. */
     bool keeps;   /* Set by the caller: it will call tide_batch_end() after the last read. */
-    /* Set by the caller, and then the same for all reads until tide_batch_end(): the set may leave
-     * out samples that are not needed. NULL: all are needed. A set that changes the samples of
-     * another one must not pass this on. */
-    const struct tide_window_edges *ends;
+    /* Set by the caller, and then the same for all reads until tide_batch_end(): the set may omit
+     * samples that are not needed. NULL: all are needed. A set that changes the samples of another
+     * one must not pass this on. */
+    const struct tide_window_edges *edges;
     /* The caller clears this before each read. The series set sets it if the timestamp arrays of
      * this read, and of all earlier reads that set it, stay valid. Equal addresses then mean equal
      * arrays. */
@@ -141,7 +140,7 @@ struct tide_series_set_ops {
     enum tide_err (*hashes)(struct tide_series_set *set, size_t first, size_t count, uint64_t seed,
                             uint32_t *keys, uint64_t *fingerprints);
     /* Adds to *size what `read` would return at most for the same series and times. It decodes no
-     * values. If NULL, the set cannot tell. */
+     * values. If NULL, the size is unknown. */
     enum tide_err (*count)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
                            int64_t maxt_ms, struct tide_read_size *size, struct tide_diag *diag);
     /* Loads a bounded amount of what `read` would need first for the same series and times, and
@@ -179,13 +178,13 @@ struct tide_select {
     struct tide_slice tenant;
     const struct tide_matcher *matchers;
     size_t matcher_count;
-    int64_t mint_ms; /* Series without a sample in [mint, maxt] may be left out. */
+    int64_t mint_ms; /* Series without a sample in [mint, maxt] may be omitted. */
     int64_t maxt_ms;
-    /* Series without a sample in this range must be left out, so that lists do not depend on where
+    /* Series without a sample in this range must be omitted, so that lists do not depend on where
      * samples are stored. Use such a set for labels only, because reading samples may fail with
      * TIDE_ERR_UNSUPPORTED. */
     bool present;
-    size_t limit; /* Most series to select. 0 means all. */
+    size_t limit; /* Maximum number of series to select. 0 means all. */
     /* The caller takes the series in any order, such as that in which they are in memory. Reading
      * them is then faster. */
     bool any_order;
@@ -195,25 +194,25 @@ struct tide_select {
     /* Restricts a selection in a block, which may hold more than one shard. NULL means all. */
     const struct tide_hash_range *hashes;
     /* Receives the blocks that have samples between mint_ms and maxt_ms, because the source itself
-     * reads only heads. Heads and blocks are those of one moment. If samples move to a block later,
+     * reads only heads. Heads and blocks are a consistent snapshot. If samples are flushed later,
      * reads of the set fail with TIDE_ERR_UNAVAILABLE, and the caller must select again. NULL if
-     * the caller needs no blocks. Questions support this as well. */
+     * the caller needs no blocks. Other requests support this as well. */
     const struct tide_catalog_sink *catalog;
-    struct tide_downsample_hints rows; /* The rows of downsampled blocks that the caller accepts. */
+    struct tide_downsample_hints downsample; /* The downsampled data that the caller accepts. */
 };
 
-/* ---- Other questions ---- */
+/* ---- Other requests ---- */
 
 enum tide_request_kind {
-    TIDE_REQUEST_SERIES, /* A selection. Used where selections and questions are handled together.
-                          */
+    /* A selection. Used where selections and other requests are handled together. */
+    TIDE_REQUEST_SERIES,
     /* Gets the label names of the matching series, or their values of the label `name`. The order
      * is undefined, and texts may occur several times. */
     TIDE_REQUEST_LABELS,
     /* Gets the exemplars of the matching series between mint_ms and maxt_ms. */
     TIDE_REQUEST_EXEMPLARS,
 
-    /* The following questions use only the tenant and the shards of the selection. */
+    /* The following requests use only the tenant and the shards of the selection. */
 
     /* Gets the metadata of the metric `name`, or of all metrics. Several shards may return the same
      * metric. */
@@ -223,23 +222,24 @@ enum tide_request_kind {
     /* Gets the number of series for each label pair, or for the pairs with the label `name`. The
      * same pair may occur several times, and the caller must add up its counts. */
     TIDE_REQUEST_PAIRS,
-    /* Evaluates subexpressions of a PromQL query ("parts") over the series of the shards. `name`
-     * has the query and its parts. Each answer is a text with states of one part; their order has
-     * no meaning. Only promql reads either of them (docs/format/pushdown.md). A source that does
-     * not evaluate parts fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if that is so
-     * only for this question. */
+    /* Evaluates subexpressions of a PromQL query over the series of the shards. `name` has the
+     * encoded query and subexpressions. Each response is a piece of a partial result, in `text`;
+     * their order has no meaning. Only promql decodes either of them (docs/format/pushdown.md). A
+     * source without pushdown fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if it
+     * only declines this request. */
     TIDE_REQUEST_PUSHDOWN,
-    /* Gets how samples arrive, and which of them have come late since earlier answers, whose places
-     * `name` has (struct tide_arrivals_cursor, one after the other). From now on, samples up to
-     * maxt_ms are late. Each shard that has the tenant answers. */
+    /* Gets ingestion delays, and the late samples since the cursors in `name` (an array of struct
+     * tide_arrivals_cursor). From now on, samples up to maxt_ms are late. Each shard that has the
+     * tenant responds. */
     TIDE_REQUEST_ARRIVALS
 };
 
 struct tide_source_request {
     enum tide_request_kind kind;
     struct tide_select select;
-    struct tide_slice name; /* The name of a label or a metric, the query of PARTS, or empty. */
-    bool columns; /* The caller reads states of PARTS in columns. Older queriers do not. */
+    /* A label name, a metric name, an encoded pushdown request, or empty. */
+    struct tide_slice name;
+    bool columns; /* The caller accepts partial results in columnar form. Older queriers do not. */
 };
 
 /* Statistics of one tenant. */
@@ -263,7 +263,7 @@ struct tide_pair_count {
     uint64_t series;
 };
 
-/* An answer. The kind of question determines the member. */
+/* A response. The kind of the request determines the member. */
 union tide_source_response {
     struct tide_slice text;
     struct tide_series_exemplar exemplar;
@@ -273,12 +273,12 @@ union tide_source_response {
     struct tide_arrivals arrivals;
 };
 
-/* Receives the answers to a question. */
+/* Receives the responses to a request. */
 struct tide_response_sink {
     void *context;
-    /* Receives an answer, which is borrowed during the call. Returns false to stop. Further answers
-     * may still arrive, because several shards answer. */
-    bool (*take)(void *context, const union tide_source_response *answer);
+    /* Receives a response, which is borrowed during the call. Returns false to stop. Further
+     * responses may still arrive, because several shards respond. */
+    bool (*take)(void *context, const union tide_source_response *response);
 };
 /* A tide_string_sink that passes each text to a struct tide_response_sink. */
 bool tide_response_text(void *sink, struct tide_slice text);
@@ -293,14 +293,14 @@ struct tide_source {
     enum tide_err (*select)(void *context, const struct tide_select *select,
                             struct tide_query_limits *limits, struct tide_series_set **out,
                             struct tide_diag *diag);
-    /* Answers a question. If it fails, some answers may already have been given. Errors: those of
-     * `select`; TIDE_ERR_UNSUPPORTED if the source does not support the question. */
-    enum tide_err (*request)(void *context, const struct tide_source_request *question,
+    /* Serves a request. If it fails, sink may already have received some responses. Errors: those
+     * of `select`; TIDE_ERR_UNSUPPORTED if the source does not support the request. */
+    enum tide_err (*request)(void *context, const struct tide_source_request *request,
                              struct tide_query_limits *limits, struct tide_response_sink sink,
                              struct tide_diag *diag);
-    /* Gives sink the times between mint_ms and maxt_ms whose samples may have changed after the
-     * moment `since` (changes.h). Of the selection it uses only the tenant, the shards and the
-     * times. NULL: the source does not know. Errors: those of `select`. */
+    /* Calls sink with the time ranges between mint_ms and maxt_ms whose samples may have changed
+     * after the epoch `since` (changes.h). Of the selection it uses only the tenant, the shards and
+     * the times. NULL: the source does not track changes. Errors: those of `select`. */
     enum tide_err (*changes)(void *context, const struct tide_select *select, uint64_t since,
                              const struct tide_query_limits *limits,
                              const struct tide_changes_sink *sink, struct tide_diag *diag);

@@ -1,4 +1,4 @@
-/* Reads several tenants as one. */
+/* Tenant federation: queries several tenants at once. */
 #ifndef TIDE_MODEL_TENANT_FEDERATION_H
 #define TIDE_MODEL_TENANT_FEDERATION_H
 

@@ -8,21 +8,22 @@
 #include "tide/promql/ast.h"
 
 struct tide_engine_options {
-    unsigned threads;    /* Most threads that work on one query, the caller included. 0 means 1. */
-    int64_t lookback_ms; /* 0 means 5 minutes. */
+    /* Maximum number of threads that work on one query, the caller included. 0 means 1. */
+    unsigned threads;
+    int64_t lookback_ms;      /* 0 means 5 minutes. */
     int64_t subquery_step_ms; /* Resolution of `[1h:]`. 0 means 1 minute. */
-    bool uses_pushdown;       /* True if the source may evaluate parts of queries (pushdown.h). */
-    /* rate, increase, irate and resets use the start timestamps of samples. Parts of a query are
-     * evaluated with the setting of the engine that asks for them. */
+    /* True if subexpressions may be pushed down to the source (pushdown.h). */
+    bool uses_pushdown;
+    /* rate, increase, irate and resets use the start timestamps of samples. Pushed-down
+     * subexpressions use the setting of the engine that sends them. */
     bool use_start_timestamps;
-    /* Memory for results of queries, so that later queries compute only what has changed. It
-     * is used if the source tells changes. 0 means none. */
+    /* Size of the results cache. It is used only if the source tracks changes. 0 disables it. */
     uint64_t cache_bytes_max;
     /* Steps are split into intervals if one value of a query would need more memory for them, or an
      * eighth of it if most of its steps are empty. 0 means a quarter of the query's limit on
      * memory, and at most 256 MiB. */
     uint64_t matrix_bytes_max;
-    /* Is told each selector of a query that has read series. NULL: nobody is. */
+    /* Called with each selector of a query that has read series. May be NULL. */
     void (*selects)(void *context, struct tide_slice tenant, const struct tide_selector *selector);
     void *selects_context;
 };
@@ -36,7 +37,7 @@ TIDE_CHECK_RESULT enum tide_err tide_engine_new(const struct tide_engine_options
                                                 struct tide_engine **out);
 /* Stops the threads and frees the engine. No query may be running. NULL is allowed. */
 void tide_engine_free(struct tide_engine *engine);
-/* Frees the memory of the results that are kept. Threads: any. */
+/* Empties the results cache. Threads: any. */
 void tide_engine_cache_clear(struct tide_engine *engine);
 /* Change these two options, to a value above 0, for the queries that begin afterwards. Threads:
  * any. */
@@ -55,14 +56,16 @@ struct tide_engine_params {
     int64_t end_ms;      /* Not before start_ms. */
     int64_t step_ms;     /* Above 0. The caller must limit the number of steps. */
     int64_t lookback_ms; /* 0 means the engine's setting. */
-    /* The longest downsampled rows that may replace samples, where the ranges and the step allow
-     * it. With 0 the engine uses rows only for times whose samples are gone. */
+    /* The coarsest resolution that may replace raw samples, where the ranges and the step allow it.
+     * With 0 the engine uses downsampled data only where the raw samples have expired. */
     int64_t resolution_max_ms;
-    /* Most threads that work on this query, the caller included. 0 means the engine's setting. */
+    /* Maximum number of threads that work on this query, the caller included. 0 means the engine's
+     * setting. */
     unsigned threads_max;
-    bool is_exploratory; /* Somebody looks around: tide_engine_options.selects is not called. */
-    bool no_cache;       /* Neither uses results of earlier queries nor keeps its own. */
-    /* Computes the statistics that are marked below. Results of earlier queries are not used. */
+    /* The query only explores the data: tide_engine_options.selects is not called. */
+    bool is_exploratory;
+    bool no_cache; /* Neither reads from nor writes to the results cache. */
+    /* Computes the statistics that are marked below. The results cache is not used. */
     bool wants_sample_stats;
     /* Computes tide_engine_stats.nodes. Needs wants_sample_stats. */
     bool wants_node_stats;
@@ -72,8 +75,8 @@ struct tide_engine_params {
 };
 
 enum tide_result_kind {
-    TIDE_RESULT_SCALAR, /* Instant queries only. A range query returns a scalar as a matrix of one
-                           series. */
+    /* Instant queries only. A range query returns a scalar as a matrix of one series. */
+    TIDE_RESULT_SCALAR,
     TIDE_RESULT_STRING, /* Instant queries only. */
     TIDE_RESULT_VECTOR, /* Instant queries only. Each series has one point, at start_ms. */
     TIDE_RESULT_MATRIX
@@ -98,13 +101,12 @@ static inline bool tide_result_has(const struct tide_result_series *series, size
 
 /* The plan of a node of a query. */
 struct tide_node_plan {
-    /* Other processes evaluate it, each for the series that it has. */
-    bool elsewhere;
-    /* Why it is evaluated here although others have the series; NULL if they do it, or if only a
-     * node below is the reason. */
+    /* Ingesters evaluate it, each for its own series. */
+    bool is_pushed_down;
+    /* Why it is not pushed down; NULL if it is, or if only a child node is the reason. */
     const char *reason;
-    /* The node reads samples: it is a selector, or a function of a range selector. At most so many
-     * at all steps; equal nodes share them. */
+    /* The node reads samples: it is a selector, or a function of a range selector. The counts below
+     * are upper bounds for all steps; equal nodes share them. */
     bool reads;
     uint64_t series, samples;
     uint64_t bytes; /* Memory of the samples (tide_samples_bytes()). */
@@ -118,12 +120,12 @@ struct tide_engine_plan {
     uint64_t memory_bytes;           /* Upper bound for memory_peak_bytes. */
 };
 
-/* The cost of evaluating a subexpression in other processes. */
+/* The cost of a pushed-down subexpression. */
 struct tide_pushdown_stats {
     struct tide_slice expr; /* As tide_promql_print() writes it. */
-    uint64_t samples;       /* Samples read by all of them. */
-    uint64_t bytes;         /* Bytes of the states that they sent. */
-    int64_t eval_ns;        /* Time of the slowest one. */
+    uint64_t samples;       /* Samples read by all ingesters. */
+    uint64_t bytes;         /* Bytes of the partial results that they sent. */
+    int64_t eval_ns;        /* Time of the slowest ingester. */
 };
 
 /* The cost of evaluating a node, in all threads and processes together. */
@@ -151,8 +153,8 @@ struct tide_engine_stats {
     uint64_t loaded;
     const uint64_t *loaded_steps; /* `steps` entries. */
     uint64_t loaded_peak;
-    const struct tide_pushdown_stats *parts; /* In the order of the query. */
-    size_t part_count;
+    const struct tide_pushdown_stats *pushdowns; /* In the order of the query. */
+    size_t pushdown_count;
     /* The following need tide_engine_params.wants_node_stats. */
     const struct tide_expr *root;
     const struct tide_node_stats *nodes; /* By tide_expr.id. */
@@ -170,7 +172,7 @@ struct tide_engine_result {
     const struct tide_result_series *series;
     size_t series_count;
     /* Texts like "PromQL warning: … (1:6)" and "PromQL info: …", without duplicates. Each list has
-     * at most 11 entries; the last one then tells how many were omitted. */
+     * at most 11 entries; the last one then states how many were omitted. */
     const struct tide_slice *warnings;
     size_t warning_count;
     const struct tide_slice *infos;

@@ -1,4 +1,4 @@
-/* Which samples an expression reads. */
+/* The time range of the samples that an expression reads. */
 #ifndef TIDE_PROMQL_SAMPLE_RANGE_H
 #define TIDE_PROMQL_SAMPLE_RANGE_H
 
@@ -8,7 +8,7 @@
 struct tide_promql_sample_range {
     int64_t before_ms, after_ms;
 };
-/* Gets the needs of a node after tide_promql_resolve(). Returns false if the value depends on other
+/* Gets the range of a node after tide_promql_resolve(). Returns false if the value depends on other
  * things, too: on the start or the end of the query, or on samples of a fixed time (`@`). */
 bool tide_promql_sample_range(const struct tide_expr *expr, int64_t lookback_ms,
                               struct tide_promql_sample_range *out);

@@ -1,6 +1,6 @@
-/* A k-way merge of blocks for those who write new blocks: compaction, downsampling and restore. It
- * gives one series after the other, in the order of tide_series_cmp(). Its memory follows the
- * number of blocks, not that of their series or samples. Threads: one at a time. */
+/* A k-way merge of blocks for compaction, downsampling and restore. It returns one series after the
+ * other, in the order of tide_series_cmp(). Its memory grows with the number of blocks, not with
+ * their series or samples. Threads: one at a time. */
 #ifndef TIDE_SOURCE_BLOCK_MERGE_H
 #define TIDE_SOURCE_BLOCK_MERGE_H
 
@@ -10,7 +10,7 @@ struct tide_block_merge;
 
 struct tide_block_merge_source {
     struct tide_block *block;
-    /* Tombstones of this shard with a higher index hide its samples. */
+    /* Tombstones of this shard with a higher index delete its samples. */
     uint32_t shard;
     uint64_t index;
 };
@@ -22,12 +22,12 @@ struct tide_block_merge_options {
     struct tide_select select; /* Only its matchers, its times and its hashes count. */
     const struct tide_tombstone *tombstones; /* Those of the tenant. */
     size_t tombstone_count;
-    /* Above 0: reads give all lanes of the rows of this length instead of the samples
+    /* Above 0: reads return all aggregates at this resolution instead of raw samples
      * (downsampled.h). */
     int64_t resolution_ms;
-    /* A series whose samples take more memory than this is read in several parts. 0: no limit. */
+    /* A series whose samples take more memory than this is read in several batches. 0: no limit. */
     uint64_t read_bytes_max;
-    /* Parts end with a multiple of this time where they can, as chunks do. 0: anywhere. */
+    /* Batches end at a multiple of this time where they can, as chunks do. 0: anywhere. */
     int64_t slice_ms;
     struct tide_query_limits *limits; /* To cancel the merge. May be NULL. */
 };
@@ -47,7 +47,7 @@ TIDE_CHECK_RESULT enum tide_err tide_block_merge_next(struct tide_block_merge *m
                                                       struct tide_diag *diag);
 /* Gets the next samples of the series: at least one, and later than those before. They are merged
  * as by tide_merge_sets(), and are valid until the next call. Returns TIDE_END if none are left,
- * which may be at once if tombstones hide all. */
+ * which may be at once if tombstones delete all. */
 TIDE_CHECK_RESULT enum tide_err tide_block_merge_read(struct tide_block_merge *merge,
                                                       struct tide_series_samples *out,
                                                       struct tide_diag *diag);

@@ -1,4 +1,4 @@
-/* A source over heads and blocks. */
+/* The storage that queries read: heads and blocks as one source. */
 #ifndef TIDE_SOURCE_STORAGE_H
 #define TIDE_SOURCE_STORAGE_H
 
@@ -6,10 +6,10 @@
 #include "tide/object/object.h"
 
 struct tide_storage_options {
-    const struct tide_source *recent; /* The heads. It also tells which blocks exist
-                                         (tide_select.catalog). Borrowed until free. */
-    struct tide_objects *objects;     /* Holds the blocks. Borrowed until free. */
-    uint64_t identity_seed;           /* The store's. */
+    /* The heads. It also lists the blocks (tide_select.catalog). Borrowed until free. */
+    const struct tide_source *recent;
+    struct tide_objects *objects; /* Holds the blocks. Borrowed until free. */
+    uint64_t identity_seed;       /* The seed of the cluster. */
     /* For pages of blocks. The headers of open blocks that no query uses take at most a quarter of
      * this in addition. */
     uint64_t cache_bytes_max;
@@ -18,11 +18,11 @@ struct tide_storage_options {
 struct tide_storage;
 TIDE_CHECK_RESULT enum tide_err tide_storage_new(const struct tide_storage_options *options,
                                                  struct tide_storage **out);
-/* Frees the tier. All sets of its source must have been freed. NULL is allowed. */
-void tide_storage_free(struct tide_storage *tier);
+/* Frees the storage. All sets of its source must have been freed. NULL is allowed. */
+void tide_storage_free(struct tide_storage *storage);
 
-/* Returns the source, which lives as long as the tier. Each answer shows heads and blocks as they
- * were at one moment.
+/* Returns the source, which lives as long as the storage. Each call sees a consistent snapshot of
+ * heads and blocks.
  *
  * Selections, labels, statistics and pairs are those of heads and blocks; exemplars and metadata
  * are only in heads. select.catalog must be NULL.
@@ -30,9 +30,10 @@ void tide_storage_free(struct tide_storage *tier);
  * Callers that read samples or labels of many series should set select.any_order and go forward
  * through the set. Each block is then read in the order of its file.
  *
- * Errors beside those of recent: TIDE_ERR_UNAVAILABLE: a block has just been replaced; ask again.
+ * Errors beside those of recent: TIDE_ERR_UNAVAILABLE: a block has just been replaced; the caller
+ * should retry.
  * Errors of reading blocks: diag names the object. If limits->missing is set, it gets the shard of
  * a block that cannot be opened or searched, and the call continues. */
-struct tide_source tide_storage_source(struct tide_storage *tier);
+struct tide_source tide_storage_source(struct tide_storage *storage);
 
 #endif
