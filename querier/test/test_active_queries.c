@@ -308,7 +308,7 @@ static void test_memory__over_the_budget_of_all_a_query_gets_its_bill(void **sta
 {
     (void)state;
     service_expect_part(&service, "/api/v1/query?query=x&time=2", 422, "\"execution\"");
-    assert_non_null(strstr(service.body, "query needs more memory than it may use: it held 0.0 MiB "
+    assert_non_null(strstr(service.body, "query exceeded the memory limit: it held 0.0 MiB "
                                          "of 16.0 (query.memory_bytes_max) and asked for "));
     assert_non_null(strstr(service.body, "(query.total_memory_bytes_max)"));
     service_expect_part(&service, "/api/v1/series?match[]=x", 422,

@@ -115,7 +115,7 @@ class Lines(unittest.TestCase):
             self.assertEqual({name: value for name, (value, _) in self.held("families").items()},
                              {"free disk=a job=backup": "2.5", "free disk=b job=backup": "2.5"}, again)
         self.assertEqual(self.tide.get("/api/v1/metadata", tenant="families").json()["data"]["free"], [{"type": "gauge", "help": "", "unit": ""}])
-        self.assertIn(b"invalid protobuf message: a length goes past the end",
+        self.assertIn(b"invalid protobuf message: a length exceeds the remaining bytes",
                       self.post("/metrics/job/backup", body[:-1], 400, method="PUT", Content_Type=kind % "delimited").body)
         bad = family(b"", metrics[0])  # The line is one of the text that the messages become.
         self.assertIn(b"line 2", self.post("/metrics/job/backup", bad, 400, method="PUT", Content_Type=kind % "delimited").body)

@@ -39,7 +39,7 @@ class OwnMetrics(unittest.TestCase):
             self.assertEqual(tide.request("POST", "/api/v1/import/prometheus", b"forged 1\n", {"X-Scope-OrgID": OWN}).status, 403)
             reply = tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=up", headers={"X-Scope-OrgID": OWN})
             self.assertEqual(reply.status, 403, reply)
-            self.assertIn("can only be read", reply.json()["error"])
+            self.assertIn("is read-only", reply.json()["error"])
             self.assertTrue(up(tide))
             self.assertEqual(tide.query("forged", time.time(), tenant=OWN), [])
 

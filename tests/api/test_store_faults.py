@@ -129,7 +129,7 @@ class WrongContent(unittest.TestCase):
                 shutil.copy(wrong, own)
                 for reply in (tide.get("/api/v1/query", query="m", time=at / 1000 + 1, tenant="a"), tide.get("/api/v1/labels", tenant="a")):
                     self.assertEqual(reply.status, 500, reply)
-                    self.assertIn(b"another block", reply.body)
+                    self.assertIn(b"does not match its catalog entry", reply.body)
 
 
 if __name__ == "__main__":

@@ -66,7 +66,7 @@ class Reading(unittest.TestCase):
         body = b"".join(v1_series({"__name__": "x", "n": str(n)}, samples) for n in range(20))
         self.assertEqual(self.cluster.distributors[0].write(body, tenant="small").status, 204)
         self.cluster.cli("set", "limits.tenants.small.query_samples_max=500")
-        self.until(refused, "more samples")
+        self.until(refused, "exceeded the limit on samples")
         self.cluster.cli("set", "limits.tenants.small.query_samples_max=", "limits.tenants.small.blocked_queries=[{pattern: 'count_.*', regex: true}]")
         self.until(refused, "blocked")
 

@@ -538,8 +538,8 @@ enum tide_err tide_otlp_labels(struct tide_otlp_reader *r, const struct tide_otl
 
     if (r->label_bytes > LABEL_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
-                             "the labels of this request are too long together: send fewer in one "
-                             "request");
+                             "the total size of the labels in this request is too large; send "
+                             "fewer series per request");
     if (err == TIDE_OK && r->resource.fault != NULL) {
         why = r->resource.fault;
         err = TIDE_ERR_INVALID;

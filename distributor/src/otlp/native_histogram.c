@@ -47,9 +47,9 @@ static enum tide_err check(const struct tide_histogram *h, uint64_t total, uint6
     if (tide_histogram_check(h, NULL) != TIDE_OK)
         *why = "its buckets are invalid";
     else if (total > count)
-        *why = "its buckets hold more than its count";
+        *why = "its buckets add up to more than its count";
     else if (total < count && !isnan(h->sum))
-        *why = "its buckets hold less than its count";
+        *why = "its buckets add up to less than its count";
     return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
 }
 

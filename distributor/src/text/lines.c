@@ -227,7 +227,7 @@ enum tide_err tide__lines_label(struct tide__lines_params *head, struct tide_sli
 {
     for (size_t i = 0; i < head->label_count; i++)
         if (tide_slice_eq(head->labels[i].name, name))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "label %.*s is there twice",
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "duplicate label %.*s",
                                  TIDE_SLICE_ARGS(name));
     if (name.len == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "a label for all series has no name");

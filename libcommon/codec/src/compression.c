@@ -45,13 +45,15 @@ static enum tide_err decompress_snappy(struct tide_slice body, size_t bytes_max,
     if (len > bytes_max)
         return too_large(bytes_max, diag);
     if (!snappy_plausible(len, body.len))
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the Snappy body of %zu bytes claims to hold %zu", body.len, len);
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "the Snappy body of %zu bytes declares an impossible decompressed size of %zu",
+            body.len, len);
     to = tide_buf_reserve(out, len);
     if (to == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (!tide__snappy_decode(reader.rest, to, len))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the Snappy body is broken");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the Snappy body is corrupt");
     out->len += len;
     return TIDE_OK;
 }
@@ -94,13 +96,13 @@ static enum tide_err zstd_stream(ZSTD_DCtx *context, struct tide_slice body, siz
         to.size = room;
         left = ZSTD_decompressStream(context, &to, &in);
         if (ZSTD_isError(left))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is broken: %s",
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is corrupt: %s",
                                  ZSTD_getErrorName(left));
         out->len += to.pos;
         if (in.pos == in.size && left == 0)
             break;
         if (in.pos == in.size && to.pos < to.size)
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is cut off");
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the zstd body is truncated");
     }
     return out->len - start > bytes_max ? too_large(bytes_max, diag) : TIDE_OK;
 }
@@ -264,7 +266,8 @@ enum tide_err tide_write_check_start(enum tide_write_encoding encoding, struct t
     if (made == 0 || (first >> 3 != 0 && (first & 7) <= 5))
         return TIDE_OK;
     return tide_diag_err(diag, TIDE_ERR_INVALID,
-                         "the body begins with byte 0x%02x, which no write request does", first);
+                         "the body begins with byte 0x%02x, which is not valid for a write request",
+                         first);
 }
 
 enum tide_err tide_write_decompress(enum tide_write_encoding encoding, struct tide_slice body,

@@ -17,8 +17,8 @@ enum tide_err tide_tenant_check(const char *what, struct tide_slice name, struct
     for (size_t i = 0; i < name.len; i++) {
         if (!tenant_byte_ok(name.ptr[i]))
             return tide_diag_err(diag, TIDE_ERR_INVALID,
-                                 "%s: byte %zu of the tenant name (0x%02x) is not allowed: "
-                                 "letters, digits and !-_.*'() are",
+                                 "%s: byte %zu of the tenant name (0x%02x) is not allowed; use "
+                                 "letters, digits and !-_.*'()",
                                  what, i, name.ptr[i]);
     }
     return TIDE_OK;
@@ -30,8 +30,7 @@ enum tide_err tide_tenant_writable(struct tide_slice name, struct tide_diag *dia
         return TIDE_OK;
     return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
                          "the tenant " TIDE_TENANT_INTERNAL
-                         " has the metrics of Tidemark itself, and "
-                         "can only be read");
+                         " is reserved for Tidemark's own metrics and is read-only");
 }
 
 bool tide_tenant_next(struct tide_slice *rest, struct tide_slice *tenant)

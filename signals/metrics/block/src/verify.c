@@ -73,8 +73,7 @@ static enum tide_err frames_verify(const struct tide_block *block, struct tide_d
     }
     tide_buf_deinit(&w.bytes);
     if (err == TIDE_OK && hash != block->footer.content_hash)
-        err =
-            tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: the hash of its content does not match");
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: the content hash does not match");
     return err;
 }
 
@@ -176,11 +175,11 @@ static enum tide_err sums_verify(const struct tide_block_info *sums,
         sums->chunks == info->chunks && sums->min_ms == info->min_ms &&
         sums->max_ms == info->max_ms)
         return TIDE_OK;
-    return tide_diag_err(
-        diag, TIDE_ERR_CORRUPT,
-        "block: %llu samples in %llu chunks, it says %llu in %llu, or its times are others",
-        (unsigned long long)sums->samples, (unsigned long long)sums->chunks,
-        (unsigned long long)info->samples, (unsigned long long)info->chunks);
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                         "block: the content (%llu samples, %llu chunks) or its time range does "
+                         "not match the header (%llu samples, %llu chunks)",
+                         (unsigned long long)sums->samples, (unsigned long long)sums->chunks,
+                         (unsigned long long)info->samples, (unsigned long long)info->chunks);
 }
 
 static enum tide_err samples_verify(struct tide_block *block, struct tide_diag *diag)

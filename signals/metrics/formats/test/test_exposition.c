@@ -107,7 +107,7 @@ static void test_exposition__bad_lines_are_named(void **state)
     (void)state;
     expect("good 1\nbad\nx{a=\"b\" 1\nx 1 2 3\nx 1 y\nx 1 # 2\ngood 2\n",
            "good 1\nline 2: the value is missing\nline 3: the labels have no closing brace\n"
-           "line 4: there is more text after the timestamp\n"
+           "line 4: unexpected text after the timestamp\n"
            "line 5: the timestamp is not a number, or out of range\n"
            "line 6: the exemplar has no labels in braces\ngood 2\n");
     expect("a-b 1", "<the metric name is invalid> 1\n");

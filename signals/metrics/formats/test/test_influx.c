@@ -85,26 +85,20 @@ static void test_influx__times_have_units(void **state)
 static void test_influx__bad_lines_are_named(void **state)
 {
     (void)state;
-    expect(
-        1,
-        "a v=1\na\na v\na v=\na v=x\na v=1.5i\na v=1 1.5\na v=\"x\na v=\"x\"y\na =1\na v=1,\n"
-        "a v=inf7u\na v=2\n",
-        "a_v 1\nline 2: there are no fields\nline 3: a field has no name, or no =\n"
-        "line 4: the value of a field is neither a float64 nor a boolean nor a text in quotation "
-        "marks\n"
-        "line 5: the value of a field is neither a float64 nor a boolean nor a text in quotation "
-        "marks\n"
-        "line 6: the value of a field is neither a float64 nor a boolean nor a text in quotation "
-        "marks\n"
-        "line 7: the timestamp is not an integer, or out of range\n"
-        "line 8: there is text after the value of a field\n"
-        "line 9: there is text after the value of a field\n"
-        "line 10: a field has no name, or no =\nline 11: a field has no name, or no =\n"
-        "line 12: the value of a field is neither a float64 nor a boolean nor a text in quotation "
-        "marks\na_v 2\n");
+    expect(1,
+           "a v=1\na\na v\na v=\na v=x\na v=1.5i\na v=1 1.5\na v=\"x\na v=\"x\"y\na =1\na v=1,\n"
+           "a v=inf7u\na v=2\n",
+           "a_v 1\nline 2: there are no fields\nline 3: a field has no name, or no =\n"
+           "line 4: a field value is not a float64, a boolean or a quoted string\n"
+           "line 5: a field value is not a float64, a boolean or a quoted string\n"
+           "line 6: a field value is not a float64, a boolean or a quoted string\n"
+           "line 7: the timestamp is not an integer, or out of range\n"
+           "line 8: unexpected text after a field value\n"
+           "line 9: unexpected text after a field value\n"
+           "line 10: a field has no name, or no =\nline 11: a field has no name, or no =\n"
+           "line 12: a field value is not a float64, a boolean or a quoted string\na_v 2\n");
     expect(1, "\xef\xbb\xbfm v=1\nm v=1e400",
-           "m_v 1\nline 2: the value of a field is neither a float64 nor a boolean nor a text in "
-           "quotation marks\n");
+           "m_v 1\nline 2: a field value is not a float64, a boolean or a quoted string\n");
     expect(1, "a,b v=1\n,b=c v=1\na,b=1,b=2 v=1\na,b= v=1",
            "<a tag has no name, or no => 1\n<there is no measurement> 1\n<a label is repeated> 1\n"
            "a_v 1\n");
@@ -116,8 +110,8 @@ static void test_influx__a_bad_value_costs_only_its_field(void **state)
 {
     (void)state;
     expect(1, "a u=1,v=None,w=1e400,x=,y=2i 5000000\nb v=3",
-           "line 1: the value of a field is neither a float64 nor a boolean nor a text in "
-           "quotation marks\na_u 1 @5\na_y 2 @5\nb_v 3\n");
+           "line 1: a field value is not a float64, a boolean or a quoted string\na_u 1 @5\na_y 2 "
+           "@5\nb_v 3\n");
 }
 
 /* From each of these lines, a chain of texts leads to the end of the body. */

@@ -143,7 +143,7 @@ static void test_metric_family__errors(void **state)
         assert_int_equal(
             tide_metric_families_print((struct tide_slice){m.bytes, len}, 10000, &out, &why),
             TIDE_ERR_CORRUPT);
-    assert_string_equal(why, "a length goes past the end");
+    assert_string_equal(why, "a length exceeds the remaining bytes");
     tide_buf_reset(&out);
     assert_int_equal(
         tide_metric_families_print((struct tide_slice){m.bytes, m.len}, 40, &out, &why),

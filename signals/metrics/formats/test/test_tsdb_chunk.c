@@ -195,11 +195,14 @@ static void test_tsdb_chunk__errors_are_reported(void **state)
         enum tide_err err;
     } bad[] = {{{same_time, sizeof(same_time)}, "encoding 4", 4, TIDE_ERR_UNSUPPORTED},
                {{same_time, sizeof(same_time)}, "encoding 0", 0, TIDE_ERR_UNSUPPORTED},
-               {{same_time, sizeof(same_time)}, "do not rise", TIDE_TSDB_XOR, TIDE_ERR_CORRUPT},
-               {{same_time, 11}, "ends before", TIDE_TSDB_XOR, TIDE_ERR_CORRUPT},
-               {{same_time, 1}, "ends before", TIDE_TSDB_XOR, TIDE_ERR_CORRUPT},
-               {{NULL, 0}, "ends before", TIDE_TSDB_XOR, TIDE_ERR_CORRUPT},
-               {{same_time, 5}, "ends before", TIDE_TSDB_HISTOGRAM, TIDE_ERR_CORRUPT}};
+               {{same_time, sizeof(same_time)},
+                "not strictly increasing",
+                TIDE_TSDB_XOR,
+                TIDE_ERR_CORRUPT},
+               {{same_time, 11}, "is truncated", TIDE_TSDB_XOR, TIDE_ERR_CORRUPT},
+               {{same_time, 1}, "is truncated", TIDE_TSDB_XOR, TIDE_ERR_CORRUPT},
+               {{NULL, 0}, "is truncated", TIDE_TSDB_XOR, TIDE_ERR_CORRUPT},
+               {{same_time, 5}, "is truncated", TIDE_TSDB_HISTOGRAM, TIDE_ERR_CORRUPT}};
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_series_samples out;
 

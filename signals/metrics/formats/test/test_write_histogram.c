@@ -212,9 +212,9 @@ static void test_write_histogram__refuses_bad_ones_with_a_reason(void **state)
         {RECORD("\x08\x05" SPAN_OF_TWO "\x62\x01\x0a"), "do not add up"},
         {RECORD("\x08\x05" SPAN_OF_TWO "\x6a\x08" DOUBLE_ONE), "buckets are floats"},
         {RECORD("\x11" DOUBLE_TWO SPAN_OF_TWO "\x62\x02\x06\x01"), "buckets are integers"},
-        {RECORD("\x11" DOUBLE_TWO SPAN_OF_TWO "\x6a\x07_______"), "cut off"},
+        {RECORD("\x11" DOUBLE_TWO SPAN_OF_TWO "\x6a\x07_______"), "is truncated"},
         {RECORD("\x11" DOUBLE_TWO SPAN_OF_TWO "\x62\x01\xff"), "varint"},
-        {RECORD("\x11"), "cut off"},
+        {RECORD("\x11"), "is truncated"},
         {RECORD("\x08\x00\x20\x6a"), "schema 53 is unknown"},
         {RECORD("\x08\x00\x20\x09"), "schema -5 is unknown"},
         /* Schema 9, which is reduced: buckets without a span; a span without buckets; a step back;

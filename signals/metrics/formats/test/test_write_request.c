@@ -421,7 +421,7 @@ static void test_write_request__names_the_label_that_is_bad(void **state)
           {TIDE_SLICE("b"), TIDE_SLICE("1")},
           {TIDE_SLICE("c"), TIDE_SLICE("2")}},
          3,
-         "series 0 x{b=\"1\", c=\"2\"}: has more labels than are accepted "
+         "series 0 x{b=\"1\", c=\"2\"}: has too many labels "
          "(write.labels_per_series_max)"},
     };
     struct tide_write_limits limits = tide_write_limits_default;
@@ -695,15 +695,15 @@ static void test_write_request__says_where_a_body_is_malformed(void **state)
         struct tide_slice body;
         const char *message;
     } cases[] = {
-        {TIDE_WRITE_V1, BODY("\x0a"), "malformed body at byte 1: a varint is cut off"},
+        {TIDE_WRITE_V1, BODY("\x0a"), "malformed body at byte 1: a varint is truncated"},
         {TIDE_WRITE_V1, BODY("\x0a\x05\x0a"),
-         "malformed body at byte 1: a length goes past the end"},
+         "malformed body at byte 1: a length exceeds the remaining bytes"},
         {TIDE_WRITE_V1, BODY("\x0a\x02\x0a\x05"),
-         "malformed body at byte 4, in series 0: a length goes past the end"},
+         "malformed body at byte 4, in series 0: a length exceeds the remaining bytes"},
         {TIDE_WRITE_V1, BODY("\x0a\x00\x0a\x03\x12\x01\x09"),
-         "malformed body at byte 7, in series 1: a 64-bit value is cut off"},
+         "malformed body at byte 7, in series 1: a 64-bit value is truncated"},
         {TIDE_WRITE_V1, BODY("\x0a\x04\x12\x02\x10\x80"),
-         "malformed body at byte 5, in series 0: a varint is cut off"},
+         "malformed body at byte 5, in series 0: a varint is truncated"},
         {TIDE_WRITE_V1, BODY("\x0a\x0e\x12\x0c\x10\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01"),
          "malformed body at byte 5, in series 0: a varint is longer than 64 bits"},
         {TIDE_WRITE_V1, BODY("\x0a\x0d\x12\x0b\x10\x80\x80\x80\x80\x80\x80\x80\x80\x80\x02"),
@@ -716,23 +716,22 @@ static void test_write_request__says_where_a_body_is_malformed(void **state)
          "malformed body at byte 3, in series 0: a field has the wrong wire type"},
         {TIDE_WRITE_V1, BODY("\x02\x00"),
          "malformed body at byte 1: a field number is out of range"},
-        {TIDE_WRITE_V1, BODY("\x7b\x7b\x7c"), "malformed body at byte 3: a varint is cut off"},
+        {TIDE_WRITE_V1, BODY("\x7b\x7b\x7c"), "malformed body at byte 3: a varint is truncated"},
         {TIDE_WRITE_V1, BODY("\x7b\x7c\x7c"),
-         "malformed body at byte 3: a group ends that did not begin"},
-        {TIDE_WRITE_V1, BODY("\x7e"),
-         "malformed body at byte 1: a field has a wire type that does not exist"},
+         "malformed body at byte 3: an end-group tag has no start-group tag"},
+        {TIDE_WRITE_V1, BODY("\x7e"), "malformed body at byte 1: a field has an invalid wire type"},
         {TIDE_WRITE_V1, BODY("\x22\x00\x2a\x00"),
          "malformed body at byte 3: a series of version 2.0, but Content-Type says 1.0"},
         {TIDE_WRITE_V2, BODY("\x22\x00\x0a\x00"),
          "malformed body at byte 3: a series of version 1.0, but Content-Type says 2.0"},
         {TIDE_WRITE_V1, BODY("\x1a\x02\x08\x80"),
-         "malformed body at byte 3, in metadata record 0: a varint is cut off"},
+         "malformed body at byte 3, in metadata record 0: a varint is truncated"},
         {TIDE_WRITE_V2, BODY("\x22\x00\x20\x01"),
          "malformed body at byte 3: a field has the wrong wire type"},
         {TIDE_WRITE_V2, BODY("\x2a\x03\x0a\x01\x80"),
-         "malformed body at byte 4, in series 0: a varint is cut off"},
+         "malformed body at byte 4, in series 0: a varint is truncated"},
         {TIDE_WRITE_V2, BODY("\x2a\x04\x2a\x02\x18\x80"),
-         "malformed body at byte 5, in series 0: a varint is cut off"},
+         "malformed body at byte 5, in series 0: a varint is truncated"},
     };
     struct tide_write_scanner *scanner = scanner_of(&tide_write_limits_default);
 

@@ -65,7 +65,7 @@ static const char *check_bound(double before, double bound)
     if (isnan(bound))
         return "a custom bound is NaN";
     if (bound <= before)
-        return "custom bounds do not rise";
+        return "custom bounds are not strictly increasing";
     if (isinf(bound) && bound > 0)
         return "the last custom bound is +Inf";
     return NULL;
@@ -98,9 +98,9 @@ static const char *check_counts(const double *counts, uint32_t count)
 static const char *check_custom(const struct tide_histogram *h)
 {
     if (h->zero_count != 0 || h->zero_threshold != 0)
-        return "custom buckets have no zero bucket";
+        return "custom buckets must not have a zero bucket";
     if (h->negative_span_count > 0 || h->negative_count > 0)
-        return "custom buckets have no negative ones";
+        return "custom buckets must not have negative buckets";
     if (h->custom_count > TIDE_HISTOGRAM_BUCKETS_MAX)
         return "it has too many custom bounds";
     for (uint32_t i = 0; i < h->custom_count; i++) {

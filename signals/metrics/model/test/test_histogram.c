@@ -89,7 +89,7 @@ static void test_histogram__refuses_what_makes_no_sense(void **state)
     refuse(h, "exponential");
 
     h.schema = TIDE_HISTOGRAM_SCHEMA_CUSTOM;
-    refuse(h, "no zero bucket");
+    refuse(h, "must not have a zero bucket");
     h.zero_count = h.zero_threshold = 0;
     refuse(h, "negative offset");
     h.positive_spans = two_and_one + 1; /* Bucket 3 of bounds 1, 2, 3: the one up to +Inf. */
@@ -98,7 +98,7 @@ static void test_histogram__refuses_what_makes_no_sense(void **state)
     h.custom_count = 2;
     refuse(h, "fewer custom bounds");
     h.custom_values = falling;
-    refuse(h, "do not rise");
+    refuse(h, "not strictly increasing");
     h.custom_values = with_nan;
     refuse(h, "NaN");
     h.custom_values = with_inf;
@@ -107,7 +107,7 @@ static void test_histogram__refuses_what_makes_no_sense(void **state)
     h.custom_count = 3;
     h.negative_spans = two_and_one;
     h.negative_span_count = 1;
-    refuse(h, "negative ones");
+    refuse(h, "must not have negative buckets");
 }
 
 static void test_histogram__a_stale_marker_is_nothing_but_that(void **state)

@@ -93,7 +93,7 @@ enum tide_err tide__charge(struct tide__eval *eval, uint64_t bytes)
         bytes > INT64_MAX ? TIDE_ERR_LIMIT : tide_query_charge(eval->limits, (int64_t)bytes);
 
     if (err != TIDE_OK)
-        return tide__eval_fail(eval, err, "query needs more memory than it may use");
+        return tide__eval_fail(eval, err, "query exceeded the memory limit");
     return TIDE_OK;
 }
 
@@ -174,7 +174,7 @@ enum tide_err tide__arena_no_memory(struct tide__eval *eval, const struct tide_a
     /* The arena is limited to the query's whole limit. If it already holds a large part of that,
      * the limit is the cause, because a single allocation is small and chunks at most double. */
     if (most != 0 && arena != NULL && tide_arena_bytes(arena) >= most / 4)
-        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query needs more memory than it may use");
+        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query exceeded the memory limit");
     return TIDE_ERR_NO_MEMORY;
 }
 
@@ -342,9 +342,9 @@ static enum tide_err prepare(struct tide__eval *eval, const struct tide_engine_p
         return err;
     if (!params->instant) {
         if (params->step_ms <= 0 || params->end_ms < params->start_ms)
-            return tide__eval_fail(eval, TIDE_ERR_INVALID,
-                                   "a range query needs a step above 0 and an end not before its "
-                                   "start");
+            return tide__eval_fail(
+                eval, TIDE_ERR_INVALID,
+                "a range query requires a positive step and an end that is not before its start");
         steps = (size_t)(((uint64_t)params->end_ms - (uint64_t)params->start_ms) /
                              (uint64_t)params->step_ms +
                          1);

@@ -51,7 +51,7 @@ uint64_t tide__interval_small_bytes(const struct tide__eval *eval)
 
 static enum tide_err fail_for_memory(struct tide__eval *eval)
 {
-    return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query needs more memory than it may use");
+    return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query exceeded the memory limit");
 }
 
 static void raise_load(struct tide__interval *interval, double load)

@@ -163,7 +163,7 @@ static void test_parse__bounds_the_regular_expressions(void **state)
     for (int i = 0; i < 900; i++)
         tide_buf_printf(&query, "b=~\"((.{30}){30}|%d)\",", i);
     tide_buf_str(&query, "}");
-    expect(&query, "the regular expressions of the query are too large together");
+    expect(&query, "the total size of the regular expressions in the query is too large");
     tide_buf_str(&query, "a{b=~\"");
     repeat(&query, "(", 10000);
     tide_buf_str(&query, "\"}");

@@ -679,8 +679,7 @@ static void test_pushdown__rejects_truncated_responses(void **state)
             w.sharded.spoil_context = &len;
             answer = support_ask(w.pushdowns, &params, &w.sharded.source, NULL);
             assert_int_equal(answer.err, TIDE_ERR_CORRUPT);
-            assert_string_equal(answer.diag.text,
-                                "an ingester sent an unreadable part of the result");
+            assert_string_equal(answer.diag.text, "an ingester sent a malformed partial result");
         }
     }
     world_deinit(&w);

@@ -352,12 +352,12 @@ static void test_limits__shorten_intervals_or_end_the_query(void **state)
 
     limits = (struct tide_query_limits){.memory_bytes_max = 1 << 20, .samples_max = 300000};
     answer = support_ask(engine, &params, &src->source, &limits);
-    assert_string_equal(answer.diag.text, "query reads more samples than it may");
+    assert_string_equal(answer.diag.text, "query exceeded the limit on samples");
 
     params.expr = TIDE_SLICE("a_total"); /* The result is too large. */
     limits = (struct tide_query_limits){.memory_bytes_max = 1 << 20};
     answer = support_ask(engine, &params, &src->source, &limits);
-    assert_string_equal(answer.diag.text, "query needs more memory than it may use");
+    assert_string_equal(answer.diag.text, "query exceeded the memory limit");
     assert_int_equal(limits.memory_bytes, 0);
     support_source_free(src);
     tide_engine_free(engine);

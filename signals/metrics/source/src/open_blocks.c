@@ -240,7 +240,7 @@ enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
         pthread_mutex_unlock(&blocks->lock);
         err = tide_waiter_check(stalled);
         if (err != TIDE_OK)
-            return tide_diag_err(diag, err, "still waiting for the store of blocks");
+            return tide_diag_err(diag, err, "still waiting for the object store");
         pthread_mutex_lock(&blocks->lock);
         item = *place_of(blocks, name);
         if (item != NULL && item->block == NULL)

@@ -319,7 +319,7 @@ static enum tide_err select_all(struct selection *s, struct tide_series_set *rec
         err = tide_query_count_series(s->query.limits, set->count - counted);
     if (err != TIDE_OK) {
         set->ops->free(set);
-        return tide_diag_err(diag, err, "more series than a query may select");
+        return tide_diag_err(diag, err, "query exceeded the limit on series");
     }
     *out = set;
     return TIDE_OK;

@@ -55,7 +55,7 @@ static inline bool tide_wire_uvarint(struct tide_wire *w, uint64_t *out)
     }
     for (unsigned i = 0; i < TIDE_WIRE_VARINT_BYTES_MAX; i++, at++) {
         if (at == w->end)
-            return tide_wire_fail(w, "a varint is cut off");
+            return tide_wire_fail(w, "a varint is truncated");
         if (i == TIDE_WIRE_VARINT_BYTES_MAX - 1 && *at > 1)
             break;
         v |= (uint64_t)(*at & 0x7f) << (7 * i);
@@ -89,7 +89,7 @@ static inline bool tide_wire_bytes(struct tide_wire *w, struct tide_slice *out)
         return false;
     if (len > (size_t)(w->end - w->at)) {
         w->at = start;
-        return tide_wire_fail(w, "a length goes past the end");
+        return tide_wire_fail(w, "a length exceeds the remaining bytes");
     }
     *out = (struct tide_slice){w->at, (size_t)len};
     w->at += len;
@@ -108,7 +108,7 @@ static inline uint64_t tide_wire_load64(const uint8_t *p)
 static inline bool tide_wire_fixed64(struct tide_wire *w, uint64_t *out)
 {
     if (w->end - w->at < 8)
-        return tide_wire_fail(w, "a 64-bit value is cut off");
+        return tide_wire_fail(w, "a 64-bit value is truncated");
     *out = tide_wire_load64(w->at);
     w->at += 8;
     return true;
@@ -137,7 +137,7 @@ static inline bool tide_wire_skip(struct tide_wire *w, uint32_t tag)
             break;
         case TIDE_WIRE_32:
             if (w->end - w->at < 4)
-                return tide_wire_fail(w, "a 32-bit value is cut off");
+                return tide_wire_fail(w, "a 32-bit value is truncated");
             w->at += 4;
             break;
         case TIDE_WIRE_GROUP_START:
@@ -145,11 +145,11 @@ static inline bool tide_wire_skip(struct tide_wire *w, uint32_t tag)
             break;
         case TIDE_WIRE_GROUP_END:
             if (open_groups == 0)
-                return tide_wire_fail(w, "a group ends that did not begin");
+                return tide_wire_fail(w, "an end-group tag has no start-group tag");
             open_groups--;
             break;
         default:
-            return tide_wire_fail(w, "a field has a wire type that does not exist");
+            return tide_wire_fail(w, "a field has an invalid wire type");
         }
         if (!ok)
             return false;

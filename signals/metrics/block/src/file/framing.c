@@ -163,7 +163,7 @@ enum tide_err tide__footer_read(struct tide_slice in, uint64_t size, struct tide
         out->header.bytes > TIDE__PAGE_FRAME_BYTES_MAX ||
         size - out->header.offset != (uint64_t)out->header.bytes + TIDE__FOOTER_BYTES)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "block: the file has another length than its footer says");
+                             "block: the file size does not match the footer");
     return TIDE_OK;
 }
 

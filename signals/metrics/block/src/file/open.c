@@ -73,7 +73,8 @@ static enum tide_err entry_check(const struct tide_block_info *info,
         (entry->tail_hash == 0 || info->tail_hash == entry->tail_hash))
         return TIDE_OK;
     /* The text says nothing about the content, which may be another tenant's. */
-    return tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: it is another block than the listed one");
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                         "block: the file does not match its catalog entry");
 }
 
 /* Opens one copy of the block. If that fails, the file stays open. entry may be NULL. */

@@ -219,7 +219,7 @@ static enum tide_err node_get(const struct tide__index_reader *reader, const str
         return TIDE_OK;
     tide__page_unref(&(*node)->cached);
     *node = NULL;
-    return tide__index_corrupt(reader, "a page does not fit its parent");
+    return tide__index_corrupt(reader, "a page does not match its parent node");
 }
 
 /* Finds the leaf of a target, without loading it. The root is an inner node. */
@@ -354,7 +354,7 @@ static enum tide_err cursor_move(struct tide__btree_cursor *cursor,
     cursor->leaf = leaf;
     if (leaf->column_count < cursor->tree->columns_min || leaf->rows > TIDE__BTREE_LEAF_ROWS_MAX) {
         tide__btree_release(cursor);
-        return tide__index_corrupt(cursor->reader, "a leaf has the wrong shape");
+        return tide__index_corrupt(cursor->reader, "a leaf has an invalid layout");
     }
     cursor->first = child.first;
     cursor->end = child.end;

@@ -183,7 +183,7 @@ static enum tide_err pair_merge(struct merge *m)
     enum tide_err err = TIDE_OK;
 
     if (m->pair_count == TIDE__INDEX_PAIRS_MAX)
-        return tide_diag_err(m->diag, TIDE_ERR_LIMIT, "block: it has too many label pairs");
+        return tide_diag_err(m->diag, TIDE_ERR_LIMIT, "block: too many label pairs");
     do {
         m->equal[count] = heap_pop(m);
         tide__symbol_summary_join(&summary, &m->inputs[m->equal[count++]].summary);

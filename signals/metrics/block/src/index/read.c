@@ -75,7 +75,7 @@ enum tide_err tide__index_result(const struct tide__index_reader *reader, enum t
     /* The block was removed in the meantime, so the catalog has a replacement. */
     if (err == TIDE_ERR_NOT_FOUND)
         return TIDE_ERR_UNAVAILABLE;
-    tide_log(TIDE_LOG_ERROR, "block", "cannot read the index of a block",
+    tide_log(TIDE_LOG_ERROR, "block", "failed to read a block index",
              "tenant=%s shard=%u name=%s error=%s", block->info.tenant, (unsigned)block->info.shard,
              block->file.name == NULL ? "?" : block->file.name,
              reader->diag == NULL || reader->diag->text[0] == '\0' ? tide_err_text(err)

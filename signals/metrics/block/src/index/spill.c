@@ -151,7 +151,7 @@ static enum tide_err frame_read(struct tide__spill *spill, const struct tide__sp
         err = tide__page_frame_read(tide_buf_view(&spill->stored), out);
     /* Not TIDE_ERR_CORRUPT, which callers would blame on the blocks that they read. */
     return err == TIDE_ERR_CORRUPT
-               ? tide_diag_err(diag, TIDE_ERR_IO, "the temporary file %s is damaged",
+               ? tide_diag_err(diag, TIDE_ERR_IO, "the temporary file %s is corrupt",
                                (const char *)spill->path.ptr)
                : err;
 }

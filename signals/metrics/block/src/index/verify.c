@@ -106,13 +106,13 @@ static enum tide_err pairs_verify(struct check *c, struct tide__btree_cursor *cu
         if (err == TIDE_OK &&
             (pair.extent.first < name->extent.first || pair.extent.end > name->extent.end ||
              pair.times.min_ms < name->times.min_ms || pair.times.max_ms > name->times.max_ms))
-            err = tide__index_corrupt(&c->reader, "a pair does not fit its name");
+            err = tide__index_corrupt(&c->reader, "a label pair does not match its label name");
         series += pair.series;
     }
     tide_buf_deinit(&before);
     return err != TIDE_OK || series == name->series
                ? err
-               : tide__index_corrupt(&c->reader, "a name has another number of series");
+               : tide__index_corrupt(&c->reader, "the series count of a label name is wrong");
 }
 
 static enum tide_err names_verify(struct check *c)
@@ -142,7 +142,7 @@ static enum tide_err names_verify(struct check *c)
     tide_buf_deinit(&before);
     return err != TIDE_OK || next_pair == index->pair_count
                ? err
-               : tide__index_corrupt(&c->reader, "pairs do not belong to a name");
+               : tide__index_corrupt(&c->reader, "some label pairs have no label name");
 }
 
 /* ---- Series ---- */
@@ -231,7 +231,8 @@ enum tide_err tide__index_verify(struct tide_block *block, struct tide_diag *dia
         err = tide__index_corrupt(&c.reader, "postings and series differ");
     if (err == TIDE_OK && tide_level_resolution_ms(block->info.level) == 0 &&
         (c.times.min_ms != block->info.min_ms || c.times.max_ms != block->info.max_ms))
-        err = tide__index_corrupt(&c.reader, "series have other times than the block");
+        err = tide__index_corrupt(&c.reader,
+                                  "the time range of the series differs from that of the block");
     tide__btree_release(&c.postings.cursor);
     tide__ranges_deinit(&c.series);
     tide__ranges_deinit(&c.pairs);

@@ -276,7 +276,7 @@ enum tide_err tide__index_writer_series(struct tide__index_writer *w, uint32_t k
     if (order > 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "block: series were not added in order");
     if (w->runs.series == TIDE__INDEX_SERIES_MAX)
-        return tide_diag_err(diag, TIDE_ERR_LIMIT, "block: it has too many series");
+        return tide_diag_err(diag, TIDE_ERR_LIMIT, "block: too many series");
     err = w->run_series == 0 ? TIDE_OK : series_end(w, diag);
     if (err == TIDE_OK && run_bytes > w->run_bytes_max)
         err = run_end(w, diag);

@@ -106,7 +106,7 @@ static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_
         page, entry->min_ms >= pins->mint_ms && entry->max_ms <= pins->maxt_ms};
     if (page->first_series != entry->first || page->series != entry->count)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "block: the page at offset %llu has other series than the page table",
+                             "block: the page at offset %llu does not match its page table entry",
                              (unsigned long long)entry->extent.offset);
     return TIDE_OK;
 }
@@ -188,7 +188,7 @@ enum tide_err tide__pins_column(struct tide__pins *pins, const struct tide__colu
             return err;
     }
     if (index >= slot->page->count || slot->page->columns[index].count != reference->count) {
-        tide_diag_set(diag, "block: a chunk refers to timestamps that the block does not have");
+        tide_diag_set(diag, "block: a chunk refers to a missing timestamp column");
         return TIDE_ERR_CORRUPT;
     }
     *out = &slot->page->columns[index];

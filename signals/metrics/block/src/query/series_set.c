@@ -57,7 +57,7 @@ static enum tide_err fail(struct tide__block_set *s, enum tide_err err, const ch
     tide_diag_set(&diag, "block %s of tenant %s, shard %u: %s", name, info->tenant,
                   (unsigned)info->shard, why);
     if (!atomic_exchange_explicit(&s->failed, true, memory_order_relaxed))
-        tide_log(TIDE_LOG_ERROR, "block", "cannot read samples from a block",
+        tide_log(TIDE_LOG_ERROR, "block", "failed to read samples from a block",
                  "tenant=%s shard=%u name=%s error=%s", info->tenant, (unsigned)info->shard, name,
                  why);
     if (s->limits == NULL || s->limits->missing == NULL) {

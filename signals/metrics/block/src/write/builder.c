@@ -43,7 +43,8 @@ enum tide_err tide_block_builder_new(const struct tide_block_builder_options *op
 
     if (options->tenant.len > TIDE_BLOCK_TENANT_BYTES_MAX || options->slice_ms < 1 ||
         options->slice_ms > SLICE_MS_MAX)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "block: tenant or slice out of range");
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "block: the tenant name or the slice length is out of range");
     b = tide_mem_new(sizeof(*b));
     if (b == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -136,7 +137,8 @@ enum tide_err tide__builder_add(struct tide_block_builder *b, const struct tide_
     if (s->count == 0)
         return TIDE_OK;
     if (!b->begun)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "block: samples before the first series");
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "block: samples were added before the first series");
     if (!b->is_indexed) {
         err = tide__index_writer_series(b->index, b->key, b->labels, diag);
         if (err == TIDE_OK)

@@ -304,7 +304,8 @@ enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
     TIDE_ASSERT(s->count > 0 && series + 1 == w->first_series + w->series);
     for (size_t i = 0; err == TIDE_OK && i < s->count;) {
         if ((i > 0 || !is_new) && s->times_ms[i] <= w->last_ms)
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "block: timestamps do not rise");
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "block: timestamps are not strictly increasing");
         err = chunk_add(w, s, &i, sources, source_count, diag);
     }
     return err;

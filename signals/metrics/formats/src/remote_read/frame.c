@@ -72,7 +72,8 @@ size_t tide_read_frame(struct tide_labels labels, const struct tide_series_sampl
 
 static enum tide_err malformed(const char *why, struct tide_diag *diag)
 {
-    return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a frame of the answer is malformed: %s", why);
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                         "a frame of the remote read response is malformed: %s", why);
 }
 
 static enum tide_err take_series(const Prometheus__ChunkedSeries *message, struct tide_arena *arena,
@@ -103,7 +104,7 @@ static enum tide_err take_message(struct tide_slice bytes, struct tide_arena *ar
         tide_proto_read(&prometheus__chunked_read_response__descriptor, bytes, arena, &err);
 
     if (message == NULL)
-        return err == TIDE_ERR_CORRUPT ? malformed("it is no answer to a read", diag) : err;
+        return err == TIDE_ERR_CORRUPT ? malformed("it is not a ChunkedReadResponse", diag) : err;
     out->query_index = message->query_index;
     out->series_count = message->n_series;
     out->series = tide_arena_new_array(arena, message->n_series, sizeof(*out->series));
@@ -135,7 +136,7 @@ enum tide_err tide_read_frame_parse(struct tide_slice bytes, struct tide_arena *
         return TIDE_END;
     if (tide_crc32c(0, message) != ((uint32_t)sum.ptr[0] << 24 | (uint32_t)sum.ptr[1] << 16 |
                                     (uint32_t)sum.ptr[2] << 8 | sum.ptr[3]))
-        return malformed("it has another CRC-32C than was sent", diag);
+        return malformed("its CRC-32C does not match", diag);
     err = take_message(message, arena, &part, diag);
     if (err != TIDE_OK)
         return err;

@@ -42,7 +42,8 @@ static enum tide_err choose_type(const Prometheus__ReadRequest *message, bool *s
     }
     if (message->n_accepted_response_types == 0)
         return TIDE_OK;
-    return tide_diag_err(diag, TIDE_ERR_INVALID, "none of the accepted response types is known");
+    return tide_diag_err(diag, TIDE_ERR_INVALID,
+                         "none of the accepted response types is supported");
 }
 
 enum tide_err tide_read_request_parse(struct tide_slice body, struct tide_arena *arena,

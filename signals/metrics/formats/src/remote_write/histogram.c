@@ -151,7 +151,7 @@ static bool read_doubles(struct record *r, uint32_t tag, struct doubles *list)
     if (!tide_wire_bytes(&r->w, &packed))
         return false;
     if (packed.len % 8 != 0)
-        return tide_wire_fail(&r->w, "a list of doubles is cut off");
+        return tide_wire_fail(&r->w, "a list of doubles is truncated");
     for (size_t at = 0; at < packed.len; at += 8)
         if (!add_double(r, list, tide_value(tide_wire_load64(packed.ptr + at))))
             return false;
@@ -284,10 +284,10 @@ static const char *check_kinds(const struct record *r, const struct write_histog
     left = r->count_int;
     if (positive->total > left || negative->total > left - positive->total ||
         r->zero_count_int > left - positive->total - negative->total)
-        return "its buckets hold more than its count";
+        return "its buckets add up to more than its count";
     if (!isnan(tide_value(r->sum_bits)) &&
         left - positive->total - negative->total != r->zero_count_int)
-        return "its buckets hold less than its count";
+        return "its buckets add up to less than its count";
     return NULL;
 }
 

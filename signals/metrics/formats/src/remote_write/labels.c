@@ -264,7 +264,7 @@ static enum tide_err too_long_together(struct tide_diag *diag)
         diag->text[0] = '\0'; /* A bad series is not why the body is rejected. */
     return tide_diag_err(
         diag, TIDE_ERR_TOO_LARGE,
-        "the labels of this request are too long together: send fewer in one request");
+        "the total size of the labels in this request is too large; send fewer series per request");
 }
 
 /* Reads the labels as they were sent into scanner->pairs, and sets in scanner->repairs what must be

@@ -210,7 +210,7 @@ static bool skip_label_run(struct tide_wire *m)
         }
         if (len > (size_t)(end - at)) {
             m->at = at;
-            return tide_wire_fail(m, "a length goes past the end");
+            return tide_wire_fail(m, "a length exceeds the remaining bytes");
         }
         at += len;
     } while (at < end && *at == TIDE_WIRE_TAG(V1_SERIES_LABELS, TIDE_WIRE_BYTES));

@@ -104,14 +104,14 @@ static const char *read_sample(struct tide_slice line, struct tide_exposition_it
     if (why != NULL || line.len == 0)
         return why;
     if (line.ptr[0] != '#')
-        return "there is more text after the timestamp";
+        return "unexpected text after the timestamp";
     line = tide__from(line, 1);
     skip_blanks(&line);
     out->exemplar = line.len > 0 && line.ptr[0] == '{' ? cut_series(&line) : (struct tide_slice){0};
     if (out->exemplar.len == 0)
         return "the exemplar has no labels in braces";
     why = read_point(&line, &out->exemplar_bits, &out->exemplar_ts_ms, &out->exemplar_has_time);
-    return why != NULL || line.len == 0 ? why : "there is more text after the exemplar";
+    return why != NULL || line.len == 0 ? why : "unexpected text after the exemplar";
 }
 
 /* ---- Metadata ---- */

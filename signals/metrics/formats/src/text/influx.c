@@ -8,8 +8,7 @@
 /* A malformed point costs only its first line, so what it has read beyond that is read again. After
  * so many such points, texts must end in their line. Otherwise the time would be quadratic. */
 #define OVERRUNS_MAX 16u
-#define INVALID_VALUE                                                                              \
-    "the value of a field is neither a float64 nor a boolean nor a text in quotation marks"
+#define INVALID_VALUE "a field value is not a float64, a boolean or a quoted string"
 
 /* ---- Lines ---- */
 
@@ -100,7 +99,7 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
         if (rest->len == 0 || rest->ptr[0] != ',')
             return ends_line(*rest, 0) || tide__is_blank(rest->ptr[0])
                        ? NULL
-                       : "there is text after the value of a field";
+                       : "unexpected text after a field value";
         *rest = tide__from(*rest, 1);
     }
 }

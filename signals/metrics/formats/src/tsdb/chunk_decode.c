@@ -126,13 +126,14 @@ static enum tide_err corrupt(struct tide_diag *diag, const char *what)
 
 static enum tide_err cut_off(struct tide_diag *diag)
 {
-    return corrupt(diag, "the chunk ends before its last sample, or its bits make no sense");
+    return corrupt(diag, "the chunk is truncated or malformed");
 }
 
 static enum tide_err check_time(const int64_t *times_ms, size_t i, struct tide_diag *diag)
 {
-    return i > 0 && times_ms[i] <= times_ms[i - 1] ? corrupt(diag, "its timestamps do not rise")
-                                                   : TIDE_OK;
+    return i > 0 && times_ms[i] <= times_ms[i - 1]
+               ? corrupt(diag, "its timestamps are not strictly increasing")
+               : TIDE_OK;
 }
 
 static uint64_t next_time(struct bits *bits, struct number *time, size_t i)
@@ -212,7 +213,7 @@ static enum tide_err take_spans(struct histograms *h, const struct tide_bucket_s
     uint64_t buckets = 0;
 
     if (!take_count(h, span_count))
-        return corrupt(h->diag, "it has more spans than there can be");
+        return corrupt(h->diag, "it has too many spans");
     spans = tide_arena_new_array(h->arena, *span_count + 1, sizeof(*spans));
     if (spans == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -226,7 +227,7 @@ static enum tide_err take_spans(struct histograms *h, const struct tide_bucket_s
         buckets += length;
     }
     if (buckets > TIDE_HISTOGRAM_BUCKETS_MAX)
-        return corrupt(h->diag, "it has more buckets than there can be");
+        return corrupt(h->diag, "it has too many buckets");
     *out = spans;
     *bucket_count = (uint32_t)buckets;
     return TIDE_OK;
@@ -237,7 +238,7 @@ static enum tide_err take_bounds(struct histograms *h)
     double *bounds;
 
     if (!take_count(h, &h->layout.custom_count))
-        return corrupt(h->diag, "it has more bounds than there can be");
+        return corrupt(h->diag, "it has too many custom bounds");
     bounds = tide_arena_new_array(h->arena, h->layout.custom_count + 1, sizeof(*bounds));
     if (bounds == NULL)
         return TIDE_ERR_NO_MEMORY;

@@ -92,7 +92,7 @@ static enum tide_err read_refs(struct tsdb_index *index, uint64_t table_at, stru
     if (index->refs.len < 4 || (index->refs.len - 4) / 4 != tide__be32(index->refs.ptr) ||
         index->refs.len % 4 != 0)
         return tide__tsdb_fail(file, at, "the list of all series",
-                               "has another length than it says", diag);
+                               "does not match its declared length", diag);
     index->refs = (struct tide_slice){index->refs.ptr + 4, index->refs.len - 4};
     return TIDE_OK;
 }
@@ -223,7 +223,7 @@ enum tide_err tide__tsdb_next_chunk(const struct tsdb_index *index, struct tsdb_
         series->chunk = tide_get_uvarint(r);
     if (r->failed)
         return tide__tsdb_fail(&index->file, series->at, "a series",
-                               "has fewer chunks than it says", diag);
+                               "has fewer chunks than its count", diag);
     series->begun = true;
     series->chunks_left--;
     return TIDE_OK;

@@ -68,7 +68,7 @@ static void put_section(struct index_file *f, struct tide_buf *content)
 
     if (f->err == TIDE_OK && content->len > UINT32_MAX)
         f->err = tide_diag_err(f->diag, TIDE_ERR_LIMIT,
-                               "the index would be too large: a block cannot have so many series");
+                               "the index would be too large: too many series for one block");
     tide__store_be32(len, (uint32_t)content->len);
     put(f, (struct tide_slice){len, sizeof(len)});
     put_summed(f, content);
@@ -160,7 +160,7 @@ static void put_series(struct index_file *f)
 
         put_padding(f, TSDB_SERIES_ALIGN);
         if (position(f) / TSDB_SERIES_ALIGN > UINT32_MAX) {
-            f->err = tide_diag_err(f->diag, TIDE_ERR_LIMIT, "a block cannot have so many series");
+            f->err = tide_diag_err(f->diag, TIDE_ERR_LIMIT, "too many series for one block");
             break;
         }
         f->refs[i] = (uint32_t)(position(f) / TSDB_SERIES_ALIGN);

@@ -184,10 +184,11 @@ enum tide_err tide_tsdb_writer_chunk(struct tide_tsdb_writer *writer, unsigned e
     last_ms = samples.times_ms[samples.count - 1];
     if (first_ms < writer->meta.start_ms || last_ms >= writer->meta.end_ms ||
         (!first && first_ms <= writer->last_ms))
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "a chunk from %" PRId64 " to %" PRId64
-                             " ms is outside the block's time, or not after the previous chunk",
-                             first_ms, last_ms);
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "a chunk from %" PRId64 " to %" PRId64
+            " ms is outside the block's time range, or overlaps the previous chunk",
+            first_ms, last_ms);
     writer->record.len = 0;
     tide_buf_uvarint(&writer->record, data.len);
     chunk = writer->record.len;

@@ -486,7 +486,7 @@ static enum tide_err read_section(struct input *in, struct tide_reader *r, uint3
     crc = tide_get_u32(r);
     bytes = tide_get_slice(r, len);
     if (r->failed)
-        return corrupt(in, "a section is cut off");
+        return corrupt(in, "a section is truncated");
     if (crc != tide_crc32c(tide_crc32c(0, (struct tide_slice){start, 8}), bytes))
         return corrupt(in, "a section's checksum does not match");
     *payload = tide_reader(bytes);
@@ -541,7 +541,7 @@ static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_rea
     } readers[] = {
         [TIDE__SECTION_COLUMNS] = {read_column, "a timestamp column is malformed"},
         [TIDE__SECTION_SERIES] = {read_series, "a series is malformed"},
-        [TIDE__SECTION_OOO] = {read_ooo, "late samples are malformed"},
+        [TIDE__SECTION_OOO] = {read_ooo, "out-of-order samples are malformed"},
         [TIDE__SECTION_HISTOGRAMS] = {read_histograms, "histograms are malformed"},
         [TIDE__SECTION_STARTS] = {read_starts, "start timestamps are malformed"},
     };

@@ -61,8 +61,8 @@ struct tide_chunk_file {
 static _Noreturn void exit_to_restore(const char *why)
 {
     tide_log(TIDE_LOG_ERROR, "head",
-             "cannot read a mapped file; exiting, so that the next start restores the heads from "
-             "checkpoints and the Raft log",
+             "failed to read a memory-mapped file; exiting, so that the next start restores the "
+             "heads from checkpoints and the Raft log",
              "error=%s", why);
     tide_log_flush(LOG_FLUSH_MS);
     _exit(1);
@@ -118,7 +118,8 @@ static enum tide_err add_segment_locked(struct tide_chunk_file *file, struct tid
                                       file->segment_count + 1, sizeof(*file->segments));
 
     if (err == TIDE_OK && file->segment_count == SEGMENTS_MAX)
-        err = tide_diag_err(diag, TIDE_ERR_DISK_FULL, "the file has its maximum size, %zu GiB",
+        err = tide_diag_err(diag, TIDE_ERR_DISK_FULL,
+                            "the file has reached its maximum size of %zu GiB",
                             SEGMENTS_MAX * SEGMENT_BYTES >> 30);
     if (err == TIDE_OK && file->fd < 0)
         err = create_locked(file, diag);
@@ -210,7 +211,7 @@ static enum tide_err check_space(const struct tide_chunk_file *file, size_t byte
 
     if (err != TIDE_OK || (free_bytes >= bytes && free_bytes - bytes >= file->free_bytes_min))
         return err;
-    return tide_diag_err(diag, TIDE_ERR_DISK_FULL, "%s has %llu bytes free, and %llu are kept free",
+    return tide_diag_err(diag, TIDE_ERR_DISK_FULL, "%s has %llu bytes free, and %llu are reserved",
                          file->dir, (unsigned long long)free_bytes,
                          (unsigned long long)file->free_bytes_min);
 }
@@ -252,7 +253,7 @@ static void log_write_result(struct tide_chunk_file *file, enum tide_err err,
         tide_log(TIDE_LOG_WARN, "head", "cannot write the head chunk file; chunks stay in memory",
                  "error=%s", diag->text[0] != '\0' ? diag->text : tide_err_text(err));
     if (err == TIDE_OK && was_failing)
-        tide_log(TIDE_LOG_INFO, "head", "the head chunk file is written again", NULL);
+        tide_log(TIDE_LOG_INFO, "head", "writing to the head chunk file has resumed", NULL);
 }
 
 enum tide_err tide__chunk_file_write(struct tide_chunk_file *file, struct tide_slice bytes,

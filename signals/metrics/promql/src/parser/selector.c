@@ -139,7 +139,8 @@ static bool compile(struct tide__parser *p, struct tide_promql_range pos, enum t
         tide__parse_fail(p, pos, "more than %d regular expressions in one query",
                          TIDE__REGEXES_MAX);
     else if (p->regex_instructions > TIDE__REGEX_INSTRUCTIONS_MAX)
-        tide__parse_fail(p, pos, "the regular expressions of the query are too large together");
+        tide__parse_fail(p, pos,
+                         "the total size of the regular expressions in the query is too large");
     else
         (void)tide__parse_push(p, &p->regexes, out, sizeof(*out)); /* Sets p->err on failure. */
     if (p->err != TIDE_OK)

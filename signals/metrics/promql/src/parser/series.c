@@ -35,7 +35,8 @@ enum tide_err tide_promql_parse_series(struct tide_slice text, struct tide_arena
 
         pairs[i] = (struct tide_label){matcher->name, matcher->value};
         if (matcher->op != TIDE_MATCH_EQ)
-            err = tide_diag_err(diag, TIDE_ERR_INVALID, "label %.*s: a series has labels with =",
+            err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                                "label %.*s: only = is allowed in the labels of a series",
                                 TIDE_SLICE_ARGS(matcher->name));
     }
     tide_promql_release(&selector);
@@ -44,7 +45,7 @@ enum tide_err tide_promql_parse_series(struct tide_slice text, struct tide_arena
     tide_labels_sort(pairs, count);
     for (size_t i = 1; i < count; i++)
         if (tide_slice_eq(pairs[i - 1].name, pairs[i].name))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "label %.*s is there twice",
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "duplicate label %.*s",
                                  TIDE_SLICE_ARGS(pairs[i].name));
     out->pairs = pairs;
     for (size_t i = 0; i < count; i++)

@@ -92,8 +92,8 @@ static enum tide_err add_target(struct exchange *a, const struct tide_expr *expr
     if (a->count == TIDE__PUSHDOWN_MAX || !is_worth_it(a, expr)) {
         a->plan[expr->id].is_pushed_down = false;
         a->plan[expr->id].reason = a->count == TIDE__PUSHDOWN_MAX
-                                       ? "the query has too many parts"
-                                       : "its values at all steps are more than its samples";
+                                       ? "the query has too many subexpressions to push down"
+                                       : "its result would be larger than its samples";
         return TIDE_OK;
     }
     for (size_t i = 0; i < a->count; i++) {
@@ -272,7 +272,7 @@ static enum tide_err send_request(struct exchange *a)
     tide_buf_deinit(&text);
     tide__node_leave(eval, before);
     if (a->err == TIDE_ERR_CORRUPT)
-        return tide__eval_fail(eval, a->err, "an ingester sent an unreadable part of the result");
+        return tide__eval_fail(eval, a->err, "an ingester sent a malformed partial result");
     if (a->err != TIDE_OK)
         return a->err;
     if (err == TIDE_OK || err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE)

@@ -153,7 +153,7 @@ static void mark_pushdowns(const struct tide_expr *expr, struct tide__plan_node 
     if (!has_value(node))
         return;
     if (expr->kind == TIDE_EXPR_MATRIX) {
-        node->reason = "the samples themselves are needed";
+        node->reason = "the raw samples are needed";
         return;
     }
     if (expr->kind != TIDE_EXPR_PAREN && expr->type == TIDE_PROMQL_VECTOR &&

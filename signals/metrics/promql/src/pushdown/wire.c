@@ -164,8 +164,8 @@ enum tide_err tide__pushdown_summary_take(struct tide__eval *eval, struct tide_r
     if (err != TIDE_OK)
         return err;
     if (tide_query_count_series(eval->limits, series) != TIDE_OK)
-        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query selects more series than it may");
+        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query exceeded the limit on series");
     if (tide_query_count_samples(eval->limits, samples) != TIDE_OK)
-        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query reads more samples than it may");
+        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query exceeded the limit on samples");
     return TIDE_OK;
 }

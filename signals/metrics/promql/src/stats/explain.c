@@ -59,7 +59,7 @@ enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_e
             counts->readers = size.readers;
     }
     if (err == TIDE_OK && tide_query_count_samples(eval->limits, all.samples) != TIDE_OK)
-        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query reads more samples than it may");
+        return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query exceeded the limit on samples");
     if (err == TIDE_OK)
         err = measure_labels(eval, set, &counts->window);
     if (err != TIDE_OK)
@@ -116,9 +116,9 @@ enum tide_err tide__explain(struct tide__eval *eval, bool uses_pushdown,
     if (uses_pushdown && err == TIDE_OK)
         err = tide__pushdown_eval(eval, eval->query.root);
     if (uses_pushdown && (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_TOO_LARGE))
-        return tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED,
-                               "an ingester cannot tell what the query reads: it has an older "
-                               "version, or not enough memory");
+        return tide__eval_fail(
+            eval, TIDE_ERR_UNSUPPORTED,
+            "an ingester cannot explain the query: it runs an older version or is out of memory");
     if (err != TIDE_OK)
         return err;
     *plan = (struct tide_engine_plan){.root = eval->query.root, .nodes = nodes, .steps = steps};

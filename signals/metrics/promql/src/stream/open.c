@@ -65,11 +65,10 @@ static void warn_resolution(struct tide__eval *eval, const struct tide_expr *sel
     row[tide_duration_format(entry->too_coarse_ms, row)] = '\0';
     eval->reads_downsampled =
         true; /* The warning belongs to no single step, so the result is not kept. */
-    tide__annotate(
-        eval, false, selector->pos,
-        "only downsampled data with a resolution of %s is left for some of this time: the "
-        "window of %s is shorter, so the result has gaps",
-        row, window);
+    tide__annotate(eval, false, selector->pos,
+                   "only downsampled data with a resolution of %s is available for part of this "
+                   "time range; the window of %s is shorter, so the result has gaps",
+                   row, window);
 }
 
 enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr, int64_t mint_ms,
@@ -110,7 +109,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     err = eval->source->select(eval->source->context, &select, eval->limits, &entry->set,
                                &eval->diag);
     if (err == TIDE_ERR_LIMIT)
-        return tide__eval_fail(eval, err, "query selects more series than it may");
+        return tide__eval_fail(eval, err, "query exceeded the limit on series");
     if (err != TIDE_OK)
         return err;
     entry->key = key;
@@ -137,7 +136,7 @@ enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set, s
     if (err != TIDE_OK && diag.text[0] != '\0')
         return tide__eval_fail(eval, err, "%s", diag.text);
     if (err == TIDE_ERR_LIMIT)
-        return tide__eval_fail(eval, err, "query reads more samples than it may");
+        return tide__eval_fail(eval, err, "query exceeded the limit on samples");
     return err;
 }
 

@@ -383,7 +383,7 @@ enum tide_err tide_block_merge_new(const struct tide_block_merge_options *option
     }
     if (err != TIDE_OK) {
         tide_block_merge_free(m);
-        return tide_diag_err(diag, err, "cannot begin to merge blocks: %s", tide_err_text(err));
+        return tide_diag_err(diag, err, "failed to start merging blocks: %s", tide_err_text(err));
     }
     tombstones_choose(m);
     *out = m;

@@ -120,7 +120,7 @@ static enum tide_err listing_read(struct tide_series_set *set, size_t first, siz
     (void)count;
     (void)mint_ms;
     (void)maxt_ms;
-    tide_diag_set(batch->diag, "this selection is for labels");
+    tide_diag_set(batch->diag, "this selection provides only labels, not samples");
     return TIDE_ERR_UNSUPPORTED;
 }
 

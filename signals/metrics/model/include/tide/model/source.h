@@ -35,7 +35,7 @@ struct tide_series_samples {
     const struct tide_histogram *const *histograms;
     size_t count;
     /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. If
-     * tide_select.downsample asks for sums, some of them are numbers of samples (downsample.h). */
+     * tide_select.downsample requests sums, some of them are numbers of samples (downsample.h). */
     const int64_t *starts_ms;
     /* If true, no value is NaN, and there are no stale markers. False has no meaning. */
     bool no_nan;
