@@ -8,6 +8,9 @@
 #include "tide/formats/tsdb_block.h"
 #include "tide/formats/write_encode.h"
 #include "tide/promql/parse.h"
+#include "tide/proto/proto.h"
+
+#include "prometheus.pb-c.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -13,6 +13,9 @@
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/formats/tsdb_chunk.h"
+#include "tide/proto/proto.h"
+
+#include "prometheus.pb-c.h"
 
 /* ---- Requests ---- */
 

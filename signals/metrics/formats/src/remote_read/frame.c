@@ -8,6 +8,9 @@
 #include "tide/base/hash.h"
 #include "tide/formats/tsdb_chunk.h"
 #include "tide/formats/write_encode.h"
+#include "tide/proto/proto.h"
+
+#include "prometheus.pb-c.h"
 
 /* A frame of this size takes no more samples. */
 #define FRAME_BYTES (1u << 20)

@@ -1,6 +1,9 @@
 #include "tide/formats/remote_read.h"
 
+#include "tide/proto/proto.h"
 #include "tide/signal/catalog.h"
+
+#include "prometheus.pb-c.h"
 
 /* Keeps the sum of a time and a lookback from overflowing. */
 #define TIME_MS_MAX (INT64_MAX / 4)

@@ -4,9 +4,8 @@
 #define TIDE_FORMATS_REMOTE_READ_H
 
 #include "tide/model/source.h"
-#include "tide/proto/proto.h"
 
-#include "prometheus.pb-c.h"
+struct Prometheus__Chunk;
 
 #define TIDE_READ_QUERIES_MAX 64
 #define TIDE_READ_MATCHERS_MAX 256 /* Limit for one query. */
@@ -51,7 +50,7 @@ size_t tide_read_frame(struct tide_labels labels, const struct tide_series_sampl
 
 struct tide_read_series {
     struct tide_labels labels;
-    Prometheus__Chunk **chunks;
+    struct Prometheus__Chunk **chunks; /* See prometheus.pb-c.h. */
     size_t chunk_count;
 };
 /* The content of one frame. A long series continues in the next frames. */
