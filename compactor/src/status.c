@@ -7,24 +7,25 @@
 
 #include <stdio.h>
 
-#define MERGES_HELP "Merges of blocks by outcome."
-TIDE_COUNTER(merges_done, "tide_compactor_compactions_total", "outcome=\"done\"", MERGES_HELP);
-TIDE_COUNTER(merges_needless, "tide_compactor_compactions_total", "outcome=\"needless\"",
+#define MERGES_HELP "Compactions by outcome."
+TIDE_COUNTER(merges_done, "tide_compactor_compactions_total", "outcome=\"success\"", MERGES_HELP);
+TIDE_COUNTER(merges_needless, "tide_compactor_compactions_total", "outcome=\"skipped\"",
              MERGES_HELP);
-TIDE_COUNTER(merges_conflicted, "tide_compactor_compactions_total", "outcome=\"beaten\"",
+TIDE_COUNTER(merges_conflicted, "tide_compactor_compactions_total", "outcome=\"conflict\"",
              MERGES_HELP);
 TIDE_COUNTER(merges_failed, "tide_compactor_compactions_total", "outcome=\"failed\"", MERGES_HELP);
 TIDE_COUNTER(read_bytes, "tide_compactor_read_bytes_total", "",
-             "Bytes of blocks read to merge them.");
+             "Bytes read from source blocks by compactions.");
 TIDE_COUNTER(written_bytes, "tide_compactor_written_bytes_total", "",
-             "Bytes of blocks made by merging.");
+             "Bytes of blocks written by compactions.");
 TIDE_COUNTER(written_samples, "tide_compactor_written_samples_total", "",
-             "Samples in blocks made by merging.");
+             "Samples in blocks written by compactions.");
 TIDE_HISTOGRAM_SECONDS(merge_seconds, "tide_compactor_compaction_duration_seconds", "",
-                       "Duration of merges.");
-TIDE_GAUGE(waiting_merges, "tide_compactor_pending_compactions", "", "Merges that are due.");
+                       "Duration of compactions.");
+TIDE_GAUGE(waiting_merges, "tide_compactor_pending_compactions", "",
+           "Planned compactions, including running ones.");
 TIDE_GAUGE(waiting_bytes, "tide_compactor_pending_bytes", "",
-           "Bytes of blocks that the waiting merges will read.");
+           "Size of the source blocks of pending compactions.");
 
 /* ---- One merge ---- */
 

@@ -11,8 +11,8 @@
 
 #define FAULT_METRIC(name_, label)                                                                 \
     {.name = "tide_distributor_client_errors_total",                                               \
-     .labels = "fault=\"" label "\"",                                                              \
-     .help = "What was repaired, dropped or refused in remote_write requests.",                    \
+     .labels = "reason=\"" label "\"",                                                             \
+     .help = "Invalid data in write requests that was corrected, dropped or rejected, by reason.", \
      .type = TIDE_METRIC_COUNTER},
 static struct tide_metric metrics[TIDE__CLIENT_ERROR_COUNT] = {
     TIDE__CLIENT_ERROR_MAP(FAULT_METRIC)};

@@ -102,7 +102,7 @@ static void write_record(struct tide_json *json, struct tide_slice key, const st
 
     tide_json_object_begin(json);
     tide_json_field_string(json, "address", (struct tide_slice){key.ptr, address_len});
-    tide_json_field_string(json, "agent",
+    tide_json_field_string(json, "userAgent",
                            (struct tide_slice){key.ptr + address_len, key.len - address_len});
     tide_json_field_u64(json, "requests", record->requests);
     tide_json_field_u64(json, "requestsRefused", record->requests_refused);

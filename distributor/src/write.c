@@ -23,19 +23,19 @@ TIDE_COUNTER(requests_bad, "tide_distributor_requests_total", "outcome=\"refused
 TIDE_COUNTER(requests_failed, "tide_distributor_requests_total", "outcome=\"failed\"",
              "Write requests by outcome.");
 TIDE_COUNTER(new_series, "tide_distributor_series_with_labels_total", "",
-             "Series sent to their shard with labels, because no reference was known.");
+             "Series sent to their shard with labels after a miss in the reference cache.");
 TIDE_COUNTER(received_bytes, "tide_distributor_received_bytes_total", "",
              "Compressed bytes of write requests.");
-TIDE_COUNTER(throttled_share, "tide_distributor_throttled_total", "why=\"share\"",
-             "Requests refused for lack of room, to be sent again.");
-TIDE_COUNTER(throttled_full, "tide_distributor_throttled_total", "why=\"full\"",
-             "Requests refused for lack of room, to be sent again.");
-TIDE_COUNTER(throttled_rate, "tide_distributor_throttled_total", "why=\"rate\"",
-             "Requests refused for lack of room, to be sent again.");
+TIDE_COUNTER(throttled_share, "tide_distributor_throttled_total", "reason=\"tenant_share\"",
+             "Write requests throttled with a retryable error, by reason.");
+TIDE_COUNTER(throttled_full, "tide_distributor_throttled_total", "reason=\"in_flight_limit\"",
+             "Write requests throttled with a retryable error, by reason.");
+TIDE_COUNTER(throttled_rate, "tide_distributor_throttled_total", "reason=\"rate_limit\"",
+             "Write requests throttled with a retryable error, by reason.");
 TIDE_GAUGE(in_flight_bytes, "tide_distributor_in_flight_bytes", "",
-           "Room taken by write requests that are not yet answered.");
+           "Memory reserved by in-flight write requests.");
 TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
-                       "Time from a whole request to its answer.");
+                       "Duration of write requests, from the last byte received to the response.");
 
 /* A request is tried again for so long while its samples have to wait. So senders are slowed down
  * before they are refused. */

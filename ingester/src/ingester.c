@@ -149,7 +149,8 @@ static int64_t look_after_shards(void *context)
 static void collect_needs(struct tide_ingester *ingester, struct tide_buf *out)
 {
     tide_metrics_family(out, "tide_ingester_shard_upgrade_required", "gauge",
-                        "First byte of the log item that needs a newer version of Tidemark.");
+                        "Present for shards that stopped at a Raft log entry that needs a newer "
+                        "version of Tidemark. The value is the type of the entry.");
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct shard *shard = tide__shard_use(ingester, i);
         char labels[32];
@@ -169,11 +170,10 @@ static void collect_chunk_file(const struct tide_ingester *ingester, struct tide
     const struct tide_chunk_file_stats stats = tide_chunk_file_stats(ingester->chunk_file);
 
     tide_metrics_family(out, "tide_head_chunk_file_bytes", "gauge",
-                        "Disk space of the mapped file with the sealed chunks of the heads.");
+                        "Size of the memory-mapped head chunk file.");
     tide_metrics_sample(out, "tide_head_chunk_file_bytes", "", (double)stats.bytes);
-    tide_metrics_family(
-        out, "tide_head_chunk_file_write_failures_total", "counter",
-        "Writes to the head chunk file that failed, so that chunks stayed on the heap.");
+    tide_metrics_family(out, "tide_head_chunk_file_write_failures_total", "counter",
+                        "Failed writes to the head chunk file. The chunks stay on the heap.");
     tide_metrics_sample(out, "tide_head_chunk_file_write_failures_total", "",
                         (double)stats.write_failures);
 }
@@ -188,7 +188,7 @@ static void collect(void *context, struct tide_buf *out)
         {"purpose=\"open_chunks\"", offsetof(struct tide_head_stats, bytes_open)},
         {"purpose=\"sealed_chunks\"", offsetof(struct tide_head_stats, bytes_sealed)},
         {"purpose=\"timestamp_columns\"", offsetof(struct tide_head_stats, bytes_columns)},
-        {"purpose=\"late_samples\"", offsetof(struct tide_head_stats, bytes_out_of_order)},
+        {"purpose=\"out_of_order_samples\"", offsetof(struct tide_head_stats, bytes_out_of_order)},
         {"purpose=\"histograms\"", offsetof(struct tide_head_stats, bytes_histograms)},
         {"purpose=\"labels\"", offsetof(struct tide_head_stats, bytes_labels)},
         {"purpose=\"postings\"", offsetof(struct tide_head_stats, bytes_postings)},
@@ -246,12 +246,14 @@ static void collect(void *context, struct tide_buf *out)
     tide_metrics_sample(out, "tide_head_memory_bytes", "purpose=\"exemplars\"",
                         (double)exemplar_bytes);
     tide_metrics_family(out, "tide_ingester_tenants", "gauge",
-                        "Tenants, as the shard with most of them has it.");
+                        "Highest number of tenants in any shard.");
     tide_metrics_sample(out, "tide_ingester_tenants", "", (double)tenants);
-    tide_metrics_family(out, "tide_ingester_raft_log_bytes", "gauge",
-                        "Log after the last checkpoints.");
+    tide_metrics_family(
+        out, "tide_ingester_raft_log_bytes", "gauge",
+        "Size of the Raft log after the last checkpoints, which is replayed on restart.");
     tide_metrics_sample(out, "tide_ingester_raft_log_bytes", "", (double)log_bytes);
-    tide_metrics_family(out, "tide_ingester_queue_bytes", "gauge", "Pushes that wait for the log.");
+    tide_metrics_family(out, "tide_ingester_queue_bytes", "gauge",
+                        "Size of the pushes queued for the Raft log.");
     tide_metrics_sample(out, "tide_ingester_queue_bytes", "", (double)queue_bytes);
 }
 

@@ -18,56 +18,55 @@
 static const struct {
     const char *name, *text;
 } about[TIDE_ALARM_COUNT] = {
-    [TIDE_ALARM_LOST_MAJORITY] = {"lost_majority",
-                                  "shards without a leader: they take no writes and "
-                                  "answer no queries"},
-    [TIDE_ALARM_FEW_REPLICAS] = {"few_replicas",
-                                 "shards with fewer live replicas than there should be"},
-    [TIDE_ALARM_FULL_DISK] = {"full_disk",
-                              "ingesters that refuse writes: their disk is full or fails"},
-    [TIDE_ALARM_MISSING_BLOCKS] = {"missing_blocks",
-                                   "blocks missing in the store, or ingesters that "
-                                   "cannot use it"},
-    [TIDE_ALARM_FILLING_MEMORY] = {"filling_memory",
-                                   "ingesters whose memory will be full: there is no store of "
-                                   "blocks"},
-    [TIDE_ALARM_FILLING_DISK] = {"filling_disk",
-                                 "ingesters whose disk will be full within 30 days"},
-    [TIDE_ALARM_NO_COMPACTOR] = {"no_compactor",
-                                 "ingesters that no compactor has asked for blocks for "
-                                 "minutes: is one running?"},
-    [TIDE_ALARM_NO_RULER] = {"no_ruler", "processes that know of rules, but no ruler is running: "
-                                         "start a process with the role ruler"},
-    [TIDE_ALARM_DIFFERING_SETTINGS] = {"differing_settings",
-                                       "processes whose configuration differs from the cluster's"},
+    [TIDE_ALARM_LOST_QUORUM] = {"lost_quorum",
+                                "shards without a leader, unavailable for writes and queries"},
+    [TIDE_ALARM_UNDER_REPLICATED] = {"under_replicated", "under-replicated shards"},
+    [TIDE_ALARM_DISK_FULL] = {"disk_full",
+                              "ingesters rejecting writes because their disk is full or failing"},
+    [TIDE_ALARM_MISSING_BLOCKS] =
+        {"missing_blocks",
+         "blocks missing from the object store, or ingesters unable to access it"},
+    [TIDE_ALARM_MEMORY_FILLING_UP] =
+        {"memory_filling_up",
+         "ingesters that will run out of memory because no object store is configured"},
+    [TIDE_ALARM_DISK_FILLING_UP] = {"disk_filling_up",
+                                    "ingesters whose disk will be full within 30 days"},
+    [TIDE_ALARM_NO_COMPACTOR] =
+        {"no_compactor",
+         "ingesters not contacted by a compactor for minutes: check that one is running"},
+    [TIDE_ALARM_NO_RULER] = {"no_ruler",
+                             "processes with rule groups while no ruler is running: start a ruler"},
+    [TIDE_ALARM_SETTINGS_MISMATCH] =
+        {"settings_mismatch", "processes whose configuration differs from the cluster settings"},
     [TIDE_ALARM_DELETED_SAMPLES] = {"deleted_samples",
                                     "samples deleted by retention since the ingesters started"},
 };
 
 #define ALARM_HELP                                                                                 \
-    "What needs attention, as the leader of group 0 has it, or who knows of none; else 0."
+    "Number of shards, nodes or blocks affected by each alarm. Reported by the control leader, "   \
+    "or by every ingester while there is none."
 #define ALARM_GAUGE(name) TIDE_GAUGE(name, "tide_cluster_alarm", "alarm=\"" #name "\"", ALARM_HELP)
-ALARM_GAUGE(lost_majority);
-ALARM_GAUGE(few_replicas);
-ALARM_GAUGE(full_disk);
+ALARM_GAUGE(lost_quorum);
+ALARM_GAUGE(under_replicated);
+ALARM_GAUGE(disk_full);
 ALARM_GAUGE(missing_blocks);
-ALARM_GAUGE(filling_memory);
-ALARM_GAUGE(filling_disk);
+ALARM_GAUGE(memory_filling_up);
+ALARM_GAUGE(disk_filling_up);
 ALARM_GAUGE(no_compactor);
 ALARM_GAUGE(no_ruler);
-ALARM_GAUGE(differing_settings);
+ALARM_GAUGE(settings_mismatch);
 ALARM_GAUGE(deleted_samples);
 
 static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
-    [TIDE_ALARM_LOST_MAJORITY] = &lost_majority,
-    [TIDE_ALARM_FEW_REPLICAS] = &few_replicas,
-    [TIDE_ALARM_FULL_DISK] = &full_disk,
+    [TIDE_ALARM_LOST_QUORUM] = &lost_quorum,
+    [TIDE_ALARM_UNDER_REPLICATED] = &under_replicated,
+    [TIDE_ALARM_DISK_FULL] = &disk_full,
     [TIDE_ALARM_MISSING_BLOCKS] = &missing_blocks,
-    [TIDE_ALARM_FILLING_MEMORY] = &filling_memory,
-    [TIDE_ALARM_FILLING_DISK] = &filling_disk,
+    [TIDE_ALARM_MEMORY_FILLING_UP] = &memory_filling_up,
+    [TIDE_ALARM_DISK_FILLING_UP] = &disk_filling_up,
     [TIDE_ALARM_NO_COMPACTOR] = &no_compactor,
     [TIDE_ALARM_NO_RULER] = &no_ruler,
-    [TIDE_ALARM_DIFFERING_SETTINGS] = &differing_settings,
+    [TIDE_ALARM_SETTINGS_MISMATCH] = &settings_mismatch,
     [TIDE_ALARM_DELETED_SAMPLES] = &deleted_samples,
 };
 
@@ -111,18 +110,19 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
         if (!status->known->nodes[i]->alive)
             continue;
         alive++;
-        counts[TIDE_ALARM_FULL_DISK] += report->write_failure[0] != 0;
+        counts[TIDE_ALARM_DISK_FULL] += report->write_failure[0] != 0;
         counts[TIDE_ALARM_MISSING_BLOCKS] +=
             report->blocks_missing +
             (report->store_failure[0] != 0 || report->copy_failure[0] != 0);
-        counts[TIDE_ALARM_FILLING_MEMORY] += report->memory_full_ms != 0 || only_fills(status->map);
-        counts[TIDE_ALARM_FILLING_DISK] +=
+        counts[TIDE_ALARM_MEMORY_FILLING_UP] +=
+            report->memory_full_ms != 0 || only_fills(status->map);
+        counts[TIDE_ALARM_DISK_FILLING_UP] +=
             report->disk_full_ms != 0 && (int64_t)report->disk_full_ms < soon_ms;
         counts[TIDE_ALARM_NO_COMPACTOR] += report->no_compactor != 0;
-        counts[TIDE_ALARM_DIFFERING_SETTINGS] += report->settings_mismatched > 0;
+        counts[TIDE_ALARM_SETTINGS_MISMATCH] += report->settings_mismatched > 0;
     }
     for (size_t i = 0; i < status->known->n_processes; i++)
-        counts[TIDE_ALARM_DIFFERING_SETTINGS] += status->known->processes[i]->differing > 0;
+        counts[TIDE_ALARM_SETTINGS_MISMATCH] += status->known->processes[i]->differing > 0;
     /* A compactor asks the leaders of shards only. */
     if (counts[TIDE_ALARM_NO_COMPACTOR] < alive)
         counts[TIDE_ALARM_NO_COMPACTOR] = 0;
@@ -150,8 +150,8 @@ void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts
     for (uint32_t shard = 0; shard < status->map->shard_count; shard++) {
         const struct tide_shard_state state = tide_shard_state(status, shard);
 
-        counts[TIDE_ALARM_LOST_MAJORITY] += state.leader == 0;
-        counts[TIDE_ALARM_FEW_REPLICAS] += state.voters_live < status->map->replication;
+        counts[TIDE_ALARM_LOST_QUORUM] += state.leader == 0;
+        counts[TIDE_ALARM_UNDER_REPLICATED] += state.voters_live < status->map->replication;
     }
     count_nodes(status, counts);
     counts[TIDE_ALARM_NO_RULER] = count_without_ruler(status->known);
@@ -164,7 +164,7 @@ bool tide_alarms_any(const struct tide_cluster_status *status)
 
     tide_alarms_count(status, counts);
     for (int i = 0; i < TIDE_ALARM_COUNT; i++)
-        any = any || (counts[i] > 0 && i < TIDE_ALARM_FILLING_MEMORY);
+        any = any || (counts[i] > 0 && i < TIDE_ALARM_MEMORY_FILLING_UP);
     return any;
 }
 
@@ -182,11 +182,11 @@ static bool tell(struct tide_alarms *alarms, const uint64_t counts[TIDE_ALARM_CO
         alarms->looks[i] = counts[i] == 0 ? 0 : before < CHECKS_PENDING ? before + 1 : before;
         well = well && counts[i] == 0;
         if (before < CHECKS_PENDING && alarms->looks[i] == CHECKS_PENDING)
-            tide_log(i < TIDE_ALARM_FILLING_MEMORY ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "cluster",
-                     "the cluster needs attention", "alarm=%s count=%llu meaning=%s", about[i].name,
+            tide_log(i < TIDE_ALARM_MEMORY_FILLING_UP ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "cluster",
+                     "cluster alarm raised", "alarm=%s count=%llu description=%s", about[i].name,
                      (unsigned long long)counts[i], about[i].text);
         else if (before == CHECKS_PENDING && counts[i] == 0)
-            tide_log(TIDE_LOG_INFO, "cluster", "an alarm is over", "alarm=%s", about[i].name);
+            tide_log(TIDE_LOG_INFO, "cluster", "cluster alarm resolved", "alarm=%s", about[i].name);
     }
     return well;
 }

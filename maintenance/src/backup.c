@@ -176,7 +176,7 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     uint32_t first = 0, end = backup->options.shard_count;
     enum tide_err err = shard_param(x, &first, &end, &diag);
 
-    if (tide_http_param(x, "archive", &archive))
+    if (tide_http_param(x, "flush", &archive))
         flushes = !tide_slice_eq(archive, TIDE_SLICE("false"));
     if (err == TIDE_OK && tide_http_param(x, "tenant", &filter.tenant))
         err = tide_tenant_check("the parameter \"tenant\"", filter.tenant, &diag);

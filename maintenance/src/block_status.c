@@ -147,7 +147,7 @@ static enum tide_err json_all(struct tide_json *json, struct totals *g,
     tide_json_object_begin(json);
     json_sum(json, &g->all);
     tide_json_field_u64(json, "deletions", g->tombstones);
-    tide_json_field_u64(json, "silentShards", g->unreachable);
+    tide_json_field_u64(json, "unreachableShards", g->unreachable);
     tide_json_field_u64(json, "tenantCount", g->tenant_count);
     tide_json_field_array(json, "tenants");
     if (g->tenant_count > 0)

@@ -115,13 +115,13 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     for (uint32_t i = 0; i < map->node_count; i++)
         draining += map->nodes[i].state == TIDE_NODE_DRAINING;
     problem_add(&problems, leaderless, "shards without a leader");
-    problem_add(&problems, few, "shards with fewer live replicas than there should be");
+    problem_add(&problems, few, "under-replicated shards");
     problem_add(&problems, stopped, "replicas that need a newer version of Tidemark");
-    problem_add(&problems, late, "replicas that are behind");
-    problem_add(&problems, lacking, "replicas that lack blocks");
-    problem_add(&problems, moving, "shards on the move");
-    problem_add(&problems, misled, "shards led by another node than they should be");
-    problem_add(&problems, draining, "nodes draining");
+    problem_add(&problems, late, "lagging replicas");
+    problem_add(&problems, lacking, "replicas with missing blocks");
+    problem_add(&problems, moving, "shards being moved");
+    problem_add(&problems, misled, "shards not led by their preferred leader");
+    problem_add(&problems, draining, "draining nodes");
     tide_diag_set(diag, "%s", problems.text);
     return problems.text[0] == '\0';
 }
@@ -152,8 +152,8 @@ enum tide_err tide_replicas_ready(const struct tide_cluster_map *map, uint32_t n
     if (behind == 0)
         return TIDE_OK;
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                         "is not ready: %u of %u replicas here do not follow a leader yet", behind,
-                         wanted);
+                         "is not ready: %u of %u local replicas have not caught up with a leader",
+                         behind, wanted);
 }
 
 struct tide__store_migration tide__store_migration(const struct tide_cluster_status *status)

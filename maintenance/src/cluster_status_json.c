@@ -23,8 +23,8 @@ static void json_node(const struct tide_cluster_status *status, const struct tid
         tide_json_field_u64(json, "diskFreeBytes", known->report->disk_free_bytes);
         if (known->report->disk_full_ms > 0)
             tide_json_field_u64(json, "diskFullAtMs", known->report->disk_full_ms);
-        tide_json_field_u64(json, "blocksMoved", known->report->blocks_moved);
-        tide_json_field_u64(json, "blocksMovedBytes", known->report->blocks_moved_bytes);
+        tide_json_field_u64(json, "handoffPendingBlocks", known->report->blocks_moved);
+        tide_json_field_u64(json, "handoffPendingBytes", known->report->blocks_moved_bytes);
         if (known->report->memory_full_ms > 0)
             tide_json_field_u64(json, "memoryFullAtMs", known->report->memory_full_ms);
         tide_json_field_str(json, "writes",
@@ -54,8 +54,9 @@ static void json_replica(const struct tide_cluster_status *status, uint32_t shar
                                 : 0);
         tide_json_field_u64(json, "logBytes", report->log_bytes);
         tide_json_field_u64(json, "diskBytes", report->disk_bytes);
-        tide_json_field_u64(json, "blocksLacking", report->blocks_under_replicated);
-        tide_json_field_u64(json, "blocksLackingBytes", report->blocks_under_replicated_bytes);
+        tide_json_field_u64(json, "blocksUnderReplicated", report->blocks_under_replicated);
+        tide_json_field_u64(json, "blocksUnderReplicatedBytes",
+                            report->blocks_under_replicated_bytes);
         tide_json_field_bool(json, "fetching", report->fetching);
         tide_json_field_bool(json, "lost", report->lost);
         tide_json_field_bool(json, "stopped", report->stopped);
@@ -91,7 +92,7 @@ static void json_format(const struct tide_cluster_status *status, struct tide_js
     tide_json_field_u64(json, "level", format->level);
     if (format->next != 0) {
         tide_json_field_u64(json, "next", format->next);
-        tide_json_field_u64(json, "beginsInMs", status->known->format_left_ms);
+        tide_json_field_u64(json, "upgradeInMs", status->known->format_left_ms);
     }
     tide_json_object_end(json);
 }
@@ -102,7 +103,7 @@ static void json_migration(const struct tide_cluster_status *status, struct tide
 
     if (!copying.some)
         return;
-    tide_json_field_object(json, "storeChange");
+    tide_json_field_object(json, "storeMigration");
     tide_json_field_string(json, "from", copying.from);
     tide_json_field_string(json, "to", copying.to);
     tide_json_field_u64(json, "shardsLeft", copying.shards_left);
@@ -123,7 +124,7 @@ static void json_processes(const struct tide_cluster_status *status, struct tide
         tide_json_field_str(json, "address", process->address);
         tide_json_field_str(json, "version", process->program);
         tide_json_field_u64(json, "level", process->level);
-        tide_json_field_u64(json, "silentMs", process->silent_ms);
+        tide_json_field_u64(json, "lastSeenMsAgo", process->silent_ms);
         tide_json_object_end(json);
     }
     tide_json_array_end(json);
@@ -141,7 +142,7 @@ static void json_alarms(const struct tide_cluster_status *status, struct tide_js
         tide_json_object_begin(json);
         tide_json_field_str(json, "alarm", tide_alarm_name((enum tide_alarm)i));
         tide_json_field_u64(json, "count", counts[i]);
-        tide_json_field_str(json, "meaning", tide_alarm_text((enum tide_alarm)i));
+        tide_json_field_str(json, "description", tide_alarm_text((enum tide_alarm)i));
         tide_json_object_end(json);
     }
     tide_json_array_end(json);
@@ -159,10 +160,10 @@ void tide_cluster_status_json(const struct tide_cluster_status *status, struct t
     tide_json_object_begin(&json);
     tide_json_field_str(&json, "clusterId", id);
     tide_json_field_u64(&json, "version", map->version);
-    tide_json_field_u64(&json, "replication", map->replication);
+    tide_json_field_u64(&json, "replicationFactor", map->replication);
     tide_json_field_u64(&json, "controlLeader", status->known->control_leader);
-    tide_json_field_bool(&json, "settled", tide_cluster_is_stable(status, &why));
-    tide_json_field_str(&json, "matter", why.text);
+    tide_json_field_bool(&json, "stable", tide_cluster_is_stable(status, &why));
+    tide_json_field_str(&json, "reason", why.text);
     json_alarms(status, &json);
     json_format(status, &json);
     json_migration(status, &json);

@@ -27,7 +27,7 @@ static void table_replica(const struct tide_cluster_status *status, uint32_t sha
     else if (state->commit_index > report->applied_index)
         fprintf(out, " -%llu", (unsigned long long)(state->commit_index - report->applied_index));
     if (report != NULL && report->blocks_under_replicated > 0)
-        fprintf(out, " lacks %llu blocks (%llu MiB)",
+        fprintf(out, " missing %llu blocks (%llu MiB)",
                 (unsigned long long)report->blocks_under_replicated,
                 (unsigned long long)report->blocks_under_replicated_bytes >> 20);
     fputc(',', out);
@@ -52,8 +52,8 @@ static void table_alarms(const struct tide_cluster_status *status, FILE *out)
 
     tide_alarms_count(status, counts);
     if (status->known->control_leader == 0)
-        fprintf(out, "\nmost ingesters that hold the cluster map are down: this is what the "
-                     "others know\n");
+        fprintf(out, "\nthe control group has no quorum: this status comes from the reachable "
+                     "ingesters and may be incomplete\n");
     for (int i = 0; i < TIDE_ALARM_COUNT; i++)
         if (counts[i] > 0)
             fprintf(out, "%s: %llu %s\n", tide_alarm_name((enum tide_alarm)i),
@@ -80,12 +80,11 @@ static void full_disk(const Cluster__Report *report, FILE *out)
     for (size_t i = 0; i < report->n_shards; i++)
         lacking += (double)report->shards[i]->blocks_under_replicated_bytes;
     if (report->write_failure[0] != '\0')
-        fprintf(out, "node %u answers queries, but takes no writes and no blocks: %s\n",
-                report->node, report->write_failure);
+        fprintf(out, "node %u is read-only: %s\n", report->node, report->write_failure);
     else if (lacking > room)
         fprintf(out,
-                "node %u cannot copy all blocks that it lacks: they take %.1f GiB, and there is "
-                "room for %.1f GiB\n",
+                "node %u has too little disk space for its missing blocks: %.1f GiB needed, %.1f "
+                "GiB available\n",
                 report->node, lacking / GIB, room / GIB);
 }
 
@@ -94,8 +93,8 @@ static void table_nodes(const struct tide_cluster_status *status, FILE *out)
     const struct tide_cluster_map *map = status->map;
 
     fprintf(out, "%-5s %-28s %-12s %-9s %-6s %9s %8s %12s %14s %9s  %s\n", "node", "address",
-            "zone", "state", "alive", "replicas", "leads", "memory MiB", "disk free GiB", "of GiB",
-            "full on");
+            "zone", "state", "alive", "replicas", "leaders", "memory MiB", "disk free GiB",
+            "of GiB", "full on");
     for (uint32_t i = 0; i < map->node_count; i++) {
         const struct tide_cluster_node *n = &map->nodes[i];
         const Cluster__NodeStatus *known = tide__status_node(status, n->id);
@@ -154,13 +153,13 @@ static void table_processes(const struct tide_cluster_status *status, FILE *out)
             fprintf(out, "%s%llu s ago\n", process->id == 0 ? "more than " : "",
                     (unsigned long long)process->silent_ms / 1000);
     }
-    fprintf(out, "format level %u is in force", format->level);
+    fprintf(out, "format level %u is active", format->level);
     (void)tide_duration_format((int64_t)(status->known->format_left_ms / 1000 * 1000), left);
     if (format->next != 0)
-        fprintf(out, "; level %u begins in %s if no process goes back to an older version",
-                format->next, left);
+        fprintf(out, "; upgrading to level %u in %s unless a process is rolled back", format->next,
+                left);
     else if (highest > format->level)
-        fprintf(out, "; the next one waits until all processes read it");
+        fprintf(out, "; the upgrade waits until all processes support the next level");
     fputc('\n', out);
 }
 
@@ -169,14 +168,14 @@ void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *o
     const struct tide_cluster_map *map = status->map;
     struct tide_diag why = {{0}};
 
-    fprintf(out, "map %llu, %u shards of %u replicas, control led by node %u\n\n",
+    fprintf(out, "map %llu, %u shards of %u replicas, control leader is node %u\n\n",
             (unsigned long long)map->version, map->shard_count, map->replication,
             status->known->control_leader);
     table_nodes(status, out);
     table_moved(status, out);
     table_processes(status, out);
     fprintf(out, "\n%-6s %-7s %6s %10s  %s\n", "shard", "leader", "term", "series",
-            "replicas (node, how far behind)");
+            "replicas (node, lag)");
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
         const struct tide_cluster_shard *wanted = &map->shards[shard];
 
@@ -194,7 +193,8 @@ void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *o
         fputc('\n', out);
     }
     if (tide_cluster_is_stable(status, &why))
-        fprintf(out, "\nall replicas are there, none is behind, none moves\n");
+        fprintf(out,
+                "\nthe cluster is stable: all replicas are up to date and none is being moved\n");
     else
         fprintf(out, "\n%s\n", why.text);
     table_migration(status, out);

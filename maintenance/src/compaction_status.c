@@ -209,8 +209,8 @@ enum tide_err tide__compactor_statuses_json(const struct tide__compactor_statuse
         bytes += all->list[i]->waiting_bytes;
     }
     tide_json_object_begin(json);
-    tide_json_field_u64(json, "waitingMerges", merges);
-    tide_json_field_u64(json, "waitingBytes", bytes);
+    tide_json_field_u64(json, "pendingCompactions", merges);
+    tide_json_field_u64(json, "pendingBytes", bytes);
     tide_json_field_array(json, "running");
     for (size_t i = 0; i < all->count; i++)
         for (size_t k = 0; k < all->list[i]->n_running; k++)

@@ -94,9 +94,9 @@ static void test_status__a_dead_follower_is_a_replica_too_few(void **state)
     (void)state;
     node_status[1].alive = false;
     assert_false(tide_cluster_is_stable(&status, &diag));
-    assert_string_equal(diag.text, "1 shards with fewer live replicas than there should be");
-    assert_int_equal(alarm_count(TIDE_ALARM_FEW_REPLICAS), 1);
-    assert_int_equal(alarm_count(TIDE_ALARM_LOST_MAJORITY), 0);
+    assert_string_equal(diag.text, "1 under-replicated shards");
+    assert_int_equal(alarm_count(TIDE_ALARM_UNDER_REPLICATED), 1);
+    assert_int_equal(alarm_count(TIDE_ALARM_LOST_QUORUM), 0);
     assert_true(tide_alarms_any(&status));
 }
 
@@ -109,7 +109,7 @@ static void test_status__of_two_leaders_the_later_one_counts(void **state)
     assert_false(tide_cluster_is_stable(&status, NULL)); /* Node 1 should lead. */
 
     shard_reports[0].leads = shard_reports[1].leads = false;
-    assert_int_equal(alarm_count(TIDE_ALARM_LOST_MAJORITY), 1);
+    assert_int_equal(alarm_count(TIDE_ALARM_LOST_QUORUM), 1);
 }
 
 static void test_status__deleted_samples_are_for_information(void **state)
@@ -147,13 +147,13 @@ static void test_status__a_disk_is_told_a_month_before_it_is_full(void **state)
 
     (void)state;
     reports[0].disk_full_ms = (uint64_t)(tide_clock_wall_ms() + 40 * day_ms);
-    assert_int_equal(alarm_count(TIDE_ALARM_FILLING_DISK), 0);
+    assert_int_equal(alarm_count(TIDE_ALARM_DISK_FILLING_UP), 0);
     reports[0].disk_full_ms = (uint64_t)(tide_clock_wall_ms() + 20 * day_ms);
-    assert_int_equal(alarm_count(TIDE_ALARM_FILLING_DISK), 1);
+    assert_int_equal(alarm_count(TIDE_ALARM_DISK_FILLING_UP), 1);
     assert_false(tide_alarms_any(&status));
     tide_cluster_status_json(&status, &json);
     tide_buf_byte(&json, '\0');
-    assert_non_null(strstr((char *)json.ptr, "\"alarm\":\"filling_disk\""));
+    assert_non_null(strstr((char *)json.ptr, "\"alarm\":\"disk_filling_up\""));
     assert_non_null(strstr((char *)json.ptr, "\"diskFullAtMs\":"));
     tide_buf_deinit(&json);
 }
@@ -175,9 +175,8 @@ static void test_status__the_table_tells_full_disks(void **state)
     tide_cluster_status_table(&status, out);
     fclose(out);
     assert_non_null(strstr(text, "25.0     100.0  2027-01-15\n"));
-    assert_non_null(strstr(text,
-                           "node 2 answers queries, but takes no writes and no blocks: no disk "
-                           "space left\n"));
+    assert_non_null(strstr(text, "node 2 is read-only: no disk "
+                                 "space left\n"));
     free(text);
 }
 
@@ -194,10 +193,10 @@ static void test_status__missing_blocks_of_a_replica_are_shown(void **state)
     reports[0].blocks_moved = 3;
     reports[0].blocks_moved_bytes = 2 << 20;
     assert_false(tide_cluster_is_stable(&status, &diag));
-    assert_string_equal(diag.text, "1 replicas that lack blocks");
+    assert_string_equal(diag.text, "1 replicas with missing blocks");
     tide_cluster_status_table(&status, out);
     fclose(out);
-    assert_non_null(strstr(text, " 2 lacks 7 blocks (5 MiB),"));
+    assert_non_null(strstr(text, " 2 missing 7 blocks (5 MiB),"));
     assert_non_null(strstr(text, "node 1 keeps 3 blocks (2 MiB) until other nodes have them\n"));
     free(text);
 }
@@ -213,7 +212,8 @@ static void test_status__a_node_is_ready_when_its_replicas_follow(void **state)
     assert_int_equal(tide_replicas_ready(&map, 2, &reports[1], &diag), TIDE_OK);
     shard_reports[1].applied_index = 800;
     assert_int_equal(tide_replicas_ready(&map, 2, &reports[1], &diag), TIDE_ERR_UNAVAILABLE);
-    assert_string_equal(diag.text, "is not ready: 1 of 1 replicas here do not follow a leader yet");
+    assert_string_equal(diag.text,
+                        "is not ready: 1 of 1 local replicas have not caught up with a leader");
     nodes[1].state = TIDE_NODE_REMOVED;
     shard_reports[1].applied_index = 1000;
     assert_int_equal(tide_replicas_ready(&map, 2, &reports[1], NULL), TIDE_ERR_UNAVAILABLE);
@@ -231,7 +231,7 @@ static void test_status__tells_how_many_blocks_the_new_store_lacks(void **state)
     tide_cluster_status_json(&status, &json);
     tide_buf_byte(&json, '\0');
     assert_non_null(strstr((char *)json.ptr,
-                           "\"storeChange\":{\"from\":\"/before\",\"to\":\"s3://bucket\","
+                           "\"storeMigration\":{\"from\":\"/before\",\"to\":\"s3://bucket\","
                            "\"shardsLeft\":1,\"blocksLeft\":12,\"bytesLeft\":3456,"));
     tide_buf_deinit(&json);
     tide_buf_deinit(&map.previous_store);
@@ -245,8 +245,8 @@ static void test_status__json_names_nodes_shards_and_alarms(void **state)
     node_status[1].alive = false;
     tide_cluster_status_json(&status, &json);
     tide_buf_byte(&json, '\0');
-    assert_non_null(strstr((char *)json.ptr, "\"settled\":false"));
-    assert_non_null(strstr((char *)json.ptr, "\"alarm\":\"few_replicas\""));
+    assert_non_null(strstr((char *)json.ptr, "\"stable\":false"));
+    assert_non_null(strstr((char *)json.ptr, "\"alarm\":\"under_replicated\""));
     assert_non_null(strstr((char *)json.ptr, "\"address\":\"host:9095\""));
     assert_non_null(strstr((char *)json.ptr, "\"leader\":1"));
     tide_buf_deinit(&json);

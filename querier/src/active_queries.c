@@ -30,9 +30,10 @@ static void collect(void *context, struct tide_buf *out)
     for (const struct call *call = querier->active; call != NULL; call = call->next)
         count++;
     pthread_mutex_unlock(&querier->active_lock);
-    tide_metrics_family(out, "tide_querier_active_queries", "gauge", "Queries that run.");
+    tide_metrics_family(out, "tide_querier_active_queries", "gauge", "Queries currently running.");
     tide_metrics_sample(out, "tide_querier_active_queries", "", (double)count);
-    tide_metrics_family(out, "tide_querier_memory_bytes", "gauge", "Memory that queries hold.");
+    tide_metrics_family(out, "tide_querier_memory_bytes", "gauge",
+                        "Memory used by running queries.");
     tide_metrics_sample(
         out, "tide_querier_memory_bytes", "",
         (double)atomic_load_explicit(&querier->budget.memory_bytes, memory_order_relaxed));
@@ -180,7 +181,7 @@ static void write_query(const struct tide_querier *querier, struct tide_json *js
     tide_json_field_string(json, "id", id_text(querier, q->id, id));
     tide__process_write(querier, json);
     tide_json_field_string(json, "tenant", q->tenant);
-    tide_json_field_string(json, "call", q->path);
+    tide_json_field_string(json, "endpoint", q->path);
     tide_json_field_string(json, "query", q->text);
     tide_json_field_str(json, "state", q->waits ? "waiting" : "running");
     tide_json_key_str(json, "start");

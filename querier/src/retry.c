@@ -17,9 +17,9 @@
 #define LOOK_MS 10
 
 TIDE_COUNTER(again, "tide_querier_query_retries_total", "",
-             "Times a query was evaluated anew, because a shard could not answer.");
+             "Queries retried because a shard was unavailable.");
 TIDE_COUNTER(partial, "tide_querier_partial_responses_total", "",
-             "Answers that say which shards are missing in them.");
+             "Partial responses, returned without the data of unavailable shards.");
 
 /* ---- Again ---- */
 

@@ -82,7 +82,7 @@ static void write_cost(const struct tide_querier *querier, struct tide_json *jso
 {
     tide_json_object_begin(json);
     tide__process_write(querier, json);
-    tide_json_field_string(json, "call", (struct tide_slice){key.ptr, cost->path_len});
+    tide_json_field_string(json, "endpoint", (struct tide_slice){key.ptr, cost->path_len});
     tide_json_field_string(json, "query",
                            (struct tide_slice){key.ptr + cost->path_len, key.len - cost->path_len});
     tide_json_field_u64(json, "count", cost->count);

@@ -149,10 +149,10 @@ static void cancels(const char *query_path, const char *call, const char *method
 static void test_active_queries__are_listed_and_canceled(void **state)
 {
     (void)state;
-    cancels("/api/v1/query?query=x&time=2", "\"call\":\"/api/v1/query\"", "DELETE");
-    cancels("/api/v1/query_range?query=x&start=1&end=2&step=1", "\"call\":\"/api/v1/query_range\"",
-            "POST");
-    cancels("/api/v1/series?match[]=x", "\"call\":\"/api/v1/series\"", "POST");
+    cancels("/api/v1/query?query=x&time=2", "\"endpoint\":\"/api/v1/query\"", "DELETE");
+    cancels("/api/v1/query_range?query=x&start=1&end=2&step=1",
+            "\"endpoint\":\"/api/v1/query_range\"", "POST");
+    cancels("/api/v1/series?match[]=x", "\"endpoint\":\"/api/v1/series\"", "POST");
 }
 
 /* The one query thread is busy: the next one waits, and can be ended where it stands. */

@@ -114,8 +114,9 @@ static void test_explain__tells_what_a_query_would_read(void **state)
     service_expect_part(s, "/api/v1/explain?query=sum(x)&time=2", 200,
                         "\"steps\":1,\"seriesMax\":2,\"samplesMax\":4,\"bytesMax\":64,"
                         "\"memoryBytesMax\":");
-    service_expect_part(s, "/api/v1/explain?query=sum(x)&time=2", 200,
-                        "\"tree\":{\"type\":\"aggregation\",\"plan\":{\"place\":\"querier\"},");
+    service_expect_part(
+        s, "/api/v1/explain?query=sum(x)&time=2", 200,
+        "\"tree\":{\"type\":\"aggregation\",\"plan\":{\"evaluatedBy\":\"querier\"},");
     service_expect_part(s, "/api/v1/explain?query=x&start=1&end=3&step=1", 200, "\"steps\":3,");
     service_expect_part(s, "/api/v1/explain?query=x&start=1", 400, "invalid parameter");
     service_expect_part(s, "/api/v1/explain?query=x[", 400, "parse error");
@@ -128,8 +129,9 @@ static void test_query__stats_are_told_on_request(void **state)
     service_expect_part(s, "/api/v1/query?query=x&time=2&stats=all", 200,
                         "\"samples\":{\"totalQueryableSamplesPerStep\":[[2,2]],"
                         "\"totalQueryableSamples\":2,\"peakSamples\":2,");
-    service_expect_part(s, "/api/v1/query?query=x&time=2&stats=all", 200,
-                        "\"parts\":[{\"place\":\"querier\",\"samplesRead\":4,\"evalTime\":");
+    service_expect_part(
+        s, "/api/v1/query?query=x&time=2&stats=all", 200,
+        "\"subexpressions\":[{\"evaluatedBy\":\"querier\",\"samplesRead\":4,\"evalTime\":");
     service_expect_part(s, "/api/v1/query?query=x&time=2&stats=all", 200,
                         "\"tree\":{\"type\":\"vectorSelector\",\"stats\":{\"series\":2,"
                         "\"samplesRead\":4,\"bytesRead\":64,\"evalTime\":");

@@ -20,7 +20,7 @@ TIDE_COUNTER(evaluations, "tide_ruler_rule_evaluations_total", "", "Evaluations 
 TIDE_COUNTER(evaluation_failures, "tide_ruler_rule_evaluation_failures_total", "",
              "Evaluations of rules that failed.");
 TIDE_COUNTER(refused_samples, "tide_ruler_refused_samples_total", "",
-             "Results of rules that the store refused for good.");
+             "Samples of rule results rejected with a non-retryable error.");
 
 /* Longest annotations of all alerts of a rule together, so that the state of its group can be
  * stored with them. A list of all that is down, in each of as many alerts, would else take the

@@ -17,8 +17,8 @@
 #define JITTER_MS 2000
 
 TIDE_COUNTER(held_evaluations, "tide_ruler_rule_evaluations_suppressed_total", "",
-             "Evaluations that did not change alerts, because senders had not caught up after an "
-             "outage.");
+             "Rule evaluations that left alerts unchanged because senders had not caught up after "
+             "an outage.");
 
 void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t start_ms,
                        int64_t now_ms)

@@ -12,7 +12,7 @@
 #define FORGET_NS (86400000 * NS_MS)
 
 TIDE_GAUGE(reload_successful, "tide_ruler_config_last_reload_successful", "",
-           "1 if the rule files were good when they were last read, else 0.");
+           "1 if the last reload of the rule files succeeded, else 0.");
 
 void tide__runs_free(struct tide__run **runs, size_t count)
 {

@@ -39,11 +39,11 @@
 #define TENANT_MEMORY_BYTES_MIN ((uint64_t)16 << 20)
 
 TIDE_COUNTER(group_evaluations, "tide_ruler_group_evaluations_total", "",
-             "Moments at which a group of rules was evaluated.");
+             "Rule group evaluations.");
 TIDE_COUNTER(late_evaluations, "tide_ruler_group_evaluations_late_total", "",
-             "Moments that were evaluated more than one interval late.");
+             "Rule group evaluations that ran more than one interval late.");
 TIDE_COUNTER(missed_evaluations, "tide_ruler_group_evaluations_missed_total", "",
-             "Moments that were never evaluated, because the ruler had stopped for too long.");
+             "Rule group evaluations skipped because no ruler was running for too long.");
 
 void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_BYTES])
 {

@@ -17,11 +17,11 @@
 #define LABELS_MAX 32u
 
 TIDE_COUNTER(rounds_stored, "tide_self_scrapes_total", "outcome=\"stored\"",
-             "How often the process has stored its own metrics.");
+             "Scrapes of this process's own metrics, by outcome.");
 TIDE_COUNTER(rounds_failed, "tide_self_scrapes_total", "outcome=\"failed\"",
-             "How often the process has stored its own metrics.");
+             "Scrapes of this process's own metrics, by outcome.");
 TIDE_COUNTER(rounds_skipped, "tide_self_scrapes_total", "outcome=\"skipped\"",
-             "How often the process has stored its own metrics.");
+             "Scrapes of this process's own metrics, by outcome.");
 
 struct tide_self_scrape {
     struct tide_self_scrape_options options;

@@ -125,21 +125,21 @@ class Rights(Folder):
         self.assertEqual(tide.request("GET", "/api/v1/labels", headers=bearer(good)).status, 200)
         routes = tide.request("GET", "/api/v1/status/routes", headers=basic("root")).json()["data"]
         self.assertGreater(len(routes), 60)
-        public = [route["path"] for route in routes if route["needs"] == "nothing"]
+        public = [route["path"] for route in routes if route["permission"] == "nothing"]
         self.assertEqual(sorted(public), ["/-/healthy", "/-/ready", "/health", "/ping"])
         for route in routes:
             path = route["path"].replace("**", "job/x").replace("*", "x")
             for method in route["methods"].split(","):
-                if route["needs"] == "nothing" or method == "HEAD":
+                if route["permission"] == "nothing" or method == "HEAD":
                     continue
                 with self.subTest(method=method, path=path):
                     def status(headers):
                         return tide.request(method, path, b"" if method != "GET" else None, headers).status
                     self.assertEqual(status({}), 401)
                     self.assertEqual(status(bearer(stale)), 401, "an expired token")
-                    if route["needs"] == "user":
+                    if route["permission"] == "user":
                         continue
-                    right = route["needs"].split()[0]
+                    right = route["permission"].split()[0]
                     self.assertIn(right, RIGHTS)
                     self.assertEqual(status(bearer("no-" + right)), 403, "without the right")
                     self.assertEqual(status(dict(bearer("of-a"), **of_b)), 403, "another tenant's")

@@ -246,7 +246,7 @@ class Status(unittest.TestCase):
     def test_what_is_in_blocks_is_told(self):
         with Tidemark() as tide:
             empty = tide.get("/api/v1/status/blocks").json()["data"]
-            self.assertEqual((empty["blocks"], empty["tenants"], empty["silentShards"]), (0, [], 0))
+            self.assertEqual((empty["blocks"], empty["tenants"], empty["unreachableShards"]), (0, [], 0))
             self.assertNotIn("minTimeMs", empty)
             now = int(time.time() * 1000)
             fill(tide, now - 50 * HOUR, 8)

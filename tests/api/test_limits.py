@@ -38,7 +38,7 @@ class Limits(unittest.TestCase):
         with open(self.tide.config_path, "w") as f:
             f.write(CONFIG % text)
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
-        wait_until(lambda: self.limits()["series_max"]["inForce"])
+        wait_until(lambda: self.limits()["series_max"]["applied"])
 
     def test_series_are_exact_and_change_at_once(self):
         reply = self.write("x", 80)

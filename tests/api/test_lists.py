@@ -23,7 +23,7 @@ class Lists(unittest.TestCase):
         while sum(query["count"] for query in queries) < 3 and time.monotonic() < deadline:  # A reply comes a moment before its query is in the list.
             queries = self.data("top_queries", "a")
         (query,) = queries
-        self.assertEqual((query["call"], query["query"], query["count"]), ("/api/v1/query", "vector(1)", 3))
+        self.assertEqual((query["endpoint"], query["query"], query["count"]), ("/api/v1/query", "vector(1)", 3))
         self.assertGreater(query["totalSeconds"], query["maxSeconds"])
 
     def test_slow_queries_are_logged(self):

@@ -275,7 +275,7 @@ class Deltas(unittest.TestCase):
         self.assertIn("out of order", message)
         (series,) = self.tide.query("ordered_total[1m]", NOW)
         self.assertEqual([value for _, value in series["values"]], ["1", "2", "3", "4"])
-        self.assertEqual(self.tide.metrics()['tide_distributor_client_errors_total{fault="out_of_order"}'], 1)
+        self.assertEqual(self.tide.metrics()['tide_distributor_client_errors_total{reason="out_of_order"}'], 1)
 
     def test_a_sum_begins_anew(self):
         """After a stale marker, and before a histogram has too many buckets."""

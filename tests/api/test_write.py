@@ -154,7 +154,7 @@ class Mended(Write):
                          {"x": [{"type": "gauge", "help": "A gauge.", "unit": ""}]})
         after = self.tide.metrics()
         for fault, count in (("exemplar_too_long", 2), ("exemplar_invalid", 2), ("metadata_invalid", 3), ("start_invalid", 1)):
-            name = 'tide_distributor_client_errors_total{fault="%s"}' % fault
+            name = 'tide_distributor_client_errors_total{reason="%s"}' % fault
             self.assertEqual(after[name] - before[name], count, name)
 
     def test_the_log_names_sender_and_series_once_a_minute(self):

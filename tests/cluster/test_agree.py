@@ -121,7 +121,7 @@ class Agree(unittest.TestCase):
         self.distributor.wait_for_log("tidemark cluster set")
         self.assertEqual(self.distributor.metrics()["tide_config_keys_pending_restart"], 0)
         self.cluster.wait_settled()
-        wait_until(lambda: self.alarms().get("differing_settings") == 2, "status counts both")
+        wait_until(lambda: self.alarms().get("settings_mismatch") == 2, "status counts both")
         self.write("new", 0)
         self.write("old", 12 * HOUR_MS + 1)
         self.assertEqual(self.count("old"), 20)
@@ -150,15 +150,15 @@ class Agree(unittest.TestCase):
             f.write(text)
         self.assertEqual(lost[0].stop(), 0)
         lost[0].launch()
-        wait_until(lambda: "full_disk" in self.alarms(), "status tells a full disk")
+        wait_until(lambda: "disk_full" in self.alarms(), "status tells a full disk")
         for node in lost:
             node.kill()
         wait_until(lambda: left.metrics()["tide_cluster_unreachable_nodes"] == 2, "the metrics tell")
-        wait_until(lambda: left.metrics()['tide_cluster_alarm{alarm="lost_majority"}'] == 2, "an alarm")
+        wait_until(lambda: left.metrics()['tide_cluster_alarm{alarm="lost_quorum"}'] == 2, "an alarm")
         wait_until(lambda: self.querier.metrics()["tide_cluster_leaderless_shards"] == 2, "the querier notices")
         code, text = self.cluster.cli("status", check=False)
         self.assertEqual(code, 3)
-        self.assertIn("lost_majority: 2 shards", text)
+        self.assertIn("lost_quorum: 2 shards", text)
         self.assertIn(lost[0].rpc, text)
 
 

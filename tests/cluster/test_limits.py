@@ -92,7 +92,7 @@ class Limits(unittest.TestCase):
     def set_limit(self, cluster, value):
         """Sets the limit of series, and waits until it is in the logs of all shards."""
         cluster.cli("set", "limits.tenants.%s.series_max=%d" % (TENANT, value))
-        wait_until(lambda: (self.used(cluster)["max"], self.used(cluster)["inForce"]) == (value, True))
+        wait_until(lambda: (self.used(cluster)["max"], self.used(cluster)["applied"]) == (value, True))
 
     def test_exact_while_shards_move(self):
         with Cluster(distributors=3, queriers=1) as cluster:

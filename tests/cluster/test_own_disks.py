@@ -69,7 +69,7 @@ class OwnDisks(unittest.TestCase):
         # The leader of each shard has merged its blocks. The replaced ones are removed when no query reads them.
         storage = self.querier.get("/api/v1/admin/blocks").json()["data"]
         self.assertLessEqual(storage["blocks"], SHARDS * 2)
-        self.assertEqual(storage["compactor"], {"waitingMerges": 0, "waitingBytes": 0, "running": [], "failures": []})
+        self.assertEqual(storage["compactor"], {"pendingCompactions": 0, "pendingBytes": 0, "running": [], "failures": []})
         self.assertEqual(self.cluster.wait_settled()["alarms"], [])
 
     def test_2_replaced_blocks_leave_the_disks(self):

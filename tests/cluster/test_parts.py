@@ -149,9 +149,9 @@ class Parts(unittest.TestCase):
             want, got = (node.get("/api/v1/query_range", **params).json()["data"]["stats"] for node in (self.alone, self.querier))
             for key in ("totalQueryableSamples", "totalQueryableSamplesPerStep", "peakSamples", "samplesRead"):
                 self.assertEqual(got["samples"][key], want["samples"][key], "%s of %s" % (key, query))
-            self.assertEqual([part["place"] for part in want["parts"]], ["querier"])
-            self.assertEqual({part["place"] for part in got["parts"]}, {"ingesters", "querier"}, query)
-            self.assertEqual(sum(part["samplesRead"] for part in got["parts"]), got["samples"]["samplesRead"])
+            self.assertEqual([part["evaluatedBy"] for part in want["subexpressions"]], ["querier"])
+            self.assertEqual({part["evaluatedBy"] for part in got["subexpressions"]}, {"ingesters", "querier"}, query)
+            self.assertEqual(sum(part["samplesRead"] for part in got["subexpressions"]), got["samples"]["samplesRead"])
             self.assertEqual(evaluated(got["tree"]), evaluated(want["tree"]), query)
             self.assertEqual(sum(samples for _, samples in evaluated(got["tree"])), got["samples"]["samplesRead"], query)
             self.assertGreater(got["tree"]["stats"]["evalTime"], 0, query)

@@ -85,7 +85,7 @@ class ReadYourWrites(unittest.TestCase):
                     time.sleep(rng.uniform(0.1, 2))
                     node.launch().wait_for("/-/ready")
                 else:
-                    code, _ = cluster.cli("lead", str(rng.randrange(8)), str(rng.randint(1, 3)), check=False)
+                    code, _ = cluster.cli("transfer-leader", str(rng.randrange(8)), str(rng.randint(1, 3)), check=False)
                     changes += code == 0
                 time.sleep(rng.uniform(0, 0.2))
             for thread in pairs:

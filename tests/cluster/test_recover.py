@@ -21,12 +21,12 @@ class Recover(unittest.TestCase):
             lost = [str(numbers["i2"]), str(numbers["i3"])]
             self.refused(cluster, "is not lost: it answers", lost[0])
             cluster.nodes["i2"].kill()
-            self.refused(cluster, "every shard has a majority", lost[0])
+            self.refused(cluster, "every shard has a quorum", lost[0])
             cluster.nodes["i3"].kill()
             self.refused(cluster, "does not answer either, and may have newer data", lost[0])
 
             code, said = cluster.cli("recover", *lost)
-            self.assertIn("the cluster map has lost its majority: node %d" % numbers["i1"], said)
+            self.assertIn("the cluster map has lost its quorum: node %d" % numbers["i1"], said)
             self.assertIn("Nothing was changed", said)
             self.assertIn(said.splitlines()[0], cluster.cli("recover", "--force", *lost)[1])
             querier = cluster.queriers[0].wait_for("/-/ready")

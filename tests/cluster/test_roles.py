@@ -94,18 +94,18 @@ class Roles(unittest.TestCase):
     def test_the_command_line_shows_and_orders(self):
         code, text = self.cluster.cli("status", "--wait", "--timeout", "60s")
         self.assertIn("16 shards of 3 replicas", text)
-        self.assertEqual(json.loads(self.cluster.cli("status", "--json", check=False)[1])["replication"], 3)
+        self.assertEqual(json.loads(self.cluster.cli("status", "--json", check=False)[1])["replicationFactor"], 3)
         # Leaders stay evenly distributed, so a command that changes this has no lasting effect.
         nodes = sorted(self.cluster.wait_settled()["nodes"], key=lambda node: node["leaders"])
         leader, other = nodes[-1]["id"], nodes[0]["id"]
         shard = next(shard for shard, node in self.cluster.leaders().items() if node == leader)
-        self.cluster.cli("lead", str(shard), str(other), "--wait", "--timeout", "60s")
+        self.cluster.cli("transfer-leader", str(shard), str(other), "--wait", "--timeout", "60s")
         self.assertEqual(self.cluster.leaders()[shard], other)
-        for words in (("lead", "9999", "1"), ("lead", "0", "77"), ("drain", "77"), ("move", "0", "1", "2"),
+        for words in (("transfer-leader", "9999", "1"), ("transfer-leader", "0", "77"), ("drain", "77"), ("move", "0", "1", "2"),
                       ("decommission", "1")):
             code, text = self.cluster.cli(*words, check=False)
             self.assertEqual(code, 1, (words, text))
-        for words in ((), ("steer",), ("drain",), ("move", "1"), ("lead", "a", "b")):
+        for words in ((), ("steer",), ("drain",), ("move", "1"), ("transfer-leader", "a", "b")):
             self.assertEqual(self.cluster.cli(*words, check=False)[0], 2, words)
         nobody = subprocess.run([PROGRAM, "cluster", "status", "--address", "127.0.0.1:1"], capture_output=True, timeout=60)
         self.assertEqual(nobody.returncode, 1)
@@ -140,7 +140,7 @@ class AllRoles(unittest.TestCase):
             survivor = next(node for node in cluster.nodes.values() if node is not killed)
             survivor.wait_for("/-/ready")
             # Shards that the killed process led are without a leader for some seconds.
-            wait_until(lambda: "lost_majority" not in cluster.cli("status", check=False)[1], lambda: cluster.cli("status", check=False)[1])
+            wait_until(lambda: "lost_quorum" not in cluster.cli("status", check=False)[1], lambda: cluster.cli("status", check=False)[1])
             self.assertEqual(survivor.write(body(9)).status, 204)
             self.assertEqual(survivor.query("count(x)", at(9))[0]["value"][1], "200")
             killed.launch().wait_for("/-/ready")

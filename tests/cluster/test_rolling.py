@@ -94,12 +94,12 @@ class Rolling(unittest.TestCase):
 
     def await_known(self, level):
         """Waits until the cluster knows that all running processes read a level."""
-        wait_until(lambda: {process["level"] for process in self.cluster.status()["processes"] if process["silentMs"] == 0} == {level},
+        wait_until(lambda: {process["level"] for process in self.cluster.status()["processes"] if process["lastSeenMsAgo"] == 0} == {level},
                    lambda: self.cluster.status()["processes"])
 
     def await_forgotten(self):
         """Waits until the cluster knows only the running processes."""
-        wait_until(lambda: [process["silentMs"] for process in self.cluster.status()["processes"]] == [0] * len(self.cluster.nodes),
+        wait_until(lambda: [process["lastSeenMsAgo"] for process in self.cluster.status()["processes"]] == [0] * len(self.cluster.nodes),
                    lambda: self.cluster.status()["processes"])
 
     def await_level(self, level):

@@ -36,7 +36,7 @@ class StoreChange(unittest.TestCase):
     def until_copied(self, cluster, timeout=TIMEOUT_S):
         deadline, left = time.monotonic() + timeout, None
         while time.monotonic() < deadline:
-            left = cluster.status().get("storeChange")
+            left = cluster.status().get("storeMigration")
             if left is None:
                 return
             time.sleep(0.05)
@@ -67,7 +67,7 @@ class StoreChange(unittest.TestCase):
                 os.makedirs(self.folder("foreign/store"))
                 open(self.folder("foreign/store/identity-00000000000000ab-00000000000000cd"), "w").close()
                 self.assertIn("another Tidemark", self.change(cluster, "blocks.store=" + self.folder("foreign"), code=1))
-                self.assertNotIn("storeChange", cluster.status())
+                self.assertNotIn("storeMigration", cluster.status())
 
                 # Copying fails while these directories are in the way.
                 for node in cluster.ingesters:

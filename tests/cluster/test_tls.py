@@ -94,7 +94,7 @@ class Tls(unittest.TestCase):
             distributor, querier = cluster.nodes["d1"], cluster.nodes["q1"]
             self.assertEqual(distributor.write(body(1)).status, 204)
             self.assertEqual(querier.query("count(x)", "%.3f" % (AT_MS / 1000 + 1))[0]["value"][1], "50")
-            self.assertIn("control led by", cluster.cli("status", "--wait", "--timeout", "60s")[1])
+            self.assertIn("control leader is node", cluster.cli("status", "--wait", "--timeout", "60s")[1])
 
             self.assertEqual(self.cli(cluster).returncode, 1, "without TLS")
             for ca in (self.own, self.other):

@@ -303,9 +303,9 @@ class Cluster:
         while time.monotonic() < deadline:
             try:
                 status = self.status()
-                if status["settled"]:
+                if status["stable"]:
                     return status
-                matter = status["matter"]
+                matter = status["reason"]
             except RuntimeError as err:
                 matter = str(err)
             time.sleep(0.2)

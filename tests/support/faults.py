@@ -34,7 +34,7 @@ def miss_a_map(cluster, rng, seconds=1.0):
     numbers = [known["id"] for known in cluster.status()["nodes"] if known["address"] != node.rpc]
     shard, leader = rng.choice(sorted(cluster.leaders().items()))
     node.kill()
-    cluster.cli("lead", str(shard), str(rng.choice([number for number in numbers if number != leader])), check=False)
+    cluster.cli("transfer-leader", str(shard), str(rng.choice([number for number in numbers if number != leader])), check=False)
     time.sleep(seconds)
     wait_ready(cluster, node.launch())
 

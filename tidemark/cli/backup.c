@@ -155,7 +155,7 @@ static enum tide_err get_list(struct backup *backup, struct tide_diag *diag)
     enum tide_err err;
 
     tide_buf_reset(&backup->request);
-    tide_buf_str(&backup->request, "archive=false");
+    tide_buf_str(&backup->request, "flush=false");
     if (backup->tenant != NULL) /* It has only characters that need no escapes. */
         tide_buf_printf(&backup->request, "&tenant=%s", backup->tenant);
     err = ask(backup, "/api/v1/admin/backup", &backup->request, LIST_BYTES_MAX, diag);

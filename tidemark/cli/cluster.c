@@ -21,35 +21,33 @@
 enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_NOT_AS_WANTED = 3 };
 
 static const char usage_text[] =
-    "tidemark cluster: looks at a cluster and gives it orders\n"
+    "tidemark cluster: Inspect and administer a cluster.\n"
     "\n"
     "Usage: tidemark cluster COMMAND (--address HOST:PORT[,…] | --config FILE) [options]\n"
-    "  status [--json]          nodes, shards and alarms; 3 when something is missing or moves\n"
-    "  set [KEY=VALUE…]         changes settings of all processes at once, such as "
-    "retention=90d;\n"
-    "                           without a key it lists them\n"
-    "  drain NODE               moves all replicas away from it; then it may be stopped\n"
-    "  activate NODE            takes a drain back\n"
-    "  decommission NODE        a drained node, or with --force a dead one, is gone for good\n"
-    "  recover NODE…            when most replicas are lost for good with these nodes, continues\n"
-    "                           with the others; without --force it only tells what it would do\n"
-    "  move SHARD FROM TO       moves the shard's replica on one node to another\n"
-    "  lead SHARD NODE          has the shard led by that node\n"
-    "  digest [SHARD…]          compares the state of all replicas, bit for bit; 3 when they "
-    "differ\n"
-    "NODE is a number as in status, or the HOST:PORT that the node advertises.\n"
+    "  status [--json]          Show nodes, shards and alarms. Exits with 3 if not stable.\n"
+    "  set [KEY=VALUE…]         Change cluster settings, such as retention=90d, or list them.\n"
+    "  drain NODE               Move all replicas off a node, so that it can be stopped.\n"
+    "  activate NODE            Let a draining or drained node receive replicas again.\n"
+    "  decommission NODE        Permanently remove a drained node, or a dead one with --force.\n"
+    "  recover NODE…            Recover shards that lost their quorum with these nodes.\n"
+    "                           Without --force, this is a dry run.\n"
+    "  move SHARD FROM TO       Move a replica of a shard from one node to another.\n"
+    "  transfer-leader SHARD NODE\n"
+    "                           Make a node the preferred leader of a shard.\n"
+    "  digest [SHARD…]          Compare hashes of all replicas. Exits with 3 if they differ.\n"
+    "NODE is a number from status, or the HOST:PORT that the node advertises.\n"
     "\n"
     "Options:\n"
-    "  --address HOST:PORT[,…]  RPC addresses of some ingesters\n"
-    "  --config FILE            takes cluster.seeds and cluster.tls from it\n"
+    "  --address HOST:PORT[,…]  RPC addresses of one or more ingesters.\n"
+    "  --config FILE            Read cluster.seeds and cluster.tls from this file.\n"
     "  --tls-ca, --tls-cert, --tls-key FILE, --tls-server-name NAME   with --address\n"
-    "  --wait                   until the order is carried out, or, with status, until nothing is\n"
-    "                           missing and nothing moves\n"
-    "  --timeout DURATION       for --wait and digest (default: 10m), and for finding the cluster\n"
-    "                           when it is less than 10s\n"
-    "  --json                   for programs\n"
-    "  --force                  with decommission and recover; with set: begins a new store of "
-    "blocks\n";
+    "  --wait                   Wait until the operation is complete, or with status, until\n"
+    "                           the cluster is stable.\n"
+    "  --timeout DURATION       Timeout of --wait and digest (default: 10m). A value below\n"
+    "                           10s also limits connecting to the cluster.\n"
+    "  --json                   Print JSON.\n"
+    "  --force                  Force decommission or recover. With set, switch to a new\n"
+    "                           object store without migrating blocks.\n";
 
 struct cli {
     struct config config;
@@ -198,7 +196,9 @@ static int wait_for_command(struct cli *cli, const struct tide_cluster_command *
         if (done)
             return EXIT_DONE;
         if (tide_clock_mono_ms() >= deadline_ms) {
-            fprintf(stderr, "tidemark cluster: not carried out in time; it goes on by itself\n");
+            fprintf(
+                stderr,
+                "tidemark cluster: timed out waiting; the operation continues in the background\n");
             return EXIT_NOT_AS_WANTED;
         }
         pause_ms(POLL_MS);
@@ -220,7 +220,7 @@ static int run_node_command(struct cli *cli, enum tide_cluster_command_type what
     struct tide_cluster_command order = {.what = what, .force = cli->force};
 
     if (cli->arg_count != 1 || !node_arg(cli, 0, &order.node))
-        return options_failure("cluster", "name one node by its number or address");
+        return options_failure("cluster", "expected one node, as a number or an address");
     return run_command(cli, &order);
 }
 
@@ -246,10 +246,10 @@ static int run_recover(struct cli *cli)
     enum tide_err err;
 
     if (cli->arg_count < 1 || cli->arg_count > TIDE_CLUSTER_NODES_MAX)
-        return options_failure("cluster", "name the lost nodes by their numbers or addresses");
+        return options_failure("cluster", "expected the lost nodes, as numbers or addresses");
     for (int i = 0; i < cli->arg_count; i++)
         if (!node_arg(cli, i, &lost[i]))
-            return options_failure("cluster", "name the lost nodes by their numbers or addresses");
+            return options_failure("cluster", "expected the lost nodes, as numbers or addresses");
     err = cluster_recover(cli->view, lost, (uint32_t)cli->arg_count, cli->force, &diag);
     return err == TIDE_OK ? EXIT_DONE : failure(err, &diag);
 }
@@ -260,7 +260,7 @@ static int run_move(struct cli *cli)
 
     if (cli->arg_count != 3 || !number_arg(cli, 0, &order.shard) ||
         !node_arg(cli, 1, &order.node) || !node_arg(cli, 2, &order.to_node))
-        return options_failure("cluster", "move takes the number of a shard and two nodes");
+        return options_failure("cluster", "expected: move SHARD FROM TO");
     return run_command(cli, &order);
 }
 
@@ -269,7 +269,7 @@ static int run_lead(struct cli *cli)
     struct tide_cluster_command order = {.what = TIDE_CLUSTER_LEAD};
 
     if (cli->arg_count != 2 || !number_arg(cli, 0, &order.shard) || !node_arg(cli, 1, &order.node))
-        return options_failure("cluster", "lead takes the number of a shard and a node");
+        return options_failure("cluster", "expected: transfer-leader SHARD NODE");
     return run_command(cli, &order);
 }
 
@@ -339,7 +339,7 @@ static int run_digest(struct cli *cli)
         uint32_t shard;
 
         if (!number_arg(cli, i, &shard))
-            return options_failure("cluster", "digest takes numbers of shards");
+            return options_failure("cluster", "expected: digest [SHARD…]");
         status = compare_shard(cli, shard, &all_same);
     }
     if (status == EXIT_DONE && !all_same)
@@ -375,7 +375,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
                              "the address of the cluster is missing: --address or --config");
     if ((tls->ca == NULL) != (tls->cert == NULL) || (tls->ca == NULL) != (tls->key == NULL))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "--tls-ca, --tls-cert and --tls-key go together");
+                             "--tls-ca, --tls-cert and --tls-key must be used together");
     cli->args = argv + 1;
     return TIDE_OK;
 }
@@ -420,7 +420,7 @@ int cluster_cli(int argc, char **argv)
         int (*run)(struct cli *cli);
     } commands[] = {{"status", run_status},     {"drain", run_drain},
                     {"activate", run_activate}, {"decommission", run_decommission},
-                    {"move", run_move},         {"lead", run_lead},
+                    {"move", run_move},         {"transfer-leader", run_lead},
                     {"digest", run_digest},     {"set", run_set},
                     {"recover", run_recover}};
     struct cli cli = {.timeout_ms = 600000};
@@ -435,8 +435,8 @@ int cluster_cli(int argc, char **argv)
         if (strcmp(argv[1], commands[i].name) == 0)
             command = commands[i].run;
     if (command == NULL)
-        return options_failure("cluster", "name a command: status, set, drain, activate, "
-                                          "decommission, recover, move, lead or digest");
+        return options_failure("cluster", "expected a command: status, set, drain, activate, "
+                                          "decommission, recover, move, transfer-leader or digest");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     status = configure(argc - 1, argv + 1, &cli);
     if (status == EXIT_DONE) {

@@ -21,18 +21,18 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
 {
     for (uint32_t i = 0; i < plan->count; i++) {
         print_shard(plan->steps[i].shard);
-        printf(" has lost its majority: node %" PRIu32 " has the newest replica that is left\n",
+        printf(" has lost its quorum: node %" PRIu32 " has the most recent surviving replica\n",
                plan->steps[i].node);
     }
     if (plan->gone > 0)
-        printf("%" PRIu32
-               " shards have no replica left, and stay lost: restore a backup into a new "
-               "cluster\n",
+        printf("%" PRIu32 " shards have no surviving replica and cannot be recovered: restore a "
+                          "backup into a new cluster\n",
                plan->gone);
     if (!acts)
         printf(
-            "\nNothing was changed. With --force, these replicas continue alone.\n"
-            "- Samples that only the lost nodes had are lost: usually those of the last moment.\n"
+            "\nNothing was changed. With --force, each of these replicas becomes the only member "
+            "of its Raft group.\n"
+            "- Samples that only the lost nodes had are lost, usually the most recent ones.\n"
             "- The lost nodes are decommissioned. Never start them again with their old disks.\n");
 }
 
@@ -69,14 +69,14 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
             continue;
         left++;
         print_shard(plan->steps[i].shard);
-        printf(" does not continue: %s\n", why.text[0] != '\0' ? why.text : tide_err_text(err));
+        printf(" was not recovered: %s\n", why.text[0] != '\0' ? why.text : tide_err_text(err));
     }
     if (left > 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "%" PRIu32 " shards do not continue yet. The lost nodes are "
+                             "%" PRIu32 " shards are not recovered yet. The lost nodes are "
                              "decommissioned: run the command again with their numbers",
                              left);
-    printf("\nThe cluster continues. Add ingesters now: until then, most shards have only one "
+    printf("\nThe cluster is recovered. Add ingesters now: until then, most shards have only one "
            "replica.\n");
     return TIDE_OK;
 }
@@ -88,10 +88,9 @@ enum tide_err cluster_recover(struct tide_cluster_view *view, const uint32_t *lo
     enum tide_err err = tide_recovery_plan(view, lost, lost_count, &plan, diag);
 
     if (err == TIDE_OK && plan.count + plan.gone == 0)
-        err =
-            tide_diag_err(diag, TIDE_ERR_INVALID,
-                          "every shard has a majority without these nodes, so nothing needs to be "
-                          "recovered: decommission them by force");
+        err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                            "every shard has a quorum without these nodes, so nothing needs to be "
+                            "recovered: decommission them with --force");
     if (err == TIDE_OK)
         print_plan(&plan, acts);
     if (err == TIDE_OK && acts)

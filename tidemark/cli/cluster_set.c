@@ -28,7 +28,7 @@ static enum tide_err take_argument(const char *text, struct tide_cluster_command
     out->value = (struct tide_slice){all.ptr + sign + 1, all.len - sign - 1};
     if (tide_slice_eq(out->key, TIDE_SLICE("shards")))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "shards: fixed since the cluster began; shards do not split");
+                             "shards: cannot be changed after the cluster was created");
     if (!tide_slice_eq(out->key, TIDE_SLICE(REPLICATION)))
         return TIDE_OK;
     if (!tide_number_parse_i64(out->value, &n) || n < 1 || n > 5 || n % 2 == 0)
@@ -63,7 +63,7 @@ static enum tide_err take_arguments(char **args, int arg_count, struct tide_clus
     return tide_settings_valid(order->settings)
                ? TIDE_OK
                : tide_diag_err(diag, TIDE_ERR_INVALID,
-                               "a key is there twice, or has odd characters");
+                               "a key is repeated or has invalid characters");
 }
 
 static void print_change(struct tide_slice key, struct tide_slice before, struct tide_slice after)
@@ -73,7 +73,7 @@ static void print_change(struct tide_slice key, struct tide_slice before, struct
     before = before.ptr == NULL ? unset : before;
     after = after.ptr == NULL ? unset : after;
     if (tide_slice_eq(before, after))
-        printf("%.*s: %.*s, as before\n", TIDE_SLICE_ARGS(key), TIDE_SLICE_ARGS(after));
+        printf("%.*s: %.*s (unchanged)\n", TIDE_SLICE_ARGS(key), TIDE_SLICE_ARGS(after));
     else
         printf("%.*s: %.*s -> %.*s\n", TIDE_SLICE_ARGS(key), TIDE_SLICE_ARGS(before),
                TIDE_SLICE_ARGS(after));

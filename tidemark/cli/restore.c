@@ -216,7 +216,7 @@ static enum tide_err meet_store(struct restore *restore, const struct http_clien
     enum tide_err err = http_client_new(options, &client, diag);
 
     if (err == TIDE_OK)
-        err = http_client_post(client, "/api/v1/admin/backup?archive=false", TIDE_SLICE("-"), &sink,
+        err = http_client_post(client, "/api/v1/admin/backup?flush=false", TIDE_SLICE("-"), &sink,
                                &answer, diag);
     if (err == TIDE_OK && answer.status != 200)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server answers with status %ld: %s",

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 TIDE_GAUGE(differing, "tide_cluster_settings_mismatched", "",
-           "Keys whose value in the configuration of this process differs from the cluster's.");
+           "Configuration keys of this process whose values differ from the cluster settings.");
 
 struct cluster_settings {
     const struct config *own; /* The configuration at the start of the process. */

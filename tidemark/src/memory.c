@@ -222,7 +222,7 @@ static void collect(void *context, struct tide_buf *out)
 {
     (void)context;
     tide_metrics_family(out, "tide_memory_limit_bytes", "gauge",
-                        "Anonymous resident memory over which writes are refused.");
+                        "Anonymous resident memory above which writes are rejected.");
     tide_metrics_sample(out, "tide_memory_limit_bytes", "", (double)watch.bytes_max);
 #ifdef TIDE_JEMALLOC
     uint64_t epoch = 1;

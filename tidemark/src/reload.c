@@ -7,11 +7,11 @@
 #include "tide/base/slice.h"
 
 TIDE_GAUGE(reload_successful, "tide_config_last_reload_successful", "",
-           "1 if the configuration was good when it was last read, else 0.");
+           "1 if the last configuration reload succeeded, else 0.");
 TIDE_GAUGE(reload_time, "tide_config_last_reload_success_timestamp_seconds", "",
-           "When a valid configuration was last read, in seconds since 1970.");
+           "Unix time of the last successful configuration reload.");
 TIDE_GAUGE(restart_keys, "tide_config_keys_pending_restart", "",
-           "Keys of the configuration file that have changed and are only applied by a restart.");
+           "Changed configuration keys that take effect only after a restart.");
 
 /* Keys that apply() applies. */
 static const char *const live_keys[] = {

@@ -241,7 +241,7 @@ static void collect(void *context, struct tide_buf *out)
     } families[] = {
         {"tide_tenant_limit", "gauge", "Limits of the tenants that are active in this process.",
          print_limits},
-        {"tide_tenant_limit_usage", "gauge", "What tenants use of their limits in this process.",
+        {"tide_tenant_limit_usage", "gauge", "Usage of per-tenant limits in this process.",
          print_used},
         {"tide_tenant_refused_total", "counter",
          "Samples and requests that this process refused because of a limit of their tenant.",
@@ -335,7 +335,7 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
             tide_json_field_u64(json, "max", limit_at(&own, i));
         if (strcmp(limits[i].name, "series_max") == 0) {
             tide_json_field_u64(json, "used", series);
-            tide_json_field_bool(json, "inForce", in_force);
+            tide_json_field_bool(json, "applied", in_force);
         } else if (strcmp(limits[i].name, "samples_per_s_max") == 0) {
             tide_json_field_u64(json, "used", usage.samples_per_s);
         }

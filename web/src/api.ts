@@ -55,11 +55,11 @@ async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
     response = await request;
   } catch (error) {
     if (error instanceof DOMException && error.name === "AbortError") throw error;
-    throw new ApiError("Tidemark does not answer. Check that it is running and that this machine can reach it.", "network");
+    throw new ApiError("Tidemark is not responding. Check that it is running and that this machine can reach it.", "network");
   }
   const body = await response.json().catch(() => null);
   if (body?.status !== "success")
-    throw new ApiError(body?.error || `The server answered with status ${response.status}.`, body?.errorType || "http", response.status);
+    throw new ApiError(body?.error || `The server responded with status ${response.status}.`, body?.errorType || "http", response.status);
   return { data: body.data, warnings: body.warnings ?? [], infos: body.infos ?? [] };
 }
 

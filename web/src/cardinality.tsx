@@ -187,12 +187,12 @@ function Everything() {
       </dl>
       <section class="card"><h2>Metrics with the most series</h2><Table label="Metrics with the most series" columns={columns} rows={metrics} sort={1} max={20} /></section>
       {never.length > 0 && (
-        <section class="card"><h2>Metrics without a query</h2>
-          <p class="quiet">No query or rule has asked for them since {timeText(unused!.since).slice(0, 16)}.</p>
-          <Table label="Metrics without a query" columns={[...shares("metric", total, metricLink), remove]} rows={never} sort={1} max={10} /></section>)}
+        <section class="card"><h2>Unused metrics</h2>
+          <p class="quiet">No query or rule has used them since {timeText(unused!.since).slice(0, 16)}.</p>
+          <Table label="Unused metrics" columns={[...shares("metric", total, metricLink), remove]} rows={never} sort={1} max={10} /></section>)}
       <div class="columns">
         <section class="card"><h2>Labels with the most values</h2><Table label="Labels with the most values" columns={labels} rows={data.labelValueCountByLabelName} sort={1} max={20} /></section>
-        <section class="card"><h2>Pairs with the most series</h2><Table label="Pairs with the most series" columns={shares("label and value", total, pairLink)} rows={data.seriesCountByLabelValuePair.filter((one) => !one.name.startsWith("__name__="))} sort={1} max={20} /></section>
+        <section class="card"><h2>Label pairs with the most series</h2><Table label="Label pairs with the most series" columns={shares("label and value", total, pairLink)} rows={data.seriesCountByLabelValuePair.filter((one) => !one.name.startsWith("__name__="))} sort={1} max={20} /></section>
       </div>
       {removing && <Removal name={removing} onClose={() => setRemoving(null)} />}
     </>

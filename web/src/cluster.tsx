@@ -6,8 +6,8 @@ import { Empty, Problem, Table, useLoaded, type Column } from "./parts";
 
 const POLL_MS = 2000;
 const HISTORY = [
-  ["Log entries that replicas are behind", "tide_raft_lag_entries"],
-  ["Shards that each ingester leads", "tide_raft_leaders"],
+  ["Replication lag (Raft log entries)", "tide_raft_lag_entries"],
+  ["Leaders per ingester", "tide_raft_leaders"],
   ["Series in memory", "tide_head_series"],
   ["Memory", "process_resident_memory_anon_bytes and on (instance) tide_build_info"],
 ] as const;
@@ -45,15 +45,15 @@ interface Process {
   roles: string;
   address: string;
   version?: string;
-  silentMs: number;
+  lastSeenMsAgo: number;
 }
 interface Cluster {
   version: number;
   controlLeader: number;
-  settled: boolean;
-  matter: string;
-  alarms: { alarm: string; count: number; meaning: string }[];
-  storeChange?: { from: string; to: string; blocksLeft: number; failure: string };
+  stable: boolean;
+  reason: string;
+  alarms: { alarm: string; count: number; description: string }[];
+  storeMigration?: { from: string; to: string; blocksLeft: number; failure: string };
   processes: Process[];
   nodes: Node[];
   shards: Shard[];
@@ -72,7 +72,7 @@ export function cellOf(shard: Shard, node: number): { kind: string; text: string
   if (!replica) return null;
   const where = `shard ${shard.shard} on node ${node}: `;
   const lag = replica.lag ? String(replica.lag) : "";
-  if (!replica.live) return { kind: "down", text: "×", title: where + "does not respond" };
+  if (!replica.live) return { kind: "down", text: "×", title: where + "unreachable" };
   if (replica.state !== "voter") return { kind: "move", text: replica.state === "joining" ? "+" + lag : "−", title: where + replica.state };
   if (shard.leader === node) return { kind: "lead", text: "●", title: `${where}leader in term ${shard.term}` };
   return { kind: "follow", text: lag || "○", title: where + "follower" + (lag ? `, ${lag} entries behind` : "") };
@@ -82,10 +82,10 @@ const NODE_COLUMNS: Column<Node>[] = [
   { title: "node", by: (node) => node.id, cell: (node) => node.id },
   { title: "address", by: (node) => node.address, cell: (node) => node.address },
   { title: "zone", by: (node) => node.zone, cell: (node) => node.zone || "–" },
-  { title: "state", cell: (node) => (node.alive ? node.state : <b class="bad">does not respond</b>) },
+  { title: "state", cell: (node) => (node.alive ? node.state : <b class="bad">unreachable</b>) },
   { title: "writes", cell: (node) => (node.writes === "accepted" ? "accepted" : <b class="bad">{node.writes ?? "unknown"}</b>) },
   { title: "replicas", number: true, by: (node) => node.replicas, cell: (node) => node.replicas },
-  { title: "leads", number: true, by: (node) => node.leaders, cell: (node) => node.leaders },
+  { title: "leaders", number: true, by: (node) => node.leaders, cell: (node) => node.leaders },
   { title: "memory", number: true, by: (node) => node.memoryBytes ?? 0, cell: (node) => bytesText(node.memoryBytes) },
   { title: "disk free", number: true, by: (node) => node.diskFreeBytes ?? 0, cell: (node) => (node.diskBytes ? `${bytesText(node.diskFreeBytes)} of ${bytesText(node.diskBytes)}` : "–") },
   { title: "disk full on", cell: (node) => (node.diskFullAtMs ? <b class="bad">{timeText(node.diskFullAtMs / 1000).slice(0, 10)}</b> : "–") },
@@ -94,7 +94,7 @@ const PROCESS_COLUMNS: Column<Process>[] = [
   { title: "roles", by: (one) => String(one.roles), cell: (one) => (Array.isArray(one.roles) ? one.roles.join(", ") : one.roles) || "–" },
   { title: "address", by: (one) => one.address, cell: (one) => one.address },
   { title: "version", by: (one) => one.version ?? "", cell: (one) => one.version ?? "–" },
-  { title: "connection", cell: (one) => (one.silentMs === 0 ? "connected" : <b class="bad">silent for {spanText(one.silentMs / 1000)}</b>) },
+  { title: "connection", cell: (one) => (one.lastSeenMsAgo === 0 ? "connected" : <b class="bad">last seen {spanText(one.lastSeenMsAgo / 1000)} ago</b>) },
 ];
 
 function Shards({ shards, nodes }: { shards: Shard[]; nodes: number[] }) {
@@ -119,19 +119,19 @@ function Shards({ shards, nodes }: { shards: Shard[]; nodes: number[] }) {
 export function ClusterPage() {
   const { data, error } = useLoaded(async (signal) => (await get<Cluster | null>("status/cluster", {}, signal)).data, [], POLL_MS);
   if (data === undefined) return <Problem error={error} what="Cannot get the state of the cluster." />;
-  if (data === null) return <Empty title="This process is not part of a cluster."><p>It has all roles and all shards. <code>tidemark run --role …</code> starts a cluster, as the README describes.</p></Empty>;
+  if (data === null) return <Empty title="This process is not part of a cluster."><p>It has all roles and all shards. <code>tidemark run --target …</code> starts a cluster, as the README describes.</p></Empty>;
   const nodes = data.nodes.filter((node) => node.state !== "removed");
   const moves = data.shards.filter((shard) => shard.moving).map((shard) => `Shard ${shard.shard}: ${shard.replicas.map(moveOf).filter(Boolean).join(", ")}`);
   return (
     <>
       <Problem error={error} what="Cannot get the state of the cluster." />
-      <p class={data.settled ? "verdict good" : "verdict warn"} role="status">{data.settled ? "All replicas are running and up to date." : data.matter + "."}</p>
-      {data.alarms.map((alarm) => <p class="verdict warn" key={alarm.alarm}>{alarm.count} {alarm.meaning}.</p>)}
-      {data.storeChange && <p class="note">Blocks are being copied from {data.storeChange.from} to {data.storeChange.to}: {plural(data.storeChange.blocksLeft, "block")} left. {data.storeChange.failure}</p>}
+      <p class={data.stable ? "verdict good" : "verdict warn"} role="status">{data.stable ? "All replicas are running and up to date." : data.reason + "."}</p>
+      {data.alarms.map((alarm) => <p class="verdict warn" key={alarm.alarm}>{alarm.count} {alarm.description}.</p>)}
+      {data.storeMigration && <p class="note">Blocks are being copied from {data.storeMigration.from} to {data.storeMigration.to}: {plural(data.storeMigration.blocksLeft, "block")} left. {data.storeMigration.failure}</p>}
       <section class="card"><h2>Ingesters</h2><Table label="Ingesters" columns={NODE_COLUMNS} rows={nodes} /></section>
       {moves.length > 0 && <section class="card"><h2>Moves</h2><ul>{moves.map((move) => <li key={move}>{move}</li>)}</ul></section>}
       <section class="card"><h2>Shards</h2>
-        <p class="quiet"><b class="cell lead">●</b> leader <b class="cell follow">○</b> follower <b class="cell move">+</b> being moved <b class="cell down">×</b> does not respond. A number tells how many log entries a replica is behind.</p>
+        <p class="quiet"><b class="cell lead">●</b> leader <b class="cell follow">○</b> follower <b class="cell move">+</b> being moved <b class="cell down">×</b> unreachable. A number is the replica's lag in Raft log entries.</p>
         <Shards shards={data.shards} nodes={nodes.map((node) => node.id)} /></section>
       <section class="card"><h2>Processes</h2><Table label="Processes" columns={PROCESS_COLUMNS} rows={data.processes} /></section>
       <History graphs={HISTORY} range={21600} />

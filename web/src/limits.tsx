@@ -52,7 +52,7 @@ export function Limits() {
   const all = useLoaded(async (signal) => limitsOf(await Promise.all(QUERIES.map(async (query) => (await post<Result>("query", { query }, signal, OWN_TENANT)).data.result as Series[]))), [], POLL_MS).data ?? [];
   return (
     <>
-      {own.length > 0 && <section class="card"><h2>Limits of the tenant</h2><Table label="Limits of the tenant" columns={COLUMNS} rows={own} /></section>}
+      {own.length > 0 && <section class="card"><h2>Tenant limits</h2><Table label="Tenant limits" columns={COLUMNS} rows={own} /></section>}
       {all.length > 0 && (
         <section class="card"><h2>Limits of all tenants</h2>
           <Table label="Limits of all tenants" columns={[{ title: "tenant", by: (one) => one.tenant!, cell: (one) => one.tenant }, ...COLUMNS]} rows={all} sort={2} max={10} /></section>)}

@@ -6,8 +6,8 @@ import { AlertsPage } from "./alerts";
 import { CardinalityPage } from "./cardinality";
 import { ClusterPage } from "./cluster";
 import { ExplorePage } from "./explore";
-import { NowPage } from "./now";
-import { ObjectivesPage } from "./objectives";
+import { ActivityPage } from "./activity";
+import { SlosPage } from "./slos";
 import titles from "./pages.json";
 import { Dialog, Empty, useLoaded } from "./parts";
 import { usePlace, type Place } from "./place";
@@ -27,8 +27,8 @@ const PAGES: Record<keyof typeof titles, Page> = {
   explore: { page: ExplorePage },
   cardinality: { page: CardinalityPage },
   alerts: { page: AlertsPage },
-  objectives: { page: ObjectivesPage },
-  now: { page: NowPage, anywhere: true },
+  slos: { page: SlosPage },
+  activity: { page: ActivityPage, anywhere: true },
   storage: { page: StoragePage, anywhere: true },
   cluster: { page: ClusterPage, anywhere: true },
 };
@@ -77,11 +77,11 @@ function SettingsDialog({ settings, version, onClose }: { settings: Settings; ve
     <Dialog title="Settings" onClose={onClose}>
       <div class="fields">
         <label>Theme <select value={settings.theme} onChange={(event) => changeSettings({ theme: event.currentTarget.value as Settings["theme"] })}>
-          <option value="auto">As the system</option><option value="light">Light</option><option value="dark">Dark</option></select></label>
-        <label>Times <select value={String(settings.utc)} onChange={(event) => changeSettings({ utc: event.currentTarget.value === "true" })}>
-          <option value="false">In my time zone</option><option value="true">In UTC</option></select></label>
+          <option value="auto">System</option><option value="light">Light</option><option value="dark">Dark</option></select></label>
+        <label>Time zone <select value={String(settings.utc)} onChange={(event) => changeSettings({ utc: event.currentTarget.value === "true" })}>
+          <option value="false">Local</option><option value="true">UTC</option></select></label>
         <label>Tenant <input value={settings.tenant} placeholder="anonymous" onChange={(event) => changeSettings({ tenant: event.currentTarget.value.trim() })} /></label>
-        <label>Address of traces <input value={settings.traces} placeholder="https://traces.example/trace/{trace_id}" onChange={(event) => changeSettings({ traces: event.currentTarget.value.trim() })} /></label>
+        <label>Trace URL template <input value={settings.traces} placeholder="https://traces.example/trace/{trace_id}" onChange={(event) => changeSettings({ traces: event.currentTarget.value.trim() })} /></label>
       </div>
       <p class="quiet">These settings stay in this browser. {version && `Tidemark ${version}.`} <a href="metrics">Metrics of this process</a></p>
     </Dialog>

@@ -75,7 +75,7 @@ function History({ onClose, onChoose }: { onClose(): void; onChoose(expr: string
           <button type="button" aria-pressed={favourite} aria-label={`Favourite: ${expr}`} onClick={() => toggleFavourite(expr)}>{favourite ? "★" : "☆"}</button>
           <button type="button" class="plain" onClick={() => onChoose(expr)}><code>{expr}</code></button>
         </li>))}</ul>
-      <button type="button" onClick={forgetRecent}>Forget all but the favourites</button>
+      <button type="button" onClick={forgetRecent}>Clear the history, keep favourites</button>
     </Dialog>
   );
 }

@@ -132,7 +132,7 @@ function Exemplars({ exemplars, unit }: { exemplars: Exemplar[]; unit: Unit }) {
   return (
     <details class="exemplars">
       <summary>{plural(exemplars.length, "exemplar")}</summary>
-      {!settings().traces && <p>Enter the address of your traces in the settings, and these become links.</p>}
+      {!settings().traces && <p>Set a trace URL template in the settings, and these become links.</p>}
       <Table columns={columns} rows={exemplars} sort={1} max={20} label="Exemplars" />
     </details>
   );

@@ -1,4 +1,4 @@
-/* The blocks and their merges. */
+/* Blocks and compactions. */
 import { ApiError, get } from "./api";
 import { bytesText, countText, plural, timeText } from "./format";
 import { History } from "./history";
@@ -18,7 +18,7 @@ interface Sum {
   minTimeMs?: number;
   maxTimeMs?: number;
 }
-interface Merge {
+interface Compaction {
   tenant: string;
   shard: number;
   blocks: number;
@@ -36,10 +36,10 @@ interface Failure {
 }
 interface Storage extends Sum {
   deletions: number;
-  silentShards: number;
+  unreachableShards: number;
   tenantCount: number;
   tenants: (Sum & { tenant: string })[];
-  compactor?: { waitingMerges: number; waitingBytes: number; running: Merge[]; failures: Failure[] } | null;
+  compactor?: { pendingCompactions: number; pendingBytes: number; running: Compaction[]; failures: Failure[] } | null;
 }
 
 const when = (ms: number | undefined): string => (ms === undefined ? "–" : timeText(ms / 1000).slice(0, 16));
@@ -63,14 +63,14 @@ const TENANTS: Column<Storage["tenants"][0]>[] = [
   { title: "oldest", by: (one) => one.minTimeMs ?? 0, cell: (one) => when(one.minTimeMs) },
   { title: "newest", by: (one) => one.maxTimeMs ?? 0, cell: (one) => when(one.maxTimeMs) },
 ];
-const MERGES: Column<Merge>[] = [
+const COMPACTIONS: Column<Compaction>[] = [
   { title: "tenant", cell: (one) => one.tenant },
   { title: "shard", number: true, cell: (one) => one.shard },
   { title: "blocks", number: true, cell: (one) => one.blocks },
   { title: "size", number: true, cell: (one) => bytesText(one.bytes) },
   { title: "from", cell: (one) => when(one.minTimeMs) },
   { title: "to", cell: (one) => when(one.maxTimeMs) },
-  { title: "progress", cell: (one) => <progress max={one.bytes} value={one.bytesRead} aria-label="Progress of the merge" /> },
+  { title: "progress", cell: (one) => <progress max={one.bytes} value={one.bytesRead} aria-label="Progress of the compaction" /> },
   { title: "started", cell: (one) => when(one.sinceMs) },
 ];
 const FAILURES: Column<Failure>[] = [
@@ -81,11 +81,11 @@ const FAILURES: Column<Failure>[] = [
 ];
 
 /** Describes the compactor's work. */
-export function mergingText(compactor: Storage["compactor"]): string {
-  if (compactor === undefined) return "Only operators can see the merges.";
-  if (compactor === null) return "This process does not merge blocks. Look at the page of a process with the role compactor.";
-  if (compactor.waitingMerges === 0 && compactor.running.length === 0) return "No block needs to be merged now.";
-  return `${plural(compactor.running.length, "merge")} running, ${plural(compactor.waitingMerges, "merge")} of ${bytesText(compactor.waitingBytes)} due in total.`;
+export function compactionText(compactor: Storage["compactor"]): string {
+  if (compactor === undefined) return "Only administrators can see compactions.";
+  if (compactor === null) return "This process does not compact blocks. Look at the page of a process with the role compactor.";
+  if (compactor.pendingCompactions === 0 && compactor.running.length === 0) return "No compactions are pending.";
+  return `${plural(compactor.running.length, "compaction")} running, ${plural(compactor.pendingCompactions, "compaction")} of ${bytesText(compactor.pendingBytes)} pending in total.`;
 }
 
 const Fact = ({ name, children }: { name: string; children: string }) => <div class="fact"><dt>{name}</dt><dd>{children}</dd></div>;
@@ -93,11 +93,11 @@ const Fact = ({ name, children }: { name: string; children: string }) => <div cl
 export function StoragePage() {
   const { data, error } = useLoaded(load, [], POLL_MS);
   if (data === undefined) return <Problem error={error} what="Cannot get the state of the blocks." />;
-  if (data === null) return <Empty title="There is no store for blocks."><p>All samples stay in memory. <code>blocks.store</code> in the configuration sets one.</p></Empty>;
+  if (data === null) return <Empty title="No object store is configured."><p>All samples stay in memory. <code>blocks.store</code> in the configuration sets one.</p></Empty>;
   return (
     <>
       <Problem error={error} what="Cannot get the state of the blocks." />
-      {data.blocks === 0 ? <p class="verdict good" role="status">There are no blocks yet. All samples are in memory, and go into blocks after some hours.</p> : (
+      {data.blocks === 0 ? <p class="verdict good" role="status">There are no blocks yet. All samples are in memory, and are flushed to blocks after some hours.</p> : (
         <dl class="facts">
           <Fact name="size">{bytesText(data.bytes)}</Fact>
           <Fact name="blocks">{countText(data.blocks)}</Fact>
@@ -106,11 +106,11 @@ export function StoragePage() {
           <Fact name="oldest">{when(data.minTimeMs)}</Fact>
           <Fact name="newest">{when(data.maxTimeMs)}</Fact>
         </dl>)}
-      {data.deletions > 0 && <p class="note">{plural(data.deletions, "deletion waits", "deletions wait")} for a merge that erases the samples. Queries do not see them any more.</p>}
-      {data.silentShards > 0 && <p class="verdict warn">{plural(data.silentShards, "shard does", "shards do")} not respond. The figures are without {data.silentShards === 1 ? "it" : "them"}.</p>}
-      <section class="card"><h2>Merges</h2><p>{mergingText(data.compactor)}</p>
-        {!!data.compactor?.running.length && <Table label="Running merges" columns={MERGES} rows={data.compactor.running} />}</section>
-      {!!data.compactor?.failures.length && <section class="card"><h2>Last failures</h2><Table label="Last failures" columns={FAILURES} rows={data.compactor.failures} /></section>}
+      {data.deletions > 0 && <p class="note">{plural(data.deletions, "deletion waits", "deletions wait")} for a compaction that erases the samples. Queries do not see them any more.</p>}
+      {data.unreachableShards > 0 && <p class="verdict warn">{plural(data.unreachableShards, "shard is", "shards are")} unreachable. The totals do not include {data.unreachableShards === 1 ? "it" : "them"}.</p>}
+      <section class="card"><h2>Compactions</h2><p>{compactionText(data.compactor)}</p>
+        {!!data.compactor?.running.length && <Table label="Running compactions" columns={COMPACTIONS} rows={data.compactor.running} />}</section>
+      {!!data.compactor?.failures.length && <section class="card"><h2>Recent failures</h2><Table label="Recent failures" columns={FAILURES} rows={data.compactor.failures} /></section>}
       {data.tenants.length > 0 && <section class="card"><h2>{data.tenantCount > data.tenants.length ? `The ${data.tenants.length} largest of ${data.tenantCount} tenants` : "Tenants"}</h2>
         <Table label="Tenants" columns={TENANTS} rows={data.tenants} sort={2} /></section>}
       <History graphs={HISTORY} range={WEEK} />

@@ -54,13 +54,13 @@ export function TimeBar({ query, refresh, onRefresh, onChange }: TimeBarProps) {
           return time !== null;
         }} />
         <button type="button" aria-label="Later" disabled={live} onClick={() => move(0.5)}>›</button>
-        <button type="button" aria-pressed={live} title="Follow the present" onClick={() => onChange({ live: true })}>Now</button>
+        <button type="button" aria-pressed={live} title="End the range at the current time" onClick={() => onChange({ live: true })}>Now</button>
       </span>
       <label class="spare">Step <Field label="Step, empty for automatic" hint="auto" value={query.step ? durationText(query.step) : ""} onCommit={commitDuration("step")} /></label>
       <label>Refresh <select value={refresh} onChange={(event) => onRefresh(Number(event.currentTarget.value))}>
         {REFRESH.map(([value, text]) => <option key={value} value={value}>{text}</option>)}</select></label>
-      <button type="button" class="spare" disabled={!canGoBack()} title="To the range and queries before" onClick={() => history.back()}>Back</button>
-      <button type="button" class="wide" title="The link shows this moment to everybody" onClick={copy}>{copied ? "Copied" : "Copy link"}</button>
+      <button type="button" class="spare" disabled={!canGoBack()} title="Go back to the previous range and queries" onClick={() => history.back()}>Back</button>
+      <button type="button" class="wide" title="Copy a link with this exact time range" onClick={copy}>{copied ? "Copied" : "Copy link"}</button>
     </div>
   );
 }

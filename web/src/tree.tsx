@@ -54,7 +54,7 @@ export interface Node {
   rhs?: Node;
   expr?: Node;
   /** Only in the answer of /api/v1/explain. */
-  plan?: { place: "ingesters" | "querier"; reason?: string };
+  plan?: { evaluatedBy: "ingesters" | "querier"; reason?: string };
   /** Only in statistics, and only if the node was evaluated. */
   stats?: { series: number; samplesRead: number; evalTime: number };
 }
@@ -111,7 +111,7 @@ function Branch({ part, time, planned, ran }: { part: Part; time: number; planne
   return (
     <li>
       <code>{part.own}</code>
-      {planned?.plan?.place === "ingesters" && <span class="type">on the ingesters</span>}
+      {planned?.plan?.evaluatedBy === "ingesters" && <span class="type">on the ingesters</span>}
       {ran?.stats && <Cost stats={ran.stats} />}
       {data && <i>{labelsText(data)}</i>}
       {planned?.plan?.reason && <div class="quiet">In the querier: {planned.plan.reason}</div>}
@@ -134,7 +134,7 @@ export default function Tree({ expr, moment }: { expr: string; moment: Moment })
     <>
       {plan && <p>The graph reads at most {plural(plan.samplesMax, "sample")} ({bytesText(plan.bytesMax)}) of {plural(plan.seriesMax, "series", "series")}, for {plural(plan.steps, "step")}. It needs at most {bytesText(plan.memoryBytesMax)} of memory.</p>}
       <Problem error={error} />
-      <p class="quiet">The costs of each part of the query, for the time range of the graph. Times are those of all threads and ingesters together, without the parts below. The labels of a part are those at the end of the range, with their numbers of values. If two parts are equal, only one has costs.</p>
+      <p class="quiet">The cost of each subexpression, for the time range of the graph. Times are those of all threads and ingesters together, excluding the subexpressions below. Labels are those at the end of the range, with their numbers of values. Identical subexpressions are evaluated only once.</p>
       <ul class="tree">{parts.map((part, n) => <Branch key={n} part={part} time={end} planned={plan && topOf(plan.tree)} ran={ran && topOf(ran)} />)}</ul>
     </>
   );

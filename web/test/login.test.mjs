@@ -34,8 +34,8 @@ test("a reader of two tenants gives the password once, and then chooses one", as
   await page.getByText("The store is empty").waitFor();
 
   /* What concerns all tenants is missing, and that is no error. */
-  await page.getByRole("link", { name: "Now" }).click();
-  await page.getByRole("heading", { name: "Who writes" }).waitFor();
+  await page.getByRole("link", { name: "Activity" }).click();
+  await page.getByRole("heading", { name: "Senders" }).waitFor();
   await page.getByText("or you may not read the tenant").waitFor();
   assert.equal(await page.getByRole("alert").count(), 0);
   assert.deepEqual(asked, ["/"]);

@@ -227,7 +227,7 @@ test("the store's largest metrics can be dropped and deleted", async (t) => {
 test("cardinality shows a part of the series, and metrics that nobody asks for", async (t) => {
   await write(ALONE, 'unasked{piece="a"} 1\nunasked{piece="b"} 1\nasked{piece="a"} 1\n');
   const page = await open(t, ALONE + "/#cardinality");
-  await page.getByRole("region", { name: "Metrics without a query" }).locator("tr", { hasText: "unasked" }).waitFor();
+  await page.getByRole("region", { name: "Unused metrics" }).locator("tr", { hasText: "unasked" }).waitFor();
   await checkAccess(page, "cardinality");
   await page.getByLabel("Series", { exact: true }).fill('{piece="a"}');
   await page.getByRole("button", { name: "Show", exact: true }).click();
@@ -262,10 +262,10 @@ test("objectives show how much of their budget is left", async (t) => {
   const labels = '{sloth_id="shop-a",sloth_service="shop",sloth_slo="a"}';
   const values = { "slo:objective:ratio": 0.999, "slo:time_period:days": 30, "slo:period_error_budget_remaining:ratio": 0.5, "slo:current_burn_rate:ratio": 2 };
   await write(ALONE, Object.entries(values).map(([name, value]) => `${name}${labels} ${value}\n`).join(""));
-  const page = await open(t, ALONE + "/#objectives");
+  const page = await open(t, ALONE + "/#slos");
   await row(page, "99.9 % in 30 days");
   await row(page, "50 %");
-  await row(page, "spent too fast");
+  await row(page, "burning too fast");
   await page.getByRole("button", { name: "shop a" }).click();
   await page.getByRole("img", { name: /^Graph of 1 series/ }).nth(1).waitFor();
 });
@@ -274,17 +274,17 @@ test("queries and senders are listed while they are there", async (t) => {
   const refused = await fetch(ALONE + "/api/v1/import/prometheus", { method: "POST", body: "no sample\n" });
   assert.equal(refused.status, 400);
   await fetch(ALONE + "/api/v1/query?query=vector(12345)");
-  const page = await open(t, ALONE + "/#now");
-  await page.getByRole("region", { name: "Queries that took the most time" }).getByRole("button", { name: "last" }).click();
+  const page = await open(t, ALONE + "/#activity");
+  await page.getByRole("region", { name: "Top queries by duration" }).getByRole("button", { name: "last" }).click();
   await row(page, "vector(12345)");
   await row(page, "400 ");
-  await page.getByRole("region", { name: "Limits of the tenant" }).locator("tr", { hasText: "series_max" }).waitFor();
-  await checkAccess(page, "now");
+  await page.getByRole("region", { name: "Tenant limits" }).locator("tr", { hasText: "series_max" }).waitFor();
+  await checkAccess(page, "activity");
 });
 
 test("a cluster shows who writes to another process", async (t) => {
   await write(DISTRIBUTOR, "through_another_process 1\n");
-  const page = await open(t, CLUSTER + "/#now");
+  const page = await open(t, CLUSTER + "/#activity");
   await page.getByRole("region", { name: "Senders" }).locator("tr", { hasText: /node|undici/ }).waitFor(); /* All others wrote with curl. */
 });
 

@@ -26,16 +26,16 @@
  */
 #define REQUESTS_MAX 4u
 
-TIDE_COUNTER(failures, "tide_ingester_flush_failures_total", "",
-             "Failed attempts to move old samples into blocks. The samples stay in memory until "
-             "the next attempt.");
+TIDE_COUNTER(
+    failures, "tide_ingester_flush_failures_total", "",
+    "Failed flushes of heads to blocks. The samples stay in memory until a retry succeeds.");
 TIDE_GAUGE(foreign, "tide_ingester_object_store_foreign", "",
-           "1 if the store of blocks belongs to another Tidemark. Then it is not used.");
+           "1 if the object store belongs to another Tidemark installation and is not used.");
 TIDE_GAUGE(unusable, "tide_ingester_object_store_unavailable", "",
-           "1 if the store of blocks cannot be reached, lacks its mark or belongs to another "
-           "Tidemark. Then samples stay in memory.");
+           "1 if the object store is unreachable, has no identity, or belongs to another "
+           "installation. Flushing is paused.");
 TIDE_HISTOGRAM_SECONDS(archive_seconds, "tide_ingester_flush_duration_seconds", "",
-                       "How long it took to move the old samples of a shard into blocks.");
+                       "Duration of flushing the heads of one shard to blocks.");
 
 struct archive {
     struct tide_ingester *ingester;

@@ -14,11 +14,11 @@
  * than the listing. */
 #define DOUBTS_MAX 100u
 TIDE_COUNTER(swept, "tide_ingester_gc_deleted_objects_total", "",
-             "Objects that were removed because no shard needs them any more.");
+             "Unreferenced objects deleted by garbage collection.");
 
 TIDE_GAUGE(missing, "tide_ingester_blocks_missing", "",
-           "Blocks that the store lacks, of the shards that this node leads. Queries that need one "
-           "fail. Checked every ten minutes; more than 100 in a shard count as 100.");
+           "Blocks missing from the object store, in shards that this ingester leads. Checked "
+           "every ten minutes; at most 100 per shard are counted.");
 
 static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {

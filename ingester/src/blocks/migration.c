@@ -24,15 +24,15 @@
 #define PIECE_BYTES (UINT64_C(4) << 20)
 
 TIDE_GAUGE(blocks_left, "tide_ingester_store_migration_pending_blocks", "",
-           "Blocks that must still be copied from the former store, of the shards that this node "
+           "Blocks still to be copied from the previous object store, in shards that this ingester "
            "leads.");
 TIDE_GAUGE(bytes_left, "tide_ingester_store_migration_pending_bytes", "",
-           "Size of the blocks that must still be copied from the former store, of the shards that "
-           "this node leads.");
+           "Size of the blocks still to be copied from the previous object store, in shards that "
+           "this ingester leads.");
 TIDE_COUNTER(copied_bytes, "tide_ingester_store_migration_copied_bytes_total", "",
-             "Bytes of blocks that were copied from the former store into the new one.");
+             "Bytes copied from the previous object store to the new one.");
 TIDE_COUNTER(failures, "tide_ingester_store_migration_failures_total", "",
-             "Blocks that could not be copied from the former store. They are tried again.");
+             "Failed attempts to copy a block from the previous object store.");
 
 struct copier {
     struct tide_ingester *ingester;

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 TIDE_COUNTER(repeated_increments, "tide_ingester_delta_points_deduplicated_total", "",
-             "Increments that were left out, because they had been added before.");
+             "OTLP delta points dropped as duplicates.");
 
 /* A series remembers this many increments more than any one push had for it, up to the limit. */
 #define REMEMBERED_MIN 32u

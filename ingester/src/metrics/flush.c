@@ -19,11 +19,11 @@
 /* A year. Merges cut blocks into fortnights, and each of them reads all slices that it touches. */
 #define SLICE_MS_MAX (INT64_C(365) * 24 * 3600 * 1000)
 
-TIDE_COUNTER(built, "tide_ingester_flushed_blocks_total", "", "Blocks made of what heads held.");
+TIDE_COUNTER(built, "tide_ingester_flushed_blocks_total", "", "Blocks created by flushing heads.");
 TIDE_COUNTER(built_samples, "tide_ingester_flushed_samples_total", "",
-             "Samples that were moved from memory into blocks.");
+             "Samples flushed from heads to blocks.");
 TIDE_COUNTER(built_bytes, "tide_ingester_flushed_bytes_total", "",
-             "Bytes of blocks that were built from samples in memory.");
+             "Bytes of blocks created by flushing heads.");
 
 /* Storing a small block takes much longer than building it, because the disk or the store must
  * confirm it. So several threads share the tenants of a shard. */

@@ -8,8 +8,9 @@
 /* Senders beyond this number are counted in the total alone. */
 #define SENDERS_MAX 1000u
 
-TIDE_COUNTER(samples_left_out, "tide_ingester_ha_deduplicated_samples_total", "",
-             "Samples of replicas that were left out, because another replica wrote the series.");
+TIDE_COUNTER(
+    samples_left_out, "tide_ingester_ha_deduplicated_samples_total", "",
+    "Samples dropped by HA deduplication because another Prometheus replica writes the series.");
 
 struct tide__ha_counter {
     uint64_t key;
@@ -116,7 +117,7 @@ void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_p
 void tide__ha_counters_print(struct tide__ha_counters *counts, struct tide_buf *out)
 {
     tide_metrics_family(out, "tide_ingester_ha_replica_samples_total", "counter",
-                        "Samples taken from each replica of Prometheus.");
+                        "Samples accepted from each replica of a Prometheus HA pair.");
     pthread_mutex_lock(&counts->lock);
     for (size_t i = 0; i < counts->count; i++)
         tide_metrics_sample(out, "tide_ingester_ha_replica_samples_total", counts->items[i].labels,

@@ -3,9 +3,8 @@
 
 #include "tide/base/metrics.h"
 
-TIDE_COUNTER(
-    labelled_series, "tide_ingester_series_with_labels_total", "",
-    "Series that pushes sent with their labels. They were created, or found by their identity.");
+TIDE_COUNTER(labelled_series, "tide_ingester_series_with_labels_total", "",
+             "Series received with labels instead of a reference, whether new or existing.");
 
 /* Converts a column of references to those of the head. References that an earlier life of the
  * tenant had become ones that the head does not know. */

@@ -9,8 +9,7 @@
 #include <stdlib.h>
 
 TIDE_COUNTER(replaced_samples, "tide_ingester_samples_replaced_total", "",
-             "Samples that got another value, because a recording rule was evaluated again, or by "
-             "InfluxDB's line protocol.");
+             "Samples overwritten by a re-evaluated recording rule or by an InfluxDB write.");
 
 /* Tombstones of replaced results get half of the room for tombstones: the rest is for deletions. */
 #define SPANS_PART 2u

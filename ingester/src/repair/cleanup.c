@@ -9,8 +9,9 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(cleared, "tide_ingester_store_migration_deleted_blocks_total", "",
-             "Blocks that were removed from the disk of this node, since another store has them.");
+TIDE_COUNTER(
+    cleared, "tide_ingester_store_migration_deleted_blocks_total", "",
+    "Blocks deleted from this ingester's disk after their migration to another object store.");
 
 struct leftovers {
     struct files files;

@@ -21,8 +21,9 @@
 #define SILENT_MS 60000
 
 TIDE_COUNTER(copied, "tide_ingester_repair_copied_blocks_total", "",
-             "Blocks that were copied from other nodes, because this one lacked them.");
-TIDE_COUNTER(copied_bytes, "tide_ingester_repair_copied_bytes_total", "", "Size of these blocks.");
+             "Missing or corrupted blocks copied from other replicas.");
+TIDE_COUNTER(copied_bytes, "tide_ingester_repair_copied_bytes_total", "",
+             "Bytes of blocks copied from other replicas.");
 
 /* Copies the block from one node, checks the whole file and puts it into the folder. */
 static enum tide_err copy_from(struct keeper *keeper, uint32_t node, uint32_t shard,

@@ -8,10 +8,8 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(
-    removed, "tide_ingester_handoff_deleted_blocks_total", "",
-    "Blocks of shards that have moved away which were removed here, since all replicas have "
-    "them.");
+TIDE_COUNTER(removed, "tide_ingester_handoff_deleted_blocks_total", "",
+             "Blocks of moved shards deleted after all new replicas had copied them.");
 
 /* ---- Answers for other nodes ---- */
 

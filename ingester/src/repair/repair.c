@@ -425,13 +425,13 @@ static void collect(void *context, struct tide_buf *out)
         const char *name, *help;
     } gauges[] = {
         {"tide_ingester_blocks_under_replicated",
-         "Blocks that this node should have on its disk and copies from other nodes."},
-        {"tide_ingester_blocks_under_replicated_bytes", "Size of these blocks."},
-        {"tide_ingester_blocks_lost",
-         "Those of them that no node has in good condition. Queries that need one fail."},
-        {"tide_ingester_handoff_pending_blocks",
-         "Blocks of shards that have moved away, which this node keeps for their new replicas."},
-        {"tide_ingester_handoff_pending_bytes", "Size of these blocks."}};
+         "Blocks that this ingester should have and has not copied from other replicas yet."},
+        {"tide_ingester_blocks_under_replicated_bytes", "Size of the under-replicated blocks."},
+        {"tide_ingester_blocks_lost", "Under-replicated blocks of which no ingester has an intact "
+                                      "copy. Queries that need one fail."},
+        {"tide_ingester_handoff_pending_blocks", "Blocks of moved shards that this ingester keeps "
+                                                 "until the new replicas have copied them."},
+        {"tide_ingester_handoff_pending_bytes", "Size of the blocks pending handoff."}};
     struct keeper *keeper = context;
     uint64_t values[5] = {[3] = atomic_load_explicit(&keeper->moved_count, memory_order_relaxed),
                           [4] = atomic_load_explicit(&keeper->moved_bytes, memory_order_relaxed)};

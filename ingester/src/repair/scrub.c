@@ -11,9 +11,9 @@
 #define CYCLE_MS (INT64_C(7) * 24 * 3600 * 1000)
 
 TIDE_COUNTER(checked_bytes, "tide_ingester_scrubbed_bytes_total", "",
-             "Bytes of blocks that were read to find damage.");
+             "Bytes of blocks read to verify their checksums.");
 TIDE_COUNTER(damaged, "tide_ingester_blocks_corrupted_total", "",
-             "Damaged blocks that were found on the disk of this node.");
+             "Corrupted blocks found on this ingester's disk.");
 
 /* Gets the entry of a block, whose tenant is copied to `tenant`. Returns false if no shard on this
  * node lists it. */

@@ -20,10 +20,10 @@
 /* How long the list of large tenants is valid. */
 #define WEIGH_MS 500
 
-TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "taken=\"known\"",
-             "Pushes that were refused, or lost their new series, because memory was short.");
-TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "taken=\"none\"",
-             "Pushes that were refused, or lost their new series, because memory was short.");
+TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "rejected=\"new_series\"",
+             "Pushes rejected in whole or in part because of the memory limit.");
+TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"all\"",
+             "Pushes rejected in whole or in part because of the memory limit.");
 
 static int compare(const void *a, const void *b)
 {

@@ -22,9 +22,9 @@
 TIDE_GAUGE(disk_size, "tide_disk_size_bytes", "", "Size of the disk with the data directory.");
 TIDE_GAUGE(disk_free, "tide_disk_free_bytes", "",
            "Free space on the disk with the data directory.");
-TIDE_GAUGE(full_time, "tide_disk_full_timestamp_seconds", "",
-           "When the disk will be so full that writes are refused, if its use grows as it did, in "
-           "seconds since 1970; 0: that is not in sight.");
+TIDE_GAUGE(
+    full_time, "tide_disk_full_timestamp_seconds", "",
+    "Predicted Unix time at which writes are rejected for lack of disk space; 0 if not expected.");
 
 /* ---- How fast blocks grow ---- */
 

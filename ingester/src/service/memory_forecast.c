@@ -6,10 +6,9 @@
 /* Forecasts of more than a year are not reported. */
 #define FORESEEN_MS ((int64_t)365 * 24 * 3600 * 1000)
 
-TIDE_GAUGE(
-    full_time, "tide_memory_full_timestamp_seconds", "",
-    "When memory will be full if it grows as in the last hour, in seconds since 1970; 0: that "
-    "is not in sight, or samples go into blocks.");
+TIDE_GAUGE(full_time, "tide_memory_full_timestamp_seconds", "",
+           "Predicted Unix time at which the memory limit is reached; 0 if not expected, or if an "
+           "object store is configured.");
 
 static uint64_t heads_bytes(struct tide_ingester *ingester)
 {

@@ -28,7 +28,7 @@
 #define POLL_MS 5
 
 TIDE_COUNTER(held_total, "tide_ingester_pushes_throttled_total", "",
-             "Pushes of old samples that had to wait because queries were running.");
+             "Pushes of old samples delayed in favour of running queries.");
 
 /* A push that waits, or that was released and is not answered yet. */
 struct held {

@@ -15,15 +15,15 @@
 #include <stdio.h>
 #include <unistd.h>
 
-TIDE_COUNTER(checkpoints, "tide_ingester_checkpoints_total", "", "Checkpoints taken.");
+TIDE_COUNTER(checkpoints, "tide_ingester_checkpoints_total", "", "Checkpoints created.");
 TIDE_COUNTER(checkpoint_failures, "tide_ingester_checkpoint_failures_total", "",
-             "Checkpoints that failed.");
+             "Failed checkpoints.");
 TIDE_COUNTER(checkpoint_bytes_written, "tide_ingester_checkpoint_written_bytes_total", "",
-             "Bytes of checkpoints.");
+             "Bytes written to checkpoint files.");
 TIDE_HISTOGRAM_SECONDS(freeze_seconds, "tide_ingester_checkpoint_freeze_duration_seconds", "",
-                       "How long one shard's writes waited for its state to be copied.");
+                       "Time for which a checkpoint blocked writes to its shard.");
 TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_duration_seconds", "",
-                       "How long a checkpoint took.");
+                       "Duration of checkpoints.");
 
 /* ---- What is copied ---- */
 

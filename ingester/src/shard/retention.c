@@ -12,8 +12,7 @@
 #define TIME_TEXT_BYTES 32u
 
 TIDE_COUNTER(deleted, "tide_ingester_retention_deleted_samples_total", "",
-             "Samples deleted because of their age, or because their tenant has too many bytes. "
-             "Each replica counts its own.");
+             "Samples deleted by time or size retention. Each replica counts its own.");
 
 static void count_deleted(const struct shard *shard, uint64_t samples)
 {

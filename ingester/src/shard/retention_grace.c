@@ -240,11 +240,12 @@ void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out)
         tide__shard_release(shard);
     }
     tide_metrics_family(out, "tide_ingester_retention_grace_seconds", "gauge",
-                        "Time until a changed retention deletes existing data; 0: none waits.");
+                        "Time until a changed retention starts to delete existing data; 0 if no "
+                        "change is pending.");
     tide_metrics_sample(out, "tide_ingester_retention_grace_seconds", "",
                         (double)longest_ms / 1000);
     tide_metrics_family(
         out, "tide_ingester_retention_grace_samples", "gauge",
-        "Most samples that a changed retention will delete after its grace period.");
+        "Upper bound of the samples that a changed retention will delete after its grace period.");
     tide_metrics_sample(out, "tide_ingester_retention_grace_samples", "", (double)samples);
 }

@@ -7,15 +7,14 @@
 #include "tide/base/metrics.h"
 
 TIDE_COUNTER(applied_samples, "tide_ingester_samples_applied_total", "",
-             "Samples applied from the log, repeated and refused ones included.");
+             "Samples applied from the Raft log, including duplicate and rejected ones.");
 TIDE_COUNTER(applied_rejects, "tide_ingester_samples_refused_total", "",
-             "Samples refused when they were applied: another value at their timestamp, too old, "
+             "Samples rejected when applied: duplicate timestamp with another value, too old, or "
              "over a limit.");
 TIDE_COUNTER(applied_pushes, "tide_ingester_pushes_applied_total", "",
-             "Pushes applied from the log.");
-TIDE_COUNTER(
-    refused_pushes, "tide_ingester_pushes_refused_total", "",
-    "Pushes from other processes that were refused because replicas could not apply them.");
+             "Pushes applied from the Raft log.");
+TIDE_COUNTER(refused_pushes, "tide_ingester_pushes_refused_total", "",
+             "Pushes from other processes rejected as malformed or unsupported.");
 TIDE_COUNTER(dropped_metadata, "tide_ingester_metadata_dropped_total", "",
              "Metadata records that were dropped: too many metrics, or a name that is too long.");
 

@@ -16,10 +16,10 @@
 
 TIDE_GAUGE(invalid, "tide_auth_config_invalid", "",
            "1 if the web configuration file was invalid when it was last read, else 0.");
-TIDE_COUNTER(wrong, "tide_auth_failures_total", "why=\"credentials\"",
-             "Requests refused by access control.");
-TIDE_COUNTER(slowed, "tide_auth_failures_total", "why=\"attempts\"",
-             "Requests refused by access control.");
+TIDE_COUNTER(wrong, "tide_auth_failures_total", "reason=\"invalid_credentials\"",
+             "Requests that failed authentication, by reason.");
+TIDE_COUNTER(slowed, "tide_auth_failures_total", "reason=\"too_many_attempts\"",
+             "Requests that failed authentication, by reason.");
 
 /* The settings of one version of the file. Immutable except for logins. */
 struct state {

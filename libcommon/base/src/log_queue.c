@@ -17,7 +17,7 @@
 #define QUEUE_BYTES ((size_t)256 << 10)
 
 TIDE_COUNTER(lines_dropped, "tide_log_lines_dropped_total", "",
-             "Log lines dropped because standard error did not take them in time.");
+             "Log lines dropped because writing to standard error was too slow.");
 
 struct lines {
     char text[QUEUE_BYTES];

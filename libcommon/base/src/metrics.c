@@ -328,7 +328,8 @@ static void process_write(struct tide_buf *out)
 void tide_metrics_write(struct tide_buf *out)
 {
     process_write(out);
-    tide_metrics_family(out, "tide_build_info", "gauge", "Which build this is.");
+    tide_metrics_family(out, "tide_build_info", "gauge",
+                        "A constant 1, labelled with the version of Tidemark.");
     tide_metrics_sample(out, "tide_build_info", "version=\"" TIDE_VERSION "\"", 1);
     list_write(out);
     pthread_mutex_lock(&collectors_lock);

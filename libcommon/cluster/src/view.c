@@ -41,9 +41,9 @@
 
 TIDE_GAUGE(map_version, "tide_cluster_map_version", "", "Version of the cluster map in use.");
 TIDE_GAUGE(leaderless, "tide_cluster_leaderless_shards", "",
-           "Shards without a known leader: they take no writes and answer no queries.");
+           "Shards without a known leader. They are unavailable for writes and queries.");
 TIDE_GAUGE(watched, "tide_cluster_watched_nodes", "",
-           "Ingesters from which this process receives changes of the cluster.");
+           "Ingesters from which this process receives cluster updates.");
 
 /* A stream from a seed or a node. */
 struct watch {

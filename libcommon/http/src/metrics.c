@@ -10,7 +10,7 @@
 #define REQUESTS(pool_, code_)                                                                     \
     {                                                                                              \
         .name = "tide_http_requests_total", .labels = "pool=\"" pool_ "\",code=\"" code_ "\"",     \
-        .help = "HTTP requests answered.", .type = TIDE_METRIC_COUNTER                             \
+        .help = "HTTP requests by pool and status class.", .type = TIDE_METRIC_COUNTER             \
     }
 #define CLASS_COUNT 4
 
@@ -21,13 +21,13 @@ static struct tide_metric requests[TIDE_HTTP_POOL_COUNT + 1][CLASS_COUNT] = {
 #define QUEUE_FULL(pool_)                                                                          \
     {                                                                                              \
         .name = "tide_http_queue_full_total", .labels = "pool=\"" pool_ "\"",                      \
-        .help = "HTTP requests answered 503 because their pool's queue was full.",                 \
+        .help = "HTTP requests rejected with 503 because the queue of their pool was full.",       \
         .type = TIDE_METRIC_COUNTER                                                                \
     }
 #define QUEUE_SECONDS(pool_)                                                                       \
     {                                                                                              \
         .name = "tide_http_queue_duration_seconds", .labels = "pool=\"" pool_ "\"",                \
-        .help = "Time from the last byte of an HTTP request to its handler.",                      \
+        .help = "Time that HTTP requests waited in the queue of their pool.",                      \
         .type = TIDE_METRIC_HISTOGRAM, .bounds = tide_metric_seconds,                              \
         .bound_count = TIDE_METRIC_SECONDS_COUNT                                                   \
     }
@@ -43,22 +43,22 @@ struct tide_metric tide__http_connections = {.name = "tide_http_connections",
 struct tide_metric tide__http_connections_refused = {
     .name = "tide_http_connections_refused_total",
     .labels = "",
-    .help = "HTTP connections closed at once: there were too many, or no descriptors.",
+    .help = "HTTP connections refused because of a connection limit or a lack of file descriptors.",
     .type = TIDE_METRIC_COUNTER};
 struct tide_metric tide__http_timeouts = {
     .name = "tide_http_request_timeouts_total",
     .labels = "",
-    .help = "HTTP connections cut because a request did not come whole in time.",
+    .help = "HTTP connections closed because reading a request timed out.",
     .type = TIDE_METRIC_COUNTER};
 struct tide_metric tide__http_handshakes_failed = {
     .name = "tide_http_tls_handshake_failures_total",
     .labels = "",
-    .help = "HTTPS connections that ended before client and server had agreed on keys.",
+    .help = "Failed TLS handshakes of HTTPS connections.",
     .type = TIDE_METRIC_COUNTER};
 struct tide_metric tide__http_clients_disconnected = {
     .name = "tide_http_client_disconnects_total",
     .labels = "",
-    .help = "HTTP clients that went before their answer was complete.",
+    .help = "HTTP clients that disconnected before their response was complete.",
     .type = TIDE_METRIC_COUNTER};
 
 void tide__http_metrics_register(void)

@@ -95,7 +95,7 @@ void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json
         tide_json_object_begin(json);
         tide_json_field_str(json, "methods", route->methods);
         tide_json_field_str(json, "path", route->path);
-        tide_json_field_str(json, "needs", needs[route->needs]);
+        tide_json_field_str(json, "permission", needs[route->needs]);
         tide_json_object_end(json);
     }
     tide_json_array_end(json);

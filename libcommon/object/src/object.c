@@ -7,7 +7,7 @@
 
 enum operation { PUT, GET, REMOVE, LIST, OPERATION_COUNT };
 
-#define OPERATIONS_HELP "Calls of the object store."
+#define OPERATIONS_HELP "Object store operations by type and outcome."
 TIDE_COUNTER(put_ok, "tide_object_operations_total", "operation=\"put\",outcome=\"ok\"",
              OPERATIONS_HELP);
 TIDE_COUNTER(put_failed, "tide_object_operations_total", "operation=\"put\",outcome=\"failed\"",

@@ -3,17 +3,16 @@
 #define CALLS(side_, outcome_)                                                                     \
     {                                                                                              \
         .name = "tide_rpc_calls_total", .labels = "side=\"" side_ "\",outcome=\"" outcome_ "\"",   \
-        .help = "Calls between processes that ended.", .type = TIDE_METRIC_COUNTER                 \
+        .help = "Finished RPCs between processes.", .type = TIDE_METRIC_COUNTER                    \
     }
 #define SIDE(name_, side_, type_, help_)                                                           \
     {                                                                                              \
         .name = (name_), .labels = "side=\"" side_ "\"", .help = (help_), .type = (type_)          \
     }
 #define STREAMS(side_)                                                                             \
-    SIDE("tide_rpc_streams_total", side_, TIDE_METRIC_COUNTER,                                     \
-         "Streams between processes that were opened.")
+    SIDE("tide_rpc_streams_total", side_, TIDE_METRIC_COUNTER, "RPC streams opened.")
 #define OPEN(side_)                                                                                \
-    SIDE("tide_rpc_streams_open", side_, TIDE_METRIC_GAUGE, "Streams between processes.")
+    SIDE("tide_rpc_streams_open", side_, TIDE_METRIC_GAUGE, "RPC streams currently open.")
 
 static struct tide_metric calls[TIDE__RPC_SIDES][2] = {
     {CALLS("client", "ok"), CALLS("client", "failed")},
@@ -22,7 +21,7 @@ static struct tide_metric calls[TIDE__RPC_SIDES][2] = {
 static struct tide_metric streams[TIDE__RPC_SIDES] = {STREAMS("client"), STREAMS("server")};
 static struct tide_metric streams_open[TIDE__RPC_SIDES] = {OPEN("client"), OPEN("server")};
 TIDE_COUNTER(refused, "tide_rpc_refused_total", "",
-             "Calls and streams a server refused because too many were under way.");
+             "RPCs and streams rejected because of a concurrency limit.");
 TIDE_COUNTER(sent_messages, "tide_rpc_sent_messages_total", "", "Messages sent.");
 TIDE_COUNTER(sent_bytes, "tide_rpc_sent_bytes_total", "",
              "Bytes of messages sent, without what HTTP/2 and TLS add.");

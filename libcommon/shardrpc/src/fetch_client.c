@@ -30,7 +30,7 @@
 TIDE_COUNTER(received_bytes, "tide_file_transfer_received_bytes_total", "",
              "Bytes of files fetched from other nodes.");
 TIDE_COUNTER(broken, "tide_file_transfer_interruptions_total", "",
-             "Connections that ended before their file was complete.");
+             "File transfers interrupted by a broken connection.");
 
 /* One file, which may take several streams. */
 struct fetch {

@@ -27,10 +27,10 @@
 #define LIST_TIMEOUT_MS 30000
 
 TIDE_COUNTER(passed_over, "tide_peerstore_read_failovers_total", "",
-             "Reads of a block that a node did not answer, so that another one was asked.");
+             "Block reads that failed over to another ingester because one did not respond.");
 
 TIDE_COUNTER(damaged_reads, "tide_peerstore_corrupted_reads_total", "",
-             "Reads that found a copy of a block damaged, so that another one was read.");
+             "Block reads that found a corrupted copy and failed over to another one.");
 
 static struct tide_peerstore *blocks_of(struct tide_objects *store)
 {

@@ -24,7 +24,7 @@
 #define PAUSE_MS 200
 
 TIDE_COUNTER(left_out, "tide_peerstore_replica_write_failures_total", "",
-             "Replicas that did not get a new block with the others, and have to fetch it.");
+             "Replicas that did not receive a new block in time and have to copy it later.");
 
 /* A replica that is to have the block. */
 struct target {

@@ -31,16 +31,16 @@
 #define BUSY_MS 500
 
 TIDE_COUNTER(sent_pushes, "tide_shardrpc_pushes_sent_total", "",
-             "Pushes sent to shards of other processes, each time they are sent.");
+             "Pushes sent to shards of other processes, including retries.");
 TIDE_COUNTER(sent_bytes, "tide_shardrpc_pushes_sent_bytes_total", "",
              "Bytes of pushes sent to shards of other processes.");
-TIDE_COUNTER(retries, "tide_shardrpc_pushes_retried_total", "",
-             "Pushes that had to be sent again: there was no leader, the connection broke or the "
-             "node refused them.");
+TIDE_COUNTER(
+    retries, "tide_shardrpc_pushes_retried_total", "",
+    "Pushes retried because there was no leader, the connection broke, or the node rejected them.");
 TIDE_COUNTER(failures, "tide_shardrpc_pushes_failed_total", "",
              "Pushes that failed because no leader accepted them in time.");
 TIDE_GAUGE(in_flight, "tide_shardrpc_pushes_in_flight_bytes", "",
-           "Bytes of pushes that are not yet answered.");
+           "Bytes of pushes awaiting a response.");
 
 enum place { PARKED, WAITING, SENT, LOCAL };
 

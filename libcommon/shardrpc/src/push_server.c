@@ -23,7 +23,7 @@ TIDE_COUNTER(received, "tide_shardrpc_pushes_received_total", "",
              "Pushes that other processes sent to shards of this one.");
 
 TIDE_COUNTER(cut_off, "tide_shardrpc_push_streams_aborted_total", "",
-             "Streams of pushes that were ended because too many answers waited to be read.");
+             "Push streams aborted because the client did not read its responses.");
 
 struct tide_push_server {
     const struct tide_push_sink *sink;

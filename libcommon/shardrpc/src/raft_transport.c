@@ -29,13 +29,13 @@
 #define CLOCK_OLD_MS 10000
 
 TIDE_COUNTER(frames_sent, "tide_replication_frames_sent_total", "",
-             "Raft frames handed to streams of other nodes.");
+             "Raft frames sent to other nodes.");
 TIDE_COUNTER(messages_sent, "tide_replication_messages_sent_total", "",
-             "Messages in which Raft frames were sent.");
+             "RPC messages that carried Raft frames.");
 TIDE_COUNTER(frames_dropped, "tide_replication_frames_dropped_total", "",
-             "Raft frames that were dropped: their node could not be reached, or did not keep up.");
+             "Raft frames dropped because their node was unreachable or too slow.");
 TIDE_COUNTER(frames_received, "tide_replication_frames_received_total", "",
-             "Raft frames taken from other nodes.");
+             "Raft frames received from other nodes.");
 TIDE_COUNTER(
     refused, "tide_replication_streams_refused_total", "",
     "Refused streams of Raft frames: from another cluster, for another node, or unreadable.");

@@ -25,9 +25,9 @@
 
 TIDE_COUNTER(calls_sent, "tide_shardrpc_reads_sent_total", "",
              "Selections and other reads sent to other processes.");
-TIDE_COUNTER(shards_retried, "tide_shardrpc_read_shards_retried_total", "",
-             "Shards that had to be asked for again: there was no leader, another leader or a "
-             "broken connection.");
+TIDE_COUNTER(
+    shards_retried, "tide_shardrpc_read_shards_retried_total", "",
+    "Shard reads retried because the leader was missing or changed, or the connection broke.");
 
 static struct tide__read_shard *wanted_of(struct tide__read_round *round, uint32_t shard)
 {

@@ -15,9 +15,9 @@
 #define SLOW_MS 250
 
 TIDE_COUNTER(hedged_reads, "tide_shardrpc_reads_hedged_total", "",
-             "Nodes that were slow, so that other replicas were asked for their shards, too.");
+             "Hedged reads sent to other replicas because a node was slow.");
 TIDE_COUNTER(hedge_successes, "tide_shardrpc_reads_hedged_won_total", "",
-             "Second tries that had an answer before the first.");
+             "Hedged reads that responded before the original read.");
 
 static bool is_good(const struct tide__read_call *call)
 {

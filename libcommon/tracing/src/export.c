@@ -19,9 +19,9 @@
 #define STOP_MS 1000
 
 TIDE_COUNTER(spans_sent, "tide_tracing_spans_total", "outcome=\"sent\"",
-             "Recorded spans, by what became of them.");
+             "Recorded spans by export outcome.");
 TIDE_COUNTER(spans_dropped, "tide_tracing_spans_total", "outcome=\"dropped\"",
-             "Recorded spans, by what became of them.");
+             "Recorded spans by export outcome.");
 
 static struct {
     char url[1024];

@@ -208,7 +208,7 @@ static void write_fields(struct tide_json *json, const struct tide_expr *expr,
 static void write_plan(struct tide_json *json, const struct tide_node_plan *plan)
 {
     tide_json_field_object(json, "plan");
-    tide_json_field_str(json, "place", plan->is_pushed_down ? "ingesters" : "querier");
+    tide_json_field_str(json, "evaluatedBy", plan->is_pushed_down ? "ingesters" : "querier");
     if (plan->reason != NULL)
         tide_json_field_str(json, "reason", plan->reason);
     if (plan->reads) {

@@ -6,9 +6,9 @@
 #include <stdio.h>
 
 TIDE_HISTOGRAM_SECONDS(instant_seconds, "tide_querier_query_duration_seconds", "kind=\"instant\"",
-                       "Time to evaluate a query, without sending the answer.");
+                       "Duration of query evaluation, excluding sending the response.");
 TIDE_HISTOGRAM_SECONDS(range_seconds, "tide_querier_query_duration_seconds", "kind=\"range\"",
-                       "Time to evaluate a query, without sending the answer.");
+                       "Duration of query evaluation, excluding sending the response.");
 TIDE_COUNTER(samples_read, "tide_querier_samples_read_total", "", "Samples that queries read.");
 
 /* Same as Prometheus, so that a dashboard which works there works here. */

@@ -38,13 +38,13 @@ static void write_parts(struct tide_json *json, const struct tide_engine_stats *
 {
     uint64_t samples = stats->samples;
 
-    tide_json_field_array(json, "parts");
+    tide_json_field_array(json, "subexpressions");
     for (size_t i = 0; i <= stats->pushdown_count; i++) {
         const struct tide_pushdown_stats *part =
             i < stats->pushdown_count ? &stats->pushdowns[i] : NULL;
 
         tide_json_object_begin(json);
-        tide_json_field_str(json, "place", part == NULL ? "querier" : "ingesters");
+        tide_json_field_str(json, "evaluatedBy", part == NULL ? "querier" : "ingesters");
         if (part != NULL) {
             tide_json_field_string(json, "query", part->expr);
             tide_json_field_u64(json, "bytesReceived", part->bytes);

@@ -14,11 +14,11 @@
 #define RECOMPUTE_MS_MAX 1000
 
 TIDE_COUNTER(partial_evaluations, "tide_ruler_group_evaluations_partial_total", "",
-             "Moments that were evaluated before all samples could be there.");
+             "Rule group evaluations that ran before all samples could have arrived.");
 
 TIDE_COUNTER(
     moved_evaluations, "tide_ruler_group_evaluations_retried_total", "",
-    "Evaluations that were repeated before alerts changed, because samples came meanwhile.");
+    "Rule group evaluations retried before changing alerts, because more samples had arrived.");
 
 static int64_t data_ms(const struct tide__group *group, int64_t eval_time_ns)
 {

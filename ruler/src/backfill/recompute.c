@@ -15,8 +15,7 @@
 #define BATCH 256u
 
 TIDE_COUNTER(recomputed_evaluations, "tide_ruler_rule_backfills_total", "",
-             "Moments for which recording rules were evaluated again, because samples came late, "
-             "or were backfilled.");
+             "Past evaluations of recording rules, for late samples or a requested backfill.");
 
 /* Returns the moment that has data of this time, or SIZE_MAX. */
 static size_t step_at(const struct tide__recompute *r, int64_t time_ms)

@@ -18,7 +18,7 @@
 #define ALERTS_PATH "/api/v2/alerts"
 
 TIDE_COUNTER(lookup_failures, "tide_ruler_discovery_failures_total", "",
-             "Files and DNS names of Alertmanagers that could not be read or looked up.");
+             "Failed file reads and DNS lookups of Alertmanager discovery.");
 
 /* The last result of a lookup. */
 struct found {

@@ -19,11 +19,12 @@
 #define RETRY_MS_MIN 500
 #define RETRY_MS_MAX 15000
 
-TIDE_COUNTER(sent_alerts, "tide_ruler_alerts_sent_total", "", "Alerts that Alertmanagers took.");
+TIDE_COUNTER(sent_alerts, "tide_ruler_alerts_sent_total", "", "Alerts accepted by Alertmanagers.");
 TIDE_COUNTER(refused_alerts, "tide_ruler_alerts_refused_total", "",
-             "Alerts that an Alertmanager refused for good, or that had no room to wait.");
+             "Alerts rejected by an Alertmanager with a non-retryable error, or dropped because "
+             "the queue was full.");
 TIDE_COUNTER(failed_requests, "tide_ruler_notification_failures_total", "",
-             "Requests to Alertmanagers that failed and were repeated.");
+             "Failed requests to Alertmanagers. They are retried.");
 
 struct pending {
     struct tide_hash128 key;

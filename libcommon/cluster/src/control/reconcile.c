@@ -27,16 +27,16 @@
 /* How often a request is tried. Another leader may have changed the map in the meantime. */
 #define TRIES 5
 
-TIDE_COUNTER(steps_total, "tide_cluster_map_changes_total", "by=\"placement\"",
-             "Changes of the cluster map made here.");
-TIDE_COUNTER(requests_total, "tide_cluster_map_changes_total", "by=\"request\"",
-             "Changes of the cluster map made here.");
+TIDE_COUNTER(steps_total, "tide_cluster_map_changes_total", "source=\"placement\"",
+             "Changes of the cluster map made by this node, by source.");
+TIDE_COUNTER(requests_total, "tide_cluster_map_changes_total", "source=\"request\"",
+             "Changes of the cluster map made by this node, by source.");
 TIDE_GAUGE(control_leads, "tide_cluster_control_is_leader", "",
-           "1 on the node that leads group 0 and so decides where replicas are.");
+           "1 if this node leads the control group (Raft group 0), which decides placement.");
 TIDE_GAUGE(silent_nodes, "tide_cluster_unreachable_nodes", "",
-           "Nodes that do not report, as seen by the leader of group 0.");
+           "Nodes from which the control leader receives no reports.");
 TIDE_GAUGE(moving_shards, "tide_cluster_moving_shards", "",
-           "Shards with a replica that joins or leaves, as seen by the leader of group 0.");
+           "Shards with a joining or leaving replica, as seen by the control leader.");
 
 /* ---- Requests ---- */
 

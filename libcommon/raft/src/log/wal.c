@@ -25,14 +25,15 @@
 #define BALLAST_NAME "BALLAST"
 #define PATH_BYTES 4096
 
-TIDE_COUNTER(fsyncs_total, "tide_raft_log_fsyncs_total", "", "Batches made durable.");
+TIDE_COUNTER(fsyncs_total, "tide_raft_log_fsyncs_total", "", "Batches synced to the Raft log.");
 TIDE_HISTOGRAM_SECONDS(fsync_seconds, "tide_raft_log_write_duration_seconds", "",
-                       "Time to write and fsync one batch.");
-TIDE_COUNTER(bytes_total, "tide_raft_log_payload_bytes_total", "", "Payload bytes made durable.");
-TIDE_COUNTER(entries_total, "tide_raft_log_entries_total", "", "Entries made durable.");
-TIDE_COUNTER(failures_total, "tide_raft_log_failures_total", "", "Writes that failed.");
+                       "Duration of writing and syncing one batch of the Raft log.");
+TIDE_COUNTER(bytes_total, "tide_raft_log_payload_bytes_total", "",
+             "Payload bytes synced to the Raft log.");
+TIDE_COUNTER(entries_total, "tide_raft_log_entries_total", "", "Entries synced to the Raft log.");
+TIDE_COUNTER(failures_total, "tide_raft_log_failures_total", "", "Failed writes to the Raft log.");
 TIDE_GAUGE(file_bytes, "tide_raft_log_file_bytes", "",
-           "Bytes of the log's files, deleted entries included.");
+           "Size of the Raft log segments, including deleted entries.");
 
 struct tide__wal {
     char dir[PATH_BYTES];

@@ -10,9 +10,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
-TIDE_COUNTER(applied_total, "tide_raft_applied_entries_total", "", "Entries applied.");
+TIDE_COUNTER(applied_total, "tide_raft_applied_entries_total", "", "Raft log entries applied.");
 TIDE_COUNTER(skipped_total, "tide_raft_skipped_entries_total", "",
-             "Broken entries that were skipped, as on every replica.");
+             "Corrupted Raft log entries that all replicas skipped.");
 
 /* Returns whether the application can apply all items of an entry. Checked before the first one is
  * applied. */

@@ -34,11 +34,13 @@
 #define WORK_MS_MAX 50
 
 TIDE_COUNTER(received_total, "tide_raft_received_messages_total", "",
-             "Messages from other nodes for groups that are here.");
+             "Raft messages received for replicas on this node.");
 TIDE_COUNTER(dropped_total, "tide_raft_dropped_messages_total", "",
-             "Messages from other nodes that were not for a replica here, or too many.");
-TIDE_GAUGE(lag_entries, "tide_raft_lag_entries", "",
-           "Entries that a member of a group led here lacks: the most of any.");
+             "Received Raft messages dropped because their replica is not on this node or a queue "
+             "was full.");
+TIDE_GAUGE(
+    lag_entries, "tide_raft_lag_entries", "",
+    "Highest replication lag of any follower in the groups that this node leads, in entries.");
 
 /* Threads are woken after the lock has been released. Otherwise they often wait for it at once, and
  * have to be woken again. */

@@ -14,11 +14,11 @@
 #define GROUP_ID_MAX (1u << 20)
 #define MANIFEST_BYTES_MAX ((size_t)256 << 10)
 
-TIDE_COUNTER(proposals_total, "tide_raft_proposals_total", "", "Proposals handed in.");
+TIDE_COUNTER(proposals_total, "tide_raft_proposals_total", "", "Raft proposals submitted.");
 TIDE_COUNTER(proposal_failures_total, "tide_raft_proposal_failures_total", "",
-             "Proposals refused, or of unknown outcome.");
+             "Raft proposals that were rejected or whose outcome is unknown.");
 TIDE_COUNTER(received_bytes_total, "tide_raft_received_bytes_total", "",
-             "Bytes of frames from other nodes.");
+             "Bytes of Raft frames received from other nodes.");
 TIDE_GAUGE(queue_bytes, "tide_raft_queue_bytes", "", "Bytes of proposals waiting or in flight.");
 
 /* ---- Opening and closing ---- */

@@ -10,9 +10,12 @@
  * repeated. */
 #define HELD_MAX 16384
 
-TIDE_COUNTER(frames_total, "tide_raft_sent_frames_total", "", "Frames handed to the transport.");
-TIDE_COUNTER(bytes_total, "tide_raft_sent_bytes_total", "", "Their bytes.");
-TIDE_COUNTER(messages_total, "tide_raft_sent_messages_total", "", "Messages in them.");
+TIDE_COUNTER(frames_total, "tide_raft_sent_frames_total", "",
+             "Raft frames passed to the transport.");
+TIDE_COUNTER(bytes_total, "tide_raft_sent_bytes_total", "",
+             "Bytes of Raft frames passed to the transport.");
+TIDE_COUNTER(messages_total, "tide_raft_sent_messages_total", "",
+             "Raft messages passed to the transport.");
 
 static struct tide__outbox *outbox_of(struct tide__loop *loop, uint32_t node)
 {

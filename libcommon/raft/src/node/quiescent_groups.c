@@ -5,7 +5,7 @@
 #include "tide/base/metrics.h"
 
 TIDE_GAUGE(quiescence, "tide_raft_quiescent_groups", "",
-           "Groups on this node that exchange no heartbeats, because nobody writes to them.");
+           "Idle Raft groups on this node that have stopped sending heartbeats.");
 
 uint64_t tide__quiesce_last_contact(void *context, uint64_t replica)
 {

@@ -21,19 +21,20 @@
 #define REOPEN_MS 200
 
 TIDE_COUNTER(restarts_total, "tide_raft_group_restarts_total", "",
-             "Groups opened again after the log or a fetch had failed.");
+             "Raft groups reopened after a failed write or a failed checkpoint fetch.");
 TIDE_COUNTER(elections_total, "tide_raft_elections_won_total", "",
-             "Times a group of this node became its leader.");
+             "Elections won by replicas on this node.");
 TIDE_GAUGE(leaders, "tide_raft_leaders", "", "Groups that this node leads.");
 TIDE_COUNTER(fetches_total, "tide_raft_checkpoint_fetches_total", "",
-             "Checkpoints of others that were needed.");
+             "Checkpoint fetches from other replicas.");
 TIDE_COUNTER(fetch_failures_total, "tide_raft_checkpoint_fetch_failures_total", "",
-             "Of those, that could not be had.");
-TIDE_COUNTER(reads_total, "tide_raft_reads_total", "", "Linearizable reads asked for.");
+             "Failed checkpoint fetches from other replicas.");
+TIDE_COUNTER(reads_total, "tide_raft_reads_total", "", "Linearizable reads requested.");
 TIDE_COUNTER(read_failures_total, "tide_raft_read_failures_total", "",
-             "Of those, not answered: this node does not lead, or no majority answered.");
+             "Linearizable reads that failed because this replica was not the leader or no quorum "
+             "responded.");
 TIDE_COUNTER(read_rounds_total, "tide_raft_read_rounds_total", "",
-             "Rounds of messages for reads; one serves all that wait.");
+             "ReadIndex rounds. One round confirms all pending reads of a group.");
 
 /* ---- Sizes of entries in the log ---- */
 

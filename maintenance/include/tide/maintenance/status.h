@@ -44,21 +44,21 @@ void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *o
 /* ---- Alarms: states that people should hear of at once ---- */
 
 enum tide_alarm {
-    TIDE_ALARM_LOST_MAJORITY,
-    TIDE_ALARM_FEW_REPLICAS,
-    TIDE_ALARM_FULL_DISK,
+    TIDE_ALARM_LOST_QUORUM,
+    TIDE_ALARM_UNDER_REPLICATED,
+    TIDE_ALARM_DISK_FULL,
     TIDE_ALARM_MISSING_BLOCKS,
     TIDE_ALARM_NO_COMPACTOR,
     TIDE_ALARM_NO_RULER,
-    TIDE_ALARM_DIFFERING_SETTINGS,
+    TIDE_ALARM_SETTINGS_MISMATCH,
     /* The alarms below are only for information, since they may be intended. */
-    TIDE_ALARM_FILLING_MEMORY,
-    TIDE_ALARM_FILLING_DISK,
+    TIDE_ALARM_MEMORY_FILLING_UP,
+    TIDE_ALARM_DISK_FILLING_UP,
     TIDE_ALARM_DELETED_SAMPLES,
     TIDE_ALARM_COUNT
 };
 
-/* Returns the alarm's name in metrics and JSON, such as "lost_majority". */
+/* Returns the alarm's name in metrics and JSON, such as "lost_quorum". */
 const char *tide_alarm_name(enum tide_alarm alarm);
 /* Returns what an alarm counts, to be read after the number: "shards without a leader: …". */
 const char *tide_alarm_text(enum tide_alarm alarm);

@@ -16,7 +16,7 @@
 #include <math.h>
 
 TIDE_COUNTER(intervals_total, "tide_promql_split_intervals_total", "",
-             "Time intervals in which large queries and subqueries were evaluated.");
+             "Time intervals into which large queries and subqueries were split.");
 
 /* A value is sparse if it has points at fewer than its steps divided by this. Splitting it costs
  * little, because most of its series are in one interval only. So it may have only a fraction of

@@ -18,12 +18,12 @@
 /* Open blocks are checked for deleted files this often. */
 #define DELETED_MS 1000
 
-TIDE_GAUGE(open_count, "tide_blockstore_open_blocks", "", "Blocks that are open.");
+TIDE_GAUGE(open_count, "tide_blockstore_open_blocks", "", "Blocks currently open for queries.");
 TIDE_GAUGE(open_bytes, "tide_blockstore_open_bytes", "",
-           "Memory held by the headers of open blocks.");
-TIDE_COUNTER(opened, "tide_blockstore_blocks_opened_total", "", "Times a block was opened.");
+           "Memory used by the headers of open blocks.");
+TIDE_COUNTER(opened, "tide_blockstore_blocks_opened_total", "", "Blocks opened for queries.");
 TIDE_COUNTER(failures, "tide_blockstore_open_failures_total", "",
-             "Times a block could not be opened.");
+             "Failed attempts to open a block.");
 
 struct item {
     struct tide_block *block; /* NULL: it is being opened. */

@@ -9,10 +9,10 @@
 
 #include <limits.h>
 
-TIDE_COUNTER(cache_hits, "tide_block_cache_hits_total", "", "Pages of blocks found in memory.");
+TIDE_COUNTER(cache_hits, "tide_block_cache_hits_total", "", "Block pages found in the cache.");
 TIDE_COUNTER(cache_misses, "tide_block_cache_misses_total", "",
-             "Pages of blocks that had to be read.");
-TIDE_GAUGE(cache_bytes, "tide_block_cache_bytes", "", "Memory held by pages of blocks.");
+             "Block pages not found in the cache.");
+TIDE_GAUGE(cache_bytes, "tide_block_cache_bytes", "", "Memory used by the block page cache.");
 
 /* Smaller shards could not hold the largest pages. */
 #define SHARD_BYTES_MIN ((uint64_t)8 << 20)

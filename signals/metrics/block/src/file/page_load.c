@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(reads, "tide_block_reads_total", "", "Ranges of blocks that were read.");
+TIDE_COUNTER(reads, "tide_block_reads_total", "", "Range reads of blocks.");
 TIDE_COUNTER(read_bytes, "tide_block_read_bytes_total", "", "Bytes read from blocks.");
 
 /* Pages are read together up to this size. Each thread that prefetches holds one such request. */

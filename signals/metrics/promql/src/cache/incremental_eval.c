@@ -21,9 +21,9 @@
 #include "tide/base/metrics.h"
 
 TIDE_COUNTER(steps_computed, "tide_promql_cache_miss_steps_total", "",
-             "Steps of queries and subqueries that were evaluated although the cache was in use.");
+             "Steps of cacheable queries and subqueries not found in the results cache.");
 TIDE_COUNTER(steps_reused, "tide_promql_cache_hit_steps_total", "",
-             "Steps of queries and subqueries whose value was taken from the cache.");
+             "Steps of queries and subqueries served from the results cache.");
 
 /* Typical size of a row's labels. */
 #define LABELS_BYTES 64

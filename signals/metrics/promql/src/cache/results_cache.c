@@ -5,7 +5,7 @@
 
 #include <pthread.h>
 
-TIDE_GAUGE(cache_bytes, "tide_promql_cache_bytes", "", "Memory held by results of queries.");
+TIDE_GAUGE(cache_bytes, "tide_promql_cache_bytes", "", "Memory used by the query results cache.");
 
 #define BUCKETS 4096u
 /* One result may take at most the size of the cache divided by this. */

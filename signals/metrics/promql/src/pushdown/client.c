@@ -18,9 +18,9 @@
 #define STEPS_PER_SAMPLE 2
 
 TIDE_COUNTER(pushdowns_total, "tide_promql_pushdowns_total", "",
-             "Parts of queries that were evaluated where the samples are.");
+             "Subexpressions pushed down to the ingesters.");
 TIDE_COUNTER(bytes_total, "tide_promql_pushdown_received_bytes_total", "",
-             "Bytes of the states of these parts, as they came.");
+             "Bytes of partial results received for pushed-down subexpressions.");
 
 struct wanted {
     const struct tide_expr *expr;

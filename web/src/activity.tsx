@@ -1,4 +1,4 @@
-/* What happens now: queries, their costs, and who writes. */
+/* Current activity: active queries, top queries, and the clients that write. */
 import { useRef, useState } from "preact/hooks";
 import { ApiError, list, send, type Answer } from "./api";
 import { bytesText, countText, numberText, spanText, timeText } from "./format";
@@ -13,15 +13,15 @@ const POINTS = 90; /* Three minutes. */
 const HISTORY = [
   ["Samples stored per second", 'sum(rate(tide_distributor_samples_total{outcome="stored"}[5m]))'],
   ["Queries per second", "sum(rate(tide_querier_requests_total[5m]))"],
-  ["99 % of the writes are faster", "histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_duration_seconds_bucket[5m])))"],
-  ["99 % of the queries are faster", "histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))"],
+  ["Write latency (p99)", "histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_duration_seconds_bucket[5m])))"],
+  ["Query latency (p99)", "histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))"],
 ] as const;
 
 interface Active {
   id: string;
   /** Only in a cluster. */
   process?: string;
-  call: string;
+  endpoint: string;
   query: string;
   state: "running" | "waiting";
   elapsedSeconds: number;
@@ -30,7 +30,7 @@ interface Active {
   memoryBytes: number;
 }
 interface Past {
-  call: string;
+  endpoint: string;
   query: string;
   count: number;
   totalSeconds: number;
@@ -41,7 +41,7 @@ interface Past {
 }
 interface Sender {
   address: string;
-  agent: string;
+  userAgent: string;
   requests: number;
   requestsRefused: number;
   requestsFailed: number;
@@ -63,15 +63,15 @@ export function parseMetrics(text: string): Map<string, number> {
   return values;
 }
 
-interface Moment {
+interface Scrape {
   time: number;
   values: Map<string, number>;
 }
 
-/** Returns the increase per second of a counter between each two moments. */
-export function ratesOf(moments: Moment[], key: string): number[] {
-  return moments.slice(1).map((now, n) => {
-    const before = moments[n]!;
+/** Returns the increase per second of a counter between each two scrapes. */
+export function ratesOf(scrapes: Scrape[], key: string): number[] {
+  return scrapes.slice(1).map((now, n) => {
+    const before = scrapes[n]!;
     return Math.max(0, ((now.values.get(key) ?? 0) - (before.values.get(key) ?? 0)) / (now.time - before.time));
   });
 }
@@ -90,16 +90,16 @@ function Gauge({ name, values, text, title }: { name: string; values: number[]; 
 
 /** What this process does, from its own metrics. They are missing for users who may not read those. */
 function Gauges() {
-  const moments = useRef<Moment[]>([]);
+  const scrapes = useRef<Scrape[]>([]);
   const { data, error } = useLoaded(async (signal) => {
     const response = await send("metrics", { signal });
     if (!response.ok) throw new ApiError("The metrics of this process are not available.", "http", response.status);
-    moments.current = [...moments.current, { time: performance.now() / 1000, values: parseMetrics(await response.text()) }].slice(-POINTS - 1);
-    return moments.current;
+    scrapes.current = [...scrapes.current, { time: performance.now() / 1000, values: parseMetrics(await response.text()) }].slice(-POINTS - 1);
+    return scrapes.current;
   }, [], POLL_MS);
   if (!data) return error instanceof ApiError && error.status === 403 ? null : <Problem error={error} />;
   const rate = (key: string) => ratesOf(data, key);
-  const value = (key: string) => data.map((moment) => moment.values.get(key) ?? 0);
+  const value = (key: string) => data.map((scrape) => scrape.values.get(key) ?? 0);
   const perSecond = (n: number) => `${numberText(Number(n.toPrecision(3)))}/s`;
   const limit = value("tide_memory_limit_bytes").at(-1);
   return (
@@ -122,8 +122,8 @@ const callText = (call: string) => call.replace(/^.*\/api\/v1\//, "");
 
 const PAST: Column<Past>[] = [
   { title: "query", by: (one) => one.query, cell: (one) => (one.query ? <Expr query={one.query} /> : "–") },
-  { title: "call", by: (one) => one.call, cell: (one) => callText(one.call) },
-  { title: "times", number: true, by: (one) => one.count, cell: (one) => countText(one.count) },
+  { title: "endpoint", by: (one) => one.endpoint, cell: (one) => callText(one.endpoint) },
+  { title: "count", number: true, by: (one) => one.count, cell: (one) => countText(one.count) },
   { title: "total time", number: true, by: (one) => one.totalSeconds, cell: (one) => spanText(one.totalSeconds) },
   { title: "slowest", number: true, by: (one) => one.maxSeconds, cell: (one) => spanText(one.maxSeconds) },
   { title: "samples read", number: true, by: (one) => one.samples, cell: (one) => numberText(one.samples) },
@@ -131,7 +131,7 @@ const PAST: Column<Past>[] = [
   { title: "last", number: true, by: (one) => one.last, cell: (one) => timeText(one.last).slice(5) },
 ];
 const SENDERS: Column<Sender>[] = [
-  { title: "sender", by: (one) => one.address, cell: (one) => <>{one.address} <span class="quiet">{one.agent}</span>
+  { title: "sender", by: (one) => one.address, cell: (one) => <>{one.address} <span class="quiet">{one.userAgent}</span>
     {one.lastError && <div class="bad">{timeText(one.lastErrorTime!).slice(5)}: {one.lastError}</div>}</> },
   { title: "requests", number: true, by: (one) => one.requests, cell: (one) => countText(one.requests) },
   { title: "with errors", number: true, by: (one) => one.requestsRefused + one.requestsFailed, cell: (one) => countText(one.requestsRefused + one.requestsFailed) },
@@ -143,7 +143,7 @@ const SENDERS: Column<Sender>[] = [
 
 const Warnings = ({ of }: { of: Answer<unknown> }) => <>{of.warnings.map((text) => <p class="note" key={text}>{text}</p>)}</>;
 
-export function NowPage() {
+export function ActivityPage() {
   const active = useLoaded(list<Active>("status/active_queries"), [], POLL_MS);
   const past = useLoaded(list<Past>("status/top_queries"), [], 5 * POLL_MS);
   const senders = useLoaded(list<Sender>("status/senders"), [], 5 * POLL_MS);
@@ -163,18 +163,18 @@ export function NowPage() {
     { title: "memory", number: true, by: (one) => one.memoryBytes, cell: (one) => bytesText(one.memoryBytes) },
     { title: "cancel", cell: (one) => <button type="button" aria-label={`Cancel ${one.query}`} onClick={() => cancel(one.id)}>Cancel</button> },
   ];
-  const queries = together(past.data?.data ?? [], (one) => `${one.call} ${one.query}`, ["count", "totalSeconds", "samples"], ["maxSeconds", "memoryPeakBytes"]);
-  const writers = together(senders.data?.data ?? [], (one) => `${one.address} ${one.agent}`, ["requests", "requestsRefused", "requestsFailed", "samplesStored", "samplesRefused", "bytes"]);
+  const queries = together(past.data?.data ?? [], (one) => `${one.endpoint} ${one.query}`, ["count", "totalSeconds", "samples"], ["maxSeconds", "memoryPeakBytes"]);
+  const writers = together(senders.data?.data ?? [], (one) => `${one.address} ${one.userAgent}`, ["requests", "requestsRefused", "requestsFailed", "samplesStored", "samplesRefused", "bytes"]);
   return (
     <>
       <Gauges />
       <Problem error={failure ?? active.error} />
       {active.data && <section class="card"><h2>Running queries</h2><Warnings of={active.data} />
         {active.data.data.length === 0 ? <p>No query is running.</p> : <Table label="Running queries" columns={running} rows={active.data.data} sort={2} />}</section>}
-      {past.data && <section class="card"><h2>Queries that took the most time</h2><Warnings of={past.data} />
-        {queries.length === 0 ? <p>There were no queries since the start.</p> : <Table label="Queries that took the most time" columns={PAST} rows={queries} sort={3} max={10} />}</section>}
-      {senders.data && <section class="card"><h2>Who writes</h2><Warnings of={senders.data} />
-        {writers.length === 0 ? <p>Nobody has written since the start. <a href="#query">How to send samples</a></p> : <Table label="Senders" columns={SENDERS} rows={writers} sort={3} max={10} />}</section>}
+      {past.data && <section class="card"><h2>Top queries by duration</h2><Warnings of={past.data} />
+        {queries.length === 0 ? <p>No queries since the process started.</p> : <Table label="Top queries by duration" columns={PAST} rows={queries} sort={3} max={10} />}</section>}
+      {senders.data && <section class="card"><h2>Senders</h2><Warnings of={senders.data} />
+        {writers.length === 0 ? <p>No writes since the process started. <a href="#query">How to send samples</a></p> : <Table label="Senders" columns={SENDERS} rows={writers} sort={3} max={10} />}</section>}
       <Limits />
       <History graphs={HISTORY} range={21600} />
     </>

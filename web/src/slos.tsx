@@ -30,28 +30,28 @@ export function verdictOf({ budgetRemaining, currentBurnRate, alerts }: Objectiv
   if (budgetRemaining !== null && budgetRemaining < 0) return ["firing", "missed"];
   if (alerts.length > 0) return ["firing", "alert firing"];
   if (budgetRemaining === null) return ["pending", currentBurnRate === null ? "no events yet" : "being measured"];
-  return (currentBurnRate ?? 0) > 1 ? ["pending", "spent too fast"] : ["inactive", "on track"];
+  return (currentBurnRate ?? 0) > 1 ? ["pending", "burning too fast"] : ["inactive", "on track"];
 }
 
-export function ObjectivesPage() {
+export function SlosPage() {
   const { data, error } = useLoaded(async (signal) => (await get<{ slos: Objective[] }>("slos", {}, signal)).data.slos, [], POLL_MS);
   const [open, setOpen] = useState<string | null>(null);
-  if (!data) return <Problem error={error} what="Cannot get the objectives." />;
+  if (!data) return <Problem error={error} what="Cannot get the SLOs." />;
   if (data.length === 0)
-    return <Empty title="There are no objectives."><p>An objective says which share of requests must succeed. Name files under <code>ruler.slo_files</code> in the configuration; <code>docs/slos.md</code> has examples.</p></Empty>;
+    return <Empty title="There are no SLOs."><p>A service level objective (SLO) says which share of requests must succeed. Name files under <code>ruler.slo_files</code> in the configuration; <code>docs/slos.md</code> has examples.</p></Empty>;
   const columns: Column<Objective>[] = [
     { title: "objective", by: (one) => `${one.service} ${one.name}`, cell: (one) => (
       <button type="button" class="plain" aria-expanded={open === one.id} onClick={() => setOpen(open === one.id ? null : one.id)}><b>{one.service}</b> {one.name}</button>) },
     { title: "state", cell: (one) => { const [colour, text] = verdictOf(one); return <span class={`state-${colour}`} title={one.alerts.map((alert) => `${alert.name} (${alert.severity})`).join(", ")}>{text}</span>; } },
-    { title: "must succeed", number: true, by: (one) => one.objective, cell: (one) => `${percent(one.objective, 4)} in ${one.days ?? "–"} days` },
-    { title: "budget left", number: true, by: (one) => -(one.budgetRemaining ?? 0), cell: (one) => <><meter min={0} max={1} value={Math.max(0, one.budgetRemaining ?? 0)} aria-label="Budget left" /> {percent(one.budgetRemaining)}</> },
-    { title: "spent now", number: true, by: (one) => one.currentBurnRate ?? 0, cell: ({ currentBurnRate: burn }) => (burn === null ? "–" : `${Number(burn.toPrecision(3))} times as fast as allowed`) },
+    { title: "objective", number: true, by: (one) => one.objective, cell: (one) => `${percent(one.objective, 4)} in ${one.days ?? "–"} days` },
+    { title: "error budget remaining", number: true, by: (one) => -(one.budgetRemaining ?? 0), cell: (one) => <><meter min={0} max={1} value={Math.max(0, one.budgetRemaining ?? 0)} aria-label="Error budget remaining" /> {percent(one.budgetRemaining)}</> },
+    { title: "burn rate", number: true, by: (one) => one.currentBurnRate ?? 0, cell: ({ currentBurnRate: burn }) => (burn === null ? "–" : `${Number(burn.toPrecision(3))}×`) },
   ];
   const shown = data.find((one) => one.id === open);
   return (
     <>
-      <Problem error={error} what="Cannot get the objectives." />
-      <section class="card"><h2>Objectives</h2><Table label="Objectives" columns={columns} rows={data} sort={3} /></section>
+      <Problem error={error} what="Cannot get the SLOs." />
+      <section class="card"><h2>SLOs</h2><Table label="SLOs" columns={columns} rows={data} sort={3} /></section>
       {data.map((one) => one.warning && <p key={one.id} class="note"><b>{one.service}</b> {one.name}: {one.warning}</p>)}
       {shown && <Details one={shown} />}
     </>
@@ -68,8 +68,8 @@ function Details({ one }: { one: Objective }) {
       {Object.keys(one.labels).length > 0 && <p><code>{seriesText(one.labels)}</code></p>}
       {covered < 1 && <p class="note">Events were counted for {percent(covered)} of the period so far. The figures are about this part.</p>}
       <div class="columns">
-        <div><h3>Budget left</h3>{graph("slo:period_error_budget_remaining:ratio")}</div>
-        <div><h3>How fast it is spent (1: as fast as allowed)</h3>{graph("slo:current_burn_rate:ratio")}</div>
+        <div><h3>Error budget remaining</h3>{graph("slo:period_error_budget_remaining:ratio")}</div>
+        <div><h3>Burn rate (1 uses up the budget in exactly one period)</h3>{graph("slo:current_burn_rate:ratio")}</div>
       </div>
     </section>
   );
