@@ -19,11 +19,11 @@ class Recover(unittest.TestCase):
             cluster.wait_settled()  # The third has everything.
             numbers = {name: cluster.number_of(node) for name, node in cluster.nodes.items() if name[0] == "i"}
             lost = [str(numbers["i2"]), str(numbers["i3"])]
-            self.refused(cluster, "is not lost: it answers", lost[0])
+            self.refused(cluster, "is not lost: it is reachable", lost[0])
             cluster.nodes["i2"].kill()
             self.refused(cluster, "every shard has a quorum", lost[0])
             cluster.nodes["i3"].kill()
-            self.refused(cluster, "does not answer either, and may have newer data", lost[0])
+            self.refused(cluster, "is unreachable and may have newer data", lost[0])
 
             code, said = cluster.cli("recover", *lost)
             self.assertIn("the cluster map has lost its quorum: node %d" % numbers["i1"], said)

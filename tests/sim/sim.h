@@ -5,7 +5,7 @@
  * Faults: messages dropped, delayed, reordered and duplicated; links cut one way or both; disks
  * that are slow; halted nodes; crashes that lose what was not synced; disk errors, after which a
  * node stops or opens its log again; snapshot fetches that take long or fail; membership changes
- * and leadership transfers. After heal_ms there are no faults, and all must come to rest.
+ * and leadership transfers. After heal_ms there are no faults, and all must converge.
  *
  * Checks: sim_check.c. */
 #ifndef TIDE_SIM_H
@@ -25,7 +25,7 @@ struct sim_options {
     bool members; /* Membership changes, among all SIM_NODES_MAX nodes. */
     bool disk_errors;
     bool stalls;    /* Applications that take nothing for a while. */
-    bool quiescent; /* Nobody writes for some seconds now and then, so groups rest. */
+    bool quiescent; /* Nobody writes for some seconds now and then, so groups are quiescent. */
     uint64_t heal_ms;
     uint64_t end_ms;
     bool verbose;
@@ -78,11 +78,11 @@ struct sim_read {
     uint64_t acked_index; /* The last one acknowledged when it began. */
 };
 
-/* A question to all replicas of a group, each of which answers at another time. */
+/* A request to all replicas of a group, each of which answers at another time. */
 struct sim_poll {
     uint64_t acked_index; /* The last one acknowledged when it was asked. */
     struct tide_raft_read_vote votes[SIM_NODES_MAX];
-    uint64_t applied[SIM_NODES_MAX]; /* The state in each answer. */
+    uint64_t applied[SIM_NODES_MAX]; /* The state in each response. */
     size_t count;
 };
 
@@ -90,8 +90,8 @@ struct sim_held {
     struct tide__message message; /* Owns references to its payloads and snapshot. */
     uint32_t group;
     uint64_t after_seq;
-    uint64_t
-        commits[SIM_GROUPS_MAX]; /* In a pulse: what the sender has committed where it leads. */
+    uint64_t commits[SIM_GROUPS_MAX]; /* In a coalesced heartbeat: what the sender has committed
+                                         where it leads. */
     struct sim_held *next;
 };
 
@@ -215,15 +215,15 @@ void sim_vote(struct sim *sim, uint32_t group);
 
 /* sim_quiescence.c */
 uint64_t sim_heard(void *context, uint64_t replica);
-/* Notes which groups of a node rest. Must be called before it ticks. */
+/* Notes which groups of a node are quiescent. Must be called before it ticks. */
 void sim_quiescence_update(struct sim *sim, uint32_t node);
 void sim_heartbeats_send(struct sim *sim, uint32_t node);
 void sim_heartbeat(struct sim *sim, const struct sim_event *event);
 void sim_heartbeats_lose(struct sim *sim, uint32_t node);
 /* Returns whether nobody writes now. */
 bool sim_is_quiet(const struct sim *sim);
-/* Kills the leader of groups that rest, looks whether they have another one some seconds later, and
- * then starts it again. */
+/* Kills the leader of groups that are quiescent, looks whether they have another one some seconds
+ * later, and then starts it again. */
 void sim_last_fault(struct sim *sim, const struct sim_event *event);
 
 /* sim_faults.c */

@@ -66,7 +66,7 @@ void sim_check_read(struct sim_replica *replica, struct sim_read *read, enum tid
     tide_mem_free(read);
 }
 
-/* The same holds for an answer that is proven by votes. */
+/* The same holds for a response that is proven by votes. */
 void sim_check_poll(struct sim *sim, uint32_t group)
 {
     const struct sim_poll *poll = &sim->polls[group];

@@ -69,7 +69,8 @@ void sim_heal(struct sim *sim)
     }
 }
 
-/* One random step of a leader: bring a stranger in, promote, demote, remove, or hand over. */
+/* One random step of a leader: bring a stranger in, promote, demote, remove, or transfer
+ * leadership. */
 static void members_step(struct sim *sim, struct sim_replica *replica)
 {
     uint32_t voters_min = sim->options.voters_min;

@@ -142,7 +142,7 @@ void sim_read(struct sim *sim, struct sim_replica *replica)
     tide__group_read(replica->core, list, sim->now_ms);
 }
 
-/* Lets one replica answer the question that was asked of the group, or asks the next question. */
+/* Lets one replica answer the request that was asked of the group, or asks the next request. */
 void sim_vote(struct sim *sim, uint32_t group)
 {
     struct sim_poll *poll = &sim->polls[group];

@@ -1,4 +1,5 @@
-/* Groups at rest: what nodes tell each other of them, and whether they wake when a leader dies. */
+/* quiescent Groups: what nodes tell each other of them, and whether they wake when a leader dies.
+ */
 #include "sim.h"
 
 #include "tide/base/assert.h"
@@ -77,8 +78,8 @@ void sim_heartbeats_send(struct sim *sim, uint32_t node)
     }
 }
 
-/* Followers that rest must have all that their leaders had committed when they sent the same
- * digest. */
+/* Followers that are quiescent must have all that their leaders had committed when they sent the
+ * same digest. */
 static void check_complete(struct sim *sim, uint32_t from, const struct sim_held *heartbeat)
 {
     const uint32_t to = (uint32_t)heartbeat->message.to - 1;

@@ -1,4 +1,4 @@
-/* Faults of the library that random runs find rarely or never, as scripts: each must show with its
+/* Faults of libraft that random runs find rarely or never, as scripts: each must show with its
  * rule off, so that we notice when a rule is no longer needed, and must not with all rules on.
  *
  * The laboratory: replicas with instant disks and links that are there or not. */

@@ -1,4 +1,4 @@
-/* Property: any bytes are a sound map, corrupt, or for a newer program. A map that was read is read
+/* Property: any bytes are a valid map, corrupt, or for a newer version. A map that was read is read
  * again as the same. */
 #include "tide/cluster/map.h"
 

@@ -1,4 +1,4 @@
-/* Property: any bytes are a message or corrupt, and what was found sound can be used and written.
+/* Property: any bytes are a message or corrupt, and what was found valid can be used and written.
  * The first byte chooses which. */
 #include "messages_private.h"
 

@@ -1,4 +1,4 @@
-/* Asks other processes through an ingester, and answers their questions. */
+/* Asks other processes through an ingester, and answers their requests. */
 #include "tide/cluster/broadcast.h"
 
 #include "messages_private.h"
@@ -38,7 +38,7 @@ void tide__broadcast_respond(struct tide_cluster_view *view, const Cluster__Ques
     pthread_mutex_unlock(&answerer->lock);
 }
 
-/* If the answer does not arrive, the ingester reports this process as silent. */
+/* If the response does not arrive, the ingester reports this process as silent. */
 static void answered(void *context, enum tide_err err, const char *detail,
                      struct tide_buf *response)
 {
@@ -71,7 +71,7 @@ struct asking {
     void *context;
 };
 
-/* Hands the answers over. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY; then nothing was done. */
+/* Hands the responses over. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY; then nothing was done. */
 static enum tide_err deliver(const struct asking *asking, struct tide_slice response)
 {
     struct tide_cluster_responses answers;

@@ -1,4 +1,4 @@
-/* Asks the cluster for its status, and gives it orders, through any ingester that answers. */
+/* Asks the cluster for its status, and sends it commands, through any ingester that answers. */
 #include "control/control_private.h"
 
 #include "tide/base/clock.h"
@@ -18,7 +18,7 @@ static void pause_ms(int64_t ms)
     nanosleep(&t, NULL);
 }
 
-/* Returns the node to ask in a turn: first the leader of group 0, if it is known, then the nodes
+/* Returns the node to ask in a turn: first the control leader, if it is known, then the nodes
  * that hold it, then all others. Returns 0 if there is none. */
 static uint32_t choose(struct tide_cluster_view *view, const struct tide_cluster_map *map,
                        uint32_t turn)
@@ -77,7 +77,7 @@ static enum tide_err ask(struct tide_cluster_view *view, const char *method,
         if (why.text[0] != 0)
             last = why;
         if (until_ms - tide_clock_mono_ms() <= RETRY_MS)
-            return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "no ingester answered: %s",
+            return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "no ingester responded: %s",
                                  last.text[0] != 0 ? last.text : tide_err_text(err));
         pause_ms(RETRY_MS);
     }

@@ -149,17 +149,17 @@ static const char *shard_fault(const struct tide_cluster_map *map,
     bool initial = false;
 
     if (shard->preferred != 0 && tide_cluster_map_node(map, shard->preferred) == NULL)
-        return "is to be led by a node that is not there";
+        return "has an unknown node as its preferred leader";
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         const struct tide_cluster_replica *replica = &shard->replicas[i];
 
         if (tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(replica->id)) == NULL)
-            return "has a replica on a node that is not there";
+            return "has a replica on an unknown node";
         if ((uint32_t)replica->id >= map->next_replica)
-            return "has a replica whose number is still to be given";
+            return "has a replica whose number is not assigned yet";
         if (replica->replaced &&
             (replica->state == TIDE_REPLICA_JOINING || replica->state == TIDE_REPLICA_LEAVING))
-            return "replaces a replica that is no voter";
+            return "replaces a replica that is not a voter";
         for (uint32_t j = 0; j < i; j++) {
             const struct tide_cluster_replica *other = &shard->replicas[j];
 
@@ -173,7 +173,7 @@ static const char *shard_fault(const struct tide_cluster_map *map,
             initial = true;
             for (uint32_t j = 0;; j++) {
                 if (j == shard->initial_count)
-                    return "has a first voter that is not listed";
+                    return "has an initial voter that is not listed";
                 if (shard->initial[j] == replica->id)
                     break;
             }
@@ -182,8 +182,9 @@ static const char *shard_fault(const struct tide_cluster_map *map,
     for (uint32_t i = 0; i < shard->initial_count; i++)
         if ((uint32_t)shard->initial[i] >= map->next_replica ||
             TIDE_RAFT_NODE_OF(shard->initial[i]) == 0)
-            return "began with a replica that was never given";
-    return shard->initial_count > 0 && !initial ? "lists first voters though there is none" : NULL;
+            return "has an initial voter that was never assigned";
+    return shard->initial_count > 0 && !initial ? "lists initial voters although it has none"
+                                                : NULL;
 }
 
 /* Returns what is wrong with the nodes, or NULL. */
@@ -195,13 +196,13 @@ static const char *nodes_fault(const struct tide_cluster_map *map)
         const struct tide_cluster_node *node = &map->nodes[i];
 
         if (node->id <= last)
-            return "its nodes are not in rising order";
+            return "its nodes are not in ascending order";
         if (node->address[0] == 0 || !tide_slice_is_utf8(tide_slice_str(node->address)) ||
             !tide_slice_is_utf8(tide_slice_str(node->zone)))
             return "a node has no address, or one that is not UTF-8";
         last = node->id;
     }
-    return last < map->next_node ? NULL : "a node has an id that is still to be given";
+    return last < map->next_node ? NULL : "a node has an id that is not assigned yet";
 }
 
 enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct tide_diag *diag)
@@ -212,14 +213,14 @@ enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct
         fault = "its settings are malformed";
     if (fault == NULL && (!tide_settings_valid(tide_buf_view(&map->previous_store)) ||
                           (map->previous_store.len == 0) != (map->previous_store_mark == 0)))
-        fault = "the settings of its former store are malformed";
+        fault = "the settings of its previous object store are malformed";
     if (fault == NULL && (map->format.waited_ms < 0 ||
                           (map->format.next != 0 && map->format.next <= map->format.level)))
         fault = "its format levels are out of order";
     if (fault != NULL)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "cluster map: %s", fault);
     if (map->replication == 0 || map->replication >= TIDE_CLUSTER_REPLICAS_MAX)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "cluster map: replication of %u",
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "cluster map: invalid replication factor %u",
                              map->replication);
     fault = shard_fault(map, &map->control);
     if (fault != NULL)
@@ -443,7 +444,7 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
     map->memory = memory;
     if (!map_read(message, map))
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                            "cluster map: a field is too long, missing or unsound");
+                            "cluster map: a field is too long, missing or invalid");
     else
         err = tide_buf_ok(&map->settings) == TIDE_OK ? tide_buf_ok(&map->previous_store)
                                                      : TIDE_ERR_NO_MEMORY;

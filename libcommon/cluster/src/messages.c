@@ -25,7 +25,7 @@ bool tide__join_valid(const Cluster__JoinRequest *join)
            is_text(join->zone, TIDE_CLUSTER_ZONE_BYTES);
 }
 
-/* ---- Orders and status ---- */
+/* ---- Commands and status ---- */
 
 void tide__command_write(const struct tide_cluster_command *command, struct tide_buf *out)
 {

@@ -31,7 +31,7 @@ TIDE_CHECK_RESULT enum tide_err tide__report_check(const Cluster__Report *report
                                                    struct tide_diag *diag);
 
 void tide__command_write(const struct tide_cluster_command *command, struct tide_buf *out);
-/* Returns whether the order is sound. It borrows its settings from message. */
+/* Returns whether the command is valid. It borrows its settings from message. */
 bool tide__command_read(const Cluster__Command *message, struct tide_cluster_command *out);
 TIDE_CHECK_RESULT enum tide_err
 tide__status_read(struct tide_slice bytes, struct tide_cluster_status *out, struct tide_diag *diag);

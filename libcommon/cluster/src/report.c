@@ -73,17 +73,18 @@ const Cluster__ShardReport *tide_report_find_shard(const Cluster__Report *report
 enum tide_err tide__report_check(const Cluster__Report *report, struct tide_diag *diag)
 {
     if (report->n_shards > TIDE_CLUSTER_SHARDS_MAX + 1u)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a report of %zu shards", report->n_shards);
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: %zu shards",
+                             report->n_shards);
     if (!tide_slice_is_utf8(tide_slice_str(report->write_failure)) ||
         !tide_slice_is_utf8(tide_slice_str(report->store_failure)) ||
         !tide_slice_is_utf8(tide_slice_str(report->copy_failure)))
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a report with a failure that is not UTF-8");
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: a failure text is not UTF-8");
     for (size_t i = 0; i < report->n_shards; i++) {
         const Cluster__ShardReport *shard = report->shards[i];
 
         if ((shard->shard >= TIDE_CLUSTER_SHARDS_MAX && shard->shard != TIDE_CLUSTER_CONTROL) ||
             shard->n_members > TIDE_RAFT_MEMBERS_MAX)
-            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a report of shard %u with %zu members",
+            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: shard %u has %zu members",
                                  shard->shard, shard->n_members);
     }
     return TIDE_OK;

@@ -87,7 +87,7 @@ struct tide_cluster_view {
     struct watch *watches;
     void (*hook)(void *context);
     void *hook_context;
-    struct leader leaders[LEADERS]; /* One for each shard; the last one is the leader of group 0. */
+    struct leader leaders[LEADERS]; /* One for each shard; the last one is the control leader. */
     uint32_t self;
     uint32_t differing; /* How many settings of this process differ from those of the cluster. */
     _Atomic bool has_rules; /* Changed under the lock. */
@@ -250,7 +250,7 @@ void tide_cluster_view_release(struct tide_cluster_view *view, const struct tide
 
 /* Returns whether there is a map of at least this version. Version 0 asks for any map that
  * certainly belongs to the cluster that is there. With that of another cluster, shards and series
- * identities would be wrong for good. */
+ * identities would be permanently wrong. */
 static bool is_there_locked(const struct tide_cluster_view *view, uint64_t version)
 {
     if (view->map == NULL || view->map->version < version)
@@ -443,7 +443,7 @@ static enum tide_err take_news(const struct watch *watch, struct tide_slice byte
     if (news != NULL && news->question != NULL)
         tide__broadcast_receive(view, watch->channel, news->question);
     if (news != NULL && news->map.len == 0 && news->node == 0 && news->question == NULL)
-        tide__cluster_view_distributor(view, !news->no_distributor); /* It is a sign of life. */
+        tide__cluster_view_distributor(view, !news->no_distributor); /* It is a keepalive. */
     tide_arena_free(arena);
     return err;
 }
@@ -463,8 +463,8 @@ static enum tide_err watch_message(void *context, struct tide_buf *message)
     if (err == TIDE_ERR_NEWER)
         tide__cluster_view_exclude(view, &diag);
     if (err != TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "cluster", "cannot read a message about the cluster",
-                 "node=%u error=%s", watch->node, diag.text);
+        tide_log(TIDE_LOG_WARN, "cluster", "malformed cluster update", "node=%u error=%s",
+                 watch->node, diag.text);
     return err;
 }
 

@@ -37,15 +37,15 @@ struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *vi
 /* ---- broadcast.c ---- */
 
 struct tide__request_handler {
-    pthread_mutex_t lock; /* Guards the fields, and is held while a question is answered. */
+    pthread_mutex_t lock; /* Guards the fields, and is held while a request is answered. */
     tide_cluster_request_handler answer; /* May be NULL. */
     void *context;
 };
 struct tide__request_handler *tide__cluster_view_request_handler(struct tide_cluster_view *view);
-/* Appends the answer of this process. */
+/* Appends the response of this process. */
 void tide__broadcast_respond(struct tide_cluster_view *view, const Cluster__Question *question,
                              struct tide_buf *out);
-/* Answers a question of the ingester behind a channel. */
+/* Answers a request of the ingester behind a channel. */
 void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
                              const Cluster__Question *question);
 

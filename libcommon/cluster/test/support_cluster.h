@@ -67,7 +67,7 @@ void rig_move(struct rig *rig, uint32_t index);
 /* Waits until fn says so of the newest map that index knows; false after timeout_ms. */
 bool rig_map_wait(struct rig *rig, uint32_t index, bool (*fn)(const struct tide_cluster_map *map),
                   int64_t timeout_ms);
-/* Waits until process index knows the leader of group 0. Returns the leader's id, or 0. */
+/* Waits until process index knows the control leader. Returns the leader's id, or 0. */
 uint32_t rig_leader_wait(struct rig *rig, uint32_t index, int64_t timeout_ms);
 void rig_sleep_ms(int64_t ms);
 

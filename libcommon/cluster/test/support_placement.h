@@ -63,7 +63,7 @@ void model_write(struct model *model, uint32_t shard, uint64_t bytes);
 uint64_t model_used(const struct model *model, uint32_t node);
 /* Ticks until nothing changed for 40 of them; false when that does not come in ticks_max. */
 bool model_settle(struct model *model, uint32_t ticks_max);
-/* Changes the map as an order would. */
+/* Changes the map as a command would. */
 uint32_t model_join(struct model *model, const char *zone);
 void model_set_state(struct model *model, uint32_t node, enum tide_node_state state);
 /* Every voter of every group is up. */

@@ -1,4 +1,4 @@
-/* Questions of one process to all others, through an ingester. */
+/* Requests of one process to all others, through an ingester. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The outcome of a question. The texts of all answers are sorted and joined. */
+/* The outcome of a request. The texts of all responses are sorted and joined. */
 struct reply {
     pthread_mutex_t lock;
     pthread_cond_t came;

@@ -37,7 +37,7 @@ static struct tide_cluster_map *new_map(uint32_t count)
     return map;
 }
 
-/* Applies an order to *map; the error, or TIDE_END when nothing was left to do. */
+/* Applies a command to *map; the error, or TIDE_END when nothing was left to do. */
 static enum tide_err apply(struct tide_cluster_map **map, struct tide_cluster_command command)
 {
     struct tide_cluster_map *next = NULL;
@@ -213,7 +213,7 @@ static void test_join__gives_one_id_for_one_token(void **state)
     assert_int_equal(join(&map, &request, true, &node), TIDE_OK);
     assert_int_equal(node, 5);
     assert_int_equal(tide_cluster_map_node(map, 4)->state, TIDE_NODE_REMOVED);
-    request.token = 55; /* The old one is gone for good. */
+    request.token = 55; /* The old one is permanently removed. */
     assert_int_equal(join(&map, &request, true, &node), TIDE_ERR_INVALID);
     request.token = 0;
     assert_int_equal(join(&map, &request, true, &node), TIDE_ERR_INVALID);

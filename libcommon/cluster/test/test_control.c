@@ -68,7 +68,7 @@ static void test_control__one_seed_is_a_cluster(void **state)
     rig_deinit(&rig);
 }
 
-/* Reports take long while the leader of group 0 is halted. */
+/* Reports take long while the control leader is halted. */
 static void test_control__a_node_stops_although_reports_take_long(void **state)
 {
     struct rig rig;
@@ -538,7 +538,7 @@ static void first_map(const struct rig *rig, struct tide_buf *out)
     tide_cluster_map_free(map);
 }
 
-/* Its server waits for all answers before it stops. */
+/* Its server waits for all responses before it stops. */
 static void test_control__a_seed_that_stops_answers_who_begins(void **state)
 {
     struct rig rig;

@@ -143,11 +143,11 @@ static void test_map_check__says_what_is_wrong_with_a_map(void **state)
     assert_int_equal(check(map, &diag), TIDE_OK);
     shard->replicas[0].id = TIDE_RAFT_REPLICA(9, 1);
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
-    assert_non_null(strstr(diag.text, "shard 2 has a replica on a node that is not there"));
+    assert_non_null(strstr(diag.text, "shard 2 has a replica on an unknown node"));
     *shard = kept;
     shard->preferred = 9;
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
-    assert_non_null(strstr(diag.text, "led by a node"));
+    assert_non_null(strstr(diag.text, "unknown node as its preferred leader"));
     *shard = kept;
     shard->replicas[1].state = TIDE_REPLICA_VOTER;
     shard->replicas[1].id =
@@ -163,7 +163,7 @@ static void test_map_check__says_what_is_wrong_with_a_map(void **state)
     *shard = kept;
     shard->replicas[0].id = TIDE_RAFT_REPLICA(1, map->next_replica);
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
-    assert_non_null(strstr(diag.text, "still to be given"));
+    assert_non_null(strstr(diag.text, "not assigned yet"));
     *shard = kept;
     shard->initial_count = 1;
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
@@ -188,7 +188,7 @@ static void test_map_check__says_what_is_wrong_with_a_map(void **state)
     tide_cluster_map_free(map);
 }
 
-/* ---- What a newer program added ---- */
+/* ---- What a newer version added ---- */
 
 static ProtobufCMessageUnknownField added = {
     .tag = 500, .wire_type = PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED, .len = 4};
@@ -218,7 +218,7 @@ static Cluster__Map *message_of(const struct tide_buf *bytes, struct tide_arena 
     return message;
 }
 
-/* Encodes a map as a newer program would: with one more field in each message, and one more state
+/* Encodes a map as a newer version would: with one more field in each message, and one more state
  * of nodes and of replicas. */
 static void encode_newer(const struct tide_cluster_map *map, struct tide_buf *out)
 {

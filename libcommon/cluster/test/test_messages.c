@@ -42,7 +42,7 @@ static void test_join_and_hello__what_is_out_of_bounds_is_refused(void **state)
     assert_false(tide__hello_valid(&hello));
     hello.cluster_id = join.cluster_id;
     assert_true(tide__hello_valid(&hello));
-    hello.state = (Cluster__Hello__State)17; /* Only a newer program knows it. */
+    hello.state = (Cluster__Hello__State)17; /* Only a newer version knows it. */
     assert_false(tide__hello_valid(&hello));
 }
 

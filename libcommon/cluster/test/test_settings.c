@@ -60,7 +60,7 @@ static void test_settings__sound_text_only(void **state)
             fail_msg("%s", bad[i]);
 }
 
-/* ---- Orders ---- */
+/* ---- Commands ---- */
 
 static struct tide_cluster_map *new_map(void)
 {
@@ -180,7 +180,7 @@ static void test_store_change__ends_when_every_leader_is_done(void **state)
     assert_true(next->previous_store_mark == 0 && next->previous_store.len == 0);
     tide_cluster_map_free(next);
 
-    /* An operator gives up what is in the former store. */
+    /* An operator gives up what is in the previous store. */
     assert_int_equal(set(&map, &command), TIDE_OK);
     assert_true(map->previous_store_mark == 0 && map->previous_store.len == 0);
     tide_cluster_map_free(map);

@@ -1,6 +1,6 @@
 /* Property: whatever bytes stand in the log, decoding them reads nothing past their end, and
  * what is accepted is encoded to the same bytes again. A configuration that is called valid is one
- * that the library decodes too, to the same members.
+ * that libraft decodes too, to the same members.
  *
  * Input: the kind of key, four bytes of group, eight of index, then the value without its checksum,
  * which is put in front here: otherwise nothing would ever be accepted. */

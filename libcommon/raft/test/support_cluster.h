@@ -24,7 +24,7 @@ struct cluster_app {
     unsigned fetches, restores, fetch_failures_left;
     bool holds_fetch; /* The next fetch does not end: the test ends it with this ticket. */
     uint64_t held_ticket;
-    uint64_t reads_below; /* Greater numbers are of a newer program; 0: it reads all. */
+    uint64_t reads_below; /* Greater numbers are of a newer version; 0: it reads all. */
 };
 
 /* The data that a manifest names. In a real store these are files. */

@@ -1,4 +1,4 @@
-/* Tests that no process stops because of corrupt entries, entries of a newer program, or logs
+/* Tests that no process stops because of corrupt entries, entries of a newer version, or logs
  * restored from copies of different times. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -165,7 +165,7 @@ static void test_apply_failures__entries_wait_for_memory(void **state)
     test_dir_remove(dir);
 }
 
-/* ---- Newer programs ---- */
+/* ---- Newer versions ---- */
 
 #define NEWER 1000u
 

@@ -314,7 +314,7 @@ static void test_cluster__moves_a_replica_by_fetching_a_checkpoint(void **state)
     cluster_close(&cluster);
 }
 
-/* Two of three nodes are lost for good. The third one continues alone, also after a restart, and
+/* Two of three nodes are permanently lost. The third one continues alone, also after a restart, and
  * takes a new member. */
 static void test_cluster__one_replica_can_continue_alone(void **state)
 {

@@ -207,7 +207,7 @@ static void test_group__leads_at_once_in_a_new_term(void **state)
         assert_int_equal(world.vote, 1);
         tide__group_status(world.group, &status);
         assert_true(status.own_term_committed);
-        /* The configuration, then the barrier of each life. */
+        /* The configuration, then the barrier of each generation. */
         assert_int_equal(status.applied_index, generation + 1);
         assert_int_equal(world.applied_count, generation + 1);
         tide__group_close(world.group);

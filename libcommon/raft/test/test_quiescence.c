@@ -62,7 +62,7 @@ static void open_quiescent(struct cluster *cluster)
     wait_quiescent(cluster, 3);
 }
 
-/* The followers of resting groups still know that they are complete. A write wakes a group. */
+/* The followers of quiescent groups still know that they are complete. A write wakes a group. */
 static void test_quiescence__groups_quiesce_until_somebody_writes(void **state)
 {
     static struct cluster cluster;
@@ -91,8 +91,8 @@ static void test_quiescence__groups_quiesce_until_somebody_writes(void **state)
     cluster_close(&cluster);
 }
 
-/* Nobody writes or reads, so the resting replicas themselves must notice that a leader has stopped
- * or is cut off. */
+/* Nobody writes or reads, so the quiescent replicas themselves must notice that a leader has
+ * stopped or is cut off. */
 static void test_quiescence__another_replica_leads_when_the_leader_is_gone(void **state)
 {
     static struct cluster cluster;
@@ -133,7 +133,7 @@ static void test_quiescence__another_replica_leads_when_a_log_fails(void **state
     cluster_close(&cluster);
 }
 
-/* Without a member the leader does not rest. If another one rested alone, the digests of their
+/* Without a member the leader does not quiesce. If another one rested alone, the digests of their
  * nodes would differ, and wake all groups that they share. */
 static void test_quiescence__nobody_quiescent_while_a_member_is_gone(void **state)
 {
@@ -175,7 +175,7 @@ static void hang(void *context, uint64_t applied)
     }
 }
 
-/* A node that gives no signs of life because one of its loops hangs must not lose the groups that
+/* A node that gives no keepalives because one of its loops hangs must not lose the groups that
  * it leads on the others. */
 static void test_quiescence__leaders_wake_while_another_loop_hangs(void **state)
 {

@@ -1,4 +1,4 @@
-/* Property: a direct stream delivers exactly the messages before the first frame that ends it,
+/* Property: a TCP stream delivers exactly the messages before the first frame that ends it,
  * however the bytes are divided among reads, and is closed once. Its memory follows the bytes that
  * have arrived, not the lengths that they announce. The stack and the time are small. The first
  * byte of the input chooses the side, and the length of a read. */

@@ -129,8 +129,8 @@ bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
     if ((last_ms == 0 || now_ms - last_ms >= REFUSED_MS) &&
         atomic_compare_exchange_strong(&env->refused_ms, &last_ms, now_ms)) {
         tide__rpc_peer(call->call, address, NULL);
-        tide_log(TIDE_LOG_WARN, "rpc", "refused a call", "address=%s method=%s why=%s", address,
-                 method,
+        tide_log(TIDE_LOG_WARN, "rpc", "rejected an unauthorized RPC",
+                 "address=%s method=%s why=%s", address, method,
                  good_token ? "the names in its certificate are not allowed"
                             : "its join token is missing or wrong");
     }

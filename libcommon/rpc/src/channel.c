@@ -275,12 +275,12 @@ static void unary_done(void *owner, bool ok)
 
     (void)ok; /* Receiving the status always succeeds. */
     if (err == TIDE_OK && call->response == NULL)
-        err = tide_diag_err(&detail, TIDE_ERR_UNAVAILABLE, "answered without a message");
+        err = tide_diag_err(&detail, TIDE_ERR_UNAVAILABLE, "the response has no message");
     if (call->response != NULL) {
         enum tide_err unwrapped = tide__rpc_unwrap(call->response, &response);
 
         if (err == TIDE_OK && unwrapped != TIDE_OK)
-            err = tide_diag_err(&detail, unwrapped, "answered with a message that cannot be read");
+            err = tide_diag_err(&detail, unwrapped, "the response is malformed");
     }
     grpc_byte_buffer_destroy(call->request);
     grpc_metadata_array_destroy(&call->initial);

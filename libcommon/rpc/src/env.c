@@ -39,7 +39,7 @@ static void log_grpc(gpr_log_func_args *args)
     if (atomic_exchange_explicit(&second, now, memory_order_relaxed) != now)
         atomic_store_explicit(&lines, 0, memory_order_relaxed);
     if (atomic_fetch_add_explicit(&lines, 1, memory_order_relaxed) < LOG_LINES_PER_SECOND)
-        tide_log(TIDE_LOG_WARN, "rpc", "gRPC reports an error", "error=%s", args->message);
+        tide_log(TIDE_LOG_WARN, "rpc", "gRPC error", "error=%s", args->message);
 }
 
 /* ---- Pollers ---- */
@@ -142,7 +142,7 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
         err = tide__tcp_loop_new(&env->tcp);
     if (err != TIDE_OK) {
         tide_rpc_env_free(env);
-        return tide_diag_err(diag, err, "cannot start the threads of RPC");
+        return tide_diag_err(diag, err, "failed to start the RPC threads");
     }
     if (options->tokens != NULL)
         tide__rpc_token_set(env, options->tokens);

@@ -170,8 +170,8 @@ static enum tide_err server_result(const struct call_stream *stream, struct tide
         return stream->err;
     }
     if (tide__rpc_left_ms(stream->deadline) == 0)
-        return tide_diag_err(detail, TIDE_ERR_TIMEOUT, "deadline passed");
-    return tide_diag_err(detail, TIDE_ERR_CANCELED, "canceled, or the client is gone");
+        return tide_diag_err(detail, TIDE_ERR_TIMEOUT, "deadline exceeded");
+    return tide_diag_err(detail, TIDE_ERR_CANCELED, "canceled, or the client disconnected");
 }
 
 static void close_stream(struct call_stream *stream)
@@ -275,7 +275,7 @@ static void received(void *owner, bool ok)
     if (ended)
         stream->peer_ended = true;
     if (err != TIDE_OK)
-        fail_locked(stream, err, "a message that cannot be read");
+        fail_locked(stream, err, "malformed message");
     pthread_mutex_unlock(&stream->lock);
 
     if (wanted && !ended && err == TIDE_OK)

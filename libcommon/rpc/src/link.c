@@ -10,7 +10,7 @@
  * refused it, which usually lasts longer. */
 #define PAUSE_MS 100
 #define PAUSE_REFUSED_MS 1000
-/* Shortest time between two attempts to replace a stream over gRPC by a direct one. */
+/* Shortest time between two attempts to replace a stream over gRPC by a TCP one. */
 #define PROBE_MS 10000
 /* The same error of the same node is logged again only after this time. */
 #define LOG_INTERVAL_MS 30000
@@ -44,7 +44,7 @@ static void log_closed(struct tide_rpc_link *link, enum tide_err err, const char
         return;
     link->logged_err = err;
     link->logged_ms = now_ms;
-    tide_log(TIDE_LOG_WARN, "rpc", "lost the stream to a node, opening another",
+    tide_log(TIDE_LOG_WARN, "rpc", "lost the stream to a node; reconnecting",
              "node=%u method=%s error=%s", link->node, link->owner->method,
              detail[0] != '\0' ? detail : tide_err_text(err));
 }
@@ -74,7 +74,7 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
 static const struct tide_rpc_stream_handler handler = {
     .message = on_message, .drained = on_drained, .closed = on_closed};
 
-/* ---- Back to a direct stream ---- */
+/* ---- Back to a TCP stream ---- */
 
 static void on_probed(void *context, enum tide_err err, const char *detail)
 {
@@ -86,7 +86,7 @@ static void on_probed(void *context, enum tide_err err, const char *detail)
     link->probe = NULL;
     if (err == TIDE_OK && !link->tcp) {
         tide_log(TIDE_LOG_INFO, "rpc",
-                 "a node can be reached directly again, replacing the stream over gRPC",
+                 "TCP transport to a node is available again; switching back from gRPC",
                  "node=%u method=%s", link->node, link->owner->method);
         tide_rpc_link_cancel(link);
     }
@@ -94,7 +94,7 @@ static void on_probed(void *context, enum tide_err err, const char *detail)
     pthread_mutex_unlock(lock); /* The link may be gone now. */
 }
 
-/* Tries a direct stream beside the one over gRPC. A server that was halted or busy at the wrong
+/* Tries a TCP stream beside the one over gRPC. A server that was halted or busy at the wrong
  * moment looks like one behind a firewall, and a stream over gRPC may last for months. */
 static void probe(struct tide_rpc_link *link)
 {

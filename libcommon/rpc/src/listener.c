@@ -1,6 +1,6 @@
 /* Accepts the connections of a gRPC server, and bounds them. gRPC 1.51 does not: it stops accepting
- * for good after one failure (CVE-2023-4785), takes any number of connections, and keeps a header
- * of any length (CVE-2023-33953). A connection is untrusted until one of its calls has been
+ * permanently after one failure (CVE-2023-4785), takes any number of connections, and keeps a
+ * header of any length (CVE-2023-33953). A connection is untrusted until one of its calls has been
  * admitted. The listener keeps a second descriptor of each socket, to watch it and to shut it down.
  */
 #define _GNU_SOURCE /* accept4() */

@@ -20,8 +20,8 @@
 
 #define TIDE__RPC_POLLERS_MAX 16
 #define TIDE__RPC_ADDRESS_BYTES 46u /* The longest IP address, with its NUL. */
-/* Clients with open calls, and both sides of a direct stream, ping a silent connection once a
- * second, and close it if no answer comes within the timeout. So a stopped peer is noticed
+/* Clients with open calls, and both sides of a TCP stream, ping a silent connection once a
+ * second, and close it if no response comes within the timeout. So a stopped peer is noticed
  * within 2.5 s. A shorter timeout would close connections of peers that are only slow. */
 #define TIDE__RPC_KEEPALIVE_MS 1000
 /* The same for a gRPC server. It can take longer to notice a stopped client, because it then only
@@ -122,7 +122,7 @@ void tide__rpc_detail(char out[TIDE__RPC_DETAIL_BYTES_MAX + 1], const char *text
 
 struct tide__rpc_method;
 
-/* Returns the streaming method with this name that clients may open directly, or NULL. */
+/* Returns the streaming method with this name that clients may open over TCP, or NULL. */
 struct tide__rpc_method *tide__rpc_method_find(struct tide_rpc_server *server,
                                                struct tide_slice name);
 const char *tide__rpc_method_name(const struct tide__rpc_method *method);
@@ -198,11 +198,11 @@ grpc_channel_credentials *tide__rpc_tls_client(struct tide__rpc_tls *tls, uint64
 grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *tls,
                                                          uint64_t *generation);
 
-/* ---- Direct streams: connect.c ---- */
+/* ---- TCP streams: connect.c ---- */
 
 struct tide__tcp_stream;
 
-/* The direct streams of a channel or a server. */
+/* The TCP streams of a channel or a server. */
 struct tide__tcp_streams {
     pthread_mutex_t lock; /* Guards what follows. Locks of streams may be taken under it. */
     pthread_cond_t idle;  /* Signalled when the last one is gone. */
@@ -215,7 +215,7 @@ void tide__tcp_streams_cancel(struct tide__tcp_streams *streams);
 void tide__tcp_streams_deinit(struct tide__tcp_streams *streams);
 
 struct tide__tcp_listener;
-/* Lets clients of the server open direct streams. Call it before the server is started: it adds a
+/* Lets clients of the server open TCP streams. Call it before the server is started: it adds a
  * method. */
 TIDE_CHECK_RESULT enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server,
                                                        struct tide_rpc_env *env,
@@ -227,12 +227,12 @@ void tide__tcp_listener_shut(struct tide__tcp_listener *tcp_listener);
 void tide__tcp_listener_cancel(struct tide__tcp_listener *tcp_listener);
 void tide__tcp_listener_free(struct tide__tcp_listener *tcp_listener);
 
-/* Returns whether a direct stream to the other side of the channel is worth a try. */
+/* Returns whether a TCP stream to the other side of the channel is worth a try. */
 bool tide__tcp_should_try(struct tide_rpc_channel *channel);
-/* Opens a direct stream, and takes ownership of `first`, its first message. If the server cannot be
- * reached directly, closed() gets TIDE_ERR_UNSUPPORTED, and tide__tcp_should_try() returns false
- * for a while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK as
- * soon as the server has answered. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
+/* Opens a TCP stream, and takes ownership of `first`, its first message. If the server cannot be
+ * reached on its TCP port, closed() gets TIDE_ERR_UNSUPPORTED, and tide__tcp_should_try() returns
+ * false for a while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK
+ * as soon as the server has answered. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
 TIDE_CHECK_RESULT enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
                                                const struct tide_rpc_stream_handler *handler,
                                                void *context, struct tide_buf *first,
@@ -241,11 +241,11 @@ TIDE_CHECK_RESULT enum tide_err tide__tcp_open(struct tide_rpc_channel *channel,
 /* ---- Client: channel.c ---- */
 
 #define TIDE__HOST_BYTES 256
-/* The part of a channel that direct streams use. */
+/* The part of a channel that TCP streams use. */
 struct tide__tcp_route {
     struct tide_rpc_env *env;
     struct tide__tcp_streams streams;
-    atomic_int_fast64_t blocked_ms; /* No direct stream is tried before this time. Relaxed. */
+    atomic_int_fast64_t blocked_ms; /* No TCP stream is tried before this time. Relaxed. */
     char host[TIDE__HOST_BYTES];    /* The name of the other side, for its certificate. */
 };
 struct tide__tcp_route *tide__tcp_route(struct tide_rpc_channel *channel);

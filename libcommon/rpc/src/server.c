@@ -146,7 +146,7 @@ static void replied(void *owner, bool ok)
 {
     struct tide_rpc_call *call = owner;
 
-    (void)ok; /* If this fails, the client has gone and needs no answer. */
+    (void)ok; /* If this fails, the client has gone and needs no response. */
     if (call->response != NULL)
         grpc_byte_buffer_destroy(call->response);
     grpc_metadata_array_destroy(&call->metadata);
@@ -199,7 +199,7 @@ static bool enter(struct tide_rpc_call *call)
     if (count_in(call->method))
         return true;
     tide__rpc_count_refused();
-    snprintf(text, sizeof(text), "over %u calls of %s at once", (unsigned)call->method->max,
+    snprintf(text, sizeof(text), "more than %u concurrent calls of %s", (unsigned)call->method->max,
              call->method->name);
     tide_rpc_reply(call, TIDE_ERR_LIMIT, text, NULL);
     return false;
@@ -214,7 +214,7 @@ static void handle_unary(void *owner, bool ok)
 
     (void)ok; /* After a failure there is no message. */
     if (call->request == NULL) {
-        tide_rpc_reply(call, TIDE_ERR_INVALID, "a call without a message", NULL);
+        tide_rpc_reply(call, TIDE_ERR_INVALID, "the request has no message", NULL);
         return;
     }
     err = tide__rpc_unwrap(call->request, &request);
@@ -488,8 +488,9 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
         return err;
     if (tide__tcp_listener_new(server, server->env, address, &server->tcp_listener, &cause) !=
         TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "rpc", "all streams go over gRPC, which takes more CPU time",
-                 "error=%s", cause.text);
+        tide_log(TIDE_LOG_WARN, "rpc",
+                 "TCP transport is disabled; all streams use gRPC, which uses more CPU", "error=%s",
+                 cause.text);
     create(server);
     credentials = credentials_new(server);
     (void)grpc_server_add_http2_port(server->server, EXTERNAL_ADDRESS, credentials);

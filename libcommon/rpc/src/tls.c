@@ -135,7 +135,7 @@ enum tide_err tide__rpc_tls_new(const struct tide_rpc_tls *paths, struct tide__r
 
     if (paths->ca_path == NULL || paths->cert_path == NULL || paths->key_path == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "TLS between processes needs authorities, certificate and key");
+                             "TLS between processes needs a CA file, a certificate and a key");
     tls = tide_mem_new(sizeof(*tls));
     if (tls == NULL)
         return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "no memory for TLS");
@@ -189,7 +189,7 @@ void tide__rpc_tls_reload(struct tide__rpc_tls *tls)
 
     if (err != TIDE_OK) {
         /* Perhaps only some of the files have been replaced yet; the next check decides. */
-        tide_log(TIDE_LOG_WARN, "rpc", "cannot read new certificates, keeping the old ones",
+        tide_log(TIDE_LOG_WARN, "rpc", "failed to reload TLS certificates; keeping the old ones",
                  "error=%s", diag.text);
         pems_deinit(&fresh);
         return;
@@ -206,7 +206,7 @@ void tide__rpc_tls_reload(struct tide__rpc_tls *tls)
     pems_deinit(&fresh);
     pems_deinit(&old);
     if (changed)
-        tide_log(TIDE_LOG_INFO, "rpc", "certificates read again", "path=%s", tls->cert_path);
+        tide_log(TIDE_LOG_INFO, "rpc", "reloaded TLS certificates", "path=%s", tls->cert_path);
 }
 
 uint64_t tide__rpc_tls_generation(struct tide__rpc_tls *tls)
@@ -260,7 +260,7 @@ grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *t
     return config;
 }
 
-/* ---- Sessions of direct streams ---- */
+/* ---- Sessions of TCP streams ---- */
 
 /* Calls use() for each certificate in a PEM text. Returns whether there is one, and all can be
  * used. */

@@ -18,7 +18,7 @@ struct rig_gate {
  * answers the milliseconds left; "/test.Rig/Echoes" streams back each message, "/test.Rig/Count"
  * streams as many 64 KiB messages as the first one's number says, "/test.Rig/Sink" takes messages,
  * "/test.Rig/Refuse" opens nothing. "/test.Rig/OnlyCalls" does the same as "Echoes", but has no
- * direct streams. */
+ * TCP streams. */
 struct rig {
     struct tide_rpc_env *env;
     struct tide_rpc_server *server;
@@ -51,7 +51,7 @@ void rig_wait_held(struct rig *rig, int count);
 enum tide_err rig_call(struct rig *rig, const char *method, struct tide_slice request,
                        int64_t timeout_ms, struct tide_buf *response, struct tide_diag *diag);
 
-/* Asks for a ticket for a direct stream. Fills what a client sends first, TIDE__GREETING_BYTES, and
+/* Asks for a ticket for a TCP stream. Fills what a client sends first, TIDE__GREETING_BYTES, and
  * returns the port. */
 uint16_t rig_request_ticket(struct rig *rig, const char *method, uint8_t *greeting);
 int rig_connect(uint16_t port);

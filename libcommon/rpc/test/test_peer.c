@@ -179,7 +179,7 @@ static void deinit_both(struct rig_client streams[2])
     }
 }
 
-/* Opens a stream over gRPC and a direct one, and waits for an echo on both after idle_ms.
+/* Opens a stream over gRPC and a TCP one, and waits for an echo on both after idle_ms.
  *
  * The system may halt one of the processes for longer than its peer waits. Then the peer rightly
  * closes the streams, so others are opened. Streams that never last are a fault. */

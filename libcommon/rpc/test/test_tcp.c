@@ -1,5 +1,5 @@
-/* Which clients get a direct stream, and how the others are refused. test_stream.c tests messages
- * on direct streams. */
+/* Which clients get a TCP stream, and how the others are refused. test_stream.c tests messages
+ * on TCP streams. */
 #include "support_rpc.h"
 #include "tcp/tcp_private.h"
 
@@ -81,7 +81,7 @@ static void test_tcp__a_wrong_frame_ends_the_stream(void **state)
     rig_stop(&rig);
 }
 
-/* The token decides about direct streams as about calls. */
+/* The token decides about TCP streams as about calls. */
 static void test_tcp__who_may_not_call_gets_no_ticket(void **state)
 {
     struct rig rig;
@@ -178,7 +178,7 @@ static enum tide_err take(void *context, struct tide_buf *message)
     return TIDE_OK;
 }
 
-/* Opens a link until an answer has come, and returns how many streams that took. */
+/* Opens a link until a response has come, and returns how many streams that took. */
 static int streams_needed(struct rig *rig, const char *method)
 {
     const struct tide_rpc_link_owner kind = {
@@ -201,7 +201,7 @@ static int streams_needed(struct rig *rig, const char *method)
     return owner.opened;
 }
 
-/* Old servers do not know direct streams at all, and answer in the same way. */
+/* Old servers do not know TCP streams at all, and answer in the same way. */
 static void test_tcp__a_link_uses_gRPC_if_it_must(void **state)
 {
     struct rig rig;
@@ -219,7 +219,7 @@ static void test_tcp__a_link_uses_gRPC_if_it_must(void **state)
     rig_stop(&rig);
 }
 
-/* The server was halted just when the link opened a direct stream. */
+/* The server was halted just when the link opened a TCP stream. */
 static void test_tcp__a_link_comes_back_from_gRPC(void **state)
 {
     const struct tide_rpc_link_owner kind = {.method = "/test.Rig/Echoes",
@@ -391,7 +391,7 @@ static void test_tcp__is_canceled_before_there_is_a_ticket(void **state)
         rig_gate_wait(&owner.gate);
     pthread_mutex_unlock(&owner.gate.lock);
 
-    pthread_mutex_lock(&stream->lock); /* The answer comes. */
+    pthread_mutex_lock(&stream->lock); /* The response comes. */
     stream->awaits_ticket = false;
     tide__tcp_schedule(stream);
     pthread_mutex_unlock(&stream->lock);

@@ -206,7 +206,7 @@ static void test_tls__keeps_out_clients_without_a_certificate(void **state)
     rig_stop(&rig);
 }
 
-/* Opens a direct stream, and returns how it ends after one message. */
+/* Opens a TCP stream, and returns how it ends after one message. */
 static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *options)
 {
     struct tide_rpc_channel *ours = rig->channel;
@@ -230,7 +230,7 @@ static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *o
     return err;
 }
 
-/* Connects to the port of direct streams with a valid ticket. Returns whether a message comes back.
+/* Connects to the port of TCP streams with a valid ticket. Returns whether a message comes back.
  * files: NULL, without TLS. */
 static bool gets_in(struct rig *rig, const struct tide_rpc_tls *files, const char *host)
 {

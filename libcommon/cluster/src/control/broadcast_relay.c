@@ -1,4 +1,5 @@
-/* Passes a question of one process on to all others that have a role, and gathers their answers. */
+/* Passes a request of one process on to all others that have a role, and gathers their responses.
+ */
 #include "control_private.h"
 
 #include "tide/base/clock.h"
@@ -7,7 +8,7 @@
 #include "tide/proto/proto.h"
 
 #define GATHER_MS 1000
-/* Limit for all answers to a question together. */
+/* Limit for all responses to a request together. */
 #define BYTES_MAX ((size_t)8 << 20)
 #define REQUESTS_MAX 8u
 
@@ -19,7 +20,7 @@ struct asked {
     struct tide_slice text;
 };
 
-/* A question whose answers are being gathered. Everything is in the arena. */
+/* A request whose responses are being gathered. Everything is in the arena. */
 struct tide__gather {
     struct tide__gather *next;
     struct tide_arena *arena;
@@ -50,7 +51,7 @@ static bool add(struct tide__gather *gather, const Cluster__Process *process, bo
     return true;
 }
 
-/* Answers the process that has asked, and frees the question. Call it without locks. */
+/* Answers the process that has asked, and frees the request. Call it without locks. */
 static void finish(struct tide__gather *gather)
 {
     struct tide_buf response = {0};
@@ -82,7 +83,7 @@ static void finish(struct tide__gather *gather)
     tide_arena_free(gather->arena);
 }
 
-/* Keeps the answer of a process. Returns the question if that was the last answer; it is then no
+/* Keeps the response of a process. Returns the request if that was the last response; it is then no
  * longer in the list. */
 static struct tide__gather *take_locked(struct tide_control *control, uint64_t question,
                                         uint64_t process, struct tide_slice text)
@@ -96,7 +97,7 @@ static struct tide__gather *take_locked(struct tide_control *control, uint64_t q
     for (size_t i = 0; gather != NULL && i < gather->count && asked == NULL; i++)
         if (gather->asked[i].process == process && gather->asked[i].is_waiting)
             asked = &gather->asked[i];
-    if (asked == NULL) /* The answer is too late. */
+    if (asked == NULL) /* The response is too late. */
         return NULL;
     asked->is_waiting = false;
     if (text.len <= TIDE_CLUSTER_RESPONSE_BYTES_MAX && text.len <= BYTES_MAX - gather->bytes) {
@@ -135,7 +136,7 @@ static void handle_answer(void *context, struct tide_rpc_call *call, struct tide
     tide_rpc_reply(call, err == TIDE_ERR_CORRUPT ? TIDE_ERR_INVALID : err, NULL, NULL);
 }
 
-/* Sends the question to all processes that watch this node. */
+/* Sends the request to all processes that watch this node. */
 static void forward_locked(struct tide_control *control, struct tide__gather *gather)
 {
     Cluster__News news;
@@ -152,7 +153,7 @@ static void forward_locked(struct tide_control *control, struct tide__gather *ga
 static void begin(struct tide_control *control, struct tide__gather *gather)
 {
     const Cluster__Process own = tide__cluster_view_process(control->view);
-    /* Once it is in the list, another thread may free the question. */
+    /* Once it is in the list, another thread may free the request. */
     const Cluster__Question question = *gather->request->question;
     struct tide_buf text = {0};
     bool asks_itself, ended, is_complete;
@@ -225,7 +226,7 @@ static void handle_gather(void *context, struct tide_rpc_call *call, struct tide
     if (request == NULL || request->question == NULL) {
         tide_arena_free(arena);
         tide_rpc_reply(call, err == TIDE_ERR_NO_MEMORY ? err : TIDE_ERR_INVALID,
-                       "cannot read the question", NULL);
+                       "malformed broadcast request", NULL);
         return;
     }
     gather = gather_new(control, call, request, arena);
@@ -237,7 +238,7 @@ static void handle_gather(void *context, struct tide_rpc_call *call, struct tide
     tide_rpc_reply(call, TIDE_ERR_NO_MEMORY, NULL, NULL);
 }
 
-/* Returns the answers to the questions whose time is over at now_ms. Returns how long the next one
+/* Returns the responses to the requests whose time is over at now_ms. Returns how long the next one
  * has, or TIDE_WORKER_IDLE. */
 static int64_t end_due(struct tide_control *control, int64_t now_ms)
 {

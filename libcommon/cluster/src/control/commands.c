@@ -26,7 +26,7 @@ static bool is_voter(const struct tide_cluster_replica *replica)
     return replica->state == TIDE_REPLICA_INITIAL || replica->state == TIDE_REPLICA_VOTER;
 }
 
-/* ---- Orders ---- */
+/* ---- Commands ---- */
 
 static enum tide_err set_state(struct tide_cluster_map *map, uint32_t id, enum tide_node_state to,
                                bool *changed, struct tide_diag *diag)
@@ -57,11 +57,10 @@ static enum tide_err decommission(struct tide_cluster_map *map,
         return TIDE_OK;
     if (node->state != TIDE_NODE_DRAINED) {
         if (!command->force)
-            return tide_diag_err(
-                diag, TIDE_ERR_INVALID,
-                "node %u still has replicas, or blocks that other nodes need: drain it first, or "
-                "decommission it by force if it is lost",
-                command->node);
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "node %u still has replicas, or blocks that other nodes need: "
+                                 "drain it first, or decommission it with --force if it is lost",
+                                 command->node);
         if (ask(context, command->node).alive)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "node %u is alive: drain it first",
                                  command->node);
@@ -88,7 +87,7 @@ static enum tide_err move(struct tide_cluster_map *map, const struct tide_cluste
             shard->replicas[i].state != TIDE_REPLICA_LEAVING)
             from = &shard->replicas[i];
     if (tide_cluster_shard_replica_on(shard, command->to_node) != NULL) {
-        /* The same order came twice. */
+        /* The same command came twice. */
         if (from == NULL || from->replaced)
             return TIDE_OK;
         return tide_diag_err(diag, TIDE_ERR_INVALID, "shard %u has a replica on node %u already",
@@ -135,12 +134,13 @@ static enum tide_err lead(struct tide_cluster_map *map, const struct tide_cluste
     return TIDE_OK;
 }
 
-/* Sets the mark of the store of blocks. The first one counts, and later ones change nothing. */
+/* Sets the mark of the object store. The first one counts, and later ones change nothing. */
 static enum tide_err mark(struct tide_cluster_map *map, const struct tide_cluster_command *command,
                           bool *changed, struct tide_diag *diag)
 {
     if (command->mark == 0)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the mark of a store must not be 0");
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the identity of an object store must not be 0");
     if (map->store_mark != 0)
         return TIDE_OK;
     map->store_mark = command->mark;
@@ -158,7 +158,7 @@ enum tide_err tide__settings_apply(const struct tide_cluster_map *map,
 
     if (command->replication >= TIDE_CLUSTER_REPLICAS_MAX ||
         (command->replication > 0 && command->replication % 2 == 0))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "replication must be 1, 3, 5 or 7");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the replication factor must be 1, 3, 5 or 7");
     err = tide_cluster_map_copy(map, &next);
     if (err != TIDE_OK)
         return err;
@@ -219,7 +219,7 @@ enum tide_err tide__command_apply(const struct tide_cluster_map *map,
         err = mark(next, command, &changed, diag);
         break;
     default:
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "unknown order");
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "unknown command");
     }
     if (err == TIDE_OK && changed) {
         /* Lost nodes may be alive after all, and may have changed the map on their own. If they
@@ -267,15 +267,14 @@ static enum tide_err address_taken(struct tide_cluster_map *map, const Cluster__
             continue;
         known = ask(context, node->id);
         if (known.alive || self != 0 || !dead_is_replaced)
-            return tide_diag_err(
-                diag, known.alive ? TIDE_ERR_BUSY : TIDE_ERR_INVALID,
-                "node %u has the address %s: decommission it by force if it has lost "
-                "its directory",
-                node->id, join->address);
+            return tide_diag_err(diag, known.alive ? TIDE_ERR_BUSY : TIDE_ERR_INVALID,
+                                 "node %u has the address %s: decommission it with --force if it "
+                                 "has lost its data directory",
+                                 node->id, join->address);
         if (!known.dead)
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                                 "node %u has the address %s and may come back: decommission it by "
-                                 "force if it has lost its directory",
+                                 "node %u has the address %s and may come back: decommission it "
+                                 "with --force if it has lost its data directory",
                                  node->id, join->address);
         node->state = TIDE_NODE_REMOVED;
     }
@@ -314,7 +313,8 @@ static bool node_update(struct tide_cluster_node *node, const Cluster__JoinReque
     return true;
 }
 
-/* Updates a node that has an id already, or that has not received the answer to its first request.
+/* Updates a node that has an id already, or that has not received the response to its first
+ * request.
  */
 static enum tide_err rejoin(struct tide_cluster_map *map, struct tide_cluster_node *node,
                             const Cluster__JoinRequest *join, tide__node_liveness_fn ask,
@@ -368,7 +368,7 @@ enum tide_err tide__join_apply(const struct tide_cluster_map *map, const Cluster
                              join->node);
     if (join->level < map->format.level)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the cluster is written in format level %u, and this node reads up to "
+                             "the cluster uses format level %u, but this node supports only up to "
                              "%u: start Tidemark %s or a later one",
                              map->format.level, join->level, map->format_program);
     err = tide__cluster_map_copy_room(map, 1, &next);

@@ -86,10 +86,10 @@ static enum tide_err check_options(const struct tide_control_options *options,
         return tide_diag_err(diag, TIDE_ERR_INVALID, "shards must be 1 to %d",
                              TIDE_CLUSTER_SHARDS_MAX);
     if (!tide_settings_valid(options->settings))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "settings of a cluster take at most %zu KiB",
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "cluster settings must not exceed %zu KiB",
                              TIDE_SETTINGS_BYTES_MAX >> 10);
     if (options->replication == 0 || options->replication >= TIDE_CLUSTER_REPLICAS_MAX)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "replication must be 1 to %d",
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the replication factor must be 1 to %d",
                              TIDE_CLUSTER_REPLICAS_MAX - 1);
     return TIDE_OK;
 }
@@ -184,7 +184,7 @@ enum tide_err tide_control_start(struct tide_control *control, struct tide_raft_
 
     control->node = node;
     control->reporter.control = control;
-    /* The leader of group 0 may still have a report from before a restart of this process. */
+    /* The control leader may still have a report from before a restart of this process. */
     err = tide_random_bytes(&control->reporter.number, sizeof(control->reporter.number), diag);
     if (err != TIDE_OK)
         return err;
@@ -198,7 +198,7 @@ enum tide_err tide_control_start(struct tide_control *control, struct tide_raft_
     if (err == TIDE_OK)
         return TIDE_OK;
     tide_control_stop(control);
-    return tide_diag_err(diag, err, "cannot start the threads that control the cluster");
+    return tide_diag_err(diag, err, "failed to start the cluster control threads");
 }
 
 void tide_control_stop(struct tide_control *control)

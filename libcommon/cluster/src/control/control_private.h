@@ -15,7 +15,7 @@
 #define TIDE__PATH_BYTES 4096
 /* A node that has been silent for longer counts as not alive. Reports come twice a second. */
 #define TIDE__ALIVE_MS 3000
-/* How many requests may wait for the deciding thread. */
+/* How many requests may wait for the reconciler thread. */
 #define TIDE__JOBS_MAX 256u
 
 /* ---- identity.c ---- */
@@ -40,14 +40,14 @@ void tide__identity_cleanup(const char *dir);
 
 /* ---- commands.c: pure functions from a map and a request to the next map ---- */
 
-/* The state of a node, as the leader of group 0 knows it. */
+/* The state of a node, as the control leader knows it. */
 struct tide__node_liveness {
     bool alive;
     bool dead; /* As in tide_placement_node. */
 };
 typedef struct tide__node_liveness (*tide__node_liveness_fn)(void *context, uint32_t node);
 
-/* Makes the next map. Sets *out to NULL if the order changes nothing. Errors with diag:
+/* Makes the next map. Sets *out to NULL if the command changes nothing. Errors with diag:
  * TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__command_apply(const struct tide_cluster_map *map,
                                                     const struct tide_cluster_command *command,
@@ -81,12 +81,12 @@ tide__join_apply(const struct tide_cluster_map *map, const Cluster__JoinRequest 
 
 /* ---- control.c ---- */
 
-/* A request for the deciding thread. */
+/* A request for the reconciler thread. */
 struct tide__job {
     struct tide__job *next;
     struct tide_arena *arena;   /* Holds the job and all that it points to. */
-    struct tide_rpc_call *call; /* NULL: nobody waits for an answer. */
-    /* If both are NULL, the job is an order. */
+    struct tide_rpc_call *call; /* NULL: nobody waits for a response. */
+    /* If both are NULL, the job is a command. */
     const Cluster__JoinRequest *join;
     const Cluster__RecoverRequest *recover;
     struct tide_cluster_command command;
@@ -125,7 +125,7 @@ struct tide__reporter {
     uint32_t turn; /* How often group 0 was asked without knowing its leader. */
     int64_t log_at_ms, alive_at_ms;
     uint64_t number; /* The number of the last report. */
-    /* The report from which the leader of group 0 knows the shards of this node, and that leader.
+    /* The report from which the control leader knows the shards of this node, and that leader.
      * 0: it does not know them. */
     uint64_t known;
     uint32_t known_to;
@@ -154,9 +154,9 @@ struct tide_control {
     struct tide__group0 *group0;
     struct tide__reporter reporter;
     struct tide_worker *reporter_worker;
-    /* Ends questions to other processes in time, also while this node still opens its shards. */
+    /* Ends requests to other processes in time, also while this node still opens its shards. */
     struct tide_worker *gatherer;
-    /* Used by the deciding worker only. Times are those of tide_clock_mono_ms(). */
+    /* Used by the reconciler worker only. Times are those of tide_clock_mono_ms(). */
     int64_t reconciled_ms;   /* When its last turn was; 0: there was none. */
     int64_t step_at_ms;      /* When it next looks whether replicas should move. */
     uint64_t stable_hash;    /* Hash of what it saw when nothing was to be done. */
@@ -186,7 +186,7 @@ struct tide_control {
                                    while it is held. */
     struct tide__watcher *watchers;
     bool watching_ended;
-    struct tide__gather *gathers; /* Questions to other processes. */
+    struct tide__gather *gathers; /* Requests to other processes. */
     /* The shards that this node leads. Group 0 is the last. Term 0: it has never led the shard. */
     Cluster__Lead leads[TIDE_CLUSTER_SHARDS_MAX + 1];
 };
@@ -218,14 +218,14 @@ void tide__watch_alive(struct tide_control *control);
 /* Ends all streams. */
 void tide__watch_end(struct tide_control *control);
 
-/* Sends news to a watcher that is ready. */
+/* Sends an update to a watcher that is ready. */
 void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__News *news);
 
 /* ---- broadcast_relay.c ---- */
 
 TIDE_CHECK_RESULT enum tide_err tide__gather_register(struct tide_control *control,
                                                       struct tide_rpc_server *server);
-/* Returns the answers to all questions that have come so far. */
+/* Returns the responses to all requests that have come so far. */
 void tide__gathers_end(struct tide_control *control);
 
 /* ---- join.c ---- */
@@ -235,7 +235,7 @@ TIDE_CHECK_RESULT enum tide_err tide__join_register(struct tide_control *control
 /* Loads the identity of this node, or else the first map that it has kept as a seed. */
 TIDE_CHECK_RESULT enum tide_err tide__join_load(struct tide_control *control,
                                                 struct tide_diag *diag);
-/* Refuses the seed that waits for an answer, if there is one. */
+/* Refuses the seed that waits for a response, if there is one. */
 void tide__join_end(struct tide_control *control);
 
 /* ---- services.c ---- */
@@ -244,10 +244,10 @@ TIDE_CHECK_RESULT enum tide_err tide__services_register(struct tide_control *con
                                                         struct tide_rpc_server *server);
 void tide__job_reply(struct tide__job *job, enum tide_err err, const char *detail,
                      struct tide_buf *response); /* Answers the caller and frees the job. */
-/* Answers a RecoverRequest, on the deciding thread. */
+/* Answers a RecoverRequest, on the reconciler thread. */
 void tide__recover_handle(struct tide_control *control, struct tide__job *job);
-/* Gives an encoded JoinRequest to the deciding thread, or passes it on to the leader of group 0.
- * call gets the answer; NULL: nobody waits for one. */
+/* Gives an encoded JoinRequest to the reconciler thread, or passes it on to the control leader.
+ * call gets the response; NULL: nobody waits for one. */
 void tide__join_submit(struct tide_control *control, struct tide_rpc_call *call,
                        struct tide_slice request);
 /* Keeps a report as the last one of its node. Takes over the arena that holds it. Returns the
@@ -257,8 +257,8 @@ uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *repo
 void tide__reports_unref_locked(struct tide__shared_report *kept);
 void tide__reports_drop_locked(struct tide_control *control);
 /* Fills out with what is known about each node of the map. kept holds the reports that out points
- * to, until tide__reports_release(). Returns false if this node does not lead group 0, or has only
- * just begun to. */
+ * to, until tide__reports_release(). Returns false if this node is not the control leader, or has
+ * only just begun to. */
 bool tide__reports_known(struct tide_control *control, const struct tide_cluster_map *map,
                          struct tide_placement_node *out, struct tide__shared_report **kept,
                          int64_t *ms_ago);
@@ -290,7 +290,7 @@ uint32_t tide__format_read_by_all(struct tide_control *control, const struct tid
 int64_t tide__format_left_ms(struct tide_control *control, const struct tide_cluster_map *map);
 /* Puts a level in force. */
 void tide__format_begin(struct tide_cluster_map *map, struct tide_format_state format);
-/* Sets *out to the next map if the state of the next level has changed. Called by the deciding
+/* Sets *out to the next map if the state of the next level has changed. Called by the reconciler
  * worker once this node has led group 0 for a while. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__format_decide(struct tide_control *control,
                                                     const struct tide_cluster_map *map,
@@ -301,14 +301,14 @@ void tide__format_decided(struct tide_control *control, const struct tide_cluste
 
 /* ---- store_migration.c ---- */
 
-/* Sets *out to the next map if the leaders of all shards say that the former store of blocks is no
+/* Sets *out to the next map if the leaders of all shards say that the previous object store is no
  * longer needed. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide__store_migration_decide(const struct tide_cluster_map *map,
                              const struct tide_placement_node *known,
                              struct tide_cluster_map **out);
 
-/* ---- reconcile.c: the deciding worker's turn ---- */
+/* ---- reconcile.c: the reconciler worker's turn ---- */
 
 void tide__reconcile_metrics_register(void);
 int64_t tide__reconcile(void *control);
@@ -317,14 +317,15 @@ void tide__jobs_refuse(struct tide_control *control);
 /* ---- reporter.c: the reporting worker's turn ---- */
 int64_t tide__report(void *reporter);
 
-/* ---- group0.c: for the deciding thread only, if a function does not say otherwise ---- */
+/* ---- group0.c: for the reconciler thread only, if a function does not say otherwise ---- */
 
 TIDE_CHECK_RESULT enum tide_err tide__group0_new(struct tide_control *control,
                                                  struct tide__group0 **out);
 void tide__group0_free(struct tide__group0 *group);
 /* Opens or destroys the replica of group 0 here, as the map asks, and cuts its log. Where it leads,
- * it also changes the members of the group. Returns whether nothing is going on: the replica rests,
- * or there is none and none is wanted. The deciding thread is woken when a rest ends. */
+ * it also changes the members of the group. Returns whether nothing is going on: the replica is
+ * quiescent, or there is none and none is wanted. The reconciler thread is woken when quiescence
+ * ends. */
 bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster_map *map);
 /* Asks another node to lead group 0, since this one stops. Does not wait for it. */
 void tide__group0_transfer_leadership(struct tide__group0 *group);

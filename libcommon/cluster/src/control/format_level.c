@@ -1,4 +1,4 @@
-/* Decides when the cluster's next format level begins (tide/base/format.h). The leader of group 0
+/* Decides when the cluster's next format level begins (tide/base/format.h). The control leader
  * measures the time and keeps it in the map, so that neither a clock nor a restart cuts it short.
  */
 #include "control_private.h"
@@ -97,6 +97,6 @@ void tide__format_decided(struct tide_control *control, const struct tide_cluste
     pthread_mutex_unlock(&control->lock);
     if (now->format.level != before->format.level)
         tide_log(TIDE_LOG_INFO, "cluster",
-                 "a new format level begins: older programs can no longer take part", "level=%u",
-                 now->format.level);
+                 "upgraded the format level; older versions can no longer join the cluster",
+                 "level=%u", now->format.level);
 }

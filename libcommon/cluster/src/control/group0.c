@@ -4,7 +4,7 @@
  * version of the current map. So a leader that decides by an old map changes nothing, and an entry
  * that is applied twice counts once.
  *
- * Raft calls the callbacks on a loop thread. All other functions run on the deciding thread. */
+ * Raft calls the callbacks on a loop thread. All other functions run on the reconciler thread. */
 #include "control_private.h"
 
 #include "tide/base/assert.h"
@@ -32,7 +32,7 @@ struct proposal {
 
 struct tide__group0 {
     struct tide_control *control;
-    struct tide_raft_group *raft; /* Used by the deciding thread only. NULL: not open. */
+    struct tide_raft_group *raft; /* Used by the reconciler thread only. NULL: not open. */
     uint64_t replica;             /* The id of the replica here, while it is open or `stats` says
                                      that it is lost. */
     int64_t log_at_ms;
@@ -113,8 +113,9 @@ static enum tide_err apply(void *context, uint64_t index, struct tide_slice item
     bool taken;
 
     if (err != TIDE_OK) {
-        tide_log(TIDE_LOG_ERROR, "cluster", "cannot read a log entry of group 0",
-                 "index=%llu error=%s", (unsigned long long)index, diag.text);
+        tide_log(TIDE_LOG_ERROR, "cluster",
+                 "failed to decode a Raft log entry of the control group", "index=%llu error=%s",
+                 (unsigned long long)index, diag.text);
         return err;
     }
     TIDE_ASSERT(map != NULL);
@@ -151,7 +152,7 @@ static void failed(void *context, void *token, enum tide_err err)
 }
 
 /* Takes note of a checkpoint to fetch. Its manifest is the map, so there are no files to bring. The
- * deciding thread answers, since it has the handle of the group. */
+ * reconciler thread answers, since it has the handle of the group. */
 static void fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
                   struct tide_slice manifest)
 {
@@ -240,14 +241,14 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
     err = tide_raft_group_open(group->control->node, &options, &group->raft, &diag);
     if (err != TIDE_OK) {
         group->raft = NULL;
-        log_failure(group, "cannot open the replica of group 0, trying again", err, diag.text);
+        log_failure(group, "failed to open the control group replica; retrying", err, diag.text);
         return;
     }
     pthread_mutex_lock(&group->lock);
     group->replica = replica;
     group->reports = false;
     pthread_mutex_unlock(&group->lock);
-    tide_log(TIDE_LOG_INFO, "cluster", "opened a replica of group 0", "replica=%u",
+    tide_log(TIDE_LOG_INFO, "cluster", "opened a control group replica", "replica=%u",
              (unsigned)(uint32_t)replica);
 }
 
@@ -256,7 +257,7 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
  * itself, so the cluster replaces it. */
 static void lose(struct tide__group0 *group, uint64_t replica)
 {
-    log_failure(group, "the replica of group 0 will be replaced", TIDE_ERR_CORRUPT,
+    log_failure(group, "the control group replica will be replaced", TIDE_ERR_CORRUPT,
                 "this directory is an older copy, or has lost its log");
     pthread_mutex_lock(&group->lock);
     group->replica = replica;
@@ -278,7 +279,8 @@ static void open_wanted(struct tide__group0 *group, const struct tide_cluster_ma
          * destroyed. */
         open_replica(group, map, logged, false, false);
     } else if (err != TIDE_ERR_NOT_FOUND) {
-        log_failure(group, "cannot read from the log which replica of group 0 is here", err, "");
+        log_failure(group, "failed to read the control group replica id from the Raft log", err,
+                    "");
     } else if (wanted != NULL && wanted->state == TIDE_REPLICA_VOTER) {
         lose(group, wanted->id);
     } else if (wanted != NULL && wanted->state < TIDE_REPLICA_LEAVING) {
@@ -293,11 +295,11 @@ static void destroy(struct tide__group0 *group)
     enum tide_err err = tide_raft_group_destroy(group->raft, &diag);
 
     if (err != TIDE_OK) {
-        log_failure(group, "cannot destroy the replica of group 0, trying again", err, diag.text);
+        log_failure(group, "failed to delete the control group replica; retrying", err, diag.text);
         return;
     }
     group->raft = NULL;
-    tide_log(TIDE_LOG_INFO, "cluster", "destroyed the replica of group 0", "replica=%u",
+    tide_log(TIDE_LOG_INFO, "cluster", "deleted the control group replica", "replica=%u",
              (unsigned)(uint32_t)group->replica);
     pthread_mutex_lock(&group->lock);
     map = group->map;
@@ -364,7 +366,7 @@ static void change_members(struct tide__group0 *group, const struct tide_cluster
         const struct tide_cluster_replica *replica = &map->control.replicas[i];
         const struct tide_raft_member *member = find_member(members, replica->id);
 
-        /* Higher numbers are states of newer programs. */
+        /* Higher numbers are states of newer versions. */
         if (replica->state >= TIDE_REPLICA_LEAVING)
             continue;
         if (member == NULL)
@@ -420,7 +422,7 @@ static void checkpoint(struct tide__group0 *group)
         err = tide_raft_checkpoint(group->raft, taken.index, tide_buf_view(&taken.bytes));
     tide_buf_deinit(&taken.bytes);
     if (err != TIDE_OK)
-        log_failure(group, "cannot save a checkpoint of group 0, trying again", err, "");
+        log_failure(group, "failed to checkpoint the control group; retrying", err, "");
 }
 
 static void answer_fetch(struct tide__group0 *group)
@@ -442,7 +444,8 @@ bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
     const struct tide_cluster_map *decided;
-    /* Read before the statistics: if the group rests, they then stay valid until it wakes. */
+    /* Read before the statistics: if the group is quiescent, they then stay valid until it wakes.
+     */
     const bool is_resting = atomic_load(&group->quiescent);
     bool leads;
 
@@ -561,8 +564,9 @@ void tide__group0_transfer_leadership(struct tide__group0 *group)
 
     if (group->raft != NULL && map != NULL && tide_raft_members(group->raft, &members) == TIDE_OK &&
         transfer_leadership(group, map, &members) != TIDE_OK)
-        tide_log(TIDE_LOG_INFO, "cluster", "no other node can take over group 0", "members=%u",
-                 members.count);
+        tide_log(TIDE_LOG_INFO, "cluster",
+                 "no node is available for a leadership transfer of the control group",
+                 "members=%u", members.count);
     tide_cluster_map_free(map);
 }
 

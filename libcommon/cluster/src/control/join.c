@@ -107,7 +107,7 @@ enum tide_err tide__join_load(struct tide_control *control, struct tide_diag *di
     } else {
         /* The other cluster never began: otherwise this node would have an identity. */
         tide_log(TIDE_LOG_WARN, "cluster",
-                 "dropping the first map of a cluster that has other seeds and never began",
+                 "discarding the cluster map of an unfinished bootstrap with different seeds",
                  "path=%s", path);
         tide_cluster_map_free(map);
     }
@@ -249,7 +249,7 @@ void tide__join_end(struct tide_control *control)
     struct tide_rpc_call *call;
 
     pthread_mutex_lock(&control->lock);
-    /* From now on Found is refused: the server waits for all answers before it stops. */
+    /* From now on Found is refused: the server waits for all responses before it stops. */
     control->joining = false;
     call = control->found_call;
     control->found_call = NULL;
@@ -314,7 +314,7 @@ static void ask_hello(struct joiner *joiner, uint32_t i, struct tide_diag *diag)
         err = TIDE_ERR_CORRUPT;
     joiner->hellos[i] = err == TIDE_OK ? hello : NULL;
     if (err != TIDE_OK)
-        tide_diag_set(diag, "seed %s does not answer: %s", joiner->control->seeds[i],
+        tide_diag_set(diag, "seed %s is unreachable: %s", joiner->control->seeds[i],
                       why.text[0] != 0 ? why.text : tide_err_text(err));
     tide_buf_deinit(&request);
     tide_buf_deinit(&response);
@@ -388,8 +388,8 @@ static enum tide_err prepare_all(struct joiner *joiner)
         if (err != TIDE_OK) {
             struct tide_diag text = {""};
 
-            tide_diag_set(&text, "seed %s has not saved the first map: %s", control->seeds[i],
-                          why.text[0] != 0 ? why.text : tide_err_text(err));
+            tide_diag_set(&text, "seed %s has not saved the initial cluster map: %s",
+                          control->seeds[i], why.text[0] != 0 ? why.text : tide_err_text(err));
             log_waiting(joiner, text.text);
             return err;
         }
@@ -397,7 +397,7 @@ static enum tide_err prepare_all(struct joiner *joiner)
     return stopped(joiner) ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
-/* Takes the identity that a member has answered with. An error sets why if the answer cannot be
+/* Takes the identity that a member has answered with. An error sets why if the response cannot be
  * used, and diag if this node cannot go on. */
 static enum tide_err take_joined(struct tide_control *control, struct tide_slice bytes,
                                  uint64_t token, struct tide_diag *why, struct tide_diag *diag)
@@ -454,7 +454,7 @@ static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide
     return diag != NULL && diag->text[0] != 0 ? err : TIDE_ERR_UNAVAILABLE;
 }
 
-/* Asks all seeds once and does what follows from their answers. Returns TIDE_OK if this node now
+/* Asks all seeds once and does what follows from their responses. Returns TIDE_OK if this node now
  * has an identity, and TIDE_ERR_UNAVAILABLE if it should ask again. */
 static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
 {
@@ -477,13 +477,13 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
             break;
         }
         if (joiner->hellos[i]->terms != control->terms)
-            tide_diag_set(&missing, "seed %s has another list of seeds", control->seeds[i]);
+            tide_diag_set(&missing, "seed %s has a different list of seeds", control->seeds[i]);
     }
     do_found(control);
     if (stopped(joiner)) /* Not all seeds were asked. */
         return TIDE_ERR_UNAVAILABLE;
     if (member != UINT32_MAX) {
-        /* Only this thread changes the founding map. */
+        /* Only this thread changes the bootstrap map. */
         const struct tide_cluster_map *map = control->bootstrap_map;
 
         if (map != NULL && memcmp(map->cluster_id, joiner->hellos[member]->cluster_id.data,
@@ -494,12 +494,13 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
     if (joiner->self == UINT32_MAX) {
         log_waiting(joiner, missing.text[0] != 0
                                 ? missing.text
-                                : "no seed is in a cluster, and this node is no seed");
+                                : "no seed belongs to a cluster, and this node is not a seed");
         return TIDE_ERR_UNAVAILABLE;
     }
     if (missing.text[0] != 0 || !founder) {
-        log_waiting(joiner, missing.text[0] != 0 ? missing.text
-                                                 : "the first seed has not begun the cluster yet");
+        log_waiting(joiner, missing.text[0] != 0
+                                ? missing.text
+                                : "the first seed has not bootstrapped the cluster yet");
         return TIDE_ERR_UNAVAILABLE;
     }
     if (control->bootstrap_map == NULL) {

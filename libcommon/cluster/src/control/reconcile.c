@@ -1,4 +1,4 @@
-/* The deciding thread: it carries out requests one after another, and moves replicas while this
+/* The reconciler thread: it carries out requests one after another, and moves replicas while this
  * node leads group 0. Only this thread proposes maps, so a leader never makes two decisions at
  * once. */
 #include "control_private.h"
@@ -11,7 +11,7 @@
 #include "tide/proto/proto.h"
 
 #define MAINTAIN_MS 100
-/* The same while group 0 rests. */
+/* The same while group 0 is quiescent. */
 #define MAINTAIN_QUIESCENT_MS 500
 #define STEP_MS 200
 /* The same if the last step has changed nothing and there are many shards, which take long to look
@@ -47,7 +47,7 @@ static enum tide_err job_apply(struct tide_control *control, const struct tide__
     if (job->join == NULL) {
         if (job->command.force && tide__control_is_new_leader(control))
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                                 "it is not known yet which nodes are alive");
+                                 "the control leader does not know yet which nodes are alive");
         if (job->command.what == TIDE_CLUSTER_SET)
             return tide__settings_apply(map, &job->command, control->validate_settings,
                                         control->context, out, diag);
@@ -56,7 +56,7 @@ static enum tide_err job_apply(struct tide_control *control, const struct tide__
     }
     if (job->join->node == 0 && tide__control_is_new_leader(control))
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "it is not known yet which nodes are alive");
+                             "the control leader does not know yet which nodes are alive");
     return tide__join_apply(map, job->join, control->dead_after_ms > 0, tide__control_node_liveness,
                             control, node, out, diag);
 }
@@ -69,7 +69,7 @@ static enum tide_err job_try(struct tide_control *control, const struct tide__jo
     enum tide_err err;
 
     if (now == NULL)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "this node does not lead group 0");
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "this node is not the control leader");
     err = job_apply(control, job, now, node, &next, diag);
     if (err == TIDE_OK && next != NULL) {
         err = tide__group0_propose(control->group0, now->version, next);
@@ -116,12 +116,13 @@ static void job_do(struct tide_control *control, struct tide__job *job)
     for (int i = 0; i < TRIES && err == TIDE_ERR_EXISTS && !lost; i++)
         err = job_try(control, job, &node, &map, &diag);
     if (err == TIDE_ERR_EXISTS)
-        err = tide_diag_err(&diag, TIDE_ERR_UNAVAILABLE, "the cluster map changes too often");
+        err = tide_diag_err(&diag, TIDE_ERR_UNAVAILABLE,
+                            "too many concurrent changes of the cluster map");
     if (err == TIDE_OK && job->join != NULL)
         err = joined_write(node, map, &response);
     if (err == TIDE_OK && job->join != NULL && job->join->node == 0)
-        tide_log(TIDE_LOG_INFO, "cluster", "a node joined", "node=%u address=%s zone=%s", node,
-                 job->join->address, job->join->zone);
+        tide_log(TIDE_LOG_INFO, "cluster", "node joined the cluster", "node=%u address=%s zone=%s",
+                 node, job->join->address, job->join->zone);
     tide_cluster_map_free(map);
     tide__job_reply(job, err, diag.text, &response);
     tide_buf_deinit(&response);
@@ -137,7 +138,7 @@ static void begin(struct tide_control *control)
     if (map == NULL)
         return;
     if (tide__group0_propose(control->group0, 0, map) == TIDE_OK)
-        tide_log(TIDE_LOG_INFO, "cluster", "a new cluster begins", "nodes=%u shards=%u",
+        tide_log(TIDE_LOG_INFO, "cluster", "bootstrapping a new cluster", "nodes=%u shards=%u",
                  map->node_count, map->shard_count);
     tide_cluster_view_release(control->view, map);
 }
@@ -182,7 +183,7 @@ static void count_lost(struct tide_control *control)
 }
 
 /* Returns a hash of what a step decides by, without the sizes of disks; 0: a report of an old
- * program does not tell whether its shards have changed. */
+ * version does not tell whether its shards have changed. */
 static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
                           const struct tide_placement_node *known)
 {
@@ -249,16 +250,15 @@ static int64_t step(struct tide_control *control)
         tide__format_decided(control, map, next);
         if (map->previous_store_mark != 0 && next->previous_store_mark == 0)
             tide_log(TIDE_LOG_INFO, "cluster",
-                     "the change of the store of blocks is complete: the former store is no longer "
-                     "used",
+                     "object store migration complete; the previous store is no longer used",
                      "former=%.*s",
                      TIDE_SLICE_ARGS(tide_settings_get(tide_buf_view(&map->previous_store),
                                                        TIDE_SLICE("blocks.store"))));
     }
     /* The next leader tries again. */
     if (err != TIDE_OK && err != TIDE_ERR_EXISTS && err != TIDE_ERR_NOT_LEADER)
-        tide_log(TIDE_LOG_WARN, "cluster", "cannot change the cluster map, trying again",
-                 "error=%s", tide_err_name(err));
+        tide_log(TIDE_LOG_WARN, "cluster", "failed to update the cluster map; retrying", "error=%s",
+                 tide_err_name(err));
     if (next == NULL && map->shard_count > MANY)
         wait_ms = STEP_MANY_MS;
     tide_cluster_map_free(next);

@@ -1,4 +1,4 @@
-/* The reports that the leader of group 0 has received: the last one of each node, and when it came.
+/* The reports that the control leader has received: the last one of each node, and when it came.
  */
 #include "control_private.h"
 

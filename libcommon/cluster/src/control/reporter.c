@@ -1,5 +1,5 @@
-/* The reporting thread. Once or twice a second it reports to the leader of group 0, and once a
- * second it gives all watchers a sign of life. While no shard changes, reports leave out the
+/* The reporting thread. Once or twice a second it reports to the control leader, and once a
+ * second it gives all watchers a keepalive. While no shard changes, reports leave out the
  * shards, which the leader knows from an earlier one. If the map has another address for this node,
  * it tells the cluster the right one, unless a process there has the same identity. */
 #include "control_private.h"
@@ -15,7 +15,7 @@
  * (report_table.c). */
 #define REPORT_MANY_MS 900
 #define MANY 256
-/* Shortest time between two unchanged reports, and between two signs of life. With the pauses
+/* Shortest time between two unchanged reports, and between two keepalives. With the pauses
  * above, the thread sends them every 900 ms. gRPC pings after a second of silence, so this saves
  * the pings of watchers. */
 #define RETRY_MS 800
@@ -34,7 +34,7 @@ static void log_failure(struct tide__reporter *reporter, const char *what, enum 
              reason[0] != '\0' ? reason : tide_err_text(err));
 }
 
-/* Returns the connection to the leader of group 0, or to a node that might lead it. NULL: it is
+/* Returns the connection to the control leader, or to a node that might lead it. NULL: it is
  * this node, or there is nobody to ask. */
 static struct tide_rpc_channel *leader_channel(struct tide__reporter *reporter,
                                                const struct tide_cluster_map *map)
@@ -81,7 +81,7 @@ static enum tide_err add_group0(struct tide_arena *arena, Cluster__ShardReport *
     return TIDE_OK;
 }
 
-/* Returns the number in an answer to a report; 0: it has none. */
+/* Returns the number in a response to a report; 0: it has none. */
 static uint64_t number_read(struct tide_slice response)
 {
     struct tide_arena *arena;
@@ -126,7 +126,7 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
     if (err == TIDE_OK && number_read(tide_buf_view(&response)) == number)
         reporter->known = number;
     if (err == TIDE_ERR_INVALID)
-        log_failure(reporter, "the cluster refuses reports of this node", err, diag.text);
+        log_failure(reporter, "the cluster rejects reports from this node", err, diag.text);
     tide_buf_deinit(&request);
     tide_buf_deinit(&response);
 }
@@ -201,14 +201,14 @@ static void announce_address(struct tide__reporter *reporter, const struct tide_
     else if (err == TIDE_OK && channel != NULL)
         err = tide_rpc_call_wait(channel, TIDE__CLUSTER_JOIN, &request, CALL_MS, &response, &diag);
     if (err != TIDE_OK)
-        log_failure(reporter, "cannot tell the cluster the address of this node, trying again", err,
-                    diag.text);
+        log_failure(reporter, "failed to announce this node's address to the cluster; retrying",
+                    err, diag.text);
     tide_buf_deinit(&request);
     tide_buf_deinit(&response);
 }
 
 /* Returns whether another process that runs at this address has the identity of this one. An older
- * program does not tell. */
+ * version does not tell. */
 static bool has_duplicate(struct tide__reporter *reporter, const char *address)
 {
     const struct tide_control *control = reporter->control;

@@ -1,5 +1,5 @@
-/* Answers the calls that send reports, joins and orders and that ask for the status. An ingester
- * that does not lead group 0 passes joins, orders and questions on to the one that does, once. */
+/* Answers the calls that send reports, joins and commands and that ask for the status. An ingester
+ * that does not lead group 0 passes joins, commands and requests on to the one that does, once. */
 #include "control_private.h"
 
 #include "tide/base/mem.h"
@@ -15,7 +15,7 @@ static void forward_done(void *context, enum tide_err err, const char *detail,
     tide_rpc_reply(context, err, detail, response);
 }
 
-/* Passes a message on to the leader of group 0, and its answer back. Frees arena, which holds the
+/* Passes a message on to the control leader, and its response back. Frees arena, which holds the
  * message. */
 static void forward(struct tide_control *control, struct tide_rpc_call *call, const char *method,
                     const void *message, struct tide_arena *arena)
@@ -31,7 +31,7 @@ static void forward(struct tide_control *control, struct tide_rpc_call *call, co
         channel = tide_cluster_view_channel(control->view, leader);
     if (channel == NULL || tide_buf_ok(&request) != TIDE_OK) {
         tide_buf_deinit(&request);
-        tide_rpc_reply(call, TIDE_ERR_UNAVAILABLE, "group 0 has no known leader", NULL);
+        tide_rpc_reply(call, TIDE_ERR_UNAVAILABLE, "the control group has no known leader", NULL);
         return;
     }
     tide_rpc_call(channel, method, &request, left_ms < FORWARD_MS ? left_ms : FORWARD_MS,
@@ -59,7 +59,7 @@ void tide__job_reply(struct tide__job *job, enum tide_err err, const char *detai
 }
 
 /* Puts a job into the queue, which takes it over. Returns false if the queue is full or the
- * deciding thread does not run. */
+ * reconciler thread does not run. */
 static bool job_push(struct tide_control *control, struct tide__job *job)
 {
     bool pushed;
@@ -97,7 +97,7 @@ static void job_take(struct tide_control *control, const struct tide__job *job,
     /* The error must not look like that of a lost node, or `recover` would give this one up. */
     if (!job_push(control, kept))
         tide__job_reply(kept, job->recover != NULL ? TIDE_ERR_BUSY : TIDE_ERR_UNAVAILABLE,
-                        "this node cannot take requests now", NULL);
+                        "this node cannot accept requests now", NULL);
 }
 
 static void refuse(struct tide_rpc_call *call, enum tide_err err, const char *detail,
@@ -117,7 +117,7 @@ void tide__join_submit(struct tide_control *control, struct tide_rpc_call *call,
         tide_proto_read_new(&cluster__join_request__descriptor, request, &arena, &err);
 
     if (join == NULL || !tide__join_valid(join)) {
-        refuse(call, err, "not a request to join", arena);
+        refuse(call, err, "malformed join request", arena);
     } else if (call != NULL && !join->forwarded && !leads(control)) {
         join->forwarded = true;
         forward(control, call, TIDE__CLUSTER_JOIN, join, arena);
@@ -144,7 +144,8 @@ static void handle_admin(void *context, struct tide_rpc_call *call, struct tide_
         command->forwarded = true;
         forward(control, call, TIDE__CLUSTER_ADMIN, command, arena);
     } else if (command == NULL || !tide__command_read(command, &job.command)) {
-        refuse(call, err, "not an order that this version of Tidemark knows", arena);
+        refuse(call, err,
+               "malformed command, or one that this version of Tidemark does not support", arena);
     } else {
         job_take(control, &job, arena);
     }
@@ -170,9 +171,9 @@ static void handle_recover(void *context, struct tide_rpc_call *call, struct tid
         &cluster__recover_request__descriptor, tide_buf_view(request), &arena, &err);
 
     if (recover == NULL)
-        refuse(call, err, "not a request to recover a shard", arena);
+        refuse(call, err, "malformed recovery request", arena);
     else if (!is_node(control, recover->node))
-        refuse(call, TIDE_ERR_INVALID, "this is another node", arena);
+        refuse(call, TIDE_ERR_INVALID, "the request is addressed to a different node", arena);
     else
         job_take(control, &(struct tide__job){.call = call, .recover = recover}, arena);
 }
@@ -196,7 +197,7 @@ static void handle_report(void *context, struct tide_rpc_call *call, struct tide
     if (err == TIDE_OK)
         err = tide__report_check(report, &diag);
     if (err == TIDE_ERR_CORRUPT)
-        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "not a report");
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "malformed report");
     if (err == TIDE_OK && leading) {
         node = tide_cluster_map_node(map, report->node);
         if (node == NULL || node->state == TIDE_NODE_REMOVED)
@@ -264,8 +265,8 @@ static void status_write(struct tide_control *control, const struct tide_cluster
     tide_buf_deinit(&bytes);
 }
 
-/* Appends the status of the cluster. Errors: TIDE_ERR_UNAVAILABLE: it is not known yet which nodes
- * are alive; TIDE_ERR_NO_MEMORY. */
+/* Appends the status of the cluster. Errors: TIDE_ERR_UNAVAILABLE: the control leader does not know
+ * yet which nodes are alive; TIDE_ERR_NO_MEMORY. */
 static enum tide_err status_make(struct tide_control *control, const struct tide_cluster_map *map,
                                  uint32_t leader, struct tide_buf *out)
 {
@@ -310,7 +311,8 @@ enum tide_err tide_control_status(struct tide_control *control, struct tide_clus
     struct tide_buf bytes = {0};
     enum tide_err err =
         tide__control_is_new_leader(control)
-            ? tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "it is not known yet which nodes are alive")
+            ? tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                            "the control leader does not know yet which nodes are alive")
             : status_here(control, &bytes);
 
     if (err == TIDE_OK)
@@ -329,7 +331,7 @@ static void handle_status(void *context, struct tide_rpc_call *call, struct tide
                                                         tide_buf_view(request), &arena, &err);
 
     if (asked == NULL) {
-        refuse(call, err, "cannot read the question for the status", arena);
+        refuse(call, err, "malformed status request", arena);
         return;
     }
     err = status_here(control, &response);

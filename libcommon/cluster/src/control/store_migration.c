@@ -1,4 +1,4 @@
-/* Ends a change of the store of blocks, once nothing is left in the former store. */
+/* Ends a change of the object store, once nothing is left in the previous store. */
 #include "control_private.h"
 
 /* Returns the report of the shard's leader, NULL if none is known. */

@@ -1,4 +1,4 @@
-/* Recovers shards that have lost most of their replicas for good. This file has both sides: the
+/* Recovers shards that have lost most of their replicas permanently. This file has both sides: the
  * ingester that answers a RecoverRequest, and the command that finds the best replica of each
  * shard.
  *
@@ -12,7 +12,7 @@
 
 #include <time.h>
 
-/* Time limit for an answer. Nodes that are alive answer much sooner. */
+/* Time limit for a response. Nodes that are alive answer much sooner. */
 #define ASK_MS 3000
 #define POLL_MS 50
 /* How long all nodes together may take to open their replicas. */
@@ -53,8 +53,9 @@ static enum tide_err answer(const struct tide_control *control,
         end.last_index = request->alone->last_index;
         err = tide_raft_recover(control->node, group, &end);
         return err == TIDE_ERR_INVALID ? tide_diag_err(diag, err, "the shard has a leader")
-               : err == TIDE_ERR_BUSY  ? tide_diag_err(diag, err, "the log has changed: try again")
-                                       : err;
+               : err == TIDE_ERR_BUSY
+                   ? tide_diag_err(diag, err, "the Raft log has changed: try again")
+                   : err;
     }
     err = find_end(control, group, &end, diag);
     if (err != TIDE_OK)
@@ -247,15 +248,13 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
     if (silent != 0)
         return tide_diag_err(
             diag, TIDE_ERR_UNAVAILABLE,
-            "node %u (%s) does not answer either, and may have newer data: start it, "
-            "or name it as lost, too",
+            "node %u (%s) is unreachable and may have newer data: start it, or list it as lost too",
             silent, address_of(planner, silent));
     if (unsure != 0)
-        return tide_diag_err(
-            diag, TIDE_ERR_UNAVAILABLE,
-            "node %u (%s) may have newer data, but answers: %s. Try again, and see "
-            "its log if this stays so",
-            unsure, address_of(planner, unsure), why.text);
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "node %u (%s) may have newer data, but returned an error: %s. Try "
+                             "again, and check its log if this persists",
+                             unsure, address_of(planner, unsure), why.text);
     if (best.node == 0)
         planner->out->gone++;
     else
@@ -273,8 +272,9 @@ static enum tide_err check_lost(const struct planner *planner, struct tide_diag 
         if (tide_cluster_map_node(planner->map, node) == NULL)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "there is no node %u", node);
         if (has_answered(ask_end(planner->view, node, TIDE_CLUSTER_CONTROL, &end, NULL)))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "node %u (%s) is not lost: it answers",
-                                 node, address_of(planner, node));
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "node %u (%s) is not lost: it is reachable", node,
+                                 address_of(planner, node));
     }
     return TIDE_OK;
 }
@@ -355,6 +355,6 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
         }
         nanosleep(&pause, NULL);
     } while (tide_clock_mono_ms() < until_ms);
-    return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "node %u does not lead yet%s%s: try again",
+    return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "node %u is not the leader yet%s%s: try again",
                          step->node, why.text[0] != '\0' ? ": " : "", why.text);
 }

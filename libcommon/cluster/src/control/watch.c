@@ -26,7 +26,7 @@ void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__New
     send_locked(watcher, &message);
 }
 
-/* Encodes News of a map once for all watchers. map may be NULL. */
+/* Encodes an update of a map once for all watchers. map may be NULL. */
 static void map_news(const struct tide_cluster_map *map, struct tide_buf *out)
 {
     struct tide_buf bytes = {0};
@@ -85,11 +85,11 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
         &cluster__watch_request__descriptor, tide_buf_view(message), &arena, &err);
 
     if (request == NULL) {
-        tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, "cannot read the request to watch");
+        tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, "malformed watch request");
     } else if (map != NULL && request->cluster_id.len > 0 &&
                !tide_slice_eq(tide_proto_slice(request->cluster_id),
                               (struct tide_slice){map->cluster_id, sizeof(map->cluster_id)})) {
-        tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, "this is another cluster");
+        tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, "this node belongs to another cluster");
     } else {
         struct tide_buf news = {0};
 
@@ -199,7 +199,7 @@ void tide__watch_alive(struct tide_control *control)
     tide__processes_forget_locked(control, TIDE__FORGET_MS);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
          watcher = watcher->next)
-        /* Messages that still wait are a sign of life already. */
+        /* Messages that still wait are a keepalive already. */
         if (watcher->ready && tide_rpc_stream_queued(watcher->stream) == 0)
             tide__watcher_send_locked(watcher, &alive);
     pthread_mutex_unlock(&control->watch_lock);

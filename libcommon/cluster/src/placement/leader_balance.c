@@ -1,8 +1,8 @@
 /* Chooses which node should lead which shard, as evenly as the replicas allow.
  *
- * Only a voter can lead a shard. So evening the leads may take a chain of changes: node A gives up
- * a shard to B, and B gives up another one to C. Chains are searched breadth first. When no chain
- * leads from a node to one with at least two leads fewer, no other choice is more even
+ * Only a voter can lead a shard. So balancing leadership may take a chain of changes: node A gives
+ * up a shard to B, and B gives up another one to C. Chains are searched breadth first. When no
+ * chain leads from a node to one with at least two leads fewer, no other choice is more even
  * (semi-matchings: Harvey, Ladner, Lovasz, Tamir 2003, theorem 3.1). */
 #include "placement_private.h"
 

@@ -186,7 +186,7 @@ static uint32_t least_needed(const struct tide__placement *p, uint32_t number)
                (uint64_t)tide__placement_replicas_in_zone(p, shard, node, replica->id) << 40 |
                (uint64_t)!tide__placement_has_free(p, node, 0, TIDE__DISK_FREE_PERCENT_MIN) << 39 |
                (uint64_t)p->nodes[node].load << 1 | 1;
-        /* Rather not the leader, which would first have to hand over. */
+        /* Rather not the leader, which would first have to transfer leadership. */
         if (p->leaders[number].report == NULL || p->leaders[number].report->replica != replica->id)
             rank |= 1u << 30;
         if (rank > best_rank) {

@@ -70,19 +70,20 @@ uint32_t tide__placement_replicas_in_zone(const struct tide__placement *p,
 void tide__placement_count(struct tide__placement *p);
 
 /* Starts as many moves as the options allow. The most urgent come first: replacing lost replicas,
- * emptying nodes that drain, spreading over zones, relieving full disks, then evening the loads. */
+ * emptying nodes that drain, spreading over zones, relieving full disks, then balancing the load.
+ */
 void tide__placement_moves(struct tide__placement *p);
 /* Returns whether a move of this shard may begin: no other one is under way, and the shard has a
  * leader to carry it out. */
 bool tide__placement_is_idle(const struct tide__placement *p, uint32_t shard);
 /* Returns whether all replicas of the shard are healthy, not counting the replica without. */
 bool tide__placement_all_healthy(const struct tide__placement *p, uint32_t shard, uint64_t without);
-/* Finds the single move that evens the loads most. Returns false if there is none. With gentle set,
- * only shards whose voters are all healthy may move. */
+/* Finds the single move that balances the load most. Returns false if there is none. With gentle
+ * set, only shards whose voters are all healthy may move. */
 bool tide__placement_find_balancing_move(const struct tide__placement *p, bool gentle,
                                          uint32_t *shard, uint64_t *replica, uint32_t *to);
-/* Chooses the preferred leader of each shard. At most paths_max changes are made only to even the
- * number of leads. */
+/* Chooses the preferred leader of each shard. At most paths_max changes are made only to balance
+ * leadership. */
 void tide__placement_leads(struct tide__placement *p, uint32_t paths_max);
 
 /* ---- disk_balance.c ---- */
@@ -91,7 +92,7 @@ void tide__placement_leads(struct tide__placement *p, uint32_t paths_max);
  * comes to a node that would then have less free. */
 #define TIDE__DISK_FREE_PERCENT_MIN 10
 /* A replica that could stay where it is moves only to a node that has this much free afterwards. So
- * none moves to and fro. */
+ * none oscillates. */
 #define TIDE__DISK_FREE_PERCENT_TARGET 20
 
 /* Notes the disks of the nodes, and what shards take there. */
@@ -102,7 +103,7 @@ void tide__placement_disks(struct tide__placement *p, const struct tide_placemen
  * their size is enough. */
 bool tide__placement_has_free(const struct tide__placement *p, uint32_t node, double more,
                               uint32_t percent);
-/* Returns whether a replica of this size may move only to even the loads. Afterwards all
+/* Returns whether a replica of this size may move only to balance the load. Afterwards all
  * replicas on `to` can double in size, or its disk is no fuller than that of `from` now. Otherwise
  * the disk would soon be full, and the replica would move on. */
 bool tide__placement_may_balance(const struct tide__placement *p, double bytes, uint32_t from,

@@ -1,5 +1,5 @@
 /* Chooses which moves to begin. The order is: replacing lost replicas, emptying nodes that drain,
- * spreading over zones, relieving full disks, evening the loads.
+ * spreading over zones, relieving full disks, balancing the load.
  *
  * Moving comes to an end, because no move undoes one of the same or a more urgent kind: the
  * replicas of a shard never share more zones than before, a disk that has got a replica for the
@@ -93,7 +93,7 @@ static uint64_t on_gone_node(const struct tide__placement *p,
 }
 
 /* Returns a replica of the shard on a node that drains, 0 if there is none. A node in a state that
- * only a newer program knows keeps its replicas. */
+ * only a newer version knows keeps its replicas. */
 static uint64_t on_draining_node(const struct tide__placement *p,
                                  const struct tide_cluster_shard *shard)
 {

@@ -1,8 +1,8 @@
-/* Signs of life between two nodes whose groups are at rest. A group rests when nobody writes to it:
- * its replicas exchange no heartbeats and need no ticks (quiescence.c). Instead, their nodes send
- * each other a digest of the groups that rest. While a node receives the same digest as its own,
- * none of these groups has changed on the other node. If the digests differ, or if none arrives,
- * the groups wake as if their heartbeats had been missing since the last equal digest.
+/* Keepalives between two nodes whose groups are quiescent. A group is quiescent when nobody writes
+ * to it: its replicas exchange no heartbeats and need no ticks (quiescence.c). Instead, their nodes
+ * send each other a digest of the groups that are quiescent. While a node receives the same digest
+ * as its own, none of these groups has changed on the other node. If the digests differ, or if none
+ * arrives, the groups wake as if their heartbeats had been missing since the last equal digest.
  *
  * A group counts only in the digests between its leader's node and the nodes of its followers, and
  * not in those between followers. Pure, like group_private.h. */
@@ -14,13 +14,14 @@
 /* The digests exchanged with one other node. */
 struct tide__heartbeat {
     uint32_t node;
-    uint32_t count;  /* Number of resting groups that both nodes share. */
+    uint32_t count;  /* Number of quiescent groups that both nodes share. */
     uint64_t digest; /* Sum of their keys. */
-    /* When the other node last sent the same digest, or when the first shared group began to rest.
+    /* When the other node last sent the same digest, or when the first shared group began
+     * quiescence.
      */
     uint64_t heard_ms;
     uint64_t complete_ms; /* When a message that was certainly new had the same digest; 0: never. */
-    /* Groups begin and end their rest on both nodes within some milliseconds of each other, so
+    /* Groups enter and leave quiescence on both nodes within some milliseconds of each other, so
      * digests may also be equal for a moment only. */
     uint64_t before, changed_ms;    /* The digest before the last changes, and when these began. */
     uint64_t received, received_ms; /* The last digest received, and when. */
@@ -34,7 +35,7 @@ struct tide__heartbeats {
     unsigned replica_bits;
 };
 
-/* How a group at rest is counted in the pulses. All 0: it does not rest. */
+/* How a quiescent group is counted in the coalesced heartbeat state. All 0: it does not quiesce. */
 struct tide__quiescence {
     uint64_t key; /* Hash of the group's id, its term and its last index. */
     bool leads;
@@ -43,12 +44,12 @@ struct tide__quiescence {
 };
 
 void tide__heartbeats_deinit(struct tide__heartbeats *heartbeats);
-/* Returns the pulse of a node, or NULL. */
+/* Returns the coalesced heartbeat state of a node, or NULL. */
 struct tide__heartbeat *tide__heartbeats_find(const struct tide__heartbeats *heartbeats,
                                               uint32_t node);
-/* Updates the pulses after a call of the group, which may have begun or ended its rest. group is
- * NULL if it was closed. Returns whether *resting has changed. Without memory the group is not
- * counted, so it soon wakes. */
+/* Updates the coalesced heartbeat state after a call of the group, which may have entered or left
+ * quiescence. group is NULL if it was closed. Returns whether *quiescent has changed. Without
+ * memory the group is not counted, so it soon wakes. */
 bool tide__heartbeats_update(struct tide__heartbeats *heartbeats, uint32_t id,
                              const struct tide__group *group, struct tide__quiescence *quiescence,
                              uint64_t now_ms);

@@ -81,7 +81,7 @@ void tide__cache_evict(struct tide__group *group)
 
 /* ---- Terms and configurations ---- */
 
-/* The library's trail has the index of the last entry of each term. */
+/* libraft's trail has the index of the last entry of each term. */
 uint64_t tide__group_term_of(const struct tide__group *group, uint64_t index)
 {
     const struct raft_trail *trail = &group->raft.trail;

@@ -1,15 +1,15 @@
 /* Drives libraft. raft_step() takes an event and returns what has changed. Here each change becomes
  * an operation for the log or a message. Then the consequences are carried out: a new leader
- * appends its barrier, committed entries are applied, and the library learns of committed
+ * appends its barrier, committed entries are applied, and libraft learns of committed
  * configurations.
  * Who owns which memory in libraft 0.22.1, found by reading its code. Other versions differ, so the
  * exact version is checked:
  * - START, CONFIGURATION, SNAPSHOT and PERSISTED_SNAPSHOT take over the configuration.
  * - If START fails, it frees the array of entries.
- * - Received AppendEntries: the library frees entries[0].batch unless it returns the entries. It
+ * - Received AppendEntries: libraft frees entries[0].batch unless it returns the entries. It
  * gets a single byte for that, and the payloads stay here.
  * - SUBMIT frees nothing. The no-op of a new leader comes in a buffer that the caller must free.
- * - Received InstallSnapshot: the library takes configuration and data, and frees or returns them.
+ * - Received InstallSnapshot: libraft takes configuration and data, and frees or returns them.
  * It leaks them while another snapshot is being installed, so these messages are not passed to it.
  * - Messages returned by a step are valid until the next one. */
 #include "libraft_patches_private.h"
@@ -23,7 +23,7 @@
 
 /* The entries of an event, needed to find their payloads in the update. */
 struct step_input {
-    struct tide__entry *entries; /* Payloads of entries that the library may return, */
+    struct tide__entry *entries; /* Payloads of entries that libraft may return, */
     uint64_t first;              /* and the index of the first of them. */
     uint32_t count;
 };
@@ -87,7 +87,7 @@ enum tide_err tide__group_persist_meta(struct tide__group *group)
     return TIDE_OK;
 }
 
-/* Returns the payload of an entry in an update: one from the event, or the library's own no-op. */
+/* Returns the payload of an entry in an update: one from the event, or libraft's own no-op. */
 static struct tide__payload *entry_payload(const struct step_input *input, uint64_t index,
                                            const struct raft_entry *entry)
 {
@@ -205,8 +205,8 @@ static void peer_sent_snapshot(struct tide__group *group, const struct tide__mes
     peer->sent_snapshot_index = message->log_index;
 }
 
-/* Completes a message and sends it. If an entry cannot be loaded, the message is not sent, and the
- * library will repeat it. */
+/* Completes a message and sends it. If an entry cannot be loaded, the message is not sent, and
+ * libraft will repeat it. */
 static void send_message(struct tide__group *group, const struct raft_message *from)
 {
     struct tide__message message;
@@ -298,7 +298,7 @@ static uint64_t next_term(const struct tide__group *group)
     return now > next ? now : next;
 }
 
-/* Replaces the term of a new candidate, which the library has increased by 1, by next_term(). */
+/* Replaces the term of a new candidate, which libraft has increased by 1, by next_term(). */
 static void choose_term(struct tide__group *group, const struct raft_update *update,
                         uint64_t term_before)
 {
@@ -318,7 +318,7 @@ static void choose_term(struct tide__group *group, const struct raft_update *upd
     }
 }
 
-/* Runs one step and returns the library's result. After a refused submission or transfer the group
+/* Runs one step and returns libraft's result. After a refused submission or transfer the group
  * is unchanged; any other failure ends it. */
 static int step_once(struct tide__group *group, struct raft_event *event,
                      const struct step_input *input)
@@ -330,7 +330,7 @@ static int step_once(struct tide__group *group, struct raft_event *event,
     enum tide_err err;
     int code;
 
-    /* Taking a snapshot does not concern other replicas, so the group can go on resting. */
+    /* Taking a snapshot does not concern other replicas, so the group can stay quiescent. */
     if (event->type != RAFT_SNAPSHOT)
         tide__quiesce_end(group);
     if (event->type == RAFT_SUBMIT || event->type == RAFT_TRANSFER || event->type == RAFT_CATCH_UP)
@@ -361,7 +361,7 @@ static int step_once(struct tide__group *group, struct raft_event *event,
             raft_free(update.entries.batch[0].buf.base);
     }
     if (err != TIDE_OK) {
-        tide__group_kill(group, err, "an update could not be carried out");
+        tide__group_kill(group, err, "a Raft update could not be processed");
         return RAFT_NOMEM;
     }
     return 0;
@@ -653,7 +653,7 @@ void tide__group_tick(struct tide__group *group, uint64_t now_ms)
     if (group->dead || group->abstains || now_ms < raft_timeout(&group->raft))
         return;
     tide__patch_retry_with_pre_vote(group);
-    /* The library does not raise the term before a single voter elects itself. */
+    /* libraft does not raise the term before a single voter elects itself. */
     if (tide__patch_raises_term(group))
         raise_term(group);
     tide__quiesce_offer(group);
@@ -661,7 +661,7 @@ void tide__group_tick(struct tide__group *group, uint64_t now_ms)
         (void)tide__group_step(group, &event);
 }
 
-/* Passes an AppendEntries message to the library, with entries that it may take unchanged. */
+/* Passes an AppendEntries message to libraft, with entries that it may take unchanged. */
 static void receive_append_part(struct tide__group *group, const struct tide__message *message,
                                 uint32_t count)
 {
@@ -708,7 +708,8 @@ static void receive_append(struct tide__group *group, const struct tide__message
     if (tide__patch_drops_append(group, &message))
         return;
     if (!tide__patch_trim_append(group, &message)) {
-        tide__group_kill(group, TIDE_ERR_CORRUPT, "a leader has other entries than our checkpoint");
+        tide__group_kill(group, TIDE_ERR_CORRUPT,
+                         "the leader's log conflicts with the local checkpoint");
         return;
     }
     do {
@@ -724,7 +725,7 @@ static void receive_append(struct tide__group *group, const struct tide__message
     } while (message.entry_count > 0 && !group->dead);
 }
 
-/* Passes an InstallSnapshot message to the library, which takes over configuration and data. */
+/* Passes an InstallSnapshot message to libraft, which takes over configuration and data. */
 static void receive_snapshot(struct tide__group *group, const struct tide__message *message)
 {
     const struct tide__snapshot *snapshot = message->snapshot;
@@ -734,7 +735,7 @@ static void receive_snapshot(struct tide__group *group, const struct tide__messa
     size_t len = snapshot->manifest.len;
 
     if (group->installing)
-        return; /* Dropped, because the library would leak its memory. The leader will repeat it. */
+        return; /* Dropped, because libraft would leak its memory. The leader will repeat it. */
     tide__message_to_raft(message, &converted, address);
     converted.install_snapshot.conf_index = snapshot->conf_index;
     converted.install_snapshot.data.base = raft_malloc(len > 0 ? len : 1);
@@ -751,7 +752,7 @@ static void receive_snapshot(struct tide__group *group, const struct tide__messa
     (void)tide__group_step(group, &event);
 }
 
-/* Returns whether a message could come from a correct replica. The library does not check this. */
+/* Returns whether a message could come from a correct replica. libraft does not check this. */
 static bool message_is_valid(const struct tide__group *group, const struct tide__message *message)
 {
     if (message->from == 0 || message->from == group->raft.id || message->term == 0)
@@ -1071,7 +1072,8 @@ bool tide__group_has_contact(const struct tide__group *group, uint64_t replica)
 {
     const struct tide__peer *peer = peer_find(group, replica);
 
-    /* A resting leader wakes if a member is silent. So while it rests, all members are there. */
+    /* A quiescent leader wakes if a member is silent. So while it is quiescent, all members are
+     * there. */
     return replica == group->raft.id || (group->quiesce.on && group->raft.state == RAFT_LEADER) ||
            (peer != NULL && peer->contact_ms > 0 &&
             group->now_ms - peer->contact_ms < group->raft.election_timeout);
@@ -1098,7 +1100,7 @@ uint64_t tide__group_first_needed_index(const struct tide__group *group)
 
         if (id == group->raft.id || conf->servers[i].role == RAFT_SPARE || peer == NULL)
             continue;
-        /* A member that is fetching a snapshot is silent. Wait for it as long as the library
+        /* A member that is fetching a snapshot is silent. Wait for it as long as libraft
          * does. */
         if (next <= peer->sent_snapshot_index &&
             group->now_ms - peer->sent_snapshot_ms < group->raft.install_snapshot_timeout)

@@ -1,7 +1,7 @@
 /* One replica of a Raft group: a safe layer over libraft's raft_step(). It is a pure state machine
  * that starts no thread, reads no clock and opens no file; instead it calls hooks. A node provides
  * real ones; the simulator (tests/sim) runs several replicas over a virtual network and virtual
- * disks. libraft_patches_private.h corrects what the library gets wrong.
+ * disks. libraft_patches_private.h corrects what libraft gets wrong.
  * Threads: one at a time per group; groups share nothing. Source: Ongaro, "Consensus: Bridging
  * Theory and Practice" (2014); libraft 0.22.1. */
 #ifndef TIDE_RAFT_GROUP_GROUP_PRIVATE_H
@@ -37,11 +37,11 @@ struct tide__members {
     struct tide__member list[TIDE__MEMBERS_MAX];
 };
 
-/* Encodes members in the library's format: a version byte, a count, then id, address and role of
+/* Encodes members in libraft's format: a version byte, a count, then id, address and role of
  * each. */
 TIDE_CHECK_RESULT enum tide_err tide__conf_encode(const struct tide__members *members,
                                                   struct tide_buf *out);
-/* Returns whether conf can be passed to the library's decoder, which checks little itself. */
+/* Returns whether conf can be passed to libraft's decoder, which checks little itself. */
 bool tide__conf_is_valid(struct tide_slice conf);
 /* Decodes a valid configuration. */
 void tide__conf_decode(struct tide_slice conf, struct tide__members *out);
@@ -109,8 +109,8 @@ enum tide__op_kind {
 struct tide__op {
     enum tide__op_kind kind;
     uint32_t group;
-    uint64_t epoch; /* Life of the log when the operation was created. Completions from an earlier
-                       life are dropped. */
+    uint64_t epoch; /* Generation of the log when the operation was created. Completions from an
+                       earlier generation are dropped. */
     uint64_t seq;   /* Set by the hook; rises over all operations of the node. */
     void *context;  /* Context of the hooks. */
 
@@ -158,10 +158,10 @@ struct tide__message {
     uint64_t log_term;
     uint64_t commit;   /* APPEND. */
     uint64_t rejected; /* APPEND_RESULT: index of the refused entry, or 0. */
-    uint64_t round;    /* READ_REQUEST and READ_RESPONSE. PULSE: the digest. */
-    bool with_index;   /* READ_REQUEST: the answer shall have log_index. READ_RESPONSE: it has. */
+    uint64_t round;    /* READ_REQUEST and READ_RESPONSE. COALESCED_HEARTBEAT: the digest. */
+    bool with_index;   /* READ_REQUEST: the response shall have log_index. READ_RESPONSE: it has. */
     bool pre_vote, granted, disrupt;
-    bool quiescent; /* APPEND: offers rest. APPEND_RESULT: accepts it. */
+    bool quiescent; /* APPEND: offers quiescence. APPEND_RESULT: accepts it. */
     uint32_t entry_count;
     struct tide__entry *entries;     /* APPEND. */
     struct tide__snapshot *snapshot; /* INSTALL_SNAPSHOT. */
@@ -184,7 +184,7 @@ struct tide__read {
 
 enum tide__state { TIDE__FOLLOWER = 1, TIDE__CANDIDATE, TIDE__LEADER };
 
-/* A resting leader wakes if it has not heard of a member for this long. */
+/* A quiescent leader wakes if it has not heard of a member for this long. */
 #define TIDE__QUIESCE_SILENCE_MS(election_timeout_ms) ((election_timeout_ms) / 2)
 
 struct tide__group_hooks {
@@ -192,8 +192,8 @@ struct tide__group_hooks {
     /* Makes an operation durable, then passes it to tide__group_persisted(), then frees it. Owns
      * op. */
     void (*persist)(void *context, struct tide__op *op);
-    /* Sends a message, but not before all operations up to number `gate` are durable. message is
-     * borrowed. */
+    /* Sends a message, but not before all operations up to number `after_seq` are durable. message
+     * is borrowed. */
     void (*send)(void *context, const struct tide__message *message, uint64_t after_seq);
     /* Reads a durable entry. The caller owns out->payload. */
     enum tide_err (*load)(void *context, uint64_t index, struct tide__entry *out);
@@ -213,8 +213,8 @@ struct tide__group_hooks {
      * after logs were restored from copies, and later entries win. If the clock is wrong, terms
      * still rise. If NULL, terms rise by one. */
     uint64_t (*wall_ms)(void *context);
-    /* Returns when another replica was last known to rest with the same log, on the clock of
-     * now_ms. Called only while this replica rests. If NULL, the group never rests. */
+    /* Returns when another replica was last known to quiesce with the same log, on the clock of
+     * now_ms. Called only while this replica is quiescent. If NULL, the group never quiesces. */
     uint64_t (*heard)(void *context, uint64_t replica);
     /* Called when this replica becomes leader, candidate or follower. May be NULL. */
     void (*state)(void *context);
@@ -231,7 +231,7 @@ struct tide__group_options {
     struct tide__group_hooks hooks;
     uint32_t id;
     uint64_t replica; /* Id of this replica, never 0. */
-    unsigned patches; /* TIDE__PATCHES_ALL, except in tests that switch rules off. */
+    unsigned patches; /* TIDE__PATCHES_ALL, except in tests that switch patches off. */
     unsigned seed;    /* Seed of the election timers. */
     uint64_t epoch;
     uint64_t applied; /* Index up to which the application already has the state: 0, or at least the
@@ -257,10 +257,11 @@ void tide__group_close(struct tide__group *group); /* NULL is allowed. */
 
 /* Each of the following functions may call any hook. After `dead` has been called, they do
  * nothing. */
-/* Must be called at least ten times per election timeout. While the group rests, ticks are needed
- * only if it has reads, or if another replica has been silent for TIDE__QUIESCE_SILENCE_MS(). */
+/* Must be called at least ten times per election timeout. While the group is quiescent, ticks are
+ * needed only if it has reads, or if another replica has been silent for
+ * TIDE__QUIESCE_SILENCE_MS(). */
 void tide__group_tick(struct tide__group *group, uint64_t now_ms);
-/* Ends the rest of the group, if it rests. */
+/* Wakes the group if it is quiescent. */
 void tide__group_wake(struct tide__group *group, uint64_t now_ms);
 /* Processes a message from another replica. message is borrowed. */
 void tide__group_receive(struct tide__group *group, const struct tide__message *message,
@@ -312,7 +313,7 @@ TIDE_CHECK_RESULT enum tide_err tide__group_change(struct tide__group *group, ui
  * tide__group_change(). */
 TIDE_CHECK_RESULT enum tide_err tide__group_promote(struct tide__group *group, uint64_t replica,
                                                     uint32_t voters_min, uint64_t now_ms);
-/* Transfers leadership to a replica; 0 lets the library choose one. */
+/* Transfers leadership to a replica; 0 lets libraft choose one. */
 TIDE_CHECK_RESULT enum tide_err tide__group_transfer(struct tide__group *group, uint64_t replica,
                                                      uint64_t now_ms);
 

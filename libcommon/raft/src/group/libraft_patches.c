@@ -206,7 +206,7 @@ void tide__patch_limit_probe(struct tide__group *group, struct tide__message *me
     if (!tide__patch_enabled(group, TIDE__PATCH_PROBE) || message->type != TIDE__APPEND ||
         message->entry_count == 0)
         return;
-    /* The library repeats an index only while it probes, and then does not count entries as
+    /* libraft repeats an index only while it probes, and then does not count entries as
      * sent. */
     peer = tide__group_peer(group, message->to);
     if (peer->unanswered_index == message->log_index + 1)

@@ -1,4 +1,4 @@
-/* Changes the members of a group. The library accepts any configuration. What makes a change safe
+/* Changes the members of a group. libraft accepts any configuration. What makes a change safe
  * is checked here: only one member changes at a time, an entry of the current term is committed
  * before, and a leader keeps its own vote. */
 #include "libraft_patches_private.h"
@@ -125,7 +125,7 @@ enum tide_err tide__group_promote(struct tide__group *group, uint64_t replica, u
         return TIDE_ERR_INVALID;
     if (raft_match_index(&group->raft, replica, &match) != 0)
         return TIDE_ERR_INVALID;
-    /* If the member is already up to date, the library's catch-up would never end. */
+    /* If the member is already up to date, libraft's catch-up would never end. */
     if (match == raft_last_index(&group->raft))
         return tide__group_change(group, replica, TIDE__PROMOTE, voters_min, now_ms);
     group->now_ms = now_ms;

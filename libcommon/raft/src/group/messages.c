@@ -1,4 +1,4 @@
-/* Converts messages and configurations between Tidemark and the library. */
+/* Converts messages and configurations between Tidemark and libraft. */
 #include "state_private.h"
 
 #include "tide/base/assert.h"
@@ -80,7 +80,7 @@ static bool conf_read(struct tide_slice conf, struct tide__members *out)
             if (out->list[j].id == member->id)
                 return false;
     }
-    return reader.rest.len < sizeof(uint64_t); /* The library pads to eight bytes. */
+    return reader.rest.len < sizeof(uint64_t); /* libraft pads to eight bytes. */
 }
 
 bool tide__conf_is_valid(struct tide_slice conf)
@@ -99,7 +99,7 @@ void tide__conf_decode(struct tide_slice conf, struct tide__members *out)
 
 int tide__conf_to_raft(struct tide_slice conf, struct raft_configuration *out)
 {
-    /* The library does not modify these bytes, although its prototype lacks const. */
+    /* libraft does not modify these bytes, although its prototype lacks const. */
     struct raft_buffer buf = {(void *)(uintptr_t)conf.ptr, conf.len};
 
     TIDE_ASSERT(tide__conf_is_valid(conf));
@@ -178,7 +178,7 @@ void tide__message_to_raft(const struct tide__message *message, struct raft_mess
     case TIDE__READ_RESPONSE:
     case TIDE__COALESCED_HEARTBEAT:
     default:
-        /* The library does not have these types. */
+        /* libraft does not have these types. */
         TIDE_ASSERT(message->type <= TIDE__TIMEOUT_NOW);
         break;
     }

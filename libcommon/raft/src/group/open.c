@@ -1,4 +1,4 @@
-/* Opens a group: converts its durable state to the library's. A new group begins with its
+/* Opens a group: converts its durable state to libraft's. A new group begins with its
  * configuration as first entry. A single voter first raises its term. */
 #include "libraft_patches_private.h"
 
@@ -30,7 +30,7 @@ static bool only_we_vote(const struct tide__group *group, const struct tide__mem
     return own != NULL && own->role == TIDE__ROLE_VOTER && tide__members_voters(members) == 1;
 }
 
-/* Makes term and vote durable before the library uses them. Later operations follow in order. */
+/* Makes term and vote durable before libraft uses them. Later operations follow in order. */
 static enum tide_err open_meta(struct tide__group *group, uint64_t term, uint64_t vote)
 {
     group->raft.current_term = term;
@@ -63,7 +63,7 @@ static enum tide_err bootstrap_make(const struct tide__members *members, uint64_
 }
 
 /* Writes the first entry. The term comes before it, because a log with entries but without a term
- * counts as corrupt. The library treats the entry as stored and committed at once, but it is not
+ * counts as corrupt. libraft treats the entry as stored and committed at once, but it is not
  * applied until it is durable. */
 static enum tide_err bootstrap_persist(struct tide__group *group, const struct tide__stored *fresh)
 {
@@ -87,7 +87,7 @@ static enum tide_err bootstrap_persist(struct tide__group *group, const struct t
     return TIDE_OK;
 }
 
-/* Creates one record per entry, as the library requires. The library then keeps only one per
+/* Creates one record per entry, as libraft requires. libraft then keeps only one per
  * term. */
 static struct raft_entry *start_entries(const struct tide__stored *stored, size_t count)
 {
@@ -141,7 +141,7 @@ static enum tide_err open_start(struct tide__group *group, const struct tide__st
         event.start.metadata = &metadata;
     }
     if (tide__group_step(group, &event) == 0)
-        raft_free(entries); /* If the step fails, the library has freed them. */
+        raft_free(entries); /* If the step fails, libraft has freed them. */
     return group->dead ? group->dead_err : TIDE_OK;
 }
 

@@ -1,20 +1,20 @@
-/* Groups without writes rest: their replicas send no heartbeats and start no elections until
+/* Groups without writes quiesce: their replicas send no heartbeats and start no elections until
  * something happens. Safety never depends on heartbeats, so all that matters is that a group wakes
  * in time.
  *
  * When nothing was written for a moment and all members have the whole log, the leader offers in
- * its heartbeats to rest. A follower that has applied the whole log accepts in its answer, and
- * rests. When all have accepted, the leader rests, too. Old programs ignore the offer, so groups
- * with them do not rest.
+ * its heartbeats to quiesce. A follower that has applied the whole log accepts in its response, and
+ * quiesces. When all have accepted, the leader quiesces, too. Old versions ignore the offer, so
+ * groups with them do not quiesce.
  *
- * Any message except those for reads wakes a replica, and so does any event that the library must
+ * Any message except those for reads wakes a replica, and so does any event that libraft must
  * process. It also wakes if, according to hooks.heard, the others have been silent for too long.
  * For a leader this is half an election timeout, so that its heartbeats arrive before followers
  * start an election without need. For a follower it is a whole election timeout, and then it starts
  * an election. */
 #include "libraft_patches_private.h"
 
-/* Resting and waking costs less than two heartbeats. */
+/* Quiescing and waking costs less than two heartbeats. */
 #define QUIESCE_AFTER_MS 300
 
 static uint64_t last_index(const struct tide__group *group)
@@ -33,8 +33,8 @@ static bool is_done(const struct tide__group *group)
            raft->last_stored == last && raft->commit_index == last && group->applied == last;
 }
 
-/* Returns whether the leader may offer rest. If a member is gone, the others would rest without the
- * leader, and the digests of their nodes would differ from its own. */
+/* Returns whether the leader may offer quiescence. If a member is gone, the others would quiesce
+ * without the leader, and the digests of their nodes would differ from its own. */
 static bool may_offer(const struct tide__group *group)
 {
     const struct raft_configuration *conf = &group->raft.configuration;
@@ -53,7 +53,7 @@ static bool may_offer(const struct tide__group *group)
     return true;
 }
 
-/* Begins the leader's rest if all others have accepted the last offer. */
+/* Begins the leader's quiescence if all others have accepted the last offer. */
 static void begin_if_all_quiesce(struct tide__group *group)
 {
     const struct raft_configuration *conf = &group->raft.configuration;
@@ -87,7 +87,7 @@ void tide__quiesce_mark(struct tide__group *group, struct tide__message *message
     }
 }
 
-/* Returns whether the message says that its sender rests, with the log of this leader. */
+/* Returns whether the message says that its sender is quiescent, with the log of this leader. */
 static bool accepts(const struct tide__group *group, const struct tide__message *message)
 {
     return message->type == TIDE__APPEND_RESULT && message->quiescent && message->rejected == 0 &&

@@ -3,14 +3,14 @@
  * term, no other leader was elected before the reads arrived, so everything committed by then is
  * known here. The reads are answered when that is applied.
  * Answers count only for their round. Round numbers are never reused, not even after a restart, so
- * a late answer proves nothing. A round asks the members that were current when it began: every
+ * a late response proves nothing. A round asks the members that were current when it began: every
  * leader elected before that had a majority which overlaps theirs. Reads that arrive during a round
  * wait for the next one.
  *
  * Another replica asks the voters for their last index, too (quorum reads: Charapko, Ailijiang and
  * Demirbas 2019). What was committed before is in the logs of a majority, which overlaps the one
  * that answers, so it comes no later than the highest of these indexes. The reads are answered when
- * that is applied here. This needs no answer of the leader. The majorities overlap if the members
+ * that is applied here. This needs no response of the leader. The majorities overlap if the members
  * are the same or differ by one. If there was a second change, a voter of the first one has the
  * entry of that change in its log. This replica then applies the entry, notices that its members
  * have changed, and fails the read. */

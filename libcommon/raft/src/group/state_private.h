@@ -21,7 +21,7 @@ struct tide__cut {
     uint64_t first;
 };
 
-/* Reads in progress. They first wait for a round to begin, then for its answers, then until the
+/* Reads in progress. They first wait for a round to begin, then for its responses, then until the
  * commit index is applied. */
 struct tide__reads {
     struct tide__read *waiting, *confirming, *confirmed;
@@ -44,16 +44,16 @@ struct tide__peer {
     uint64_t goal; /* Last index of this log at goal_ms. A new goal is set when the member has
                       reached it. */
     uint64_t goal_ms;
-    uint64_t quiesce_ms;  /* When it last accepted to rest. */
+    uint64_t quiesce_ms;  /* When it last accepted to quiesce. */
     uint32_t low_answers; /* Last answers with a lower index than it had acknowledged. */
 };
 
 struct tide__quiesce {
     bool on;
-    /* Follower: the message that is being processed offers to rest, and the answer accepts. */
+    /* Follower: the message that is being processed offers to quiesce, and the response accepts. */
     bool offered, accepted;
     uint64_t busy_ms;  /* When something was last written, or the role changed. */
-    uint64_t offer_ms; /* Leader: when it last offered rest; 0: something happened since. */
+    uint64_t offer_ms; /* Leader: when it last offered quiescence; 0: something happened since. */
 };
 
 struct tide__group {
@@ -90,12 +90,12 @@ struct tide__group {
     struct tide__conf_at *confs;
     size_t conf_count;
     size_t conf_capacity;
-    size_t conf_passed; /* How many of confs the library has been told about. */
+    size_t conf_passed; /* How many of confs libraft has been told about. */
 
     struct tide__snapshot *snapshot; /* The last durable snapshot, or NULL. */
     bool installing;
     bool taking;
-    bool bootstrapping; /* The first entry is not durable yet, although the library assumes so. */
+    bool bootstrapping; /* The first entry is not durable yet, although libraft assumes so. */
 
     uint64_t after_seq; /* Messages wait until this operation is durable. */
     struct tide__cut *cuts;
@@ -121,7 +121,7 @@ struct tide__group {
 #define TIDE__INFLIGHT_ENTRIES_MIN 8
 #define TIDE__INFLIGHT_BYTES ((uint64_t)4 << 20)
 
-/* Processes an event and all its consequences. Returns the library's result. */
+/* Processes an event and all its consequences. Returns libraft's result. */
 int tide__group_step(struct tide__group *group, struct raft_event *event);
 void tide__group_kill(struct tide__group *group, enum tide_err err, const char *reason);
 /* Appends entries as leader. */
@@ -163,18 +163,19 @@ struct tide__peer *tide__group_peer(struct tide__group *group, uint64_t id);
 
 /* Called before the leader's heartbeats are sent. */
 void tide__quiesce_offer(struct tide__group *group);
-/* Sets `rests` of a message that is about to be sent. */
+/* Sets `quiescent` of a message that is about to be sent. */
 void tide__quiesce_mark(struct tide__group *group, struct tide__message *message);
 /* Must be called before a message is processed. Returns false if it only confirms that its sender
- * rests, and needs no processing. */
+ * is quiescent, and needs no processing. */
 bool tide__quiesce_receive(struct tide__group *group, const struct tide__message *message);
 /* Must be called after the message was processed. */
 void tide__quiesce_received(struct tide__group *group, const struct tide__message *message);
-/* Notes that something happens, so that the group will not rest soon. */
+/* Notes that something happens, so that the group will not quiesce soon. */
 void tide__quiesce_note_activity(struct tide__group *group);
-/* Wakes the group if it rests. */
+/* Wakes the group if it is quiescent. */
 void tide__quiesce_end(struct tide__group *group);
-/* Wakes the group if another replica has been silent for too long. Returns whether it still rests.
+/* Wakes the group if another replica has been silent for too long. Returns whether it still is
+ * quiescent.
  */
 bool tide__quiesce_check(struct tide__group *group);
 
@@ -185,7 +186,7 @@ static inline bool tide__reads_pending(const struct tide__group *group)
     return reads->waiting != NULL || reads->confirming != NULL || reads->confirmed != NULL;
 }
 
-/* Processes reads as far as possible. With tick, also repeats questions and ends reads that timed
+/* Processes reads as far as possible. With tick, also repeats requests and ends reads that timed
  * out. */
 void tide__reads_work(struct tide__group *group, bool tick);
 void tide__reads_fail(struct tide__group *group, enum tide_err err);

@@ -195,12 +195,13 @@ static enum tide_err finish_last(struct tide__segments *segments, const char *pa
     if (start == 0 && segments->first + segments->count - 1 <= segments->manifest.last)
         return lost(segments, segments->manifest.last, diag);
     if (segments->seq < segments->manifest.seq)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "raft log: %s is cut or damaged at byte %zu, and acknowledged writes "
-                             "followed: put it back, or remove %s to start without them",
-                             path, end, segments->manifest.path);
+        return tide_diag_err(
+            diag, TIDE_ERR_CORRUPT,
+            "raft log: %s is truncated or damaged at byte %zu, and acknowledged writes "
+            "followed: put it back, or remove %s to start without them",
+            path, end, segments->manifest.path);
     if (end < file.len)
-        tide_log(TIDE_LOG_WARN, "raft", "removed an incomplete batch from the end of the log",
+        tide_log(TIDE_LOG_WARN, "raft", "truncated an incomplete batch at the end of the Raft log",
                  "file=%s bytes=%zu", path, file.len - end);
     if (start > 0)
         return continue_last(segments, path, file, start, end, diag);

@@ -113,9 +113,9 @@ static enum tide_err open_db(struct tide__wal *wal, struct tide_diag *diag)
 
 /* ---- The writer ---- */
 
-/* Takes the operations of the next batch: those of the current life, up to the size limit.
- * Operations of an earlier life are taken separately, and will fail. Returns the end of the list,
- * which is NULL because the list is cut there. */
+/* Takes the operations of the next batch: those of the current generation, up to the size limit.
+ * Operations of an earlier generation are taken separately, and will fail. Returns the end of the
+ * list, which is NULL because the list is cut there. */
 static struct tide__op *take_batch_locked(struct tide__wal *wal)
 {
     struct tide__op *first = wal->first;
@@ -162,7 +162,7 @@ static enum tide_err batch_write(struct tide__wal *wal, const struct tide__op *f
 
     if (err != TIDE_OK) {
         tide_metric_add(&failures_total, 1);
-        tide_log(TIDE_LOG_ERROR, "raft", "cannot write the log, opening it again", "error=%s",
+        tide_log(TIDE_LOG_ERROR, "raft", "failed to write the Raft log; reopening it", "error=%s",
                  diag.text);
         return err;
     }
@@ -203,8 +203,7 @@ static void try_recover_locked(struct tide__wal *wal)
     if (err == TIDE_OK)
         err = open_db(wal, &diag);
     if (err == TIDE_ERR_CORRUPT) {
-        tide_log(TIDE_LOG_ERROR, "raft", "ending the process: the log is corrupt", "error=%s",
-                 diag.text);
+        tide_log(TIDE_LOG_ERROR, "raft", "exiting: the Raft log is corrupt", "error=%s", diag.text);
         TIDE_ASSERT(err != TIDE_ERR_CORRUPT);
     }
     pthread_mutex_lock(&wal->lock);
@@ -212,12 +211,12 @@ static void try_recover_locked(struct tide__wal *wal)
         return;
     wal->broken = false;
     pthread_mutex_unlock(&wal->lock);
-    tide_log(TIDE_LOG_INFO, "raft", "the log is open again", "dir=%s", wal->dir);
+    tide_log(TIDE_LOG_INFO, "raft", "reopened the Raft log", "dir=%s", wal->dir);
     wal->hooks.recovered(wal->hooks.context);
     pthread_mutex_lock(&wal->lock);
 }
 
-/* Ends the life of the log after a failed write. */
+/* Ends the generation of the log after a failed write. */
 static void fail(struct tide__wal *wal, enum tide_err err)
 {
     pthread_mutex_lock(&wal->lock);
@@ -234,8 +233,9 @@ static enum tide_err clean(struct tide__wal *wal)
 
     if (err != TIDE_OK) {
         tide_metric_add(&failures_total, 1);
-        tide_log(TIDE_LOG_ERROR, "raft", "cannot remove old files of the log, opening it again",
-                 "error=%s", diag.text);
+        tide_log(TIDE_LOG_ERROR, "raft",
+                 "failed to delete old Raft log segments; reopening the log", "error=%s",
+                 diag.text);
     }
     tide_metric_set(&file_bytes, (int64_t)tide__db_bytes(wal->db));
     return err;
@@ -430,7 +430,7 @@ enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t generation, uint32_
     enum tide_err err;
 
     if (!use_begin(wal, generation, &db))
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "raft log: it cannot be read now");
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "raft log: temporarily unreadable");
     err = tide__db_load(db, group, out, diag);
     use_end(wal);
     return err;

@@ -1,9 +1,9 @@
 /* The log of a node: one database with one writer thread. Operations that arrive while a batch is
  * written form the next batch, so all groups share an fsync, and an idle log does not wait.
  * If a write fails, it is unknown what is durable. The log then fails all operations, closes the
- * database, and tries every second to open it again. This begins a new life: operations of an
- * earlier life never reach the database, and all groups must be opened again.
- *   open --> running --(write failed)--> broken --(opened again)--> running, life + 1
+ * database, and tries every second to open it again. This begins a new generation: operations of an
+ * earlier generation never reach the database, and all groups must be opened again.
+ *   open --> running --(write failed)--> broken --(opened again)--> running, generation + 1
  * Threads: any, but tide__wal_close() must come last. */
 #ifndef TIDE_RAFT_LOG_WAL_PRIVATE_H
 #define TIDE_RAFT_LOG_WAL_PRIVATE_H
@@ -20,7 +20,7 @@ struct tide__wal_hooks {
     void (*done)(void *context, struct tide__op *op);
     /* All operations of a batch have ended. */
     void (*flushed)(void *context);
-    /* The current life has ended. Every group must be closed, and opened again after
+    /* The current generation has ended. Every group must be closed, and opened again after
      * `recovered`. */
     void (*broken)(void *context, enum tide_err err);
     void (*recovered)(void *context);
@@ -44,15 +44,15 @@ void tide__wal_close(struct tide__wal *wal);
 
 /* Submits the operations from first to last, linked by next, and takes them over. */
 void tide__wal_submit(struct tide__wal *wal, struct tide__op *first, struct tide__op *last);
-/* Returns the number of the current life. Operations carry it as their epoch. */
+/* Returns the number of the current generation. Operations carry it as their epoch. */
 uint64_t tide__wal_generation(struct tide__wal *wal);
-/* Ends a life, as after a failed write. */
+/* Ends a generation, as after a failed write. */
 void tide__wal_fail(struct tide__wal *wal, uint64_t generation);
 
 /* Gets the free space on the log's disk. */
 TIDE_CHECK_RESULT enum tide_err tide__wal_free_bytes(const struct tide__wal *wal, uint64_t *out);
 
-/* Read from the log. Errors: also TIDE_ERR_UNAVAILABLE, life has ended. */
+/* Read from the log. Errors: also TIDE_ERR_UNAVAILABLE, generation has ended. */
 TIDE_CHECK_RESULT enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t generation,
                                                uint32_t group, struct tide__stored *out,
                                                struct tide_diag *diag);

@@ -1,7 +1,7 @@
 /* Passes committed entries to the application.
  * A damaged entry is skipped. All replicas have the same bytes and do the same checks, so all of
- * them skip it. An intact entry that this program cannot apply was written by a newer program: the
- * group stops before it and gives up leadership, and a newer program continues from there. While
+ * them skip it. An intact entry that this program cannot apply was written by a newer version: the
+ * group stops before it and gives up leadership, and a newer version continues from there. While
  * memory is short, no entry is begun. */
 #include "node_private.h"
 
@@ -65,7 +65,7 @@ static void skip(struct tide_raft_group *group, uint64_t index, const struct tid
     struct tide_buf bytes = {0};
 
     tide_metric_add(&skipped_total, 1);
-    tide_log(TIDE_LOG_ERROR, "raft", "skipped a broken log entry, as every replica does",
+    tide_log(TIDE_LOG_ERROR, "raft", "skipped a corrupted Raft log entry; all replicas skip it",
              "group=%u index=%llu bytes=%zu", (unsigned)group->id, (unsigned long long)index,
              payload->bytes);
     for (uint32_t i = 0; i < payload->part_count; i++)

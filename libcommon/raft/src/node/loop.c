@@ -12,7 +12,7 @@
 #include "tide/base/metrics.h"
 
 #define TICK_MS 20
-/* Longest time that the thread sleeps if all groups rest. */
+/* Longest time that the thread sleeps if all groups are quiescent. */
 #define IDLE_MS_MAX 200
 #define DISK_CHECK_MS 200
 #define HOUSEKEEPING_MS 1000
@@ -215,8 +215,8 @@ static void call_run(struct tide__loop *loop, struct tide__call *call)
         /* Attached even if starting fails, because some of its operations may be in progress. */
         attach(loop, group);
         *call->out = group;
-        /* If the log's life has ended in the meantime, that was already announced, so it must not
-         * be waited for. */
+        /* If the log's generation has ended in the meantime, that was already announced, so it must
+         * not be waited for. */
         err = group->generation == tide__wal_generation(loop->node->wal)
                   ? tide__replica_start(group, call->stored, call->diag)
                   : tide_diag_err(call->diag, TIDE_ERR_UNAVAILABLE,
@@ -500,7 +500,7 @@ static void housekeeping(struct tide__loop *loop)
     uint64_t lag = 0;
 
     loop->full_rounds = full ? loop->full_rounds + 1 : 0;
-    /* Members of a resting group lack nothing. */
+    /* Members of a quiescent group lack nothing. */
     for (struct tide_raft_group *group = transfer_leadership ? loop->groups : loop->ticking;
          group != NULL; group = transfer_leadership ? group->next : group->next_ticking) {
         uint64_t lacks = tide__replica_housekeeping(group, transfer_leadership);

@@ -137,7 +137,7 @@ struct tide_raft_group {
 
     /* Guarded by the node's heartbeat_lock. Only this thread writes them. */
     struct tide__quiescence quiescence;
-    struct tide_raft_members quiescent_members; /* Valid while the group rests. */
+    struct tide_raft_members quiescent_members; /* Valid while the group is quiescent. */
 
     struct tide_raft_group *next; /* Next group on the same loop. */
     struct tide_raft_group *next_ticking;
@@ -194,8 +194,8 @@ struct tide__loop {
     struct tide__received *received;
     struct tide__received **received_next;
     size_t received_bytes;
-    bool broken;    /* The log's life has ended. */
-    bool recovered; /* The log has a new life. */
+    bool broken;    /* The log's generation has ended. */
+    bool recovered; /* The log has a new generation. */
     bool stopping;
     bool stopped;
 
@@ -232,7 +232,7 @@ struct tide_raft_node {
         size_t count, capacity;
     } ids;
 
-    pthread_mutex_t heartbeat_lock; /* Guards pulses, and `resting` of all groups. */
+    pthread_mutex_t heartbeat_lock; /* Guards heartbeats, and `quiescence` of all groups. */
     struct tide__heartbeats heartbeats;
 
     /* Relaxed, because the loop thread checks again what depends on them. */
@@ -278,7 +278,7 @@ void tide__replica_reopen(struct tide_raft_group *group);
 void tide__replica_close(struct tide_raft_group *group, enum tide_err err);
 /* Closes the group. Its loop opens it again when none of its operations are in progress. */
 void tide__replica_restart(struct tide_raft_group *group);
-/* Closes the group for good, because its log cannot be trusted. */
+/* Closes the group permanently, because its log cannot be trusted. */
 void tide__replica_abandon(struct tide_raft_group *group);
 /* Fails everything submitted so far with err. */
 void tide__replica_fail_all(struct tide_raft_group *group, enum tide_err err);
@@ -339,13 +339,14 @@ void tide__proposals_submit(struct tide_raft_group *group);
  * tide__quiesce_members() */
 /* Implements tide__group_hooks.heard. context is the group. */
 uint64_t tide__quiesce_last_contact(void *context, uint64_t replica);
-/* Must be called after each call to the core. Notes whether the group rests. */
+/* Must be called after each call to the core. Notes whether the group is quiescent. */
 void tide__quiesce_update(struct tide_raft_group *group, const struct tide__group_status *status);
-/* Returns a time for stats.complete_ms if this replica rests and does not lead; otherwise 0. */
+/* Returns a time for stats.complete_ms if this replica is quiescent and does not lead; otherwise 0.
+ */
 uint64_t tide__quiesce_complete_ms(const struct tide_raft_group *group);
-/* Gets the members of a group that rests. Returns false if it does not. */
+/* Gets the members of a group that is quiescent. Returns false if it does not. */
 bool tide__quiesce_members(const struct tide_raft_group *group, struct tide_raft_members *out);
-/* Sends the digests of the groups that rest here to the other nodes. */
+/* Sends the digests of the groups that are quiescent here to the other nodes. */
 void tide__quiesce_send_heartbeats(struct tide__loop *loop);
 /* Processes the digest of another node. May be called from any thread. */
 void tide__quiesce_receive_heartbeat(struct tide_raft_node *node,
@@ -358,7 +359,7 @@ void tide__quiesce_tick(struct tide__loop *loop, bool beat);
 void tide__quiesce_detach(struct tide__loop *loop, struct tide_raft_group *group);
 
 /* outbox.c; called on the loop thread */
-/* Sends a message once operation `gate` is durable. message is borrowed. */
+/* Sends a message once operation `after_seq` is durable. message is borrowed. */
 void tide__outbox_send(struct tide__loop *loop, uint32_t group, const struct tide__message *message,
                        uint64_t after_seq);
 /* Sends the frames of this turn. */

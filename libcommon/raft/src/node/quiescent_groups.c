@@ -1,5 +1,5 @@
-/* The resting groups of a node: decides which groups need no ticks, and exchanges the digests that
- * replace heartbeats (coalesced_heartbeat_private.h). */
+/* The quiescent groups of a node: decides which groups need no ticks, and exchanges the digests
+ * that replace heartbeats (coalesced_heartbeat_private.h). */
 #include "node_private.h"
 
 #include "tide/base/metrics.h"
@@ -25,9 +25,9 @@ void tide__quiesce_update(struct tide_raft_group *group, const struct tide__grou
     struct tide__loop *loop = group->loop;
     bool rested, quiescent, changed;
 
-    /* Only this thread writes resting.key, so it may read it without the lock. */
+    /* Only this thread writes quiescence.key, so it may read it without the lock. */
     if (status->quiescent || group->quiescence.key != 0) {
-        /* The replica must not forget how complete it was while it rested. */
+        /* The replica must not forget how complete it was while it was quiescent. */
         const uint64_t complete_ms = tide__quiesce_complete_ms(group);
 
         if (complete_ms > atomic_load_explicit(&group->complete_ms, memory_order_relaxed))
@@ -79,7 +79,7 @@ bool tide__quiesce_members(const struct tide_raft_group *group, struct tide_raft
     return quiescent;
 }
 
-/* Returns whether all loop threads are running. If one hangs, this node must send no signs of life
+/* Returns whether all loop threads are running. If one hangs, this node must send no keepalives
  * for its groups. */
 static bool all_work(const struct tide_raft_node *node, uint64_t now_ms)
 {
@@ -145,7 +145,7 @@ void tide__quiesce_tick(struct tide__loop *loop, bool beat)
     struct tide_raft_node *node = loop->node;
     const uint64_t silence_ms =
         TIDE__QUIESCE_SILENCE_MS((uint64_t)node->options.election_timeout_ms);
-    /* While another loop hangs, this node gives no signs of life, so its leaders must send
+    /* While another loop hangs, this node gives no keepalives, so its leaders must send
      * heartbeats again. */
     const bool is_silent = !all_work(node, tide__now_ms());
     struct tide_raft_group **at = &loop->ticking;

@@ -168,7 +168,7 @@ static enum tide_err hook_load(void *context, uint64_t index, struct tide__entry
         err = TIDE_ERR_CORRUPT;
     }
     if (err != TIDE_OK) {
-        tide_log(TIDE_LOG_ERROR, "raft", "cannot read a log entry", "group=%u error=%s",
+        tide_log(TIDE_LOG_ERROR, "raft", "failed to read a Raft log entry", "group=%u error=%s",
                  (unsigned)group->id, diag.text);
         tide_diag_set(group->diag, "%s", diag.text);
     }
@@ -200,7 +200,7 @@ static enum tide_err restore(struct tide_raft_group *group, const struct tide__s
                                            tide_buf_view(&snapshot->manifest), &diag);
 
     if (err != TIDE_OK) {
-        tide_log(TIDE_LOG_ERROR, "raft", "cannot restore a checkpoint",
+        tide_log(TIDE_LOG_ERROR, "raft", "failed to restore a checkpoint",
                  "group=%u index=%llu error=%s", (unsigned)group->id,
                  (unsigned long long)snapshot->index, diag.text);
         return err;
@@ -260,7 +260,7 @@ static void hook_dead(void *context, enum tide_err err, const char *reason)
 {
     struct tide_raft_group *group = context;
 
-    tide_log(TIDE_LOG_ERROR, "raft", "a group failed", "group=%u error=%s", (unsigned)group->id,
+    tide_log(TIDE_LOG_ERROR, "raft", "Raft group failed", "group=%u error=%s", (unsigned)group->id,
              reason[0] != '\0' ? reason : tide_err_text(err));
     group->dead = true;
     if (err == TIDE_ERR_CORRUPT)
@@ -477,7 +477,7 @@ static uint64_t hook_wall_ms(void *context)
 
 /* Returns the time in microseconds. Used for round numbers of reads, which must be higher after
  * each restart. They are, unless the clock is set back by more than the lifetime of a process; and
- * even then an answer counts only if it has the term of the new leadership. */
+ * even then a response counts only if it has the term of the new leadership. */
 static uint64_t realtime_us(void)
 {
     struct timespec now;
@@ -532,11 +532,11 @@ enum tide_err tide__replica_start(struct tide_raft_group *group, const struct ti
     if (err != TIDE_OK)
         return err;
     if (stored->last < group->applied)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "raft log: group %u: entries up to %llu were applied, but only those "
-                             "up to %llu are there",
-                             (unsigned)group->id, (unsigned long long)group->applied,
-                             (unsigned long long)stored->last);
+        return tide_diag_err(
+            diag, TIDE_ERR_CORRUPT,
+            "raft log: group %u: entries up to %llu were applied, but the log ends at %llu",
+            (unsigned)group->id, (unsigned long long)group->applied,
+            (unsigned long long)stored->last);
     group->dead = false;
     group->reopens = false;
     group->abstains = false;
@@ -573,7 +573,7 @@ void tide__replica_reopen(struct tide_raft_group *group)
         tide_metric_add(&restarts_total, 1);
         return;
     }
-    tide_log(TIDE_LOG_ERROR, "raft", "cannot open a group again", "group=%u error=%s",
+    tide_log(TIDE_LOG_ERROR, "raft", "failed to reopen a Raft group", "group=%u error=%s",
              (unsigned)group->id, diag.text);
     if (err == TIDE_ERR_CORRUPT) {
         tide__replica_abandon(group);
@@ -636,7 +636,7 @@ static void end_fetch(struct tide_raft_group *group)
     }
     tide__snapshot_unref(snapshot);
     tide_metric_add(&fetch_failures_total, 1);
-    tide_log(TIDE_LOG_WARN, "raft", "cannot fetch a checkpoint, trying again", "group=%u error=%s",
+    tide_log(TIDE_LOG_WARN, "raft", "failed to fetch a checkpoint; retrying", "group=%u error=%s",
              (unsigned)group->id, tide_err_text(err));
     tide__replica_restart(group);
 }
@@ -653,7 +653,7 @@ void tide__replica_process_submitted(struct tide_raft_group *group)
 void tide__replica_op_ended(struct tide_raft_group *group, struct tide__op *op)
 {
     group->ops_in_flight--;
-    /* A failed operation ends the life of the log, which closes the group anyway. */
+    /* A failed operation ends the generation of the log, which closes the group anyway. */
     if (op->err == TIDE_OK && group->core != NULL && op->epoch == group->generation) {
         struct tide__call *checkpoint = op->kind == TIDE__OP_SNAPSHOT ? group->checkpoint : NULL;
 

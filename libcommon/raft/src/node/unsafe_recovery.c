@@ -1,6 +1,6 @@
-/* Lets one replica go on alone after most voters of its group were lost for good. The replica adds
- * a configuration in which it is the only member to its own log, in a new term. When its group is
- * opened again, it elects itself, and all entries before count as committed. */
+/* Lets one replica go on alone after most voters of its group were permanently lost. The replica
+ * adds a configuration in which it is the only member to its own log, in a new term. When its group
+ * is opened again, it elects itself, and all entries before count as committed. */
 #include "node_private.h"
 
 #include "tide/base/log.h"
@@ -79,7 +79,8 @@ enum tide_err tide__replica_recover(struct tide_raft_group *group,
         tide__op_free(append);
         return err;
     }
-    tide_log(TIDE_LOG_WARN, "raft", "continuing a group without its other members",
+    tide_log(TIDE_LOG_WARN, "raft",
+             "unsafe recovery: making this replica the only member of its Raft group",
              "group=%u replica=%u index=%llu", (unsigned)group->id,
              (unsigned)(uint32_t)group->replica, (unsigned long long)end->last_index);
     tide__replica_restart(group);

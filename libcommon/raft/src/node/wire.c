@@ -13,9 +13,9 @@
  * for long and would keep the whole frame there. */
 #define COPY_BYTES_MAX 1024
 
-/* Old programs refuse other flags, so some have a second meaning in messages that are not about
- * votes: in reads, the first one says that the answer has an index, and in appends and their
- * results the last one is about rest. */
+/* Old versions refuse other flags, so some have a second meaning in messages that are not about
+ * votes: in reads, the first one says that the response has an index, and in appends and their
+ * results the last one is about quiescence. */
 enum flag {
     FLAG_PRE_VOTE = 1,
     FLAG_WITH_INDEX = 1,

@@ -1,5 +1,5 @@
-/* Opens direct streams. The client first asks for a port and a ticket over gRPC. So a client gets a
- * direct stream only if it may call the method over gRPC. Servers without direct streams do not
+/* Opens TCP streams. The client first asks for a port and a ticket over gRPC. So a client gets a
+ * TCP stream only if it may call the method over gRPC. Servers without TCP streams do not
  * know this call, and then the stream goes over gRPC. */
 #define _GNU_SOURCE /* accept4() */
 
@@ -39,7 +39,7 @@ struct ticket {
     int64_t until_ms;
 };
 
-/* Accepts the direct streams of a server. */
+/* Accepts the TCP streams of a server. */
 struct tide__tcp_listener {
     struct tide__tcp_socket socket;
     struct tide_rpc_env *env;
@@ -160,7 +160,7 @@ static void responded(void *context, enum tide_err err, const char *detail, stru
 
     pthread_mutex_lock(&stream->lock);
     stream->awaits_ticket = false;
-    /* The server has no free ticket, or its answer is of a later version. */
+    /* The server has no free ticket, or its response is of a later version. */
     if (err == TIDE_ERR_LIMIT || (err == TIDE_OK && (r.failed || port > UINT16_MAX)))
         err = TIDE_ERR_UNSUPPORTED;
     if (err == TIDE_ERR_TIMEOUT) /* The stream itself has no deadline. */
@@ -249,7 +249,9 @@ static void handle_ticket_request(void *context, struct tide_rpc_call *call,
         tide_buf_u32(&answer, tcp_listener->port);
     }
     pthread_mutex_unlock(&tcp_listener->lock);
-    tide_rpc_reply(call, err, method == NULL ? "the method has no direct streams" : NULL, &answer);
+    tide_rpc_reply(call, err,
+                   method == NULL ? "the method does not support the TCP transport" : NULL,
+                   &answer);
 }
 
 /* Returns the method that the ticket opens, and makes the ticket invalid. NULL: it has never been

@@ -1,4 +1,4 @@
-/* The thread that waits for the sockets of direct streams. */
+/* The thread that waits for the sockets of TCP streams. */
 #include "tcp_private.h"
 
 #include "tide/base/assert.h"
@@ -66,7 +66,7 @@ static void tick(struct tide__tcp_loop *loop, int64_t now_ms)
     loop->tick_ms = now_ms;
     for (struct tide__tcp_stream *stream = loop->streams; stream != NULL; stream = next) {
         next = stream->next;
-        if (was_paused) /* Signs of life may have arrived that were not read yet. */
+        if (was_paused) /* Keepalives may have arrived that were not read yet. */
             stream->received_ms = now_ms;
         tide__tcp_work(stream, now_ms);
     }

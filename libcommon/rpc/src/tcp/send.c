@@ -1,4 +1,4 @@
-/* The sending side of direct streams, and what their users call. The thread that has a message
+/* The sending side of TCP streams, and what their users call. The thread that has a message
  * sends it, so no other thread has to wake. If the socket does not take all bytes at once, the
  * loop's thread sends the rest. */
 #include "tcp_private.h"

@@ -1,4 +1,4 @@
-/* Direct streams: receiving and closing. Both happen on the loop's thread, which also calls the
+/* TCP streams: receiving and closing. Both happen on the loop's thread, which also calls the
  * handler. Each message is a frame: docs/format/direct-stream.md. */
 #include "tcp_private.h"
 
@@ -19,7 +19,7 @@
 /* A connection is dead if nothing has arrived for this long, because the other side pings once a
  * second. */
 #define SILENCE_MS (TIDE__RPC_KEEPALIVE_MS + TIDE__RPC_KEEPALIVE_TIMEOUT_MS)
-/* If a server cannot be reached directly, new streams to it go over gRPC for this long. */
+/* If a server cannot be reached on its TCP port, new streams to it go over gRPC for this long. */
 #define BLOCKED_MS 600000
 /* The same if the failure came at once and so delayed nothing. The server may be of an old version,
  * and come back as a new one after a moment. */
@@ -178,7 +178,7 @@ static void receive(struct tide__tcp_stream *stream, int64_t now_ms)
         got = tide__tcp_read(stream, room, READ_BYTES);
         if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
             fail(stream, stream->channel != NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_CANCELED,
-                 "the other side is gone");
+                 "the peer closed the connection");
         if (got <= 0)
             return;
         stream->received_ms = now_ms;
@@ -276,7 +276,7 @@ static void ready(struct tide__tcp_socket *socket, uint32_t events)
     tide__tcp_work(stream, now_ms);
 }
 
-/* ---- Life ---- */
+/* ---- Lifecycle ---- */
 
 struct tide__tcp_stream *tide__tcp_new(struct tide_rpc_env *env)
 {
@@ -307,9 +307,10 @@ static void notify_closed(struct tide__tcp_stream *stream)
                               now_ms + (now_ms < stream->deadline_ms ? REFUSED_MS : BLOCKED_MS),
                               memory_order_relaxed);
         if (!is_probe(stream))
-            tide_log(TIDE_LOG_INFO, "rpc",
-                     "streams to a node go over gRPC, which takes more CPU time", "host=%s why=%s",
-                     route->host, stream->detail);
+            tide_log(
+                TIDE_LOG_INFO, "rpc",
+                "TCP transport to a node is unavailable; falling back to gRPC, which uses more CPU",
+                "host=%s why=%s", route->host, stream->detail);
     }
     if (stream->handler != NULL)
         stream->handler->closed(stream->context, stream->err, stream->detail);
@@ -337,14 +338,14 @@ void tide__tcp_work(struct tide__tcp_stream *stream, int64_t now_ms)
     pthread_mutex_lock(&stream->lock);
     resumed = stream->resumed && stream->state == TIDE__TCP_OPEN;
     stream->resumed = false;
-    if (resumed) /* While the stream was paused, no signs of life were read. */
+    if (resumed) /* While the stream was paused, no keepalives were read. */
         stream->received_ms = now_ms;
     if (stream->state != TIDE__TCP_OPEN && stream->state != TIDE__TCP_FAILED &&
         now_ms >= stream->deadline_ms)
-        tide__tcp_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "no answer in time");
+        tide__tcp_fail_locked(stream, TIDE_ERR_UNSUPPORTED, "timed out waiting for a response");
     if (stream->state == TIDE__TCP_OPEN && !stream->paused &&
         now_ms - stream->received_ms > SILENCE_MS && !has_unread(stream))
-        tide__tcp_fail_locked(stream, TIDE_ERR_UNAVAILABLE, "no sign of life");
+        tide__tcp_fail_locked(stream, TIDE_ERR_UNAVAILABLE, "keepalive timed out");
     tide__tcp_ping_locked(stream, now_ms);
     over = stream->state == TIDE__TCP_FAILED;
     awaits_ticket = stream->awaits_ticket;

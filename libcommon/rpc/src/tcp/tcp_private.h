@@ -1,4 +1,4 @@
-/* Direct streams: messages of two processes on a TCP connection of their own, without gRPC. */
+/* TCP streams: messages of two processes on a TCP connection of their own, without gRPC. */
 #ifndef TIDE_RPC_TCP_TCP_PRIVATE_H
 #define TIDE_RPC_TCP_TCP_PRIVATE_H
 
@@ -88,7 +88,7 @@ struct tide__tcp_stream {
     enum tide__tcp_state state;
     bool refused;       /* A message was refused; drained() must be called when there is room. */
     bool waits_out;     /* Waits until the socket takes more bytes. */
-    bool awaits_ticket; /* The client has asked for a ticket, and has no answer yet. */
+    bool awaits_ticket; /* The client has asked for a ticket, and has no response yet. */
     bool responded;     /* The other side has sent a frame. */
     bool paused;
     bool resumed;
@@ -120,7 +120,7 @@ ssize_t tide__tcp_read(struct tide__tcp_stream *stream, uint8_t *room, size_t le
 size_t tide__tcp_waiting_locked(const struct tide__tcp_stream *stream);
 /* Sends what the socket takes. */
 void tide__tcp_flush_locked(struct tide__tcp_stream *stream);
-/* Sends a sign of life if nothing else was sent for a while. */
+/* Sends a keepalive if nothing else was sent for a while. */
 void tide__tcp_ping_locked(struct tide__tcp_stream *stream, int64_t now_ms);
 
 /* ---- Opening: connect.c ---- */

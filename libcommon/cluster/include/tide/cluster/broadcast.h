@@ -1,13 +1,13 @@
 /* Asks all processes with a role for lists that each process keeps for itself, such as its running
  * queries. Only ingesters can be called, but all processes have a stream from each ingester. So an
- * ingester passes the question on through these streams, and collects answers for a second. */
+ * ingester passes the request on through these streams, and collects responses for a second. */
 #ifndef TIDE_CLUSTER_BROADCAST_H
 #define TIDE_CLUSTER_BROADCAST_H
 
 #include "tide/cluster/view.h"
 
 struct tide_cluster_request {
-    /* The role of the processes that are asked, such as "querier". Not set in a received question.
+    /* The role of the processes that are asked, such as "querier". Not set in a received request.
      */
     const char *role;
     const char *about; /* The name of a list or an action, such as "top_queries". */
@@ -15,14 +15,14 @@ struct tide_cluster_request {
     struct tide_slice item; /* The id of one item; empty: all items. */
 };
 
-/* Answers a question: appends at most TIDE_CLUSTER_RESPONSE_BYTES_MAX, since longer answers are
+/* Answers a request: appends at most TIDE_CLUSTER_RESPONSE_BYTES_MAX, since longer responses are
  * dropped. Runs on a thread of the RPC library, so it must not block. */
 typedef void (*tide_cluster_request_handler)(void *context,
                                              const struct tide_cluster_request *question,
                                              struct tide_buf *out);
 #define TIDE_CLUSTER_RESPONSE_BYTES_MAX (1u << 20)
 
-/* Sets the function that answers questions from now on. NULL: they get empty answers, and this
+/* Sets the function that answers requests from now on. NULL: they get empty responses, and this
  * function waits until a running call has ended. Threads: any. */
 void tide_cluster_set_request_handler(struct tide_cluster_view *view,
                                       tide_cluster_request_handler answer, void *context);
@@ -30,12 +30,12 @@ void tide_cluster_set_request_handler(struct tide_cluster_view *view,
 struct tide_cluster_responses {
     const struct tide_slice *texts;
     size_t text_count;
-    const char *const *silent; /* Addresses of processes whose answer is missing. */
+    const char *const *silent; /* Addresses of processes whose response is missing. */
     size_t silent_count;
 };
 
 /* Asks all other processes with the role. done is called once, from any thread, and within two
- * seconds. It borrows the answers; after an error, which diag explains, there are none. */
+ * seconds. It borrows the responses; after an error, which diag explains, there are none. */
 void tide_cluster_broadcast(struct tide_cluster_view *view,
                             const struct tide_cluster_request *question,
                             void (*done)(void *context, enum tide_err err,

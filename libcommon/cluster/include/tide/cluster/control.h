@@ -27,13 +27,13 @@ struct tide_control;
 enum tide_cluster_command_type {
     TIDE_CLUSTER_DRAIN,        /* Moves the replicas of node away. */
     TIDE_CLUSTER_ACTIVATE,     /* Lets node take replicas again. */
-    TIDE_CLUSTER_DECOMMISSION, /* Removes node for good. It must be drained, or dead if force is
+    TIDE_CLUSTER_DECOMMISSION, /* Removes node permanently. It must be drained, or dead if force is
                                   set. */
     TIDE_CLUSTER_MOVE,         /* Moves the replica of shard from node to to_node. */
     TIDE_CLUSTER_LEAD,         /* Makes node the preferred leader of shard. */
-    TIDE_CLUSTER_SET, /* Changes settings and replication. With force it also forgets which store of
-                         blocks is in use, and the former one, and gives up the blocks in them. */
-    TIDE_CLUSTER_MARK /* Notes the mark of the store of blocks that is in use, unless there is one.
+    TIDE_CLUSTER_SET, /* Changes settings and replication. With force it also forgets which object
+                         store is in use, and the former one, and gives up the blocks in them. */
+    TIDE_CLUSTER_MARK /* Notes the mark of the object store that is in use, unless there is one.
                        */
 };
 struct tide_cluster_command {
@@ -59,10 +59,10 @@ struct tide_control_options {
     uint32_t shard_count;
     uint32_t replication;
     struct tide_slice settings; /* The text that settings.h describes. It is copied. */
-    /* Checks the settings of next, the map that an order makes of map, and brings them into their
-     * usual form. If the order changes the store of blocks, this also sets previous_store and
-     * previous_store_mark. NULL: all settings are accepted as they are. Errors with diag: the order
-     * is refused. Threads: one at a time. It may block for some seconds. */
+    /* Checks the settings of next, the map that a command makes of map, and brings them into their
+     * usual form. If the command changes the object store, this also sets previous_store and
+     * previous_store_mark. NULL: all settings are accepted as they are. Errors with diag: the
+     * command is refused. Threads: one at a time. It may block for some seconds. */
     enum tide_err (*validate_settings)(void *context, const struct tide_cluster_map *map,
                                        const struct tide_cluster_command *command,
                                        struct tide_cluster_map *next, struct tide_diag *diag);
@@ -109,7 +109,7 @@ void tide_control_stop(struct tide_control *control);
 void tide_control_free(
     struct tide_control *control); /* Call it after the RPC server has stopped. NULL is allowed. */
 
-/* ---- Status and orders ---- */
+/* ---- Status and commands ---- */
 
 struct tide_cluster_status {
     struct tide_cluster_map *map;
@@ -117,7 +117,7 @@ struct tide_cluster_status {
     struct tide_arena *arena;
 };
 void tide_cluster_status_deinit(struct tide_cluster_status *status);
-/* Returns the state of the cluster as this node knows it. Only the leader of group 0 knows it. If
+/* Returns the state of the cluster as this node knows it. Only the control leader knows it. If
  * nobody has led group 0 for some seconds, each node answers from the reports that still reach it,
  * with control_leader 0. Call it between start and stop. Errors with diag: TIDE_ERR_NOT_LEADER:
  * another node knows the state; TIDE_ERR_UNAVAILABLE: it is not known yet. */
@@ -130,14 +130,14 @@ TIDE_CHECK_RESULT enum tide_err tide_cluster_status(struct tide_cluster_view *vi
                                                     struct tide_cluster_status *out,
                                                     struct tide_diag *diag);
 
-/* Sends an order to the cluster, and waits until it is in the cluster map. The nodes then carry it
+/* Sends a command to the cluster, and waits until it is in the cluster map. The nodes then carry it
  * out, even if leaders change. Errors with diag: TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND,
  * TIDE_ERR_UNAVAILABLE. */
 TIDE_CHECK_RESULT enum tide_err tide_cluster_command(struct tide_cluster_view *view,
                                                      const struct tide_cluster_command *command,
                                                      int64_t timeout_ms, struct tide_diag *diag);
 
-/* ---- When most ingesters are lost for good ---- */
+/* ---- When most ingesters are permanently lost ---- */
 
 /* A replica that is to go on without the other members of its group. */
 struct tide_recovery_step {

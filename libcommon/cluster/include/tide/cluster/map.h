@@ -7,7 +7,7 @@
  * next_replica.
  *
  * Encoding: the message Map of proto/cluster.proto. The enumerations there have the same numbers as
- * those here. A map may have values that only a newer program knows.
+ * those here. A map may have values that only a newer version knows.
  *
  * Threads: a map does not change once it is shared. */
 #ifndef TIDE_CLUSTER_MAP_H
@@ -46,7 +46,7 @@ struct tide_cluster_node {
     uint32_t level;                           /* The highest format level that it reads. */
     uint64_t token; /* A random number that the node has joined with. A node that asks again with
                        the same token gets the same id. 0: the node is there from the beginning. */
-    const void *unknown_fields; /* Fields that only a newer program knows; NULL: none. Copies of the
+    const void *unknown_fields; /* Fields that only a newer version knows; NULL: none. Copies of the
                           node keep the pointer. */
 };
 
@@ -83,13 +83,13 @@ struct tide_cluster_map {
     uint32_t replication;   /* Replicas wanted for each shard. */
     uint32_t next_node;
     uint32_t next_replica; /* The number of the next new replica. Numbers are never used twice. */
-    uint64_t store_mark;   /* Identifies the store of blocks that the cluster uses; 0: none yet. A
+    uint64_t store_mark;   /* Identifies the object store that the cluster uses; 0: none yet. A
                               store with another mark belongs to another cluster. */
     struct tide_format_state format;
     char
         format_program[TIDE_CLUSTER_PROGRAM_BYTES]; /* Version of a program that reads its level. */
     struct tide_buf settings; /* Settings that all processes share: see settings.h. */
-    /* While the store of blocks is being changed: the settings of the store that blocks are copied
+    /* While the object store is being changed: the settings of the store that blocks are copied
      * from, and its mark, which also identifies the change. Else empty and 0. */
     struct tide_buf previous_store;
     uint64_t previous_store_mark;

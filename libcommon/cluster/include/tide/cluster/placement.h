@@ -14,7 +14,7 @@ struct tide_placement_options {
     uint32_t node_moves_max; /* How many replicas may join on one node at a time. */
 };
 
-/* The state of a node, as the leader of group 0 knows it. */
+/* The state of a node, as the control leader knows it. */
 struct tide_placement_node {
     uint32_t id;
     bool alive; /* It has reported within the last seconds. */

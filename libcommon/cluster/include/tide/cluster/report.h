@@ -1,5 +1,5 @@
 /* Ingesters report the state of their replicas with the message Report of proto/cluster.proto. The
- * leader of group 0 bases its decisions on the reports, and the status of the cluster shows them to
+ * control leader bases its decisions on the reports, and the status of the cluster shows them to
  * people. */
 #ifndef TIDE_CLUSTER_REPORT_H
 #define TIDE_CLUSTER_REPORT_H

@@ -1,5 +1,5 @@
 /* The settings that all processes of a cluster share: text in the cluster map, lines of KEY=VALUE
- * in rising order of their keys, each key once. This library only keeps and merges them; the
+ * in ascending order of their keys, each key once. This library only keeps and merges them; the
  * program knows the keys and checks the values (tidemark/config/config_common.c). All functions are
  * pure. */
 #ifndef TIDE_CLUSTER_SETTINGS_H
@@ -22,7 +22,7 @@ bool tide_settings_next(struct tide_slice *rest, struct tide_setting *out);
 bool tide_settings_valid(struct tide_slice settings);
 /* Returns the value of key; ptr is NULL when the key is missing. */
 struct tide_slice tide_settings_get(struct tide_slice settings, struct tide_slice key);
-/* Appends settings with changes applied; an empty value removes its key. Both must be sound. */
+/* Appends settings with changes applied; an empty value removes its key. Both must be valid. */
 void tide_settings_merge(struct tide_slice settings, struct tide_slice changes,
                          struct tide_buf *out);
 

@@ -37,7 +37,7 @@ struct tide_raft_options {
                                  TIDE_ERR_UNAVAILABLE. Default: 32 MiB. */
     bool sync;                /* False only in benchmarks that measure the cost of fsync. */
     /* Called by a loop thread after it has applied what was committed in any of its groups: a good
-     * time to send answers. Must not block. May be NULL. */
+     * time to send responses. Must not block. May be NULL. */
     void (*turn_ended)(void *context);
     void *turn_context;
 };
@@ -49,7 +49,7 @@ struct tide_raft_app {
     /* Applies one committed proposal, in the order of the log. token is the one passed to
      * tide_raft_propose() if this process made the proposal since it started; otherwise NULL. item
      * is borrowed. Allocations wait for memory (tide_mem_nofail()). An error means that this
-     * program cannot apply the item: the replica stops before the entry until a newer program opens
+     * program cannot apply the item: the replica stops before the entry until a newer version opens
      * it, and gives up leadership. `failed` is then called for the token. */
     enum tide_err (*apply)(void *context, uint64_t index, struct tide_slice item, void *token);
     /* Returns whether this program can apply an item. Called for all items of an entry before the
@@ -59,7 +59,7 @@ struct tide_raft_app {
     /* Called for an entry that is damaged, which all replicas detect and skip. The application may
      * store it elsewhere. bytes is borrowed. May be NULL. */
     void (*skipped)(void *context, uint64_t index, struct tide_slice bytes);
-    /* Called after the last apply of a batch, when it is a good time to send answers. May be
+    /* Called after the last apply of a batch, when it is a good time to send responses. May be
      * NULL. */
     void (*applied)(void *context, uint64_t index);
     /* Restores the state from a checkpoint. manifest was passed to tide_raft_checkpoint() on this
@@ -81,7 +81,7 @@ struct tide_raft_app {
     /* Called when leadership changes. leads is true once an entry of the new term has been applied.
      * leader is the replica that leads, or 0 if unknown. May be NULL. */
     void (*leadership)(void *context, bool leads, uint64_t term, uint64_t leader);
-    /* Called when the group begins to rest, and when it ends its rest. In between nothing is
+    /* Called when the group quiesces, and when it wakes. In between nothing is
      * applied, and its term, its leader and its members stay the same. May be NULL. */
     void (*quiescent)(void *context, bool quiescent);
 };
@@ -114,9 +114,9 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_group_open(struct tide_raft_node *node
                                                      const struct tide_raft_group_options *options,
                                                      struct tide_raft_group **out,
                                                      struct tide_diag *diag);
-/* Closes a group whose replica was removed for good, and deletes all its data from the log. Pending
- * proposals and reads fail, and no callback comes afterwards. Must not be called from a callback.
- * The group may then be opened again with another replica id. */
+/* Closes a group whose replica was removed permanently, and deletes all its data from the log.
+ * Pending proposals and reads fail, and no callback comes afterwards. Must not be called from a
+ * callback. The group may then be opened again with another replica id. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_group_destroy(struct tide_raft_group *group,
                                                         struct tide_diag *diag);
 /* Marks the log of this replica as unusable (stats.lost), as if it conflicted with the leader's.
@@ -220,7 +220,7 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_change(struct tide_raft_group *group,
                                                  enum tide_raft_change change, uint64_t replica,
                                                  uint32_t voters_min);
 
-/* ---- When most voters are lost for good ---- */
+/* ---- When most voters are permanently lost ---- */
 
 /* The log of a replica. Of several replicas, the one with the highest last_term, and among those
  * with the highest last_index, has every entry that any of them knows to be committed. */

@@ -1,10 +1,10 @@
 /* Reads that are proven by votes, without messages between the replicas. Whoever asks the replicas
- * of a group a question lets each of them add its vote to the answer: its term and, from the
+ * of a group a request lets each of them add its vote to the response: its term and, from the
  * leader, the members. If a majority of the leader's members has no higher term, no other leader
- * was elected before the question was asked. So the leader's answer includes everything that was
+ * was elected before the request was asked. So the leader's answer includes everything that was
  * acknowledged by then. libcommon/raft/README.md has the reasons.
  *
- * A vote counts only for questions that were asked before it was taken. A replica takes it first
+ * A vote counts only for requests that were asked before it was taken. A replica takes it first
  * and then reads its state. */
 #ifndef TIDE_RAFT_READ_VOTE_H
 #define TIDE_RAFT_READ_VOTE_H
@@ -31,7 +31,7 @@ struct tide_raft_read_vote_sink {
 bool tide_raft_group_read_vote(struct tide_raft_group *group, struct tide_raft_read_vote *out);
 
 /* Returns whether the votes, which belong to any groups, prove that `leader` still led its group
- * when the question was asked. leader is one of them. */
+ * when the request was asked. leader is one of them. */
 bool tide_raft_read_votes_confirm_leader(const struct tide_raft_read_vote *votes, size_t count,
                                          const struct tide_raft_read_vote *leader);
 

@@ -51,7 +51,7 @@ void tide_rpc_link_init(struct tide_rpc_link *link, const struct tide_rpc_link_o
 /* Ends the stream and waits until it is closed. The lock is released while waiting. */
 void tide_rpc_link_deinit(struct tide_rpc_link *link);
 /* Returns whether a stream is open. Opens one if there is none, but only after a short pause since
- * the last one ended. If a stream that may be direct goes over gRPC, this tries the direct way now
+ * the last one ended. If a stream that may use TCP goes over gRPC, this tries the TCP transport now
  * and then, and ends the stream when that works. */
 bool tide_rpc_link_open(struct tide_rpc_link *link);
 /* Sends the next message, unless one is being sent or no stream is open. */

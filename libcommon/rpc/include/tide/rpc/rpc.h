@@ -31,7 +31,7 @@ struct tide_rpc_options {
     uint32_t pollers;           /* Number of poller threads, 1 to 16; 0: 1. */
     uint32_t message_bytes_max; /* Longest message received; 0: 80 MiB. */
     struct tide_rpc_tls tls;
-    uint16_t tcp_port; /* Port of a server for direct streams; 0: any free one. */
+    uint16_t tcp_port; /* Port of a server for TCP streams; 0: any free one. */
     /* Secrets that all processes share, one in a line: the first is sent with every call, and
      * servers refuse calls that have none of them. Copied. NULL: none. */
     const char *tokens;
@@ -168,14 +168,14 @@ void tide_rpc_channel_wake(struct tide_rpc_channel *channel);
 
 /* Gets the result of a call, exactly once. err is TIDE_OK, the server's error, or
  * TIDE_ERR_UNAVAILABLE (no connection), TIDE_ERR_TIMEOUT or TIDE_ERR_CANCELED. detail is never
- * NULL. With TIDE_OK response has the answer, whose bytes may be kept. */
+ * NULL. With TIDE_OK response has the message, whose bytes may be kept. */
 typedef void (*tide_rpc_done)(void *context, enum tide_err err, const char *detail,
                               struct tide_buf *response);
 /* Calls a unary method. Takes over the bytes of request. done may be called before this returns.
  * The call fails at once if there is no connection. */
 void tide_rpc_call(struct tide_rpc_channel *channel, const char *method, struct tide_buf *request,
                    int64_t timeout_ms, tide_rpc_done done, void *context);
-/* Calls like tide_rpc_call() and waits for the answer. The caller owns response; diag gets the
+/* Calls like tide_rpc_call() and waits for the response. The caller owns response; diag gets the
  * detail. Must not be called from a callback. */
 TIDE_CHECK_RESULT enum tide_err tide_rpc_call_wait(struct tide_rpc_channel *channel,
                                                    const char *method, struct tide_buf *request,
