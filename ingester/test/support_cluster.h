@@ -5,6 +5,8 @@
 
 #include "shard/shard_private.h"
 
+#include "cluster.pb-c.h"
+
 #define CLUSTER_NODES 4u
 #define CLUSTER_SHARDS 4u
 #define CLUSTER_SEED 77u

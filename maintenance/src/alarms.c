@@ -5,6 +5,8 @@
 #include "tide/base/worker.h"
 #include "tide/maintenance/status.h"
 
+#include "cluster.pb-c.h"
+
 #define CHECK_MS 2000
 /* The same for a cluster with many shards that is well, because a check then takes milliseconds. */
 #define CHECK_LARGE_MS 10000

@@ -4,6 +4,8 @@
 
 #include "tide/maintenance/status.h"
 
+#include "cluster.pb-c.h"
+
 const char *tide__node_state_name(enum tide_node_state state);
 const char *tide__replica_state_name(enum tide_replica_state state);
 /* Returns what is known of a node, or NULL. */

@@ -9,6 +9,8 @@
 #include "tide/base/clock.h"
 #include "tide/maintenance/status.h"
 
+#include "cluster.pb-c.h"
+
 #include <stdlib.h>
 #include <string.h>
 

@@ -26,7 +26,7 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
     }
     if (plan->gone > 0)
         printf("%" PRIu32 " shards have no surviving replica and cannot be recovered: restore a "
-                          "backup into a new cluster\n",
+               "backup into a new cluster\n",
                plan->gone);
     if (!acts)
         printf(

@@ -16,6 +16,8 @@
 #include "tide/shardrpc/raft_transport.h"
 #include "tide/shardrpc/read.h"
 
+#include "cluster.pb-c.h"
+
 #include <stdio.h>
 #include <time.h>
 

@@ -6,6 +6,8 @@
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
 
+#include "cluster.pb-c.h"
+
 #include <stdio.h>
 
 #define POLL_MS 200

@@ -5,6 +5,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
 
+#include "cluster.pb-c.h"
+
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>

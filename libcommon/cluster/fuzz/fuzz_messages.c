@@ -33,7 +33,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const ProtobufCMessageDescriptor *const types[] = {
         &cluster__command__descriptor, &cluster__join_request__descriptor,
-        &cluster__hello__descriptor, &cluster__news__descriptor, &cluster__report__descriptor};
+        &cluster__hello__descriptor, &cluster__watch_response__descriptor,
+        &cluster__report__descriptor};
     struct tide_slice bytes = {data + 1, size - 1};
     const size_t type = size == 0 ? 0 : data[0] % (sizeof(types) / sizeof(types[0]) + 1);
     struct tide_arena *arena;

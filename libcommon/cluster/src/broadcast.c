@@ -24,8 +24,8 @@ void tide_cluster_set_request_handler(struct tide_cluster_view *view,
     pthread_mutex_unlock(&answerer->lock);
 }
 
-void tide__broadcast_respond(struct tide_cluster_view *view, const Cluster__Question *question,
-                             struct tide_buf *out)
+void tide__broadcast_respond(struct tide_cluster_view *view,
+                             const Cluster__ProcessRequest *question, struct tide_buf *out)
 {
     const struct tide_cluster_request asked = {.about = question->about,
                                                .tenant = tide_proto_slice(question->tenant),
@@ -46,13 +46,13 @@ static void answered(void *context, enum tide_err err, const char *detail,
 }
 
 void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
-                             const Cluster__Question *question)
+                             const Cluster__ProcessRequest *question)
 {
     struct tide_buf text = {0}, message = {0};
-    Cluster__Answer answer;
+    Cluster__ProcessResponse answer;
 
     tide__broadcast_respond(view, question, &text);
-    cluster__answer__init(&answer);
+    cluster__process_response__init(&answer);
     answer.question = question->id;
     answer.process = tide_cluster_view_process_id(view);
     answer.text = tide_proto_bytes(tide_buf_view(&text));
@@ -78,8 +78,8 @@ static enum tide_err deliver(const struct asking *asking, struct tide_slice resp
     struct tide_slice *texts;
     struct tide_arena *arena;
     enum tide_err err;
-    const Cluster__Gathered *gathered =
-        tide_proto_read_new(&cluster__gathered__descriptor, response, &arena, &err);
+    const Cluster__BroadcastResponse *gathered =
+        tide_proto_read_new(&cluster__broadcast_response__descriptor, response, &arena, &err);
 
     if (gathered == NULL) {
         tide_arena_free(arena);
@@ -130,15 +130,15 @@ void tide_cluster_broadcast(struct tide_cluster_view *view,
 {
     struct tide_rpc_channel *channel = tide__cluster_view_contact(view);
     struct asking asking = {done, context}, *kept = tide_mem_new(sizeof(*kept));
-    Cluster__GatherRequest request;
-    Cluster__Question message;
+    Cluster__BroadcastRequest request;
+    Cluster__ProcessRequest message;
     struct tide_buf bytes = {0};
 
-    cluster__question__init(&message);
+    cluster__process_request__init(&message);
     message.about = (char *)(uintptr_t)question->about;
     message.tenant = tide_proto_bytes(question->tenant);
     message.item = tide_proto_bytes(question->item);
-    cluster__gather_request__init(&request);
+    cluster__broadcast_request__init(&request);
     request.role = (char *)(uintptr_t)question->role;
     request.process = tide_cluster_view_process_id(view);
     request.question = &message;

@@ -4,6 +4,8 @@
 
 #include "tide/cluster/control.h"
 
+#include "cluster.pb-c.h"
+
 #define TIDE__CLUSTER_HELLO "/tide.Cluster/Hello"
 #define TIDE__CLUSTER_FOUND "/tide.Cluster/Found"
 #define TIDE__CLUSTER_JOIN "/tide.Cluster/Join"

@@ -2,6 +2,8 @@
 
 #include "messages_private.h"
 
+#include "cluster.pb-c.h"
+
 static bool members_add(uint64_t own, uint64_t last_index, const struct tide_raft_members *members,
                         struct tide_arena *arena, Cluster__ShardReport *out)
 {

@@ -427,8 +427,8 @@ static enum tide_err take_news(const struct watch *watch, struct tide_slice byte
     struct tide_cluster_map *map;
     struct tide_arena *arena;
     enum tide_err err;
-    const Cluster__News *news =
-        tide_proto_read_new(&cluster__news__descriptor, bytes, &arena, &err);
+    const Cluster__WatchResponse *news =
+        tide_proto_read_new(&cluster__watch_response__descriptor, bytes, &arena, &err);
 
     if (news == NULL) {
         tide_diag_set(diag, "%s", tide_err_text(err));

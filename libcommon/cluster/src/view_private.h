@@ -4,6 +4,8 @@
 
 #include "tide/cluster/broadcast.h"
 
+#include "cluster.pb-c.h"
+
 #include <pthread.h>
 
 /* Keeps maps in dir from now on, if they are not kept yet. Call it before any map is offered.
@@ -43,10 +45,10 @@ struct tide__request_handler {
 };
 struct tide__request_handler *tide__cluster_view_request_handler(struct tide_cluster_view *view);
 /* Appends the response of this process. */
-void tide__broadcast_respond(struct tide_cluster_view *view, const Cluster__Question *question,
-                             struct tide_buf *out);
+void tide__broadcast_respond(struct tide_cluster_view *view,
+                             const Cluster__ProcessRequest *question, struct tide_buf *out);
 /* Answers a request of the ingester behind a channel. */
 void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
-                             const Cluster__Question *question);
+                             const Cluster__ProcessRequest *question);
 
 #endif

@@ -6,6 +6,8 @@
 
 #include "tide/cluster/control.h"
 
+#include "cluster.pb-c.h"
+
 #include <pthread.h>
 #include <stdatomic.h>
 

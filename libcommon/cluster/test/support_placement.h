@@ -5,6 +5,8 @@
 
 #include "tide/cluster/placement.h"
 
+#include "cluster.pb-c.h"
+
 #define MODEL_NODES_MAX 64
 #define MODEL_MEMBERS_MAX 16
 #define MODEL_MAPS_MAX 64

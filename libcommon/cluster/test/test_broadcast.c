@@ -132,15 +132,15 @@ static void hang(void *lock, const struct tide_cluster_request *question, struct
 static size_t count_silent(struct tide_rpc_channel *channel)
 {
     struct tide_buf bytes = {0}, response = {0};
-    Cluster__GatherRequest request;
-    Cluster__Question question;
-    const Cluster__Gathered *gathered;
+    Cluster__BroadcastRequest request;
+    Cluster__ProcessRequest question;
+    const Cluster__BroadcastResponse *gathered;
     struct tide_arena *arena;
     enum tide_err err;
     size_t count;
 
-    cluster__question__init(&question);
-    cluster__gather_request__init(&request);
+    cluster__process_request__init(&question);
+    cluster__broadcast_request__init(&request);
     request.role = (char *)(uintptr_t) "querier";
     request.question = &question;
     tide_proto_write(&request, &bytes);
@@ -149,8 +149,8 @@ static size_t count_silent(struct tide_rpc_channel *channel)
     if (err == TIDE_ERR_UNAVAILABLE) /* The connection is made first. */
         return 0;
     assert_int_equal(err, TIDE_OK);
-    gathered =
-        tide_proto_read_new(&cluster__gathered__descriptor, tide_buf_view(&response), &arena, &err);
+    gathered = tide_proto_read_new(&cluster__broadcast_response__descriptor,
+                                   tide_buf_view(&response), &arena, &err);
     assert_non_null(gathered);
     count = gathered->n_silent;
     tide_arena_free(arena);

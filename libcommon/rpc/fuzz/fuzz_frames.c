@@ -44,7 +44,7 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     seen->closed++;
 }
 
-/* Reads the frames as docs/format/direct-stream.md describes them. */
+/* Reads the frames as docs/format/tcp-transport.md describes them. */
 static void model(struct tide_slice bytes, struct tide_buf *messages)
 {
     struct tide_reader r = tide_reader(bytes);

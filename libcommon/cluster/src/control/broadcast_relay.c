@@ -25,7 +25,7 @@ struct tide__gather {
     struct tide__gather *next;
     struct tide_arena *arena;
     struct tide_rpc_call *call;
-    const Cluster__GatherRequest *request;
+    const Cluster__BroadcastRequest *request;
     int64_t until_ms; /* By tide_clock_mono_ms(). */
     size_t bytes;
     struct asked *asked;
@@ -55,13 +55,13 @@ static bool add(struct tide__gather *gather, const Cluster__Process *process, bo
 static void finish(struct tide__gather *gather)
 {
     struct tide_buf response = {0};
-    Cluster__Gathered gathered;
+    Cluster__BroadcastResponse gathered;
     ProtobufCBinaryData *texts =
         tide_arena_new_array(gather->arena, gather->count + 1, sizeof(*texts));
     char **silent = tide_arena_new_array(gather->arena, gather->count + 1, sizeof(*silent));
     enum tide_err err = texts == NULL || silent == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    cluster__gathered__init(&gathered);
+    cluster__broadcast_response__init(&gathered);
     gathered.texts = texts;
     gathered.silent = silent;
     for (size_t i = 0; i < gather->count && err == TIDE_OK; i++) {
@@ -127,8 +127,8 @@ static void handle_answer(void *context, struct tide_rpc_call *call, struct tide
 {
     struct tide_arena *arena;
     enum tide_err err;
-    const Cluster__Answer *answer =
-        tide_proto_read_new(&cluster__answer__descriptor, tide_buf_view(request), &arena, &err);
+    const Cluster__ProcessResponse *answer = tide_proto_read_new(
+        &cluster__process_response__descriptor, tide_buf_view(request), &arena, &err);
 
     if (answer != NULL)
         take(context, answer->question, answer->process, tide_proto_slice(answer->text));
@@ -139,9 +139,9 @@ static void handle_answer(void *context, struct tide_rpc_call *call, struct tide
 /* Sends the request to all processes that watch this node. */
 static void forward_locked(struct tide_control *control, struct tide__gather *gather)
 {
-    Cluster__News news;
+    Cluster__WatchResponse news;
 
-    cluster__news__init(&news);
+    cluster__watch_response__init(&news);
     news.question = gather->request->question;
     for (struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
         if (w->ready && add(gather, &w->process.message, true))
@@ -154,7 +154,7 @@ static void begin(struct tide_control *control, struct tide__gather *gather)
 {
     const Cluster__Process own = tide__cluster_view_process(control->view);
     /* Once it is in the list, another thread may free the request. */
-    const Cluster__Question question = *gather->request->question;
+    const Cluster__ProcessRequest question = *gather->request->question;
     struct tide_buf text = {0};
     bool asks_itself, ended, is_complete;
 
@@ -197,7 +197,7 @@ static size_t count_watchers(struct tide_control *control)
 
 /* Returns NULL if there is no memory. */
 static struct tide__gather *gather_new(struct tide_control *control, struct tide_rpc_call *call,
-                                       const Cluster__GatherRequest *request,
+                                       const Cluster__BroadcastRequest *request,
                                        struct tide_arena *arena)
 {
     struct tide__gather *gather = tide_arena_new_array(arena, 1, sizeof(*gather));
@@ -220,8 +220,8 @@ static void handle_gather(void *context, struct tide_rpc_call *call, struct tide
     struct tide__gather *gather;
     struct tide_arena *arena;
     enum tide_err err;
-    const Cluster__GatherRequest *request = tide_proto_read_new(
-        &cluster__gather_request__descriptor, tide_buf_view(bytes), &arena, &err);
+    const Cluster__BroadcastRequest *request = tide_proto_read_new(
+        &cluster__broadcast_request__descriptor, tide_buf_view(bytes), &arena, &err);
 
     if (request == NULL || request->question == NULL) {
         tide_arena_free(arena);

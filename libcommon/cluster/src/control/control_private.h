@@ -188,7 +188,7 @@ struct tide_control {
     bool watching_ended;
     struct tide__gather *gathers; /* Requests to other processes. */
     /* The shards that this node leads. Group 0 is the last. Term 0: it has never led the shard. */
-    Cluster__Lead leads[TIDE_CLUSTER_SHARDS_MAX + 1];
+    Cluster__Leadership leads[TIDE_CLUSTER_SHARDS_MAX + 1];
 };
 
 static inline bool tide__control_leads_locked(const struct tide_control *control)
@@ -219,7 +219,7 @@ void tide__watch_alive(struct tide_control *control);
 void tide__watch_end(struct tide_control *control);
 
 /* Sends an update to a watcher that is ready. */
-void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__News *news);
+void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__WatchResponse *news);
 
 /* ---- broadcast_relay.c ---- */
 

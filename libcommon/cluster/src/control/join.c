@@ -405,8 +405,8 @@ static enum tide_err take_joined(struct tide_control *control, struct tide_slice
     struct tide_cluster_map *map = NULL;
     struct tide_arena *arena;
     enum tide_err err;
-    const Cluster__Joined *joined =
-        tide_proto_read_new(&cluster__joined__descriptor, bytes, &arena, &err);
+    const Cluster__JoinResponse *joined =
+        tide_proto_read_new(&cluster__join_response__descriptor, bytes, &arena, &err);
 
     if (err == TIDE_OK)
         err = tide_cluster_map_decode(tide_proto_slice(joined->map), &map, why);

@@ -92,10 +92,10 @@ static enum tide_err joined_write(uint32_t node, const struct tide_cluster_map *
                                   struct tide_buf *out)
 {
     struct tide_buf bytes = {0};
-    Cluster__Joined joined;
+    Cluster__JoinResponse joined;
 
     tide_cluster_map_encode(map, &bytes);
-    cluster__joined__init(&joined);
+    cluster__join_response__init(&joined);
     joined.node = node;
     joined.map = tide_proto_bytes(tide_buf_view(&bytes));
     tide_proto_write(&joined, out);

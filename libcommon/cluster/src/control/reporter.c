@@ -86,8 +86,8 @@ static uint64_t number_read(struct tide_slice response)
 {
     struct tide_arena *arena;
     enum tide_err err;
-    const Cluster__Reported *reported =
-        tide_proto_read_new(&cluster__reported__descriptor, response, &arena, &err);
+    const Cluster__ReportResponse *reported =
+        tide_proto_read_new(&cluster__report_response__descriptor, response, &arena, &err);
     const uint64_t number = reported == NULL ? 0 : reported->number;
 
     tide_arena_free(arena);

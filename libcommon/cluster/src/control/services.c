@@ -190,7 +190,7 @@ static void handle_report(void *context, struct tide_rpc_call *call, struct tide
     struct tide_diag diag = {""};
     enum tide_err err;
     struct tide_buf response = {0};
-    Cluster__Reported reported;
+    Cluster__ReportResponse reported;
     Cluster__Report *report =
         tide_proto_read_new(&cluster__report__descriptor, tide_buf_view(request), &arena, &err);
 
@@ -203,7 +203,7 @@ static void handle_report(void *context, struct tide_rpc_call *call, struct tide
         if (node == NULL || node->state == TIDE_NODE_REMOVED)
             err = tide_diag_err(&diag, TIDE_ERR_INVALID, "this node is decommissioned");
     }
-    cluster__reported__init(&reported);
+    cluster__report_response__init(&reported);
     if (err == TIDE_OK && (leading || tide__control_lost_quorum(control)))
         reported.number = tide__reports_store(control, report, arena);
     else

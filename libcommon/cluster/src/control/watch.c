@@ -18,7 +18,7 @@ static void send_locked(struct tide__watcher *watcher, struct tide_buf *message)
     tide_buf_deinit(message);
 }
 
-void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__News *news)
+void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__WatchResponse *news)
 {
     struct tide_buf message = {0};
 
@@ -30,11 +30,11 @@ void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__New
 static void map_news(const struct tide_cluster_map *map, struct tide_buf *out)
 {
     struct tide_buf bytes = {0};
-    Cluster__News news;
+    Cluster__WatchResponse news;
 
     if (map == NULL)
         return;
-    cluster__news__init(&news);
+    cluster__watch_response__init(&news);
     tide_cluster_map_encode(map, &bytes);
     news.map = tide_proto_bytes(tide_buf_view(&bytes));
     tide_proto_write(&news, out);
@@ -58,11 +58,11 @@ static void send_map_locked(struct tide__watcher *watcher, const struct tide_clu
 static void send_leads_locked(struct tide__watcher *watcher)
 {
     struct tide_control *control = watcher->control;
-    Cluster__News news;
+    Cluster__WatchResponse news;
 
-    cluster__news__init(&news);
+    cluster__watch_response__init(&news);
     news.node = control->identity.node;
-    news.leads = tide_mem_array(TIDE_CLUSTER_SHARDS_MAX + 1u, sizeof(Cluster__Lead *));
+    news.leads = tide_mem_array(TIDE_CLUSTER_SHARDS_MAX + 1u, sizeof(Cluster__Leadership *));
     if (news.leads == NULL) {
         tide_rpc_stream_cancel(watcher->stream);
         return;
@@ -190,9 +190,9 @@ static bool has_distributor_locked(const struct tide_control *control)
 
 void tide__watch_alive(struct tide_control *control)
 {
-    Cluster__News alive;
+    Cluster__WatchResponse alive;
 
-    cluster__news__init(&alive);
+    cluster__watch_response__init(&alive);
     pthread_mutex_lock(&control->watch_lock);
     alive.no_distributor = !has_distributor_locked(control);
     tide__cluster_view_distributor(control->view, !alive.no_distributor);
@@ -221,19 +221,19 @@ void tide_control_set_leadership(struct tide_control *control, uint32_t shard, u
                                  bool leads)
 {
     const uint32_t slot = shard == TIDE_CLUSTER_CONTROL ? TIDE_CLUSTER_SHARDS_MAX : shard;
-    Cluster__Lead *lead;
-    Cluster__News news;
+    Cluster__Leadership *lead;
+    Cluster__WatchResponse news;
 
     if (slot > TIDE_CLUSTER_SHARDS_MAX)
         return;
     lead = &control->leads[slot];
-    cluster__news__init(&news);
+    cluster__watch_response__init(&news);
     news.n_leads = 1;
     news.leads = &lead;
     pthread_mutex_lock(&control->watch_lock);
     news.node = control->identity.node;
     if (term >= lead->term) {
-        cluster__lead__init(lead);
+        cluster__leadership__init(lead);
         lead->shard = shard;
         lead->term = term;
         lead->leads = leads;

@@ -4,6 +4,8 @@
 
 #include "tide/cluster/placement.h"
 
+#include "cluster.pb-c.h"
+
 #define TIDE__CONTROL_REPLICAS 3u
 #define TIDE__CONTROL_REPLICAS_LARGE 5u
 /* With this many nodes or more, group 0 has five replicas, so that it survives the loss of two. */

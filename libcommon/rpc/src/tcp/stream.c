@@ -1,5 +1,5 @@
 /* TCP streams: receiving and closing. Both happen on the loop's thread, which also calls the
- * handler. Each message is a frame: docs/format/direct-stream.md. */
+ * handler. Each message is a frame: docs/format/tcp-transport.md. */
 #include "tcp_private.h"
 
 #include "tide/base/clock.h"

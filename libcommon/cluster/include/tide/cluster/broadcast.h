@@ -1,6 +1,7 @@
-/* Asks all processes with a role for lists that each process keeps for itself, such as its running
- * queries. Only ingesters can be called, but all processes have a stream from each ingester. So an
- * ingester passes the request on through these streams, and collects responses for a second. */
+/* Broadcasts a request to all processes with a role, for state that is local to each, such as its
+ * active queries. Only ingesters serve RPCs, but every process has a watch stream to each ingester.
+ * An ingester therefore relays the request over these streams, and collects responses for a second.
+ */
 #ifndef TIDE_CLUSTER_BROADCAST_H
 #define TIDE_CLUSTER_BROADCAST_H
 

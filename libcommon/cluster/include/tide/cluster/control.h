@@ -1,8 +1,9 @@
-/* Controls the cluster from an ingester: it joins the cluster, keeps group 0, whose state is the
- * cluster map, decides what changes while this node leads group 0, and answers the calls of
+/* The control plane of an ingester. It joins the cluster, replicates the control group (Raft group
+ * 0, whose state is the cluster map), decides placement while this node is the control leader, and
+ * serves the RPCs of
  * "/tide.Cluster/" (docs/format/cluster-rpc.md).
  *
- * The calls in their order:
+ * Call order:
  *
  *   tide_control_new()
  *   tide_control_register()   then the RPC server starts
@@ -11,10 +12,11 @@
  *   tide_control_stop()
  *   tide_control_free()
  *
- * A new cluster begins once all seeds have found each other with empty directories. The first of
- * them draws the id of the cluster and tells it to the others. If the seeds have a cluster already,
- * a node joins it and gets a new id. The data directory keeps the identity. A node that has lost
- * its directory is a new node, so that no vote or entry it once gave can be contradicted. */
+ * A new cluster is bootstrapped once all seeds have found each other with empty directories. The
+ * first seed generates the cluster id and sends it to the others. If the seeds have a cluster
+ * already, a node joins it and gets a new id. The data directory keeps the identity. A node that
+ * has lost its directory is a new node, so that it cannot contradict its earlier votes and
+ * acknowledgements. */
 #ifndef TIDE_CLUSTER_CONTROL_H
 #define TIDE_CLUSTER_CONTROL_H
 
@@ -33,7 +35,7 @@ enum tide_cluster_command_type {
     TIDE_CLUSTER_LEAD,         /* Makes node the preferred leader of shard. */
     TIDE_CLUSTER_SET, /* Changes settings and replication. With force it also forgets which object
                          store is in use, and the former one, and gives up the blocks in them. */
-    TIDE_CLUSTER_MARK /* Notes the mark of the object store that is in use, unless there is one.
+    TIDE_CLUSTER_MARK /* Records the identity of the object store, unless the map has one.
                        */
 };
 struct tide_cluster_command {
@@ -59,16 +61,16 @@ struct tide_control_options {
     uint32_t shard_count;
     uint32_t replication;
     struct tide_slice settings; /* The text that settings.h describes. It is copied. */
-    /* Checks the settings of next, the map that a command makes of map, and brings them into their
-     * usual form. If the command changes the object store, this also sets previous_store and
-     * previous_store_mark. NULL: all settings are accepted as they are. Errors with diag: the
-     * command is refused. Threads: one at a time. It may block for some seconds. */
+    /* Checks the settings of next, the map that a command makes of map, and normalizes them. If the
+     * command changes the object store, this also sets previous_store and previous_store_mark.
+     * NULL: all settings are accepted as they are. Errors with diag: the command is refused.
+     * Threads: one at a time. It may block for some seconds. */
     enum tide_err (*validate_settings)(void *context, const struct tide_cluster_map *map,
                                        const struct tide_cluster_command *command,
                                        struct tide_cluster_map *next, struct tide_diag *diag);
     struct tide_placement_options placement;
-    int64_t dead_after_ms; /* Other nodes get the replicas of a node that has been silent for this
-                              long; 0: never. */
+    int64_t dead_after_ms; /* Other nodes get the replicas of a node that has been unreachable for
+                              this long; 0: never. */
     /* Fills the report of this node with memory of arena. Called twice a second on a thread of
      * control, with `number` set. If `shards_unchanged_since` is set and no shard has changed since
      * the call with that number, it may leave out the shards; otherwise it sets
@@ -139,7 +141,7 @@ TIDE_CHECK_RESULT enum tide_err tide_cluster_command(struct tide_cluster_view *v
 
 /* ---- When most ingesters are permanently lost ---- */
 
-/* A replica that is to go on without the other members of its group. */
+/* A surviving replica that becomes the only member of its group. */
 struct tide_recovery_step {
     uint32_t shard; /* TIDE_CLUSTER_CONTROL: group 0. */
     uint32_t node;
@@ -150,10 +152,10 @@ struct tide_recovery {
     uint32_t count;
     uint32_t gone; /* Shards of which no replica is left. */
 };
-/* Finds the shards that have no majority without the nodes in lost, and the most advanced replica
- * of each that is left. Nothing is changed. The caller calls tide_recovery_deinit(). Errors with
- * diag: TIDE_ERR_INVALID, one of these nodes answers, or is not in the map; TIDE_ERR_UNAVAILABLE,
- * another node does not answer, and may have newer data. */
+/* Finds the shards that have no quorum without the nodes in `lost`, and the most recent surviving
+ * replica of each. Nothing is changed. The caller calls tide_recovery_deinit(). Errors with diag:
+ * TIDE_ERR_INVALID, one of these nodes answers, or is not in the map; TIDE_ERR_UNAVAILABLE, another
+ * node does not answer, and may have newer data. */
 TIDE_CHECK_RESULT enum tide_err tide_recovery_plan(struct tide_cluster_view *view,
                                                    const uint32_t *lost, uint32_t lost_count,
                                                    struct tide_recovery *out,

@@ -52,7 +52,7 @@ struct tide_cluster_node {
 
 enum tide_replica_state {
     TIDE_REPLICA_VOTER,   /* It votes. If it loses its log, it must not come back. */
-    TIDE_REPLICA_INITIAL, /* It is one of the first voters and may not have begun yet. */
+    TIDE_REPLICA_INITIAL, /* An initial voter, which may not have started yet. */
     TIDE_REPLICA_JOINING, /* The leader adds it as a learner, then makes it a voter. */
     TIDE_REPLICA_LEAVING  /* The leader removes it from the group. Then it is dropped from the map,
                              and its node deletes it. */
@@ -69,8 +69,8 @@ struct tide_cluster_shard {
     uint32_t preferred; /* The node that should lead whenever it can; 0: any. */
     uint32_t replica_count;
     struct tide_cluster_replica replicas[TIDE_CLUSTER_REPLICAS_MAX];
-    /* The first voters of the group, each of which begins with this list. Empty once all have
-     * begun. */
+    /* The initial voters of the group, each of which bootstraps with this list. Empty once all have
+     * started. */
     uint32_t initial_count;
     uint64_t initial[TIDE_CLUSTER_REPLICAS_MAX]; /* Replica ids. */
     const void *unknown_fields;

@@ -1,7 +1,7 @@
 /* Decides which node should hold which replica, and which should lead which shard.
  *
  * The functions are pure: from a map and the nodes' reports they make the next map, one step at a
- * time. Replicas and leads are spread so that no node has more than one above its share. The
+ * time. Replicas and leaders are spread so that no node has more than one above its share. The
  * replicas of a shard are in different zones if there are enough zones, and never two on one node.
  * A step changes as little as it can, and only a few shards move at a time. */
 #ifndef TIDE_CLUSTER_PLACEMENT_H
@@ -18,7 +18,7 @@ struct tide_placement_options {
 struct tide_placement_node {
     uint32_t id;
     bool alive; /* It has reported within the last seconds. */
-    bool dead;  /* It has been silent for so long that other nodes get its replicas. */
+    bool dead;  /* It has been unreachable for so long that other nodes get its replicas. */
     const Cluster__Report *report; /* Its last report; NULL: none has come. */
 };
 

@@ -7,7 +7,10 @@
 #include "tide/cluster/map.h"
 #include "tide/raft/node.h"
 
-#include "cluster.pb-c.h"
+/* Messages of proto/cluster.proto. To use their fields, include the generated header. */
+typedef struct Cluster__Report Cluster__Report;
+typedef struct Cluster__ShardReport Cluster__ShardReport;
+typedef struct Cluster__Status Cluster__Status;
 
 /* Returns the report on one replica, in arena, or NULL if there is no memory. members is NULL if
  * the replica does not lead. The caller adds the number of series. */

@@ -1,6 +1,6 @@
 /* A view is what a process of any role knows about the cluster: the newest map, the leader of each
- * shard, and a connection to each ingester. It finds the ingesters through the seeds. Then each of
- * them tells it on a stream what changes ("/tide.Cluster/Watch").
+ * shard, and a connection to each ingester. It finds the ingesters through the seeds. Each of them
+ * then streams updates to it ("/tide.Cluster/Watch").
  *
  * Threads: any. */
 #ifndef TIDE_CLUSTER_VIEW_H
@@ -16,7 +16,7 @@ struct tide_cluster_view_options {
     const char *const *seeds; /* HOST:PORT of some ingesters, asked until one answers. */
     uint32_t seed_count;
     /* The roles of this process, such as "distributor", and its address, as people see them in the
-     * status of the cluster. roles is NULL for a process that only looks, such as a command: it is
+     * status of the cluster. roles is NULL for a process that only observes, such as the CLI: it is
      * not listed, and format levels do not wait for it. */
     const char *roles;
     const char *address; /* HOST:PORT. Both are copied. */
@@ -52,8 +52,8 @@ void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_c
 /* Returns the node that leads the shard, 0 if none is known. Sets *term to the term of its
  * leadership; term may be NULL. */
 uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard, uint64_t *term);
-/* Takes note that a node leads the shard in this term, or leads it no longer. The highest term
- * counts. */
+/* Records that a node leads the shard in this term, or leads it no longer. The highest term wins.
+ */
 void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
                                       uint64_t term, bool leads);
 
@@ -67,10 +67,10 @@ bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shar
 bool tide_cluster_view_distributor_outage(struct tide_cluster_view *view, int64_t *start_ms,
                                           int64_t *end_ms);
 
-/* Tells all ingesters how many settings in the configuration of this process differ from those of
- * the cluster. */
+/* Reports to all ingesters how many settings in the configuration of this process differ from those
+ * of the cluster. */
 void tide_cluster_view_set_mismatched_settings(struct tide_cluster_view *view, uint32_t count);
-/* Tells all ingesters whether this process knows of rules, which need a ruler. */
+/* Reports to all ingesters whether this process knows of rules, which need a ruler. */
 void tide_cluster_view_set_has_rules(struct tide_cluster_view *view, bool has_rules);
 
 /* Returns the connection to a node, which is opened at the first call and lives as long as the
@@ -80,8 +80,8 @@ struct tide_rpc_channel *tide_cluster_view_channel(struct tide_cluster_view *vie
 bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
                                char out[TIDE_CLUSTER_ADDRESS_BYTES]);
 
-/* Return how this process is listed in the status of the cluster: a random number that it has drawn
- * at its start, and its address. */
+/* Return how this process is listed in the status of the cluster: a random id generated at its
+ * start, and its address. */
 uint64_t tide_cluster_view_process_id(const struct tide_cluster_view *view);
 const char *tide_cluster_view_process_address(const struct tide_cluster_view *view);
 

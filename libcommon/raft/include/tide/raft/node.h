@@ -90,8 +90,8 @@ struct tide_raft_app {
 struct tide_raft_group_options {
     uint32_t id;      /* 0 to 2^20. */
     uint64_t replica; /* The replica on this node; 0 in a single process. */
-    /* The first voters, equal on all of them. Without any, the replica waits until a leader adds
-     * it. */
+    /* The initial voters, the same on all of them. Without any, the replica waits until a leader
+     * adds it. */
     const uint64_t *voters;
     uint32_t voter_count;
     struct tide_raft_app app;

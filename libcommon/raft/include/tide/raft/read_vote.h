@@ -1,11 +1,11 @@
-/* Reads that are proven by votes, without messages between the replicas. Whoever asks the replicas
- * of a group a request lets each of them add its vote to the response: its term and, from the
- * leader, the members. If a majority of the leader's members has no higher term, no other leader
- * was elected before the request was asked. So the leader's answer includes everything that was
- * acknowledged by then. libcommon/raft/README.md has the reasons.
+/* Linearizable reads without a ReadIndex round. A client that sends a request to several replicas
+ * of a group has each of them piggyback a read vote on its response: its term and, from the leader,
+ * the voters. If a quorum of the leader's voters has no higher term, no other leader was elected
+ * before the request was sent, so the leader's response includes every write that was acknowledged
+ * by then. src/node/read_votes.c has the proof. Read votes have nothing to do with elections.
  *
- * A vote counts only for requests that were asked before it was taken. A replica takes it first
- * and then reads its state. */
+ * A vote is valid only for requests that were sent before it was taken. A replica takes its vote
+ * first, and then reads its state. */
 #ifndef TIDE_RAFT_READ_VOTE_H
 #define TIDE_RAFT_READ_VOTE_H
 
