@@ -115,6 +115,21 @@ bool tide_yaml_is_null(const yaml_node_t *node)
             scalar_of(node).len == 0);
 }
 
+void tide_yaml_position(const yaml_node_t *node, size_t *line, size_t *column)
+{
+    *line = node->start_mark.line + 1;
+    *column = node->start_mark.column + 1;
+}
+
+enum tide_err tide_yaml_key_name(struct tide_yaml *yaml, const yaml_node_t *key,
+                                 struct tide_slice *out)
+{
+    if (key->type != YAML_SCALAR_NODE)
+        return tide_yaml_fail(yaml, key, "expected the name of a key");
+    *out = (struct tide_slice){key->data.scalar.value, key->data.scalar.length};
+    return TIDE_OK;
+}
+
 static const yaml_node_t *node_at(struct tide_yaml *yaml, int index)
 {
     return yaml_document_get_node(&yaml->parser->document, index);
@@ -231,20 +246,72 @@ enum tide_err tide_yaml_charge(struct tide_yaml *yaml, size_t bytes)
     return TIDE_OK;
 }
 
+/* Returns the length of the variable's name if text begins with "${NAME}" or "${NAME:...}", or 0.
+ * So "${1}" in a relabeling rule is not a variable. */
+static size_t variable_len(struct tide_slice text)
+{
+    size_t end = 2;
+
+    if (!tide_slice_starts(text, TIDE_SLICE("${")) ||
+        tide_slice_find(text, TIDE_SLICE("}")) >= text.len || isdigit(text.ptr[end]))
+        return 0;
+    while (isalnum(text.ptr[end]) || text.ptr[end] == '_')
+        end++;
+    return text.ptr[end] == '}' || text.ptr[end] == ':' ? end - 2 : 0;
+}
+
+/* Appends a scalar with its variables replaced. Their values are not searched for variables. */
+static enum tide_err expand_env(struct tide_yaml *yaml, const yaml_node_t *node,
+                                struct tide_buf *out)
+{
+    struct tide_slice rest = scalar_of(node);
+
+    while (rest.len > 0 && out->len <= yaml->bytes_left) {
+        const size_t len = variable_len(rest);
+        size_t used = 1;
+
+        if (len > 0) {
+            const char *name = tide_arena_printf(yaml->arena, "%.*s", (int)len, rest.ptr + 2);
+            const char *value = name == NULL ? NULL : getenv(name);
+
+            used = tide_slice_find(rest, TIDE_SLICE("}")) + 1;
+            if (name == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            if (value != NULL)
+                tide_buf_str(out, value);
+            else if (rest.ptr[len + 2] == ':')
+                tide_buf_add(out, rest.ptr + len + 3, used - len - 4);
+            else
+                return tide_yaml_fail(yaml, node, "the environment variable %s is not set", name);
+        } else {
+            tide_buf_byte(out, rest.ptr[0]);
+            used += tide_slice_starts(rest, TIDE_SLICE("$${"));
+        }
+        rest = (struct tide_slice){rest.ptr + used, rest.len - used};
+    }
+    return tide_buf_ok(out);
+}
+
 enum tide_err tide_yaml_string(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
 {
-    struct tide_slice *text = out;
+    struct tide_slice *copy = out, text;
+    struct tide_buf expanded = {0};
     enum tide_err err;
 
     if (node->type != YAML_SCALAR_NODE)
         return tide_yaml_fail(yaml, node, "expected a text");
-    if (!tide_slice_is_utf8(scalar_of(node)))
-        return tide_yaml_fail(yaml, node, "the text is not valid UTF-8");
-    err = tide_yaml_charge(yaml, sizeof(*text) + scalar_of(node).len);
-    if (err != TIDE_OK)
-        return err;
-    *text = tide_arena_copy(yaml->arena, scalar_of(node));
-    return text->ptr == NULL && scalar_of(node).len > 0 ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    err = yaml->expand_env ? expand_env(yaml, node, &expanded) : TIDE_OK;
+    text = yaml->expand_env ? tide_buf_view(&expanded) : scalar_of(node);
+    if (err == TIDE_OK && !tide_slice_is_utf8(text))
+        err = tide_yaml_fail(yaml, node, "the text is not valid UTF-8");
+    if (err == TIDE_OK)
+        err = tide_yaml_charge(yaml, sizeof(text) + text.len);
+    if (err == TIDE_OK) {
+        *copy = tide_arena_copy(yaml->arena, text);
+        err = copy->ptr == NULL && text.len > 0 ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    tide_buf_deinit(&expanded);
+    return err;
 }
 
 enum tide_err tide_yaml_bool(struct tide_yaml *yaml, const yaml_node_t *node, void *out)

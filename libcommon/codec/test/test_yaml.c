@@ -11,6 +11,7 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* Appends a node whose keys are texts, in flow style. */
 static void print(struct tide_yaml *yaml, const struct yaml_node_s *node, struct tide_buf *out)
@@ -35,11 +36,11 @@ static void print(struct tide_yaml *yaml, const struct yaml_node_s *node, struct
 }
 
 /* Returns the value of the key `x`, or the error. */
-static const char *x_of(const char *text)
+static const char *read_x(const char *text, bool expand_env)
 {
     static char result[sizeof(struct tide_diag)];
     struct tide_diag diag = {{0}};
-    struct tide_yaml yaml = {.diag = &diag, .arena = tide_arena_new(0)};
+    struct tide_yaml yaml = {.diag = &diag, .arena = tide_arena_new(0), .expand_env = expand_env};
     struct tide_buf out = {0};
     const struct yaml_node_s *root;
 
@@ -52,6 +53,11 @@ static const char *x_of(const char *text)
     tide_yaml_close(&yaml);
     tide_arena_free(yaml.arena);
     return result;
+}
+
+static const char *x_of(const char *text)
+{
+    return read_x(text, false);
 }
 
 #define ANCHORS "a: &a {k: 1, l: 1}\nb: &b {l: 2, m: 2}\n"
@@ -144,6 +150,18 @@ static void test_yaml__survives_each_failed_allocation(void **state)
     tide_test_mem_fail_nth(0);
 }
 
+static void test_yaml__variables_are_expanded_once(void **state)
+{
+    (void)state;
+    assert_int_equal(setenv("TIDE_TEST_A", "${TIDE_TEST_A}: [", 1), 0);
+    assert_int_equal(unsetenv("TIDE_TEST_B"), 0);
+    assert_string_equal(x_of("x: ${TIDE_TEST_A}"), "${TIDE_TEST_A}");
+    assert_string_equal(read_x("x: <${TIDE_TEST_A:d}>", true), "<${TIDE_TEST_A}: [>");
+    assert_string_equal(read_x("x: ${TIDE_TEST_B:a:b}${TIDE_TEST_B:}.", true), "a:b.");
+    assert_string_equal(read_x("x: $${A} ${1} ${} ${a-b} $A $$ ${A", true),
+                        "${A} ${1} ${} ${a-b} $A $$ ${A");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -152,6 +170,7 @@ int main(void)
         cmocka_unit_test(test_yaml__depth_and_size_are_bounded),
         cmocka_unit_test(test_yaml__relative_paths_start_at_the_file),
         cmocka_unit_test(test_yaml__numbers),
+        cmocka_unit_test(test_yaml__variables_are_expanded_once),
         cmocka_unit_test(test_yaml__survives_each_failed_allocation),
     };
 

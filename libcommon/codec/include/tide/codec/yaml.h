@@ -27,6 +27,9 @@ struct tide_yaml {
      * the same limit as for texts. */
     size_t expanded_bytes_max;
     const char *path; /* The file, at whose directory relative paths start. NULL: none. */
+    /* Replaces ${VAR} and ${VAR:default} in strings with environment variables, and $${ with ${.
+     * Only for files that the operator controls. */
+    bool expand_env;
     struct tide_diag *diag;
     char where[256]; /* Comes before messages, such as "group \"a\": ". */
 };
@@ -62,6 +65,11 @@ TIDE_CHECK_RESULT enum tide_err tide_yaml_keys(struct tide_yaml *yaml,
                                                const struct yaml_node_s *node,
                                                const struct tide_yaml_key *keys, size_t count,
                                                void *out);
+/* Gets the line and column at which a node begins, counted from 1. */
+void tide_yaml_position(const struct yaml_node_s *node, size_t *line, size_t *column);
+/* Gets the name of a mapping's key, borrowed like the node. Errors with diag: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err
+tide_yaml_key_name(struct tide_yaml *yaml, const struct yaml_node_s *key, struct tide_slice *out);
 /* Returns whether a node is NULL, or YAML's null: nothing, `~` or `null`. */
 bool tide_yaml_is_null(const struct yaml_node_s *node);
 /* Returns the value of a key in a mapping that may have any keys, or NULL. node may be NULL. */
