@@ -83,8 +83,8 @@ class BlockFiles(unittest.TestCase):
 
     def test_what_is_wrong_is_named(self):
         for args, code, word in ((["verify", "/nowhere/x.block"], 1, "/nowhere/x.block"), (["inspect", __file__], 1, __file__),
-                                 ([], 2, "inspect or verify"), (["inspect"], 2, "name one file"),
-                                 (["look", "x"], 2, "inspect or verify"), (["verify", "--json", "x"], 2, "files only"),
+                                 ([], 2, "inspect or verify"), (["inspect"], 2, "at least one file"),
+                                 (["look", "x"], 2, "inspect or verify"), (["verify", "--json", "x"], 2, "takes no options"),
                                  (["inspect", "--jsn", "x"], 2, "--json")):
             with self.subTest(args=args):
                 result = block(*args)

@@ -237,7 +237,7 @@ class Import(unittest.TestCase):
         with Tidemark() as tide:
             status, said = move("import", url_of(tide), self.folder + "/bucket")
             self.assertEqual(status, 0, said)
-            for words in ("OLD" + "0" * 23 + ": left out: it is marked for deletion", "FIVE" + "0" * 22 + ": left out: it is downsampled", "sent 219 samples"):
+            for words in ("OLD" + "0" * 23 + ": skipped: it is marked for deletion", "FIVE" + "0" * 22 + ": skipped: it is downsampled", "sent 219 samples"):
                 self.assertIn(words, said)
             self.assertEqual(tide.get("/api/v1/label/cluster/values").json()["data"], ["eu"])
             alone = self.block_of_thanos("HOUR", {"cluster": "us"}, 3600000)
@@ -266,7 +266,7 @@ class Import(unittest.TestCase):
                 status, said = move("import", url_of(tide), self.folder + "/block")
                 self.assertEqual(status, 1, said)
                 self.assertIn("%s/block/%s" % (self.folder, name), said)
-            for path, word in ((self.folder + "/nothing", "No such file"), (self.folder, "no block")):
+            for path, word in ((self.folder + "/nothing", "No such file"), (self.folder, "no Prometheus block")):
                 status, said = move("import", url_of(tide), path)
                 self.assertEqual(status, 1, said)
                 self.assertIn(word, said)
@@ -288,7 +288,7 @@ class Import(unittest.TestCase):
         self.assertIn("refused", said)  # The connection is broken.
 
     def test_wrong_usage(self):
-        for args, word in ((["--url", "http://x"], "name a data folder"), ([GOLDEN], "--url"),
+        for args, word in ((["--url", "http://x"], "Prometheus data directory"), ([GOLDEN], "--url"),
                            (["--url", "http://x", "--timeout", "soon", GOLDEN], "--timeout"),
                            (["--url", "http://x", "--label", "a", GOLDEN], "--label")):
             done = subprocess.run([tidemark.PROGRAM, "import", *args], capture_output=True, text=True, check=False)
@@ -381,7 +381,7 @@ class Export(unittest.TestCase):
         self.assertEqual(status, 1, said)
         self.assertIn("422: enough", said)
         self.assertEqual(len(os.listdir(self.folder + "/data")), 2, said)
-        again = said.split("go on with --from ")[1].split()[0]
+        again = said.split("resume with --from ")[1].split()[0]
         status, said = move("export", url_of(self.tide), "--tenant", "t", "--from", again, self.folder + "/data")
         self.assertEqual(status, 0, said)
         with Tidemark() as other:
@@ -408,7 +408,7 @@ class Export(unittest.TestCase):
 
     def test_wrong_usage(self):
         url = ["--url", url_of(self.tide)]
-        for args, word in ((url + ["--from", "0"], "folder"), (url + ["x"], "--from"), (["--from", "0", "x"], "--url"),
+        for args, word in ((url + ["--from", "0"], "directory"), (url + ["x"], "--from"), (["--from", "0", "x"], "--url"),
                            (url + ["--from", "then", "x"], "--from"), (url + ["--from", "0", "--match", "{", "x"], "--match"),
                            (url + ["--from", "0", "--to", "never", "x"], "--to")):
             done = subprocess.run([tidemark.PROGRAM, "export", *args], capture_output=True, text=True, check=False)

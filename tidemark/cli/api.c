@@ -38,7 +38,7 @@ static enum tide_err take(void *context, struct tide_slice bytes, struct tide_di
     struct tide_buf *answer = &((struct api *)context)->answer;
 
     if (bytes.len > ANSWER_BYTES_MAX - answer->len)
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "an answer is larger than 256 MiB");
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the response is larger than 256 MiB");
     tide_buf_slice(answer, bytes);
     return tide_buf_ok(answer);
 }

@@ -16,26 +16,24 @@
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_INCOMPLETE = 3 };
 
 static const char usage_text[] =
-    "tidemark backfill-rules: fills the past of recording rules\n"
-    "\n"
     "Usage: tidemark backfill-rules --url http://HOST:PORT --from TIME [options]\n"
-    "  Evaluates the recording rules of a running Tidemark for past times, and adds results where\n"
-    "  there are none. Stored results never change, so the command can be repeated.\n"
+    "\n"
+    "Evaluates the recording rules of a running Tidemark for past times, and stores the results\n"
+    "that are missing. Existing results never change, so the command can be repeated. Exits "
+    "with 3\n"
+    "if some evaluations failed or some results were rejected.\n"
     "\n"
     "Options:\n"
-    "  --url URL           a Tidemark; in a cluster, a querier or a ruler\n"
-    "  --from TIME         the start: 2026-01-31T00:00:00Z, or seconds since 1970\n"
-    "  --to TIME           the time before which it ends (default: now)\n"
-    "  --tenant NAME       whose rules\n"
-    "  --file PATH         only the rules of this file or namespace, as /api/v1/rules shows it\n"
-    "  --group NAME        only the rules of groups with this name\n"
-    "  --rule NAME         only the rules that record this metric\n"
-    "  --http-config-file FILE  credentials and certificates, in the format of promtool; without "
-    "it\n"
-    "                      TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD are used\n"
-    "  --timeout DURATION  how long a request is retried while the server cannot answer it\n"
-    "                      (default: 5m)\n"
-    "Exits with 3 if some evaluations failed, or the store refused some results.\n";
+    "  --url URL                A Tidemark; in a cluster, a querier or a ruler.\n"
+    "  --from TIME              The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds.\n"
+    "  --to TIME                The end, exclusive (default: now).\n"
+    "  --tenant NAME            The tenant whose rules are evaluated.\n"
+    "  --file PATH              Only rules of this file or namespace, as /api/v1/rules shows it.\n"
+    "  --group NAME             Only rules of groups with this name.\n"
+    "  --rule NAME              Only rules that record this metric.\n"
+    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format. Default:\n"
+    "                           TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD.\n"
+    "  --timeout DURATION       How long a failing request is retried (default: 5m).\n";
 
 struct backfill {
     struct http_client_options client;
@@ -169,11 +167,10 @@ static enum tide_err read_arguments(int argc, char **argv, struct backfill *b,
     if (err != TIDE_OK)
         return err;
     if (b->client.url == NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the server is missing: --url http://HOST:PORT");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--url http://HOST:PORT is required");
     if (b->from_ms < 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the start is missing: --from TIME, from 1970 on");
+                             "--from TIME is required, and must not be before 1970");
     if (b->to_ms == INT64_MAX)
         b->to_ms = now_ms;
     if (b->from_ms >= b->to_ms)
@@ -204,7 +201,7 @@ int backfill_rules_cli(int argc, char **argv)
     api_close(&b.api);
     printf("wrote %" PRIu64 " results\n", b.written);
     if (b.refused > 0)
-        printf("the store refused %" PRIu64
+        printf("the store rejected %" PRIu64
                " samples: they are older than the retention, or exceed a limit\n",
                b.refused);
     if (b.failed > 0)

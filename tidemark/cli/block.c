@@ -22,16 +22,17 @@ enum { EXIT_GOOD = 0, EXIT_BAD = 1 };
 #define TEXT_BYTES ((size_t)1 << 20)
 
 static const char usage_text[] =
-    "tidemark block: looks into block files\n"
+    "Usage: tidemark block inspect [--series] [--json] FILE...\n"
+    "       tidemark block verify FILE...\n"
     "\n"
-    "Usage:\n"
-    "  tidemark block inspect [--series] [--json] FILE…\n"
-    "      Tells what is in them: whose samples, of when, how many, and what their bytes are for.\n"
-    "      --series lists the series, too, each with its range and number of samples; --json\n"
-    "      prints an object a line for each file.\n"
-    "  tidemark block verify FILE…\n"
-    "      Reads all of them, compares every checksum and decodes every sample. Exits with 1 when\n"
-    "      one is not sound, and says what and where.\n";
+    "inspect prints the tenant, time range, sample counts and section sizes of block files.\n"
+    "verify checks every checksum and decodes every sample. It exits with 1 if a file is "
+    "corrupt,\n"
+    "and says where.\n"
+    "\n"
+    "Options of inspect:\n"
+    "  --series  Also list each series with its time range and number of samples.\n"
+    "  --json    Print one JSON object per file, each on one line.\n";
 
 /* ---- A file ---- */
 
@@ -152,9 +153,8 @@ static void print_text(const char *path, const struct tide_block *block)
            info->shard, info->level);
     printf("  times       %s to %s\n", time_text(info->min_ms, from), time_text(info->max_ms, to));
     if (resolution_ms > 0)
-        printf("  rows        of %" PRId64
-               " minutes in place of samples, in lanes that stand at later "
-               "times than theirs\n",
+        printf("  downsampled to %" PRId64
+               " minutes; the aggregates of a series are stored at shifted timestamps\n",
                resolution_ms / 60000);
     printf("  series      %" PRIu64 "\n", info->series);
     printf("  samples     %" PRIu64 ", of them %" PRIu64 " histograms\n", info->samples,
@@ -303,13 +303,13 @@ int block_cli(int argc, char **argv)
     if (options_help(argc, argv, usage_text))
         return EXIT_GOOD;
     if (!verify && strcmp(command, "inspect") != 0)
-        return options_failure("block", "name a command: inspect or verify");
+        return options_failure("block", "expected a command: inspect or verify");
     argc--;
     argv++;
     if (options_read(rows, verify ? 0 : 2, argc, argv, &file_count, &diag) != TIDE_OK)
-        return options_failure("block", verify ? "verify takes files only" : diag.text);
+        return options_failure("block", verify ? "verify takes no options" : diag.text);
     if (file_count == 0)
-        return options_failure("block", "name one file or more");
+        return options_failure("block", "expected at least one file");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     if (tide_block_cache_new(CACHE_BYTES, &how.cache) != TIDE_OK)
         return file_failure(argv[1], TIDE_ERR_NO_MEMORY, &diag);

@@ -24,23 +24,20 @@
 enum { EXIT_DONE = 0, EXIT_FAILED = 1 };
 
 static const char usage_text[] =
-    "tidemark export: writes what a Tidemark has as blocks of Prometheus\n"
-    "\n"
     "Usage: tidemark export --url http://HOST:PORT --from TIME [options] DIR\n"
-    "  DIR becomes, or is, a data folder that a Prometheus can be started on.\n"
+    "\n"
+    "Exports samples as Prometheus TSDB blocks into DIR, which Prometheus can use as its data\n"
+    "directory. `tidemark import` reads them back.\n"
     "\n"
     "Options:\n"
-    "  --url URL           the Tidemark to read from\n"
-    "  --from TIME         the first moment: 2026-01-31T00:00:00Z, or seconds since 1970\n"
-    "  --to TIME           the moment before which it ends (default: now)\n"
-    "  --tenant NAME       whose series\n"
-    "  --match SELECTOR    only these, such as 'up{job=\"api\"}'; may be repeated (default: all)\n"
-    "  --http-config-file FILE  credentials and certificates, in the format of promtool; without "
-    "it\n"
-    "                      TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD are used\n"
-    "  --timeout DURATION  how long a request is tried again while the server cannot answer it\n"
-    "                      (default: 5m)\n"
-    "tidemark import brings blocks back.\n";
+    "  --url URL                The Tidemark to read from.\n"
+    "  --from TIME              The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds.\n"
+    "  --to TIME                The end, exclusive (default: now).\n"
+    "  --tenant NAME            The tenant to export.\n"
+    "  --match SELECTOR         Only these series, such as 'up{job=\"api\"}'. May be repeated.\n"
+    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format. Default:\n"
+    "                           TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD.\n"
+    "  --timeout DURATION       How long a failing request is retried (default: 5m).\n";
 
 struct export
 {
@@ -80,7 +77,7 @@ static enum tide_err add_series(struct export *export, const struct tide_read_se
     if (!export->is_slice)
         return TIDE_ERR_CANCELED;
     if (query_index >= export->query_count)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server answers what was not asked");
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response does not match the request");
     /* A series that an earlier selector matches as well has come with that one. */
     for (size_t i = 0; i < query_index; i++)
         if (tide_matchers_match(export->queries[i].matchers, export->queries[i].matcher_count,
@@ -141,7 +138,7 @@ static enum tide_err end_slice(struct export *export, struct tide_diag *diag)
     enum tide_err err;
 
     if (export->stream.len > 0)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the answer ends inside of a frame");
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response ends in the middle of a frame");
     if (writer == NULL)
         return TIDE_OK;
     export->writer = NULL;
@@ -178,7 +175,7 @@ static enum tide_err export_slice(struct export *export, struct tide_diag *diag)
         err = http_client_post(export->client, "/api/v1/read", tide_buf_view(&compressed), &sink,
                                &answer, diag);
     if (err == TIDE_OK && answer.status != 200)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server answers with status %ld: %s",
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server returned status %ld: %s",
                             answer.status, answer.text);
     if (err == TIDE_OK)
         err = end_slice(export, diag);
@@ -206,7 +203,7 @@ static enum tide_err check_folder(const char *dir, int64_t from_ms, int64_t to_m
         if (folders.items[i].meta.start_ms < to_ms && folders.items[i].meta.end_ms > from_ms)
             err = tide_diag_err(diag, TIDE_ERR_EXISTS,
                                 "%s has samples from %" PRId64 " to %" PRId64
-                                " s already: name another folder or time",
+                                " s already: choose another directory or time range",
                                 folders.items[i].path, folders.items[i].meta.start_ms / 1000,
                                 folders.items[i].meta.end_ms / 1000);
     tide_tsdb_folders_deinit(&folders);
@@ -303,12 +300,11 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
     if (err != TIDE_OK)
         return err;
     if (flags->client.url == NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the source is missing: --url http://HOST:PORT");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--url http://HOST:PORT is required");
     if (flags->from_ms == INT64_MIN)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the start is missing: --from TIME");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--from TIME is required");
     if (rest_count != 1)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "name one folder to write to");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "expected one output directory");
     export->dir = argv[1];
     return TIDE_OK;
 }
@@ -326,7 +322,7 @@ static int run(const struct flags *flags, struct export *export)
     http_client_free(export->client);
     printf("wrote %" PRIu64 " samples in %" PRIu64 " blocks\n", export->samples, export->blocks);
     if (err != TIDE_OK && export->blocks > 0) {
-        printf("failed; go on with --from ");
+        printf("failed; resume with --from ");
         print_time(export->start_ms);
         printf("\n");
     }

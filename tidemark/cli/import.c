@@ -22,24 +22,20 @@
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_REFUSALS = 3 };
 
 static const char usage_text[] =
-    "tidemark import: writes what is in blocks of Prometheus to a Tidemark\n"
-    "\n"
     "Usage: tidemark import --url http://HOST:PORT [options] PATH...\n"
-    "  PATH is the data folder of a Prometheus, a snapshot of it, or one block.\n"
+    "\n"
+    "Imports Prometheus TSDB blocks into a running Tidemark. PATH is a Prometheus data "
+    "directory,\n"
+    "a snapshot, or a single block. The import is idempotent and can run beside other writers.\n"
     "\n"
     "Options:\n"
-    "  --url URL           the Tidemark to write to\n"
-    "  --tenant NAME       the tenant that gets it\n"
-    "  --label NAME=VALUE  a label for series that have none of this name, as external_labels add\n"
-    "                      them to what Prometheus sends; may be repeated. It replaces the value\n"
-    "                      of one that Thanos keeps in the block's meta.json\n"
-    "  --http-config-file FILE  credentials and certificates, in the format of promtool; without "
-    "it\n"
-    "                      TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD are used\n"
-    "  --timeout DURATION  how long a request is tried again while the server cannot take it\n"
-    "                      (default: 5m)\n"
-    "It may be repeated, and goes on beside other writers: the same samples again change "
-    "nothing.\n";
+    "  --url URL                The Tidemark to write to.\n"
+    "  --tenant NAME            The tenant that receives the data.\n"
+    "  --label NAME=VALUE       Add this label to series that lack it, like external_labels. It\n"
+    "                           overrides a Thanos label in meta.json. May be repeated.\n"
+    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format. Default:\n"
+    "                           TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD.\n"
+    "  --timeout DURATION       How long a failing request is retried (default: 5m).\n";
 
 struct added_label {
     struct tide_label label;
@@ -88,7 +84,7 @@ static enum tide_err send_body(struct import *import, struct tide_diag *diag)
         return err;
     /* 400: some were refused, and the others are written. */
     if (answer.status != 400 && (answer.status < 200 || answer.status > 299))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the server answers with status %ld: %s",
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the server returned status %ld: %s",
                              answer.status, answer.text);
     if (answer.status == 400) {
         import->refused += import->body_samples - (answer.written < import->body_samples ? answer.written
@@ -282,8 +278,8 @@ static void warn_of_log(const char *path)
     tide_buf_byte(&wal, 0);
     if (tide_buf_ok(&wal) == TIDE_OK && stat((const char *)wal.ptr, &info) == 0)
         fprintf(stderr,
-                "tidemark import: %s: not read: up to three hours of the newest samples, which are "
-                "not in blocks yet. A snapshot has them: POST /api/v1/admin/tsdb/snapshot\n",
+                "tidemark import: %s: the WAL is not imported: it has up to three hours of the "
+                "newest samples. A snapshot includes them: POST /api/v1/admin/tsdb/snapshot\n",
                 (const char *)wal.ptr);
     tide_buf_deinit(&wal);
 }
@@ -310,21 +306,22 @@ static bool leave_out(struct import *import, const struct tide_tsdb_folders *fol
                       const struct tide_tsdb_folder *folder)
 {
     if (folder->is_deleted) {
-        printf("%s: left out: it is marked for deletion (deletion-mark.json)\n", folder->path);
+        printf("%s: skipped: it is marked for deletion (deletion-mark.json)\n", folder->path);
         return true;
     }
     if (folder->resolution_ms == 0)
         return false;
     if (has_samples_of(folders, folder)) {
-        printf("%s: left out: it is downsampled, and the samples are in other blocks here\n",
+        printf("%s: skipped: it is downsampled, and the samples are in other blocks here\n",
                folder->path);
         return true;
     }
     import->left_out++;
-    fprintf(stderr,
-            "tidemark import: %s: not imported: Thanos has downsampled it to one row for %" PRId64
-            " s, which are no samples, and no other block here has the samples of this time\n",
-            folder->path, folder->resolution_ms / 1000);
+    fprintf(
+        stderr,
+        "tidemark import: %s: not imported: Thanos has downsampled it to a resolution of %" PRId64
+        " s, and no other block has the raw samples of this time range\n",
+        folder->path, folder->resolution_ms / 1000);
     return true;
 }
 
@@ -334,7 +331,7 @@ static enum tide_err import_path(struct import *import, const char *path, struct
     enum tide_err err = tide_tsdb_find(path, &folders, diag);
 
     if (err == TIDE_OK && folders.count == 0)
-        err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "%s: no block of Prometheus is here", path);
+        err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "%s: no Prometheus block found", path);
     for (size_t i = 0; err == TIDE_OK && i < folders.count; i++) {
         if (leave_out(import, &folders, &folders.items[i]))
             continue;
@@ -428,10 +425,10 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
             return tide_diag_err(diag, TIDE_ERR_INVALID, "--label: \"%s\" is not NAME=VALUE",
                                  labels.items[i]);
     if (flags->client.url == NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the destination is missing: --url http://HOST:PORT");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--url http://HOST:PORT is required");
     if (flags->path_count == 0)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "name a data folder or a block of Prometheus");
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "expected a Prometheus data directory or block");
     flags->paths = argv + 1;
     return TIDE_OK;
 }

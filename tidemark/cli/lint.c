@@ -29,7 +29,7 @@ static enum tide_err take_answer(void *context, struct tide_slice bytes, struct 
     struct tide_buf *answer = &((struct store *)context)->answer;
 
     if (bytes.len > ANSWER_BYTES_MAX - answer->len)
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the answer to a query is too large");
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the query response is too large");
     tide_buf_slice(answer, bytes);
     return tide_buf_ok(answer);
 }
@@ -58,10 +58,11 @@ static enum tide_err read_answer(const struct store *store, struct tide_arena *a
 {
     json_t *root = json_loadb((const char *)store->answer.ptr, store->answer.len, 0, NULL);
     const json_t *list = json_object_get(json_object_get(root, "data"), "result");
-    enum tide_err err = json_is_array(list)
-                            ? read_series(list, arena, out)
-                            : tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                                            "the answer to a query is not that of Prometheus' API");
+    enum tide_err err =
+        json_is_array(list)
+            ? read_series(list, arena, out)
+            : tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                            "the query response is not in the format of the Prometheus API");
 
     json_decref(root);
     return err;
@@ -74,7 +75,7 @@ static enum tide_err read_error(const struct http_answer *answer, struct tide_di
     /* The expression is at fault, and not the address or the tenant. */
     return answer->status == 400 || answer->status == 422
                ? TIDE_ERR_EXECUTION
-               : tide_diag_err(diag, TIDE_ERR_INVALID, "the store answers with status %ld",
+               : tide_diag_err(diag, TIDE_ERR_INVALID, "the store returned status %ld",
                                answer->status);
 }
 

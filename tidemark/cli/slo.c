@@ -5,12 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char usage_text[] = "Usage: tidemark slo FILE\n"
-                                 "\n"
-                                 "Prints the rules that a file of service level objectives "
-                                 "becomes. These rules are evaluated if "
-                                 "the file\n"
-                                 "is in ruler.slo_files.\n";
+static const char usage_text[] =
+    "Usage: tidemark slo FILE\n"
+    "\n"
+    "Prints the rules that are generated from a file of service level objectives. The ruler\n"
+    "evaluates them if the file is in ruler.slo_files.\n";
 
 int slo_cli(int argc, char **argv)
 {

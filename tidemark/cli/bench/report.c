@@ -13,10 +13,12 @@
 #define RUNS_MAX 16
 
 static const char usage[] =
-    "Usage: tidemark bench report [--series N] FILE… > report.html\n"
+    "Usage: tidemark bench report [--series N] FILE... > report.html\n"
     "\n"
-    "Lays runs of `tidemark bench --save` beside each other, in one page without other files.\n"
-    "  --series N  the number of series that you want to keep\n";
+    "Compares runs of `tidemark bench --save` in a self-contained HTML page.\n"
+    "\n"
+    "Options:\n"
+    "  --series N  The number of series that you plan to store.\n";
 
 static const char style[] =
     "<style>\n"
