@@ -40,7 +40,7 @@ def cluster(options):
     sys.path.insert(0, ROOT + "/tests/support")
     from cluster import Cluster
 
-    with Cluster(distributors=1, queriers=1, checkpoint_log_bytes="64MiB") as nodes:
+    with Cluster(distributors=1, queriers=1, checkpoint_threshold="64MiB") as nodes:
         nodes.wait_settled()
         more = []
         for name, node in nodes.nodes.items():

@@ -136,7 +136,7 @@ def main():
 
     def new_cluster(replication, more="", shards=options.shards):
         return Cluster(shards=shards, replication=replication, distributors=options.distributors,
-                       queriers=options.queriers, checkpoint_log_bytes="64MiB", more=more)
+                       queriers=options.queriers, checkpoint_threshold="64MiB", more=more)
 
     figures = {"bench": "cluster", "series": options.series, "scrapes": options.scrapes, "shards": options.shards}
     measures = {"cost": measure_cost, "reads": measure_reads, "restart": measure_restart,

@@ -45,8 +45,8 @@ def one_process(program):
     if program:
         node.program = program
         words = node.command()
-        if "--metrics-interval" not in subprocess.run([program, "run", "--help"], capture_output=True, text=True, check=True).stdout:
-            words = words[:words.index("--metrics-interval")]  # Such a version does not store its own metrics.
+        if "--self-scrape.interval" not in subprocess.run([program, "run", "--help"], capture_output=True, text=True, check=True).stdout:
+            words = words[:words.index("--self-scrape.interval")]  # Such a version does not store its own metrics.
         node.command = lambda: words
     return node
 

@@ -159,7 +159,7 @@ def commands(build):
     """Returns the name, command and query parameters of each server."""
     return [
         ("tidemark", [os.path.join(build, "tidemark"), "run", "--data-dir", "{data}",
-                      "--http-listen", "127.0.0.1:{port}"], {"nocache": "1"}),
+                      "--web.listen-address", "127.0.0.1:{port}"], {"nocache": "1"}),
         ("prometheus", ["prometheus", "--config.file={dir}/prometheus.yml", "--storage.tsdb.path={data}",
                         "--web.listen-address=127.0.0.1:{port}", "--web.enable-remote-write-receiver",
                         "--query.max-samples=2000000000", "--log.level=warn"], {}),

@@ -9,7 +9,7 @@ import time
 from processes import ROOT, load
 
 HOUR_S = 3600
-CONFIG = "blocks: {after: 3h}\nquery: {cache_bytes_max: 0}\n"  # No sample is flushed before the end.
+CONFIG = "blocks: {flush_delay: 3h}\nquery: {results_cache_size: 0}\n"  # No sample is flushed before the end.
 DASHBOARD = ("sum by (service) (rate(http_requests_total[5m]))", "max by (service) (process_resident_memory_bytes)",
              "histogram_quantile(0.99, sum by (le) (rate(http_request_duration_seconds_bucket[5m])))")
 

@@ -16,7 +16,7 @@ from processes import ROOT, load
 HOUR_S, DAY_S = 3600, 86400
 # Right before the blocks of two hours are built, samples of three hours are in memory. With this setting, none of them leaves it earlier.
 MEMORY_S = 3 * HOUR_S
-CONFIG = "blocks: {after: 3h, downsample: %s}\n"
+CONFIG = "blocks: {flush_delay: 3h, downsample: %s}\n"
 SETTLE_S = 12  # The allocator returns freed memory after about ten seconds.
 # A block has about this many samples of each series when the head writes it. With fewer, series would count for too much.
 SCRAPES = 480
@@ -72,7 +72,7 @@ class Store:
             self.env = Tidemark(config=config)
             self.nodes = [self.env]
         else:
-            self.env = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=options.nodes, shards=16, checkpoint_log_bytes="64MiB", more=config)
+            self.env = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=options.nodes, shards=16, checkpoint_threshold="64MiB", more=config)
             self.nodes = list(self.env.nodes.values())
 
     def __enter__(self):

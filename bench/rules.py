@@ -121,7 +121,7 @@ def main():
     parser.add_argument("--programs", default="tidemark,prometheus")
     options = parser.parse_args()
     commands = {
-        "tidemark": [options.tidemark, "run", "--config", "{config}", "--data-dir", "{data}", "--http-listen", "127.0.0.1:{port}"],
+        "tidemark": [options.tidemark, "run", "--config.file", "{config}", "--data-dir", "{data}", "--web.listen-address", "127.0.0.1:{port}"],
         "prometheus": [options.prometheus, "--config.file={config}", "--storage.tsdb.path={data}", "--web.listen-address=127.0.0.1:{port}",
                        "--web.enable-remote-write-receiver"],
     }

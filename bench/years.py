@@ -96,11 +96,11 @@ class VictoriaMetrics(Process):
 
 class ProcessWithS3(Process):
     def __init__(self, name, command, directory):
-        super().__init__(name, command + ["--config", "{dir}/config.yaml"], directory)
+        super().__init__(name, command + ["--config.file", "{dir}/config.yaml"], directory)
         self.s3 = subprocess.Popen([sys.executable, ROOT + "/bench/s3_latency.py", directory + "/bucket", str(S3_LATENCY_MS)],
                                    stdout=subprocess.PIPE)
         with open(directory + "/config.yaml", "w") as f:
-            f.write("blocks:\n  store: s3://blocks\n  s3: {endpoint: 'http://127.0.0.1:%d', path_style: true, access_key: a, secret_key: b}\n"
+            f.write("blocks:\n  store: s3://blocks\n  s3: {endpoint: 'http://127.0.0.1:%d', path_style: true, access_key_id: a, secret_access_key: b}\n"
                     % int(self.s3.stdout.readline()))
 
     def io(self, key):
@@ -114,7 +114,7 @@ class ProcessWithS3(Process):
 
 class ThreeIngesters(Deployment):
     def __init__(self, program):
-        self.cluster = cluster.Cluster(distributors=1, queriers=1, shards=16, checkpoint_log_bytes="64MiB")
+        self.cluster = cluster.Cluster(distributors=1, queriers=1, shards=16, checkpoint_threshold="64MiB")
         for node in self.cluster.nodes.values():
             node.program = program
         self.write_port, self.query_port = self.cluster.distributors[0].port, self.cluster.queriers[0].port

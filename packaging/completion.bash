@@ -3,7 +3,7 @@ _tidemark() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} command=${COMP_WORDS[1]} words
     COMPREPLY=()
     if [ "$COMP_CWORD" -eq 1 ]; then
-        words="run cluster backup restore import export block capacity check-config test-rules slo bench --help --version"
+        words="run cluster backup restore import export block capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = cluster ]; then
         words="status set drain activate decommission recover move lead digest --help"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = block ]; then
@@ -12,22 +12,24 @@ _tidemark() {
         words="load report"
     else
         case $before in
-        --role) words="all ingester distributor querier compactor ruler" ;;
-        --log-level) words="debug info warn error" ;;
-        --log-format) words="logfmt json" ;;
+        --target) words="all ingester distributor querier compactor ruler" ;;
+        --log.level) words="debug info warn error" ;;
+        --log.format) words="logfmt json" ;;
         esac
     fi
     if [ -z "$words" ] && [[ $word == -* ]]; then
         case $command in
         run | check-config)
-            words="--config --data-dir --http-listen --web-config-file --retention --log-level --log-format --metrics-interval --role --seeds --rpc-listen --advertise --zone"
+            words="--config.file --config.expand-env --set --query.timeout --query.lookback_delta-delta --query.max-concurrency --query.max-samples --data-dir --web.listen-address --web.config.file --retention --log.level --log.format --self-scrape.interval --target --seeds --rpc-listen --advertise --zone"
             [ "$command" = run ] || words+=" --relabel --tenant --store" ;;
         cluster)
-            words="--address --config --tls-ca --tls-cert --tls-key --tls-server-name --wait --timeout --json --force" ;;
+            words="--address --config.file --config.expand-env --tls-ca --tls-cert --tls-key --tls-server-name --wait --timeout --json --force" ;;
         backup) words="--to --url --tenant --keep --path-style --http-config-file --timeout" ;;
         restore) words="--from --url --at --tenant --as --list --check --path-style --http-config-file --timeout" ;;
         import) words="--url --tenant --label --http-config-file --timeout" ;;
         export) words="--url --from --to --tenant --match --http-config-file --timeout" ;;
+        backfill-rules) words="--url --from --to --tenant --file --group --rule --http-config-file --timeout" ;;
+        config-reference) words="--json-schema" ;;
         block) words="--series --json" ;;
         bench)
             case ${COMP_WORDS[2]} in

@@ -1,8 +1,8 @@
-# Configuration of the service tidemark. /usr/share/doc/tidemark/tidemark.yaml has every key with its default.
+# Configuration of the service tidemark. `tidemark config-reference` lists all keys with their defaults.
 # After a change: systemctl reload tidemark. Some keys need a restart; the log names them.
 data_dir: /var/lib/tidemark
 
-# How long samples are kept, such as 90d or 2y. 0s keeps all.
+# How long samples are kept, such as 90d or 2y. 0s keeps them forever.
 retention: 0s
 
 # Without http.web_config_file, everybody who reaches this port can read and write. Use "127.0.0.1:9009" if only this machine may.

@@ -34,8 +34,8 @@ tidemark() { build/release/bin/tidemark "$@"; }
 member() { # member NAME ROLE HTTP [FLAGS...]
     name=$1 role=$2 http_listen=$3
     shift 3
-    start "$name" build/release/bin/tidemark run --role "$role" --seeds "$seeds" --data-dir "$dir/$name" \
-        --http-listen "$http_listen" "$@"
+    start "$name" build/release/bin/tidemark run --target "$role" --seeds "$seeds" --data-dir "$dir/$name" \
+        --web.listen-address "$http_listen" "$@"
 }
 ingester() { # ingester NUMBER: starts an ingester and sets `started` to its process id.
     rpc_port=$(echo "$rpc" | cut -d' ' -f"$1")

@@ -116,7 +116,7 @@ DASHBOARDS = {
     "tenants": ("Tidemark: tenants", [
         ("Tenants (highest of any shard)", "short", {"tide_ingester_tenants{F}": ALL}),
         ("In-memory series", "short", {"sum by (tenant) (tide_ingester_tenant_series{F})": "{{tenant}}"}),
-        ("Ingestion rate of tenants with limits", "cps", {'sum by (tenant) (tide_tenant_limit_usage{F,limit="samples_per_s_max"})': "{{tenant}}"}),
+        ("Ingestion rate of tenants with limits", "cps", {'sum by (tenant) (tide_tenant_limit_usage{F,limit="ingestion_rate"})': "{{tenant}}"}),
         ("Rejected by limits", "cps", {rate("tide_tenant_refused_total", "tenant, limit"): "{{tenant}} {{limit}}"}),
         ("Limits", "short", {"max by (tenant, limit) (tide_tenant_limit{F})": "{{tenant}} {{limit}}"}),
         ("Throttled requests", "reqps", {rate("tide_distributor_throttled_total", "reason"): "{{reason}}"}),

@@ -41,7 +41,7 @@ YAML
 echo '{route: {receiver: nobody}, receivers: [{name: nobody}]}' >"$dir/alertmanager.yml"
 
 echo "== Starting Tidemark ($tide), Prometheus ($prom), a node exporter ($node) and an Alertmanager ($manager)"
-start tidemark build/release/bin/tidemark run --config "$dir/tidemark.yaml" --data-dir "$dir/tidemark" --http-listen "$tide"
+start tidemark build/release/bin/tidemark run --config.file "$dir/tidemark.yaml" --data-dir "$dir/tidemark" --web.listen-address "$tide"
 start alertmanager prometheus-alertmanager --config.file="$dir/alertmanager.yml" --storage.path="$dir/alertmanager" \
     --web.listen-address="$manager" --cluster.listen-address=
 start node prometheus-node-exporter --web.listen-address="$node"

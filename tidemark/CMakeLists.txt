@@ -1,4 +1,3 @@
-pkg_check_modules(pkg_cyaml REQUIRED IMPORTED_TARGET libcyaml)
 pkg_check_modules(pkg_jansson REQUIRED IMPORTED_TARGET jansson)
 pkg_check_modules(pkg_curl REQUIRED IMPORTED_TARGET libcurl)
 find_library(TIDE_JEMALLOC jemalloc REQUIRED)
@@ -11,7 +10,7 @@ add_custom_target(build_info BYPRODUCTS ${CMAKE_CURRENT_BINARY_DIR}/build_info.c
     COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_SOURCE_DIR} -DOUTPUT=${CMAKE_CURRENT_BINARY_DIR}/build_info.c -P ${CMAKE_SOURCE_DIR}/cmake/build_info.cmake)
 add_dependencies(tidemark build_info)
 target_compile_definitions(tidemark PRIVATE TIDE_VERSION="${PROJECT_VERSION}")
-target_link_libraries(tidemark PRIVATE tide_auth tide_codec tide_distributor tide_ingester tide_maintenance tide_querier tide_ruler tide_web tide_object tide_source tide_compactor tide_rpc tide_cluster tide_shardrpc tide_tracing tide_formats tide_loadgen PkgConfig::pkg_cyaml PkgConfig::pkg_curl PkgConfig::pkg_jansson Threads::Threads m)
+target_link_libraries(tidemark PRIVATE tide_auth tide_codec tide_distributor tide_ingester tide_maintenance tide_querier tide_ruler tide_web tide_object tide_source tide_compactor tide_rpc tide_cluster tide_shardrpc tide_tracing tide_formats tide_loadgen PkgConfig::pkg_curl PkgConfig::pkg_jansson Threads::Threads m)
 # The sanitizers bring an allocator of their own.
 if(NOT TIDE_SANITIZE)
     target_compile_definitions(tidemark PRIVATE TIDE_JEMALLOC)
@@ -27,3 +26,9 @@ tide_test(test/test_backups.c object)
 target_sources(object_test_backups PRIVATE cli/backups.c)
 target_include_directories(object_test_backups PRIVATE cli)
 target_link_libraries(object_test_backups PRIVATE tide_block)
+
+tide_test(test/test_config.c ruler)
+file(GLOB config_sources CONFIGURE_DEPENDS config/*.c)
+target_sources(ruler_test_config PRIVATE ${config_sources} cli/options.c)
+target_include_directories(ruler_test_config PRIVATE cli config)
+target_link_libraries(ruler_test_config PRIVATE tide_cluster tide_compactor tide_distributor tide_ingester)

@@ -295,10 +295,10 @@ static enum tide_err check_rate(struct write_request *request)
     tide_metric_add(&throttled_rate, 1);
     /* 503, not 429: Prometheus would drop the samples. */
     err = tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
-                        "this tenant sends more than %u samples a second (samples_per_s_max): send "
+                        "this tenant sends more than %u samples a second (ingestion_rate): send "
                         "again later",
                         limits.samples_per_s_max);
-    tide_usage_reject(options->usage, tenant, "samples_per_s_max", 1, request->outcome.diag.text,
+    tide_usage_reject(options->usage, tenant, "ingestion_rate", 1, request->outcome.diag.text,
                       now_ms);
     return err;
 }
@@ -541,7 +541,7 @@ static void finish(struct write_request *request)
     /* The limit of series refuses single samples; only the limit of tenants refuses a push. */
     if (request->err == TIDE_ERR_LIMIT) {
         request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;
-        tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.tenants_max)");
+        tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.max_tenants)");
     }
     if (request->err == TIDE_ERR_BUSY)
         tide_diag_set(&request->outcome.diag,
@@ -578,8 +578,9 @@ static void name_refused(struct write_request *request)
     if (request->refused_why == TIDE_ERR_SERIES_LIMIT ||
         request->refused_why == TIDE_ERR_METRIC_LIMIT)
         tide_usage_reject(request->distributor->options.usage, request->body.tenant,
-                          request->refused_why == TIDE_ERR_SERIES_LIMIT ? "series_max"
-                                                                        : "series_per_metric_max",
+                          request->refused_why == TIDE_ERR_SERIES_LIMIT
+                              ? "max_global_series_per_user"
+                              : "max_global_series_per_metric",
                           outcome->samples_refused, outcome->diag.text, tide_clock_mono_ms());
     if (before.text[0] != '\0' && request->body.protocol->may_store_part) {
         const struct tide_diag refused = outcome->diag;

@@ -45,7 +45,7 @@ async function startPods(objects) {
         mkdirSync(join(dir, "data", pod.name), {recursive: true});
         pod.log = join(dir, "data", pod.name, "log");
         const log = openSync(pod.log, "w");
-        const listen = [`--http-listen=${pod.address}:9009`, ...(pod.name.includes("-ingester-") ? [`--rpc-listen=${pod.address}:9095`] : [])];
+        const listen = [`--web.listen-address=${pod.address}:9009`, ...(pod.name.includes("-ingester-") ? [`--rpc-listen=${pod.address}:9095`] : [])];
         pod.process = spawn(TIDEMARK, [...argumentsOf(pod.container, pod.name), ...listen], {stdio: ["ignore", log, log]});
         pod.ended = once(pod.process, "exit");
     }
@@ -79,7 +79,7 @@ const testOf = (objects) => podOf(objects.find((o) => o.metadata.annotations?.["
 const one = {replicas: 1};
 
 test("a cluster starts, passes helm test, and is drained before it gets smaller", {timeout: 300_000}, async () => {
-    const values = {tls: {secret: "tls"}, joinToken: {secret: "join"}, distributor: one, querier: one, config: {http: {drain_time: "0s"}}};
+    const values = {tls: {secret: "tls"}, joinToken: {secret: "join"}, distributor: one, querier: one, config: {http: {shutdown_delay: "0s"}}};
     const objects = await render({...values, ingester: {replicas: 4}});
     await startPods(objects);
     await runContainers(testOf(objects));

@@ -19,7 +19,7 @@ async function configErrors(objects) {
             return variables[name];
         }));
         assert.deepEqual([program, command], ["/usr/bin/tidemark", "run"]);
-        const file = config.replace("--config=/etc/tidemark", dir);
+        const file = config.replace("--config.file=/etc/tidemark", dir);
         const keys = container.envFrom ? {AWS_ACCESS_KEY_ID: "key", AWS_SECRET_ACCESS_KEY: "secret"} : {};
         const {status, stderr} = await run(process.env.TIDEMARK, ["check-config", file, ...options], keys);
         if (status !== 0) errors.push(`${object.metadata.name}: ${stderr}`);
@@ -65,15 +65,15 @@ const sets = {
     "access to everybody": {networkPolicy: {enabled: true}, config: {otlp: {grpc_listen: "0.0.0.0:4317"}}},
     "rules": {rules, config: {ruler: {alertmanagers: ["http://alertmanager:9093"]}}},
     "autoscaling": {s3, distributor: scaled, querier: scaled, compactor: scaled, ruler: scaled},
-    "one ingester": {ingester: {replicas: 1}, config: {cluster: {replication: 1}}},
-    "nine ingesters and five replicas": {ingester: {replicas: 9, ...placed}, config: {cluster: {replication: 5}}},
+    "one ingester": {ingester: {replicas: 1}, config: {cluster: {replication_factor: 1}}},
+    "nine ingesters and five replicas": {ingester: {replicas: 9, ...placed}, config: {cluster: {replication_factor: 5}}},
     "places": {ingester: {persistence: {size: "1Ti", storageClass: "fast", annotations: {a: "b"}}, ...placed}, distributor: placed, querier: placed, ruler: placed},
     "more for all pods": {
         env: [{name: "TZ", value: "UTC"}], envFrom: [{secretRef: {name: "more"}}], podLabels: {team: "a"}, imagePullSecrets: [{name: "registry"}],
         volumes: [{name: "passwords", secret: {secretName: "passwords"}}], volumeMounts: [{name: "passwords", mountPath: "/etc/passwords"}],
         serviceAccount: {create: false, name: "mine"}, fullnameOverride: "a-name-that-is-much-longer-than-the-names-of-pods-may-be",
     },
-    "large numbers": {config: {limits: {series_per_tenant_max: 5000000, tenants: [{name: "a", series_max: 123456789}]}, shards: 64}},
+    "large numbers": {config: {limits: {max_global_series_per_user: 5000000, tenants: [{name: "a", max_global_series_per_user: 123456789}]}, shards: 64}},
 };
 
 for (const [name, values] of Object.entries(sets)) {
@@ -85,13 +85,13 @@ for (const [name, values] of Object.entries(sets)) {
 }
 
 test("config is merged into what the chart sets", async () => {
-    const config = configOf(await render({...secrets, config: {retention: "90d", http: {drain_time: "3s"}, cluster: {dead_after: "1h", tls: {server_name: "other"}}}}));
+    const config = configOf(await render({...secrets, config: {retention: "90d", http: {shutdown_delay: "3s"}, cluster: {dead_node_timeout: "1h", tls: {server_name: "other"}}}}));
     assert.equal(config.retention, "90d");
-    assert.deepEqual(config.http, {drain_time: "3s", web_config_file: "/etc/tidemark/web/web.yaml"});
-    assert.equal(config.cluster.dead_after, "1h");
+    assert.deepEqual(config.http, {shutdown_delay: "3s", web_config_file: "/etc/tidemark/web/web.yaml"});
+    assert.equal(config.cluster.dead_node_timeout, "1h");
     assert.equal(config.cluster.seeds.length, 3);
     assert.equal(config.cluster.tls.server_name, "other");
-    assert.equal(config.cluster.tls.ca, "/etc/tidemark/tls/ca.crt");
+    assert.equal(config.cluster.tls.ca_file, "/etc/tidemark/tls/ca.crt");
 });
 
 test("pods use the role of the service account", async () => {
@@ -143,7 +143,9 @@ const wrong = {
     "a word for a number": [{ingester: {replicas: "three"}}, /replicas/],
     "autoscaled ingesters": [{ingester: scaled}, /autoscaling/],
     "an address that the chart sets": [{config: {http: {listen: ":80"}}}, /listen/],
-    "too few ingesters": [{ingester: {replicas: 2}}, /ingester.replicas must be at least config.cluster.replication, which is 3/],
+    "an unknown key of the configuration": [{config: {query: {timeot: "1m"}}}, /timeot/],
+    "a malformed duration": [{config: {retention: "soon"}}, /retention/],
+    "too few ingesters": [{ingester: {replicas: 2}}, /ingester.replicas must be at least config.cluster.replication_factor, which is 3/],
 };
 for (const [name, [values, message]] of Object.entries(wrong)) {
     test(`refuses ${name}`, async () => {
@@ -155,8 +157,7 @@ for (const [name, [values, message]] of Object.entries(wrong)) {
 
 // These show that the checks above can fail.
 const planted = {
-    "an invalid configuration": [{config: {retention: "soon"}}, () => {}, /retention/],
-    "an unknown key of the configuration": [{config: {query: {timeot: "1m"}}}, () => {}, /timeot/],
+    "an invalid configuration": [{config: {retention: "13m"}}, () => {}, /retention/],
     "an invalid rule": [{rules: {"a.yml": {groups: [{name: "a", rules: [{record: "a", expr: "sum("}]}]}}}, () => {}, /a\.yml/],
     "an unknown key of an object": [{}, (set) => { set.spec.template.spec.containers[0].readinessProbe.httpGet.prot = 1; }, /httpGet\/prot is unknown/],
     "a wrong type in an object": [{}, (set) => { set.spec.replicas = "3"; }, /\/spec\/replicas violates .*integer/],

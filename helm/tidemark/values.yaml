@@ -11,7 +11,7 @@ imagePullSecrets: []         # such as [{name: registry}]
 nameOverride: ""
 fullnameOverride: ""
 
-# Any keys of docs/tidemark.yaml, such as {retention: 90d, query: {timeout: 1m}}. They are merged into the configuration that the
+# Any keys of docs/configuration-reference.md, such as {retention: 90d, query: {timeout: 1m}}. They are merged into the configuration that the
 # chart makes, and win. For passwords, use keys that name a file, and `volumes`.
 config: {}
 
@@ -40,7 +40,7 @@ web: {secret: "", https: false}
 
 # Each ingester has a part of the data on its own volume. If you lower `replicas`, the data is moved first (helm/README.md).
 ingester:
-  replicas: 3                # at least config.cluster.replication, which is 3 by default
+  replicas: 3                # at least config.cluster.replication_factor, which is 3 by default
   persistence:
     size: 50Gi
     storageClass: ""         # default: that of the Kubernetes cluster

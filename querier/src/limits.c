@@ -83,7 +83,7 @@ const char *tide__memory_limit_name(struct call *call)
 {
     return key_of(call, call->bounds.memory_bytes_max,
                   tide__process_limits(call->querier).memory_bytes_max,
-                  "limits.tenants.query_memory_bytes_max", "query.memory_bytes_max");
+                  "limits.tenants.max_memory_per_query", "query.max_memory_per_query");
 }
 
 static void add_exceeded(struct call *call, const char *what, uint64_t max, const char *key)
@@ -108,11 +108,12 @@ void tide__limits_explain(struct call *call)
     if (exceeds(&limits->samples, limits->samples_max))
         add_exceeded(call, "samples", limits->samples_max,
                      key_of(call, call->bounds.samples_max, common.samples_max,
-                            "limits.tenants.query_samples_max", "query.samples_max"));
+                            "limits.tenants.max_samples_per_query", "query.max_samples"));
     if (exceeds(&limits->series, limits->series_max))
         add_exceeded(call, "series", limits->series_max,
                      key_of(call, call->bounds.series_max, common.series_max,
-                            "limits.tenants.query_series_max", "query.series_max"));
+                            "limits.tenants.max_fetched_series_per_query",
+                            "query.max_fetched_series_per_query"));
     if (call->refused_by != NULL && call->querier->options.tenant_usage != NULL &&
         tide_tenant_next(&tenants, &payer))
         tide_usage_reject(call->querier->options.tenant_usage, payer, call->refused_by, 1,
@@ -148,12 +149,12 @@ enum tide_err tide__range_check(struct call *call, int64_t range_ms)
 
     if (call->bounds.range_max_ms == 0 || range_ms <= call->bounds.range_max_ms)
         return TIDE_OK;
-    call->refused_by = "query_range_max";
+    call->refused_by = "max_total_query_length";
     range[tide_duration_format(range_ms, range)] = '\0';
     max[tide_duration_format(call->bounds.range_max_ms, max)] = '\0';
     return tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
                          "the query reads samples of %s, and the limit is %s "
-                         "(query_range_max in limits or limits.tenants)",
+                         "(max_total_query_length in limits or limits.tenants)",
                          range, max);
 }
 

@@ -124,7 +124,7 @@ void tide__call_explain_memory(struct call *call)
     tide_diag_set(&call->diag,
                   "%s: it held %.1f MiB of %.1f (%s) and asked for %.1f more; "
                   "queries of this tenant held %.1f MiB of %.1f, and all hold %.1f of %.1f "
-                  "(query.total_memory_bytes_max)",
+                  "(query.max_total_memory)",
                   why.text, mib(peak), mib(limits->memory_bytes_max), tide__memory_limit_name(call),
                   mib(asked), mib(own), mib(budget->memory_bytes_max),
                   mib(budget->above->memory_bytes), mib(budget->above->memory_bytes_max));

@@ -309,10 +309,9 @@ static void test_memory__over_the_budget_of_all_a_query_gets_its_bill(void **sta
     (void)state;
     service_expect_part(&service, "/api/v1/query?query=x&time=2", 422, "\"execution\"");
     assert_non_null(strstr(service.body, "query exceeded the memory limit: it held 0.0 MiB "
-                                         "of 16.0 (query.memory_bytes_max) and asked for "));
-    assert_non_null(strstr(service.body, "(query.total_memory_bytes_max)"));
-    service_expect_part(&service, "/api/v1/series?match[]=x", 422,
-                        "(query.total_memory_bytes_max)");
+                                         "of 16.0 (query.max_memory_per_query) and asked for "));
+    assert_non_null(strstr(service.body, "(query.max_total_memory)"));
+    service_expect_part(&service, "/api/v1/series?match[]=x", 422, "(query.max_total_memory)");
     wait_until_idle();
     assert_int_equal(atomic_load(&service.querier->budget.memory_bytes), 0);
 }
@@ -333,11 +332,11 @@ static void test_memory__is_given_back(void **state)
 static void test_memory__of_lists_is_charged(void **state)
 {
     (void)state;
-    service_expect_part(&service, "/api/v1/labels", 422, "(query.total_memory_bytes_max)");
-    service_expect_part(&service, "/api/v1/status/tsdb", 422, "(query.total_memory_bytes_max)");
+    service_expect_part(&service, "/api/v1/labels", 422, "(query.max_total_memory)");
+    service_expect_part(&service, "/api/v1/status/tsdb", 422, "(query.max_total_memory)");
     memory.metadata = (const struct tide_metadata[]){{.metric = TEXT("x"), .help = TEXT("h")}};
     memory.metadata_count = 1;
-    service_expect_part(&service, "/api/v1/metadata", 422, "(query.total_memory_bytes_max)");
+    service_expect_part(&service, "/api/v1/metadata", 422, "(query.max_total_memory)");
     wait_until_idle();
     assert_int_equal(atomic_load(&service.querier->budget.memory_bytes), 0);
 }

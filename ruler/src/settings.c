@@ -38,7 +38,14 @@ static struct tide_slice without_slash(struct tide_slice url)
     return url;
 }
 
-static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *node,
+/* A mapping with keys of the section, and its document. */
+struct layer {
+    struct tide_yaml yaml;
+    const yaml_node_t *node; /* NULL: there is none. */
+};
+
+/* The keys of flags override those of file. */
+static enum tide_err read_section(struct layer *file, struct layer *flags,
                                   struct tide_ruler_settings *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -50,8 +57,8 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
         {"evaluation_interval", tide__yaml_duration, offsetof(struct section, interval_ms)},
         {"query_offset", tide__yaml_duration, offsetof(struct section, offset_ms)},
         {"resend_delay", tide__yaml_duration, offsetof(struct section, resend_ms)},
-        {"wait_max", tide__yaml_duration, offsetof(struct section, wait_ms)},
-        {"repair_past", tide__yaml_duration, offsetof(struct section, backfill_window_ms)},
+        {"max_ingestion_wait", tide__yaml_duration, offsetof(struct section, wait_ms)},
+        {"backfill_window", tide__yaml_duration, offsetof(struct section, backfill_window_ms)},
         {"outage_grace_period", tide__yaml_duration, offsetof(struct section, grace_ms)},
         {"external_url", tide_yaml_string, offsetof(struct section, external_url)},
         {"external_labels", tide__yaml_labels, offsetof(struct section, external_labels)},
@@ -61,24 +68,32 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
                            .wait_ms = WAIT_MS_DEFAULT,
                            .grace_ms = GRACE_MS_DEFAULT,
                            .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT};
+    const size_t key_count = sizeof(keys) / sizeof(keys[0]);
+    struct layer *last = flags->node != NULL ? flags : file; /* Errors of values point there. */
+    struct tide_yaml *yaml = &last->yaml;
+    const yaml_node_t *node = last->node;
     struct tide_diag why = {{0}};
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = tide_yaml_keys(&file->yaml, file->node, keys, key_count, &from);
+    const struct section in_file = from;
 
     out->given = node != NULL;
-    if (node != NULL)
-        err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
+    if (err == TIDE_OK)
+        err = tide_yaml_keys(&flags->yaml, flags->node, keys, key_count, &from);
     if (err == TIDE_OK && from.interval_ms <= 0)
         return tide_yaml_fail(yaml, node, "evaluation_interval must be above 0");
     if (err == TIDE_OK && from.wait_ms > TIDE__ARRIVALS_WAIT_MS_MAX)
-        return tide_yaml_fail(yaml, node, "wait_max must be at most 30s");
+        return tide_yaml_fail(yaml, node, "max_ingestion_wait must be at most 30s");
     out->rule_files = from.rule_files.list;
     out->rule_file_count = from.rule_files.count;
     out->slo_files = from.slo_files.list;
     out->slo_file_count = from.slo_files.count;
     if (err == TIDE_OK)
-        err = tide__alertmanager_configs_read(yaml, from.alertmanagers, &out->alertmanagers);
+        err = tide__alertmanager_configs_read(
+            from.alertmanagers == in_file.alertmanagers ? &file->yaml : yaml, from.alertmanagers,
+            &out->alertmanagers);
     if (err == TIDE_OK)
-        err = tide__yaml_relabel(yaml, from.relabel, &out->relabel);
+        err = tide__yaml_relabel(from.relabel == in_file.relabel ? &file->yaml : yaml, from.relabel,
+                                 &out->relabel);
     out->external_labels = from.external_labels;
     out->tenant = from.tenant.len > 0 ? from.tenant : TIDE_SLICE("anonymous");
     if (err == TIDE_OK && tide_tenant_check("ruler.tenant", out->tenant, &why) != TIDE_OK)
@@ -93,23 +108,34 @@ static enum tide_err read_section(struct tide_yaml *yaml, const yaml_node_t *nod
     return err;
 }
 
-/* path is that of the text, or NULL. */
-static enum tide_err read_settings(struct tide_slice text, const char *path,
-                                   struct tide_ruler_settings **out, struct tide_diag *diag)
+/* text is that of source->path. Errors go to the diag of their layer. */
+static enum tide_err read_settings(struct tide_slice text,
+                                   const struct tide_ruler_config_source *source,
+                                   struct tide_ruler_settings **out, struct tide_diag *file_diag,
+                                   struct tide_diag *flags_diag)
 {
     struct tide_ruler_settings *settings = tide_mem_new(sizeof(*settings));
-    struct tide_yaml yaml = {.path = path, .diag = diag, .where = "ruler: "};
+    struct layer file = {.yaml = {.path = source->path,
+                                  .expand_env = source->expand_env,
+                                  .diag = file_diag,
+                                  .where = "ruler: "}};
+    struct layer flags = {.yaml = {.diag = flags_diag, .where = "ruler: "}};
     const yaml_node_t *root = NULL;
     enum tide_err err;
 
     if (settings == NULL)
         return TIDE_ERR_NO_MEMORY;
     atomic_init(&settings->uses, 1);
-    settings->arena = yaml.arena = tide_arena_new(0);
-    err = settings->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_yaml_open(&yaml, text, &root);
-    if (err == TIDE_OK)
-        err = read_section(&yaml, tide_yaml_member(&yaml, root, "ruler"), settings);
-    tide_yaml_close(&yaml);
+    settings->arena = file.yaml.arena = flags.yaml.arena = tide_arena_new(0);
+    err = settings->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_yaml_open(&file.yaml, text, &root);
+    if (err == TIDE_OK && source->overrides.len > 0)
+        err = tide_yaml_open(&flags.yaml, source->overrides, &flags.node);
+    if (err == TIDE_OK) {
+        file.node = tide_yaml_member(&file.yaml, root, "ruler");
+        err = read_section(&file, &flags, settings);
+    }
+    tide_yaml_close(&file.yaml);
+    tide_yaml_close(&flags.yaml);
     if (err != TIDE_OK) {
         tide_ruler_settings_free(settings);
         return err;
@@ -121,22 +147,26 @@ static enum tide_err read_settings(struct tide_slice text, const char *path,
 enum tide_err tide_ruler_settings_read(struct tide_slice text, struct tide_ruler_settings **out,
                                        struct tide_diag *diag)
 {
-    return read_settings(text, NULL, out, diag);
+    return read_settings(text, &(struct tide_ruler_config_source){.path = NULL}, out, diag, diag);
 }
 
-enum tide_err tide_ruler_settings_load(const char *path, struct tide_ruler_settings **out,
-                                       struct tide_diag *diag)
+enum tide_err tide_ruler_settings_load(const struct tide_ruler_config_source *source,
+                                       struct tide_ruler_settings **out, struct tide_diag *diag)
 {
-    struct tide_diag why = {{0}};
+    const char *path = source->path;
+    struct tide_diag in_file = {{0}}, in_flags = {{0}};
     struct tide_buf text = {0};
     enum tide_err err =
         path == NULL ? TIDE_OK : tide_file_read(path, CONFIG_FILE_BYTES_MAX, &text, diag);
 
     if (err == TIDE_OK)
-        err = read_settings(tide_buf_view(&text), path, out, &why);
+        err = read_settings(tide_buf_view(&text), source, out, &in_file, &in_flags);
     tide_buf_deinit(&text);
-    if (err != TIDE_OK && why.text[0] != '\0')
-        return tide_diag_err(diag, err, "%s: %s", path, why.text);
+    if (err != TIDE_OK && in_file.text[0] != '\0')
+        return tide_diag_err(diag, err, "%s: %s", path, in_file.text);
+    if (err != TIDE_OK && in_flags.text[0] != '\0') /* A line and column would mean nothing. */
+        return tide_diag_err(diag, err, "--set: %s",
+                             in_flags.text + strspn(in_flags.text, "0123456789: "));
     return err;
 }
 

@@ -105,7 +105,7 @@ class Folder(unittest.TestCase):
         return path
 
     def tide(self, web, **options):
-        tide = Tidemark(args=["--web-config-file", self.path("web.yaml", web)], **options)
+        tide = Tidemark(args=["--web.config.file", self.path("web.yaml", web)], **options)
         self.addCleanup(tide.close)
         return tide
 

@@ -251,7 +251,7 @@ class Backups(unittest.TestCase):
         self.assertEqual(other.get("/api/v1/query_range", **query).json()["data"], expected)
 
     def test_under_load_with_kills(self):
-        tide = self.start("shards: 4\nstorage: {checkpoint_log_bytes: 1MiB}\n")
+        tide = self.start("shards: 4\nstorage: {checkpoint_threshold: 1MiB}\n")
         rng = random.Random(5)
         with Load(None, writers=3, series=40, samples_per_second=4000, nodes=lambda: [tide]) as load:
             for _ in range(4):

@@ -165,7 +165,7 @@ class Bench(unittest.TestCase):
 
     def test_what_a_store_refuses_of_a_history_is_a_result(self):
         short = ("--history", "3d", "--interval", "1h", "--series", "92", "--save", self.path("a.json"))
-        with Tidemark(config="query: {samples_max: 200}\nlimits: {tenants: [{name: short, retention: 1d}]}\n") as tide:
+        with Tidemark(config="query: {max_samples: 200}\nlimits: {tenants: [{name: short, retention: 1d}]}\n") as tide:
             url = "http://127.0.0.1:%d" % tide.port
             done = bench(url, *short)
             self.assertEqual(done.returncode, 0, done.stderr)

@@ -188,7 +188,7 @@ class Retention(unittest.TestCase):
     def test_each_tenant_keeps_what_it_may(self):
         """Tests the retention by age and by size. Deleted blocks are also removed from the store."""
         now = int(time.time() * 1000)
-        config = "shards: 2\nlimits: {tenants: [{name: small, retention_bytes: 1}, {name: short, retention: 30h}]}\n"
+        config = "shards: 2\nlimits: {tenants: [{name: small, retention_size: 1}, {name: short, retention: 30h}]}\n"
         with Tidemark(config=config) as tide:
             def span(tenant):
                 result = tide.query("max(max_over_time(timestamp(c)[200h:1h])) - min(min_over_time(timestamp(c)[200h:1h]))", now / 1000,
@@ -226,7 +226,7 @@ class Retention(unittest.TestCase):
     def test_a_bound_on_size_is_used_well(self):
         """Blocks must be small enough that little is deleted at once, and none may stay forever."""
         now, bound = int(time.time() * 1000), 210000
-        with Tidemark(config="shards: 1\nretention_bytes: %d\n" % bound) as tide:
+        with Tidemark(config="shards: 1\nretention_size: %d\n" % bound) as tide:
             most = 0
             for age in range(480, 0, -12):
                 body = b"".join(v1_series({"__name__": "c", "s": str(s)}, [(now - age * HOUR + i * 60000, random.random())

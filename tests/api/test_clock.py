@@ -58,7 +58,7 @@ class Senders(WithClock):
 
     def test_forecasts_have_room_where_it_is_given(self):
         for ahead, status in (("2y", 204), ("0", 204), ("30d", 400)):
-            tide = self.run_tide(config="limits: {ahead_max: %s}\n" % ahead)
+            tide = self.run_tide(config="limits: {max_future_skew: %s}\n" % ahead)
             reply = tide.write(v1_series(name("forecast"), [(now_ms() + YEAR * 1000, 1.0)]))
             self.assertEqual(reply.status, status, reply)
             tide.close()
@@ -117,7 +117,7 @@ class Servers(WithClock):
         """The kernel's clock is an hour behind the one that the program reads. For a wait that uses the wall clock, this is like a clock
         that was set back."""
         self.clock.move(HOUR)
-        tide, at = self.run_tide(config="storage: {memory_bytes_max: 64MiB}\nblocks: {store: none}\n"), now_ms()
+        tide, at = self.run_tide(config="storage: {memory_limit: 64MiB}\nblocks: {store: none}\n"), now_ms()
         for n in range(200):
             reply = tide.write(b"".join(v1_series(name("m", i=("%d-%d" % (n, i)).rjust(1000)), [(at, 1.0)]) for i in range(500)))
             if reply.status != 204:

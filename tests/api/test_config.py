@@ -11,14 +11,14 @@ from tidemark import PROGRAM
 EXAMPLE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "tidemark.yaml"
 
 
-def check(text):
+def check(text, *flags, **variables):
     """Returns (exit code, output)."""
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         file.write(text)
         file.flush()
-        done = subprocess.run([PROGRAM, "check-config", file.name], capture_output=True, text=True, timeout=60,
-                              env={name: value for name, value in os.environ.items() if not name.startswith("AWS_")})
-    return done.returncode, done.stdout + done.stderr
+        done = subprocess.run([PROGRAM, "check-config", file.name, *flags], capture_output=True, text=True, timeout=60,
+                              env={name: value for name, value in os.environ.items() if not name.startswith("AWS_")} | variables)
+    return done.returncode, (done.stdout + done.stderr).replace(file.name, "FILE")
 
 
 class Config(unittest.TestCase):
@@ -38,19 +38,19 @@ class Config(unittest.TestCase):
 
     def test_a_part_of_the_roles_needs_a_cluster(self):
         for role in ("distributor", "ingester", "querier", "distributor,querier"):
-            self.assert_refused("role: '%s'" % role, "role:", "cluster.seeds")
-        self.assertEqual(check("role: all")[0], 0)
-        self.assertEqual(check("role: 'ingester,distributor,querier,compactor,ruler'")[0], 0)
+            self.assert_refused("target: '%s'" % role, "target:", "cluster.seeds")
+        self.assertEqual(check("target: all")[0], 0)
+        self.assertEqual(check("target: 'ingester,distributor,querier,compactor,ruler'")[0], 0)
 
     def test_roles_there_are(self):
         for role in ("merger", "ingester,", "Ingester", "ingester querier"):
-            self.assert_refused("role: '%s'" % role, "is not one of ingester, distributor, querier, compactor, ruler, all")
+            self.assert_refused("target: '%s'" % role, "is not one of ingester, distributor, querier, compactor, ruler, all")
 
     def test_a_cluster_needs_seeds_that_are_addresses(self):
         self.assert_refused("cluster: {zone: a}", "cluster.seeds", "at least one ingester")
         for seed in ("here", ":9095", "here:", "here:0", "here:65536", "here:x", "a:1,b:2", "a b:1"):
-            self.assert_refused("role: querier\ncluster: {seeds: ['%s']}" % seed, "cluster.seeds", "is not HOST:PORT")
-        self.assertEqual(check("role: querier\ncluster: {seeds: ['[::1]:9095']}")[0], 0)
+            self.assert_refused("target: querier\ncluster: {seeds: ['%s']}" % seed, "cluster.seeds", "is not HOST:PORT")
+        self.assertEqual(check("target: querier\ncluster: {seeds: ['[::1]:9095']}")[0], 0)
 
     def test_an_ingester_is_reached_somehow(self):
         base = "cluster: {seeds: ['a:1'], "
@@ -65,25 +65,25 @@ class Config(unittest.TestCase):
             self.assert_refused(base % (http, rpc), "cluster.listen", "http.listen")
         for http, rpc in (("a:9", "b:9"), (":0", ":0"), (":9", ":10"), ("[::1]:9", "127.0.0.1:9")):
             self.assertEqual(check(base % (http, rpc))[0], 0, (http, rpc))
-        self.assertEqual(check("role: querier\n" + base % (":9", ":9"))[0], 0)
-        base = "http: {listen: ':9'}\ncluster: {seeds: ['a:1'], advertise: 'b:1', listen: ':10', stream_port: %s}"
-        self.assert_refused(base % 9, "cluster.stream_port", "http.listen")
-        self.assert_refused(base % 10, "cluster.stream_port", "cluster.listen")
-        self.assert_refused(base % 65536, "cluster.stream_port")
+        self.assertEqual(check("target: querier\n" + base % (":9", ":9"))[0], 0)
+        base = "http: {listen: ':9'}\ncluster: {seeds: ['a:1'], advertise: 'b:1', listen: ':10', tcp_port: %s}"
+        self.assert_refused(base % 9, "cluster.tcp_port", "http.listen")
+        self.assert_refused(base % 10, "cluster.tcp_port", "cluster.listen")
+        self.assert_refused(base % 65536, "cluster.tcp_port")
         self.assertEqual(check(base % 11)[0], 0)
 
     def test_other_keys_of_a_cluster(self):
-        base = "role: querier\ncluster: {seeds: ['a:1'], "
-        self.assert_refused(base + "replication: 2}", "cluster.replication", "even")
-        self.assert_refused(base + "replication: 7}", "cluster.replication")
-        self.assert_refused(base + "dead_after: soon}", "cluster.dead_after")
+        base = "target: querier\ncluster: {seeds: ['a:1'], "
+        self.assert_refused(base + "replication_factor: 2}", "cluster.replication_factor", "even")
+        self.assert_refused(base + "replication_factor: 7}", "cluster.replication_factor")
+        self.assert_refused(base + "dead_node_timeout: soon}", "cluster.dead_node_timeout")
         self.assert_refused(base + "zone: %s}" % ("z" * 64), "zone")
-        self.assert_refused(base + "tls: {ca: a, cert: b}}", "cluster.tls", "together")
+        self.assert_refused(base + "tls: {ca_file: a, cert_file: b}}", "cluster.tls", "together")
         self.assert_refused(base + "tls: {server_name: a}}", "cluster.tls.server_name")
 
     def test_files_of_tls_are_read(self):
         """`check-config` reads TLS files, because `run` would exit if they are invalid."""
-        keys = "role: querier\ncluster: {seeds: ['a:1'], tls: {ca: %s, cert: %s, key: %s, server_name: d}}"
+        keys = "target: querier\ncluster: {seeds: ['a:1'], tls: {ca_file: %s, cert_file: %s, key_file: %s, server_name: d}}"
         with tempfile.TemporaryDirectory() as folder:
             names = [f"{folder}/{name}" for name in ("ca", "cert", "key")]
             self.assert_refused(keys % tuple(names), "cluster.tls", names[0])
@@ -100,9 +100,9 @@ class Config(unittest.TestCase):
         self.assertEqual(check("limits: {tenants: [{name: a, retention_selectors: }]}")[0], 1)
 
     def test_merge_keys(self):
-        tenants = "limits:\n  tenants:\n  - &small {name: a, series_max: %s}\n  - {<<: *small, name: b}\n  - {<<: *small, name: c, series_max: %s}\n"
+        tenants = "limits:\n  tenants:\n  - &small {name: a, max_global_series_per_user: %s}\n  - {<<: *small, name: b}\n  - {<<: *small, name: c, max_global_series_per_user: %s}\n"
         self.assertEqual(check(tenants % (5, 6))[0], 0, check(tenants % (5, 6))[1])
-        self.assert_refused(tenants % (5, "many"), "series_max", "many")
+        self.assert_refused(tenants % (5, "many"), "max_global_series_per_user", "many")
 
     def test_files_are_beside_the_configuration(self):
         with tempfile.TemporaryDirectory(suffix="[1]") as folder:
@@ -113,7 +113,7 @@ class Config(unittest.TestCase):
 
             pathlib.Path(folder, "good.yml").write_text("groups: [{name: g, rules: [{record: a, expr: b}, {alert: A, expr: b}]}]")
             pathlib.Path(folder, "web.yml").write_text("unknown: 1")
-            self.assertEqual(check_in_folder("ruler: {rule_files: [good.yml, 'none/*.yml']}"), (0, "/tidemark.yaml is good: 2 rules found\n"))
+            self.assertEqual(check_in_folder("ruler: {rule_files: [good.yml, 'none/*.yml']}"), (0, "/tidemark.yaml is valid: 2 rules found\n"))
             for text, says in (("ruler: {rule_files: [missing.yml]}", "rule_files: cannot find the file"), ("ruler: {slo_files: [missing.yml]}", "missing.yml"),
                                ("http: {web_config_file: web.yml}", 'unknown key "unknown"')):
                 status, said = check_in_folder(text)
@@ -127,7 +127,7 @@ class Config(unittest.TestCase):
             self.assertEqual(check("http: {listen: '%s'}" % listen)[0], 0, listen)
 
     def test_a_store_of_blocks_can_be_opened(self):
-        keys = "s3: {access_key: a, secret_key: b%s}"
+        keys = "s3: {access_key_id: a, secret_access_key: b%s}"
         for cluster in ("", "cluster: {seeds: ['a:1'], listen: '10.0.0.1:9095'}\n"):
             for store, more in (("gs://bucket", ""), ("s3://", ""), ("s3://b", ""), ("s3://bucket/a//b", ""),
                                 ("s3://bucket", ", endpoint: 'storage:9000'"), ("s3://bucket", ", region: 'a:b'")):
@@ -144,14 +144,14 @@ class Config(unittest.TestCase):
     def test_numbers_are_whole(self):
         """`100k` must not be read as 100."""
         for number in ("100k", "4.5", "0x10", "-1", "+1", "1e3", "many", "99999999999999999999"):
-            for key in ("limits: {series_per_tenant_max: %s}", "query: {samples_max: %s}", "http: {threads: %s}"):
+            for key in ("limits: {max_global_series_per_user: %s}", "query: {max_samples: %s}", "http: {threads: %s}"):
                 self.assert_refused(key % number, key.split("{")[1].split(":")[0], number, "is not a number from 0 to")
-        self.assertEqual(check("limits: {series_per_tenant_max: 4294967295}\nquery: {samples_max: 100000000000}")[0], 0)
+        self.assertEqual(check("limits: {max_global_series_per_user: 4294967295}\nquery: {max_samples: 100000000000}")[0], 0)
 
     def test_own_metrics_are_stored_each_second_at_most(self):
-        self.assert_refused("metrics: {interval: 999ms}", "metrics.interval", "999ms")
+        self.assert_refused("self_scrape: {interval: 999ms}", "self_scrape.interval", "999ms")
         for interval in ("0s", "1s", "1m"):
-            self.assertEqual(check("metrics: {interval: %s}" % interval)[0], 0)
+            self.assertEqual(check("self_scrape: {interval: %s}" % interval)[0], 0)
 
     def test_retention_by_selector(self):
         one = "retention_selectors: [{match: '%s', retention: %s}]\n"
@@ -171,10 +171,10 @@ class Config(unittest.TestCase):
             self.assert_refused("limits: {tenants: [{name: a, %s: []}]}" % key, key)
 
     def test_limits_on_queries(self):
-        good = "limits: {query_range_max: 1y, tenants: [{name: a, query_samples_max: 5000000000, query_memory_bytes_max: 64MiB, query_threads: 1}]}"
+        good = "limits: {max_total_query_length: 1y, tenants: [{name: a, max_samples_per_query: 5000000000, max_memory_per_query: 64MiB, query_threads: 1}]}"
         self.assertEqual(check(good)[0], 0)
-        for key, value in (("query_samples_max", "many"), ("query_memory_bytes_max", "5"), ("query_range_max", "long"), ("query_threads", "1000"),
-                           ("query_concurrent_max", "-1"), ("blocked_queries", "[{pattern: '(', regex: true}]")):
+        for key, value in (("max_samples_per_query", "many"), ("max_memory_per_query", "5"), ("max_total_query_length", "long"), ("query_threads", "1000"),
+                           ("max_query_concurrency", "-1"), ("blocked_queries", "[{pattern: '(', regex: true}]")):
             self.assert_refused("limits: {tenants: [{name: a, %s: %s}]}" % (key, value), "limits.tenants[0]." + key)
         self.assert_refused("limits: {blocked_queries: [{regex: true}]}", "pattern")
 
@@ -191,16 +191,16 @@ class Config(unittest.TestCase):
                 self.assertEqual(check(config % good)[0], 0, config % good)
 
     def test_retention_of_tenants(self):
-        good = "retention: 30d\nretention_bytes: 1GiB\nlimits: {tenants: [{name: b, retention: 0s}, {name: a, retention_bytes: 0}]}"
+        good = "retention: 30d\nretention_size: 1GiB\nlimits: {tenants: [{name: b, retention: 0s}, {name: a, retention_size: 0}]}"
         self.assertEqual(check(good)[0], 0, check(good)[1])
-        self.assert_refused("retention_bytes: much", "retention_bytes", "is not a size")
+        self.assert_refused("retention_size: much", "retention_size", "is not a size")
         for tenant, parts in (("{name: a, retention: long}", ("limits.tenants[0].retention:", "is not a duration")),
-                              ("{name: a, retention_bytes: x}", ("limits.tenants[0].retention_bytes:", "is not a size")),
+                              ("{name: a, retention_size: x}", ("limits.tenants[0].retention_size:", "is not a size")),
                               ("{retention: 1d}", ("name",)), ("{name: a/b}", ("limits.tenants[0].name", "0x2f")),
-                              ("{name: a}, {name: b}, {name: a}", ("limits.tenants", '"a" is there twice'))):
+                              ("{name: a}, {name: b}, {name: a}", ("limits.tenants", '"a" occurs twice'))):
             self.assert_refused("limits: {tenants: [%s]}" % tenant, *parts)
-        self.assert_refused("retention_bytes: 1GiB\nblocks: {store: none}", "retention_bytes", "blocks.store")
-        self.assert_refused("limits: {tenants: [{name: a, retention_bytes: 1GiB}]}\nblocks: {store: none}", "limits.tenants[0]")
+        self.assert_refused("retention_size: 1GiB\nblocks: {store: none}", "retention_size", "blocks.store")
+        self.assert_refused("limits: {tenants: [{name: a, retention_size: 1GiB}]}\nblocks: {store: none}", "limits.tenants[0]")
 
     def test_rows_may_be_kept_longer_than_samples(self):
         on = "blocks: {downsample: true, retention_5m: 2y, retention_1h: 0s}\n"
@@ -218,11 +218,55 @@ class Config(unittest.TestCase):
                                   timeout=60)
             return done.returncode, done.stderr
 
-        for flags, part in ((("--role", "querier"), "cluster.seeds"), (("--zone", "a"), "--seeds"),
-                            (("--metrics-interval", "1ms"), "--metrics-interval"), (("--seeds", "a:1,b"), "is not HOST:PORT"), (("--seeds", "a:1"), "cluster.advertise")):
+        for flags, part in ((("--target", "querier"), "cluster.seeds"), (("--zone", "a"), "--seeds"),
+                            (("--self-scrape.interval", "1ms"), "--self-scrape.interval"), (("--seeds", "a:1,b"), "is not HOST:PORT"), (("--seeds", "a:1"), "cluster.advertise")):
             code, said = run(*flags)
             self.assertEqual(code, 1)
             self.assertIn(part, said)
+
+    def test_an_error_has_file_line_and_key(self):
+        self.assert_refused("log: {level: info}\nquery:\n  timeout: soon\n", "FILE:3:3: query.timeout: ")
+        self.assert_refused("limits:\n  tenants:\n  - name: a\n    retention: 3d\n    retention_1h: 4d\n", "FILE:4:5: limits.tenants[0].retention: ")
+        self.assert_refused("query:\n  timeot: 1m\n", 'FILE:2:3: unknown key "timeot"; did you mean query.timeout?')
+        self.assert_refused("ruler: {rule_file: []}", "did you mean ruler.rule_files?")
+        self.assert_refused("query: {lookback: 1m}", "did you mean query.lookback_delta?")  # old name
+        self.assert_refused("query.timeout: 1m", "nested mappings")
+        self.assert_refused("query: {}\nquery: {}\n", 'FILE:2:1: key "query" occurs twice')
+        self.assert_refused("blocks: {downsample: flase}", "FILE:1:22: blocks.downsample: expected true or false")
+
+    def test_set_overrides_the_file_and_the_flags(self):
+        relabel = "write_relabel_configs=[{target_label: b, replacement: c}]"
+        self.assertEqual(check("write_relabel_configs: [{action: drop}]", "--set", relabel, "--relabel", "x"), (0, 'x{b="c"}\n'))
+        self.assertEqual(check("", "--set", "target=all", "--target", "querier")[0], 0)
+        self.assertEqual(check("limits: {tenants: [{name: a, retention: 3d, retention_1h: 4d}]}", "--set", "limits.tenants.a.retention=30d")[0], 0)
+        for assignment, says in (("query.timeout=soon", "--set: query.timeout: "), ("query.timeot=1m", "did you mean query.timeout?"), ("shards", "KEY=VALUE"),
+                                 ("ruler.rule_files=missing.yml", "missing.yml"), ("ruler.alertmanagers=[5]", "--set: "), ("ruler.max_ingestion_wait=1h", "at most 30s")):
+            code, said = check("", "--set", assignment)
+            self.assertEqual((code, says in said), (1, True), said)
+
+    def test_variables_are_expanded_on_request(self):
+        text = "write_relabel_configs: [{source_labels: [a], regex: '(?P<n>.*)', target_label: b, replacement: '%s'}]"
+        def result(replacement, *flags):
+            return check(text % replacement, "--relabel", 'x{a="1"}', *flags, WORD="w: {'")[1]
+
+        self.assertIn('b="1"', result("${n}"))
+        self.assertIn("b=\"w: {'-d-1-1\"", result("${WORD:x}-${UNSET_WORD:d}-$${n}-${1}", "--config.expand-env"))
+        self.assertRegex(result("${UNSET_WORD}", "--config.expand-env"), r"FILE:1:\d+: .*replacement: the environment variable UNSET_WORD is not set")
+        self.assertIn("missing.yml", check("ruler: {rule_files: ['${RULES}']}", "--config.expand-env", RULES="missing.yml")[1])
+
+    def test_secrets_are_not_printed(self):
+        for text, *flags in (("blocks: {s3: {secret_access_key:hunter2}}",), ("blocks: {s3: {secret_access_key: [hunter2]}}",), ("blocks: {s3: {secret: hunter2}}",),
+                             ("blocks: {s3: {secret_access_key: hunter2%s}}" % ("x" * 5000),), ("tracing: {endpoint: 'ftp://a:hunter2@b'}",),
+                             ("", "--set", "blocks.s3.secret_access_key=hunter2"), ("", "--set", "blocks.s3.secret=hunter2"), ("", "--secret=hunter2")):
+            code, said = check(text, *flags)
+            self.assertEqual((code != 0, "hunter2" in said), (True, False), said)
+
+    def test_flags_of_other_systems_get_a_hint(self):
+        for flag, hint in (("--storage.tsdb.path=x", "--data-dir"), ("-retentionPeriod=1", "--retention"), ("-httpListenAddr=:1", "--web.listen-address"),
+                           ("--blocks.downsample=true", "--set blocks.downsample="), ("--data-dri", "--data-dir")):
+            code, said = check("", flag)
+            self.assertEqual((code, hint in said), (2, True), said)
+        self.assertEqual(check("", "--query.lookback_delta-delta=1m", "--log.level=warn")[0], 0)
 
 
 if __name__ == "__main__":

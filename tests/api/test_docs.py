@@ -8,7 +8,7 @@ import time
 import unittest
 
 from cluster import Cluster
-from tidemark import Tidemark, v1_series
+from tidemark import PROGRAM, Tidemark, v1_series
 from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -16,38 +16,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 def page(name):
     return (ROOT / "docs" / name).read_text(encoding="utf-8")
-
-
-def config_keys(text):
-    """Yields all keys of docs/tidemark.yaml as section.key or section.section.key, including those that are commented out."""
-    path = []
-    for line in text.splitlines():
-        # A line that starts with "# " is text, unless it belongs to the section `cluster`.
-        if line.startswith("# ") and (line == "# cluster:" or path[:1] == ["cluster"]):
-            line = line[2:]
-        match = re.match(r"^(\s*)(?:# )?([\s-]*)([a-z_][a-z_0-9]*):(.*)$", line)
-        if not match or line.startswith("#"):
-            continue
-        indent, more, key, rest = match.groups()
-        del path[len(indent + more) // 2:]
-        if rest.split("#")[0].strip():
-            yield ".".join(path + [key])
-        else:
-            path.append(key)
-
-
-def struct_keys(text):
-    """Returns the keys that the program reads, from the schema in config_file.c."""
-    prefixes = {"file": "", "tls": "cluster.tls.", "client_names": "cluster.tls.client_names.", "s3": "blocks.s3.", "tenant": "limits.tenants."}
-    keys = set()
-    for name, body in re.findall(r"cyaml_schema_field_t (\w+)_fields\[\] = \{(.*?)\};", text, re.S):
-        if name in ("rule", "selector", "blocked"):  # Items of lists.
-            continue
-        for key in re.findall(r'(?:TEXT|SWITCH|LIST)\(\s*\w+,\s*(\w+)[,)]|(?:SEQUENCE|STRING_PTR|BOOL|MAPPING)\(\s*"(\w+)"', body):
-            keys.add(prefixes.get(name, name + ".") + "".join(key))
-    section = re.search(r"static enum tide_err read_section.*?keys\[\] = \{(.*?)\};", page("../ruler/src/settings.c"), re.S).group(1)
-    keys.update("ruler." + key for key in re.findall(r'\{"(\w+)"', section))
-    return {key for key in keys if not any(other.startswith(key + ".") for other in keys)}
 
 
 def route_paths():
@@ -80,11 +48,11 @@ class Docs(unittest.TestCase):
             text = tide.get("/metrics").body.decode()
         cls.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=1, replication=1,
                               more="tracing: {endpoint: 'http://127.0.0.1:9', sample_percent: 0}\n"
-                                   "limits: {series_per_tenant_max: 100000, samples_per_s_max: 100000, query_range_max: 30d}\n"
+                                   "limits: {max_global_series_per_user: 100000, ingestion_rate: 100000, max_total_query_length: 30d}\n"
                                    "ruler: {rule_files: ['%s'], tenant: _tidemark}" % (ROOT / "docs/alerts.yaml"))
         cls.addClassCleanup(cls.cluster.close)
         cls.node = cls.cluster.nodes["a1"]
-        cls.node.args += ["--metrics-interval", "1s"]
+        cls.node.args += ["--self-scrape.interval", "1s"]
         cls.cluster.start()
         cls.node.write(v1_series({"__name__": "x"}, [(1000, 1.0)]))
         cls.node.query("x", 1)
@@ -162,17 +130,14 @@ class Docs(unittest.TestCase):
         self.assertGreater(len(written), 30)
         self.assertEqual(written - names, set())
 
-    def test_every_configuration_key_is_explained(self):
-        keys = set(config_keys(page("tidemark.yaml")))
-        self.assertGreater(len(keys), 25)
-        text = "".join(page(name) for name in re.findall(r"\]\(([a-z-]+\.md)\)", page("README.md")))
-        for key in sorted(keys):
-            with self.subTest(key=key):
-                self.assertTrue("`%s`" % key in text, "in no page of docs/README.md")
+    def test_the_configuration_reference_and_the_chart_schema_are_current(self):
+        for path, text in runpy.run_path(str(ROOT / "scripts/config_reference.py"))["generate"](PROGRAM).items():
+            self.assertEqual(path.read_text(encoding="utf-8"), text, "run scripts/config_reference.py")
 
-    def test_the_example_has_every_key_of_the_program(self):
-        schema = struct_keys((ROOT / "tidemark/config/config_file.c").read_text(encoding="utf-8"))
-        self.assertEqual(schema, set(config_keys(page("tidemark.yaml"))))
+    def test_the_reference_has_the_keys_that_the_ruler_reads(self):
+        source = next((ROOT / "ruler/src").rglob("settings.c")).read_text(encoding="utf-8")
+        keys = re.findall(r'\{"(\w+)"', re.search(r"static enum tide_err read_section.*?keys\[\] = \{(.*?)\};", source, re.S).group(1))
+        self.assertEqual(set(keys), set(re.findall(r"(?m)^\| `ruler\.(\w+)` ", page("configuration-reference.md"))))
 
     def test_every_path_is_in_api_md(self):
         paths = route_paths()

@@ -238,7 +238,7 @@ class Downsample(unittest.TestCase):
         config = "shards: 2\nretention: 30d\nblocks: {downsample: true, %s}\n" % config
         self.again(tide, config)
         self.compact(tide)
-        self.again(tide, config + "limits: {tenants_max: 99}\n")  # New rules make the retention run now.
+        self.again(tide, config + "limits: {max_tenants: 99}\n")  # New rules make the retention run now.
         wait_until(lambda: self.status(tide)["samples"] == 0)
         self.assertEqual(self.instant(tide, "sum(count_over_time(theirs[1d]))", self.first + DAY), (8 * 1440, []))
         return tide

@@ -32,7 +32,7 @@ class Otlp(unittest.TestCase):
     def setUpClass(cls):
         cls.port = free_port()
         cls.address = "127.0.0.2:%d" % cls.port
-        cls.tide = Tidemark(config="write: {body_bytes_max: 32KiB}\notlp: {grpc_listen: ':%d'}\n" % cls.port).start()
+        cls.tide = Tidemark(config="write: {max_recv_msg_size: 32KiB}\notlp: {grpc_listen: ':%d'}\n" % cls.port).start()
 
     @classmethod
     def tearDownClass(cls):
@@ -88,7 +88,7 @@ class BetweenProcesses(unittest.TestCase):
     def setUpClass(cls):
         cls.port = free_port()
         cls.address = "127.0.0.1:%d" % cls.port
-        cls.tide = Tidemark(config="shards: 1\ncluster: {seeds: ['%s'], advertise: '%s', listen: ':%d', replication: 1}\n" % (cls.address, cls.address, cls.port),
+        cls.tide = Tidemark(config="shards: 1\ncluster: {seeds: ['%s'], advertise: '%s', listen: ':%d', replication_factor: 1}\n" % (cls.address, cls.address, cls.port),
                             env={"TIDEMARK_JOIN_TOKEN": "a-token-of-sixteen-characters"}).start().wait_for("/-/ready")
 
     @classmethod

@@ -10,7 +10,7 @@ CONFIG = "limits: {tenants: [{name: team, %s}]}\n"
 
 class Limits(unittest.TestCase):
     def setUp(self):
-        self.tide = Tidemark(config=CONFIG % "series_max: 50").start()
+        self.tide = Tidemark(config=CONFIG % "max_global_series_per_user: 50").start()
         self.addCleanup(self.tide.close)
         self.at = int(time.time() * 1000)
 
@@ -38,27 +38,27 @@ class Limits(unittest.TestCase):
         with open(self.tide.config_path, "w") as f:
             f.write(CONFIG % text)
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
-        wait_until(lambda: self.limits()["series_max"]["applied"])
+        wait_until(lambda: self.limits()["max_global_series_per_user"]["applied"])
 
     def test_series_are_exact_and_change_at_once(self):
         reply = self.write("x", 80)
         self.assertEqual(reply.status, 400)
-        self.assertRegex(reply.body, rb"^30 of 80 samples refused; first in .*x\{n=.*as many series as it may have \(limits.series_per_tenant_max\)")
+        self.assertRegex(reply.body, rb"^30 of 80 samples refused; first in .*x\{n=.*as many series as it may have \(limits.max_global_series_per_user\)")
         self.assertEqual(self.count("x"), 50)
         self.assertEqual(self.write("x", 80, tenant="other").status, 204)
-        here = self.limits()["series_max"]
+        here = self.limits()["max_global_series_per_user"]
         self.assertEqual((here["max"], here["used"], here["refused"]), (50, 50, 30))
         self.assertIn("30 of 80", here["lastError"])
-        self.assertEqual(self.tide.metrics()['tide_tenant_refused_total{tenant="team",limit="series_max"}'], 30)
+        self.assertEqual(self.tide.metrics()['tide_tenant_refused_total{tenant="team",limit="max_global_series_per_user"}'], 30)
         self.assertEqual(self.tide.metrics()['tide_ingester_tenant_series{tenant="team"}'], 50)
-        self.change("series_max: 60")
+        self.change("max_global_series_per_user: 60")
         self.assertEqual(self.write("x", 80).status, 400)
         self.assertEqual(self.count("x"), 60)
-        self.change("series_max: 0")
+        self.change("max_global_series_per_user: 0")
         self.assertEqual(self.write("x", 80).status, 204)
 
     def test_only_the_metric_with_too_many_series_is_refused(self):
-        self.change("series_per_metric_max: 20")
+        self.change("max_global_series_per_metric: 20")
         body = b"".join(v1_series({"__name__": name, "n": str(n)}, [(self.at, 1.0)]) for n in range(30) for name in ("x", "y%d" % (n % 2)))
         reply = self.send(body)
         self.assertEqual(reply.status, 400)
@@ -66,15 +66,15 @@ class Limits(unittest.TestCase):
         self.assertEqual([self.count(name) for name in ("x", "y0", "y1")], [20, 15, 15])
 
     def test_samples_per_second(self):
-        self.change("samples_per_s_max: 1, samples_burst_max: 100")
+        self.change("ingestion_rate: 1, ingestion_burst_size: 100")
         self.assertEqual(self.write("x", 5000).status, 204)  # It takes more than an hour to make up for that.
         reply = self.write("x", 1)
         self.assertEqual((reply.status, reply.headers["Retry-After"]), (503, "1"))
         self.assertIn(b"more than 1 samples a second", reply.body)
         self.assertEqual(self.write("x", 1, tenant="other").status, 204)
-        here = self.limits()["samples_per_s_max"]
+        here = self.limits()["ingestion_rate"]
         self.assertEqual((here["max"], here["refused"]), (1, 1))
-        self.change("samples_per_s_max: 1000000")
+        self.change("ingestion_rate: 1000000")
         wait_until(lambda: self.write("x", 1).status == 204)  # What was too much is made up for within a moment.
 
 

@@ -59,7 +59,7 @@ class Lint(unittest.TestCase):
                     self.assertEqual(errors, "")
                     self.assertEqual(code, 0 if said is None or said.startswith("note: ") else 1, out)
                     if said is None:
-                        self.assertRegex(out, r"^\S*tidemark.yaml is good: \d+ rules? found\n$")
+                        self.assertRegex(out, r"^\S*tidemark.yaml is valid: \d+ rules? found\n$")
                     else:
                         self.assertTrue(out.startswith('rules.yml: group "g", rule 2, "A": ' + said), out)
             label = "  - {alert: A, expr: up, for: 5m, labels: {size: '{{ $value }}'}}\n"

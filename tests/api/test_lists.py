@@ -27,7 +27,7 @@ class Lists(unittest.TestCase):
         self.assertGreater(query["totalSeconds"], query["maxSeconds"])
 
     def test_slow_queries_are_logged(self):
-        with Tidemark(config="query: {slow: 1ms}") as tide:
+        with Tidemark(config="query: {log_queries_longer_than: 1ms}") as tide:
             tide.query("sum_over_time(vector(1)[1000000s:1s])", 0, tenant="a")
             self.assertEqual(tide.stop(), 0)  # Then the log is complete.
             line = next(line for line in tide.log().splitlines() if "slow query" in line)

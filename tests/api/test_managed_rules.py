@@ -46,7 +46,7 @@ class Client(unittest.TestCase):
 
 class ManagedRules(Client):
     def setUp(self):
-        self.tide = Tidemark(config="storage: {memory_bytes_max: 8GiB}").start()  # The limits of a tenant follow from this.
+        self.tide = Tidemark(config="storage: {memory_limit: 8GiB}").start()  # The limits of a tenant follow from this.
         self.addCleanup(self.tide.close)
 
     def test_groups_belong_to_a_tenant_and_stay(self):
@@ -189,7 +189,7 @@ class Limits(Client):
         return float(result[0]["value"][1]) if result else 0
 
     def test_memory_of_alerts_and_results(self):
-        self.start("storage: {memory_bytes_max: 320MiB}")
+        self.start("storage: {memory_limit: 320MiB}")
         megabyte = {"x": '{{ printf "%999999d" 1 }}'}
         made = self.evaluate([{"alert": "A%d" % n, "expr": "vector(1)", "annotations": megabyte} for n in range(12)] +
                              [{"alert": "labels", "expr": "vector(1)", "labels": {name: megabyte["x"] for name in "abcd"}}])

@@ -25,7 +25,7 @@ class AddressSpace(unittest.TestCase):
         if shutil.which("prlimit") is None:
             self.skipTest("prlimit is not installed")
         rng, stored, refused = random.Random(1), [], []
-        with Tidemark(prefix=["prlimit", "--as=%d" % LIMIT], config="blocks: {after: 24h}\n") as server:
+        with Tidemark(prefix=["prlimit", "--as=%d" % LIMIT], config="blocks: {flush_delay: 24h}\n") as server:
             for batch in range(1000):
                 reply = server.write(self.body(rng, batch))
                 if reply.status == 204:

@@ -9,7 +9,7 @@ from tidemark import Tidemark, v1_series
 from waiting import wait_until
 
 OWN = "_tidemark"
-OFTEN = ["--metrics-interval", "1s"]
+OFTEN = ["--self-scrape.interval", "1s"]
 
 
 def up(tide):
@@ -18,7 +18,7 @@ def up(tide):
 
 class OwnMetrics(unittest.TestCase):
     def test_the_metrics_are_those_of_a_scrape(self):
-        with Tidemark(config="limits: {series_per_tenant_max: 10, series_per_metric_max: 2}\n", args=OFTEN) as tide:
+        with Tidemark(config="limits: {max_global_series_per_user: 10, max_global_series_per_metric: 2}\n", args=OFTEN) as tide:
             wait_until(lambda: up(tide))
             exposed = {line.rsplit(" ", 1)[0] for line in tide.get("/metrics").body.decode().splitlines() if line[0] != "#"}
             instance, = up(tide)

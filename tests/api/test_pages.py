@@ -40,7 +40,7 @@ class Pages(unittest.TestCase):
         with tempfile.NamedTemporaryFile("w", suffix=".yml") as rules:
             rules.write(RULES)
             rules.flush()
-            with (Tidemark(config="limits: {series_per_tenant_max: 5000}") as alone, Tidemark(config="ruler: {rule_files: [%s]}" % rules.name, args=["--metrics-interval", "1s"]) as ruler,
+            with (Tidemark(config="limits: {max_global_series_per_user: 5000}") as alone, Tidemark(config="ruler: {rule_files: [%s]}" % rules.name, args=["--self-scrape.interval", "1s"]) as ruler,
                   Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster):
                 nodes = {"ALONE": alone, "RULER": ruler, "CLUSTER": cluster.nodes["a1"], "DISTRIBUTOR": cluster.nodes["d1"]}
                 addresses = {name: "http://%s:%d" % (node.host, node.port) for name, node in nodes.items()}

@@ -24,6 +24,13 @@ class CommandLine(unittest.TestCase):
         self.assertIn("Usage:", run("--help").stdout)
         self.assertRegex(run("--version").stdout, r"^tidemark \d+\.\d+\.\d+ \(commit [0-9a-f]{12}( with changes)?, \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ\)$")
 
+    def test_every_command_has_its_own_help(self):
+        commands = [line.split()[0] for line in run("--help").stdout.split("Commands:\n")[1].split("\n\n")[0].splitlines()]
+        self.assertGreater(len(commands), 10)
+        for command in commands:
+            with self.subTest(command=command):
+                self.assertIn("Usage: tidemark " + command, run("help", command).stdout)
+
     def test_unknown_words_are_named(self):
         for args, word in ((["walk"], "walk"), (["run", "--speed"], "speed"), (["run", "now"], "now"),
                            (["check-config"], "check-config")):
@@ -39,7 +46,7 @@ class CommandLine(unittest.TestCase):
             return run("check-config", f.name)
 
     def test_good_configurations(self):
-        for text in ("", "# nothing\n", "data_dir: x\nquery: {timeout: 30s, samples_max: 5}\n"):
+        for text in ("", "# nothing\n", "data_dir: x\nquery: {timeout: 30s, max_samples: 5}\n"):
             with self.subTest(text=text):
                 self.assertEqual(self.check(text).returncode, 0, self.check(text).stderr)
 
@@ -49,7 +56,7 @@ class CommandLine(unittest.TestCase):
                             ("shards: many\n", ["shards", "many"]),
                             ("log:\n  levle: info\n", ['2:3: unknown key "levle"']),
                             ("log: {level: loud}\n", ["log.level", "loud"]),
-                            ("write: {body_bytes_max: 4 parsecs}\n", ["write.body_bytes_max", "4 parsecs"]),
+                            ("write: {max_recv_msg_size: 4 parsecs}\n", ["write.max_recv_msg_size", "4 parsecs"]),
                             ("http: {admin: maybe}\n", ["http.admin", "maybe", "off, local, on"]),
                             ("http: {cors_origins: 'https://a.example/'}\n", ["http.cors_origins", "https://a.example/"]),
                             ("data_dir: x\nblocks: {store: x/}\n", ["blocks.store", "data directory"]),
@@ -123,7 +130,7 @@ class Life(unittest.TestCase):
 
         with http.server.HTTPServer(("127.0.0.1", 0), Empty) as bucket:
             threading.Thread(target=bucket.serve_forever, daemon=True).start()
-            s3 = "{endpoint: 'http://127.0.0.1:%d', access_key: a, secret_key: b}" % bucket.server_port
+            s3 = "{endpoint: 'http://127.0.0.1:%d', access_key_id: a, secret_access_key: b}" % bucket.server_port
             tidemark = Tidemark(config="blocks: {store: 's3://bucket', s3: %s}\n" % s3).start()
             self.addCleanup(tidemark.close)
             bucket.shutdown()
@@ -134,13 +141,13 @@ class Life(unittest.TestCase):
 
     def test_a_start_can_be_stopped(self):
         """The start waits ten seconds for the store of blocks."""
-        tidemark = Tidemark(config="blocks: {store: 's3://b1234', s3: {endpoint: 'http://127.0.0.1:1', access_key: a, secret_key: b}}\n")
+        tidemark = Tidemark(config="blocks: {store: 's3://b1234', s3: {endpoint: 'http://127.0.0.1:1', access_key_id: a, secret_access_key: b}}\n")
         self.addCleanup(tidemark.close)
         tidemark.launch()
         while not os.path.exists(tidemark.data_dir + "/LOCK"):
             time.sleep(0.02)
         self.assertEqual(tidemark.stop(timeout=40), 0)
-        self.assertIn("signal before the start was over", tidemark.log())
+        self.assertIn("received a signal during startup", tidemark.log())
 
     def test_a_start_waits_for_memory(self):
         """The address space is limited from the time when a checkpoint is read, and the limit is removed later."""
@@ -175,7 +182,7 @@ class Life(unittest.TestCase):
 
     def test_second_start_is_refused(self):
         with Tidemark() as tide:
-            second = subprocess.run([PROGRAM, "run", "--data-dir", tide.data_dir, "--http-listen", "127.0.0.1:0"],
+            second = subprocess.run([PROGRAM, "run", "--data-dir", tide.data_dir, "--web.listen-address", "127.0.0.1:0"],
                                     capture_output=True, text=True, timeout=60)
             self.assertEqual(second.returncode, 1)
             self.assertIn(tide.data_dir, second.stderr)
@@ -184,7 +191,7 @@ class Life(unittest.TestCase):
 
     def test_taken_address_is_named(self):
         with Tidemark() as tide, tempfile.TemporaryDirectory() as other:
-            second = subprocess.run([PROGRAM, "run", "--data-dir", other, "--http-listen", "127.0.0.1:%d" % tide.port],
+            second = subprocess.run([PROGRAM, "run", "--data-dir", other, "--web.listen-address", "127.0.0.1:%d" % tide.port],
                                     capture_output=True, text=True, timeout=60)
             self.assertEqual(second.returncode, 1)
             self.assertIn(str(tide.port), second.stderr)
@@ -195,7 +202,7 @@ class Life(unittest.TestCase):
             with tempfile.NamedTemporaryFile("w", suffix=".yaml") as f:
                 f.write("shards: 3\n")
                 f.flush()
-                result = subprocess.run([PROGRAM, "run", "--data-dir", tide.data_dir, "--config", f.name],
+                result = subprocess.run([PROGRAM, "run", "--data-dir", tide.data_dir, "--config.file", f.name],
                                         capture_output=True, text=True, timeout=60)
             self.assertEqual(result.returncode, 1)
             self.assertIn("4 shards", result.stderr)
@@ -214,7 +221,7 @@ class Life(unittest.TestCase):
             self.assertEqual(tide.query("x[10s]", 5)[0]["values"], [[1, "1"], [2, "2"]])
 
     def test_requests_are_taken_for_a_while_after_sigterm(self):
-        with Tidemark(config="http: {drain_time: 1h}\n") as tide:
+        with Tidemark(config="http: {shutdown_delay: 1h}\n") as tide:
             self.assertEqual(tide.get("/-/ready").status, 200)
             tide.process.terminate()
             wait_until(lambda: tide.get("/-/ready").status != 200)

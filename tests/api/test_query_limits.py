@@ -11,7 +11,7 @@ SERIES, SAMPLES = 20, 50
 class QueryLimits(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.tide = Tidemark(config="query: {samples_max: 100000}\n").start()
+        cls.tide = Tidemark(config="query: {max_samples: 100000}\n").start()
         cls.now = int(time.time())
         body = b"".join(v1_series({"__name__": "x", "n": str(n)}, [((cls.now - i * 15) * 1000, 1.0) for i in reversed(range(SAMPLES))])
                         for n in range(SERIES))
@@ -24,7 +24,7 @@ class QueryLimits(unittest.TestCase):
 
     def limit(self, limits, more=""):
         with open(self.tide.config_path, "w") as f:
-            f.write("query: {samples_max: 100000}\nlimits: {%s tenants: [{name: small, %s}]}\n" % (more, limits))
+            f.write("query: {max_samples: 100000}\nlimits: {%s tenants: [{name: small, %s}]}\n" % (more, limits))
         reply = self.tide.request("POST", "/-/reload")
         self.assertEqual(reply.status, 200, reply)
 
@@ -38,25 +38,25 @@ class QueryLimits(unittest.TestCase):
         self.assertEqual(self.tide.get(path, tenant="other", nocache="1", **params).status, 200)
 
     def test_samples_series_and_memory(self):
-        self.limit("query_samples_max: 100")
-        self.refused(["100 samples", "limits.tenants.query_samples_max"])
-        told = {item["limit"]: item for item in self.tide.get("/api/v1/status/limits", tenant="small").json()["data"]}["query_samples_max"]
+        self.limit("max_samples_per_query: 100")
+        self.refused(["100 samples", "limits.tenants.max_samples_per_query"])
+        told = {item["limit"]: item for item in self.tide.get("/api/v1/status/limits", tenant="small").json()["data"]}["max_samples_per_query"]
         self.assertEqual((told["max"], told["refused"]), (100, 1))
         self.assertIn("100 samples", told["lastError"])
-        self.refused(["query_samples_max"], tenant="other|small")
-        self.refused(["query_samples_max"], path="/api/v1/query_range", start=self.now - 600, end=self.now, step=60)
-        self.limit("query_series_max: 10")
-        self.refused(["10 series", "limits.tenants.query_series_max"])
-        self.refused(["query_series_max"], path="/api/v1/series", match="x")
+        self.refused(["max_samples_per_query"], tenant="other|small")
+        self.refused(["max_samples_per_query"], path="/api/v1/query_range", start=self.now - 600, end=self.now, step=60)
+        self.limit("max_fetched_series_per_query: 10")
+        self.refused(["10 series", "limits.tenants.max_fetched_series_per_query"])
+        self.refused(["max_fetched_series_per_query"], path="/api/v1/series", match="x")
         self.assertEqual(self.tide.get("/api/v1/explain", tenant="small", query="x").status, 200)
-        self.limit("query_memory_bytes_max: 1MiB")
-        self.refused(["limits.tenants.query_memory_bytes_max"], query="sum_over_time(x[10m:10ms])")
-        self.limit("query_samples_max: 0")
+        self.limit("max_memory_per_query: 1MiB")
+        self.refused(["limits.tenants.max_memory_per_query"], query="sum_over_time(x[10m:10ms])")
+        self.limit("max_samples_per_query: 0")
         self.assertEqual(self.tide.get("/api/v1/query", tenant="small", query="x").status, 200)
 
     def test_the_longest_time(self):
-        self.limit("query_range_max: 2h", more="query_range_max: 1d,")
-        self.refused(["3h", "2h", "query_range_max"], query="rate(x[3h])")
+        self.limit("max_total_query_length: 2h", more="max_total_query_length: 1d,")
+        self.refused(["3h", "2h", "max_total_query_length"], query="rate(x[3h])")
         self.refused(["3h"], query="max_over_time(rate(x[1h])[2h:1m])")
         self.refused(["3h"], path="/api/v1/query_range", query="x", start=self.now - 3 * 3600, end=self.now, step=60)
         self.refused(["3h"], path="/api/v1/explain", query="rate(x[3h])")
@@ -76,7 +76,7 @@ class QueryLimits(unittest.TestCase):
 
     def test_running_queries(self):
         """With one query at a time, the second one waits for the first. Both succeed."""
-        self.limit("query_concurrent_max: 1, query_threads: 1")
+        self.limit("max_query_concurrency: 1, query_threads: 1")
         replies = []
 
         def ask():

@@ -190,7 +190,7 @@ def bits_of(value):
 class Read(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.tide = Tidemark(config="query: {memory_bytes_max: 8MiB}\n").start()
+        cls.tide = Tidemark(config="query: {max_memory_per_query: 8MiB}\n").start()
         rng = random.Random(4)
         cls.data = {}
         body = b""
@@ -310,7 +310,7 @@ class Read(unittest.TestCase):
     def test_what_is_too_large_is_refused(self):
         reply = self.read(query(0, 10 ** 9, (EQ, "__name__", "wide")))
         self.assertEqual(reply.status, 422, reply)
-        self.assertIn("query.memory_bytes_max", reply.json()["error"])
+        self.assertIn("query.max_memory_per_query", reply.json()["error"])
 
 
 @unittest.skipUnless(shutil.which("prometheus"), "no prometheus program here")

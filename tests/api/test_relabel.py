@@ -76,8 +76,8 @@ class Relabel(unittest.TestCase):
                         reply = send(protocol, "p%d" % p, dict(labels, i=str(i)))
                         self.assertIn((reply.status, reply.body), ((204, b""), (200, b""), (200, b"{}")))
                     self.assertEqual(sorted(s["metric"]["i"] for s in tide.query("p%d[1h]" % p, 1001)), ["0", "1", "2"])
-                    self.assertIn(b"write.label_value_bytes_max", send(protocol, "refused", {"kept": "x" * 5000}).body)
-                    self.assertIn(b"write.labels_per_series_max", send(protocol, "refused", {"kept%d" % i: "v" for i in range(64)}).body)
+                    self.assertIn(b"write.max_label_value_length", send(protocol, "refused", {"kept": "x" * 5000}).body)
+                    self.assertIn(b"write.max_label_names_per_series", send(protocol, "refused", {"kept%d" % i: "v" for i in range(64)}).body)
             self.assertEqual(tide.query("refused[1h]", 1001), [])
             long = dict.fromkeys(("extra%d" % i for i in range(2000)), "x" * 1000000)  # One symbol, which makes 2 GB.
             self.assertEqual(send("2.0", "refused", long).status, 413)

@@ -8,7 +8,7 @@ from object_store import KEYS, Server
 from tidemark import Tidemark, v1_series
 from waiting import TIMEOUT_S, wait_until
 
-GOOD = "write: {label_value_bytes_max: %d}\nhttp: {connections_max: %d}\n"
+GOOD = "write: {max_label_value_length: %d}\nhttp: {max_connections: %d}\n"
 
 
 def read(path):
@@ -34,11 +34,11 @@ class Reload(unittest.TestCase):
 
     def test_a_signal_applies_limits_and_names_what_needs_a_restart(self):
         self.assertEqual(self.write_value_of(9), 204)
-        self.configure(GOOD % (8, 101) + "blocks: {after: 2h}\nlimits: {tenants: [{name: a}]}\n")
+        self.configure(GOOD % (8, 101) + "blocks: {flush_delay: 2h}\nlimits: {tenants: [{name: a}]}\n")
         self.tide.process.send_signal(signal.SIGHUP)
         self.tide.wait_for_log("some changed keys need a restart")
-        self.assertRegex(self.tide.log(), r"keys=\S*http.connections_max,\S*blocks.after")
-        self.assertNotIn("label_value_bytes_max", self.tide.log())
+        self.assertRegex(self.tide.log(), r"keys=\S*http.max_connections,\S*blocks.flush_delay")
+        self.assertNotIn("max_label_value_length", self.tide.log())
         self.assertEqual(self.write_value_of(9), 400)
         self.assertEqual(self.write_value_of(8), 204)
         self.assertGreaterEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 2)
@@ -48,7 +48,7 @@ class Reload(unittest.TestCase):
 
     def test_retention_and_limits_are_applied(self):
         old = v1_series({"__name__": "old"}, [(self.at - 5 * 3600 * 1000, 1.0)])
-        self.configure(GOOD % (4096, 100) + "retention: 2h\nlimits: {ahead_max: 2d, tenants: [{name: team, retention: 1d}]}\n")
+        self.configure(GOOD % (4096, 100) + "retention: 2h\nlimits: {max_future_skew: 2d, tenants: [{name: team, retention: 1d}]}\n")
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         deadline = time.monotonic() + TIMEOUT_S
         ahead = v1_series({"__name__": "old"}, [(self.at + 24 * 3600 * 1000, 1.0)])
@@ -61,7 +61,7 @@ class Reload(unittest.TestCase):
 
     def test_a_tenant_has_its_own_limits(self):
         series = v1_series({"__name__": "x", "a": "v" * 9}, [(self.at, 1.0)])
-        self.configure(GOOD % (8, 100) + "limits: {tenants: [{name: team, label_value_bytes_max: 9}, {name: small, labels_per_series_max: 1}]}\n")
+        self.configure(GOOD % (8, 100) + "limits: {tenants: [{name: team, max_label_value_length: 9}, {name: small, max_label_names_per_series: 1}]}\n")
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.tide.write(series, tenant="other").status, 400)
         self.assertEqual(self.tide.write(series, tenant="team").status, 204)
@@ -75,7 +75,7 @@ class Reload(unittest.TestCase):
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         self.configure(GOOD % (4096, 100) + "blocks: {store: %s}\n" % unwritable)
         self.tide.process.send_signal(signal.SIGHUP)
-        self.assertRegex(self.tide.wait_for_log("cannot change the store"), unwritable + ".*: No such file or directory")
+        self.assertRegex(self.tide.wait_for_log("cannot change the block store"), unwritable + ".*: No such file or directory")
 
     def test_blocks_move_to_s3_and_back(self):
         def until_copied():
@@ -120,7 +120,7 @@ class Reload(unittest.TestCase):
         self.assertIn(b"query.timeout", reply.body)
         self.assertEqual(self.tide.metrics()["tide_config_last_reload_successful"], 0)
         self.assertEqual(self.write_value_of(9), 204)
-        self.configure(GOOD % (8, 100) + "query: {timeout: 1m, samples_max: 1}\n")
+        self.configure(GOOD % (8, 100) + "query: {timeout: 1m, max_samples: 1}\n")
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.tide.metrics()["tide_config_last_reload_successful"], 1)
         self.assertEqual(self.write_value_of(9), 400)

@@ -15,7 +15,7 @@ from waiting import TIMEOUT_S
 SECONDS = 10
 CONFIG = """ruler:
   rule_files: ["%s/*.yml"]
-  wait_max: 1s
+  max_ingestion_wait: 1s
 """
 GROUP = "- name: %s\n  interval: %s\n  rules:\n  - {record: at, expr: time(), labels: {in: %s}}\n"
 RULE = '  - {record: "%s", expr: "%s"}\n'

@@ -29,7 +29,7 @@ class Reuse(Reusing, unittest.TestCase):
         self.assertGreater(metrics["tide_promql_cache_bytes"], 0)
 
     def test_the_cache_can_be_off(self):
-        with Tidemark(config="query: {cache_bytes_max: 0}\n") as tide:
+        with Tidemark(config="query: {results_cache_size: 0}\n") as tide:
             self.assertEqual(tide.get("/api/v1/query_range", query="load", start=0, end=1, step=1, nocache="perhaps").status, 400)
             self.assertNotIn("tide_promql_cache_bytes", tide.metrics())
 

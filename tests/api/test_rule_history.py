@@ -71,7 +71,7 @@ class History(unittest.TestCase):
             self.assertEqual(self.alerts(), alerts, step)
             self.assertEqual([s["metric"]["alertstate"] for s in self.tide.query("ALERTS", time.time())], ["firing"], step)
 
-        self.start(rules("sum(x)"), config="query: {lookback: 1h}")
+        self.start(rules("sum(x)"), config="query: {lookback_delta: 1h}")
         began = time.time() - 1800
         for name, user in (("x", "a"), ("x", "b"), ("y", "a")):
             self.write(name, [began], 1, user=user)
@@ -204,7 +204,7 @@ class History(unittest.TestCase):
         self.assertEqual(self.tide.query("count_over_time(vector(1)[1m:])", time.time())[0]["value"][1], "240")
         self.assertEqual(self.stored("r"), {})
         with open(self.tide.config_path, "a", encoding="utf-8") as f:
-            f.write("query: {lookback: 20m}\n")
+            f.write("query: {lookback_delta: 20m}\n")
         self.reload()
         self.until(lambda: self.stored("r") and self.manager.told("A"))
 

@@ -78,8 +78,8 @@ class Away(unittest.TestCase):
     def setUp(self):
         self.bucket = Bucket()
         self.addCleanup(self.bucket.close)
-        self.config = ("query: {concurrent_max: 1, timeout: 10m}\nblocks: {store: 's3://bucket', s3: {endpoint: 'http://127.0.0.1:%d', "
-                       "access_key: a, secret_key: b}}\n" % self.bucket.server_port)
+        self.config = ("query: {max_concurrency: 1, timeout: 10m}\nblocks: {store: 's3://bucket', s3: {endpoint: 'http://127.0.0.1:%d', "
+                       "access_key_id: a, secret_access_key: b}}\n" % self.bucket.server_port)
 
     def check(self, writer, reader, fault, age_ms):
         """Queries end at their deadline, make way for others while they wait, and succeed when the store is back."""

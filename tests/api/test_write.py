@@ -336,7 +336,7 @@ class Refused(Write):
 
 class Room(unittest.TestCase):
     def test_a_body_that_never_fits_is_not_to_be_sent_again(self):
-        with Tidemark(config="write: {in_flight_bytes_max: 1MiB}\n") as tide:
+        with Tidemark(config="write: {max_inflight_push_requests_bytes: 1MiB}\n") as tide:
             reply = tide.request("POST", "/api/v1/write", body=bytes(600000))
             self.assertEqual(reply.status, 413, reply)
             self.assertIn("at most 524288", reply.json()["error"])
@@ -358,7 +358,7 @@ class Connections(Write):
             s.close()
 
     def test_many_slow_senders_do_not_use_up_the_room_for_bodies(self):
-        """A body of which few bytes have arrived must use little of write.in_flight_bytes_max."""
+        """A body of which few bytes have arrived must use little of write.max_inflight_push_requests_bytes."""
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         if hard != resource.RLIM_INFINITY and hard < 4000:
             self.skipTest("this machine allows a process %d files" % hard)

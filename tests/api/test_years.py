@@ -6,7 +6,7 @@ import urllib.parse
 import years
 from tidemark import Tidemark
 
-CONFIG = "blocks: {cache_bytes_max: 4MiB}"
+CONFIG = "blocks: {cache_size: 4MiB}"
 READ_BYTES_MAX = 5000000
 
 

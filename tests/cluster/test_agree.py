@@ -127,9 +127,9 @@ class Agree(unittest.TestCase):
         self.assertEqual(self.count("old"), 20)
 
     def test_4_one_command_changes_it_for_all(self):
-        for wrong, told in (("retention_bytes=soon", "retention_bytes"), ("retenton=1d", "retenton"), ("=1d", "KEY=VALUE"),
+        for wrong, told in (("retention_size=soon", "retention_size"), ("retenton=1d", "retenton"), ("=1d", "KEY=VALUE"),
                             ("shards=3", "shards"),
-                            ("cluster.replication=2", "replication"), ("blocks.store=none", "there are blocks"),
+                            ("cluster.replication_factor=2", "replication"), ("blocks.store=none", "there are blocks"),
                             ("limits.tenants.a/b.retention=1d", "tenant name"), ("blocks.retention_5m=1y", "downsampled")):
             code, text = self.cluster.cli("set", "retention=3d", wrong, check=False)
             self.assertEqual(code, 1, (wrong, text))
@@ -145,7 +145,7 @@ class Agree(unittest.TestCase):
     def test_5_a_full_disk_and_a_lost_majority_are_told(self):
         left, *lost = self.cluster.ingesters
         with open(lost[0].config_path) as f:
-            text = f.read().replace("disk_free_bytes_min: 16MiB", "disk_free_bytes_min: 1000TiB")
+            text = f.read().replace("min_free_disk_space: 16MiB", "min_free_disk_space: 1000TiB")
         with open(lost[0].config_path, "w") as f:
             f.write(text)
         self.assertEqual(lost[0].stop(), 0)

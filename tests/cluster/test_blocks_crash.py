@@ -33,7 +33,7 @@ def wait_for(pattern, timeout=1.5):
 class Crash(unittest.TestCase):
     def test_every_sample_once_whatever_dies(self):
         rng, kills, deadline = random.Random(SEED), 0, time.monotonic() + SECONDS
-        with Tidemark(config="shards: 2\nstorage: {checkpoint_log_bytes: 256KiB}\nblocks: {downsample: true}\n") as tide:
+        with Tidemark(config="shards: 2\nstorage: {checkpoint_threshold: 256KiB}\nblocks: {downsample: true}\n") as tide:
             load = Load(None, writers=6, series=40, samples_per_second=12000, seed=SEED, nodes=lambda: [tide], times=TIMES)
             watcher = Watcher(lambda: [tide], load.writers, AT, seed=SEED)
             helpers = [compacting(tide), deleting(tide, tide)]
@@ -68,7 +68,7 @@ class Crash(unittest.TestCase):
         series, scrapes, loading = 45_000, 0, None
         load = [PROGRAM, "bench", "load", "--series", str(series), "--at-once", "20",
                 "--retry", "--metrics", "service_saturation_percent", "--start-ms", str(int((time.time() - 50 * 3600) * 1000))]
-        with Tidemark(config="storage: {memory_bytes_max: 64MiB, %s}\n" % no_room_for_chunks()) as tide:
+        with Tidemark(config="storage: {memory_limit: 64MiB, %s}\n" % no_room_for_chunks()) as tide:
             def count():
                 result = tide.query("sum(count_over_time(service_saturation_percent[60h]))", time.time())
                 return int(result[0]["value"][1]) if result else 0

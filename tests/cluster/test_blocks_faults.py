@@ -25,7 +25,7 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.store = tempfile.TemporaryDirectory(prefix="tidemark-store-")
-        self.cluster = Cluster(ingesters=4, distributors=1, queriers=1, shards=SHARDS, checkpoint_log_bytes="256KiB",
+        self.cluster = Cluster(ingesters=4, distributors=1, queriers=1, shards=SHARDS, checkpoint_threshold="256KiB",
                                more="blocks: {store: %s}\n" % self.store.name)
         self.compactor = self.cluster.add("c1", "compactor")
 

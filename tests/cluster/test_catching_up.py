@@ -25,7 +25,7 @@ class SlowDisks(UnderLoad):
 
 class Fetches(UnderLoad):
     # With few shards, their logs soon lack the beginning, and a new replica needs a checkpoint.
-    options = {"ingesters": 4, "shards": 2, "checkpoint_log_bytes": "64KiB"}
+    options = {"ingesters": 4, "shards": 2, "checkpoint_threshold": "64KiB"}
 
     def test_a_leader_is_killed_during_a_fetch(self):
         def happen():

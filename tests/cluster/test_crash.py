@@ -136,7 +136,7 @@ class Crash(unittest.TestCase):
         self.crash("", ROUNDS)
 
     def test_kills_while_checkpoints_are_written_all_the_time(self):
-        self.crash("storage: {checkpoint_log_bytes: 64KiB}\n", ROUNDS)
+        self.crash("storage: {checkpoint_threshold: 64KiB}\n", ROUNDS)
 
     def test_power_failures(self):
         at_stake = self.crash("", ROUNDS // 2, env={"LD_PRELOAD": SYNCED})

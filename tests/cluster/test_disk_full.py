@@ -52,7 +52,7 @@ class DiskFull(unittest.TestCase):
 
     def run_against(self, leave_bytes, watermark):
         os.mkdir(self.dir + "/data")
-        config = "storage: {disk_free_bytes_min: %s, checkpoint_log_bytes: 1MiB}\n" % watermark
+        config = "storage: {min_free_disk_space: %s, checkpoint_threshold: 1MiB}\n" % watermark
         acknowledged, step, refused = set(), 0, 0
         with Tidemark(data_dir=self.dir + "/data", config=config) as tide:
             for step in range(1, 50):

@@ -38,7 +38,7 @@ SHORTER = {
 # The top-level keys by which a YAML example is recognised, and the command that checks it. All others are configurations of Tidemark.
 YAML_CHECKS = {
     "global remote_write scrape_configs": "promtool check config example.yml",
-    "tls_server_config basic_auth_users users jwt": "tidemark check-config empty.yml --web-config-file example.yml",
+    "tls_server_config basic_auth_users users jwt": "tidemark check-config empty.yml --web.config.file example.yml",
     "service": "tidemark slo example.yml",
     "tests": "tidemark test-rules example.yml",
     "groups": "tidemark check-config with-rules.yml",
@@ -174,7 +174,7 @@ class OnMachines(unittest.TestCase):
                 check = next((command for known, command in YAML_CHECKS.items() if keys & set(known.split())), None)
                 self.site["spare"].run(check or "tidemark check-config example.yml")
                 if check is None:
-                    self.try_server("tidemark run --config example.yml")
+                    self.try_server("tidemark run --config.file example.yml")
 
     # ---- One process ----
 
@@ -213,7 +213,7 @@ class OnMachines(unittest.TestCase):
         starting, commands = [], [example.text for example in COMMANDS if example[:2] == (file, heading)]
         self.assertTrue(commands, "%s has no commands under %r" % (file, heading))
         for command in commands:
-            role = re.match(r"tidemark run --role (\w+)", command)
+            role = re.match(r"tidemark run --target (\w+)", command)
             if role and role[1] == "ingester":
                 self.ingester = command
                 starting += [self.start_ingester(name) for name in "abc"]

@@ -26,8 +26,8 @@ MEMORY_BYTES = 1 << 30
 ADDRESS_BYTES = 8 << 30  # Threads and the memory maps of the log reserve much more than they use.
 
 CONFIG = """
-query: {timeout: 5s, memory_bytes_max: 64MiB, total_memory_bytes_max: 192MiB}
-storage: {memory_bytes_max: 900MiB}
+query: {timeout: 5s, max_memory_per_query: 64MiB, max_total_memory: 192MiB}
+storage: {memory_limit: 900MiB}
 """
 WIDE = 4000  # The series that the queries read, and their samples.
 DEEP = 60
@@ -222,7 +222,7 @@ class HostileQueries(unittest.TestCase):
         # Under load, a query whose result is too large may time out before it has filled its memory.
         now = int(time.time())
         reply = self.tide.get("/api/v1/query_range", query="last_over_time(wide[1y])", start=now, end=now + 10000, step=1)
-        self.assertEqual((reply.status, b"query.memory_bytes_max" in reply.body[:1000]), (422, True), reply.body[:1000])
+        self.assertEqual((reply.status, b"query.max_memory_per_query" in reply.body[:1000]), (422, True), reply.body[:1000])
         self.check_nothing_is_lost(times, count)
 
     def check_nothing_is_lost(self, times, count):

@@ -87,11 +87,11 @@ class Limits(unittest.TestCase):
             self.assertLess(time.monotonic(), deadline, reply)
             time.sleep(0.05)
             reply = cluster.queriers[0].get("/api/v1/status/limits", tenant=TENANT)
-        return next(item for item in reply.json()["data"] if item["limit"] == "series_max")
+        return next(item for item in reply.json()["data"] if item["limit"] == "max_global_series_per_user")
 
     def set_limit(self, cluster, value):
         """Sets the limit of series, and waits until it is in the logs of all shards."""
-        cluster.cli("set", "limits.tenants.%s.series_max=%d" % (TENANT, value))
+        cluster.cli("set", "limits.tenants.%s.max_global_series_per_user=%d" % (TENANT, value))
         wait_until(lambda: (self.used(cluster)["max"], self.used(cluster)["applied"]) == (value, True))
 
     def test_exact_while_shards_move(self):

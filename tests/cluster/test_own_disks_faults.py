@@ -30,7 +30,7 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.network, self.disk = namespaces_allowed(), mounts_allowed()
-        self.cluster = Cluster(ingesters=4, distributors=1, queriers=1, shards=SHARDS, checkpoint_log_bytes="256KiB", network=self.network,
+        self.cluster = Cluster(ingesters=4, distributors=1, queriers=1, shards=SHARDS, checkpoint_threshold="256KiB", network=self.network,
                                disk_mib=DISK_MIB if self.disk else None, clocks=True)
         self.addCleanup(self.cluster.close)
 
@@ -57,7 +57,7 @@ class Faults(unittest.TestCase):
         node = self.rng.choice(self.cluster.ingesters)
         damaged = copies.flip_bits(node, self.rng)
         node.clock.move(8 * DAY)
-        self.cluster.cli("set", "limits.exemplars_per_tenant_max=%d" % self.rng.randrange(10**5, 10**6))
+        self.cluster.cli("set", "limits.max_global_exemplars_per_user=%d" % self.rng.randrange(10**5, 10**6))
         copies.wait_mended(self.cluster, node, damaged)
         node.clock.move(0)
 

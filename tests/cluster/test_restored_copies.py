@@ -23,14 +23,14 @@ class RestoredCopies(unittest.TestCase):
             self.assertEqual(reply.status, 204, reply)
 
     def test_one_log_of_each_shard_wins(self):
-        with Cluster(distributors=1, queriers=1, shards=4, checkpoint_log_bytes="64KiB") as cluster:
+        with Cluster(distributors=1, queriers=1, shards=4, checkpoint_threshold="64KiB") as cluster:
             cluster.wait_settled()
             ingesters = cluster.ingesters
             for n, node in enumerate(ingesters):
                 self.write(cluster, range(n * 20, n * 20 + 20))
                 # The others must not wait for the cluster map of the newest copy, which nobody else has.
                 for hours in range(100, 120):
-                    cluster.cli("set", "format_after=%dh" % (hours + n))
+                    cluster.cli("set", "format_upgrade_delay=%dh" % (hours + n))
                 node.stop()
                 shutil.copytree(node.data_dir, node.data_dir + "-copy")
                 node.start()

@@ -122,7 +122,7 @@ class Rolling(unittest.TestCase):
         node = self.cluster.queriers[1]  # A sender would wait for a suspended distributor.
         self.restart([node], False)
         node.suspend()
-        self.cluster.cli("set", "format_after=0s")
+        self.cluster.cli("set", "format_upgrade_delay=0s")
         self.await_level(4)
         node.resume()
         self.assertEqual(node.process.wait(120), 1, node.log())

@@ -63,7 +63,7 @@ class Ruler(unittest.TestCase):
         with open(folder + "/rules.yml", "w") as f:
             f.write("groups: [{name: g, rules: [{alert: Full, expr: 'last_over_time(full[25s]) > 0'}, {record: 'r:0', expr: time()}]}]")
         cluster = self.enterContext(Cluster(ingesters=1, distributors=1, queriers=1, shards=1, replication=1,
-                                            more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s, wait_max: 0s}" % folder))
+                                            more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s, max_ingestion_wait: 0s}" % folder))
         distributor, querier, ruler = cluster.nodes["d1"], cluster.nodes["q1"], cluster.add("r1", "ruler").start()
         alerts = lambda: querier.get("/api/v1/alerts").json()["data"]["alerts"]
         wait_until(lambda: len(self.values(querier, 0)) >= 3)

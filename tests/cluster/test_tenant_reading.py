@@ -65,9 +65,9 @@ class Reading(unittest.TestCase):
         samples = [(now - i * 1000, 1.0) for i in reversed(range(100))]
         body = b"".join(v1_series({"__name__": "x", "n": str(n)}, samples) for n in range(20))
         self.assertEqual(self.cluster.distributors[0].write(body, tenant="small").status, 204)
-        self.cluster.cli("set", "limits.tenants.small.query_samples_max=500")
+        self.cluster.cli("set", "limits.tenants.small.max_samples_per_query=500")
         self.until(refused, "exceeded the limit on samples")
-        self.cluster.cli("set", "limits.tenants.small.query_samples_max=", "limits.tenants.small.blocked_queries=[{pattern: 'count_.*', regex: true}]")
+        self.cluster.cli("set", "limits.tenants.small.max_samples_per_query=", "limits.tenants.small.blocked_queries=[{pattern: 'count_.*', regex: true}]")
         self.until(refused, "blocked")
 
 

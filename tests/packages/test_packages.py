@@ -116,7 +116,7 @@ class Packages(unittest.TestCase):
                      'mount -o remount,bind,ro "$0";')
         tide = Confined(root, [*config["Entrypoint"], *config["Cmd"]], config["User"], setup=read_only)
         self.addCleanup(tide.close)
-        tide.words += ["--http-listen", "127.0.0.1:%d" % tide.port]
+        tide.words += ["--web.listen-address", "127.0.0.1:%d" % tide.port]
         tide.start()
         self.write_and_read(tide)
         self.assertRegex(self.of_process(tide, "mountinfo"), r"(?m)^\S+ \S+ \S+ \S+ / ro,")
@@ -131,7 +131,7 @@ class Packages(unittest.TestCase):
         # With a limit on address space, the program starts itself again.
         tide = Confined(root, ["/%s" % program, "run", "--data-dir", "/data"], setup="ulimit -v 16000000;")
         self.addCleanup(tide.close)
-        tide.words += ["--http-listen", "127.0.0.1:%d" % tide.port]
+        tide.words += ["--web.listen-address", "127.0.0.1:%d" % tide.port]
         tide.start()
         self.write_and_read(tide)
         self.assertEqual(self.of_process(tide, "comm"), "tidemark\n")
@@ -149,14 +149,14 @@ class Files(unittest.TestCase):
             self.assertEqual(run("systemd-analyze", "verify", "--man=no", "--recursive-errors=no", unit), "")
 
     def test_every_option_is_in_the_manual_and_completed(self):
-        completed = set(re.findall(r"--[a-z-]+", (ROOT / "packaging/completion.bash").read_text(encoding="ascii")))
+        completed = set(re.findall(r"--[a-z.-]*[a-z]", (ROOT / "packaging/completion.bash").read_text(encoding="ascii")))
         manual = (ROOT / "packaging/tidemark.1").read_text(encoding="ascii").replace("\\-", "-")
         for command in ("run", "cluster", "import", "export", "block"):
-            options = set(re.findall(r"--[a-z][a-z-]+", run(PROGRAM, command, "--help")))
+            options = set(re.findall(r"--[a-z][a-z.-]*[a-z]", run(PROGRAM, command, "--help")))
             self.assertGreater(len(options), 1)
             self.assertEqual(options - completed, set())
             if command == "run":
-                self.assertEqual(options - set(re.findall(r"--[a-z-]+", manual)), set())
+                self.assertEqual(options - set(re.findall(r"--[a-z.-]*[a-z]", manual)), set())
 
     def test_an_archive_without_git_knows_its_commit(self):
         with tempfile.TemporaryDirectory() as folder:

@@ -17,13 +17,13 @@ from waiting import TIMEOUT_S
 # A library for LD_PRELOAD that makes every fsync slow, built with the program.
 SLOW_DISK = os.environ.get("SLOW_DISK", "build/release/tests/libslow_disk.so")
 CONFIG = """
-http: {admin: on, drain_time: 0s}  # With namespaces, requests come from other addresses.
+http: {admin: on, shutdown_delay: 0s}  # With namespaces, requests come from other addresses.
 shards: %(shards)d
-storage: {checkpoint_log_bytes: %(checkpoint_log_bytes)s, disk_free_bytes_min: 16MiB}
+storage: {checkpoint_threshold: %(checkpoint_threshold)s, min_free_disk_space: 16MiB}
 cluster:
   seeds: [%(seeds)s]
-  replication: %(replication)d
-  dead_after: 0
+  replication_factor: %(replication)d
+  dead_node_timeout: 0
 %(more)s
 """
 
@@ -139,7 +139,7 @@ class Cluster:
     """Usage: `with Cluster() as cluster:` starts three ingesters, two distributors and two queriers, and waits until they are ready."""
 
     def __init__(self, ingesters=3, distributors=2, queriers=2, all_roles=0, shards=8, replication=3, network=False,
-                 checkpoint_log_bytes="1MiB", more="", tls=None, disk_mib=None, slow_disk=False, clocks=False):
+                 checkpoint_threshold="1MiB", more="", tls=None, disk_mib=None, slow_disk=False, clocks=False):
         """With `clocks`, each process has its own wall clock, node.clock, which the test can change. In `more`, GATEWAY stands for the address
         at which the processes reach servers of the test that listen everywhere."""
         self.dir = tempfile.mkdtemp(prefix="tidemark-cluster-")
@@ -147,7 +147,7 @@ class Cluster:
         self.tls, self.disk_mib, self.mounts = tls, disk_mib, []
         self.env = {"LD_PRELOAD": os.path.abspath(SLOW_DISK)} if slow_disk else {}
         self.clocks = clocks
-        self.options = {"shards": shards, "replication": replication, "checkpoint_log_bytes": checkpoint_log_bytes,
+        self.options = {"shards": shards, "replication": replication, "checkpoint_threshold": checkpoint_threshold,
                         "more": more.replace("GATEWAY", self.network.subnet + "254" if network else "127.0.0.1") + (self.tls_lines() if tls else "")}
         self.nodes, self.seeds = {}, []
         places = [("i%d" % (n + 1), "ingester") for n in range(ingesters)]
@@ -164,7 +164,8 @@ class Cluster:
     # ---- Making it ----
 
     def tls_lines(self):
-        return "  tls: {%s, server_name: tidemark}\n" % ", ".join("%s: %s" % pair for pair in self.tls.items())
+        return "  tls: {%s, server_name: tidemark}\n" % ", ".join(
+            "%s: %s" % (key + "_file" if key in ("ca", "cert", "key") else key, value) for key, value in self.tls.items())
 
     def place(self, name):
         if self.network:
@@ -182,7 +183,7 @@ class Cluster:
 
     def make(self, name, role, host, rpc, prefix):
         config = CONFIG % dict(self.options, seeds=", ".join('"%s"' % seed for seed in self.seeds))
-        args = ["--role", role] + (["--rpc-listen", rpc] if role in ("ingester", "all") else [])
+        args = ["--target", role] + (["--rpc-listen", rpc] if role in ("ingester", "all") else [])
         self.nodes[name] = Node(name, role, rpc, data_dir=self.data_dir(name), config=config, args=args, host=host,
                                 port=9009 if prefix else None, prefix=prefix, env=self.env)
         if self.clocks:

@@ -175,7 +175,7 @@ def free_port():
 
 def no_room_for_chunks():
     """Returns a key of `storage` with which the disk has room for writes, but not for the head chunk file, which leaves twice as much free."""
-    return "disk_free_bytes_min: %dMiB" % (shutil.disk_usage(tempfile.gettempdir()).free * 2 // 3 >> 20)
+    return "min_free_disk_space: %dMiB" % (shutil.disk_usage(tempfile.gettempdir()).free * 2 // 3 >> 20)
 
 
 class Reply:
@@ -222,9 +222,9 @@ class Tidemark:
 
     def command(self):
         """Returns the command line. The process does not store its own metrics unless the test asks for that, because many tests count series."""
-        config = ["--config", self.config_path] if self.config_path else []
-        own_metrics = [] if "--metrics-interval" in self.args else ["--metrics-interval", "0s"]
-        return [*self.prefix, self.program, "run", "--data-dir", self.data_dir, "--http-listen",
+        config = ["--config.file", self.config_path] if self.config_path else []
+        own_metrics = [] if "--self-scrape.interval" in self.args else ["--self-scrape.interval", "0s"]
+        return [*self.prefix, self.program, "run", "--data-dir", self.data_dir, "--web.listen-address",
                 "%s:%d" % (self.host, self.port), *config, *own_metrics, *self.args]
 
     def launch(self):

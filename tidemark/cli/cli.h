@@ -6,6 +6,10 @@
 #include "tide/relabel/tenant_relabel.h"
 #include "tide/ruler/ruler.h"
 
+/* tidemark check-config: validates a configuration file. */
+int check_config_cli(int argc, char **argv);
+/* tidemark config-reference: prints all configuration keys. */
+int config_reference_cli(int argc, char **argv);
 /* tidemark cluster: looks at a cluster and gives it orders. Returns 3 if the cluster is not as it
  * should be (status, digest), or not in time (--wait). */
 int cluster_cli(int argc, char **argv);

@@ -23,7 +23,7 @@ enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_NOT_AS_WANTED = 3 };
 static const char usage_text[] =
     "tidemark cluster: Inspect and administer a cluster.\n"
     "\n"
-    "Usage: tidemark cluster COMMAND (--address HOST:PORT[,…] | --config FILE) [options]\n"
+    "Usage: tidemark cluster COMMAND (--address HOST:PORT[,…] | --config.file FILE) [options]\n"
     "  status [--json]          Show nodes, shards and alarms. Exits with 3 if not stable.\n"
     "  set [KEY=VALUE…]         Change cluster settings, such as retention=90d, or list them.\n"
     "  drain NODE               Move all replicas off a node, so that it can be stopped.\n"
@@ -39,7 +39,8 @@ static const char usage_text[] =
     "\n"
     "Options:\n"
     "  --address HOST:PORT[,…]  RPC addresses of one or more ingesters.\n"
-    "  --config FILE            Read cluster.seeds and cluster.tls from this file.\n"
+    "  --config.file FILE       Read cluster.seeds and cluster.tls from this file.\n"
+    "  --config.expand-env      Replace ${VAR} in that file.\n"
     "  --tls-ca, --tls-cert, --tls-key FILE, --tls-server-name NAME   with --address\n"
     "  --wait                   Wait until the operation is complete, or with status, until\n"
     "                           the cluster is stable.\n"
@@ -350,12 +351,13 @@ static int run_digest(struct cli *cli)
 /* ---- Command line ---- */
 
 static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
-                                    struct config_flags *flags, struct config_file_tls *tls,
+                                    struct config_flags *flags, struct config_tls *tls,
                                     struct tide_diag *diag)
 {
     const struct option_row rows[] = {
-        {"--address", OPTION_TEXT, &flags->seeds},
-        {"--config", OPTION_TEXT, &flags->config_path},
+        {"--address", OPTION_TEXT, config_flag(flags, "cluster.seeds")},
+        {"--config.file", OPTION_TEXT, &flags->config_path},
+        {"--config.expand-env", OPTION_FLAG, &flags->expand_env},
         {"--tls-ca", OPTION_TEXT, &tls->ca},
         {"--tls-cert", OPTION_TEXT, &tls->cert},
         {"--tls-key", OPTION_TEXT, &tls->key},
@@ -370,9 +372,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
 
     if (err != TIDE_OK)
         return err;
-    if (flags->seeds == NULL && flags->config_path == NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the address of the cluster is missing: --address or --config");
+    if (*config_flag(flags, "cluster.seeds") == NULL && flags->config_path == NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--address or --config.file is required");
     if ((tls->ca == NULL) != (tls->cert == NULL) || (tls->ca == NULL) != (tls->key == NULL))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--tls-ca, --tls-cert and --tls-key must be used together");
@@ -382,13 +383,14 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
 
 static int configure(int argc, char **argv, struct cli *cli)
 {
-    struct config_flags flags = {.role = "querier"};
-    struct config_file_tls tls = {0};
+    struct config_flags flags = {0};
+    struct config_tls tls = {0};
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
     if (read_arguments(argc, argv, cli, &flags, &tls, &diag) != TIDE_OK)
         return options_failure("cluster", diag.text);
+    *config_flag(&flags, "target") = "querier"; /* The file may be an ingester's. */
     err = config_load(&flags, &cli->config, &diag);
     if (err != TIDE_OK)
         return failure(err, &diag);
@@ -401,7 +403,8 @@ static enum tide_err reach(struct cli *cli, struct tide_diag *diag)
 {
     const struct config *c = &cli->config;
     const struct tide_rpc_options rpc = config_rpc(c);
-    struct tide_cluster_view_options view = {.seeds = c->seeds, .seed_count = c->seed_count};
+    struct tide_cluster_view_options view = {.seeds = c->seeds.items,
+                                             .seed_count = (uint32_t)c->seeds.count};
     enum tide_err err = tide_rpc_env_new(&rpc, &cli->env, diag);
 
     view.env = cli->env;

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define REPLICATION "cluster.replication"
+#define REPLICATION "cluster.replication_factor"
 
 static int by_text(const void *a, const void *b)
 {

@@ -5,6 +5,14 @@
 #include <math.h>
 #include <stdio.h>
 
+/* Longer names are not compared for typos. */
+#define NAME_BYTES_MAX 64u
+
+static size_t least(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
 /* Reads a number with a unit behind it. */
 static bool parse_size(const char *text, double max, double *out)
 {
@@ -116,12 +124,17 @@ static const char *example(enum option_kind kind)
     case OPTION_TIMESTAMP:
         return "a time, such as 2026-01-31T00:00:00Z";
     case OPTION_FRACTION:
-        return "a share, such as 2% or 0.02";
+        return "a fraction, such as 2% or 0.02";
     case OPTION_NUMBER:
         return "a number from 0";
     default:
         return "accepted, because the option was given too often";
     }
+}
+
+static bool is_separator(char c)
+{
+    return c == '.' || c == '-';
 }
 
 /* Compares the first len characters of an argument with a name. */
@@ -130,7 +143,7 @@ static bool is_name(const char *name, const char *argument, size_t len)
     if (strlen(name) != len)
         return false;
     for (size_t i = 0; i < len; i++)
-        if (name[i] != (argument[i] == '.' ? '-' : argument[i]))
+        if (name[i] != argument[i] && !(is_separator(name[i]) && is_separator(argument[i])))
             return false;
     return true;
 }
@@ -149,18 +162,53 @@ static const struct option_row *find_row(const struct option_row *rows, size_t r
     return NULL;
 }
 
-/* Names the options that begin like the unknown one. */
-static enum tide_err unknown(const struct option_row *rows, size_t row_count, const char *argument,
-                             struct tide_diag *diag)
+size_t options_typos(struct tide_slice given, struct tide_slice name)
 {
-    char similar[256] = "";
-    size_t len = 0;
+    /* The optimal string alignment distance, computed row by row. */
+    size_t rows[3][NAME_BYTES_MAX + 1] = {{0}};
+    size_t typos;
 
-    for (size_t i = 0; i < row_count && len < sizeof(similar); i++)
-        if (strncmp(rows[i].name, argument, 3) == 0)
-            len += (size_t)snprintf(similar + len, sizeof(similar) - len, "%s%s",
-                                    len == 0 ? "; there is " : ", ", rows[i].name);
-    return tide_diag_err(diag, TIDE_ERR_INVALID, "there is no option %s%s", argument, similar);
+    if (given.len > NAME_BYTES_MAX || name.len > NAME_BYTES_MAX)
+        return SIZE_MAX;
+    for (size_t i = 0; i <= given.len; i++) {
+        size_t *row = rows[i % 3];
+        const size_t *above = rows[(i + 2) % 3], *two_above = rows[(i + 1) % 3];
+
+        for (size_t k = 0; k <= name.len; k++) {
+            row[k] = i + k;
+            if (i == 0 || k == 0)
+                continue;
+            row[k] = above[k - 1] + (given.ptr[i - 1] != name.ptr[k - 1]);
+            row[k] = least(row[k], least(above[k], row[k - 1]) + 1);
+            if (i > 1 && k > 1 && given.ptr[i - 1] == name.ptr[k - 2] &&
+                given.ptr[i - 2] == name.ptr[k - 1])
+                row[k] = least(row[k], two_above[k - 2] + 1);
+        }
+    }
+    typos = rows[given.len % 3][name.len];
+    return typos <= 1 + name.len / 5 ? typos : SIZE_MAX;
+}
+
+/* Reports an unknown option, without its value, and suggests the nearest one. */
+static enum tide_err fail_unknown(const struct option_row *rows, size_t row_count,
+                                  const char *argument, struct tide_diag *diag)
+{
+    const struct tide_slice given = {(const uint8_t *)argument, strcspn(argument, "=")};
+    const char *nearest = NULL;
+    size_t fewest = SIZE_MAX;
+
+    for (size_t i = 0; i < row_count; i++) {
+        const struct tide_slice name = tide_slice_str(rows[i].name);
+        const size_t typos = tide_slice_starts(name, given) ? 1 : options_typos(given, name);
+
+        if (typos < fewest) {
+            fewest = typos;
+            nearest = rows[i].name;
+        }
+    }
+    return tide_diag_err(diag, TIDE_ERR_INVALID, "unknown option %.*s%s%s", TIDE_SLICE_ARGS(given),
+                         nearest != NULL ? "; the nearest is " : "",
+                         nearest != NULL ? nearest : "");
 }
 
 bool options_help(int argc, char **argv, const char *usage)
@@ -176,9 +224,18 @@ bool options_help(int argc, char **argv, const char *usage)
 enum tide_err options_read(const struct option_row *rows, size_t row_count, int argc, char **argv,
                            int *rest_count, struct tide_diag *diag)
 {
+    const char *unknown;
+
+    return options_parse(rows, row_count, argc, argv, rest_count, &unknown, diag);
+}
+
+enum tide_err options_parse(const struct option_row *rows, size_t row_count, int argc, char **argv,
+                            int *rest_count, const char **unknown, struct tide_diag *diag)
+{
     bool may_be_option = true;
     int rest = 0;
 
+    *unknown = NULL;
     for (int i = 1; i < argc; i++) {
         const struct option_row *row;
         const char *value;
@@ -189,13 +246,15 @@ enum tide_err options_read(const struct option_row *rows, size_t row_count, int 
         }
         if (!may_be_option || argv[i][0] != '-' || argv[i][1] == '\0') {
             if (rest_count == NULL)
-                return tide_diag_err(diag, TIDE_ERR_INVALID, "\"%s\" is not an option", argv[i]);
+                return tide_diag_err(diag, TIDE_ERR_INVALID, "unexpected argument \"%s\"", argv[i]);
             argv[++rest] = argv[i];
             continue;
         }
         row = find_row(rows, row_count, argv[i], &value);
-        if (row == NULL)
-            return unknown(rows, row_count, argv[i], diag);
+        if (row == NULL) {
+            *unknown = argv[i];
+            return fail_unknown(rows, row_count, argv[i], diag);
+        }
         if (row->kind == OPTION_FLAG && value != NULL)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "%s takes no value", row->name);
         if (row->kind == OPTION_FLAG) {
@@ -217,6 +276,7 @@ enum tide_err options_read(const struct option_row *rows, size_t row_count, int 
 
 int options_failure(const char *command, const char *what)
 {
-    fprintf(stderr, "tidemark %s: %s.\ntidemark %s --help tells more.\n", command, what, command);
+    fprintf(stderr, "tidemark %s: %s.\nRun `tidemark %s --help` for usage.\n", command, what,
+            command);
     return 2;
 }

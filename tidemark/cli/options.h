@@ -2,9 +2,7 @@
 #ifndef TIDEMARK_OPTIONS_H
 #define TIDEMARK_OPTIONS_H
 
-#include "tide/base/err.h"
-
-#include <stddef.h>
+#include "tide/base/slice.h"
 
 /* The texts of an option that may be repeated. */
 #define OPTION_TEXTS_MAX 64
@@ -46,6 +44,14 @@ bool options_help(int argc, char **argv, const char *usage);
 TIDE_CHECK_RESULT enum tide_err options_read(const struct option_row *rows, size_t row_count,
                                              int argc, char **argv, int *rest_count,
                                              struct tide_diag *diag);
+
+/* Does the same, and sets *unknown to the argument that is an unknown option, or to NULL. */
+TIDE_CHECK_RESULT enum tide_err options_parse(const struct option_row *rows, size_t row_count,
+                                              int argc, char **argv, int *rest_count,
+                                              const char **unknown, struct tide_diag *diag);
+
+/* Returns the number of typos that turn name into given, or SIZE_MAX if they are too different. */
+size_t options_typos(struct tide_slice given, struct tide_slice name);
 
 /* Prints what is wrong with the command line of a command such as "import". Returns 2, the exit
  * code for a wrong command line. */

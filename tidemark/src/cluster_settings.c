@@ -128,7 +128,7 @@ static void locations_update(struct cluster_settings *cluster_settings, const st
     err = err == TIDE_OK ? use_err : err;
     if (err != TIDE_OK)
         tide_log(TIDE_LOG_ERROR, "tidemark",
-                 "cannot change the store of blocks, using the last one", "error=%s",
+                 "cannot change the block store, keeping the current one", "error=%s",
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
@@ -147,14 +147,14 @@ void cluster_settings_store_migrated(void *context, uint64_t mark)
             err = tide_objects_migration_set(cluster_settings->objects, NULL, &none, 0);
         if (err == TIDE_OK)
             tide_log(TIDE_LOG_INFO, "tidemark",
-                     "the change of the store of blocks is complete: the former store is no longer "
-                     "used",
+                     "block store migration is complete; the old store is no longer used",
                      "data_dir=%s", cluster_settings->own->data_dir);
     }
     pthread_mutex_unlock(&cluster_settings->locations_lock);
     if (err != TIDE_OK)
-        tide_log(TIDE_LOG_ERROR, "tidemark", "cannot forget the former store, trying again later",
-                 "error=%s", diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+        tide_log(TIDE_LOG_ERROR, "tidemark",
+                 "failed to record the end of the block store migration; will retry", "error=%s",
+                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
 /* ---- Differences ---- */
@@ -167,7 +167,7 @@ static struct tide_slice cluster_value(const struct cluster_settings *cluster_se
     struct tide_slice value;
 
     if (!tide_slice_eq(key, TIDE_SLICE("shards")) &&
-        !tide_slice_eq(key, TIDE_SLICE("cluster.replication"))) {
+        !tide_slice_eq(key, TIDE_SLICE("cluster.replication_factor"))) {
         value = tide_settings_get(tide_buf_view(&cluster_settings->settings), key);
         return value.ptr == NULL ? unset : value;
     }
@@ -209,7 +209,7 @@ static void log_mismatches_locked(struct cluster_settings *cluster_settings)
     tide_metric_set(&differing, count);
     if (count > 0)
         tide_log(TIDE_LOG_WARN, "tidemark",
-                 "the configuration of this process differs from the cluster's, which applies",
+                 "the local configuration differs from the cluster settings, which take precedence",
                  "keys=%u differences=%.*s change_by=tidemark cluster set", count,
                  TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
@@ -300,7 +300,7 @@ void cluster_settings_apply_map(struct cluster_settings *cluster_settings,
             log_mismatches_locked(cluster_settings);
         else
             tide_log(TIDE_LOG_ERROR, "tidemark",
-                     "cannot apply the settings of the cluster, keeping the last ones", "error=%s",
+                     "failed to apply the cluster settings; keeping the previous ones", "error=%s",
                      diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     }
     pthread_mutex_unlock(&cluster_settings->lock);
@@ -318,7 +318,7 @@ void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
 
         if (tide_ingester_settings_set(ingester, &options) != TIDE_OK)
             tide_log(TIDE_LOG_ERROR, "tidemark",
-                     "cannot apply the settings of the cluster, keeping the last ones", "error=%s",
+                     "failed to apply the cluster settings; keeping the previous ones", "error=%s",
                      tide_err_text(TIDE_ERR_NO_MEMORY));
     }
     pthread_mutex_unlock(&cluster_settings->lock);

@@ -185,7 +185,7 @@ static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark
             return err;
         if (tide_clock_mono_ms() >= deadline_ms)
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                                 "the cluster has not agreed on a store of blocks yet");
+                                 "the cluster has not agreed on a block store yet");
         nanosleep(&pause, NULL); /* Wait until the new map has arrived. */
     }
 }
@@ -224,8 +224,8 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
         .data_dir = c->data_dir,
         .advertise = c->advertise,
         .zone = c->zone,
-        .seeds = c->seeds,
-        .seed_count = c->seed_count,
+        .seeds = c->seeds.items,
+        .seed_count = (uint32_t)c->seeds.count,
         .shard_count = c->shards,
         .replication = c->replication,
         .settings = tide_buf_view(&c->cluster_settings),
@@ -387,8 +387,8 @@ enum tide_err node_open(const struct config *config, struct cluster_settings *cl
         node_close(self);
         return err;
     }
-    tide_log(TIDE_LOG_INFO, "tidemark", "opened this node of the cluster",
-             "node=%u advertise=%s zone=%s", self->identity.node, config->advertise, config->zone);
+    tide_log(TIDE_LOG_INFO, "tidemark", "started the cluster node", "node=%u advertise=%s zone=%s",
+             self->identity.node, config->advertise, config->zone);
     *out = self;
     return TIDE_OK;
 }

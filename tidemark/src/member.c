@@ -102,8 +102,8 @@ static enum tide_err open_view(struct member *member, struct tide_diag *diag)
     char address[TIDE_CLUSTER_ADDRESS_BYTES];
     const struct config *c = member->config;
     const struct tide_rpc_options rpc = config_rpc(c);
-    struct tide_cluster_view_options view = {.seeds = c->seeds,
-                                             .seed_count = c->seed_count,
+    struct tide_cluster_view_options view = {.seeds = c->seeds.items,
+                                             .seed_count = (uint32_t)c->seeds.count,
                                              .roles = c->role_names,
                                              .address = address,
                                              .dir = c->data_dir,
@@ -158,7 +158,8 @@ static enum tide_err open_node(struct member *member, const _Atomic bool *stop,
     if (member->config->tls.ca == NULL && member->config->join_tokens == NULL &&
         !is_local(member->config->rpc_listen))
         tide_log(TIDE_LOG_WARN, "tidemark",
-                 "whoever reaches this address can read, write and join the cluster: set "
+                 "the RPC port is unauthenticated, so anyone who can reach it can read, write and "
+                 "join the cluster; set "
                  "cluster.tls or cluster.join_token_file",
                  "listen=%s", member->config->rpc_listen);
     (void)node_set(member, node);
@@ -315,9 +316,10 @@ static enum tide_err leaders_ready(const struct member *member, struct tide_diag
     tide_cluster_view_release(member->view, map);
     if (missing == 0)
         return TIDE_OK;
-    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                         "is not ready: %u of %u shards have no known leader, shard %u the first",
-                         missing, shards, first);
+    return tide_diag_err(
+        diag, TIDE_ERR_UNAVAILABLE,
+        "is not ready: %u of %u shards have no known leader, the first is shard %u", missing,
+        shards, first);
 }
 
 enum tide_err member_ready(const struct member *member, struct tide_diag *diag)

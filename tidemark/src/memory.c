@@ -109,8 +109,9 @@ static void purge_with_decay(void)
     bool on = true;
 
     if (mallctl("background_thread", NULL, NULL, &on, sizeof(on)) != 0)
-        tide_log(TIDE_LOG_INFO, "memory", "freed memory is returned to the system late", "error=%s",
-                 "the allocator has no threads");
+        tide_log(TIDE_LOG_INFO, "memory",
+                 "freed memory will be returned to the system with a delay", "error=%s",
+                 "jemalloc background threads are unavailable");
 }
 
 static void purge_now(void)
@@ -306,7 +307,7 @@ enum tide_err memory_admit(struct tide_diag *diag)
     const struct tide_memory_use usage = last_seen();
 
     if (!tide_mem_is_available())
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "memory: the system gives no more");
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "memory: allocations are failing");
     if (usage.address > watch.address_max - watch.address_max / ADDRESS_SPARE)
         return tide_diag_err(
             diag, TIDE_ERR_UNAVAILABLE,
@@ -318,6 +319,6 @@ enum tide_err memory_admit(struct tide_diag *diag)
         return TIDE_OK;
     return tide_diag_err(
         diag, TIDE_ERR_UNAVAILABLE,
-        "memory: %llu MiB are in use, the limit (storage.memory_bytes_max) is %llu MiB",
+        "memory: %llu MiB are in use, the limit (storage.memory_limit) is %llu MiB",
         (unsigned long long)(usage.resident >> 20), (unsigned long long)(watch.bytes_max >> 20));
 }

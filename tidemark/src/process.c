@@ -124,8 +124,8 @@ static enum tide_err try_store(const struct config *c, struct tide_diag *diag)
     }
     if (err != TIDE_ERR_UNAVAILABLE)
         return tide_diag_err(diag, err, "%s", cause.text);
-    tide_log(TIDE_LOG_WARN, "tidemark", "starting without the store of blocks", "error=%s",
-             cause.text);
+    tide_log(TIDE_LOG_WARN, "tidemark", "the block store is unavailable; starting without it",
+             "error=%s", cause.text);
     return TIDE_OK;
 }
 

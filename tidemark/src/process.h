@@ -95,8 +95,8 @@ TIDE_CHECK_RESULT enum tide_err process_start_telemetry(struct process *process)
 /* Starts the ruler with the rules of the configuration file. */
 TIDE_CHECK_RESULT enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag);
 /* Reads the rules again. After an error the old ones stay in force. */
-TIDE_CHECK_RESULT enum tide_err process_reload_rules(struct process *process,
-                                                     struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+process_reload_rules(struct process *process, const struct config *config, struct tide_diag *diag);
 
 /* ---- tenant_usage.c ---- */
 

@@ -41,7 +41,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .report_rules = is_shared ? report_rules : NULL,
         .write_outage = is_shared ? write_outage : NULL,
         .context = process->member};
-    enum tide_err err = tide_ruler_settings_load(process->flags->config_path, &settings, diag);
+    enum tide_err err = tide_ruler_settings_load(&c->ruler, &settings, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -55,14 +55,15 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
     return err;
 }
 
-enum tide_err process_reload_rules(struct process *process, struct tide_diag *diag)
+enum tide_err process_reload_rules(struct process *process, const struct config *config,
+                                   struct tide_diag *diag)
 {
     struct tide_ruler_settings *settings = NULL;
     enum tide_err err;
 
     if (process->ruler == NULL)
         return TIDE_OK;
-    err = tide_ruler_settings_load(process->flags->config_path, &settings, diag);
+    err = tide_ruler_settings_load(&config->ruler, &settings, diag);
     if (err != TIDE_OK)
         return err;
     err = tide_ruler_reload(process->ruler, settings, diag);

@@ -87,7 +87,7 @@ static void await_start(void)
             return;
         nanosleep(&pause, NULL);
     } while (tide_clock_mono_ms() < end_ms);
-    tide_log(TIDE_LOG_INFO, "tidemark", "stopped", "reason=%s", "signal before the start was over");
+    tide_log(TIDE_LOG_INFO, "tidemark", "stopped", "reason=%s", "received a signal during startup");
     tide_log_flush(SECOND_SIGNAL_FLUSH_MS);
     _exit(0);
 }

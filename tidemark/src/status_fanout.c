@@ -6,7 +6,7 @@
 #include "tide/cluster/broadcast.h"
 
 _Static_assert(TIDE_QUERIER_LIST_BYTES_MAX <= TIDE_CLUSTER_RESPONSE_BYTES_MAX,
-               "answers are too long");
+               "the responses are too large");
 
 #define SENDERS "senders"
 

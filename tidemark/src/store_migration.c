@@ -45,12 +45,11 @@ static enum tide_err check_folder(const struct config *own, const struct tide_ob
         return err;
     err = tide_objects_check_owner(objects, owner, &found, NULL);
     tide_objects_close(objects);
-    return err == TIDE_ERR_NOT_FOUND
-               ? TIDE_OK
-               : tide_diag_err(diag, TIDE_ERR_EXISTS,
-                               "%s is a store by itself, and ingesters need this folder for their "
-                               "own blocks",
-                               path);
+    return err == TIDE_ERR_NOT_FOUND ? TIDE_OK
+                                     : tide_diag_err(diag, TIDE_ERR_EXISTS,
+                                                     "%s is already a block store, but ingesters "
+                                                     "need this directory for their local blocks",
+                                                     path);
 }
 
 enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
@@ -88,7 +87,7 @@ enum tide_err store_prepare(const struct config *own, struct tide_slice settings
     tide_objects_close(objects);
     config_deinit(&config);
     return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "blocks.store: nothing is changed: %s",
+                          : tide_diag_err(diag, err, "blocks.store: not changed: %s",
                                           cause.text[0] != '\0' ? cause.text : tide_err_text(err));
 }
 
@@ -103,8 +102,8 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
     /* Going back is possible at any time, since all blocks are in one of the two. */
     if (map->previous_store_mark != 0 && !tide_slice_eq(wanted, former))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "blocks.store: blocks are still being copied from %.*s: wait until "
-                             "that is complete, or go back to it first",
+                             "blocks.store: blocks are still being copied from %.*s: wait for that "
+                             "migration to complete, or switch back to that store first",
                              TIDE_SLICE_ARGS(store_of(former)));
     next->previous_store.len = 0;
     tide_buf_slice(&next->previous_store, now);
@@ -136,8 +135,8 @@ enum tide_err store_migration_plan(const struct config *own, const struct tide_c
     if (err == TIDE_OK && !tide_slice_eq(tide_buf_view(&now), tide_buf_view(&wanted))) {
         if (copied && store.len == 0)
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                                "blocks.store: there are blocks, which nobody could read any more; "
-                                "--force gives them up");
+                                "blocks.store: there are blocks, which would become unreadable; "
+                                "--force abandons them");
         else if (copied)
             err = leave(map, tide_buf_view(&now), tide_buf_view(&wanted), next, diag);
         if (err == TIDE_OK && store.len > 0) {

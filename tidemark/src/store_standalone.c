@@ -110,7 +110,7 @@ static void settings_of(const struct config *config, struct tide_buf *out)
                         is_s3 && config->s3.path_style ? "true" : "false");
     if (is_s3 && config->s3.region != NULL)
         tide_buf_printf(out, "blocks.s3.region=%s\n", config->s3.region);
-    if (config->blocks_store != NULL && config->blocks_folder == NULL)
+    if (config->blocks_store != NULL && !config->blocks_store_is_default)
         tide_buf_printf(out, "blocks.store=%s\n", config->blocks_store);
 }
 
@@ -138,7 +138,7 @@ enum tide_err store_standalone_select(const struct config *config, uint64_t iden
     if (changes && out->store.len > 0) {
         if (out->former.len > 0 && !same(&wanted, &out->former))
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                                "blocks are still being copied from the store before the last one");
+                                "the previous block store migration is not complete");
         if (err == TIDE_OK)
             err = store_prepare(config, tide_buf_view(&wanted), &owner, diag);
         if (err == TIDE_OK) {

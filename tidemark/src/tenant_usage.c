@@ -19,52 +19,6 @@
 /* A process keeps at least this part of a limit, for senders that change to it. */
 #define SHARE_MIN 0.01
 
-/* A limit, as the API and the metrics have it. */
-static const struct {
-    const char *name;
-    size_t offset; /* In struct tide_tenant_limits. */
-    size_t bytes;  /* Size of the number: that of a uint32_t or a uint64_t. 0: it has no number. */
-} limits[] = {
-#define LIMIT(field)                                                                               \
-    {                                                                                              \
-#field, offsetof(struct tide_tenant_limits, field),                                        \
-            sizeof(((struct tide_tenant_limits *)NULL)->field)                                     \
-    }
-    LIMIT(series_max),
-    LIMIT(series_per_metric_max),
-    LIMIT(samples_per_s_max),
-    LIMIT(samples_burst_max),
-    LIMIT(labels_per_series_max),
-    LIMIT(label_name_bytes_max),
-    LIMIT(label_value_bytes_max),
-    LIMIT(query_concurrent_max),
-    LIMIT(query_threads),
-    LIMIT(query_memory_bytes_max),
-    LIMIT(query_samples_max),
-    LIMIT(query_series_max),
-#undef LIMIT
-    {"query_range_max", offsetof(struct tide_tenant_limits, query_range_max_ms), sizeof(int64_t)},
-    {"blocked_queries", 0, 0},
-};
-#define LIMIT_COUNT (sizeof(limits) / sizeof(limits[0]))
-
-/* Returns 0 if there is no limit. Times are in seconds. */
-static uint64_t limit_at(const struct tide_tenant_limits *of, size_t i)
-{
-    const char *field = (const char *)of + limits[i].offset;
-    uint32_t small = 0;
-    uint64_t value;
-
-    if (limits[i].bytes == sizeof(value)) {
-        memcpy(&value, field, sizeof(value));
-        if (limits[i].offset == offsetof(struct tide_tenant_limits, query_range_max_ms))
-            return value / 1000;
-        return value == UINT64_MAX ? 0 : value;
-    }
-    memcpy(&small, field, limits[i].bytes);
-    return small;
-}
-
 /* ---- Messages ---- */
 
 struct gathered {
@@ -207,11 +161,11 @@ static void print_limits(void *context, const struct tide_tenant_usage *of)
     const struct printing *p = context;
     const struct tide_tenant_limits own =
         tide_limits_get(cluster_settings_limits(p->process->cluster_settings), of->tenant);
+    struct config_limit limit;
 
-    for (size_t i = 0; i < LIMIT_COUNT; i++)
-        if (limit_at(&own, i) != 0)
-            print_sample(p->out, "tide_tenant_limit", of->tenant, limits[i].name,
-                         (double)limit_at(&own, i));
+    for (size_t i = 0; config_limit_next(&own, &i, &limit);)
+        if (limit.value != 0)
+            print_sample(p->out, "tide_tenant_limit", of->tenant, limit.name, (double)limit.value);
 }
 
 static void print_used(void *context, const struct tide_tenant_usage *of)
@@ -220,7 +174,7 @@ static void print_used(void *context, const struct tide_tenant_usage *of)
 
     if (tide_limits_get(cluster_settings_limits(p->process->cluster_settings), of->tenant)
             .samples_per_s_max != 0)
-        print_sample(p->out, "tide_tenant_limit_usage", of->tenant, "samples_per_s_max",
+        print_sample(p->out, "tide_tenant_limit_usage", of->tenant, "ingestion_rate",
                      of->samples_per_s);
 }
 
@@ -320,6 +274,7 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
         tide_limits_get(cluster_settings_limits(process->cluster_settings), tenant);
     struct tide_arena *arena = tide_arena_new(0);
     Shard__Usage usage;
+    struct config_limit limit;
     uint64_t series = 0;
     bool in_force = false;
     enum tide_err err =
@@ -328,18 +283,18 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
     if (err == TIDE_OK)
         err = count_series(process, tenant, own.series_max, arena, &series, &in_force, diag);
     tide_json_array_begin(json);
-    for (size_t i = 0; err == TIDE_OK && i < LIMIT_COUNT; i++) {
+    for (size_t i = 0; err == TIDE_OK && config_limit_next(&own, &i, &limit);) {
         tide_json_object_begin(json);
-        tide_json_field_str(json, "limit", limits[i].name);
-        if (limits[i].bytes > 0)
-            tide_json_field_u64(json, "max", limit_at(&own, i));
-        if (strcmp(limits[i].name, "series_max") == 0) {
+        tide_json_field_str(json, "limit", limit.name);
+        if (limit.is_number)
+            tide_json_field_u64(json, "max", limit.value);
+        if (strcmp(limit.name, "max_global_series_per_user") == 0) {
             tide_json_field_u64(json, "used", series);
             tide_json_field_bool(json, "applied", in_force);
-        } else if (strcmp(limits[i].name, "samples_per_s_max") == 0) {
+        } else if (strcmp(limit.name, "ingestion_rate") == 0) {
             tide_json_field_u64(json, "used", usage.samples_per_s);
         }
-        show_refusals(&usage, limits[i].name, json);
+        show_refusals(&usage, limit.name, json);
         tide_json_object_end(json);
     }
     tide_json_array_end(json);

@@ -26,7 +26,7 @@ export function History({ graphs, range }: { graphs: readonly (readonly [title: 
     <section class="card">
       <h2>History</h2>
       {found ? <div class="columns">{graphs.map(([title, expr]) => <div key={title}><h3>{title}</h3><QuickGraph expr={expr} range={found.span} tenant={found.tenant} /></div>)}</div> : (
-        <p>There are no samples of Tidemark's own metrics yet, or you may not read the tenant <code>_tidemark</code>, or <code>metrics.interval</code> is 0.</p>)}
+        <p>There are no samples of Tidemark's own metrics yet, or you may not read the tenant <code>_tidemark</code>, or <code>self_scrape.interval</code> is 0.</p>)}
     </section>
   );
 }

@@ -32,7 +32,7 @@ const COLUMNS: Column<Limit>[] = [
 /* Tidemark's own metrics have the limits of all tenants that are active. */
 const QUERIES = [
   "max by (tenant, limit) (tide_tenant_limit)",
-  'label_replace(sum by (tenant) (tide_ingester_tenant_series), "limit", "series_max", "", "") or sum by (tenant, limit) (tide_tenant_limit_usage)',
+  'label_replace(sum by (tenant) (tide_ingester_tenant_series), "limit", "max_global_series_per_user", "", "") or sum by (tenant, limit) (tide_tenant_limit_usage)',
   "sum by (tenant, limit) (tide_tenant_refused_total)",
 ];
 

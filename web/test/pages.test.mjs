@@ -278,7 +278,7 @@ test("queries and senders are listed while they are there", async (t) => {
   await page.getByRole("region", { name: "Top queries by duration" }).getByRole("button", { name: "last" }).click();
   await row(page, "vector(12345)");
   await row(page, "400 ");
-  await page.getByRole("region", { name: "Tenant limits" }).locator("tr", { hasText: "series_max" }).waitFor();
+  await page.getByRole("region", { name: "Tenant limits" }).locator("tr", { hasText: "max_global_series_per_user" }).waitFor();
   await checkAccess(page, "activity");
 });
 

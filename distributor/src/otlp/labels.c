@@ -220,7 +220,7 @@ static enum tide_err add_attributes(struct tide_otlp_reader *r, const char *pref
         enum tide_err err;
 
         if (r->pair_count > r->limits->labels_per_series_max) {
-            *why = "it has too many attributes (write.labels_per_series_max)";
+            *why = "it has too many attributes (write.max_label_names_per_series)";
             return TIDE_ERR_INVALID;
         }
         err = translate(r, prefix, attributes[i].name, &name, why);
@@ -265,7 +265,7 @@ static enum tide_err add_promoted(struct tide_otlp_reader *r, const char **why)
             continue;
         if (r->pair_count > r->limits->labels_per_series_max) {
             *why = "too many attributes of its resource are labels "
-                   "(otlp.promote_resource_attributes, write.labels_per_series_max)";
+                   "(otlp.promote_resource_attributes, write.max_label_names_per_series)";
             return TIDE_ERR_INVALID;
         }
         err = translate(r, "", attribute->name, &name, why);
@@ -374,7 +374,7 @@ static void read_name(struct tide_otlp_reader *r, const struct tide_otlp_metric 
     tide_buf_reset(&r->name.text);
     r->name.sent = metric->name.ptr;
     r->name.fault = metric->name.len + metric->unit.len > r->limits->label_value_bytes_max
-                        ? "its name is too long (write.label_value_bytes_max)"
+                        ? "its name is too long (write.max_label_value_length)"
                         : tide__otlp_metric_name(metric, r->options->strategy, &r->name.text);
 }
 
@@ -437,16 +437,16 @@ static enum tide_err settle(struct tide_otlp_reader *r, struct tide_labels *out,
             r->pairs[kept++] = r->pairs[i];
     tide_labels_sort(r->pairs, kept);
     if (kept > limits->labels_per_series_max)
-        *why = "it has too many labels (write.labels_per_series_max)";
+        *why = "it has too many labels (write.max_label_names_per_series)";
     for (size_t i = 0; i < kept && *why == NULL; i++) {
         const struct tide_label *label = &r->pairs[i];
 
         *culprit = label->name;
         r->label_bytes += label->name.len + label->value.len;
         if (label->name.len > limits->label_name_bytes_max)
-            *why = "a name is too long (write.label_name_bytes_max)";
+            *why = "a name is too long (write.max_label_name_length)";
         else if (label->value.len > limits->label_value_bytes_max)
-            *why = "a value is too long (write.label_value_bytes_max)";
+            *why = "a value is too long (write.max_label_value_length)";
         else if (!tide_slice_is_utf8(label->name) || !tide_slice_is_utf8(label->value))
             *why = "a text is not valid UTF-8";
     }

@@ -218,14 +218,14 @@ static void limits_begin(struct tide__stager *s)
 static const char *fault_of(const struct tide_write_limits *limits, struct tide_labels labels)
 {
     if (labels.count > limits->labels_per_series_max)
-        return "leaves too many labels (write.labels_per_series_max)";
+        return "leaves too many labels (write.max_label_names_per_series)";
     for (size_t i = 0; i < labels.count; i++) {
         if (labels.pairs[i].name.len == 0)
             return "makes a label without a name";
         if (labels.pairs[i].name.len > limits->label_name_bytes_max)
-            return "leaves a label name that is too long (write.label_name_bytes_max)";
+            return "leaves a label name that is too long (write.max_label_name_length)";
         if (labels.pairs[i].value.len > limits->label_value_bytes_max)
-            return "leaves a label value that is too long (write.label_value_bytes_max)";
+            return "leaves a label value that is too long (write.max_label_value_length)";
     }
     return tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC)).len == 0 ? "leaves no metric name"
                                                                            : NULL;

@@ -2,14 +2,14 @@
 {{- define "tidemark.config" -}}
 {{- $config := dict -}}
 {{- if eq .Values.mode "cluster" -}}
-  {{- $cluster := dict "seeds" (include "tidemark.seeds" . | splitList ",") "stream_port" 9096 -}}
+  {{- $cluster := dict "seeds" (include "tidemark.seeds" . | splitList ",") "tcp_port" 9096 -}}
   {{- if .Values.tls.secret -}}
-    {{- $tls := dict "ca" "/etc/tidemark/tls/ca.crt" "cert" "/etc/tidemark/tls/tls.crt" "key" "/etc/tidemark/tls/tls.key" -}}
+    {{- $tls := dict "ca_file" "/etc/tidemark/tls/ca.crt" "cert_file" "/etc/tidemark/tls/tls.crt" "key_file" "/etc/tidemark/tls/tls.key" -}}
     {{- $_ := set $cluster "tls" (set $tls "server_name" .Values.tls.serverName) -}}
   {{- end -}}
   {{- if .Values.joinToken.secret }}{{ $_ := set $cluster "join_token_file" "/etc/tidemark/join/token" }}{{ end -}}
   {{- /* A pod that stops gets requests until all nodes know of it. */ -}}
-  {{- $_ := set $config "http" (dict "drain_time" "10s") -}}
+  {{- $_ := set $config "http" (dict "shutdown_delay" "10s") -}}
   {{- $_ := set $config "cluster" $cluster -}}
 {{- end -}}
 {{- if .Values.web.secret -}}
@@ -26,7 +26,7 @@
 {{- end }}
 
 {{- define "tidemark.replication" -}}
-{{ dig "cluster" "replication" 3 .Values.config }}
+{{ dig "cluster" "replication_factor" 3 .Values.config }}
 {{- end }}
 
 {{- /* The first ingesters, as many as there are replicas of a shard: any of them knows all others. */ -}}

@@ -81,10 +81,10 @@ spec:
       command:
         - /usr/bin/tidemark
         - run
-        - --config=/etc/tidemark/config/tidemark.yaml
+        - --config.file=/etc/tidemark/config/tidemark.yaml
         - --data-dir=/var/lib/tidemark/data
         {{- if ne $role "single" }}
-        - --role={{ $role }}
+        - --target={{ $role }}
         {{- end }}
         {{- if eq $role "ingester" }}
         - --advertise=$(POD_NAME).{{ $name }}-ingester:9095
@@ -144,7 +144,7 @@ spec:
 name: {{ .name }}
 image: {{ include "tidemark.image" .root }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
-command: {{ concat (list "/usr/bin/tidemark" "cluster") .args (list "--config=/etc/tidemark/config/tidemark.yaml") | toJson }}
+command: {{ concat (list "/usr/bin/tidemark" "cluster") .args (list "--config.file=/etc/tidemark/config/tidemark.yaml") | toJson }}
 securityContext: {{ include "tidemark.containerSecurity" .root }}
 volumeMounts: {{- include "tidemark.mounts" (include "tidemark.clusterFiles" .root | fromYaml) | trim | nindent 2 }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{- $name := ternary (include "tidemark.fullname" .) (printf "%s-ingester" (include "tidemark.fullname" .)) (eq $role "single") }}
 {{- if eq $role "ingester" }}
 {{- if lt (int .Values.ingester.replicas) (include "tidemark.replication" . | int) }}
-{{- fail (printf "ingester.replicas must be at least config.cluster.replication, which is %s" (include "tidemark.replication" .)) }}
+{{- fail (printf "ingester.replicas must be at least config.cluster.replication_factor, which is %s" (include "tidemark.replication" .)) }}
 {{- end }}
 {{- end }}
 apiVersion: v1

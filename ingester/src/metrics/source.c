@@ -7,9 +7,10 @@
 static enum tide_err failed(struct tide_diag *diag, enum tide_err err, const char *what)
 {
     return tide_diag_err(diag, err, "%s: %s", what,
-                         err == TIDE_ERR_LIMIT ? "more series or memory than a query may use "
-                                                 "(query.series_max, query.memory_bytes_max)"
-                                               : tide_err_text(err));
+                         err == TIDE_ERR_LIMIT
+                             ? "more series or memory than a query may use "
+                               "(query.max_fetched_series_per_query, query.max_memory_per_query)"
+                             : tide_err_text(err));
 }
 
 /* Calls tide__catalog_read_begin() for each shard, before the heads are read. *looks is the

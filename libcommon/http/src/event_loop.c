@@ -102,8 +102,8 @@ static bool admit(struct tide_http_server *server, uint32_t address)
     log_refused(
         server,
         all >= max
-            ? "refused a connection: http.connections_max is reached"
-            : "refused a connection: its address has three quarters of http.connections_max");
+            ? "refused a connection: http.max_connections is reached"
+            : "refused a connection: its address has three quarters of http.max_connections");
     atomic_fetch_sub_explicit(&server->addresses[address], 1, memory_order_relaxed);
     atomic_fetch_sub_explicit(&server->connections, 1, memory_order_relaxed);
     return false;

@@ -81,8 +81,8 @@ static void test_usage__lists_rates_and_rejections(void **state)
         assert_true(tide_usage_admit(usage, A, &(struct tide_tenant_limits){0}, 5000, ms));
         tide_usage_add(usage, A, 70);
     }
-    tide_usage_reject(usage, A, "series_max", 3, "first", 300000);
-    tide_usage_reject(usage, A, "series_max", 4, "second", 300001);
+    tide_usage_reject(usage, A, "max_global_series_per_user", 3, "first", 300000);
+    tide_usage_reject(usage, A, "max_global_series_per_user", 4, "second", 300001);
     tide_usage_list(usage, TIDE_SLICE("b"), 300001, keep, &of);
     assert_null(of.tenant.ptr);
     tide_usage_list(usage, A, 300001, keep, &of);
@@ -117,10 +117,10 @@ static void test_usage__lists_a_bounded_number_of_tenants(void **state)
     tide_usage_list(usage, all, 10, count, first);
     assert_int_equal(first[0], TIDE_USAGE_LISTED_MAX);
     assert_int_equal(first[1], 1);
-    tide_usage_reject(usage, A, "series_max", 1, "", 10);
+    tide_usage_reject(usage, A, "max_global_series_per_user", 1, "", 10);
     tide_usage_list(usage, A, 10, keep, &of);
     assert_int_equal(of.refusal_count, 1);
-    tide_usage_reject(usage, TIDE_SLICE("late"), "series_max", 1, "", 10);
+    tide_usage_reject(usage, TIDE_SLICE("late"), "max_global_series_per_user", 1, "", 10);
     tide_usage_list(usage, TIDE_SLICE("late"), 10, keep, &of);
     assert_int_equal(of.refusal_count, 0);
     /* Hours later there is room again. */

@@ -251,7 +251,7 @@ def retention_selector(system, model, enabled, restart):
 
 
 @operation(2, enabled=BOTH, restart=BOTH)
-def retention_bytes(system, model, enabled, restart):
+def retention_size(system, model, enabled, restart):
     configure(system, model, restart, size_limit=enabled)
 
 

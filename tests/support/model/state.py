@@ -21,7 +21,7 @@ OLD = TODAY - 35 * DAY
 # The retention by selector. It ends between two of RECENT_DAYS.
 SELECTED_ID, SELECTED_RETENTION = "b", "10d"
 SELECTED_OLD = TODAY - 10 * DAY
-# This tenant may get a `retention_bytes` that no block fits into.
+# This tenant may get a `retention_size` that no block fits into.
 SIZED_TENANT = "two"
 
 SERIES_LIMIT = 5

@@ -19,9 +19,9 @@ CONFIG = """
 ha: {replica_label: __replica__, cluster_label: id}
 otlp: {delta: cumulative}
 write_relabel_configs: [{regex: padding, action: labeldrop}]
-ruler: {rule_files: ["%s/*.yml"], tenant: rules, wait_max: 0s}
+ruler: {rule_files: ["%s/*.yml"], tenant: rules, max_ingestion_wait: 0s}
 """
-LIMITS = "limits: {tenants: [{name: limited, series_max: %d}, {name: %s, retention_bytes: %%d}]}\n" % (SERIES_LIMIT, SIZED_TENANT)
+LIMITS = "limits: {tenants: [{name: limited, max_global_series_per_user: %d}, {name: %s, retention_size: %%d}]}\n" % (SERIES_LIMIT, SIZED_TENANT)
 SELECTORS = """[{match: '{id="%s"}', retention: %s}]""" % (SELECTED_ID, SELECTED_RETENTION)
 RULES = """groups:
   - name: group-%d
@@ -82,7 +82,7 @@ class System:
         self.destroy()
         self.shards = shards
         if self.clustered:
-            self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=shards, checkpoint_log_bytes="64KiB",
+            self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=shards, checkpoint_threshold="64KiB",
                                    more=self.config + LIMITS % 0)
             self.nodes = list(self.cluster.nodes.values())
         else:
@@ -173,7 +173,7 @@ class System:
         selectors = SELECTORS if settings["selector"] else ""
         if self.clustered:
             words = ["retention=" + settings["retention"], "retention_selectors=" + selectors,
-                     "limits.tenants.%s.retention_bytes=%d" % (SIZED_TENANT, settings["size_limit"])] + ["blocks.%s=%s" % pair for pair in blocks.items()]
+                     "limits.tenants.%s.retention_size=%d" % (SIZED_TENANT, settings["size_limit"])] + ["blocks.%s=%s" % pair for pair in blocks.items()]
 
             def attempt():
                 code, text = self.cluster.cli("set", *words, check=False)

@@ -14,7 +14,7 @@
 #define FORTNIGHT_S (14 * DAY_S)
 /* So on average, the newest three quarters of such a length are not merged yet. */
 #define UNMERGED 0.75
-/* Samples leave memory an hour after the end of their two-hour partition (blocks.after). */
+/* Samples leave memory an hour after the end of their two-hour partition (blocks.flush_delay). */
 #define MEMORY_S (3 * HOUR_S)
 
 /* A checkpoint has about the size of the head, and the log may grow to that size before the next

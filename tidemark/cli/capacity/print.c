@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <time.h>
 
-/* The defaults of query.timeout and query.memory_bytes_max. */
+/* The defaults of query.timeout and query.max_memory_per_query. */
 #define QUERY_TIMEOUT_S 120
 #define QUERY_BYTES_MAX 1073741824.0
 
@@ -239,7 +239,7 @@ static void print_query(const struct answer *answer)
         printf("Warning: even with all cores of a node it takes longer than the default of "
                "query.timeout.\nRaise that limit, downsample, or use a recording rule.\n");
     if (q->memory_bytes > QUERY_BYTES_MAX)
-        printf("Warning: it may need more than the default of query.memory_bytes_max.\n"
+        printf("Warning: it may need more than the default of query.max_memory_per_query.\n"
                "Raise that limit, or select fewer series.\n");
 }
 

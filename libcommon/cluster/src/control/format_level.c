@@ -14,7 +14,7 @@
 static int64_t after_ms(const struct tide_cluster_map *map)
 {
     const struct tide_slice text =
-        tide_settings_get(tide_buf_view(&map->settings), TIDE_SLICE("format_after"));
+        tide_settings_get(tide_buf_view(&map->settings), TIDE_SLICE("format_upgrade_delay"));
     int64_t ms;
 
     return text.len > 0 && tide_duration_parse(text, &ms) ? ms : AFTER_MS_DEFAULT;

@@ -10,7 +10,7 @@
 #include "tide/querier/querier.h"
 #include "tide/signal/kv.h"
 
-/* The section `ruler` of a configuration file: docs/tidemark.yaml. */
+/* The section `ruler` of a configuration file: docs/configuration-reference.md. */
 struct tide_ruler_settings;
 
 /* Reads the section from the text of a configuration file, without the rule files that it names.
@@ -19,11 +19,17 @@ struct tide_ruler_settings;
 TIDE_CHECK_RESULT enum tide_err tide_ruler_settings_read(struct tide_slice text,
                                                          struct tide_ruler_settings **out,
                                                          struct tide_diag *diag);
-/* Does the same with a configuration file, at whose directory relative paths start. path may be
- * NULL: there is none. Errors: the same, and those of tide_file_read(). diag names the file. */
-TIDE_CHECK_RESULT enum tide_err tide_ruler_settings_load(const char *path,
-                                                         struct tide_ruler_settings **out,
-                                                         struct tide_diag *diag);
+/* Where the section comes from. */
+struct tide_ruler_config_source {
+    const char *path; /* The file, at whose directory relative paths start. NULL: there is none. */
+    bool expand_env;  /* See struct tide_yaml. */
+    struct tide_slice overrides; /* A YAML mapping with the keys that --set gives, or empty. */
+};
+/* Does the same with a configuration file. Errors: the same, and those of tide_file_read(). diag
+ * names the file. */
+TIDE_CHECK_RESULT enum tide_err
+tide_ruler_settings_load(const struct tide_ruler_config_source *source,
+                         struct tide_ruler_settings **out, struct tide_diag *diag);
 void tide_ruler_settings_free(struct tide_ruler_settings *settings); /* NULL is allowed. */
 /* Checks all rule files that the settings name, and counts their rules. Errors with diag, which
  * names the file: as tide_ruler_settings_read(), also if it is missing; TIDE_ERR_IO. */

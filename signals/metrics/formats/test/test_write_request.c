@@ -412,17 +412,17 @@ static void test_write_request__names_the_label_that_is_bad(void **state)
         {{{TIDE_SLICE("__name__"), TIDE_SLICE("x")}, {TIDE_SLICE("bbbbbbbbb"), TIDE_SLICE("y")}},
          2,
          "series 0 x{bbbbbbbbb=\"y\"}: label \"bbbbbbbbb\" has a name that is too long "
-         "(write.label_name_bytes_max)"},
+         "(write.max_label_name_length)"},
         {{{TIDE_SLICE("__name__"), TIDE_SLICE("123456789")}},
          1,
          "series 0 {\"123456789\"}: label \"__name__\" has a value that is too long "
-         "(write.label_value_bytes_max)"},
+         "(write.max_label_value_length)"},
         {{{TIDE_SLICE("__name__"), TIDE_SLICE("x")},
           {TIDE_SLICE("b"), TIDE_SLICE("1")},
           {TIDE_SLICE("c"), TIDE_SLICE("2")}},
          3,
          "series 0 x{b=\"1\", c=\"2\"}: has too many labels "
-         "(write.labels_per_series_max)"},
+         "(write.max_label_names_per_series)"},
     };
     struct tide_write_limits limits = tide_write_limits_default;
     struct tide_write_scanner *scanner;

@@ -25,12 +25,12 @@
     X(DUPLICATE_TIMESTAMP, 400, "duplicate sample for timestamp with another value")               \
     X(OUT_OF_ORDER, 400, "out of order: a newer delta was added to the sum before")                \
     X(TOO_OLD, 400, "sample is older than the retention")                                          \
-    X(TOO_NEW, 400, "timestamp is too far in the future (limits.ahead_max)")                       \
+    X(TOO_NEW, 400, "timestamp is too far in the future (limits.max_future_skew)")                 \
     X(LIMIT, 429, "over a limit")                                                                  \
     X(SERIES_LIMIT, 400,                                                                           \
-      "the tenant has as many series as it may have (limits.series_per_tenant_max)")               \
+      "the tenant has as many series as it may have (limits.max_global_series_per_user)")          \
     X(METRIC_LIMIT, 400,                                                                           \
-      "the metric has as many series as it may have (limits.series_per_metric_max)")               \
+      "the metric has as many series as it may have (limits.max_global_series_per_metric)")        \
     X(SERIES_SCARCE, 503,                                                                          \
       "few series are left of the limit, and the shards divide them: send again")                  \
     X(EXECUTION, 422, "query cannot be executed")                                                  \

@@ -172,11 +172,11 @@ const char *tide__label_error(const struct label_source *source, struct tide_lab
     const struct tide_write_limits *limits = source->scanner->limits;
 
     if (label.name.len > limits->label_name_bytes_max)
-        return "has a name that is too long (write.label_name_bytes_max)";
+        return "has a name that is too long (write.max_label_name_length)";
     if (!source->name_is_utf8)
         return "has a name that is not valid UTF-8";
     if (label.value.len > limits->label_value_bytes_max)
-        return "has a value that is too long (write.label_value_bytes_max)";
+        return "has a value that is too long (write.max_label_value_length)";
     if (!source->value_is_utf8)
         return "has a value that is not valid UTF-8";
     return NULL;

@@ -89,7 +89,7 @@ struct tide_write_scanner {
 /* A series may send this many times as many labels as it may have, because those with an empty
  * value are dropped. */
 #define TIDE__LABELS_SENT_FACTOR 4
-#define TIDE__TOO_MANY_LABELS "has too many labels (write.labels_per_series_max)"
+#define TIDE__TOO_MANY_LABELS "has too many labels (write.max_label_names_per_series)"
 
 /* Where tide__next_label() reads from: records of a 1.0 message, or references of version 2.0. */
 struct label_source {

@@ -5,9 +5,9 @@ static const char *error_of(struct tide_label label, const struct tide_write_lim
     if (label.name.len == 0)
         return "a label has an empty name";
     if (label.name.len > limits->label_name_bytes_max)
-        return "the name of a label is too long (write.label_name_bytes_max)";
+        return "the name of a label is too long (write.max_label_name_length)";
     if (label.value.len > limits->label_value_bytes_max)
-        return "the value of a label is too long (write.label_value_bytes_max)";
+        return "the value of a label is too long (write.max_label_value_length)";
     if (!tide_slice_is_utf8(label.name) || !tide_slice_is_utf8(label.value))
         return "a label is not valid UTF-8";
     return NULL;
@@ -33,7 +33,7 @@ const char *tide_text_labels_validate(struct tide_label *pairs, size_t *count,
             pairs[kept++] = pairs[i];
     *count = kept;
     return kept > limits->labels_per_series_max
-               ? "there are too many labels (write.labels_per_series_max)"
+               ? "there are too many labels (write.max_label_names_per_series)"
                : NULL;
 }
 

@@ -1,0 +1,531 @@
+/* The table of configuration keys. To add a key, add a row here and a member to struct config; for
+ * a per-tenant limit, to struct tide_tenant_limits. Then run scripts/config_reference.py.
+ *
+ * A row begins with name, type, member, default and properties. */
+#include "keys.h"
+
+#include "tide/cluster/map.h"
+#include "tide/compactor/compactor.h"
+
+#include <stddef.h>
+
+#define IN(type, member) offsetof(struct type, member), sizeof(((struct type *)NULL)->member)
+#define AT(member) IN(config, member)
+#define LIMIT(member) AT(defaults.limits.member)
+#define NO_MEMBER 0, 0
+#define CHOICES(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define COUNT(keys) (sizeof(keys) / sizeof((keys)[0]))
+#define KIB UINT64_C(1024)
+#define MIB (1024 * KIB)
+
+/* Changes at run time: by `tidemark cluster set` in a cluster, else by a reload. */
+#define SHARED (CONFIG_CLUSTER_WIDE | CONFIG_RELOADS_STANDALONE)
+#define RULER (CONFIG_RULER | CONFIG_RELOADS | CONFIG_MAY_BE_EMPTY)
+
+/* clang-format off */
+
+static const struct config_key selector_keys[] = {
+    {"match", CONFIG_STRING, IN(config_selector_item, match), NULL, CONFIG_REQUIRED,
+     .help = "A series selector, such as `{env=\"dev\"}`."},
+    {"retention", CONFIG_RETENTION, IN(config_selector_item, retention_ms), NULL, CONFIG_REQUIRED,
+     .help = "How long the matching series are kept. 0 keeps them forever."},
+};
+
+static const struct config_key blocked_keys[] = {
+    {"pattern", CONFIG_STRING, IN(config_blocked_item, pattern), NULL, CONFIG_REQUIRED,
+     .help = "The whole query, or a regular expression that matches a part of it.",
+     .max = 65536},
+    {"regex", CONFIG_BOOL, IN(config_blocked_item, regex), "false", 0,
+     .help = "Whether `pattern` is a regular expression."},
+};
+
+static const struct config_key relabel_keys[] = {
+    {"source_labels", CONFIG_STRINGS, IN(config_relabel_item, source_labels), NULL,
+     CONFIG_MAY_BE_EMPTY,
+     .help = "The labels whose values are joined and matched against `regex`.",
+     .max = 64},
+    {"separator", CONFIG_STRING, IN(config_relabel_item, rule.separator), NULL, CONFIG_MAY_BE_EMPTY,
+     .help = "The text between the joined values.",
+     .max = MIB, .default_help = "`;`"},
+    {"regex", CONFIG_STRING, IN(config_relabel_item, rule.regex), NULL, CONFIG_MAY_BE_EMPTY,
+     .help = "An RE2 expression, anchored at both ends.",
+     .max = MIB, .default_help = "`(.*)`"},
+    {"modulus", CONFIG_STRING, IN(config_relabel_item, rule.modulus), NULL, CONFIG_MAY_BE_EMPTY,
+     .help = "The modulus of the action `hashmod`.",
+     .max = MIB},
+    {"target_label", CONFIG_STRING, IN(config_relabel_item, rule.target_label), NULL,
+     CONFIG_MAY_BE_EMPTY,
+     .help = "The label that receives the result.",
+     .max = MIB},
+    {"replacement", CONFIG_STRING, IN(config_relabel_item, rule.replacement), NULL, CONFIG_MAY_BE_EMPTY,
+     .help = "The result of `replace` and `labelmap`. It may refer to capture groups.",
+     .max = MIB, .default_help = "`$1`"},
+    {"action", CONFIG_STRING, IN(config_relabel_item, rule.action), NULL, CONFIG_MAY_BE_EMPTY,
+     .help = "One of the actions of Prometheus' `relabel_config`.",
+     .max = MIB, .default_help = "`replace`"},
+};
+
+static const struct config_table selectors = {selector_keys, COUNT(selector_keys), false};
+static const struct config_table blocked_queries = {blocked_keys, COUNT(blocked_keys), false};
+static const struct config_table relabel_rules = {relabel_keys, COUNT(relabel_keys), false};
+
+static const struct config_key keys[] = {
+    {"data_dir", CONFIG_STRING, AT(data_dir), "data", 0,
+     .help = "The data directory. Only one process can use it at a time.",
+     .flag = "--data-dir"},
+    {"target", CONFIG_STRING, AT(role_names), "all", 0,
+     .help = "The roles of this process, separated by commas: ingester, distributor, querier, "
+             "compactor, ruler, or all. Anything but all requires a cluster.",
+     .flag = "--target", .also_known_as = "role"},
+    {"shards", CONFIG_INTEGER, AT(shards), NULL,
+     CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of shards. It is fixed when the data directory or the cluster is created. "
+             "Use at least as many as the cluster will ever have ingesters.",
+     .max = 1024, .default_help = "4; 16 in a cluster"},
+    {NULL, CONFIG_STRING, AT(defaults.name), NULL, CONFIG_REQUIRED,
+     .help = "The tenant ID, as in the `X-Scope-OrgID` header.",
+     .tenant = "name"},
+    {"retention", CONFIG_RETENTION, AT(defaults.retention.time_ms), "0s", SHARED,
+     .help = "Older samples are rejected and deleted. 0 keeps samples forever. A shorter retention "
+             "deletes existing data only after a grace period of one hour.",
+     .tenant = "retention", .flag = "--retention",
+     .also_known_as = "retention_period compactor_blocks_retention_period"},
+    {"retention_size", CONFIG_SIZE, AT(defaults.retention.bytes_max), "0", SHARED,
+     .help = "If a tenant's blocks exceed this size, the oldest are deleted. 0 means no limit.",
+     .tenant = "retention_size", .also_known_as = "retention_bytes"},
+    {"retention_selectors", CONFIG_LIST, AT(defaults.retention_selectors), NULL, SHARED,
+     .help = "Series that are kept for a shorter or longer time than the others. A tenant's list "
+             "replaces the global one.",
+     .tenant = "retention_selectors", .items = &selectors, .max = CONFIG_SELECTORS_MAX},
+    {"format_upgrade_delay", CONFIG_DURATION, AT(format_after_ms), "1d", CONFIG_CLUSTER_WIDE,
+     .help = "After an upgrade, new storage formats are written once all processes have run the "
+             "new version for this long. Until then the upgrade can be rolled back.",
+     .also_known_as = "format_after"},
+    {"write_relabel_configs", CONFIG_LIST, AT(defaults.relabel_configs), NULL, CONFIG_RELOADS,
+     .help = "Relabeling rules that are applied to series before they are stored, as in "
+             "Prometheus' `remote_write`. A tenant's rules run after the global ones.",
+     .tenant = "write_relabel_configs", .items = &relabel_rules, .max = 1000,
+     .also_known_as = "metric_relabel_configs"},
+
+    /* ---- ha ---- */
+
+    {"ha.replica_label", CONFIG_STRING, AT(defaults.ha_replica_label), NULL,
+     CONFIG_RELOADS | CONFIG_MAY_BE_EMPTY,
+     .help = "Enables deduplication of Prometheus HA pairs: the label in which the replicas "
+             "differ, such as `__replica__`. It is not stored. An empty string disables "
+             "deduplication.",
+     .tenant = "ha.replica_label", .also_known_as = "ha_replica_label"},
+    {"ha.cluster_label", CONFIG_STRING, AT(defaults.ha_cluster_label), NULL,
+     CONFIG_RELOADS | CONFIG_MAY_BE_EMPTY,
+     .help = "If set, only series that also have this label, such as `cluster`, are deduplicated.",
+     .tenant = "ha.cluster_label", .also_known_as = "ha_cluster_label"},
+
+    /* ---- log ---- */
+
+    {"log.level", CONFIG_ENUM, AT(log_level), "info", CONFIG_RELOADS,
+     .help = "Only messages of this severity or above are logged.",
+     .choices = CHOICES("debug", "info", "warn", "error"), .flag = "--log.level"},
+    {"log.format", CONFIG_ENUM, AT(log_format), "logfmt", CONFIG_RELOADS,
+     .help = "The format of log lines.",
+     .choices = CHOICES("logfmt", "json"), .flag = "--log.format"},
+
+    /* ---- http ---- */
+
+    {"http.listen", CONFIG_ADDRESS, AT(http_listen), ":9009", 0,
+     .help = "The address of the HTTP API and the web UI. An empty host means all interfaces.",
+     .flag = "--web.listen-address",
+     .also_known_as = "listen_address http_listen_address http_listen_port"},
+    {"http.threads", CONFIG_INTEGER, AT(http_threads), "1", CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of event loops. Other threads process the requests.",
+     .max = 64},
+    {"http.max_connections", CONFIG_INTEGER, AT(http_connections_max), "16384",
+     CONFIG_ZERO_IS_DEFAULT,
+     .help = "Further connections are closed.",
+     .max = 1000000, .also_known_as = "connections_max"},
+    {"http.idle_timeout", CONFIG_DURATION, AT(http_idle_timeout_ms), "5m", 0,
+     .help = "Idle connections are closed after this time.",
+     .min = 1000},
+    {"http.read_timeout", CONFIG_DURATION, AT(http_read_timeout_ms), "1m", 0,
+     .help = "The time in which a request must arrive completely.",
+     .min = 1000, .also_known_as = "request_timeout"},
+    {"http.shutdown_delay", CONFIG_DURATION, AT(http_drain_ms), NULL, 0,
+     .help = "After SIGTERM, requests are still accepted for this long while `/-/ready` returns "
+             "503.",
+     .default_help = "0s; 2s in a cluster", .also_known_as = "drain_time"},
+    {"http.admin", CONFIG_ENUM, AT(http_admin), "local", 0,
+     .help = "Who may use the admin API to delete, compact and reload: nobody, clients on this "
+             "machine, or everybody.",
+     .choices = CHOICES("off", "local", "on")},
+    {"http.web_config_file", CONFIG_PATH, AT(web_config_file), NULL, 0,
+     .help = "A file with TLS certificates, users and permissions, in Prometheus' web "
+             "configuration format. It is read again when it changes.",
+     .flag = "--web.config.file"},
+    {"http.tenant_required", CONFIG_BOOL, AT(http_tenant_required), "false", 0,
+     .help = "Rejects requests without `X-Scope-OrgID` instead of assigning them to the tenant "
+             "`anonymous`.",
+     .also_known_as = "multitenancy_enabled"},
+    {"http.cors_origins", CONFIG_STRING, AT(http_cors_origins), NULL, 0,
+     .help = "The origins that may use the API from a browser, separated by commas. `*` allows "
+             "all."},
+    {"http.status_flags", CONFIG_BOOL, AT(http_status_flags), "false", 0,
+     .help = "Enables `/api/v1/status/flags`. Some versions of Grafana then treat Tidemark as "
+             "Thanos."},
+
+    /* ---- write ---- */
+
+    {"write.max_recv_msg_size", CONFIG_SIZE, AT(write_body_bytes_max), "16MiB", 0,
+     .help = "The maximum compressed size of a write request.",
+     .min = KIB, .also_known_as = "body_bytes_max"},
+    {"write.max_decompressed_size", CONFIG_SIZE, AT(write_decoded_bytes_max), "64MiB",
+     CONFIG_RELOADS,
+     .help = "The maximum decompressed size of a write request.",
+     .min = KIB, .also_known_as = "decoded_bytes_max"},
+    {"write.max_inflight_push_requests_bytes", CONFIG_SIZE, AT(write_in_flight_bytes_max), "256MiB",
+     0,
+     .help = "The maximum total size of the write requests in memory.",
+     .min = MIB, .also_known_as = "in_flight_bytes_max"},
+    {"write.max_label_names_per_series", CONFIG_INTEGER, AT(labels_per_series_max), "64",
+     CONFIG_RELOADS | CONFIG_ZERO_IS_DEFAULT,
+     .help = "The maximum number of labels of a series.",
+     .max = 1024, .also_known_as = "labels_per_series_max"},
+    {"write.max_label_name_length", CONFIG_INTEGER, AT(label_name_bytes_max), "1024",
+     CONFIG_RELOADS | CONFIG_ZERO_IS_DEFAULT,
+     .help = "The maximum length of a label name, in bytes.",
+     .max = 65535, .also_known_as = "label_name_bytes_max"},
+    {"write.max_label_value_length", CONFIG_INTEGER, AT(label_value_bytes_max), "4096",
+     CONFIG_RELOADS | CONFIG_ZERO_IS_DEFAULT,
+     .help = "The maximum length of a label value, in bytes.",
+     .max = 65535, .also_known_as = "label_value_bytes_max"},
+
+    /* ---- otlp ---- */
+
+    {"otlp.translation_strategy", CONFIG_ENUM, AT(otlp.strategy), "UnderscoreEscapingWithSuffixes",
+     0,
+     .help = "How OpenTelemetry metric and attribute names are translated, as in Prometheus. All "
+             "distributors of a cluster should have the same `otlp` section.",
+     .choices = CHOICES("UnderscoreEscapingWithSuffixes", "UnderscoreEscapingWithoutSuffixes",
+                        "NoUTF8EscapingWithSuffixes", "NoTranslation")},
+    {"otlp.promote_resource_attributes", CONFIG_STRINGS, AT(otlp_promoted), NULL, 0,
+     .help = "Resource attributes that become labels of every series.",
+     .max = 1024},
+    {"otlp.promote_all_resource_attributes", CONFIG_BOOL, AT(otlp.promote_all), "false", 0,
+     .help = "Turns all resource attributes into labels."},
+    {"otlp.ignore_resource_attributes", CONFIG_STRINGS, AT(otlp_ignored), NULL, 0,
+     .help = "Exceptions to `promote_all_resource_attributes`.",
+     .max = 1024},
+    {"otlp.keep_identifying_resource_attributes", CONFIG_BOOL, AT(otlp.keep_identifying), "false",
+     0,
+     .help = "Keeps `service.name`, `service.namespace` and `service.instance.id` in "
+             "`target_info`."},
+    {"otlp.promote_scope_metadata", CONFIG_BOOL, AT(otlp.promote_scope), "false", 0,
+     .help = "Turns the name, version and attributes of the instrumentation scope into "
+             "`otel_scope_*` labels."},
+    {"otlp.convert_histograms_to_nhcb", CONFIG_BOOL, AT(otlp.custom_buckets), "false", 0,
+     .help = "Stores explicit-bucket histograms as native histograms with custom buckets."},
+    {"otlp.delta", CONFIG_ENUM, AT(otlp.delta), "refuse", 0,
+     .help = "What happens to data points with delta temporality: they are rejected, converted to "
+             "cumulative values, or stored as they are.",
+     .choices = CHOICES("refuse", "cumulative", "native")},
+    {"otlp.grpc_listen", CONFIG_ADDRESS, AT(otlp_grpc_listen), NULL, 0,
+     .help = "Also receives OTLP over gRPC on this address, such as `:4317`."},
+
+    /* ---- query ---- */
+
+    {"query.timeout", CONFIG_DURATION, AT(query_timeout_ms), "2m", CONFIG_RELOADS,
+     .help = "Queries that take longer are aborted.",
+     .min = 1, .flag = "--query.timeout"},
+    {"query.lookback_delta", CONFIG_DURATION, AT(query_lookback_ms), "5m", CONFIG_RELOADS,
+     .help = "The maximum age of the sample that an instant vector selector returns.",
+     .min = 1, .flag = "--query.lookback-delta", .also_known_as = "lookback"},
+    {"query.max_source_resolution", CONFIG_STRING, AT(query_max_source_resolution), "0s",
+     CONFIG_RELOADS,
+     .help = "The coarsest downsampled data that queries may use: `5m`, `1h` or `auto`. `0s` gives "
+             "exact results."},
+    {"query.max_concurrency", CONFIG_INTEGER, AT(query_concurrent_max), NULL,
+     CONFIG_ZERO_IS_DEFAULT,
+     .help = "The maximum number of running queries per tenant. Further queries wait.",
+     .max = 1024, .flag = "--query.max-concurrency", .default_help = "twice the number of cores",
+     .also_known_as = "concurrent_max"},
+    {"query.threads", CONFIG_INTEGER, AT(query_threads), NULL, CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of threads that one query may use.",
+     .max = 256, .default_help = "the number of cores"},
+    {"query.max_memory_per_query", CONFIG_SIZE, AT(query_memory_bytes_max), "1GiB", CONFIG_RELOADS,
+     .help = "The memory limit of one query.",
+     .min = MIB, .also_known_as = "memory_bytes_max"},
+    {"query.max_total_memory", CONFIG_SIZE, AT(query_total_memory_bytes_max), NULL, 0,
+     .help = "The memory limit of all queries together.",
+     .min = MIB, .default_help = "1/4 of the memory", .also_known_as = "total_memory_bytes_max"},
+    {"query.results_cache_size", CONFIG_SIZE, AT(query_cache_bytes_max), NULL, 0,
+     .help = "The size of the query results cache. 0 disables it.",
+     .default_help = "1/64 of the memory", .also_known_as = "cache_bytes_max"},
+    {"query.max_samples", CONFIG_INTEGER, AT(query_samples_max), "0", CONFIG_RELOADS,
+     .help = "The maximum number of samples that a query may read. 0 means no limit.",
+     .flag = "--query.max-samples", .also_known_as = "samples_max"},
+    {"query.max_fetched_series_per_query", CONFIG_INTEGER, AT(query_series_max), "0",
+     CONFIG_RELOADS,
+     .help = "The maximum number of series that a query may select. 0 means no limit.",
+     .also_known_as = "series_max"},
+    {"query.log_queries_longer_than", CONFIG_DURATION, AT(query_slow_ms), "10s", CONFIG_RELOADS,
+     .help = "Slower queries are logged. 0 disables the slow query log.",
+     .also_known_as = "slow"},
+    {"query.use_start_timestamps", CONFIG_BOOL, AT(query_use_start_timestamps), "false", 0,
+     .help = "Makes `rate`, `increase`, `irate` and `resets` use start timestamps. Queriers and "
+             "rulers should agree."},
+
+    /* ---- limits ---- */
+
+    {"limits.max_tenants", CONFIG_INTEGER, AT(tenants_max), "10000",
+     SHARED | CONFIG_ZERO_IS_DEFAULT,
+     .help = "The maximum number of tenants.",
+     .max = 1000000, .also_known_as = "tenants_max"},
+    {"limits.max_global_series_per_user", CONFIG_INTEGER, LIMIT(series_max), "0", SHARED,
+     .help = "The maximum number of in-memory series of a tenant, in all shards together. 0 means "
+             "no limit.",
+     .tenant = "max_global_series_per_user", .also_known_as = "series_per_tenant_max series_max"},
+    {"limits.max_global_series_per_metric", CONFIG_INTEGER, LIMIT(series_per_metric_max), "0",
+     SHARED,
+     .help = "The maximum number of in-memory series of each metric of a tenant. 0 means no limit.",
+     .tenant = "max_global_series_per_metric", .also_known_as = "series_per_metric_max"},
+    {"limits.ingestion_rate", CONFIG_INTEGER, LIMIT(samples_per_s_max), "0", SHARED,
+     .help = "The maximum number of samples per second of a tenant, over all distributors. 0 means "
+             "no limit.",
+     .tenant = "ingestion_rate", .also_known_as = "samples_per_s_max"},
+    {"limits.ingestion_burst_size", CONFIG_INTEGER, LIMIT(samples_burst_max), "0", SHARED,
+     .help = "The number of samples that a tenant may send at once. 0 means ten times "
+             "`ingestion_rate`.",
+     .tenant = "ingestion_burst_size", .also_known_as = "samples_burst_max"},
+    {NULL, CONFIG_INTEGER, LIMIT(labels_per_series_max), NULL, SHARED,
+     .help = "Overrides `write.max_label_names_per_series`, unless it is 0.",
+     .tenant = "max_label_names_per_series", .max = 1024,
+     .also_known_as = "labels_per_series_max"},
+    {NULL, CONFIG_INTEGER, LIMIT(label_name_bytes_max), NULL, SHARED,
+     .help = "Overrides `write.max_label_name_length`, unless it is 0.",
+     .tenant = "max_label_name_length", .max = 65535, .also_known_as = "label_name_bytes_max"},
+    {NULL, CONFIG_INTEGER, LIMIT(label_value_bytes_max), NULL, SHARED,
+     .help = "Overrides `write.max_label_value_length`, unless it is 0.",
+     .tenant = "max_label_value_length", .max = 65535, .also_known_as = "label_value_bytes_max"},
+    {NULL, CONFIG_INTEGER, LIMIT(query_concurrent_max), NULL, SHARED,
+     .help = "Overrides `query.max_concurrency`, unless it is 0.",
+     .tenant = "max_query_concurrency", .max = 1024, .also_known_as = "query_concurrent_max"},
+    {NULL, CONFIG_INTEGER, LIMIT(query_threads), NULL, SHARED,
+     .help = "Overrides `query.threads`, unless it is 0.",
+     .tenant = "query_threads", .max = 256},
+    {NULL, CONFIG_SIZE, LIMIT(query_memory_bytes_max), NULL, SHARED,
+     .help = "Overrides `query.max_memory_per_query`.",
+     .tenant = "max_memory_per_query", .min = MIB, .also_known_as = "query_memory_bytes_max"},
+    {NULL, CONFIG_INTEGER, LIMIT(query_samples_max), NULL, SHARED | CONFIG_ZERO_IS_UNLIMITED,
+     .help = "Overrides `query.max_samples`. 0 means no limit.",
+     .tenant = "max_samples_per_query", .also_known_as = "query_samples_max"},
+    {NULL, CONFIG_INTEGER, LIMIT(query_series_max), NULL, SHARED | CONFIG_ZERO_IS_UNLIMITED,
+     .help = "Overrides `query.max_fetched_series_per_query`. 0 means no limit.",
+     .tenant = "max_fetched_series_per_query", .also_known_as = "query_series_max"},
+    {"limits.max_total_query_length", CONFIG_DURATION, LIMIT(query_range_max_ms), "0s", SHARED,
+     .help = "The longest time range that a query may read, such as `90d`. 0 means no limit.",
+     .tenant = "max_total_query_length", .also_known_as = "query_range_max max_query_length"},
+    {"limits.blocked_queries", CONFIG_LIST, AT(defaults.blocked_queries), NULL, SHARED,
+     .help = "Queries that are rejected. A tenant's list replaces the global one.",
+     .tenant = "blocked_queries", .items = &blocked_queries, .max = 256},
+    {"limits.max_global_exemplars_per_user", CONFIG_INTEGER, AT(exemplars_per_tenant_max), "100000",
+     CONFIG_CLUSTER_WIDE | CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of exemplars that are kept per tenant.",
+     .max = 100000000, .also_known_as = "exemplars_per_tenant_max"},
+    {"limits.max_future_skew", CONFIG_DURATION, AT(ahead_max_ms), "10m", SHARED,
+     .help = "Samples further in the future are rejected. 0 means no limit.",
+     .also_known_as = "ahead_max creation_grace_period"},
+    /* When one tenant changes, all of them are written to the Raft log of every shard. */
+    {"limits.tenants", CONFIG_LIST, AT(tenant_overrides), NULL, SHARED,
+     .help = "Per-tenant overrides.",
+     .items = &config_tenant_table, .max = 10000, .also_known_as = "overrides"},
+
+    /* ---- self_scrape, tracing ---- */
+
+    {"self_scrape.interval", CONFIG_DURATION, AT(metrics_interval_ms), "15s", 0,
+     .help = "How often the process stores its own metrics in the tenant `_tidemark`: at least 1s, "
+             "or 0 for never.",
+     .flag = "--self-scrape.interval", .also_known_as = "metrics"},
+    {"tracing.endpoint", CONFIG_STRING, AT(tracing_endpoint), NULL, 0,
+     .help = "The URL of an OTLP/HTTP collector that receives spans of writes and queries, such as "
+             "`http://localhost:4318`.",
+     .max = 1000},
+    {"tracing.sample_percent", CONFIG_INTEGER, AT(tracing_sample_percent), "1", 0,
+     .help = "The percentage of requests without a `traceparent` header that start a trace.",
+     .max = 100, .also_known_as = "sampling_fraction"},
+
+    /* ---- storage ---- */
+
+    {"storage.checkpoint_threshold", CONFIG_SIZE, AT(checkpoint_log_bytes), "64MiB", 0,
+     .help = "A shard writes a checkpoint when its Raft log (the WAL) has grown by this much.",
+     .min = 64 * KIB, .also_known_as = "checkpoint_log_bytes"},
+    {"storage.min_free_disk_space", CONFIG_SIZE, AT(disk_free_bytes_min), "256MiB", 0,
+     .help = "With less free disk space, writes get 503. Queries still work.",
+     .min = MIB, .also_known_as = "disk_free_bytes_min"},
+    {"storage.repair_rate_limit", CONFIG_SIZE, AT(copy_bytes_per_s), "32MiB", 0,
+     .help = "The bytes per second at which an ingester copies missing blocks from its peers and "
+             "scrubs its own.",
+     .min = 64 * KIB, .also_known_as = "copy_bytes_per_s"},
+    {"storage.memory_limit", CONFIG_SIZE, AT(memory_bytes_max), NULL, CONFIG_RELOADS,
+     .help = "With more resident memory, writes get 503.",
+     .min = 64 * MIB, .default_help = "85 % of the memory", .also_known_as = "memory_bytes_max"},
+
+    /* ---- blocks ---- */
+
+    {"blocks.store", CONFIG_STRING, AT(blocks_store), NULL, SHARED,
+     .help = "Where blocks are stored: a directory, `s3://BUCKET/PREFIX`, `cluster` for the "
+             "ingesters' own disks, or `none` to keep all samples in memory. After a change, "
+             "existing blocks are migrated to the new store.",
+     .default_help = "`blocks` in `data_dir`; `cluster` in a cluster"},
+    {"blocks.flush_delay", CONFIG_DURATION, AT(blocks_after_ms), "1h", CONFIG_CLUSTER_WIDE,
+     .help = "Samples are flushed from memory to a block this long after the end of their two-hour "
+             "partition.",
+     .also_known_as = "after"},
+    {"blocks.cache_size", CONFIG_SIZE, AT(blocks_cache_bytes_max), "256MiB", 0,
+     .help = "The size of the cache for the pages of blocks that queries read.",
+     .min = MIB, .also_known_as = "cache_bytes_max"},
+    {"blocks.compaction_concurrency", CONFIG_INTEGER, AT(blocks_compaction_concurrency), NULL,
+     CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of shards that this process compacts at a time.",
+     .max = TIDE_COMPACTOR_THREADS_MAX,
+     .default_help = "the number of cores, or half of a CPU quota"},
+    {"blocks.compaction_rate_limit", CONFIG_SIZE, AT(blocks_merge_bytes_per_s), NULL, 0,
+     .help = "The bytes per second of all compactions of this process together.",
+     .min = 64 * KIB, .default_help = "no limit", .also_known_as = "merge_bytes_per_s"},
+    {"blocks.downsample", CONFIG_BOOL, AT(blocks_downsample), "false", SHARED,
+     .help = "Adds downsampled data at resolutions of 5 minutes and 1 hour to each two-week block "
+             "range."},
+    {"blocks.retention_5m", CONFIG_RETENTION, AT(defaults.retention.rows_ms[0]), NULL,
+     SHARED | CONFIG_ZERO_IS_UNLIMITED,
+     .help = "How long data downsampled to 5 minutes is kept. 0 keeps it forever.",
+     .tenant = "retention_5m", .default_help = "as `retention`"},
+    {"blocks.retention_1h", CONFIG_RETENTION, AT(defaults.retention.rows_ms[1]), NULL,
+     SHARED | CONFIG_ZERO_IS_UNLIMITED,
+     .help = "How long data downsampled to 1 hour is kept. 0 keeps it forever.",
+     .tenant = "retention_1h", .default_help = "as `retention`"},
+    {"blocks.s3.endpoint", CONFIG_STRING, AT(s3.endpoint), NULL, SHARED,
+     .help = "The URL of the S3 API.",
+     .default_help = "from the `AWS_*` environment variables"},
+    {"blocks.s3.region", CONFIG_STRING, AT(s3.region), NULL, SHARED,
+     .help = "The region of the bucket.",
+     .default_help = "from the `AWS_*` environment variables"},
+    {"blocks.s3.access_key_id", CONFIG_STRING, AT(s3.access_key), NULL, CONFIG_RELOADS_STANDALONE,
+     .help = "The access key ID of this process. Credentials are never shared with the cluster.",
+     .default_help = "from the environment, or the role of the pod or machine",
+     .also_known_as = "access_key"},
+    {"blocks.s3.secret_access_key", CONFIG_STRING, AT(s3.secret_key), NULL,
+     CONFIG_RELOADS_STANDALONE | CONFIG_SECRET,
+     .help = "The secret that belongs to `access_key_id`.",
+     .also_known_as = "secret_key"},
+    {"blocks.s3.path_style", CONFIG_BOOL, AT(s3.path_style), "false", SHARED,
+     .help = "Puts the bucket name into the path instead of the host name, as many servers other "
+             "than Amazon's require.",
+     .also_known_as = "bucket_lookup_type force_path_style"},
+
+    /* ---- ruler: tide_ruler_settings_load() reads these ---- */
+
+    {"ruler.rule_files", CONFIG_STRINGS, NO_MEMBER, NULL, RULER,
+     .help = "Files with recording and alerting rules, in Prometheus' format. Paths may contain "
+             "`*` and `?`."},
+    {"ruler.slo_files", CONFIG_STRINGS, NO_MEMBER, NULL, RULER,
+     .help = "Files with service level objectives."},
+    {"ruler.alertmanagers", CONFIG_YAML, NO_MEMBER, NULL, RULER,
+     .help = "A list of Alertmanagers: URLs such as `http://alertmanager:9093`, or mappings with "
+             "discovery, TLS and credentials as in Prometheus. Each receives every alert.",
+     .also_known_as = "alerting alertmanager_url"},
+    {"ruler.evaluation_interval", CONFIG_DURATION, NO_MEMBER, "1m", RULER,
+     .help = "The interval of rule groups that do not set their own, and the default step of "
+             "subqueries."},
+    {"ruler.query_offset", CONFIG_DURATION, NO_MEMBER, "0s", RULER,
+     .help = "How far before its evaluation time a rule group reads data.",
+     .also_known_as = "rule_query_offset"},
+    {"ruler.max_ingestion_wait", CONFIG_DURATION, NO_MEMBER, "10s", RULER,
+     .help = "How long an evaluation may wait for samples that usually arrive late, at most 30s.",
+     .also_known_as = "wait_max"},
+    {"ruler.backfill_window", CONFIG_DURATION, NO_MEMBER, "1d", RULER,
+     .help = "How far back recording rules are evaluated again for late samples, and new "
+             "objectives are backfilled.",
+     .also_known_as = "repair_past"},
+    {"ruler.outage_grace_period", CONFIG_DURATION, NO_MEMBER, "5m", RULER,
+     .help = "After an outage, alerts wait at most this long for senders to catch up."},
+    {"ruler.resend_delay", CONFIG_DURATION, NO_MEMBER, "1m", RULER,
+     .help = "A firing alert is sent again after this time."},
+    {"ruler.external_url", CONFIG_STRING, NO_MEMBER, NULL, RULER,
+     .help = "The URL at which users reach the web UI, for links in alerts.",
+     .default_help = "from `http.listen`"},
+    {"ruler.external_labels", CONFIG_YAML, NO_MEMBER, NULL, RULER,
+     .help = "Labels that are added to alerts that lack them, such as `{region: eu}`."},
+    {"ruler.alert_relabel_configs", CONFIG_YAML, NO_MEMBER, NULL, RULER,
+     .help = "Relabeling rules that are applied to alerts before they are sent, as in Prometheus."},
+    {"ruler.tenant", CONFIG_STRING, NO_MEMBER, "anonymous", RULER,
+     .help = "The tenant whose data the rules of these files read and write."},
+
+    /* ---- cluster ---- */
+
+    {"cluster.seeds", CONFIG_STRINGS, AT(seeds), NULL, 0,
+     .help = "The RPC addresses (HOST:PORT) of some ingesters. They make this process part of a "
+             "cluster; the other keys of this section require them.",
+     .max = 64, .flag = "--seeds", .also_known_as = "join_members"},
+    {"cluster.listen", CONFIG_ADDRESS, AT(rpc_listen), ":9095", 0,
+     .help = "The address of an ingester's RPC server.",
+     .flag = "--rpc-listen"},
+    {"cluster.tcp_port", CONFIG_INTEGER, AT(stream_port), "0", 0,
+     .help = "The port of an ingester's TCP transport, which carries its data streams. 0 selects "
+             "any free port.",
+     .max = 65535, .also_known_as = "stream_port"},
+    {"cluster.advertise", CONFIG_ADDRESS, AT(advertise), NULL, 0,
+     .help = "The address at which other processes reach this ingester.",
+     .flag = "--advertise", .default_help = "`cluster.listen`, if it has a host"},
+    {"cluster.zone", CONFIG_STRING, AT(zone), "", CONFIG_MAY_BE_EMPTY,
+     .help = "The availability zone of this ingester. The replicas of a shard are spread over "
+             "zones.",
+     .max = TIDE_CLUSTER_ZONE_BYTES - 1, .flag = "--zone",
+     .also_known_as = "instance_availability_zone"},
+    {"cluster.replication_factor", CONFIG_INTEGER, AT(replication), "3",
+     CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of replicas of each shard: 1, 3 or 5.",
+     .max = 5, .also_known_as = "replication"},
+    {"cluster.dead_node_timeout", CONFIG_DURATION, AT(dead_after_ms), "5m", 0,
+     .help = "An ingester's replicas are replaced after it has been unreachable for this long. 0 "
+             "means never.",
+     .also_known_as = "dead_after"},
+    {"cluster.max_concurrent_moves", CONFIG_INTEGER, AT(moves_max), "8", CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of shards whose replicas are moved at a time.",
+     .max = 256, .also_known_as = "moves_max"},
+    {"cluster.max_concurrent_moves_per_node", CONFIG_INTEGER, AT(node_moves_max), "2",
+     CONFIG_ZERO_IS_DEFAULT,
+     .help = "The number of moves that one ingester takes part in at a time.",
+     .max = 64, .also_known_as = "node_moves_max"},
+    {"cluster.join_token_file", CONFIG_PATH, AT(join_token_file), NULL, 0,
+     .help = "A file with a secret that all processes share. Processes without it are rejected.",
+     .default_help = "the token in `TIDEMARK_JOIN_TOKEN`, if set"},
+    {"cluster.tls.ca_file", CONFIG_PATH, AT(tls.ca), NULL, 0,
+     .help = "Enables mutual TLS between all processes: the CA certificate, in PEM format. The "
+             "three files are read again when they change.",
+     .also_known_as = "ca"},
+    {"cluster.tls.cert_file", CONFIG_PATH, AT(tls.cert), NULL, 0,
+     .help = "The certificate of this process.",
+     .also_known_as = "cert"},
+    {"cluster.tls.key_file", CONFIG_PATH, AT(tls.key), NULL, 0,
+     .help = "The private key of this process.",
+     .also_known_as = "key"},
+    {"cluster.tls.server_name", CONFIG_STRING, AT(tls.server_name), NULL, 0,
+     .help = "The name that the ingesters' certificates must have.",
+     .default_help = "the host of the address"},
+    {"cluster.tls.client_names.ingester", CONFIG_STRINGS, AT(tls.ingesters), NULL, 0,
+     .help = "Certificate names that may join the cluster and hold replicas. Without "
+             "`client_names`, every certificate of the CA may do everything.",
+     .max = 1000},
+    {"cluster.tls.client_names.operator", CONFIG_STRINGS, AT(tls.operators), NULL, 0,
+     .help = "Certificate names that may administer the cluster with `tidemark cluster`.",
+     .max = 1000},
+    {"cluster.tls.client_names.other", CONFIG_STRINGS, AT(tls.others), NULL, 0,
+     .help = "Certificate names that may write and read: distributors, queriers, compactors and "
+             "rulers.",
+     .max = 1000},
+};
+
+/* clang-format on */
+
+const struct config_table config_root_table = {keys, COUNT(keys), false};
+const struct config_table config_tenant_table = {keys, COUNT(keys), true};
+
+_Static_assert(COUNT(keys) <= CONFIG_KEYS_MAX, "struct config_flags has a value for each row");
+_Static_assert(offsetof(struct config, defaults) == 0, "tenants use the offsets of struct config");

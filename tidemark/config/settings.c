@@ -1,0 +1,233 @@
+/* Converts the cluster-wide keys to cluster settings (tide/cluster/settings.h) and back. */
+#include "resolve.h"
+
+#include "tide/base/mem.h"
+#include "tide/cluster/settings.h"
+
+#include <stdlib.h>
+
+#define STORE "blocks.store"
+
+/* ---- The block store ---- */
+
+struct tide_objects_options config_store(const struct config *config)
+{
+    return (struct tide_objects_options){.url = config->blocks_store,
+                                         .endpoint = config->s3.endpoint,
+                                         .region = config->s3.region,
+                                         .access_key = config->s3.access_key,
+                                         .secret_key = config->s3.secret_key,
+                                         .path_style = config->s3.path_style};
+}
+
+static struct tide_slice without_slashes(const char *path)
+{
+    struct tide_slice s = tide_slice_str(path);
+
+    while (s.len > 1 && s.ptr[s.len - 1] == '/')
+        s.len--;
+    return s;
+}
+
+/* The store need not be reachable yet: a directory may be mounted later. In a cluster the
+ * credentials may be missing, because not every process needs them. */
+static enum tide_err check_store(const struct config *c, struct tide_diag *diag)
+{
+    struct tide_objects_options options = config_store(c);
+    const char *url = options.url;
+    struct tide_diag cause = {{0}};
+    enum tide_err err;
+
+    if (strcmp(url, TIDE_OBJECTS_CLUSTER) == 0)
+        return c->in_cluster ? TIDE_OK
+                             : config_fail(c->values, STORE, diag,
+                                           "\"cluster\" is only for processes of a cluster; omit "
+                                           "the key to keep blocks in the data directory");
+    if (tide_slice_eq(without_slashes(url), without_slashes(c->data_dir)))
+        return config_fail(c->values, STORE, diag,
+                           "%s is the data directory; use a subdirectory, such as %s/blocks", url,
+                           url);
+    if (strstr(url, "://") == NULL)
+        return !c->in_cluster || url[0] == '/'
+                   ? TIDE_OK
+                   : config_fail(c->values, STORE, diag,
+                                 "\"%s\" is not cluster, none, an absolute path or an s3:// URL",
+                                 url);
+    if (c->in_cluster)
+        options.access_key = options.secret_key = "unknown";
+    err = tide_objects_check(&options, &cause);
+    if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
+        return err;
+    return config_fail(c->values, STORE, diag, "%s", cause.text);
+}
+
+enum tide_err config_resolve_shared(struct config *c, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    c->blocks_store_is_default = c->blocks_store == NULL && !c->in_cluster;
+    if (c->blocks_store_is_default) {
+        c->blocks_store = tide_arena_printf(c->arena, "%s/blocks", c->data_dir);
+        if (c->blocks_store == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
+    if (c->blocks_store != NULL && strcmp(c->blocks_store, "none") == 0)
+        c->blocks_store = NULL;
+    if (c->blocks_store != NULL)
+        err = check_store(c, diag);
+    return err == TIDE_OK ? config_resolve_tenants(c, diag) : err;
+}
+
+/* Returns whether a key is among the settings of a cluster map. */
+static bool is_setting(const struct config_key *key)
+{
+    return (key->properties & (CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD)) == CONFIG_CLUSTER_WIDE &&
+           key->items != &config_tenant_table;
+}
+
+/* ---- Writing ---- */
+
+/* Appends the lines of the root or of a tenant, unsorted. */
+static void write_lines(const struct config_values *values, bool complete, struct tide_buf *out)
+{
+    const struct config_table *table = values->table;
+
+    for (const struct config_key *key = table->keys; key < table->keys + table->count; key++) {
+        const struct config_value *value = config_value_of(values, key);
+        const char *name = config_key_name(table, key);
+
+        if (name == NULL ||
+            !(is_setting(key) || (!complete && (key->properties & CONFIG_MAP_FIELD) != 0)))
+            continue;
+        if (value != NULL && key->type == CONFIG_LIST && value->count == 0)
+            continue;
+        if (value != NULL && value->number == 0 && (key->properties & CONFIG_MAP_FIELD) != 0)
+            continue; /* 0 selects the default. */
+        if (value == NULL && (!complete || table->of_tenant || key->fallback == NULL))
+            continue;
+        if (table->of_tenant)
+            tide_buf_printf(out, CONFIG_TENANTS ".%s.", config_given(values, "name")->text);
+        tide_buf_printf(out, "%s=", name);
+        config_value_write(key, value, out);
+        tide_buf_byte(out, '\n');
+    }
+}
+
+static int by_key(const void *a, const void *b)
+{
+    const struct tide_setting *x = a, *y = b;
+
+    return tide_slice_cmp(x->key, y->key);
+}
+
+enum tide_err config_settings_write(const struct config_values *root, bool complete,
+                                    struct tide_buf *out)
+{
+    const struct config_value *tenants = config_given(root, CONFIG_TENANTS);
+    struct tide_setting *list = NULL, setting;
+    struct tide_buf lines = {0};
+    struct tide_slice rest;
+    size_t count = 0, capacity = 0;
+    enum tide_err err;
+
+    write_lines(root, complete, &lines);
+    if (complete && config_given(root, STORE) == NULL)
+        tide_buf_str(&lines, STORE "=" TIDE_OBJECTS_CLUSTER "\n");
+    for (size_t i = 0; tenants != NULL && i < tenants->count; i++)
+        write_lines(&tenants->items[i], complete, &lines);
+    err = tide_buf_ok(&lines);
+    rest = tide_buf_view(&lines);
+    while (err == TIDE_OK && tide_settings_next(&rest, &setting)) {
+        err = tide_mem_grow((void **)&list, &capacity, count + 1, sizeof(*list));
+        if (err == TIDE_OK)
+            list[count++] = setting;
+    }
+    if (err == TIDE_OK && rest.len > 0) /* Do not drop the lines behind a malformed one. */
+        err = TIDE_ERR_INVALID;
+    if (count > 1)
+        qsort(list, count, sizeof(*list), by_key);
+    for (size_t i = 0; i < count; i++)
+        tide_buf_printf(out, "%.*s=%.*s\n", TIDE_SLICE_ARGS(list[i].key),
+                        TIDE_SLICE_ARGS(list[i].value));
+    tide_mem_free(list);
+    tide_buf_deinit(&lines);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+/* ---- Reading ---- */
+
+/* Unless it is strict, it skips the keys that are not settings. */
+static enum tide_err read_settings(struct tide_slice settings, bool strict,
+                                   struct config_values *root, struct tide_diag *diag)
+{
+    struct tide_setting setting;
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && tide_settings_next(&settings, &setting)) {
+        struct config_path path;
+
+        if (config_path_parse(setting.key, &path, strict ? diag : NULL) != TIDE_OK)
+            err = strict ? TIDE_ERR_INVALID : TIDE_OK;
+        else if (is_setting(path.key))
+            err = config_set_path(root, path, setting.value, NULL, true, diag);
+        else if (strict)
+            err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                                "%.*s: this is not a cluster setting; set it in the configuration "
+                                "file of each process",
+                                TIDE_SLICE_ARGS(setting.key));
+    }
+    return err;
+}
+
+static enum tide_err with_settings(const struct config *own, struct tide_slice settings,
+                                   bool strict, struct config *out, struct tide_diag *diag)
+{
+    struct config c = *own;
+    struct config_values *root;
+    enum tide_err err;
+
+    /* The copy owns none of what own has. */
+    c.tenant_relabel = NULL;
+    c.parsed_selectors = NULL;
+    c.cluster_settings = c.cluster_settings_given = (struct tide_buf){0};
+    c.arena = tide_arena_new(0);
+    c.values = root = c.arena == NULL ? NULL : config_values_new(c.arena);
+    err = root == NULL ? TIDE_ERR_NO_MEMORY : read_settings(settings, strict, root, diag);
+    if (err == TIDE_OK) {
+        for (size_t i = 0; i < config_root_table.count; i++) {
+            const struct config_key *key = &config_root_table.keys[i];
+
+            if ((key->properties & CONFIG_CLUSTER_WIDE) != 0)
+                memset((char *)&c + key->offset, 0, key->size);
+        }
+        config_values_store(root, CONFIG_CLUSTER_WIDE, &c);
+        c.shards = own->shards;
+        c.replication = own->replication;
+        err = config_resolve_shared(&c, diag);
+    }
+    if (err == TIDE_OK)
+        *out = c;
+    else
+        config_deinit(&c);
+    return err;
+}
+
+enum tide_err config_with_settings(const struct config *own, struct tide_slice settings,
+                                   struct config *out, struct tide_diag *diag)
+{
+    return with_settings(own, settings, false, out, diag);
+}
+
+enum tide_err config_settings_normalize(struct tide_slice settings, struct tide_buf *out,
+                                        struct tide_diag *diag)
+{
+    static const struct config blank = {.in_cluster = true, .data_dir = ""};
+    struct config config;
+    enum tide_err err = with_settings(&blank, settings, true, &config, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = config_settings_write(config.values, true, out);
+    config_deinit(&config);
+    return err;
+}

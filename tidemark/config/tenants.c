@@ -1,0 +1,311 @@
+/* Builds the per-tenant tables of retention, limits and relabeling from the global keys and the
+ * overrides in limits.tenants. */
+#include "resolve.h"
+
+#include "tide/base/regex.h"
+#include "tide/tenant/tenant.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+
+#define DAY_MS INT64_C(86400000)
+/* The shortest retention with downsampling. Samples are downsampled when they are some weeks old,
+ * and must still exist then. */
+#define DOWNSAMPLING_RETENTION_MS_MIN (30 * DAY_MS)
+/* The default retention of Tidemark's own metrics. */
+#define SELF_RETENTION_MS (15 * DAY_MS)
+
+static size_t override_count(const struct config *c)
+{
+    return c->tenant_overrides == NULL ? 0 : c->tenant_overrides->count;
+}
+
+/* If the file of a cluster's process names no store, the cluster settings do. */
+static bool has_blocks(const struct config *c)
+{
+    return c->blocks_store != NULL || config_given(c->values, "blocks.store") == NULL;
+}
+
+/* ---- Retention ---- */
+
+/* values are those of the root or of a tenant. */
+static enum tide_err check_retention(const struct config *c, const struct config_values *values,
+                                     struct tide_retention *retention, struct tide_diag *diag)
+{
+    static const char *const names[TIDE_RESOLUTIONS] = {"blocks.retention_5m",
+                                                        "blocks.retention_1h"};
+
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
+        const struct config_key *key = config_key_find(c->values->table, tide_slice_str(names[i]));
+
+        if (retention->time_ms == 0 || retention->time_ms >= DOWNSAMPLING_RETENTION_MS_MIN ||
+            retention->rows_ms[i] <= retention->time_ms)
+            continue;
+        if (config_value_of(values, key) != NULL)
+            return config_fail(values, "retention", diag,
+                               "must be 30d at least if %s is longer, because samples are "
+                               "downsampled when they are some weeks old",
+                               config_key_name(values->table, key));
+        retention->rows_ms[i] = 0; /* The inherited value is meant for longer retentions. */
+    }
+    if (retention->bytes_max > 0 && !has_blocks(c))
+        return config_fail(values, "retention_size", diag,
+                           "limits the size of blocks, but blocks.store is none");
+    return TIDE_OK;
+}
+
+static enum tide_err resolve_selectors(struct config *c, const struct config_values *owner,
+                                       struct tide_retention *retention, struct tide_selectors *out,
+                                       struct tide_diag *diag)
+{
+    const struct config_value *list = config_given(owner, "retention_selectors");
+
+    *out = (struct tide_selectors){NULL, 0};
+    if (list == NULL || list->count == 0)
+        return TIDE_OK;
+    if (!has_blocks(c))
+        return config_fail(owner, "retention_selectors", diag,
+                           "samples are deleted when blocks are compacted, but blocks.store is "
+                           "none");
+    return config_resolve_selectors(c, owner, retention, out, diag);
+}
+
+static bool same_times(const struct tide_retention *a, const struct tide_retention *b)
+{
+    return a->time_ms == b->time_ms && memcmp(a->rows_ms, b->rows_ms, sizeof(a->rows_ms)) == 0;
+}
+
+static enum tide_err resolve_retention(struct config *c, const struct config_values *values,
+                                       const struct config_tenant *tenant,
+                                       struct tide_tenant_retention *out, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    *out = (struct tide_tenant_retention){.tenant = tide_slice_str(tenant->name),
+                                          .retention = tenant->retention};
+    err = check_retention(c, values, &out->retention, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (tenant->retention_selectors != NULL)
+        return resolve_selectors(c, values, &out->retention, &out->selectors, diag);
+    if (!same_times(&out->retention, &c->defaults.retention))
+        return resolve_selectors(c, c->values, &out->retention, &out->selectors, diag);
+    out->retention.time_ms = c->retention.time_ms;
+    out->selectors = c->selectors;
+    return TIDE_OK;
+}
+
+/* Returns the retention of Tidemark's own metrics, if limits.tenants does not have their tenant. */
+static struct tide_tenant_retention self_retention(const struct config *c)
+{
+    struct tide_tenant_retention self = {.tenant = TIDE_SLICE(TIDE_TENANT_INTERNAL),
+                                         .retention = c->retention};
+
+    if (self.retention.time_ms == 0 || self.retention.time_ms > SELF_RETENTION_MS)
+        self.retention.time_ms = SELF_RETENTION_MS;
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
+        if (self.retention.rows_ms[i] > self.retention.time_ms)
+            self.retention.rows_ms[i] = 0;
+    return self;
+}
+
+/* ---- Limits ---- */
+
+/* *out is left unchanged if there is no list. */
+static enum tide_err resolve_blocked(const struct config *c, const struct config_value *list,
+                                     struct tide_blocked_queries *out, struct tide_diag *diag)
+{
+    struct tide_blocked_query *queries;
+
+    if (list == NULL || list->count == 0)
+        return TIDE_OK;
+    queries = tide_arena_new_array(c->arena, list->count, sizeof(*queries));
+    if (queries == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < list->count; i++) {
+        struct config_blocked_item item = {NULL, false};
+        struct tide_diag cause = {{0}};
+        struct tide_regex *regex;
+
+        config_values_store(&list->items[i], 0, &item);
+        queries[i].pattern = tide_slice_str(item.pattern);
+        queries[i].is_regex = item.regex;
+        if (!item.regex)
+            continue;
+        if (tide_regex_new_search(queries[i].pattern, &regex, &cause) != TIDE_OK)
+            return config_fail(&list->items[i], "pattern", diag, "%s", cause.text);
+        tide_regex_free(regex);
+    }
+    *out = (struct tide_blocked_queries){queries, list->count};
+    return TIDE_OK;
+}
+
+/* Tidemark's own metrics are exempt from the global series limits: nobody else writes to their
+ * tenant, and alerts would be silent without some of them. */
+static struct tide_tenant_limits inherited_limits(const struct config *c, const char *tenant)
+{
+    struct tide_tenant_limits limits = c->defaults.limits;
+
+    if (strcmp(tenant, TIDE_TENANT_INTERNAL) == 0)
+        limits.series_max = limits.series_per_metric_max = 0;
+    return limits;
+}
+
+bool config_limit_next(const struct tide_tenant_limits *limits, size_t *cursor,
+                       struct config_limit *out)
+{
+    const size_t start = offsetof(struct config_tenant, limits);
+
+    while (*cursor < config_tenant_table.count) {
+        const struct config_key *key = &config_tenant_table.keys[(*cursor)++];
+        uint32_t small;
+
+        *out = (struct config_limit){.name = key->tenant};
+        if (key->offset == offsetof(struct config_tenant, blocked_queries))
+            return true;
+        if (key->tenant == NULL || key->offset < start || key->offset >= start + sizeof(*limits))
+            continue;
+        out->is_number = true;
+        memcpy(key->size == sizeof(small) ? (void *)&small : &out->value,
+               (const char *)limits + (key->offset - start), key->size);
+        if (key->size == sizeof(small))
+            out->value = small;
+        else if (key->type == CONFIG_DURATION)
+            out->value /= 1000;
+        else if (out->value == UINT64_MAX)
+            out->value = 0;
+        return true;
+    }
+    return false;
+}
+
+/* ---- All tenants ---- */
+
+static enum tide_err resolve_tenant(struct config *c, const struct config_values *values,
+                                    struct tide_tenant_retention *retention,
+                                    struct tide_limits_override *limits, struct tide_diag *diag)
+{
+    const char *name = config_given(values, "name")->text;
+    struct config_tenant tenant = {.limits = inherited_limits(c, name),
+                                   .retention = c->defaults.retention};
+    struct tide_diag cause = {{0}};
+    enum tide_err err;
+
+    if (tide_tenant_check("invalid", tide_slice_str(name), &cause) != TIDE_OK)
+        return config_fail(values, "name", diag, "%s", cause.text);
+    config_values_store(values, 0, &tenant);
+    *limits = (struct tide_limits_override){
+        .tenant = tide_slice_str(name), .limits = tenant.limits, .blocked = c->limits.blocked};
+    err = resolve_blocked(c, tenant.blocked_queries, &limits->blocked, diag);
+    return err == TIDE_OK ? resolve_retention(c, values, &tenant, retention, diag) : err;
+}
+
+/* Compares two structs that begin with the name of a tenant. */
+static int by_tenant(const void *a, const void *b)
+{
+    _Static_assert(offsetof(struct tide_tenant_retention, tenant) == 0 &&
+                       offsetof(struct tide_limits_override, tenant) == 0,
+                   "the name comes first");
+    return tide_slice_cmp(*(const struct tide_slice *)a, *(const struct tide_slice *)b);
+}
+
+enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
+{
+    const struct tide_slice self = TIDE_SLICE(TIDE_TENANT_INTERNAL);
+    size_t count = override_count(c);
+    struct tide_limits_override *limits =
+        tide_arena_new_array(c->arena, count + 1, sizeof(*limits));
+    bool has_self = false;
+    enum tide_err err;
+
+    c->tenants = tide_arena_new_array(c->arena, count + 1, sizeof(*c->tenants));
+    if (limits == NULL || c->tenants == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    c->limits = (struct tide_limits_table){.others = c->defaults.limits, .tenants = limits};
+    c->retention = c->defaults.retention;
+    err = check_retention(c, c->values, &c->retention, diag);
+    if (err == TIDE_OK)
+        err = resolve_selectors(c, c->values, &c->retention, &c->selectors, diag);
+    if (err == TIDE_OK)
+        err = resolve_blocked(c, c->defaults.blocked_queries, &c->limits.blocked, diag);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        err = resolve_tenant(c, &c->tenant_overrides->items[i], &c->tenants[i], &limits[i], diag);
+        has_self = has_self || tide_slice_eq(limits[i].tenant, self);
+    }
+    if (err != TIDE_OK)
+        return err;
+    if (!has_self) {
+        c->tenants[count] = self_retention(c);
+        limits[count++] =
+            (struct tide_limits_override){.tenant = self,
+                                          .limits = inherited_limits(c, TIDE_TENANT_INTERNAL),
+                                          .blocked = c->limits.blocked};
+    }
+    qsort(c->tenants, count, sizeof(*c->tenants), by_tenant);
+    qsort(limits, count, sizeof(*limits), by_tenant);
+    c->tenant_count = c->limits.count = count;
+    for (size_t i = 1; i < count; i++)
+        if (tide_slice_eq(limits[i - 1].tenant, limits[i].tenant))
+            return config_fail(c->values, CONFIG_TENANTS, diag, "\"%.*s\" occurs twice",
+                               TIDE_SLICE_ARGS(limits[i].tenant));
+    return TIDE_OK;
+}
+
+/* ---- Relabeling ---- */
+
+/* values are those of the root or of a tenant. A tenant inherits nothing here. */
+static enum tide_err relabeling_of(const struct config *c, const struct config_values *values,
+                                   const struct config_tenant *tenant,
+                                   struct tide_tenant_relabel_config *out, struct tide_diag *diag)
+{
+    const struct config_value *list = tenant->relabel_configs;
+    const size_t count = list == NULL ? 0 : list->count;
+    struct tide_relabel_rule *rules = tide_arena_new_array(c->arena, count + 1, sizeof(*rules));
+
+    if (rules == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (tenant->ha_cluster_label != NULL && tenant->ha_replica_label == NULL)
+        return config_fail(values, "ha.cluster_label", diag, "requires ha.replica_label");
+    if (tenant->ha_replica_label != NULL &&
+        strcmp(tenant->ha_replica_label, TIDE_LABEL_METRIC) == 0)
+        return config_fail(values, "ha.replica_label", diag, "cannot be " TIDE_LABEL_METRIC);
+    for (size_t i = 0; i < count; i++) {
+        struct config_relabel_item item = {.rule = {.regex = NULL}};
+
+        config_values_store(&list->items[i], 0, &item);
+        rules[i] = item.rule;
+        rules[i].source_labels = (char **)(uintptr_t)item.source_labels.items; /* Only read. */
+        rules[i].source_labels_count = (unsigned)item.source_labels.count;
+    }
+    *out = (struct tide_tenant_relabel_config){.name = tenant->name,
+                                               .rules = rules,
+                                               .count = count,
+                                               .replica_label = tenant->ha_replica_label,
+                                               .cluster_label = tenant->ha_cluster_label};
+    return TIDE_OK;
+}
+
+enum tide_err config_resolve_relabeling(struct config *c, struct tide_diag *diag)
+{
+    const size_t count = override_count(c);
+    struct tide_tenant_relabel_config all;
+    struct tide_tenant_relabel_config *tenants =
+        tide_arena_new_array(c->arena, count + 1, sizeof(*tenants));
+    struct tide_diag cause = {{0}};
+    enum tide_err err = tenants == NULL ? TIDE_ERR_NO_MEMORY
+                                        : relabeling_of(c, c->values, &c->defaults, &all, diag);
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct config_values *values = &c->tenant_overrides->items[i];
+        struct config_tenant tenant = {.name = NULL};
+
+        config_values_store(values, 0, &tenant);
+        err = relabeling_of(c, values, &tenant, &tenants[i], diag);
+    }
+    if (err != TIDE_OK)
+        return err;
+    err = tide_tenant_relabel_new(&all, tenants, count, &c->tenant_relabel, &cause);
+    if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
+        return err;
+    return config_fail(c->values, "write_relabel_configs", diag, "%s", cause.text);
+}
