@@ -58,7 +58,7 @@ static bool throttled_doubt(void *context, uint64_t *size)
 {
     struct throttled *t = context;
 
-    return t->inner.doubt != NULL && t->inner.doubt(t->inner.context, size);
+    return t->inner.try_other_copy != NULL && t->inner.try_other_copy(t->inner.context, size);
 }
 
 static void throttled_close(void *context)
@@ -83,7 +83,7 @@ enum tide_err tide__throttle_wrap(struct tide__throttle *throttle,
     *blob = (struct tide_blob){.context = t,
                                .size = t->inner.size,
                                .read = throttled_read,
-                               .doubt = throttled_doubt,
+                               .try_other_copy = throttled_doubt,
                                .close = throttled_close,
                                .name = t->inner.name,
                                .remote = t->inner.remote};

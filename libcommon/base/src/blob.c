@@ -126,7 +126,7 @@ enum tide_err tide_blob_open_file(const char *path, struct tide_blob *out, struc
     *out = (struct tide_blob){.context = file,
                               .size = (uint64_t)info.st_size,
                               .read = file_read,
-                              .gone = file_gone,
+                              .is_deleted = file_gone,
                               .close = file_close,
                               .name = file->path};
     return TIDE_OK;

@@ -496,6 +496,37 @@ enum tide_err tide_file_save(const char *path, struct tide_slice bytes, struct t
     return err;
 }
 
+#define CHECKSUM_FORMAT "crc32c %08x\n"
+#define CHECKSUM_BYTES 16u
+
+enum tide_err tide_file_save_checksummed(const char *path, struct tide_buf *text,
+                                         struct tide_diag *diag)
+{
+    tide_buf_printf(text, CHECKSUM_FORMAT, tide_crc32c(0, tide_buf_view(text)));
+    if (text->failed)
+        return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "cannot write %s: out of memory", path);
+    return tide_file_save(path, tide_buf_view(text), diag);
+}
+
+enum tide_err tide_file_read_checksummed(const char *path, size_t bytes_max, struct tide_buf *out,
+                                         struct tide_diag *diag)
+{
+    const enum tide_err err = tide_file_read(path, bytes_max, out, diag);
+    char expected[CHECKSUM_BYTES + 1];
+    size_t len;
+
+    if (err != TIDE_OK)
+        return err;
+    len = out->len < CHECKSUM_BYTES ? 0 : out->len - CHECKSUM_BYTES;
+    snprintf(expected, sizeof(expected), CHECKSUM_FORMAT,
+             tide_crc32c(0, (struct tide_slice){out->ptr, len}));
+    if (!tide_slice_ends(tide_buf_view(out), tide_slice_str(expected)))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the checksum does not match", path);
+    out->len = len;
+    out->ptr[len] = '\0';
+    return TIDE_OK;
+}
+
 /* ---- The lock ---- */
 
 /* flock() rather than fcntl(): it also refuses a second lock by the same process, and closing

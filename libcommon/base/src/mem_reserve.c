@@ -7,6 +7,7 @@
 #include "cxx_shim_private.h"
 #include "mem_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
@@ -14,7 +15,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <time.h>
 
 /* More than applying one log entry needs, growing tables included. */
 #define RESERVE_BYTES ((size_t)64 << 20)
@@ -108,12 +108,10 @@ static bool reserve_release(void)
 
 void tide__mem_wait(void)
 {
-    const struct timespec pause = {.tv_nsec = WAIT_MS * 1000000L};
-
     if (reserve_release())
         return;
     log_change(false);
-    nanosleep(&pause, NULL);
+    tide_clock_sleep_ms(WAIT_MS);
 }
 
 bool tide__mem_should_retry(void)

@@ -1,6 +1,7 @@
 #include "tide/base/regex.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/utf8.h"
 
 #include "cxx_shim_private.h"
 
@@ -348,7 +349,7 @@ static size_t next_search(struct tide_slice text, size_t at, size_t end)
         return end;
     do
         at++;
-    while (at < text.len && (text.ptr[at] & 0xc0) == 0x80);
+    while (at < text.len && tide_utf8_is_continuation(text.ptr[at]));
     return at;
 }
 

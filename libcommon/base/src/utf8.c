@@ -1,6 +1,6 @@
 #include "utf8_private.h"
 
-#include "tide/base/slice.h"
+#include "tide/base/utf8.h"
 
 /* Returns the length of the valid sequence at p, or 0. The range of the second byte depends on the
  * first, which excludes overlong forms (E0, F0), surrogates (ED) and code points above U+10FFFF
@@ -29,7 +29,7 @@ static size_t sequence(const uint8_t *p, size_t len)
     if (p[1] < low || p[1] > high)
         return 0;
     for (size_t i = 2; i < need; i++)
-        if ((p[i] & 0xc0) != 0x80)
+        if (!tide_utf8_is_continuation(p[i]))
             return 0;
     return need;
 }
@@ -86,7 +86,57 @@ struct tide_slice tide_slice_cut_utf8(struct tide_slice s, size_t bytes_max)
     if (s.len <= bytes_max)
         return s;
     s.len = bytes_max;
-    while (s.len > 0 && (s.ptr[s.len] & 0xc0) == 0x80)
+    while (s.len > 0 && tide_utf8_is_continuation(s.ptr[s.len]))
         s.len--;
     return s;
+}
+
+size_t tide_utf8_sequence_len(struct tide_slice text)
+{
+    return sequence(text.ptr, text.len);
+}
+
+uint32_t tide_utf8_decode(struct tide_slice text, size_t *at)
+{
+    const uint8_t *p = text.ptr + *at;
+    const size_t len = sequence(p, text.len - *at);
+    uint32_t rune = len == 1 ? p[0] : p[0] & (0x7fU >> len);
+
+    for (size_t i = 1; i < len; i++)
+        rune = rune << 6 | (p[i] & 0x3fU);
+    *at += len == 0 ? 1 : len;
+    return len == 0 ? TIDE_RUNE_ERROR : rune;
+}
+
+size_t tide_utf8_encode(uint32_t rune, uint8_t out[TIDE_UTF8_BYTES_MAX])
+{
+    static const uint8_t marks[] = {0, 0xc0, 0xe0, 0xf0};
+    size_t more;
+
+    if (!tide_rune_is_valid(rune))
+        rune = TIDE_RUNE_ERROR;
+    more = rune < 0x80 ? 0 : rune < 0x800 ? 1 : rune < 0x10000 ? 2 : 3;
+    out[0] = (uint8_t)(marks[more] | rune >> (6 * more));
+    for (size_t i = 1; i <= more; i++)
+        out[i] = (uint8_t)(0x80 | (rune >> (6 * (more - i)) & 0x3f));
+    return more + 1;
+}
+
+void tide_utf8_append(struct tide_buf *out, uint32_t rune)
+{
+    uint8_t bytes[TIDE_UTF8_BYTES_MAX];
+
+    if (rune < 0x80)
+        tide_buf_byte(out, (uint8_t)rune);
+    else
+        tide_buf_add(out, bytes, tide_utf8_encode(rune, bytes));
+}
+
+size_t tide_utf8_count(struct tide_slice text)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < text.len; i++)
+        count += !tide_utf8_is_continuation(text.ptr[i]);
+    return count;
 }

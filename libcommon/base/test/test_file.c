@@ -123,6 +123,34 @@ static void test_file_writer__tells_a_full_disk(void **state)
     assert_int_equal(access(in_folder("full.tmp"), F_OK), -1);
 }
 
+static void test_file__a_checksum_detects_each_change(void **state)
+{
+    struct tide_buf text = {0}, read = {0};
+    const char *path = in_folder("checksummed");
+
+    (void)state;
+    tide_buf_str(&text, "123456789");
+    assert_int_equal(tide_file_save_checksummed(path, &text, NULL), TIDE_OK);
+    expect_content(path, TIDE_SLICE("123456789crc32c e3069283\n"));
+    assert_int_equal(tide_file_read_checksummed(path, 100, &read, NULL), TIDE_OK);
+    assert_int_equal(read.len, 9);
+    assert_string_equal((const char *)read.ptr, "123456789");
+    for (size_t i = 0; i < 2 * text.len; i++) {
+        const size_t at = i / 2;
+        FILE *file = fopen(path, "w");
+
+        /* One byte is wrong, or the file ends before it. */
+        text.ptr[at] ^= 1;
+        fwrite(text.ptr, 1, i % 2 == 0 ? text.len : at, file);
+        fclose(file);
+        text.ptr[at] ^= 1;
+        tide_buf_reset(&read);
+        assert_int_equal(tide_file_read_checksummed(path, 100, &read, NULL), TIDE_ERR_CORRUPT);
+    }
+    tide_buf_deinit(&text);
+    tide_buf_deinit(&read);
+}
+
 static void test_file__failures_name_the_path(void **state)
 {
     struct tide_buf out = {0};
@@ -287,6 +315,7 @@ int main(void)
         cmocka_unit_test(test_file_writer__old_content_stands_until_commit),
         cmocka_unit_test(test_file_writer__joins_pieces_and_sums_them),
         cmocka_unit_test(test_file_writer__tells_a_full_disk),
+        cmocka_unit_test(test_file__a_checksum_detects_each_change),
         cmocka_unit_test(test_file__failures_name_the_path),
         cmocka_unit_test(test_file__reads_files_without_a_size),
         cmocka_unit_test(test_file__maps_whole_files),

@@ -7,10 +7,22 @@
 
 #include "tide/base/hash_local.h"
 
-#include "crc32c_private.h"
+#include "tide/base/hash.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+
+static uint32_t crc32c_bitwise(struct tide_slice s)
+{
+    uint32_t crc = UINT32_MAX;
+
+    for (size_t i = 0; i < s.len; i++) {
+        crc ^= s.ptr[i];
+        for (int bit = 0; bit < 8; bit++)
+            crc = crc >> 1 ^ ((crc & 1) != 0 ? 0x82f63b78U : 0);
+    }
+    return ~crc;
+}
 
 static void test_hash__is_xxh3(void **state)
 {
@@ -109,12 +121,12 @@ static void test_crc32c__gives_the_values_of_rfc_3720(void **state)
         bytes[i] = i;
     assert_int_equal(tide_crc32c(0, (struct tide_slice){bytes, 32}), 0x46dd794e);
     assert_int_equal(tide_crc32c(0, TIDE_SLICE("123456789")), 0xe3069283);
-    assert_int_equal(tide__crc32c_portable(0, TIDE_SLICE("123456789")), 0xe3069283);
+    assert_int_equal(crc32c_bitwise(TIDE_SLICE("123456789")), 0xe3069283);
     assert_int_equal(tide_crc32c(77, (struct tide_slice){NULL, 0}), 77);
 }
 
-/* Sizes around every switch between lanes, at every alignment, whole and in two parts. */
-static void test_crc32c__hardware_and_tables_agree(void **state)
+/* Many sizes at every alignment, whole and in two parts. */
+static void test_crc32c__agrees_with_the_definition(void **state)
 {
     static uint8_t bytes[20000];
     uint32_t random = 12345;
@@ -127,7 +139,7 @@ static void test_crc32c__hardware_and_tables_agree(void **state)
     for (size_t len = 0; len < 9000; len += len < 1000 ? 1 : 97) {
         struct tide_slice s = {bytes + len % 8, len};
         size_t cut = len / 3;
-        uint32_t expected = tide__crc32c_portable(0, s);
+        uint32_t expected = crc32c_bitwise(s);
 
         assert_int_equal(tide_crc32c(0, s), expected);
         assert_int_equal(tide_crc32c(tide_crc32c(0, (struct tide_slice){s.ptr, cut}),
@@ -144,7 +156,7 @@ int main(void)
         cmocka_unit_test(test_hash_local__tells_similar_keys_apart),
         cmocka_unit_test(test_hash_local__depends_on_each_bit_and_the_length),
         cmocka_unit_test(test_crc32c__gives_the_values_of_rfc_3720),
-        cmocka_unit_test(test_crc32c__hardware_and_tables_agree),
+        cmocka_unit_test(test_crc32c__agrees_with_the_definition),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -320,7 +320,7 @@ static void report_suspect(struct tide_peerstore *blocks, uint32_t id, const cha
     tide_buf_deinit(&response);
 }
 
-/* Implements tide_blob.doubt. */
+/* Implements tide_blob.try_other_copy. */
 static bool object_suspect(void *context, uint64_t *size)
 {
     struct object *object = context;
@@ -354,7 +354,7 @@ static bool object_gone(void *context)
 {
     const struct object *object = context;
 
-    return object->own.gone != NULL && object->own.gone(object->own.context);
+    return object->own.is_deleted != NULL && object->own.is_deleted(object->own.context);
 }
 
 static void object_close(void *context)
@@ -393,8 +393,8 @@ static enum tide_err blocks_get(struct tide_objects *store, const char *name, st
     *out = (struct tide_blob){.context = object,
                               .size = range.size,
                               .read = object_read,
-                              .doubt = object_suspect,
-                              .gone = object_gone,
+                              .try_other_copy = object_suspect,
+                              .is_deleted = object_gone,
                               .close = object_close,
                               .name = object->name,
                               .remote = object->own.read == NULL};

@@ -352,7 +352,7 @@ static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
     damage(3);
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
     for (; !is_sound(&blob); doubts++)
-        assert_true(blob.doubt(blob.context, &size));
+        assert_true(blob.try_other_copy(blob.context, &size));
     assert_int_equal(heard[1] + heard[3], doubts);
     assert_int_equal(heard[2], 0);
     tide_blob_close(&blob);
@@ -361,12 +361,12 @@ static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
                      TIDE_OK);
     heard[1] = heard[3] = 0;
     for (doubts = 0; !is_sound(&blob); doubts++)
-        assert_true(blob.doubt(blob.context, &size));
+        assert_true(blob.try_other_copy(blob.context, &size));
     assert_int_equal(size, BLOCK_BYTES);
     assert_int_equal(heard[1], 1);
     assert_int_equal(heard[3], doubts - 1);
     /* When all copies have been doubted, there is no other one. */
-    while (blob.doubt(blob.context, &size))
+    while (blob.try_other_copy(blob.context, &size))
         assert_true(++doubts <= REPLICAS);
     tide_blob_close(&blob);
 }
@@ -466,7 +466,7 @@ static void test_peerstore__a_busy_node_is_asked_again_before_a_damaged_copy_is_
     replace(2, reject_once);
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
     while (!is_sound(&blob))
-        assert_true(blob.doubt(blob.context, &size));
+        assert_true(blob.try_other_copy(blob.context, &size));
     tide_blob_close(&blob);
 }
 

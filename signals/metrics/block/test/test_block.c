@@ -562,7 +562,7 @@ static void test_block__another_copy_is_read_in_place_of_a_damaged_one(void **un
     for (size_t at = 8; at <= copies.list[0].len; at += copies.list[0].len / 50) {
         const size_t whole = copies.list[0].len;
         struct tide_blob file = {
-            .context = &copies, .read = copies_read, .doubt = copies_doubt, .size = whole};
+            .context = &copies, .read = copies_read, .try_other_copy = copies_doubt, .size = whole};
         struct tide_block *block;
         struct tide_diag diag = {""};
 

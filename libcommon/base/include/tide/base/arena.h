@@ -1,4 +1,4 @@
-/* Frees what an arena (slice.h) has allocated since an earlier time. */
+/* Rewinds an arena (slice.h) to an earlier state. */
 #ifndef TIDE_BASE_ARENA_H
 #define TIDE_BASE_ARENA_H
 

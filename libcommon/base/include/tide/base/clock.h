@@ -6,10 +6,13 @@
 #include <stdint.h>
 
 int64_t tide_clock_wall_ms(void); /* Milliseconds since 1970, UTC. */
-int64_t tide_clock_mono_ns(void); /* Only differences between two readings have a meaning. */
+int64_t tide_clock_mono_ns(void); /* Only differences are meaningful. */
 static inline int64_t tide_clock_mono_ms(void)
 {
     return tide_clock_mono_ns() / 1000000;
 }
+
+/* Sleeps for at least ms, also if a signal arrives. Returns at once if ms is not positive. */
+void tide_clock_sleep_ms(int64_t ms);
 
 #endif

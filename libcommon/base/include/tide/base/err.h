@@ -8,7 +8,7 @@
 #define TIDE_PRINTF(format_index, args_index)                                                      \
     __attribute__((format(printf, format_index, args_index)))
 
-/* One line per error: name, HTTP status of the reply, text for people. With a 4xx status the sender
+/* One line per error: name, HTTP status of the reply, message. With a 4xx status the sender
  * must not repeat the request; with 429 and 5xx it may, later. */
 #define TIDE_ERR_MAP(X)                                                                            \
     X(NO_MEMORY, 503, "out of memory")                                                             \
@@ -46,16 +46,15 @@
     X(INTERNAL, 500, "internal error")
 
 enum tide_err {
-    /* The iterator is at its end. Not an error. */
     TIDE_OK = 0,
-    TIDE_END = 1,
+    TIDE_END = 1, /* An iterator has no more items. Not an error. */
     TIDE_ERR_BASE = 100,
 #define TIDE_ERR_ENUM(name, status, text) TIDE_ERR_##name,
     TIDE_ERR_MAP(TIDE_ERR_ENUM)
 #undef TIDE_ERR_ENUM
 };
 
-/* Returns the text of an error for people. Static, never NULL. */
+/* Returns the message of an error. Static, never NULL. */
 const char *tide_err_text(enum tide_err err);
 /* Returns the name of an error, such as "NO_MEMORY". Static, never NULL. */
 const char *tide_err_name(enum tide_err err);

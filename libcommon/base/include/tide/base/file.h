@@ -24,10 +24,10 @@ TIDE_CHECK_RESULT enum tide_err tide_file_mkdirs(const char *path, struct tide_d
 TIDE_CHECK_RESULT enum tide_err tide_file_sync_dir(const char *path, struct tide_diag *diag);
 /* Syncs an open file; path names it in diag. */
 TIDE_CHECK_RESULT enum tide_err tide_file_sync(int fd, const char *path, struct tide_diag *diag);
-/* Starts writing a range of an open file to the disk, and waits for the MiB before it. A long file
- * that is written in this way leaves little to its last sync, so that syncs of other files do not
- * wait for it. It makes nothing durable. After an error, which a later sync may not report again,
- * the file is damaged. */
+/* Starts writing a range of an open file to the disk, and waits for the MiB before it. Writing a
+ * large file this way leaves few dirty pages for its final fsync, which would otherwise delay the
+ * syncs of other files. It does not make anything durable. After an error, which a later sync may
+ * not report again, the file is damaged. */
 TIDE_CHECK_RESULT enum tide_err tide_file_write_back(int fd, const char *path, uint64_t offset,
                                                      uint64_t len, struct tide_diag *diag);
 #define TIDE_FILE_AHEAD_BYTES ((uint64_t)1 << 20)
@@ -65,6 +65,17 @@ void tide_file_writer_abort(struct tide_file_writer *writer);
 /* Replaces a file atomically with the given bytes. */
 TIDE_CHECK_RESULT enum tide_err tide_file_save(const char *path, struct tide_slice bytes,
                                                struct tide_diag *diag);
+
+/* Appends the line "crc32c XXXXXXXX" with the checksum of text to it, then saves it like
+ * tide_file_save(). For small text files that people may read. Reports an earlier failure of the
+ * buffer as TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_file_save_checksummed(const char *path, struct tide_buf *text,
+                                                           struct tide_diag *diag);
+/* Reads such a file into an empty buffer, without its last line. A NUL follows the content and is
+ * not counted in out->len. Further error: TIDE_ERR_CORRUPT, the checksum is missing or wrong. */
+TIDE_CHECK_RESULT enum tide_err tide_file_read_checksummed(const char *path, size_t bytes_max,
+                                                           struct tide_buf *out,
+                                                           struct tide_diag *diag);
 
 /* A whole file, mapped read-only. */
 struct tide_file_map {

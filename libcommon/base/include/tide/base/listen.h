@@ -8,7 +8,8 @@
 
 /* Creates a listening, non-blocking TCP socket for HOST:PORT, [IPV6]:PORT or :PORT. The caller
  * closes it. Port 0 chooses a free port; *port is the one in use. Errors with diag:
- * TIDE_ERR_INVALID, no such address; TIDE_ERR_BUSY, the port is taken; TIDE_ERR_IO. Threads: any.
+ * TIDE_ERR_INVALID, the address is invalid; TIDE_ERR_BUSY, the port is in use; TIDE_ERR_IO.
+ * Threads: any.
  */
 TIDE_CHECK_RESULT enum tide_err tide_listen(const char *address, int *out, uint16_t *port,
                                             struct tide_diag *diag);

@@ -13,7 +13,7 @@ enum tide_log_format { TIDE_LOG_LOGFMT, TIDE_LOG_JSON };
  * any. */
 void tide_log_setup(enum tide_log_level level, enum tide_log_format format);
 /* Starts a thread that writes the log from now on. After that logging never blocks: if nobody reads
- * standard error, lines are dropped and counted. Call it once, in processes that run for long.
+ * standard error, lines are dropped and counted. Call it once, in long-running processes.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_log_start(void);
 /* Waits until all lines are written, but at most wait_ms. Call it before the process ends. Threads:
@@ -26,7 +26,7 @@ bool tide_log_enabled(enum tide_log_level level);
  * escaped if needed. Threads: any. */
 void tide_log(enum tide_log_level level, const char *component, const char *message,
               const char *pairs_format, ...) TIDE_PRINTF(4, 5);
-/* Returns the part of a URL that people may see: what follows a user and a password. */
+/* Returns the part of a URL that is safe to log: what follows the user name and password. */
 const char *tide_log_url(const char *url);
 
 #endif

@@ -11,7 +11,7 @@
 /* Both return NULL if there is no memory. bytes may be 0. tide_mem_new() returns zeroed memory. */
 void *tide_mem_alloc(size_t bytes);
 void *tide_mem_new(size_t bytes);
-/* Returns zeroed memory for a large table that is read at random places. It has huge pages if the
+/* Returns zeroed memory for a large table with random access. It has huge pages if the
  * system offers them, because TLB misses would take as long as the reads themselves. All pages take
  * physical memory at once. */
 void *tide_mem_new_table(size_t bytes);
@@ -28,18 +28,18 @@ void tide_mem_free(void *memory);
 TIDE_CHECK_RESULT enum tide_err tide_mem_grow(void **array, size_t *capacity, size_t count,
                                               size_t item_bytes);
 
-/* ---- Work that cannot be undone halfway ---- */
+/* ---- Work that must not fail halfway ---- */
 
 /* Returns whether there is enough memory to begin work that must not fail halfway, such as applying
- * a log entry. If not, ask again later. This is so while the reserve of address space is whole (or
- * can be refilled) and tide_mem_pressure_set() has not reported a shortage. Logs each change of the
- * answer. Threads: any. */
+ * a log entry. If not, retry later. It is true while the reserve of address space is intact (or can
+ * be restored) and tide_mem_pressure_set() has not reported memory pressure. Logs each change of
+ * the result. Threads: any. */
 bool tide_mem_is_available(void);
 /* Reports that the process is close to the memory limit that the system enforces (true), or no
  * longer (false). */
 void tide_mem_pressure_set(bool on);
 /* While on, allocations of the calling thread do not fail: they use up the reserve, then wait until
- * there is memory. Returns whether it was on. */
+ * there is memory. Returns the previous setting. */
 bool tide_mem_nofail(bool on);
 /* Makes allocations of C++ libraries (gRPC) wait for memory as well, on all threads. Without
  * this they would end the process. */

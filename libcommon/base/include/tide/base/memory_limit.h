@@ -21,7 +21,7 @@ struct tide_memory_use {
     uint64_t address;  /* Address space. */
 };
 
-/* Returns what this process uses now, or zeros if the system does not tell. The first call opens a
+/* Returns what this process uses now, or zeros if that is unavailable. The first call opens a
  * file that stays open, so later calls are cheap, and also work when no descriptor is free. May be
  * called from any thread, but not by a child after fork(). Source: /proc/pid/statm in proc(5). */
 struct tide_memory_use tide_memory_use(void);

@@ -19,7 +19,7 @@ struct tide_metric {
     const char *help;
     enum tide_metric_type type;
     int bound_count;
-    const double *bounds; /* Upper bounds of a histogram's buckets, rising, without +Inf. */
+    const double *bounds; /* Upper bounds of a histogram's buckets, ascending, without +Inf. */
     /* Atomics are relaxed: they are statistics and order nothing. Counters and gauges use value
      * only. */
     _Atomic int64_t value;
@@ -81,8 +81,8 @@ void tide_metrics_family(struct tide_buf *out, const char *name, const char *typ
                          const char *help);
 void tide_metrics_sample(struct tide_buf *out, const char *name, const char *labels, double value);
 
-/* Appends all metrics, including process_* and tide_build_info. The samples of a family stand
- * together. */
+/* Appends all metrics, including process_* and tide_build_info. The samples of a family are
+ * adjacent. */
 void tide_metrics_write(struct tide_buf *out);
 
 #endif

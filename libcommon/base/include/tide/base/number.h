@@ -56,7 +56,8 @@ size_t tide_duration_format(int64_t ms, char *text);
  * NaN. */
 int64_t tide_seconds_to_ms(double seconds);
 /* Reads a time as milliseconds since 1970, from seconds ("1700000000.5"), from RFC 3339 with a time
- * zone, or from the text of Prometheus' earliest or latest time. Returns false if it is none. */
+ * zone, or from the text of Prometheus' earliest or latest time. Returns false for any other text.
+ */
 bool tide_time_parse(struct tide_slice text, int64_t *out_ms);
 
 #endif

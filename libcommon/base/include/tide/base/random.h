@@ -1,4 +1,4 @@
-/* Random bytes from the system, for names and seeds that must be unique. */
+/* Random bytes from the kernel, for names and seeds that must be unique. */
 #ifndef TIDE_BASE_RANDOM_H
 #define TIDE_BASE_RANDOM_H
 

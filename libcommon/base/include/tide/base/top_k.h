@@ -1,5 +1,5 @@
-/* The heaviest of many keys in constant memory, for lists such as "queries that took the most
- * time". */
+/* The approximate top k keys by weight in constant memory (Space-Saving), for lists such as
+ * "queries that took the most time". */
 #ifndef TIDE_BASE_TOP_K_H
 #define TIDE_BASE_TOP_K_H
 
@@ -19,7 +19,7 @@ void tide_top_k_free(struct tide_top_k *top);
 
 /* Adds to the weight of a key, and returns its value for the caller to update. The value of a new
  * key is zeroed. A new key may replace the lightest one. The keys of one owner take at most half of
- * the list, so that they cannot push out all others.
+ * the list, so that they cannot evict all others.
  *
  * key     Copied. Names the key among those of its owner; the caller bounds its length.
  * weight  At least 0.

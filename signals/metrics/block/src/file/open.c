@@ -171,7 +171,7 @@ bool tide_block_is_shared(const struct tide_block *block)
 
 bool tide_block_is_deleted(const struct tide_block *block)
 {
-    return block->file.gone != NULL && block->file.gone(block->file.context);
+    return block->file.is_deleted != NULL && block->file.is_deleted(block->file.context);
 }
 
 const struct tide_block_info *tide_block_info(const struct tide_block *block)

@@ -42,8 +42,8 @@ enum tide_err tide__file_read(const struct tide_blob *file, uint64_t offset, siz
 
 bool tide__file_retries(const struct tide_blob *file, enum tide_err err, int *tries, uint64_t *size)
 {
-    return err == TIDE_ERR_CORRUPT && (*tries)++ < TIDE__OTHER_COPIES_MAX && file->doubt != NULL &&
-           file->doubt(file->context, size);
+    return err == TIDE_ERR_CORRUPT && (*tries)++ < TIDE__OTHER_COPIES_MAX &&
+           file->try_other_copy != NULL && file->try_other_copy(file->context, size);
 }
 
 uint64_t tide__prefetch_bytes(const struct tide_block *block)
