@@ -330,7 +330,7 @@ class Https(Folder):
         self.path("web.yaml", "tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n")
         status, answer, _ = self.ask(tide, "POST", "/-/reload", b"", client="grafana")
         self.assertEqual(status, 500)
-        self.assertIn(b"only a restart lets everybody in", answer)
+        self.assertIn(b"disabling authentication requires a restart", answer)
         with self.assertRaises(OSError):
             self.ask(tide)
 

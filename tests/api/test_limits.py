@@ -18,7 +18,7 @@ class Limits(unittest.TestCase):
         """Sends again while the shards divide a limit: on a busy machine that may take longer than one request waits."""
         deadline = time.monotonic() + TIMEOUT_S
         reply = self.tide.write(body, tenant=tenant)
-        while b"the shards divide them" in reply.body:
+        while b"rebalanced between shards" in reply.body:
             self.assertLess(time.monotonic(), deadline)
             reply = self.tide.write(body, tenant=tenant)
         return reply
@@ -43,7 +43,7 @@ class Limits(unittest.TestCase):
     def test_series_are_exact_and_change_at_once(self):
         reply = self.write("x", 80)
         self.assertEqual(reply.status, 400)
-        self.assertRegex(reply.body, rb"^30 of 80 samples refused; first in .*x\{n=.*as many series as it may have \(limits.max_global_series_per_user\)")
+        self.assertRegex(reply.body, rb"^30 of 80 samples refused; first in .*x\{n=.*series limit exceeded \(limits.max_global_series_per_user\)")
         self.assertEqual(self.count("x"), 50)
         self.assertEqual(self.write("x", 80, tenant="other").status, 204)
         here = self.limits()["max_global_series_per_user"]
@@ -62,7 +62,7 @@ class Limits(unittest.TestCase):
         body = b"".join(v1_series({"__name__": name, "n": str(n)}, [(self.at, 1.0)]) for n in range(30) for name in ("x", "y%d" % (n % 2)))
         reply = self.send(body)
         self.assertEqual(reply.status, 400)
-        self.assertRegex(reply.body, rb"^10 of 60 samples refused; first in .*x\{.*the metric has as many series")
+        self.assertRegex(reply.body, rb"^10 of 60 samples refused; first in .*x\{.*per-metric series limit exceeded")
         self.assertEqual([self.count(name) for name in ("x", "y0", "y1")], [20, 15, 15])
 
     def test_samples_per_second(self):

@@ -39,7 +39,7 @@ class Writer(threading.Thread):
         refused = 0
         for first in range(0, len(series), PER_REQUEST):
             reply = self.send(series[first:first + PER_REQUEST])
-            if reply.status == 400 and b"as many series as it may have" in reply.body:
+            if reply.status == 400 and b"series limit exceeded" in reply.body:
                 refused += int(reply.body.split()[0])
             elif reply.status != 204:
                 self.odd.append(reply)

@@ -88,8 +88,9 @@ static enum tide_err read_keys(struct state *state, struct tide__files *files, s
             tide_arena_copy(state->arena, tide_slice_trim(tide_buf_view(&text)));
         issuer->keys.count = 1;
         if (is_public(issuer->keys.list[0].secret))
-            err = tide_diag_err(&cause, TIDE_ERR_INVALID,
-                                "this is no secret, but a key in PEM or a JWK set: use keys_file");
+            err =
+                tide_diag_err(&cause, TIDE_ERR_INVALID,
+                              "the file holds a PEM key or a JWK set, not a secret: use keys_file");
         else if (issuer->keys.list[0].secret.len < TIDE__DIGEST_BYTES)
             err = tide_diag_err(&cause, TIDE_ERR_INVALID, "the secret has less than %u bytes",
                                 TIDE__DIGEST_BYTES);
@@ -212,8 +213,8 @@ static enum tide_err load_locked(struct tide_auth *auth, struct tide_diag *diag)
         !requires_auth(state)) {
         state_unref(state);
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                            "%s: neither users nor required client certificates are left: only a "
-                            "restart lets everybody in",
+                            "%s: the file no longer has users or requires client certificates: "
+                            "disabling authentication requires a restart",
                             auth->path);
     }
     files_free(auth->files);
@@ -424,7 +425,7 @@ static enum tide_err may_attempt(struct tide_auth *auth, const struct tide_crede
         return TIDE_OK;
     tide_metric_add(&slowed, 1);
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                         "too many wrong credentials were sent lately: wait some seconds");
+                         "too many failed login attempts: retry in a few seconds");
 }
 
 /* Looks for a password among those that were right; *out stays NULL if it has to be checked. The
@@ -460,7 +461,7 @@ static enum tide_err find(struct tide_auth *auth, struct state *state,
     if (credentials->authorization.len == 0) {
         user = tide__users_by_certificate(&state->users, credentials->certificate);
         if (user == NULL)
-            return denied(diag, "credentials are needed");
+            return denied(diag, "authentication is required");
         *out = tide__identity_ref(user->identity);
         return TIDE_OK;
     }

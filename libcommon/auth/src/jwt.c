@@ -199,7 +199,7 @@ static const char *check_claims(const struct tide__jwt_settings *settings, const
     const json_t *audience = json_object_get(claims, "aud");
 
     if (!json_is_number(expires))
-        return "it has no time of expiry (exp)";
+        return "it has no expiration time (exp)";
     if (json_number_value(expires) <= (double)now_s)
         return "it has expired (exp)";
     if (begins != NULL &&
@@ -316,7 +316,7 @@ enum tide_err tide__jwt_check(const struct tide__issuer *issuers, size_t count,
         return TIDE_ERR_NO_MEMORY;
     err = parse(text, arena, &token)
               ? check(issuers, count, &token, arena, now_s, out, diag)
-              : denied(diag, "it is no bearer_token of a user, and no JSON Web Token");
+              : denied(diag, "it is neither a user's bearer_token nor a JSON Web Token");
     json_decref(token.header);
     json_decref(token.claims);
     tide_arena_free(arena);

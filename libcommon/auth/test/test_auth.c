@@ -322,7 +322,7 @@ static void test_auth__an_emptied_file_lets_nobody_in(void **state)
         write_file(cut[i]);
         diag.text[0] = '\0';
         assert_int_equal(tide_auth_reload(access_, &diag), TIDE_ERR_INVALID);
-        assert_non_null(strstr(diag.text, "only a restart lets everybody in"));
+        assert_non_null(strstr(diag.text, "disabling authentication requires a restart"));
         assert_int_equal(log_in(""), TIDE_ERR_DENIED);
         assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_OK);
     }

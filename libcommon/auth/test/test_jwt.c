@@ -219,9 +219,9 @@ static void test_jwt__takes_no_other_signature(void **state)
     expect_denied(none, "none of the configured keys");
     ((uint8_t *)(uintptr_t)good.ptr)[good.len - 100] ^= 1;
     expect_denied(good, "");
-    expect_denied(TIDE_SLICE("a.b.c"), "no JSON Web Token");
-    expect_denied(TIDE_SLICE(".."), "no JSON Web Token");
-    expect_denied(TIDE_SLICE("abc"), "no JSON Web Token");
+    expect_denied(TIDE_SLICE("a.b.c"), "nor a JSON Web Token");
+    expect_denied(TIDE_SLICE(".."), "nor a JSON Web Token");
+    expect_denied(TIDE_SLICE("abc"), "nor a JSON Web Token");
     assert_false(verdict.is_signed);
 }
 

@@ -92,7 +92,7 @@ static struct tide_slice proxy_header(const struct tide_http_exchange *x)
     return (struct tide_slice){NULL, 0};
 }
 
-#define ONLY_LOCAL "admin calls are only answered to this machine (http.admin: local): "
+#define ONLY_LOCAL "admin calls are only allowed from this machine (http.admin: local): "
 
 static void check_local(struct tide_http_exchange *x)
 {
@@ -100,16 +100,17 @@ static void check_local(struct tide_http_exchange *x)
     const struct tide_slice proxy = proxy_header(x);
 
     if (!is_loopback(tide_http_peer(x)))
-        tide__http_refuse(x, 403, ONLY_LOCAL "this one came from %.*s",
+        tide__http_refuse(x, 403, ONLY_LOCAL "this request came from %.*s",
                           TIDE_SLICE_ARGS(tide_http_peer(x)));
     else if (proxy.len > 0)
         tide__http_refuse(x, 403,
-                          ONLY_LOCAL "this one came through a proxy: it has the header %.*s",
+                          ONLY_LOCAL "this request came through a proxy: it has the header %.*s",
                           TIDE_SLICE_ARGS(proxy));
     else if (x->head.is_1_0) /* Nginx uses HTTP/1.0 by default and adds no header. */
-        tide__http_refuse(x, 403, ONLY_LOCAL "this one uses HTTP/1.0 and may come from a proxy");
+        tide__http_refuse(x, 403,
+                          ONLY_LOCAL "this request uses HTTP/1.0 and may come from a proxy");
     else if (x->head.target.ptr[0] != '/' || !is_local_name(split(host).host))
-        tide__http_refuse(x, 403, ONLY_LOCAL "this one was sent to \"%.*s\", not to localhost",
+        tide__http_refuse(x, 403, ONLY_LOCAL "this request was sent to \"%.*s\", not to localhost",
                           TIDE_SLICE_ARGS(host));
 }
 
@@ -149,8 +150,10 @@ static void check_rights(struct tide_http_exchange *x)
         tide__http_refuse(x, 403, "user \"%.*s\" lacks the right \"%s\"",
                           TIDE_SLICE_ARGS(tide_http_user(x)), needs[need].name);
     else if (needs[need].all_tenants && !tide_identity_has_all_tenants(x->identity))
-        tide__http_refuse(x, 403, "this call concerns all tenants, and user \"%.*s\" has only some",
-                          TIDE_SLICE_ARGS(tide_http_user(x)));
+        tide__http_refuse(
+            x, 403,
+            "this endpoint requires access to all tenants, which user \"%.*s\" does not have",
+            TIDE_SLICE_ARGS(tide_http_user(x)));
 }
 
 static bool concerns_a_tenant(const struct tide_http_exchange *x)
@@ -187,14 +190,15 @@ void tide__http_authorize(struct tide_http_exchange *x)
     if (x->route == NULL)
         return;
     if (is_admin(x) && admin == TIDE_HTTP_ADMIN_OFF)
-        tide__http_refuse(x, 403, "admin calls are switched off (http.admin: off)");
+        tide__http_refuse(x, 403, "admin calls are disabled (http.admin: off)");
     else if (x->identity != NULL)
         check_rights(x);
     else if (is_admin(x) && admin == TIDE_HTTP_ADMIN_LOCAL)
         check_local(x);
     if (x->refused == 0 && changes_something(x) && !is_own_page(x) &&
         (is_admin(x) || !tide__http_cors_allows(x)))
-        tide__http_refuse(x, 403, "pages of %.*s may not make this call",
+        tide__http_refuse(x, 403,
+                          "cross-origin requests from %.*s are not allowed for this endpoint",
                           TIDE_SLICE_ARGS(tide_http_header(x, "Origin")));
 }
 

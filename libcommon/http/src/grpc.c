@@ -207,9 +207,9 @@ bool tide__grpc_begin(struct tide__http_stream *stream)
     if (status != 0)
         tide__http_refuse(x, status, "%s", diag.text);
     else if (!is_grpc(x))
-        tide__http_refuse(x, 415, "this port only takes requests of the type application/grpc");
+        tide__http_refuse(x, 415, "this port only accepts the content type application/grpc");
     else if (!h2->is_post)
-        tide__http_refuse(x, 405, "calls of gRPC have the method POST");
+        tide__http_refuse(x, 405, "gRPC calls must use the method POST");
     else
         tide__http_route(x);
     h2->logs_in = !tide__http_identify(x) && tide__http_request_log_in(x);

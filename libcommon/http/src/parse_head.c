@@ -130,7 +130,8 @@ static int parse_request_line(struct tide_slice line, struct tide__http_head *ou
         return 400;
     }
     if (version.ptr[5] != '1' || version.ptr[7] < '0' || version.ptr[7] > '9') {
-        tide_diag_set(diag, "this is HTTP/1.1, not %.*s", TIDE_SLICE_ARGS(version));
+        tide_diag_set(diag, "unsupported HTTP version %.*s: use HTTP/1.1",
+                      TIDE_SLICE_ARGS(version));
         return 505;
     }
     out->is_1_0 = version.ptr[7] == '0';
@@ -162,7 +163,7 @@ static bool check_field(struct tide_slice line, struct tide_diag *diag)
     while (i < name.len && is_token(name.ptr[i]))
         i++;
     if (name.len == 0 || i < name.len || name.len == line.len) {
-        tide_diag_set(diag, "malformed header line: a name, then a colon, is missing");
+        tide_diag_set(diag, "malformed header line: expected a name and a colon");
         return false;
     }
     for (i = 0; i < value.len; i++)
@@ -245,7 +246,7 @@ static int parse_field(struct tide_slice name, struct tide_slice value,
     } else if (tide__http_equal_fold(name, TIDE_SLICE("Expect"))) {
         out->expects_continue = tide__http_equal_fold(value, TIDE_SLICE("100-continue"));
         if (!out->expects_continue) {
-            tide_diag_set(diag, "only 100-continue can be expected");
+            tide_diag_set(diag, "unsupported Expect header: only 100-continue is supported");
             return 417;
         }
     }

@@ -325,14 +325,14 @@ static enum tide_err read_values(struct restore *r, struct tide__name *name)
 {
     struct tide__symbols *symbols = &r->index->symbols;
     size_t count;
-    enum tide_err err = read_count(r, 2, "a name's values are cut off", &count);
+    enum tide_err err = read_count(r, 2, "a name's values are truncated", &count);
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         const struct tide_slice text = tide_get_bytes(r->reader);
         uint32_t id;
 
         if (r->reader->failed)
-            return corrupt(r, "a value is cut off");
+            return corrupt(r, "a value is truncated");
         if (text.len == 0)
             return corrupt(r, "a value is empty");
         if (tide__value_find(symbols, name, text) != TIDE_INDEX_NONE)
@@ -346,7 +346,7 @@ static enum tide_err read_dictionary(struct restore *r)
 {
     struct tide__symbols *symbols = &r->index->symbols;
     size_t count;
-    enum tide_err err = read_count(r, 2, "the names are cut off", &count);
+    enum tide_err err = read_count(r, 2, "the names are truncated", &count);
 
     /* A seed of 0 means "none yet", so adding the next series would replace it and no name would be
      * found any more. */
@@ -357,9 +357,9 @@ static enum tide_err read_dictionary(struct restore *r)
         uint32_t id;
 
         if (r->reader->failed)
-            return corrupt(r, "a name is cut off");
+            return corrupt(r, "a name is truncated");
         if (tide__name_find(symbols, text) != TIDE_INDEX_NONE)
-            return corrupt(r, "a name stands twice");
+            return corrupt(r, "a name is repeated");
         err = tide__name_add(symbols, text, &id);
         if (err == TIDE_OK)
             err = read_values(r, tide__name_at(symbols, id));
@@ -372,7 +372,7 @@ static enum tide_err read_shape(struct restore *r)
     struct tide__symbols *symbols = &r->index->symbols;
     uint32_t id;
     size_t count;
-    enum tide_err err = read_count(r, 1, "a shape is cut off", &count);
+    enum tide_err err = read_count(r, 1, "a shape is truncated", &count);
 
     if (err == TIDE_OK)
         err = ids_grow(r, count + 1);
@@ -416,7 +416,7 @@ static enum tide_err read_one_series(struct restore *r, uint32_t ref_count)
         return err;
     key = tide_get_u32(r->reader);
     if (r->reader->failed)
-        return corrupt(r, "a series is cut off");
+        return corrupt(r, "a series is truncated");
     err = read_below(r, index->symbols.shape_count, "a series has an unknown shape", &shape_id);
     if (err != TIDE_OK)
         return err;
@@ -448,7 +448,7 @@ static enum tide_err read_series(struct restore *r, uint32_t ref_max)
     if (err == TIDE_OK && ref_count > TIDE_INDEX_REF_MAX)
         return corrupt(r, "there are too many references");
     if (err == TIDE_OK)
-        err = read_count(r, 6, "the series are cut off", &count);
+        err = read_count(r, 6, "the series are truncated", &count);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = read_one_series(r, ref_count);
     if (err != TIDE_OK)
@@ -470,10 +470,10 @@ static enum tide_err read_all(struct restore *r, uint32_t ref_max)
         return corrupt(r, "unknown version");
     r->index->symbols.seed = tide_get_u64(r->reader);
     if (r->reader->failed)
-        return corrupt(r, "the seed is cut off");
+        return corrupt(r, "the seed is truncated");
     err = read_dictionary(r);
     if (err == TIDE_OK)
-        err = read_count(r, 1, "the shapes are cut off", &count);
+        err = read_count(r, 1, "the shapes are truncated", &count);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = read_shape(r);
     if (err == TIDE_OK)

@@ -215,8 +215,8 @@ static void test_query__passes_on_what_the_source_says(void **state)
 {
     (void)state;
     src->fail_read = TIDE_ERR_UNAVAILABLE;
-    expect_error("sum(m_total)", 0, NULL, TIDE_ERR_UNAVAILABLE, "not available now");
-    expect_error("m_total", 1000, NULL, TIDE_ERR_UNAVAILABLE, "not available now");
+    expect_error("sum(m_total)", 0, NULL, TIDE_ERR_UNAVAILABLE, "temporarily unavailable");
+    expect_error("m_total", 1000, NULL, TIDE_ERR_UNAVAILABLE, "temporarily unavailable");
     src->fail_read = TIDE_OK;
 }
 

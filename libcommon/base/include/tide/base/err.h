@@ -12,7 +12,7 @@
  * must not repeat the request; with 429 and 5xx it may, later. */
 #define TIDE_ERR_MAP(X)                                                                            \
     X(NO_MEMORY, 503, "out of memory")                                                             \
-    X(IO, 500, "input or output failed")                                                           \
+    X(IO, 500, "I/O error")                                                                        \
     X(CORRUPT, 500, "stored data is corrupt")                                                      \
     X(INVALID, 400, "invalid input")                                                               \
     X(UNSUPPORTED, 400, "not supported")                                                           \
@@ -21,28 +21,25 @@
     X(TOO_LARGE, 413, "too large")                                                                 \
     X(MEDIA_TYPE, 415, "unsupported media type or encoding")                                       \
     X(NOT_FOUND, 404, "not found")                                                                 \
-    X(EXISTS, 409, "exists already")                                                               \
-    X(DUPLICATE_TIMESTAMP, 400, "duplicate sample for timestamp with another value")               \
-    X(OUT_OF_ORDER, 400, "out of order: a newer delta was added to the sum before")                \
+    X(EXISTS, 409, "already exists")                                                               \
+    X(DUPLICATE_TIMESTAMP, 400, "duplicate sample for timestamp with a different value")           \
+    X(OUT_OF_ORDER, 400, "out of order: a newer delta has already been added to the sum")          \
     X(TOO_OLD, 400, "sample is older than the retention")                                          \
     X(TOO_NEW, 400, "timestamp is too far in the future (limits.max_future_skew)")                 \
-    X(LIMIT, 429, "over a limit")                                                                  \
-    X(SERIES_LIMIT, 400,                                                                           \
-      "the tenant has as many series as it may have (limits.max_global_series_per_user)")          \
-    X(METRIC_LIMIT, 400,                                                                           \
-      "the metric has as many series as it may have (limits.max_global_series_per_metric)")        \
-    X(SERIES_SCARCE, 503,                                                                          \
-      "few series are left of the limit, and the shards divide them: send again")                  \
+    X(LIMIT, 429, "limit exceeded")                                                                \
+    X(SERIES_LIMIT, 400, "per-tenant series limit exceeded (limits.max_global_series_per_user)")   \
+    X(METRIC_LIMIT, 400, "per-metric series limit exceeded (limits.max_global_series_per_metric)") \
+    X(SERIES_SCARCE, 503, "the series limit is being rebalanced between shards: retry later")      \
     X(EXECUTION, 422, "query cannot be executed")                                                  \
     X(CANCELED, 503, "canceled")                                                                   \
-    X(TIMEOUT, 503, "deadline passed")                                                             \
-    X(UNAVAILABLE, 503, "not available now")                                                       \
-    X(NOT_LEADER, 503, "not led by this node")                                                     \
+    X(TIMEOUT, 503, "deadline exceeded")                                                           \
+    X(UNAVAILABLE, 503, "temporarily unavailable")                                                 \
+    X(NOT_LEADER, 503, "this node is not the leader")                                              \
     X(DISK_FULL, 503, "no disk space left")                                                        \
-    X(MEMORY_SHORT, 503, "memory is short, so new series have to wait: send again")                \
+    X(MEMORY_SHORT, 503, "new series are rejected under memory pressure: retry later")             \
     X(BUSY, 503, "in use by another process")                                                      \
-    X(CLOCK, 503, "the server's clock is behind: set it right")                                    \
-    X(NEWER, 503, "made by a newer version of Tidemark")                                           \
+    X(CLOCK, 503, "the server's clock is behind: correct it")                                      \
+    X(NEWER, 503, "written by a newer version of Tidemark")                                        \
     X(INTERNAL, 500, "internal error")
 
 enum tide_err {
