@@ -42,7 +42,7 @@ struct tide_auth {
     pthread_mutex_t reload_lock; /* One reload at a time. Guards `files`. */
     struct tide__files *files;   /* The files that were read last. */
 
-    pthread_mutex_t lock; /* Guards `ward`, nothing else is taken under it. */
+    pthread_mutex_t lock; /* Guards `state`; no lock else is taken under it. */
     struct state *state;
 };
 
@@ -197,8 +197,8 @@ static bool requires_auth(const struct state *state)
 }
 
 /* Reads the file. After an error the old settings stay in force. They also do if the file has
- * become empty, or ends early, while somebody writes it or because the disk is full: that must not
- * let everybody in. */
+ * become empty, or ends early, while it is being written or because the disk is full: that must not
+ * disable authentication. */
 static enum tide_err load_locked(struct tide_auth *auth, struct tide_diag *diag)
 {
     struct tide__files *files = files_new(auth->path);

@@ -1,7 +1,7 @@
-/* How access control is put together:
+/* The structure of this library:
  *
  *   struct tide_auth       one for a process; counts wrong passwords (login_throttle.c)
- *     struct state      what one version of the file says; immutable, replaced as a whole
+ *     struct state             one version of the file; immutable, replaced as a whole
  *       users.c              passwords, tokens and certificates of users
  *       jwt.c, keys.c        signed tokens and the keys that check them
  *       tls.c                certificates of the server

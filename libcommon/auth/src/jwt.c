@@ -12,7 +12,7 @@
 #include <openssl/hmac.h>
 
 #define TOKEN_BYTES_MAX 16384u
-/* Most tenants in one token. */
+/* Maximum number of tenants in one token. */
 #define TENANTS_MAX 1000u
 /* Deepest nesting of JSON. The parser recurses, and reads a token before its signature is known. */
 #define DEPTH_MAX 32

@@ -1,7 +1,6 @@
-/* Slows down those who guess passwords. Each address and each user has a debt, which a wrong
- * password increases and time pays back. Whoever owes too much has to wait. For an address that has
- * shown the right password of a user before, only its own wrong ones for this user count: others
- * who guess must not lock it out. */
+/* Throttles password guessing with a leaky bucket for each address and each user: a failed login
+ * adds to its debt, which drains with time. For an address that has logged in as a user before,
+ * only its own failures for that user count, so attackers elsewhere cannot lock it out. */
 #include "auth_private.h"
 
 #include "tide/base/hash.h"

@@ -10,7 +10,7 @@
 #include <openssl/x509v3.h>
 #include <stdio.h>
 
-/* Most names of a client certificate that are compared. */
+/* Maximum number of names of a client certificate that are compared. */
 #define NAMES_MAX 256
 
 /* ---- Certificates and keys ---- */

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
-/* Most users, and most issuers of signed tokens. */
+/* Most users, and of issuers of signed tokens. */
 #define USERS_MAX 100000u
 #define JWTS_MAX 64u
 #define NAME_BYTES_MAX 256u

@@ -19,7 +19,7 @@ static inline bool tide__mem_arena_fails(void)
 }
 #endif
 
-/* Returns whether to try a failed allocation again. If the calling thread insists on memory,
+/* Returns whether to try a failed allocation again. If the calling thread is in nofail mode,
  * releases the reserve first, or waits a little if that is used up. */
 bool tide__mem_should_retry(void);
 /* Releases the reserve, or waits a little if that has been done. */

@@ -9,7 +9,7 @@
 struct tide_worker {
     tide_worker_fn turn;
     void *context;
-    atomic_bool stopping; /* Set under the lock; read without it by long turns. */
+    atomic_bool stopping; /* Set under the lock; read without it by long iterations. */
 
     pthread_mutex_t lock; /* Guards wakes. No other lock is taken while it is held. */
     pthread_cond_t wake;
@@ -19,8 +19,8 @@ struct tide_worker {
     pthread_t threads[];
 };
 
-/* Waits until the worker is woken or stopped, or wait_ms have passed. Returns whether another turn
- * is to follow. */
+/* Waits until the worker is woken or stopped, or wait_ms have passed. Returns whether another
+ * iteration is to follow. */
 static bool wait_locked(struct tide_worker *worker, uint64_t wakes_seen, int64_t wait_ms)
 {
     const int64_t until_ms = wait_ms == TIDE_WORKER_IDLE ? 0 : tide_clock_mono_ms() + wait_ms;

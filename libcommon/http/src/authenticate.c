@@ -1,5 +1,5 @@
 /* Finds out who has sent a request. Checking a password takes long on purpose, so threads of their
- * own do that. They serve the addresses of clients in turn and give way to all other work: a flood
+ * own do that. They serve the addresses of clients round robin at low priority: a flood
  * of wrong passwords delays nobody who is logged in already. */
 #include "event_loop_private.h"
 

@@ -120,7 +120,7 @@ static bool is_admin(const struct tide_http_exchange *x)
 }
 
 /* Returns whether the request could do harm if a page of another site sent it. Queries are
- * harmless, because the browser does not show the answer to the page; and honest pages behind a
+ * harmless, because the browser does not show the response to the page; and honest pages behind a
  * proxy that changes the Host header look the same. */
 static bool changes_something(const struct tide_http_exchange *x)
 {
@@ -165,7 +165,8 @@ static bool concerns_a_tenant(const struct tide_http_exchange *x)
 }
 
 /* Sets x->tenant. Refuses the request if its sender may not use the tenant. This holds for calls
- * that concern no tenant, too: the named one pays with its turns and its share of memory. */
+ * that concern no tenant, too: they count against the named tenant's queue share and memory quota.
+ */
 static void find_tenant(struct tide_http_exchange *x)
 {
     const struct tide_slice named = tide_http_header(x, "X-Scope-OrgID");

@@ -1,12 +1,12 @@
-/* Decides which answers are compressed: long texts, if the client accepts it. This happens on the
+/* Decides which responses are compressed: long texts, if the client accepts it. This happens on the
  * handler's thread, never in an event loop. */
 #include "encode_private.h"
 #include "server_private.h"
 
-/* A shorter answer fits into two packets anyway. */
+/* A shorter response fits into two packets anyway. */
 #define BYTES_MIN 2048u
 
-/* Remote read is excluded, because it compresses its own answers. */
+/* Remote read is excluded, because it compresses its own responses. */
 static bool is_text(const char *content_type)
 {
     const struct tide_slice type =
@@ -17,7 +17,7 @@ static bool is_text(const char *content_type)
            tide_slice_starts(type, TIDE_SLICE("image/svg"));
 }
 
-/* Chooses an encoding and creates the encoder. Returns NULL if the answer is not to be
+/* Chooses an encoding and creates the encoder. Returns NULL if the response is not to be
  * compressed. */
 static struct tide__http_encoder *begin(struct tide_http_exchange *x, const char *content_type,
                                         enum tide__http_coding *coding)

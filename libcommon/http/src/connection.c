@@ -11,11 +11,11 @@
 /* A refused body is read and discarded up to this size, so that the connection can be used
  * again. */
 #define DISCARD_BYTES_MAX ((size_t)1 << 20)
-/* Most bytes that a client may send ahead while its previous request is running. */
+/* Maximum number of bytes that a client may send ahead while its previous request is running. */
 #define AHEAD_BYTES_MAX ((size_t)16 << 10)
 /* Number of reads from one connection before others get their turn. */
 #define READS_AT_ONCE 8
-/* Most bytes of a body in one read. Memory for them is reserved first. */
+/* Maximum number of bytes of a body in one read. Memory for them is reserved first. */
 #define BODY_BYTES_AT_ONCE ((size_t)128 << 10)
 /* How long a client has to notice that the connection is ending. */
 #define LINGER_MS 2000
@@ -273,7 +273,7 @@ static size_t take_body(struct tide__http_conn *conn, struct tide_slice bytes)
     return used;
 }
 
-/* Processes received bytes until a handler must answer. Returns how many were used. */
+/* Processes received bytes until a handler must respond. Returns how many were used. */
 static size_t take(struct tide__http_conn *conn, struct tide_slice bytes)
 {
     size_t used = 0;
@@ -561,7 +561,7 @@ void tide__http_conn_woken(struct tide_http_exchange *x, bool last)
     if (last)
         x->dispatched = false;
     if (conn->is_grpc) {
-        TIDE_ASSERT(last); /* A call has no streamed answer. */
+        TIDE_ASSERT(last); /* A call has no streamed response. */
         tide__http2_woken(x);
         if (speaks_http2(conn))
             follow_http2(conn, tide__http2_serve(conn));

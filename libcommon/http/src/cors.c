@@ -1,7 +1,7 @@
-/* Lets pages of other sites read answers (Fetch standard, "CORS protocol"). */
+/* Lets pages of other sites read responses (Fetch standard, "CORS protocol"). */
 #include "server_private.h"
 
-/* How long a browser may cache the answer to a preflight request. */
+/* How long a browser may cache the response to a preflight request. */
 #define MAX_AGE_S "600"
 
 /* Returns whether text has the form SCHEME://HOST or SCHEME://HOST:PORT, as browsers send it. */
@@ -55,7 +55,7 @@ void tide__http_cors(struct tide_http_exchange *x)
 {
     if (x->server->origins == NULL)
         return;
-    /* Needed also for requests without Origin, because a cache may store the answer. */
+    /* Needed also for requests without Origin, because a cache may store the response. */
     tide_http_add_header(x, "Vary", "Origin");
     if (!tide__http_cors_allows(x))
         return;

@@ -142,7 +142,7 @@ enum tide_err tide__http_encode(struct tide__http_encoder *encoder, struct tide_
     enum tide_err err = TIDE_OK;
     bool more = true;
 
-    if (bytes.len > UINT32_MAX) /* The encoder counts in 32 bits. No answer is this large. */
+    if (bytes.len > UINT32_MAX) /* The encoder counts in 32 bits. No response is this large. */
         return TIDE_ERR_NO_MEMORY;
     encoder->gzip.next_in = (uint8_t *)(uintptr_t)bytes.ptr; /* The encoder only reads from it. */
     encoder->gzip.avail_in = (uint32_t)bytes.len;

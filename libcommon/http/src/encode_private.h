@@ -1,4 +1,4 @@
-/* Chooses the encoding of compressed answers, and compresses them. */
+/* Chooses the encoding of compressed responses, and compresses them. */
 #ifndef TIDE_HTTP_ENCODE_PRIVATE_H
 #define TIDE_HTTP_ENCODE_PRIVATE_H
 

@@ -113,7 +113,7 @@ static bool set_options(int fd)
 {
     int one = 1;
 
-    /* Answers are sent whole, so waiting to fill a packet would only delay them. */
+    /* Responses are sent whole, so waiting to fill a packet would only delay them. */
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
     return fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && fcntl(fd, F_SETFL, O_NONBLOCK) == 0;
 }

@@ -14,20 +14,20 @@
 /* Size of a read buffer that all connections of a loop share. */
 #define TIDE__HTTP_SCRATCH_BYTES ((size_t)16 << 10)
 
-/* Phases of a connection: IDLE -> HEAD -> BODY -> ANSWER -> IDLE, or ANSWER -> LINGER -> CUT.
- * Between HEAD and BODY there may be LOGIN. With TLS, HANDSHAKE comes first. A connection for gRPC
- * alternates between IDLE and STREAMS. Any phase may go to CUT. */
+/* Phases of a connection: IDLE -> HEAD -> BODY -> RESPONSE -> IDLE, or RESPONSE -> LINGER ->
+ * CLOSED. Between HEAD and BODY there may be LOGIN. With TLS, HANDSHAKE comes first. A connection
+ * for gRPC alternates between IDLE and STREAMS. Any phase may go to CLOSED. */
 enum tide__http_phase {
     TIDE__HTTP_HANDSHAKE, /* Agrees on keys with the client. */
     TIDE__HTTP_IDLE,      /* Waits for the first byte of a request. */
     TIDE__HTTP_HEAD,      /* Has received a part of a head. */
     TIDE__HTTP_LOGIN,     /* Waits until a password has been checked. */
     TIDE__HTTP_BODY,      /* Receives the body; the exchange is READING. */
-    TIDE__HTTP_RESPONSE,  /* A handler is working, or its answer is being sent. */
+    TIDE__HTTP_RESPONSE,  /* A handler is working, or its response is being sent. */
     TIDE__HTTP_STREAMS,   /* HTTP/2: calls are open. */
-    TIDE__HTTP_LINGER, /* The answer is sent, and what the client still sends is discarded. Closing
-                          at once could destroy the answer on its way. */
-    TIDE__HTTP_CLOSED  /* The socket is closed. A handler may still use the exchange. */
+    TIDE__HTTP_LINGER,    /* The response is sent, and what the client still sends is discarded.
+                             Closing    at once could destroy the response on its way. */
+    TIDE__HTTP_CLOSED     /* The socket is closed. A handler may still use the exchange. */
 };
 
 struct tide__http_link {
@@ -108,7 +108,7 @@ void tide__http_loop_enter(struct tide__http_conn *conn, enum tide__http_phase p
  * memory. */
 bool tide__http_conn_open(struct tide__http_loop *loop, int fd, const struct sockaddr *peer,
                           uint32_t address, bool is_grpc);
-/* Called when a handler has answered or has more to send. last: the handler is done with the
+/* Called when a handler has responded or has more to send. last: the handler is done with the
  * exchange. */
 void tide__http_conn_woken(struct tide_http_exchange *x, bool last);
 /* Checks the timeouts of a connection. May free conn. */
@@ -151,7 +151,7 @@ enum tide__http2_next tide__http2_serve(struct tide__http_conn *conn);
 enum tide__http2_next tide__http2_check(struct tide__http_conn *conn, int64_t now_ms);
 /* Takes back the exchange of a call from another thread. May free x. */
 void tide__http2_woken(struct tide_http_exchange *x);
-/* Ends all calls, if there are any. conn->h2 becomes NULL when their handlers have answered. */
+/* Ends all calls, if there are any. conn->h2 becomes NULL when their handlers have responded. */
 void tide__http2_close(struct tide__http_conn *conn);
 
 /* ---- send.c ---- */
@@ -163,8 +163,8 @@ enum tide__http_sent {
     TIDE__HTTP_SENT_BROKEN
 };
 
-/* Sends as much of an answer as possible. The connection must be in phase ANSWER, and the exchange
- * must have an answer. */
+/* Sends as much of a response as possible. The connection must be in phase RESPONSE, and the
+ * exchange must have a response. */
 enum tide__http_sent tide__http_send(struct tide__http_conn *conn);
 /* Sends "100 Continue", which asks the client for the body. */
 bool tide__http_send_continue(struct tide__http_conn *conn);

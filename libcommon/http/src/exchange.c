@@ -225,7 +225,7 @@ static bool refuse_malformed(struct tide_http_exchange *x)
 
     if (tide_http_params_check(x, &diag) == TIDE_OK)
         return false;
-    tide_buf_reset(&x->headers); /* They describe the handler's answer. */
+    tide_buf_reset(&x->headers); /* They describe the handler's response. */
     tide__http_cors(x);
     x->refused = 400;
     tide_buf_str(&x->why, diag.text);
@@ -235,7 +235,7 @@ static bool refuse_malformed(struct tide_http_exchange *x)
 void tide_http_respond(struct tide_http_exchange *x, int status, const char *content_type,
                        struct tide_buf *body)
 {
-    body_free(x); /* Freed now, because a slow client may take long to read the answer. */
+    body_free(x); /* Freed now, because a slow client may take long to read the response. */
     if (refuse_malformed(x)) {
         tide_buf_deinit(body);
         tide__http_respond_refusal(x);
@@ -407,7 +407,7 @@ void tide__http_refuse(struct tide_http_exchange *x, int status, const char *for
     body_free(x);
 }
 
-/* Creates headers and body of the answer from x->refused and x->why. Returns the content type. */
+/* Creates headers and body of the response from x->refused and x->why. Returns the content type. */
 static const char *refusal_body(struct tide_http_exchange *x, struct tide_buf *body)
 {
     const char *type = "text/plain; charset=utf-8";

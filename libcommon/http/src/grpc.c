@@ -1,5 +1,5 @@
-/* One unary gRPC call: makes a request of its head and its message, and sends the handler's answer
- * as a message and a status. */
+/* One unary gRPC call: makes a request of its head and its message, and sends the handler's
+ * response as a message and a status. */
 #include "http2_private.h"
 
 #include "tide/base/clock.h"
@@ -50,7 +50,7 @@ static nghttp2_nv header(const char *name, const char *value)
                         strlen(value), NGHTTP2_NV_FLAG_NONE};
 }
 
-/* Gives nghttp2 the next part of the answer's message, and the status after the last one. */
+/* Gives nghttp2 the next part of the response's message, and the status after the last one. */
 static ssize_t read_response(nghttp2_session *session, int32_t id, uint8_t *to, size_t room,
                              uint32_t *flags, nghttp2_data_source *source, void *context)
 {
@@ -98,7 +98,7 @@ static bool is_grpc(const struct tide_http_exchange *x)
            tide__http_equal_fold(type, TIDE_SLICE("application/grpc+proto"));
 }
 
-/* Sends the answer of the exchange. An error has no message, so flow control cannot delay it. */
+/* Sends the response of the exchange. An error has no message, so flow control cannot delay it. */
 static void response(struct tide__http_stream *stream)
 {
     struct tide_http_exchange *x = stream->x;

@@ -1,6 +1,6 @@
 /* One connection of HTTP/2. nghttp2 implements the protocol. It gets one whole frame at a time, so
  * that reading can pause after any frame: while a password is checked, and while the client does
- * not read its answers. */
+ * not read its responses. */
 #include "http2_private.h"
 
 #include "tide/base/clock.h"
@@ -9,7 +9,7 @@
 #define FRAME_HEAD_BYTES 9u
 /* Longest payload of a frame: the default of HTTP/2. */
 #define FRAME_BYTES_MAX ((size_t)16 << 10)
-/* Most CONTINUATION frames of one head. */
+/* Maximum number of CONTINUATION frames of one head. */
 #define CONTINUATIONS_MAX 8
 /* Memory that a head may take until its last frame arrives. The client's address pays for it. */
 #define OPEN_HEAD_BYTES ((size_t)128 << 10)
@@ -40,7 +40,7 @@ static void stream_free(struct tide__http_stream *stream)
     tide_mem_free(stream);
 }
 
-/* Frees a stream, or tells its handler that nobody waits for the answer. */
+/* Frees a stream, or tells its handler that nobody waits for the response. */
 static void stream_close(struct tide__http_stream *stream)
 {
     stream->id = 0;

@@ -9,8 +9,8 @@
 
 #include <nghttp2/nghttp2.h>
 
-/* Most calls of a connection at a time. A call that the client has canceled counts until its
- * handler has answered, so resetting streams does not get a client more work done. */
+/* Maximum number of calls of a connection at a time. A call that the client has canceled counts
+ * until its handler has responded, so resetting streams does not get a client more work done. */
 #define TIDE__HTTP2_STREAMS_MAX 512u
 /* Longest head of a call. It has room for the longest header Authorization. */
 #define TIDE__GRPC_HEAD_BYTES_MAX (32u << 10)
@@ -24,10 +24,10 @@ struct tide__http_stream {
     struct tide_http_exchange *x; /* NULL until the head is complete. */
     int32_t id;                   /* 0: the stream is closed. */
     bool ended;                   /* The client has sent all of the request. */
-    int64_t responded_ms;         /* When the answer was submitted (monotonic); 0: not yet. */
+    int64_t responded_ms;         /* When the response was submitted (monotonic); 0: not yet. */
     uint8_t prefix[TIDE__GRPC_PREFIX_BYTES];
     size_t prefix_len; /* Bytes of the request's prefix that have arrived. */
-    size_t sent;       /* Bytes of the answer's message that were sent, with its prefix. */
+    size_t sent;       /* Bytes of the response's message that were sent, with its prefix. */
 };
 
 struct tide__http2 {
@@ -62,7 +62,7 @@ void tide__grpc_data(struct tide__http_stream *stream, struct tide_slice bytes);
 void tide__grpc_end(struct tide__http_stream *stream);
 /* Continues a call that is back from the check of its password, or from its handler. */
 void tide__grpc_continue(struct tide__http_stream *stream);
-/* Ends the call if its request or its answer takes too long. Returns whether it did. */
+/* Ends the call if its request or its response takes too long. Returns whether it did. */
 bool tide__grpc_expire(struct tide__http_stream *stream, int64_t now_ms);
 
 #endif

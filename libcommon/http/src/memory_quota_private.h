@@ -6,7 +6,7 @@
 
 #include <stdatomic.h>
 
-/* Holders whose names have the same hash share one place, and thus one limit. */
+/* Holders whose names have the same hash share one bucket, and thus one limit. */
 #define TIDE__HTTP_QUOTA_BUCKETS 1024u
 
 /* A holder may have at most three times as much as is still free afterwards. So a single one gets
@@ -25,12 +25,12 @@ struct tide__http_reservation {
     size_t bytes;
 };
 
-/* Returns the place of a holder: a tenant or an address. */
+/* Returns the bucket of a holder: a tenant or an address. */
 uint32_t tide__http_quota_bucket(struct tide_slice name);
-/* Enlarges the share to `bytes` in total. Returns false, and changes nothing, if this holder cannot
- * have that much now. If nothing else is taken, it can have everything. */
+/* Grows the reservation to `bytes` in total. Returns false, and changes nothing, if this holder
+ * cannot have that much now. If nothing else is taken, it can have everything. */
 bool tide__http_reservation_grow(struct tide__http_reservation *reservation, size_t bytes);
-/* Reduces the share to `bytes`. */
+/* Shrinks the reservation to `bytes`. */
 void tide__http_reservation_shrink(struct tide__http_reservation *reservation, size_t bytes);
 static inline void tide__http_reservation_release(struct tide__http_reservation *reservation)
 {

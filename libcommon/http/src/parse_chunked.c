@@ -1,8 +1,8 @@
 #include "parse_private.h"
 
-/* Most bytes in the extensions of one chunk, or in all trailers. They are ignored. */
+/* Maximum number of bytes in the extensions of one chunk, or in all trailers. They are ignored. */
 #define OVERHEAD_BYTES_MAX 4096u
-/* Most digits in a size, leading zeros included: they always fit into 64 bits. */
+/* Maximum number of digits in a size, leading zeros included: they always fit into 64 bits. */
 #define DIGITS_MAX 16u
 
 static int hex_digit(uint8_t c)

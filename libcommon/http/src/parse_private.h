@@ -11,7 +11,7 @@ struct tide__http_head {
     struct tide_slice method;
     struct tide_slice target;
     struct tide_slice fields; /* All header lines, already checked, for tide__http_field_next(). */
-    /* HTTP/1.0: no chunked encoding, and connections end after an answer by default. */
+    /* HTTP/1.0: no chunked encoding, and connections end after a response by default. */
     bool is_1_0;
     bool keeps_alive;      /* The client wants to reuse the connection. */
     bool expects_continue; /* The client waits for "100 Continue" before it sends the body. */

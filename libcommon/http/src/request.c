@@ -104,7 +104,7 @@ bool tide__http_request_log_in(struct tide_http_exchange *x)
 }
 
 /* Determines whose share of memory the request uses: that of its tenant. A refused one, whose
- * sender may be a stranger, uses that of the client's address. */
+ * sender may be unauthenticated, uses that of the client's address. */
 static void open_reservation(struct tide_http_exchange *x)
 {
     const bool writes = x->route != NULL && x->route->route.pool == TIDE_HTTP_POOL_WRITE;

@@ -1,4 +1,4 @@
-/* Sends answers: the head, then the body as a whole or in chunks. */
+/* Sends responses: the head, then the body as a whole or in chunks. */
 #include "event_loop_private.h"
 
 #include "tide/base/clock.h"
@@ -61,7 +61,7 @@ static bool has_body(int status)
     return status != 204 && status != 304;
 }
 
-/* Creates the head of an answer. */
+/* Creates the head of a response. */
 static void begin(struct tide__http_loop *loop, struct tide_http_exchange *x, bool in_pieces)
 {
     struct tide_buf *text = &x->text;
@@ -75,7 +75,7 @@ static void begin(struct tide__http_loop *loop, struct tide_http_exchange *x, bo
         tide_buf_str(&x->headers, "Retry-After: 1\r\n");
     }
     if (in_pieces && x->head.is_1_0)
-        x->closes = true; /* In HTTP/1.0 the answer ends with the connection. */
+        x->closes = true; /* In HTTP/1.0 the response ends with the connection. */
     tide_buf_printf(text, "HTTP/1.1 %d %s\r\nDate: %s\r\n", x->status, reason_of(x->status),
                     date_now(loop));
     tide_buf_slice(text, tide_buf_view(&x->headers));
@@ -165,8 +165,8 @@ static enum next next_piece(struct tide_http_exchange *x)
     return NEXT_READY;
 }
 
-/* Answers a HEAD request for a stream before its handler is done. The handler then finds its client
- * gone. */
+/* Answers a HEAD request for a stream before its handler is done. The handler then sees a
+ * disconnect. */
 static enum next next_of_head(struct tide_http_exchange *x)
 {
     if (x->last)
@@ -253,6 +253,6 @@ bool tide__http_send_continue(struct tide__http_conn *conn)
 {
     static const struct tide_slice text = {(const uint8_t *)"HTTP/1.1 100 Continue\r\n\r\n", 25};
 
-    /* If these few bytes do not fit, the client has not read earlier answers. */
+    /* If these few bytes do not fit, the client has not read earlier responses. */
     return tide__http_io_write(conn, text, (struct tide_slice){NULL, 0}) == (ssize_t)text.len;
 }

@@ -1,12 +1,12 @@
 /* Data structures of the server.
  * An exchange has these states (enum tide__http_state):
- * READING --body complete--> RUNNING --respond--> ANSWERED --sent--> freed by its event loop
+ * READING --body complete--> RUNNING --respond--> RESPONDED --sent--> freed by its loop
  *   | ^                         '------begin----> STREAMING --end, sent--> freed by its event loop
  *   | '-- LOGGED_IN <-- LOGGING_IN, while a password is checked
- *   '--refused--> ANSWERED, without a handler
+ *   '--refused--> RESPONDED, without a handler
  * Only the event loop uses the connection. While RUNNING, the exchange belongs to the handler;
  * while STREAMING, both use it, under its lock. It is always freed by the loop. If the client
- * disconnects, that happens after the handler has answered.
+ * disconnects, that happens after the handler has responded.
  * Order of locks: exchange->lock, then loop->lock. A pool's lock is never held together with
  * another. */
 #ifndef TIDE_HTTP_SERVER_PRIVATE_H
@@ -21,15 +21,15 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-/* Bytes of an answer that may wait for a slow client: always MIN, and up to MAX if others leave
+/* Bytes of a response that may wait for a slow client: always MIN, and up to MAX if others leave
  * room. */
 #define TIDE__HTTP_STREAM_BYTES_MIN ((size_t)256 << 10)
 #define TIDE__HTTP_STREAM_BYTES_MAX ((size_t)16 << 20)
 /* The event loop is woken when this many bytes wait, not for each small write. */
 #define TIDE__HTTP_STREAM_BYTES_WAKE ((size_t)64 << 10)
 
-/* Most parameters of a request. An empty one takes one byte of a body, and 32 bytes of memory that
- * is not counted. */
+/* Maximum number of parameters of a request. An empty one takes one byte of a body, and 32 bytes of
+ * memory that is not counted. */
 #define TIDE__HTTP_PARAMS_MAX 10000u
 
 /* Parts of options.bodies_bytes_max. They are separate, so that writes cannot take the memory that
@@ -37,7 +37,7 @@
 enum tide__http_quotas {
     TIDE__HTTP_QUOTA_WRITES,    /* Half: bodies of requests for the write pool. */
     TIDE__HTTP_QUOTA_OTHERS,    /* A quarter: other bodies, and long heads. */
-    TIDE__HTTP_QUOTA_RESPONSES, /* A quarter: answers that slow clients have not received yet. */
+    TIDE__HTTP_QUOTA_RESPONSES, /* A quarter: responses that slow clients have not received yet. */
     TIDE__HTTP_QUOTAS
 };
 
@@ -107,9 +107,9 @@ struct tide_http_exchange {
                           length then. */
     size_t rate_checked_len;
     bool dispatched;     /* Passed to a handler, which may have finished. */
-    bool closes;         /* The connection ends after the answer. */
-    int refused;         /* HTTP status for an answer without a handler, or 0. */
-    struct tide_buf why; /* Text of that answer. */
+    bool closes;         /* The connection ends after the response. */
+    int refused;         /* HTTP status for a response without a handler, or 0. */
+    struct tide_buf why; /* Text of that response. */
     struct tide_buf allow;
     struct tide__http_param *params;
     size_t param_count;
@@ -131,8 +131,8 @@ struct tide_http_exchange {
     void (*disconnect_fn)(void *context);
     void *disconnect_context;
     int status;
-    struct tide_buf headers;  /* Header lines of the answer. */
-    struct tide_buf response; /* ANSWERED: the body. */
+    struct tide_buf headers;  /* Header lines of the response. */
+    struct tide_buf response; /* RESPONDED: the body. */
 
     /* For STREAMING only: */
     pthread_cond_t drained;  /* Signalled when the client has received bytes or has disconnected. */
@@ -146,7 +146,7 @@ struct tide_http_exchange {
     bool complete;                /* Parameter of tide_http_end(). */
 
     /* Used by the event loop only: what it is sending. */
-    bool begun;           /* The head of the answer has been created, */
+    bool begun;           /* The head of the response has been created, */
     bool last;            /* and so has its end. */
     struct tide_buf text; /* The head, or the frame of a chunk. Sent from text_at on. */
     size_t text_at;
@@ -217,7 +217,7 @@ struct tide__http_logins {
 struct tide_http_server {
     struct tide_http_options options; /* Its pointers are copies or NULL, except for `access`. */
     char *prefix;
-    char *origins;   /* Other sites whose pages may read answers; NULL if there are none. */
+    char *origins;   /* Allowed origins for CORS; NULL if there are none. */
     char *not_found; /* See options.not_found. */
     struct tide__http_route *routes;
     char *route_text;
@@ -265,17 +265,17 @@ void tide__http_route(struct tide_http_exchange *x);
 
 /* ---- authorize.c ---- */
 
-/* Refuses the request if its sender may not make it. Finds out whose data it concerns. */
+/* Authorizes the request, or refuses it, and resolves its tenant. */
 void tide__http_authorize(struct tide_http_exchange *x);
 /* Refuses the request if a parameter asks for a restriction that would not be applied. */
 void tide__http_authorize_params(struct tide_http_exchange *x);
 
-/* ---- authenticate.c: who has sent a request ---- */
+/* ---- authenticate.c ---- */
 
 /* Starts the threads that check passwords, if there may be users. */
 TIDE_CHECK_RESULT enum tide_err tide__http_logins_start(struct tide_http_server *server);
 void tide__http_logins_stop(struct tide_http_server *server);
-/* Finds out who has sent the request, or refuses it. Returns false if a password must be checked
+/* Authenticates the request, or refuses it. Returns false if a password must be checked
  * first: tide__http_log_in() does that. */
 TIDE_CHECK_RESULT bool tide__http_identify(struct tide_http_exchange *x);
 /* Passes the request to a thread that checks its credentials. Then the exchange is LOGGED_IN, and
@@ -284,21 +284,22 @@ TIDE_CHECK_RESULT bool tide__http_log_in(struct tide_http_exchange *x);
 
 /* ---- audit.c ---- */
 
-/* Logs a request that was to change something, also if its sender has not waited for the answer. */
+/* Logs a request that was to change something, also if its sender has not waited for the response.
+ */
 void tide__http_audit(const struct tide_http_exchange *x);
 
 /* ---- cors.c ---- */
 
 /* Returns whether the request comes from a page of one of options.origins. */
 bool tide__http_cors_allows(const struct tide_http_exchange *x);
-/* Adds headers that let a browser show the answer to such a page. */
+/* Adds headers that let a browser show the response to such a page. */
 void tide__http_cors(struct tide_http_exchange *x);
 /* Adds headers that answer a preflight request (OPTIONS). x->allow has the methods. */
 void tide__http_cors_preflight(struct tide_http_exchange *x);
 
 /* ---- compress.c ---- */
 
-/* Compresses the body of an answer, if that is worth it and the client accepts it. */
+/* Compresses the body of a response, if that is worth it and the client accepts it. */
 void tide__http_compress_whole(struct tide_http_exchange *x, const char *content_type,
                                struct tide_buf *body);
 /* Prepares the compression of a stream: sets x->encoder, or leaves it NULL. */
@@ -360,8 +361,8 @@ struct tide_http_exchange *tide__http_exchange_new(struct tide__http_conn *conn,
                                                    struct tide_slice text);
 struct tide_slice tide__http_exchange_text(const struct tide_http_exchange *x);
 void tide__http_exchange_free(struct tide_http_exchange *x);
-/* Returns the tenant whose share of memory and threads the request uses: the first of several, so
- * that other combinations of them bring no more. */
+/* Returns the tenant whose memory quota and threads the request counts against: the first of
+ * several, so that other combinations of tenants gain nothing. */
 struct tide_slice tide__http_billed_tenant(const struct tide_http_exchange *x);
 /* Marks the client as disconnected, calls the function set by tide_http_on_disconnect(), and wakes
  * a blocked writer. Takes the lock. */
@@ -369,7 +370,7 @@ void tide__http_exchange_disconnected(struct tide_http_exchange *x);
 /* Sets the status and the text of a refusal, and frees the body. Only the first refusal counts. */
 void tide__http_refuse(struct tide_http_exchange *x, int status, const char *format, ...)
     TIDE_PRINTF(3, 4);
-/* Creates the answer of a refused request. Its state becomes ANSWERED. */
+/* Creates the response of a refused request. Its state becomes RESPONDED. */
 void tide__http_respond_refusal(struct tide_http_exchange *x);
 
 /* ---- metrics.c ---- */

@@ -9,7 +9,7 @@
 /* Memory that OpenSSL holds for a connection during its handshake. The client's address pays for
  * it. */
 #define HANDSHAKE_BYTES ((size_t)64 << 10)
-/* Most bytes in one record. */
+/* Maximum number of bytes in one record. */
 #define RECORD_BYTES ((size_t)16 << 10)
 
 bool tide__http_tls_wanted(const struct tide_http_server *server)

@@ -4,8 +4,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
-/* Most threads per pool that may wait for slow clients and be replaced. Further ones keep their
- * place in the pool. */
+/* Maximum number of threads per pool that may wait for slow clients and be replaced. Further ones
+ * keep their place in the pool. */
 #define STALLED_MAX 256u
 
 /* Additional threads for tenants that have no request running, when all others are busy. So two

@@ -88,7 +88,7 @@ enum tide_err tide__deferred_check(const struct tide__deferred *deferred)
     return TIDE_OK;
 }
 
-/* Makes room for a verdict on each noted value. */
+/* Makes room for the result of each pending value. */
 static enum tide_err make_room(struct tide__deferred_matcher *item,
                                struct tide_query_limits *limits)
 {

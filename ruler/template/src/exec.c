@@ -10,7 +10,8 @@
 /* Limits of one run. Templates come from users, and loops multiply. */
 #define STEPS_MAX 1000000
 #define MEMORY_BYTES_MAX (32u << 20)
-/* Most lists and pipes in each other, through all calls of templates. It bounds the stack. */
+/* Maximum number of lists and pipes in each other, through all calls of templates. It bounds the
+ * stack. */
 #define DEPTH_MAX 200
 /* The clock is read once in so many steps. */
 #define CLOCK_STEPS 256

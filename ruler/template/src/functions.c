@@ -14,11 +14,11 @@
 
 /* Seconds that fit into an int64 of nanoseconds, as Go has them. */
 #define SECONDS_MAX 9.2e9
-/* Most maps of args in each other. */
+/* Maximum number of maps of args in each other. */
 #define ARGS_DEPTH_MAX 20
 /* Steps that a query counts as, so that the deadline is checked after each. */
 #define QUERY_STEPS 256
-/* Longest regular expression, and most work of one search, which cannot be interrupted: see
+/* Longest regular expression, and of work of one search, which cannot be interrupted: see
  * tide_regex_cost(). That takes about a second. */
 #define PATTERN_BYTES_MAX (64u << 10)
 #define SEARCH_COST_MAX (UINT64_C(1) << 26)

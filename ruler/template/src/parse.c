@@ -7,7 +7,7 @@
 
 #include <ctype.h>
 
-/* Most variables in a scope, and most named templates. Both are searched one by one. */
+/* Maximum number of variables in a scope, and of named templates. Both are searched one by one. */
 #define NAMES_MAX 1000
 
 struct parser {

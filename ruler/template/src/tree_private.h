@@ -4,7 +4,7 @@
 
 #include "tide/template/template.h"
 
-/* Most levels of nested blocks and parentheses. */
+/* Maximum number of levels of nested blocks and parentheses. */
 #define TIDE__TEMPLATE_DEPTH_MAX 50
 
 struct tide__builtin;

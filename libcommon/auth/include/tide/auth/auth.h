@@ -1,7 +1,7 @@
-/* Decides who may do what: reads the web configuration file with certificates, users and their
- * rights, finds out who has sent a request, and follows changes of the file.
- * Source: Prometheus' documentation, "HTTPS and authentication". docs/security.md describes the
- * file. Threads: any, for all functions. */
+/* Authentication and authorization: loads the web configuration file with certificates, users and
+ * their rights, authenticates requests, and reloads the file when it changes. Source: Prometheus'
+ * documentation, "HTTPS and authentication". docs/security.md describes the file. Threads: any,
+ * for all functions. */
 #ifndef TIDE_AUTH_AUTH_H
 #define TIDE_AUTH_AUTH_H
 
@@ -16,16 +16,16 @@ enum tide_right {
     TIDE_RIGHTS_ALL = 15
 };
 
-/* A user of the file, or the holder of a signed token. Immutable and counted. */
+/* A user of the file, or the holder of a signed token. Immutable and reference-counted. */
 struct tide_identity;
 void tide_identity_unref(struct tide_identity *identity); /* NULL is allowed. */
 struct tide_slice tide_identity_name(const struct tide_identity *identity);
 bool tide_identity_has_right(const struct tide_identity *identity, enum tide_right right);
 bool tide_identity_has_all_tenants(const struct tide_identity *identity);
 
-/* Finds out whose data a request concerns. named is what it says, such as "a" or "a|b", or empty.
+/* Resolves the tenant of a request. named is its X-Scope-OrgID, such as "a" or "a|b", or empty.
  * An identity with a single tenant need not name it. identity is NULL if there are no users.
- * must_name: there is no tenant by default. *out borrows from named or identity. Returns
+ * must_name: there is no default tenant. *out borrows from named or identity. Returns
  * TIDE_ERR_FORBIDDEN with diag if the tenant must be named or belongs to others. It is not
  * TIDE_ERR_DENIED, because browsers forget the password after status 401, and ask for it again. */
 TIDE_CHECK_RESULT enum tide_err tide_auth_tenant(const struct tide_identity *identity,
@@ -36,14 +36,14 @@ TIDE_CHECK_RESULT enum tide_err tide_auth_tenant(const struct tide_identity *ide
 
 struct tide_auth;
 
-/* Reads a web configuration file, and then looks for changes every second, also in the files that
- * it names. If a change is invalid, the log says so and the old one stays in force. Errors with
- * diag, which names the key: TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY.
+/* Reads a web configuration file, and then polls it and the files that it names every second. An
+ * invalid change is logged, and the old configuration stays in effect. Errors with diag, which
+ * names the key: TIDE_ERR_INVALID, TIDE_ERR_NOT_FOUND, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY.
  */
 TIDE_CHECK_RESULT enum tide_err tide_auth_open(const char *path, struct tide_auth **out,
                                                struct tide_diag *diag);
 void tide_auth_close(struct tide_auth *auth); /* NULL is allowed. */
-/* Reads the file now. Errors as above; the old settings stay in force. */
+/* Reads the file now. Errors as above; the old configuration stays in effect. */
 TIDE_CHECK_RESULT enum tide_err tide_auth_reload(struct tide_auth *auth, struct tide_diag *diag);
 /* Checks a file and what it names. Errors as above. */
 TIDE_CHECK_RESULT enum tide_err tide_auth_check(const char *path, struct tide_diag *diag);
@@ -55,15 +55,15 @@ struct tide_credentials {
     struct tide_slice authorization; /* The value of the header Authorization. */
     /* The names in its verified certificate, each followed by a NUL. */
     struct tide_slice certificate;
-    struct tide_slice address; /* The client's IP address as text. Wrong passwords are counted for
-                                  each address, or network of IPv6. */
+    struct tide_slice address; /* The client's IP address as text. Failed logins are counted per
+                                  address, or per IPv6 /64. */
 };
 
-/* Finds out who has sent a request, in some microseconds. *out is NULL if the file names no users:
- * then everybody may do everything. Otherwise the caller calls tide_identity_unref().
- * Returns TIDE_END if that takes longer: tide_auth_login() does it.
+/* Authenticates a request within microseconds. *out is NULL if the file names no users:
+ * then all requests are allowed. Otherwise the caller calls tide_identity_unref().
+ * Returns TIDE_END if a slow check is needed: call tide_auth_login() then.
  * Errors with diag: TIDE_ERR_DENIED, the credentials are missing or wrong; TIDE_ERR_UNAVAILABLE,
- * too many wrong passwords have come from this address or for this user lately. */
+ * this address or user has too many recent failed logins. */
 TIDE_CHECK_RESULT enum tide_err tide_auth_identify(struct tide_auth *auth,
                                                    const struct tide_credentials *credentials,
                                                    struct tide_identity **out,
@@ -76,7 +76,7 @@ TIDE_CHECK_RESULT enum tide_err tide_auth_login(struct tide_auth *auth,
 const char *tide_auth_challenge(struct tide_auth *auth);
 /* Returns whether rate_limit of the file allows another request now. */
 bool tide_auth_rate_limit_allows(struct tide_auth *auth);
-/* Appends the headers of http_server_config for an answer, except for those that it has. */
+/* Appends the headers of http_server_config for a response, except for those in `present`. */
 void tide_auth_headers(struct tide_auth *auth, struct tide_slice present, struct tide_buf *out);
 
 /* ---- TLS ---- */
@@ -85,7 +85,7 @@ struct ssl_st;
 
 /* Returns whether the file has a tls_server_config. */
 bool tide_auth_has_tls(struct tide_auth *auth);
-/* Returns the TLS session for a new connection, which agrees on HTTP/2 or on HTTP/1.1. The caller
+/* Returns the TLS session for a new connection, which negotiates HTTP/2 or HTTP/1.1. The caller
  * calls SSL_free(). Returns NULL if the file has no tls_server_config, or if there is no memory. */
 struct ssl_st *tide_auth_tls_new(struct tide_auth *auth, bool is_http2);
 

@@ -1,5 +1,5 @@
 /* A server for HTTP/1.1 and, on a second port, for unary gRPC calls over HTTP/2. Event loops read
- * whole requests; worker pools with bounded queues run the handlers; any thread may answer.
+ * whole requests; worker pools with bounded queues run the handlers; any thread may respond.
  * Libevent and nghttp2 are used only inside this library. */
 #ifndef TIDE_HTTP_SERVER_H
 #define TIDE_HTTP_SERVER_H
@@ -8,18 +8,18 @@
 #include "tide/base/slice.h"
 
 struct tide_http_server;
-struct tide_http_exchange; /* One request and its answer. */
+struct tide_http_exchange; /* One request and its response. */
 struct tide_json;
 
 /* Worker pools. Each has its own threads and its own bounded queue, so that slow queries never
  * delay writes. */
 enum tide_http_pool {
-    /* For quick calls that bring data. Their bodies are never taken for forms. */
+    /* For ingestion. Request bodies are never parsed as forms. */
     TIDE_HTTP_POOL_WRITE,
     TIDE_HTTP_POOL_QUERY,
     TIDE_HTTP_POOL_ADMIN,
-    TIDE_HTTP_POOL_PROBE, /* For health checks, and for ending queries: never waits behind slower
-                             work. */
+    TIDE_HTTP_POOL_PROBE, /* For health checks, and for cancelling queries: never waits behind
+                             slower work. */
     TIDE_HTTP_POOL_COUNT
 };
 
@@ -47,9 +47,9 @@ enum tide_http_permission {
 
 /* The `methods` of a route that is a unary gRPC method, with a path such as
  * "/package.Service/Method". It is served only on the port for gRPC. The body of its request is the
- * message without its prefix. Its handler answers with tide_http_respond(): with 200 and a message,
- * or with another status and a text, which become grpc-status and grpc-message. Added headers are
- * not sent. */
+ * message without its prefix. Its handler responds with tide_http_respond(): with 200 and a
+ * message, or with another status and a text, which become grpc-status and grpc-message. Added
+ * headers are not sent. */
 #define TIDE_HTTP_GRPC "GRPC"
 
 struct tide_http_route {
@@ -62,7 +62,7 @@ struct tide_http_route {
     enum tide_http_pool pool;
     size_t body_bytes_max; /* Larger bodies are refused with 413, before they are read if
                               Content-Length is known. */
-    /* Called on a thread of the pool once the body is complete. Must answer exactly once,
+    /* Called on a thread of the pool once the body is complete. Must respond exactly once,
      * immediately or later, from any thread. */
     void (*handler)(void *context, struct tide_http_exchange *x);
     void *context;
@@ -74,12 +74,12 @@ struct tide_http_options {
     const char *prefix; /* Paths are also served below this prefix, such as "/prometheus". Copied;
                            NULL for none. */
     uint32_t loop_threads;
-    /* Most threads that work for one tenant (X-Scope-OrgID) at a time. Each pool has a quarter more
-     * threads, at least one, which only other tenants use, and additional ones for tenants that
-     * have no request running. */
+    /* Maximum number of threads that work for one tenant (X-Scope-OrgID) at a time. Each pool has a
+     * quarter more threads, at least one, which only other tenants use, and additional ones for
+     * tenants that have no request running. */
     uint32_t pool_threads[TIDE_HTTP_POOL_COUNT];
-    /* Most waiting requests; more are refused with 503 and Retry-After: 1. Tenants are served in
-     * turn, and each may fill three quarters of the queue. */
+    /* Maximum number of waiting requests; more are refused with 503 and Retry-After: 1. Tenants are
+     * served round robin, and each may fill three quarters of the queue. */
     uint32_t pool_queue_max[TIDE_HTTP_POOL_COUNT];
     uint32_t connections_max;   /* More connections are closed at once. One address may have three
                                    quarters of them. */
@@ -89,13 +89,13 @@ struct tide_http_options {
      * requests are refused with 503 and Retry-After: 1. */
     uint64_t bodies_bytes_max;
     /* Returns how long a request may wait for a thread of the query pool, in milliseconds, before
-     * it is answered with 503. NULL for no limit. Called under the same conditions as fn of
+     * it is rejected with 503. NULL for no limit. Called under the same conditions as fn of
      * tide_http_queue_find(). */
     int64_t (*queue_timeout_ms)(void *context, const struct tide_http_exchange *waiting);
     void *queue_timeout_context;
     /* Returns how many threads of the query pool may work for this tenant at a time, if that is
-     * fewer than for others; 0: it is not. NULL: all tenants are alike. Called under a lock of the
-     * server, so it must be quick and must not call the server. */
+     * fewer than for others; 0: it is not. NULL: all tenants have the same limit. Called under a
+     * lock of the server, so it must be quick and must not call the server. */
     uint32_t (*concurrent_max)(void *context, struct tide_slice tenant);
     void *concurrent_context;
     const struct tide_http_route *routes; /* Copied. */
@@ -106,7 +106,7 @@ struct tide_http_options {
      * connections and no users. */
     struct tide_auth *auth;
     bool tenant_required; /* Requests without a tenant are refused instead of being "anonymous". */
-    /* Other sites whose pages may read answers in a browser and may write: "https://a.example,
+    /* Allowed origins for CORS: "https://a.example,
      * http://b:3000", or "*" for all. Copied; NULL for none. */
     const char *origins;
     /* The message of the 404 for paths without a route. Copied; NULL: "not found". */
@@ -125,14 +125,14 @@ TIDE_CHECK_RESULT enum tide_err tide_http_server_start(const struct tide_http_op
 uint16_t tide_http_server_port(const struct tide_http_server *server);
 uint16_t tide_http_server_grpc_port(const struct tide_http_server *server); /* 0: none. */
 /* Stops accepting connections and waits up to grace_ms for current requests. Then closes the
- * remaining connections, whose handlers find their clients gone, and waits until each handler has
- * answered. Frees the server. */
+ * remaining connections, which their handlers see as a disconnect, and waits until each handler has
+ * responded. Frees the server. */
 void tide_http_server_stop(struct tide_http_server *server, int64_t grace_ms);
 
 /* Returns whether a text is valid as options.origins. */
 bool tide_http_origins_ok(const char *origins);
 
-/* ---- The request; everything is borrowed until the answer ---- */
+/* ---- The request; everything is borrowed until the response ---- */
 
 struct tide_slice tide_http_method(const struct tide_http_exchange *x);
 /* Returns the path without prefix and query string. */
@@ -151,7 +151,7 @@ struct tide_slice tide_http_grpc_encoding(const struct tide_http_exchange *x);
 /* Returns the client's IP address as text: "192.0.2.7", "2001:db8::1". Behind a proxy, this is the
  * address of the proxy. Empty if unknown. */
 struct tide_slice tide_http_peer(const struct tide_http_exchange *x);
-/* Returns whose data the request concerns: the tenant of the header X-Scope-OrgID, or that of the
+/* Returns the tenant of the request: that of the header X-Scope-OrgID, or that of the
  * user, or "anonymous". The sender may use it, but its characters have not been checked. Several
  * tenants have `|` between them. */
 struct tide_slice tide_http_tenant(const struct tide_http_exchange *x);
@@ -160,9 +160,9 @@ struct tide_slice tide_http_user(const struct tide_http_exchange *x);
 /* Gets the first parameter with this name, percent-decoded. Parameters of a form body
  * (application/x-www-form-urlencoded) come before those of the query string. Returns false if there
  * is none. A value with a bad percent escape is read as "%", which is no number, time or selector,
- * and the server then replaces the handler's answer by 400. */
+ * and the server then replaces the handler's response by 400. */
 bool tide_http_param(const struct tide_http_exchange *x, const char *name, struct tide_slice *out);
-/* Does the same for a parameter that is only shown to people: a bad escape in it is no error. */
+/* Does the same for a parameter that is only displayed: a bad escape in it is not an error. */
 bool tide_http_param_peek(const struct tide_http_exchange *x, const char *name,
                           struct tide_slice *out);
 /* Gets the next parameter with this name. Set *at to 0 for the first; the call advances it. */
@@ -172,12 +172,12 @@ bool tide_http_param_next(const struct tide_http_exchange *x, const char *name, 
  * before changing anything by a parameter that may be any text. */
 TIDE_CHECK_RESULT enum tide_err tide_http_params_check(const struct tide_http_exchange *x,
                                                        struct tide_diag *diag);
-/* Returns whether the client has disconnected, so that nobody will receive the answer. */
+/* Returns whether the client has disconnected, so that nobody will receive the response. */
 bool tide_http_disconnected(const struct tide_http_exchange *x);
-/* Sets a function to call if the client disconnects before the answer is complete, which is noticed
- * after about 200 ms. Use it to cancel queries. It is called at most once, from another thread or
- * before this returns, but not during or after the answer. It runs under locks of the server, so it
- * must be quick and must not call the server. */
+/* Sets a function to call if the client disconnects before the response is complete, which is
+ * noticed after about 200 ms. Use it to cancel queries. It is called at most once, from another
+ * thread or before this returns, but not during or after the response. It runs under locks of the
+ * server, so it must be quick and must not call the server. */
 void tide_http_on_disconnect(struct tide_http_exchange *x, void (*fn)(void *context),
                              void *context);
 
@@ -187,18 +187,18 @@ struct tide_http_server *tide_http_server_of(const struct tide_http_exchange *x)
 uint64_t tide_http_id(const struct tide_http_exchange *x);
 /* Returns how long ago the request was passed to its pool. */
 int64_t tide_http_waited_ms(const struct tide_http_exchange *x);
-/* The place of a running request in its pool. */
+/* The concurrency slot of a running request in its pool. */
 struct tide_http_slot;
-/* Returns that of the handler that calls this. It is valid until the handler returns. */
+/* Returns the slot of the calling handler. It is valid until the handler returns. */
 struct tide_http_slot *tide_http_slot(void);
 /* Lets another request run in place of this one, which will wait for long. It no longer counts
  * towards the threads of its pool and tenant. Returns false if too many requests wait like this.
  * May be repeated. Threads: any. */
 TIDE_CHECK_RESULT bool tide_http_slot_release(struct tide_http_slot *slot);
 /* Calls fn for each request that waits for a thread of this pool, until fn returns false. That
- * request is removed from the queue and returned, and the caller must answer it. Returns NULL if fn
- * never returned false. fn runs under a lock of the server: it must be quick, and may only call
- * functions that read a request. Parameters of forms over 64 KiB are not available to it. */
+ * request is removed from the queue and returned, and the caller must respond to it. Returns NULL
+ * if fn never returned false. fn runs under a lock of the server: it must be quick, and may only
+ * call functions that read a request. Parameters of forms over 64 KiB are not available to it. */
 struct tide_http_exchange *
 tide_http_queue_find(struct tide_http_server *server, enum tide_http_pool pool,
                      bool (*fn)(void *context, const struct tide_http_exchange *waiting),
@@ -208,23 +208,24 @@ tide_http_queue_find(struct tide_http_server *server, enum tide_http_pool pool,
 bool tide_http_is_running(struct tide_http_server *server, enum tide_http_pool pool, uint64_t id,
                           int64_t within_ms);
 
-/* Writes an array with the methods, the path and the needs of each route of the server. */
+/* Writes an array with the methods, the path and the required permission of each route of the
+ * server. */
 void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json *json);
 
-/* ---- The answer: either tide_http_respond(), or tide_http_begin() … tide_http_end() ---- */
+/* ---- The response: either tide_http_respond(), or tide_http_begin() … tide_http_end() ---- */
 
-/* Adds a header to the answer. Call it before tide_http_respond() or tide_http_begin(). Copies both
- * texts. */
+/* Adds a header to the response. Call it before tide_http_respond() or tide_http_begin(). Copies
+ * both texts. */
 void tide_http_add_header(struct tide_http_exchange *x, const char *name, const char *value);
-/* Sends a complete answer. Takes over the content of body. The exchange must not be used
+/* Sends a complete response. Takes over the content of body. The exchange must not be used
  * afterwards. */
 void tide_http_respond(struct tide_http_exchange *x, int status, const char *content_type,
                        struct tide_buf *body);
-/* Sends an answer in pieces. Bytes that a slow client has not received wait in memory, up to 16
+/* Sends a response in pieces. Bytes that a slow client has not received wait in memory, up to 16
  * MiB, which count towards bodies_bytes_max; if there is no room, tide_http_write() blocks. It
  * returns TIDE_ERR_CANCELED if the client has disconnected, or has received nothing for the idle
- * timeout; tide_http_end() must still be called. For HEAD requests the answer is sent at once, and
- * the handler then finds its client gone. */
+ * timeout; tide_http_end() must still be called. For HEAD requests the response is sent at once,
+ * and the handler then sees a disconnect. */
 void tide_http_begin(struct tide_http_exchange *x, int status, const char *content_type);
 TIDE_CHECK_RESULT enum tide_err tide_http_write(struct tide_http_exchange *x,
                                                 struct tide_slice bytes);
@@ -233,8 +234,8 @@ TIDE_CHECK_RESULT enum tide_err tide_http_write(struct tide_http_exchange *x,
  * canceled is borrowed until tide_http_end(). Call this before tide_http_begin(). */
 void tide_http_set_write_deadline(struct tide_http_exchange *x, int64_t deadline_ms,
                                   const _Atomic bool *canceled);
-/* Ends the answer. If complete is false, the connection is cut, so that the client notices that the
- * answer is incomplete. */
+/* Ends the response. If complete is false, the connection is cut, so that the client notices that
+ * the response is incomplete. */
 void tide_http_end(struct tide_http_exchange *x, bool complete);
 
 #endif

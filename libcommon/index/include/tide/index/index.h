@@ -18,14 +18,14 @@ struct tide_index;
 
 /* References are below this number, because pushes use the top bit (TIDE_PUSH_NEW). */
 #define TIDE_INDEX_REF_MAX 0x7fffffffu
-/* Stands for no name, no value or no reference. */
+/* An absent name, value or reference. */
 #define TIDE_INDEX_NONE 0xffffffffu
 
 /* Creates an empty index. It takes about 1 KiB, because a node has one for each pair of shard and
  * tenant.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_new(struct tide_index **out);
-/* [none] Takes another reference to the index and returns it. Somebody must hold one already. */
+/* [none] Takes another reference to the index and returns it. The caller must already hold one. */
 struct tide_index *tide_index_ref(struct tide_index *index);
 /* [none] Drops a reference. The last one frees the index. NULL is allowed. */
 void tide_index_unref(struct tide_index *index);
@@ -66,10 +66,10 @@ bool tide_index_is_sparse(const struct tide_index *index);
 TIDE_CHECK_RESULT enum tide_err tide_index_compact(const struct tide_index *index,
                                                    struct tide_index **out);
 /* [shared] Creates an index without series that gives out none of the references of `index` again.
- * It is like a packed copy after all series were removed. Errors: TIDE_ERR_NO_MEMORY. */
+ * It is like a compacted copy after all series were removed. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_new_after(const struct tide_index *index,
                                                      struct tide_index **out);
-/* [shared] Returns whether nothing has been removed, so that a packed copy has the same ids. */
+/* [shared] Returns whether nothing has been removed, so that a compacted copy has the same ids. */
 bool tide_index_is_compact(const struct tide_index *index);
 
 /* [shared] Counts, and whether a series exists and has not been removed. */
@@ -141,7 +141,7 @@ struct tide_index_lock {
  * limits  Charged for the result and for the memory used on the way. Series are not counted. May be
  *         NULL.
  * lock    The lock that the caller holds. It is released and taken again when regular expressions
- *         have worked for a millisecond. NULL if nobody waits for it.
+ *         have worked for a millisecond. NULL if there are no writers.
  * out     Set on TIDE_OK only. Correct for the time since the lock was last taken.
  * Errors: TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_CANCELED, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_select(const struct tide_index *index,
@@ -178,20 +178,20 @@ tide_index_list(const struct tide_index *index, struct tide_slice name,
 bool tide_index_has_unknown(const struct tide_index *index, struct tide_slice name,
                             tide_string_sink is_known, void *context);
 
-/* Decides which series count, and receives the values of a label. All functions get the context. */
+/* Filters series, and receives the values of a label. All functions get the context. */
 struct tide_index_filter {
     /* Returns true for values that the caller has already. No series is searched for them, and they
-     * are neither given nor noted. NULL: it has none. */
+     * are passed to neither sink. NULL: it has none. */
     tide_string_sink is_known;
     bool (*is_wanted)(void *context, uint32_t ref); /* NULL: all selected series are wanted. */
-    /* Fetches what is_wanted() reads of a series into the cache. NULL: nothing. */
+    /* Prefetches what is_wanted() reads of a series. NULL: nothing. */
     void (*fetch)(void *context, uint32_t ref);
     tide_string_sink give; /* Receives values that a selected and wanted series has. */
     tide_string_sink note; /* Receives values that only other selected series have. */
     void *context;
 };
 /* [shared] Lists the distinct values of a label of the series in refs (sorted; NULL: all),
- * unordered. Looks at no more than scanned_max series. If that was not enough, *complete is false
+ * unordered. Examines at most scanned_max series. If that was not enough, *complete is false
  * and some values are missing. The texts borrow from the index. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_list_filtered(const struct tide_index *index,
                                                          const struct tide_index_refs *refs,
@@ -227,26 +227,26 @@ uint64_t tide_index_bytes(const struct tide_index *index);
 
 /* ---- Checkpoints ---- */
 
-/* A view of the series at one moment, which can be written while the writer continues. Values
+/* A snapshot of the series, which can be written while the writer continues. Values
  * without series are left out. Layout: docs/format/index.md. */
 struct tide_index_snapshot;
-/* [shared] Creates a view within microseconds. The index must outlive it. Errors:
+/* [shared] Creates a snapshot within microseconds. The index must outlive it. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_new(const struct tide_index *index,
                                                         struct tide_index_snapshot **out);
-/* [none] Appends the next part of the view to buf, about 256 KiB. Returns TIDE_OK if there is more,
- * and TIDE_END if this was the last part. Errors: TIDE_ERR_NO_MEMORY, after which the view can only
- * be freed. */
+/* [none] Appends the next part of the snapshot to buf, about 256 KiB. Returns TIDE_OK if there is
+ * more, and TIDE_END if this was the last part. Errors: TIDE_ERR_NO_MEMORY, after which the
+ * snapshot can only be freed. */
 TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_next(struct tide_index_snapshot *snapshot,
                                                          struct tide_buf *buf);
 void tide_index_snapshot_free(struct tide_index_snapshot *snapshot); /* NULL is allowed. */
 /* [shared] Appends all parts at once. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_write(const struct tide_index *index,
                                                  struct tide_buf *buf);
-/* Creates an index with the same references from the parts of a frozen view. Tables and postings
+/* Creates an index with the same references from the parts of a snapshot. Tables and postings
  * are rebuilt, which takes about a second for a million series. The content is checked and copied.
- * ref_max  Most references that the caller accepts.
- * Errors: TIDE_ERR_CORRUPT, with the fault in diag; TIDE_ERR_NO_MEMORY. */
+ * ref_max  Maximum number of references that the caller accepts.
+ * Errors: TIDE_ERR_CORRUPT, with the reason in diag; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_restore(struct tide_reader *reader, uint32_t ref_max,
                                                    struct tide_index **out, struct tide_diag *diag);
 

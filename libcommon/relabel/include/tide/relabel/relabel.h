@@ -6,12 +6,12 @@
 
 #include "tide/labels/labels.h"
 
-/* Most labels that a series may have between two rules, and most bytes of a value. Two rules that
- * double what they find would else fill the memory after some repetitions. */
+/* Maximum number of labels that a series may have between two rules, and of bytes of a value. Rules
+ * that double their input would otherwise exhaust memory. */
 #define TIDE_RELABEL_LABELS_MAX 4096u
 #define TIDE_RELABEL_VALUE_BYTES_MAX (1u << 20)
 
-/* One rule as it stands in a configuration file. NULL means that a text was not given. */
+/* One rule as written in a configuration file. NULL means that a text was not given. */
 struct tide_relabel_rule {
     char **source_labels;
     unsigned source_labels_count;
@@ -27,7 +27,7 @@ struct tide_relabel;
 
 /* Checks and compiles rules. Copies what it needs.
  *
- * Errors:  TIDE_ERR_INVALID, diag names the rule, counted from 1, and the mistake.
+ * Errors:  TIDE_ERR_INVALID, diag names the rule, counted from 1, and the error.
  *          TIDE_ERR_NO_MEMORY.
  * Threads: any number may apply compiled rules at once. */
 TIDE_CHECK_RESULT enum tide_err tide_relabel_new(const struct tide_relabel_rule *rules,
@@ -39,10 +39,10 @@ void tide_relabel_free(struct tide_relabel *relabel); /* NULL is allowed. */
  *
  * labels   Their texts must be valid UTF-8.
  * arena    Gets new texts and the pairs of *out, which also borrows from labels.
- * out      The new labels, sorted. Two things may be wrong with them: a label without a name, which
- *          labelmap can make, and a missing metric name.
- * Returns  TIDE_OK; TIDE_END if a rule drops the series, and then *out is not set.
- * Errors:  TIDE_ERR_TOO_LARGE, a limit above was exceeded; TIDE_ERR_NO_MEMORY. */
+ * out      The new labels, sorted. They may be invalid in two ways: a label without a name, which
+ * labelmap can produce, and a missing metric name. Returns  TIDE_OK; TIDE_END if a rule drops the
+ * series, and then *out is not set. Errors:  TIDE_ERR_TOO_LARGE, a limit above was exceeded;
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_relabel_apply(const struct tide_relabel *relabel,
                                                    struct tide_labels labels,
                                                    struct tide_arena *arena,
