@@ -1,1 +1,1 @@
-tide_library(relabel DEPS base labels)
+tide_library(relabel DEPS base labels PACKAGES libcrypto)

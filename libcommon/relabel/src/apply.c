@@ -4,6 +4,9 @@
 
 #include "tide/base/number.h"
 
+#include <openssl/evp.h>
+#include <pthread.h>
+
 /* The labels between two rules: those that the series came with, then those that rules have set, in
  * the order of being set. A label with an empty value is deleted. */
 struct work {
@@ -124,12 +127,38 @@ static enum tide_err change_case(struct work *w, const struct tide__rule *rule)
                                             : set(w, rule->target_label, tide_buf_view(&w->text));
 }
 
+static EVP_MD *md5;
+
+/* "-fips" also allows MD5 on systems in FIPS mode: it protects nothing here. */
+static void md5_fetch(void)
+{
+    md5 = EVP_MD_fetch(NULL, "MD5", "-fips");
+}
+
+enum tide_err tide__md5_tail(struct tide_slice text, uint64_t *out)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    uint8_t digest[16];
+
+    pthread_once(&once, md5_fetch);
+    if (md5 == NULL || EVP_Digest(text.ptr, text.len, digest, NULL, md5, NULL) != 1)
+        return TIDE_ERR_NO_MEMORY;
+    *out = 0;
+    for (size_t i = 8; i < sizeof(digest); i++)
+        *out = *out << 8 | digest[i];
+    return TIDE_OK;
+}
+
 static enum tide_err hash(struct work *w, const struct tide__rule *rule)
 {
     char text[24];
-    const char *end =
-        tide_number_put_u64(text, tide__md5_tail(tide_buf_view(&w->source)) % rule->modulus);
+    const char *end;
+    uint64_t tail;
+    const enum tide_err err = tide__md5_tail(tide_buf_view(&w->source), &tail);
 
+    if (err != TIDE_OK)
+        return err;
+    end = tide_number_put_u64(text, tail % rule->modulus);
     return set(w, rule->target_label,
                (struct tide_slice){(const uint8_t *)text, (size_t)(end - text)});
 }

@@ -47,7 +47,8 @@ struct tide_relabel {
 void tide__text_upper(struct tide_slice text, struct tide_buf *out);
 void tide__text_lower(struct tide_slice text, struct tide_buf *out);
 
-/* Returns the last eight bytes of the MD5 digest of text as a big-endian number. */
-uint64_t tide__md5_tail(struct tide_slice text);
+/* Gets the last eight bytes of the MD5 digest of text as a big-endian number, as hashmod defines
+ * it. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__md5_tail(struct tide_slice text, uint64_t *out);
 
 #endif

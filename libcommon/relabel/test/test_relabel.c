@@ -179,20 +179,27 @@ static void test_relabel_new__names_rule_and_fault(void **state)
     }
 }
 
+static uint64_t md5_tail(struct tide_slice text)
+{
+    uint64_t tail = 0;
+
+    assert_int_equal(tide__md5_tail(text, &tail), TIDE_OK);
+    return tail;
+}
+
 static void test_relabel__md5_and_letters_of_all_lengths(void **state)
 {
     struct tide_buf upper = {0};
 
     (void)state;
     /* The test suite of RFC 1321. */
-    assert_int_equal(tide__md5_tail(TIDE_SLICE("")), 0xe9800998ecf8427eU);
-    assert_int_equal(tide__md5_tail(TIDE_SLICE("abc")), 0xd6963f7d28e17f72U);
-    assert_int_equal(
-        tide__md5_tail(TIDE_SLICE("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-                                  "0123456789")),
-        0xa5611c2c9f419d9fU);
-    assert_int_equal(tide__md5_tail(TIDE_SLICE("123456789012345678901234567890123456789012345678901"
-                                               "23456789012345678901234567890")),
+    assert_int_equal(md5_tail(TIDE_SLICE("")), 0xe9800998ecf8427eU);
+    assert_int_equal(md5_tail(TIDE_SLICE("abc")), 0xd6963f7d28e17f72U);
+    assert_int_equal(md5_tail(TIDE_SLICE("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+                                         "0123456789")),
+                     0xa5611c2c9f419d9fU);
+    assert_int_equal(md5_tail(TIDE_SLICE("123456789012345678901234567890123456789012345678901"
+                                         "23456789012345678901234567890")),
                      0xac49da2e2107b67aU);
     /* ÿ, ß, ა, 𐐨, ᾳ: one that has no single upper case among them. */
     tide__text_upper(tide_slice_str("\u00ff\u00df\u10d0\U00010428\u1fb3"), &upper);
